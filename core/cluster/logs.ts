@@ -144,6 +144,12 @@ export class Logs implements ReplicatedState {
     return row === undefined ? undefined : this.#table.nextOffset[row]!;
   }
 
+  /** Returns the name of a log, or undefined if the log does not exist. */
+  findName(id: LogId): string | undefined {
+    const row = this.#table.findRow(id);
+    return row === undefined ? undefined : this.#table.name(row);
+  }
+
   /** Reports whether a log exists and its offsets may have gaps. */
   mayHaveGaps(id: LogId): boolean {
     const row = this.#table.findRow(id);

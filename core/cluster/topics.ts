@@ -37,6 +37,11 @@ export class Topics {
     this.#logs = logs;
   }
 
+  /** The time of the last deletion of a topic, or 0 if none is recorded. */
+  get lastDeletionMs(): number {
+    return 0;
+  }
+
   /** Returns a topic, or undefined if it does not exist. */
   find(name: string): Topic | undefined {
     const id = this.#logs.findId(name);

@@ -74,6 +74,12 @@ interface SegmentSearchResult {
   readonly offset: Offset | undefined;
 }
 
+/**
+ * Observes commits. It receives the logs that have new records, or undefined if
+ * any log may have changed. It must not call the replica.
+ */
+export type CommitListener = (logs: ReadonlySet<LogId> | undefined) => void;
+
 /** Serves reads of committed records for all logs of a replica. */
 export class ReplicaReader {
   readonly #parts: ReaderParts;
@@ -81,6 +87,7 @@ export class ReplicaReader {
   readonly readBytes = new BytesByLog();
   /** The readers that are waiting for new records, by log. */
   readonly #waiting = new Map<LogId, Waiters>();
+  readonly #listeners = new Set<CommitListener>();
   readonly #slicer: TimeSlicer;
   /** The keys of unpacked records, and the last restore that they reflect. */
   #unpacked = { resetIndex: 0, keys: new UnpackedKeys() };
@@ -484,8 +491,18 @@ export class ReplicaReader {
     }
   }
 
+  /**
+   * Calls `listener` whenever entries have been applied, until the returned
+   * function is called. It suits a reader on the leader that waits for many logs.
+   */
+  watchCommits(listener: CommitListener): () => void {
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  }
+
   /** Wakes the readers waiting on `logs`, or on all logs if omitted. */
   wake(logs?: ReadonlySet<LogId>): void {
+    for (const listener of this.#listeners) listener(logs);
     if (!this.hasWaiters) return;
     for (const logId of logs ?? [...this.#waiting.keys()]) {
       this.#waiting.get(logId)?.wake();

@@ -32,7 +32,11 @@ import { PackManager } from "./packs/pack_manager.ts";
 import { PackStorage } from "./packs/pack_storage.ts";
 import type { PackStatus } from "./packs/types.ts";
 import { PendingRequests } from "./pending_requests.ts";
-import { type NewestRecords, ReplicaReader } from "./reader.ts";
+import {
+  type CommitListener,
+  type NewestRecords,
+  ReplicaReader,
+} from "./reader.ts";
 import { Repair } from "./repair/repair.ts";
 import { Retention } from "./retention.ts";
 import { Checkpoints } from "./stored/checkpoints.ts";
@@ -264,6 +268,11 @@ export class Replica {
    */
   log(logId: LogId): ReplicaLog {
     return new ReplicaLog(this, this.#reader, logId);
+  }
+
+  /** Observes commits. See `ReplicaReader.watchCommits`. */
+  watchCommits(listener: CommitListener): () => void {
+    return this.#reader.watchCommits(listener);
   }
 
   /**

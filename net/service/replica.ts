@@ -20,6 +20,7 @@ import { type Cold, isCold } from "../../core/cold_read.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { type LogId, type Offset, offset } from "../../core/ids.ts";
 import type { CommittedReadRequest } from "../../core/log/record_run.ts";
+import type { CommitListener } from "../../core/replica/reader.ts";
 import type { Consistency, RecordBatch } from "./types.ts";
 
 /** One log on the local replica. */
@@ -178,6 +179,10 @@ export interface GroupReplica {
     pin(level?: number): Promise<void>;
     unpin(): Promise<void>;
   };
+  /** Returns a handle to a log. A log that does not exist appears empty. */
+  logById(id: LogId): ServedLog;
+  /** Calls `listener` after each commit, until the returned function is called. */
+  watchCommits(listener: CommitListener): () => void;
   /**
    * Returns the encoded state and the index of the last entry that it includes.
    * Throws `unavailable` if damaged entries make the state incomplete.

@@ -43,6 +43,10 @@ import { Gate, type GateOptions } from "./gate.ts";
 import type { LiveReaders } from "./limits/live_readers.ts";
 import { type LogOperations, logOperations } from "./logs/log_operations.ts";
 import {
+  type PartitionOperations,
+  partitionOperations,
+} from "./partitions/partition_operations.ts";
+import {
   type QueueOperations,
   queueOperations,
 } from "./queues/queue_operations.ts";
@@ -80,6 +84,7 @@ export interface ServiceOptions
 /** The operations of one node. They throw `ProglogError` for expected failures. */
 export class Service {
   readonly records: RecordOperations;
+  readonly partitions: PartitionOperations;
   readonly logs: LogOperations;
   readonly streams: StreamOperations;
   readonly cursors: CursorOperations;
@@ -99,6 +104,7 @@ export class Service {
   constructor(options: ServiceOptions) {
     const dispatcher = new Dispatcher(options);
     this.records = recordOperations(dispatcher, options.scheduler);
+    this.partitions = partitionOperations(dispatcher);
     this.logs = logOperations(dispatcher);
     this.streams = streamOperations(dispatcher);
     this.cursors = cursorOperations(dispatcher);

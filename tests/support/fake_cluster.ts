@@ -73,6 +73,10 @@ export function fakeGroup(): GroupReplica {
     features: sections.features,
     featureGate: { require: reject, pin: reject, unpin: reject },
     state: () => ({ index: 0, bytes: sections.encode() }),
+    logById: () => {
+      throw new Error("The fake replica has no logs");
+    },
+    watchCommits: () => () => undefined,
     execute: reject,
     retention: { bytesMax: Infinity, ageMaxMs: Infinity },
   };

@@ -57,6 +57,9 @@ export type ProducerCheckResult =
 /** The check result for a request that has not been seen before. */
 export const NEW_REQUEST: ProducerCheckResult = { kind: "new" };
 
+/** The number of distinct sequence numbers of a producer that counts records. */
+const RECORD_SEQUENCE_COUNT = 2 ** 31;
+
 /**
  * Checks producer sequence numbers against committed and uncommitted requests.
  */
@@ -94,6 +97,51 @@ export class Producers {
     return tableCheck.kind === "new"
       ? NEW_REQUEST
       : fromTableCheck(tableCheck, producer);
+  }
+
+  /**
+   * Like `check`, for a request of `count` records whose producer numbers its
+   * records. `lastDeletionMs` is the time at which a topic was last deleted.
+   */
+  checkRecordSequence(
+    producer: ProducerRequest,
+    { logId, count, lastDeletionMs }: {
+      readonly logId: LogId;
+      readonly count: number;
+      readonly lastDeletionMs: number;
+    },
+  ): ProducerCheckResult {
+    const { id, epoch = 0, sequence, countsRecords } = producer;
+    const key = producerKey(logId, id);
+    const pending = this.#pending.get(key);
+    const lastMark = pending?.at(-1)?.mark;
+    const committed = this.#table.find(key);
+    const latestEpoch = lastMark?.epoch ?? committed?.epoch;
+    if (latestEpoch !== undefined && epoch < latestEpoch) {
+      return rejectFenced(producer, latestEpoch);
+    }
+    const last = lastMark ?? committed?.recentRequests.at(-1);
+    if (last === undefined || epoch !== latestEpoch) {
+      if (sequence === 1) return NEW_REQUEST;
+      const mayBeForgotten = last === undefined &&
+        (countsRecords?.issuedAtMs ?? Infinity) <=
+          Math.max(lastDeletionMs, this.#table.evictedUntilMs);
+      return mayBeForgotten ? NEW_REQUEST : rejectOutOfOrder(producer, 1);
+    }
+    const next = (last.sequence - 1 + last.count) % RECORD_SEQUENCE_COUNT + 1;
+    if (sequence === next) return NEW_REQUEST;
+    const isSame = (other: { sequence: number; count: number }): boolean =>
+      other.sequence === sequence && other.count === count;
+    const inFlight = pending?.findLast(({ mark }) =>
+      mark.epoch === epoch && isSame(mark)
+    );
+    if (inFlight !== undefined) return toDuplicateResult(inFlight);
+    const original = committed?.epoch === epoch
+      ? committed.recentRequests.findLast(isSame)
+      : undefined;
+    return original === undefined
+      ? rejectOutOfOrder(producer, next)
+      : { kind: "committed", accepted: { offset: original.offset, count } };
   }
 
   /**

@@ -254,11 +254,9 @@ export class Proposals {
     proposal: Proposal,
     logId: LogId,
   ): ProducerCheckResult {
-    const { producer, expectedOffset } = proposal;
+    const { expectedOffset } = proposal;
     const { pendingEntries } = this.#parts;
-    const checkResult = producer === undefined
-      ? NEW_REQUEST
-      : pendingEntries.producers.check(producer, logId);
+    const checkResult = this.#checkSequence(proposal, logId);
     if (expectedOffset === undefined || checkResult.kind !== "new") {
       return checkResult;
     }
@@ -273,6 +271,20 @@ export class Proposals {
       { details: { next_offset: nextOffset } },
     );
     return { kind: "rejected", reason };
+  }
+
+  #checkSequence(
+    { producer, count }: Proposal,
+    logId: LogId,
+  ): ProducerCheckResult {
+    if (producer === undefined) return NEW_REQUEST;
+    const { pendingEntries: { producers }, sections } = this.#parts;
+    if (producer.countsRecords === undefined) {
+      return producers.check(producer, logId);
+    }
+    const { lastDeletionMs } = sections.topics;
+    const request = { logId, count, lastDeletionMs };
+    return producers.checkRecordSequence(producer, request);
   }
 
   /** Returns the result for a duplicate or rejected proposal. */

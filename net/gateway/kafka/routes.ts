@@ -1,11 +1,17 @@
 /** Lists the Kafka APIs that an authenticated client may call. */
 import { clusterRoutes } from "./cluster.ts";
 import { membershipRoutes } from "./membership.ts";
+import { fetchRoutes } from "./fetch.ts";
+import { partitionOffsetRoutes } from "./partition_offsets.ts";
+import { produceRoutes } from "./produce.ts";
 import type { KafkaContext, Route } from "./route.ts";
 
 /** The functions that return the routes of each group of APIs. */
 const ROUTE_GROUPS: readonly ((context: KafkaContext) => readonly Route[])[] = [
   clusterRoutes,
+  produceRoutes,
+  fetchRoutes,
+  partitionOffsetRoutes,
   membershipRoutes,
 ];
 

@@ -1,0 +1,124 @@
+/** Serves Fetch. Every fetch is a full one: fetch sessions are not supported. */
+import { isProglogError, type ProglogError } from "../../../core/errors.ts";
+import { sleep } from "../../../core/time.ts";
+import { KAFKA_ERROR } from "../../protocol/kafka/error_codes.ts";
+import { FETCH } from "../../protocol/kafka/messages/records.ts";
+import {
+  encodeBatch,
+  encodeGap,
+} from "../../protocol/kafka/records/encode_batch.ts";
+import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
+import type { Fetched } from "../../service/partitions/fetch_partitions.ts";
+import type { RecordEncoder } from "../../service/partitions/read_pass.ts";
+import type { ErrorTable } from "./errors.ts";
+import {
+  flattenPartitions,
+  nestOutcomes,
+  type ResponseFormat,
+  settle,
+} from "./partition_lists.ts";
+import {
+  type KafkaCall,
+  type KafkaContext,
+  type Route,
+  route,
+} from "./route.ts";
+
+/** Maximum time for which the response to a throttled fetch is delayed. */
+const THROTTLE_DELAY_MAX_MS = 1_000;
+
+/** The codes for reads. Consumers treat most other codes as fatal. */
+export const READ_ERROR_CODES: ErrorTable = {
+  cancelled: KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER,
+  deadline_exceeded: KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER,
+  not_leader: KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER,
+  overloaded: KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER,
+  unavailable: KAFKA_ERROR.KAFKA_STORAGE_ERROR,
+};
+
+/** The codes if the node cannot serve the request at all. */
+export const NODE_ERROR_CODES: ErrorTable = {
+  ...READ_ERROR_CODES,
+  unavailable: KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER,
+};
+
+type FetchResponse = ResponseOf<typeof FETCH>;
+type PartitionResponse = NonNullable<
+  NonNullable<FetchResponse["topics"]>[number]["partitions"]
+>[number];
+
+const ENCODER: RecordEncoder = { encodeBatch, encodeGap };
+
+const FORMAT: ResponseFormat<
+  { readonly partitionIndex: number },
+  Fetched,
+  PartitionResponse
+> = {
+  succeeded: ({ parts, lowestOffset, nextOffset }, { partitionIndex }) => ({
+    partitionIndex,
+    highWatermark: nextOffset,
+    lastStableOffset: nextOffset,
+    logStartOffset: lowestOffset,
+    records: parts,
+  }),
+  failed: ({ errorCode }, { partitionIndex }) => ({
+    partitionIndex,
+    errorCode,
+  }),
+};
+
+/** Returns the route of Fetch. */
+export function fetchRoutes(context: KafkaContext): readonly Route[] {
+  return [
+    route(FETCH, (call, request) => fetchRecords(context, call, request)),
+  ];
+}
+
+async function fetchRecords(
+  context: KafkaContext,
+  call: KafkaCall,
+  request: RequestOf<typeof FETCH>,
+): Promise<FetchResponse> {
+  // An incremental fetch omits partitions that only its session would know.
+  if (request.sessionId !== 0 && request.sessionEpoch > 0) {
+    return { errorCode: KAFKA_ERROR.FETCH_SESSION_ID_NOT_FOUND };
+  }
+  const { topics } = request;
+  const outcomes = await settle(context.service.partitions.fetch(call, {
+    connection: call.connection,
+    reads: flattenPartitions(topics, (topic, entry) => ({
+      topic,
+      partition: entry.partitionIndex,
+      offset: entry.fetchOffset,
+      bytesMax: entry.partitionMaxBytes,
+    })),
+    bytesMin: request.minBytes,
+    bytesMax: request.maxBytes,
+    waitMaxMs: request.maxWaitMs,
+    encoder: ENCODER,
+  }));
+  if (isProglogError(outcomes, "overloaded")) {
+    return await throttle(context, call, outcomes);
+  }
+  const errorCodes = Array.isArray(outcomes)
+    ? READ_ERROR_CODES
+    : NODE_ERROR_CODES;
+  const format = { ...FORMAT, errorCodes };
+  return { topics: nestOutcomes(call, { topics, outcomes }, format) };
+}
+
+/**
+ * Returns the empty response with which Kafka throttles a consumer. It is also
+ * delayed, because not every client observes the throttle time.
+ */
+async function throttle(
+  { scheduler }: KafkaContext,
+  call: KafkaCall,
+  error: ProglogError,
+): Promise<FetchResponse> {
+  call.reject(error);
+  const retryAfterMs = Number(error.details["retry_after_ms"] ?? 0);
+  const delayMs = Math.min(retryAfterMs, THROTTLE_DELAY_MAX_MS);
+  await sleep(scheduler, delayMs, call.signal);
+  return { throttleTimeMs: Math.max(1, retryAfterMs - delayMs) };
+}

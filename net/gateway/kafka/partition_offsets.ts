@@ -1,0 +1,94 @@
+/** Serves ListOffsets and DeleteRecords. */
+import {
+  DELETE_RECORDS,
+  LIST_OFFSETS,
+} from "../../protocol/kafka/messages/records.ts";
+import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
+import type {
+  FoundOffset,
+  OffsetQuery,
+} from "../../service/partitions/partition_offsets.ts";
+import { NODE_ERROR_CODES, READ_ERROR_CODES } from "./fetch.ts";
+import { flattenPartitions, nestOutcomes, settle } from "./partition_lists.ts";
+import {
+  type KafkaCall,
+  type KafkaContext,
+  type Route,
+  route,
+} from "./route.ts";
+
+/** The timestamps of ListOffsets that do not denote a time. */
+const SPECIAL_TARGETS: ReadonlyMap<number, OffsetQuery["target"]> = new Map([
+  [-1, "latest"],
+  [-2, "earliest"],
+  [-3, "max"],
+]);
+
+/** The offset of DeleteRecords that denotes the end of the partition. */
+const HIGH_WATERMARK = -1;
+
+/** Returns the routes of ListOffsets and DeleteRecords. */
+export function partitionOffsetRoutes(context: KafkaContext): readonly Route[] {
+  return [
+    route(LIST_OFFSETS, (call, request) => listOffsets(context, call, request)),
+    route(
+      DELETE_RECORDS,
+      (call, request) => deleteRecords(context, call, request),
+    ),
+  ];
+}
+
+async function listOffsets(
+  { service }: KafkaContext,
+  call: KafkaCall,
+  { topics }: RequestOf<typeof LIST_OFFSETS>,
+): Promise<ResponseOf<typeof LIST_OFFSETS>> {
+  const queries = flattenPartitions(topics, (topic, entry) => ({
+    topic,
+    partition: entry.partitionIndex,
+    target: SPECIAL_TARGETS.get(entry.timestamp) ?? { timeMs: entry.timestamp },
+  }));
+  const outcomes = await settle<FoundOffset | undefined>(
+    service.partitions.findOffsets(call, queries),
+  );
+  return {
+    topics: nestOutcomes(call, { topics, outcomes }, {
+      errorCodes: Array.isArray(outcomes) ? READ_ERROR_CODES : NODE_ERROR_CODES,
+      succeeded: (found, { partitionIndex, maxNumOffsets }): object => ({
+        partitionIndex,
+        offset: found?.offset,
+        timestamp: found?.timeMs,
+        oldStyleOffsets: found && maxNumOffsets > 0 ? [found.offset] : [],
+      }),
+      failed: ({ errorCode }, { partitionIndex }) => ({
+        partitionIndex,
+        errorCode,
+      }),
+    }),
+  };
+}
+
+async function deleteRecords(
+  { service }: KafkaContext,
+  call: KafkaCall,
+  { topics }: RequestOf<typeof DELETE_RECORDS>,
+): Promise<ResponseOf<typeof DELETE_RECORDS>> {
+  const trims = flattenPartitions(topics, (topic, entry) => ({
+    topic,
+    partition: entry.partitionIndex,
+    before: entry.offset === HIGH_WATERMARK ? "end" as const : entry.offset,
+  }));
+  const outcomes = await settle<number>(service.partitions.trim(call, trims));
+  return {
+    topics: nestOutcomes(call, { topics, outcomes }, {
+      succeeded: (lowWatermark, { partitionIndex }): object => ({
+        partitionIndex,
+        lowWatermark,
+      }),
+      failed: ({ errorCode }, { partitionIndex }) => ({
+        partitionIndex,
+        errorCode,
+      }),
+    }),
+  };
+}

@@ -1,0 +1,165 @@
+/** Serves Produce and InitProducerId. */
+import { ProglogError } from "../../../core/errors.ts";
+import {
+  KAFKA_ERROR,
+  type KafkaErrorCode,
+} from "../../protocol/kafka/error_codes.ts";
+import {
+  INIT_PRODUCER_ID,
+  PRODUCE,
+} from "../../protocol/kafka/messages/records.ts";
+import { peekProducer } from "../../protocol/kafka/records/batch_producer.ts";
+import { decodeBatches } from "../../protocol/kafka/records/decode_batch.ts";
+import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
+import type {
+  WriteRequest,
+  Written,
+} from "../../service/partitions/write_partitions.ts";
+import { reportError } from "./errors.ts";
+import {
+  flattenPartitions,
+  nestOutcomes,
+  type Outcomes,
+  settle,
+} from "./partition_lists.ts";
+import {
+  type KafkaCall,
+  type KafkaContext,
+  type Route,
+  route,
+} from "./route.ts";
+
+/** Maximum size of the decompressed batches of one request. */
+const DECOMPRESSED_BYTES_MAX = 32 * 1024 * 1024;
+/** The values of `acks`: none, the leader, and all replicas. */
+const VALID_ACKS: readonly number[] = [0, 1, -1];
+
+type ProduceRequest = RequestOf<typeof PRODUCE>;
+type ProduceResponse = ResponseOf<typeof PRODUCE>;
+
+/** Returns the routes of the APIs that producers call. */
+export function produceRoutes(context: KafkaContext): readonly Route[] {
+  return [
+    route(PRODUCE, (call, request) => produce(context, call, request)),
+    route(
+      INIT_PRODUCER_ID,
+      (call, request) => initProducerId(context, call, request),
+    ),
+  ];
+}
+
+async function produce(
+  context: KafkaContext,
+  call: KafkaCall,
+  request: ProduceRequest,
+): Promise<ProduceResponse | undefined> {
+  const isAcknowledged = request.acks !== 0;
+  const outcomes = checkRequest(request) ??
+    await settle(context.service.partitions.write(call, {
+      connection: call.connection,
+      isAcknowledged,
+      writes: flattenPartitions(request.topics, (topic, entry) => ({
+        topic,
+        partition: entry.partitionIndex,
+        encoded: entry.records,
+        producer: peekProducer(entry.records),
+      })),
+      decode: createDecoder(context),
+    }));
+  const response = toResponse(call, request, outcomes);
+  if (isAcknowledged) return response;
+  // Closing the connection is the only way to make the producer refresh its metadata.
+  const failure = outcomes instanceof ProglogError
+    ? outcomes
+    : outcomes.find((outcome) => outcome instanceof ProglogError);
+  if (failure !== undefined) {
+    call.connection.close(`a produce with acks=0 failed: ${failure.message}`);
+  }
+  return undefined;
+}
+
+function checkRequest(
+  { acks, transactionalId }: ProduceRequest,
+): ProglogError | undefined {
+  if (!VALID_ACKS.includes(acks)) {
+    const message = `Invalid acks ${acks}: expected 0, 1 or -1`;
+    return rejection(KAFKA_ERROR.INVALID_REQUIRED_ACKS, message);
+  }
+  // Some clients send an empty ID instead of null.
+  return transactionalId ? transactionError() : undefined;
+}
+
+/** Returns the decoder for the batches of one request, which share a size limit. */
+function createDecoder(
+  { recordBytesMax }: KafkaContext,
+): WriteRequest["decode"] {
+  const budget = { remainingBytes: DECOMPRESSED_BYTES_MAX };
+  return (encoded, { timestampType }) => {
+    const keepsTimestamps = timestampType === "CreateTime";
+    const options = { recordBytesMax, budget, keepsTimestamps };
+    const decoded = decodeBatches(encoded, options);
+    if (!decoded.ok) return rejection(decoded.errorCode, decoded.message);
+    return decoded.isTransactional ? transactionError() : decoded;
+  };
+}
+
+function toResponse(
+  call: KafkaCall,
+  { topics }: ProduceRequest,
+  outcomes: Outcomes<Written>,
+): ProduceResponse {
+  type Partition = NonNullable<
+    NonNullable<ProduceResponse["topics"]>[number]["partitions"]
+  >[number];
+  return {
+    topics: nestOutcomes(call, { topics, outcomes }, {
+      errorCodes: { invalid_argument: KAFKA_ERROR.INVALID_RECORD },
+      succeeded: (written, { partitionIndex }): Partition => ({
+        partitionIndex,
+        baseOffset: written.offset,
+        logAppendTimeMs: written.appendTimeMs,
+        logStartOffset: written.lowestOffset,
+      }),
+      failed: (fields, { partitionIndex }, { details }): Partition => ({
+        partitionIndex,
+        errorCode: Number(details["kafka_error_code"] ?? fields.errorCode),
+        errorMessage: fields.errorMessage,
+      }),
+    }),
+  };
+}
+
+/** Returns an error that the response reports with a specific Kafka code. */
+function rejection(code: KafkaErrorCode, message: string): ProglogError {
+  return new ProglogError("invalid_argument", message, {
+    details: { kafka_error_code: code },
+  });
+}
+
+/** Returns the error for a transaction. Clients do not retry its code. */
+function transactionError(): ProglogError {
+  return rejection(
+    KAFKA_ERROR.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+    "Transactions are not supported",
+  );
+}
+
+/** Issues a new ID in epoch 0, even to a producer that has one, as Kafka does. */
+async function initProducerId(
+  { service, random }: KafkaContext,
+  call: KafkaCall,
+  { transactionalId }: RequestOf<typeof INIT_PRODUCER_ID>,
+): Promise<ResponseOf<typeof INIT_PRODUCER_ID>> {
+  if (transactionalId) {
+    call.reject(transactionError());
+    return { errorCode: KAFKA_ERROR.TRANSACTIONAL_ID_AUTHORIZATION_FAILED };
+  }
+  try {
+    const producerId = await service.partitions.issueProducerId(call, random);
+    return { producerId, producerEpoch: 0 };
+  } catch (error) {
+    reportError(call, error);
+    // Rate limits and fencing are transient, and every client retries this code.
+    return { errorCode: KAFKA_ERROR.COORDINATOR_LOAD_IN_PROGRESS };
+  }
+}

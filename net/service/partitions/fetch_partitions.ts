@@ -1,0 +1,283 @@
+/** Reads several partitions on the leader, and waits for records if necessary. */
+import { isCold } from "../../../core/cold_read.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
+import { offsetAfter } from "../../../core/log/batch_offsets.ts";
+import type { Group } from "../group.ts";
+import type { Call } from "../types.ts";
+import {
+  confirmState,
+  type Outcome,
+  outOfRangeError,
+  PartitionLookup,
+  type PartitionName,
+} from "./partition_lookup.ts";
+import {
+  type FetchHistory,
+  hasRecords,
+  type PartitionCursor,
+  probeRecords,
+  ReadPass,
+  type RecordEncoder,
+} from "./read_pass.ts";
+import type { WorkMeter } from "./work_meter.ts";
+
+/** Maximum size of the records in a response, unless the first one is larger. */
+export const FETCH_BYTES_MAX = 8 * 1024 * 1024;
+/** Maximum time that a fetch waits for records. */
+const FETCH_WAIT_MAX_MS = 300_000;
+/**
+ * The time that a fetch waits for storage if it would otherwise be empty, even
+ * if the caller asked for less.
+ */
+const LOAD_WAIT_MS = 500;
+/** How long and how often a fetch delays other partitions for a cold one. */
+const WARM_UP = { waitMs: 100, intervalMs: 1_000 };
+
+/** The position and the limit of a read of one partition. */
+export interface PartitionRead extends PartitionName {
+  readonly offset: number;
+  readonly bytesMax: number;
+}
+
+/** A request to read partitions. Its sizes refer to the encoded records. */
+export interface FetchPartitionsRequest {
+  /** The connection. Its fetches take turns among the partitions. */
+  readonly connection: object;
+  readonly reads: readonly PartitionRead[];
+  /** The size below which the fetch waits, for up to `waitMaxMs`. */
+  readonly bytesMin: number;
+  readonly bytesMax: number;
+  readonly waitMaxMs: number;
+  readonly encoder: RecordEncoder;
+}
+
+/** The records and the bounds of one partition. */
+export interface Fetched {
+  readonly parts: readonly Uint8Array[];
+  readonly lowestOffset: number;
+  readonly nextOffset: number;
+}
+
+/** A fetch and its dependencies. */
+export interface FetchTask {
+  readonly group: Group;
+  readonly call: Call;
+  readonly request: FetchPartitionsRequest;
+  readonly history: FetchHistory;
+  readonly meter: WorkMeter;
+}
+
+/** The partitions of a request in the current state. */
+interface Opened {
+  /** One element per read of the request. */
+  readonly outcomes: readonly Outcome<PartitionCursor>[];
+  /** The elements of `outcomes` that are not errors. */
+  readonly cursors: readonly PartitionCursor[];
+  /** Whether a partition or an offset was not found. */
+  readonly hasMissed: boolean;
+}
+
+/** One fetch. After every wait, it authorizes and looks up its partitions again. */
+export class PartitionFetch {
+  readonly #task: FetchTask;
+  readonly #startMs: number;
+  readonly #deadlineMs: number;
+  #isStateConfirmed = false;
+
+  constructor(task: FetchTask) {
+    this.#task = task;
+    this.#startMs = this.#nowMs;
+    this.#deadlineMs = this.#startMs +
+      Math.min(task.request.waitMaxMs, FETCH_WAIT_MAX_MS);
+  }
+
+  /** Resolves to one outcome per read. Rejects with `not_leader` or `cancelled`. */
+  async run(): Promise<Outcome<Fetched>[]> {
+    const { group, call, request } = this.#task;
+    const bytesMax = Math.max(0, Math.min(request.bytesMax, FETCH_BYTES_MAX));
+    for (;;) {
+      if (call.isClosed) {
+        throw new ProglogError("cancelled", "The fetch was cancelled");
+      }
+      if (group.tenure.confirmed === undefined) await group.tenure.confirm();
+      const reservation = await call.reserveResponse?.(bytesMax);
+      let step: Outcome<Fetched>[] | Promise<void>;
+      try {
+        step = this.#step(reservation?.bytes ?? bytesMax);
+      } finally {
+        reservation?.release();
+      }
+      if (Array.isArray(step)) return step;
+      await step;
+    }
+  }
+
+  /** Returns the response, or a promise for the time of the next step. */
+  #step(bytesMax: number): Outcome<Fetched>[] | Promise<void> {
+    const { group, meter } = this.#task;
+    const opened = this.#open();
+    return this.#confirmMisses(opened) ?? this.#warmUp(opened) ??
+      meter.yieldIfDue(group.catchUpPacer) ?? this.#attempt(opened, bytesMax);
+  }
+
+  get #nowMs(): number {
+    return this.#task.group.consumers.clock.monotonicMs();
+  }
+
+  #open(): Opened {
+    const { group, call, request } = this.#task;
+    const lookup = new PartitionLookup(group, call, "consume");
+    const cursors: PartitionCursor[] = [];
+    let rangeError: ProglogError | undefined;
+    const outcomes = request.reads.map((read) => {
+      const partition = lookup.find(read);
+      if (partition instanceof ProglogError) return partition;
+      const { offset, bytesMax } = read;
+      const { log } = partition;
+      if (offset < log.lowestOffset || offset > log.nextOffset) {
+        return rangeError ??= outOfRangeError(log, offset);
+      }
+      const cursor = {
+        partition,
+        offset,
+        bytesMax,
+        parts: [],
+        error: undefined,
+      };
+      cursors.push(cursor);
+      return cursor;
+    });
+    const hasMissed = lookup.hasMissed || rangeError !== undefined;
+    return { outcomes, cursors, hasMissed };
+  }
+
+  /** Passes a barrier before a miss is reported, since it makes consumers reset. */
+  #confirmMisses({ hasMissed }: Opened): Promise<void> | undefined {
+    if (!hasMissed || this.#isStateConfirmed) return undefined;
+    this.#isStateConfirmed = true;
+    return confirmState(this.#task.group, this.#task.call);
+  }
+
+  /**
+   * Occasionally waits for a partition that stays cold. Its data could otherwise
+   * leave the cache between any two fetches that other partitions fill.
+   */
+  #warmUp({ cursors }: Opened): Promise<void> | undefined {
+    const { history } = this.#task;
+    if (history.coldSinceMs.size === 0) return undefined;
+    const nowMs = this.#nowMs;
+    const dueMs = nowMs - WARM_UP.intervalMs;
+    if (history.warmedAtMs > dueMs) return undefined;
+    const cursor = cursors.find(({ partition }) =>
+      (history.coldSinceMs.get(partition.logId) ?? nowMs) <= dueMs
+    );
+    if (cursor === undefined || !hasRecords(cursor)) return undefined;
+    history.warmedAtMs = nowMs;
+    history.starvedLogId = cursor.partition.logId;
+    const read = probeRecords(cursor, cursor.bytesMax);
+    if (!isCold(read)) return undefined;
+    const untilMs = nowMs + WARM_UP.waitMs;
+    return this.#wait({ cursors: [], loads: [read.cold], untilMs });
+  }
+
+  /** Reads the partitions. Waits instead of responding if there is too little. */
+  #attempt(
+    { outcomes, cursors }: Opened,
+    bytesMax: number,
+  ): Outcome<Fetched>[] | Promise<void> {
+    const { encoder, bytesMin } = this.#task.request;
+    const pass = new ReadPass({ ...this.#task, encoder, bytesMax });
+    pass.run(cursors);
+    const { bytes, loads } = pass;
+    const awaitsStorage = bytes === 0 && loads.length > 0;
+    const untilMs = awaitsStorage
+      ? Math.max(this.#deadlineMs, this.#startMs + LOAD_WAIT_MS)
+      : this.#deadlineMs;
+    const isComplete = cursors.length < outcomes.length ||
+      cursors.length === 0 || pass.isLimited ||
+      (bytes >= bytesMin && !awaitsStorage) || this.#nowMs >= untilMs ||
+      cursors.some(({ error }) => error !== undefined);
+    if (isComplete) return outcomes.map(toFetched);
+    if (bytes > 0) { for (const { parts } of cursors) parts.length = 0; }
+    return bytes === 0 || loads.length > 0
+      ? this.#wait({ cursors, loads, untilMs })
+      : this.#accumulate(
+        cursors,
+        Math.max(1, Math.min(bytesMin, bytesMax) - bytes),
+      );
+  }
+
+  /**
+   * Waits until about `missingBytes` more have been appended. It measures only
+   * the new records, so that the cost is linear in their number.
+   */
+  async #accumulate(
+    cursors: readonly PartitionCursor[],
+    missingBytes: number,
+  ): Promise<void> {
+    const { group: { replica, tenure }, call, meter } = this.#task;
+    const { nameChangeCount } = replica.logs;
+    const untilMs = this.#deadlineMs;
+    while (missingBytes > 0 && this.#nowMs < untilMs) {
+      if (!cursors.some(hasRecords)) {
+        await this.#wait({ cursors, loads: [], untilMs });
+      }
+      if (call.isClosed || tenure.confirmed === undefined) return;
+      if (replica.logs.nameChangeCount !== nameChangeCount) return;
+      for (const cursor of cursors) {
+        if (missingBytes <= 0 || !hasRecords(cursor)) continue;
+        const batch = probeRecords(cursor, missingBytes);
+        if (batch instanceof ProglogError || isCold(batch)) return;
+        const bytes = batch.buffer.length - batch.recordsStart;
+        meter.charge(bytes);
+        missingBytes -= bytes;
+        cursor.offset = offsetAfter(batch);
+      }
+    }
+  }
+
+  /**
+   * Resolves when one of the partitions grows, a log is deleted, a load ends, the
+   * leadership or the call ends, or at `untilMs`.
+   */
+  #wait({ cursors, loads, untilMs }: {
+    readonly cursors: readonly PartitionCursor[];
+    readonly loads: readonly Promise<void>[];
+    readonly untilMs: number;
+  }): Promise<void> {
+    const { group: { replica, tenure, consumers }, call } = this.#task;
+    const tenureSignal = tenure.confirmed;
+    if (tenureSignal === undefined || call.isClosed) return Promise.resolve();
+    const logIds = new Set<LogId>();
+    for (const { partition } of cursors) logIds.add(partition.logId);
+    const { nameChangeCount } = replica.logs;
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        cancelTimer();
+        stopWatching();
+        tenureSignal.removeEventListener("abort", wake);
+        call.signal.removeEventListener("abort", wake);
+        resolve();
+      };
+      const delayMs = Math.max(1, Math.ceil(untilMs - this.#nowMs));
+      const cancelTimer = consumers.scheduler.after(delayMs, wake);
+      const stopWatching = replica.watchCommits((changed) => {
+        const isAffected = changed === undefined ||
+          replica.logs.nameChangeCount !== nameChangeCount ||
+          !logIds.isDisjointFrom(changed);
+        if (isAffected) wake();
+      });
+      tenureSignal.addEventListener("abort", wake);
+      call.signal.addEventListener("abort", wake);
+      for (const load of loads) void load.then(wake);
+    });
+  }
+}
+
+function toFetched(outcome: Outcome<PartitionCursor>): Outcome<Fetched> {
+  if (outcome instanceof ProglogError) return outcome;
+  const { error, parts, partition: { log } } = outcome;
+  return error ??
+    { parts, lowestOffset: log.lowestOffset, nextOffset: log.nextOffset };
+}

@@ -1,0 +1,133 @@
+/** Authorizes the partitions of a request, and finds their logs on the leader. */
+import type { Action } from "../../../core/actions.ts";
+import type { Topic, TopicSettings } from "../../../core/cluster/topics.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
+import { isLogName, quoteName } from "../../../core/names.ts";
+import { logNameBarrier, possiblyHiddenLogError } from "../barriers.ts";
+import type { Group } from "../group.ts";
+import type { ServedLog } from "../replica.ts";
+import type { Call } from "../types.ts";
+
+/** A partition as a request names it. */
+export interface PartitionName {
+  readonly topic: string;
+  readonly partition: number;
+}
+
+/** A partition that exists and that the caller may access. */
+export interface Partition {
+  readonly logId: LogId;
+  readonly log: ServedLog;
+  readonly settings: TopicSettings;
+}
+
+/** The result for one partition. A request can fail for some and succeed for others. */
+export type Outcome<T> = T | ProglogError;
+
+/** Returns a `ProglogError` as a value, and rethrows anything else. */
+export function toFailure(error: unknown): ProglogError {
+  if (isProglogError(error)) return error;
+  throw error;
+}
+
+/**
+ * Looks up partitions in the local state. The policy's object is the name of the
+ * topic. It caches the last topic, so it must not be kept across a wait.
+ */
+export class PartitionLookup {
+  readonly #group: Group;
+  readonly #call: Call;
+  readonly #action: Action;
+  #name: string | undefined;
+  #topic: Outcome<Topic> | undefined;
+  #notFoundError: ProglogError | undefined;
+
+  constructor(group: Group, call: Call, action: Action) {
+    this.#group = group;
+    this.#call = call;
+    this.#action = action;
+  }
+
+  /** Whether a lookup has failed with `not_found`, which needs `confirmState`. */
+  get hasMissed(): boolean {
+    return this.#notFoundError !== undefined;
+  }
+
+  /** Returns a partition, or the reason why the caller cannot access it. */
+  find({ topic: name, partition }: PartitionName): Outcome<Partition> {
+    if (name !== this.#name) {
+      this.#name = name;
+      this.#topic = this.#findTopic(name);
+    }
+    const topic = this.#topic;
+    if (topic instanceof ProglogError) return topic;
+    const logId = topic?.logIds[partition];
+    if (topic === undefined || logId === undefined) return this.#miss(name);
+    const log = this.#group.replica.logById(logId);
+    return { logId, log, settings: topic.settings };
+  }
+
+  #findTopic(name: string): Outcome<Topic> | undefined {
+    if (!isLogName(name)) return undefined;
+    const { guard, replica } = this.#group;
+    try {
+      guard.authorize(this.#call.peer, name, this.#action);
+    } catch (error) {
+      return toFailure(error);
+    }
+    return replica.topics.find(name);
+  }
+
+  /** Returns one error for all misses, because a request may have very many. */
+  #miss(name: string): ProglogError {
+    return this.#notFoundError ??= this.#group.replica.isSkippingCommands
+      ? possiblyHiddenLogError(quoteName(name))
+      : new ProglogError("not_found", "The topic or partition does not exist");
+  }
+}
+
+/**
+ * Resolves when this node has applied everything that was committed before the
+ * call, and still leads. It must precede a response that a partition or an offset
+ * does not exist. Rejects with `not_leader`.
+ */
+export async function confirmState(group: Group, call: Call): Promise<void> {
+  try {
+    await logNameBarrier(group, call.signal);
+  } catch (error) {
+    const cause = toFailure(error);
+    const options = { outcome: "not_done", cause } as const;
+    throw new ProglogError("not_leader", cause.message, options);
+  }
+  await group.tenure.confirm();
+}
+
+/**
+ * Returns the partitions of a request, after a barrier if one is unknown. Rejects
+ * with `not_leader`.
+ */
+export async function findPartitions(
+  group: Group,
+  call: Call,
+  { action, names }: {
+    readonly action: Action;
+    readonly names: readonly PartitionName[];
+  },
+): Promise<Outcome<Partition>[]> {
+  if (group.tenure.confirmed === undefined) await group.tenure.confirm();
+  const lookup = new PartitionLookup(group, call, action);
+  const partitions = names.map((name) => lookup.find(name));
+  if (!lookup.hasMissed) return partitions;
+  await confirmState(group, call);
+  const confirmed = new PartitionLookup(group, call, action);
+  return names.map((name) => confirmed.find(name));
+}
+
+/** Returns the error for an offset outside a log. */
+export function outOfRangeError(log: ServedLog, offset: number): ProglogError {
+  return new ProglogError(
+    "offset_out_of_range",
+    `Offset ${offset} is out of range: the partition starts at ${log.lowestOffset} and its next offset is ${log.nextOffset}`,
+  );
+}

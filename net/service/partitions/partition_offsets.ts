@@ -1,0 +1,124 @@
+/** Finds offsets in partitions, and deletes the records before an offset. */
+import { ProglogError } from "../../../core/errors.ts";
+import { offset } from "../../../core/ids.ts";
+import type { Group } from "../group.ts";
+import { findByRecordTime } from "../records/record_time_search.ts";
+import type { Call } from "../types.ts";
+import {
+  confirmState,
+  findPartitions,
+  type Outcome,
+  outOfRangeError,
+  type Partition,
+  PartitionLookup,
+  type PartitionName,
+  toFailure,
+} from "./partition_lookup.ts";
+
+/** A request for an offset of a partition. */
+export interface OffsetQuery extends PartitionName {
+  /**
+   * The start or the end of the partition, the record with the highest time, or
+   * the first record whose own time is at least `timeMs`.
+   */
+  readonly target: "earliest" | "latest" | "max" | { readonly timeMs: number };
+}
+
+/** An offset and, after a search by time, the time of its record. */
+export interface FoundOffset {
+  readonly offset: number;
+  readonly timeMs?: number;
+}
+
+/**
+ * Resolves to one outcome per query, which is undefined if no record matches.
+ * Rejects with `not_leader`.
+ */
+export async function findOffsets(
+  group: Group,
+  call: Call,
+  queries: readonly OffsetQuery[],
+): Promise<Outcome<FoundOffset | undefined>[]> {
+  // A deposed leader would report a stale end, from which a consumer would start.
+  await confirmState(group, call);
+  const outcomes: Outcome<FoundOffset | undefined>[] = [];
+  let lookup = new PartitionLookup(group, call, "consume");
+  for (const query of queries) {
+    const partition = lookup.find(query);
+    const { target } = query;
+    if (partition instanceof ProglogError) outcomes.push(partition);
+    else if (target === "earliest") {
+      outcomes.push({ offset: partition.log.lowestOffset });
+    } else if (target === "latest") {
+      outcomes.push({ offset: partition.log.nextOffset });
+    } else {
+      await group.consumers.timeSlicer.yieldIfDue();
+      const found = await findByRecordTime(group, partition.log, call, target)
+        .catch(toFailure);
+      lookup = new PartitionLookup(group, call, "consume");
+      const current = lookup.find(query);
+      outcomes.push(current instanceof ProglogError ? current : found);
+    }
+  }
+  return outcomes;
+}
+
+/** A request to delete the oldest records of a partition. */
+export interface PartitionTrim extends PartitionName {
+  readonly before: number | "end";
+}
+
+/** The trim of one partition, with the fields that the audit log shows. */
+export interface LogTrim {
+  readonly log: string;
+  readonly beforeOffset: number;
+  readonly partition: Partition;
+}
+
+/** Maximum number of trims of one request that are in flight. */
+const CONCURRENT_TRIMS_MAX = 64;
+
+/**
+ * Authorizes trims and passes each to `trim`. Resolves to the new start of each
+ * partition. Rejects with `not_leader`.
+ */
+export async function trimPartitions(
+  group: Group,
+  call: Call,
+  { trims, trim }: {
+    readonly trims: readonly PartitionTrim[];
+    readonly trim: (call: Call, request: LogTrim) => Promise<number>;
+  },
+): Promise<Outcome<number>[]> {
+  await confirmState(group, call);
+  const outcomes: Outcome<number>[] = [];
+  while (outcomes.length < trims.length && !call.isClosed) {
+    await group.consumers.timeSlicer.yieldIfDue();
+    const start = outcomes.length;
+    const names = trims.slice(start, start + CONCURRENT_TRIMS_MAX);
+    const query = { action: "admin", names } as const;
+    const partitions = await findPartitions(group, call, query);
+    const results = names.map(({ topic, before }, index) => {
+      const partition = partitions[index]!;
+      if (partition instanceof ProglogError) return partition;
+      const log = group.replica.logs.findName(partition.logId) ?? topic;
+      const beforeOffset = before === "end" ? partition.log.nextOffset : before;
+      if (beforeOffset < 0 || !Number.isSafeInteger(beforeOffset)) {
+        return outOfRangeError(partition.log, beforeOffset);
+      }
+      return trim(call, { log, beforeOffset, partition }).catch(toFailure);
+    });
+    outcomes.push(...await Promise.all(results));
+  }
+  if (outcomes.length === trims.length) return outcomes;
+  throw new ProglogError("cancelled", "The request was cancelled");
+}
+
+/** Commits a trim, and resolves to the new start of the partition. */
+export async function trimLog(
+  { partition: { log }, beforeOffset }: LogTrim,
+): Promise<number> {
+  if (beforeOffset > log.nextOffset) throw outOfRangeError(log, beforeOffset);
+  if (beforeOffset > log.lowestOffset) await log.trim(offset(beforeOffset));
+  return log.lowestOffset;
+}

@@ -1,0 +1,137 @@
+/**
+ * The operations on the partitions of topics. Only the leader serves them: they
+ * are not forwarded, and reject with `not_leader` elsewhere. Each resolves to one
+ * outcome per partition, in the order of the request.
+ */
+import type { Random } from "../../../core/env.ts";
+import { withOutcome } from "../../../core/errors.ts";
+import { Log } from "../../rpc/gen/log/v1/log_pb.ts";
+import { Admin } from "../../rpc/gen/proglog/v1/admin_pb.ts";
+import { always, type Dispatcher, type UnaryOperation } from "../dispatcher.ts";
+import type { Group } from "../group.ts";
+import { ANY_LOG } from "../node.ts";
+import {
+  type Fetched,
+  type FetchPartitionsRequest,
+  PartitionFetch,
+} from "./fetch_partitions.ts";
+import { type Outcome, toFailure } from "./partition_lookup.ts";
+import {
+  findOffsets,
+  type FoundOffset,
+  type LogTrim,
+  type OffsetQuery,
+  type PartitionTrim,
+  trimLog,
+  trimPartitions,
+} from "./partition_offsets.ts";
+import { issueProducerId } from "./producer_ids.ts";
+import { FetchHistory } from "./read_pass.ts";
+import { WorkMeter } from "./work_meter.ts";
+import { WriteLane } from "./write_lane.ts";
+import {
+  type PendingWrite,
+  proposeWrites,
+  type WriteRequest,
+  type WriteTask,
+  type Written,
+} from "./write_partitions.ts";
+
+/** The operations on partitions. */
+export interface PartitionOperations {
+  /** Appends batches and waits for their commit. If it rejects, none was appended. */
+  readonly write: UnaryOperation<WriteRequest, Outcome<Written>[]>;
+  readonly fetch: UnaryOperation<FetchPartitionsRequest, Outcome<Fetched>[]>;
+  readonly findOffsets: UnaryOperation<
+    readonly OffsetQuery[],
+    Outcome<FoundOffset | undefined>[]
+  >;
+  /** Deletes the oldest records, and resolves to the new start offsets. */
+  readonly trim: UnaryOperation<readonly PartitionTrim[], Outcome<number>[]>;
+  /** Issues the ID of an idempotent producer, on any node. It grants no access. */
+  readonly issueProducerId: UnaryOperation<Random, bigint>;
+}
+
+const WRITE_SPEC = { method: Log.method.produce, servesRecords: true };
+const READ_SPEC = { method: Log.method.consume, servesRecords: true };
+
+/** Returns the operations on partitions. */
+export function partitionOperations(
+  dispatcher: Dispatcher,
+): PartitionOperations {
+  const getGroup = (): Group => dispatcher.node.groupFor(ANY_LOG);
+  const trim = dispatcher.unary(
+    { method: Admin.method.trim, isUnlimited: true, isAudited: always },
+    (_call, request: LogTrim) => trimLog(request),
+  );
+  return {
+    write: writeOperation(dispatcher),
+    fetch: fetchOperation(dispatcher),
+    findOffsets: dispatcher.unary(
+      READ_SPEC,
+      (call, queries) => findOffsets(getGroup(), call, queries),
+    ),
+    trim: (call, trims) => trimPartitions(getGroup(), call, { trims, trim }),
+    issueProducerId: dispatcher.unary(
+      WRITE_SPEC,
+      (_call, random) => issueProducerId(getGroup().consumers.clock, random),
+    ),
+  };
+}
+
+/**
+ * Returns the write operation. A request holds the lock of its connection from
+ * before the rate limit until its batches are proposed, so no wait reorders them.
+ */
+function writeOperation(dispatcher: Dispatcher): PartitionOperations["write"] {
+  const lanes = new WeakMap<object, WriteLane>();
+  const meter = new WorkMeter();
+  const propose = dispatcher.unary<WriteTask, PendingWrite[]>(
+    { ...WRITE_SPEC, requestBytes: writtenBytes },
+    (_call, task) => proposeWrites(task),
+  );
+  return async (call, request) => {
+    const group = dispatcher.node.groupFor(ANY_LOG);
+    const lane = lanes.get(request.connection) ?? new WriteLane();
+    lanes.set(request.connection, lane);
+    const turn = lane.lock();
+    if (turn !== undefined) await turn;
+    let pending: PendingWrite[];
+    try {
+      pending = await propose(call, { group, call, request, lane, meter });
+    } catch (error) {
+      for (const write of request.writes) lane.markRejected(write);
+      throw withOutcome(toFailure(error), "not_done");
+    } finally {
+      lane.unlock();
+    }
+    return await Promise.all(pending);
+  };
+}
+
+function fetchOperation(dispatcher: Dispatcher): PartitionOperations["fetch"] {
+  const histories = new WeakMap<object, FetchHistory>();
+  const meter = new WorkMeter();
+  return dispatcher.unary<FetchPartitionsRequest, Outcome<Fetched>[]>(
+    { ...READ_SPEC, responseBytes: fetchedBytes },
+    (call, request) => {
+      const group = dispatcher.node.groupFor(ANY_LOG);
+      const history = histories.get(request.connection) ?? new FetchHistory();
+      histories.set(request.connection, history);
+      return new PartitionFetch({ group, call, request, history, meter }).run();
+    },
+  );
+}
+
+function writtenBytes({ request }: WriteTask): number {
+  return request.writes.reduce((sum, { encoded }) => sum + encoded.length, 0);
+}
+
+function fetchedBytes(outcomes: readonly Outcome<Fetched>[]): number {
+  let bytes = 0;
+  for (const outcome of outcomes) {
+    if (!("parts" in outcome)) continue;
+    for (const part of outcome.parts) bytes += part.length;
+  }
+  return bytes;
+}

@@ -1,0 +1,232 @@
+/**
+ * Reads the available records of several partitions into one response. A pass is
+ * synchronous, so a fetch holds no records while it waits.
+ */
+import type { TopicSettings } from "../../../core/cluster/topics.ts";
+import { type Cold, isCold } from "../../../core/cold_read.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import { type LogId, offset } from "../../../core/ids.ts";
+import { CONSUME_BATCH_BYTES_MAX } from "../../../core/limits.ts";
+import { offsetAfter } from "../../../core/log/batch_offsets.ts";
+import type { Group } from "../group.ts";
+import { limitChunk } from "../records/gaps.ts";
+import type { ServedLog } from "../replica.ts";
+import type { RecordBatch } from "../types.ts";
+import { type Outcome, type Partition, toFailure } from "./partition_lookup.ts";
+import type { WorkMeter } from "./work_meter.ts";
+
+/** The time after which a partition whose reads stay cold reports an error. */
+const STALL_MAX_MS = 10_000;
+/** Number of cold partitions after which a pass starts no more reads of packs. */
+const COLD_READS_MAX = 16;
+/** The part of a limit that is read, which leaves room for the encoding to grow. */
+const READ_FRACTION = 7 / 8;
+
+/** Converts stored records to the encoding of a protocol. */
+export interface RecordEncoder {
+  encodeBatch(batch: RecordBatch, settings: TopicSettings): Uint8Array;
+  /** Encodes a range of offsets without records, which the reader must skip. */
+  encodeGap(gap: { fromOffset: number; endOffset: number }): Uint8Array;
+}
+
+/** The progress of a fetch in one partition. */
+export interface PartitionCursor {
+  readonly partition: Partition;
+  /** Maximum size of `parts`. */
+  readonly bytesMax: number;
+  /** The next offset to read. */
+  offset: number;
+  /** The encoded records. */
+  readonly parts: Uint8Array[];
+  error: ProglogError | undefined;
+}
+
+/** What the fetches of one connection remember. */
+export class FetchHistory {
+  /** The first partition that the last response had no room for. */
+  starvedLogId: LogId | undefined;
+  /** The partitions that were cold in the last pass, and since when. */
+  coldSinceMs: ReadonlyMap<LogId, number> = new Map();
+  /** When a fetch last waited for those partitions before reading others. */
+  warmedAtMs = -Infinity;
+}
+
+/** The dependencies and the limit of a `ReadPass`. */
+export interface ReadPassOptions {
+  readonly group: Group;
+  readonly meter: WorkMeter;
+  readonly encoder: RecordEncoder;
+  readonly history: FetchHistory;
+  readonly bytesMax: number;
+}
+
+/**
+ * One attempt to fill a response. It observes the limits of the response and of
+ * each partition, except that the first record may exceed both.
+ */
+export class ReadPass {
+  /** The size of the encoded records. */
+  bytes = 0;
+  /** Whether a limit kept available records out of the response. */
+  isLimited = false;
+  /** The loads that cold partitions wait for. */
+  readonly loads: Promise<void>[] = [];
+  readonly #options: ReadPassOptions;
+  readonly #coldSinceMs = new Map<LogId, number>();
+  #starvedLogId: LogId | undefined;
+  #isFull = false;
+
+  constructor(options: ReadPassOptions) {
+    this.#options = options;
+  }
+
+  /** Reads the partitions, starting with the one that was last left out. */
+  run(cursors: readonly PartitionCursor[]): void {
+    const { history } = this.#options;
+    const { starvedLogId } = history;
+    const first = starvedLogId === undefined ? 0 : Math.max(
+      0,
+      cursors.findIndex(({ partition }) => partition.logId === starvedLogId),
+    );
+    for (let step = 0; step < cursors.length; step++) {
+      const cursor = cursors[(first + step) % cursors.length]!;
+      if (hasRecords(cursor)) this.#visit(cursor);
+    }
+    history.starvedLogId = this.#starvedLogId;
+    history.coldSinceMs = this.#coldSinceMs;
+  }
+
+  #visit(cursor: PartitionCursor): void {
+    const { log, logId } = cursor.partition;
+    if (this.#isFull) return this.#leaveOut(logId);
+    if (
+      this.loads.length >= COLD_READS_MAX && cursor.offset < log.packedOffset
+    ) {
+      this.#starvedLogId ??= logId;
+      return;
+    }
+    const { group, meter } = this.#options;
+    const bytesBefore = this.bytes;
+    try {
+      this.#readPartition(cursor);
+    } catch (error) {
+      const failure = toFailure(error);
+      if (failure.code === "corrupt") log.repairDamage().catch(toFailure);
+      // The records before the failure are valid. The next fetch reports it.
+      if (cursor.parts.length === 0) cursor.error = failure;
+    }
+    meter.charge(this.bytes - bytesBefore);
+    if (this.bytes > 0 && meter.yieldIfDue(group.catchUpPacer)) {
+      this.#isFull = true;
+    }
+  }
+
+  #readPartition(cursor: PartitionCursor): void {
+    const { log, logId } = cursor.partition;
+    const responseRoom = this.#options.bytesMax - this.bytes;
+    const limit = Math.min(cursor.bytesMax, responseRoom);
+    const start = this.bytes;
+    do {
+      const room = limit - (this.bytes - start);
+      const batch = readRecords(log, cursor.offset, room * READ_FRACTION);
+      if (isCold(batch)) return this.#markCold(cursor, batch);
+      if (!this.#add(cursor, batch, room)) break;
+    } while (hasRecords(cursor) && this.bytes - start < limit / 2);
+    if (!hasRecords(cursor)) return;
+    this.isLimited = true;
+    this.#isFull = responseRoom <= cursor.bytesMax;
+    if (cursor.parts.length === 0) this.#leaveOut(logId);
+  }
+
+  /** Adds as much of a batch as fits. Returns whether all of it did. */
+  #add(cursor: PartitionCursor, batch: RecordBatch, room: number): boolean {
+    const { encoder } = this.#options;
+    const { settings } = cursor.partition;
+    const gap = { fromOffset: cursor.offset, endOffset: batch.baseOffset };
+    let kept = batch;
+    let encoded = batch.count === 0
+      ? encoder.encodeGap(gap)
+      : encoder.encodeBatch(batch, settings);
+    while (encoded.length > room && kept.count > 1) {
+      const count = kept.count * READ_FRACTION * room / encoded.length;
+      kept = limitChunk(kept, Math.max(1, Math.floor(count)));
+      encoded = encoder.encodeBatch(kept, settings);
+    }
+    if (encoded.length > room && this.bytes > 0) return false;
+    cursor.parts.push(encoded);
+    cursor.offset = offsetAfter(kept);
+    this.bytes += encoded.length;
+    return kept === batch;
+  }
+
+  #leaveOut(logId: LogId): void {
+    this.isLimited = true;
+    this.#starvedLogId ??= logId;
+  }
+
+  /** Records a cold read. Throws if the partition has been cold for too long. */
+  #markCold({ partition, parts }: PartitionCursor, { cold }: Cold): void {
+    if (parts.length > 0) {
+      this.isLimited = true;
+      return;
+    }
+    const { group, history } = this.#options;
+    const nowMs = group.consumers.clock.monotonicMs();
+    const sinceMs = history.coldSinceMs.get(partition.logId) ?? nowMs;
+    if (nowMs - sinceMs >= STALL_MAX_MS) {
+      throw new ProglogError(
+        "unavailable",
+        `Cannot read the partition: its storage has not responded for ${STALL_MAX_MS} ms`,
+        { outcome: "not_done" },
+      );
+    }
+    this.#coldSinceMs.set(partition.logId, sinceMs);
+    this.loads.push(cold);
+  }
+}
+
+/** Reports whether a partition has offsets that the fetch has not read. */
+export function hasRecords({ partition, offset }: PartitionCursor): boolean {
+  return offset < partition.log.nextOffset;
+}
+
+/**
+ * Reads at least one record at or after an offset within a log. The result is
+ * empty if the offset is in a gap, and then starts at the end of that gap.
+ */
+export function readRecords(
+  log: ServedLog,
+  from: number,
+  bytesMax: number,
+): RecordBatch | Cold {
+  const batch = log.read({
+    offset: offset(from),
+    endOffset: log.nextOffset,
+    bytesMax: Math.max(
+      1,
+      Math.min(Math.floor(bytesMax), CONSUME_BATCH_BYTES_MAX),
+    ),
+    headroomBytes: 0,
+    appendTimes: "all",
+    gaps: log.mayHaveGaps ? "span" : "stop",
+  });
+  if (isCold(batch)) return batch;
+  if (batch !== undefined && offsetAfter(batch) > from) return batch;
+  throw new ProglogError(
+    "unavailable",
+    `Cannot read offset ${from}: this node does not have the record`,
+    { outcome: "not_done" },
+  );
+}
+
+/** Like `readRecords` at a cursor, but returns an expected error as a value. */
+export function probeRecords(
+  { partition, offset }: PartitionCursor,
+  bytesMax: number,
+): Outcome<RecordBatch | Cold> {
+  try {
+    return readRecords(partition.log, offset, bytesMax);
+  } catch (error) {
+    return toFailure(error);
+  }
+}

@@ -1,0 +1,178 @@
+/** Appends one batch to each of several partitions, on the leader. */
+import { isCompacted } from "../../../core/cluster/compaction_settings.ts";
+import type {
+  Accepted,
+  ProducerRequest,
+} from "../../../core/cluster/proposal.ts";
+import type { TopicSettings } from "../../../core/cluster/topics.ts";
+import { isCold } from "../../../core/cold_read.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import type { Group } from "../group.ts";
+import { checkCompactedRecords } from "../records/compacted_records.ts";
+import { cancelledError, type ValidatedRecords } from "../records/produce.ts";
+import { readSingleRecord, type ServedLog } from "../replica.ts";
+import type { Call } from "../types.ts";
+import {
+  findPartitions,
+  type Outcome,
+  type Partition,
+  toFailure,
+} from "./partition_lookup.ts";
+import { getIssueTimeMs } from "./producer_ids.ts";
+import type { WorkMeter } from "./work_meter.ts";
+import type { AddressedBatch, WriteLane } from "./write_lane.ts";
+
+/** A batch in the encoding of its protocol. */
+export interface PartitionWrite extends AddressedBatch {
+  readonly encoded: Uint8Array;
+}
+
+/** A request to append batches. */
+export interface WriteRequest {
+  /** The connection. Its requests are appended in the order of the calls. */
+  readonly connection: object;
+  readonly writes: readonly PartitionWrite[];
+  /** Whether the caller waits for the result. If not, it may disconnect at once. */
+  readonly isAcknowledged: boolean;
+  /** Validates and converts a batch. It is called only for authorized writes. */
+  readonly decode: (
+    encoded: Uint8Array,
+    settings: TopicSettings,
+  ) => Outcome<ValidatedRecords>;
+}
+
+/** The position of an appended batch. */
+export interface Written {
+  readonly offset: number;
+  readonly lowestOffset: number;
+  /** The append time, if the topic uses it as the time of its records. */
+  readonly appendTimeMs: number | undefined;
+}
+
+/** The result of a write that may still be in flight. */
+export type PendingWrite = Outcome<Promise<Outcome<Written>>>;
+
+/** A request that holds the lock of its lane. */
+export interface WriteTask {
+  readonly group: Group;
+  readonly call: Call;
+  readonly request: WriteRequest;
+  readonly lane: WriteLane;
+  readonly meter: WorkMeter;
+}
+
+/**
+ * Proposes the batches of a request, and resolves without waiting for their
+ * commit. If it rejects, none was proposed.
+ */
+export async function proposeWrites(task: WriteTask): Promise<PendingWrite[]> {
+  const { group, call, request: { writes }, lane, meter } = task;
+  const query = { action: "produce", names: writes } as const;
+  const partitions = await findPartitions(group, call, query);
+  const results: PendingWrite[] = [];
+  for (const write of writes) {
+    for (let turn; (turn = meter.yieldIfDue(group.catchUpPacer));) await turn;
+    const partition = partitions[results.length]!;
+    const result = partition instanceof ProglogError
+      ? partition
+      : startWrite(task, write, partition);
+    if (result instanceof ProglogError) lane.markRejected(write);
+    results.push(result);
+  }
+  return results;
+}
+
+function startWrite(
+  task: WriteTask,
+  write: PartitionWrite,
+  partition: Partition,
+): PendingWrite {
+  const { group, call, request } = task;
+  if (request.isAcknowledged && call.isClosed) return cancelledError();
+  const { logs } = group.replica;
+  const name = logs.findName(partition.logId);
+  const logSettings = logs.settings(partition.logId);
+  if (name === undefined || logSettings === undefined) {
+    return new ProglogError("not_found", "The topic was deleted");
+  }
+  const decoded = decodeWrite(task, write, partition.settings);
+  if (decoded instanceof ProglogError) return decoded;
+  const error = isCompacted(logSettings)
+    ? checkCompactedRecords(group, name, decoded.records)
+    : undefined;
+  return error ?? group.producePauses.run(
+    name,
+    () => propose(task, write, { partition, decoded }),
+  );
+}
+
+function decodeWrite(
+  { request, meter }: WriteTask,
+  { encoded }: PartitionWrite,
+  settings: TopicSettings,
+): Outcome<ValidatedRecords> {
+  const decoded = encoded.length > settings.messageBytesMax
+    ? new ProglogError(
+      "too_large",
+      `Cannot append a batch of ${encoded.length} bytes: the limit of the topic is ${settings.messageBytesMax}`,
+    )
+    : request.decode(encoded, settings);
+  // A batch may have been decompressed before it failed, to an unknown size.
+  meter.charge(
+    decoded instanceof ProglogError ? Infinity : decoded.records.length,
+  );
+  return decoded;
+}
+
+function propose(
+  { group, lane }: WriteTask,
+  write: PartitionWrite,
+  { partition: { log, settings }, decoded }: {
+    readonly partition: Partition;
+    readonly decoded: ValidatedRecords;
+  },
+): Promise<Outcome<Written>> {
+  const { records, count } = decoded;
+  const producer = toProducerRequest(write, lane);
+  let isQueued = false;
+  const onQueued = (): void => void (isQueued = true);
+  const accepted = log.propose(
+    producer === undefined
+      ? { records, count, isImmutable: true }
+      : { records, count, isImmutable: true, producer, onQueued },
+  );
+  if (!isQueued) lane.markRejected(write);
+  return accepted.then(({ offset }: Accepted): Written => {
+    lane.markAppended(write);
+    const appendTimeMs = settings.timestampType === "LogAppendTime"
+      ? readAppendTimeMs(log, offset) ?? group.consumers.clock.wallMs()
+      : undefined;
+    return { offset, lowestOffset: log.lowestOffset, appendTimeMs };
+  }, toFailure);
+}
+
+function toProducerRequest(
+  write: PartitionWrite,
+  lane: WriteLane,
+): ProducerRequest | undefined {
+  if (write.producer === undefined) return undefined;
+  const { id, epoch, baseSequence } = write.producer;
+  // A batch that follows a rejected one must not become the producer's first.
+  const issuedAtMs = lane.followsRejection(write)
+    ? Infinity
+    : getIssueTimeMs(id);
+  const sequence = baseSequence + 1;
+  return { id, epoch, sequence, countsRecords: { issuedAtMs } };
+}
+
+/** Returns the append time of a record, unless it cannot be read at once. */
+function readAppendTimeMs(log: ServedLog, offset: number): number | undefined {
+  try {
+    const batch = readSingleRecord(log, offset);
+    return isCold(batch) ? undefined : batch?.appendTimeMs;
+  } catch (error) {
+    // The records are committed, so a failed read must not fail the write.
+    toFailure(error);
+    return undefined;
+  }
+}

@@ -1,0 +1,111 @@
+/** Tests the decompressors with concatenated, truncated and oversized input. */
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { gzipSync } from "node:zlib";
+import { compress as compressZstd } from "../../../../../net/os/zstd.ts";
+import { decompress } from "../../../../../net/protocol/kafka/records/decompress.ts";
+import { seededBytes } from "../../../../support/seed.ts";
+import { BATCHES, LZ4_LINKED_FRAME } from "./vectors.ts";
+
+const [GZIP, SNAPPY, LZ4, ZSTD] = [1, 2, 3, 4];
+const PLAIN = Buffer.from(BATCHES.none.subarray(61));
+const SKIPPABLE_FRAME = Buffer.from("532a4d1802000000abcd", "hex");
+
+function run(
+  codec: number,
+  input: Uint8Array,
+  remainingBytes = 2 ** 20,
+): Buffer {
+  return Buffer.from(decompress(codec, input, { remainingBytes }));
+}
+
+for (const [name, batch] of Object.entries(BATCHES)) {
+  if (name === "none") continue;
+  const codec = batch[22]!;
+  const input = batch.subarray(61);
+
+  Deno.test(`decompress() limits the output of ${name} to the budget`, () => {
+    const budget = { remainingBytes: 10_000 };
+    assert.deepEqual(Buffer.from(decompress(codec, input, budget)), PLAIN);
+    assert.ok(budget.remainingBytes <= 10_000 - PLAIN.length);
+    for (const remainingBytes of [0, PLAIN.length - 1]) {
+      assert.throws(() => run(codec, input, remainingBytes), { errorCode: 10 });
+    }
+  });
+
+  Deno.test(`decompress() rejects truncated ${name}`, () => {
+    // A snappy-java stream has no end marker, so it may end after any block.
+    const validEnds = name === "snappyJava"
+      ? [16, 20 + Buffer.from(input).readInt32BE(16)]
+      : [];
+    for (let end = 1; end < input.length; end++) {
+      if (validEnds.includes(end)) continue;
+      assert.throws(
+        () => run(codec, input.subarray(0, end)),
+        { errorCode: 87 },
+        `${end} bytes`,
+      );
+    }
+  });
+
+  if (name === "snappyRaw") continue;
+  Deno.test(`decompress() reads concatenated frames of ${name}`, () => {
+    const between = codec === LZ4 || codec === ZSTD ? [SKIPPABLE_FRAME] : [];
+    const frames = Buffer.concat([input, ...between, input]);
+    assert.deepEqual(run(codec, frames), Buffer.concat([PLAIN, PLAIN]));
+  });
+}
+
+Deno.test("decompress() reads linked LZ4 blocks with checksums", () => {
+  assert.equal(
+    run(LZ4, LZ4_LINKED_FRAME).toString(),
+    "0123456789".repeat(7000),
+  );
+});
+
+Deno.test("decompress() reads an uncompressed LZ4 block", () => {
+  const frame = Buffer.from(
+    "04224d18604082" + "020000806869" + "00000000",
+    "hex",
+  );
+  assert.equal(run(LZ4, frame).toString(), "hi");
+});
+
+Deno.test("decompress() reads raw, run-length and compressed zstd blocks", async () => {
+  const plain = Buffer.concat([
+    seededBytes(2 ** 17),
+    Buffer.alloc(2 ** 17),
+    Buffer.alloc(2 ** 17, "abc"),
+  ]);
+  assert.ok(run(ZSTD, await compressZstd(plain)).equals(plain));
+});
+
+Deno.test("decompress() exhausts the budget when the output is too large", async () => {
+  const zeros = new Uint8Array(2 ** 21);
+  const rows = [
+    [GZIP, gzipSync(zeros)],
+    [SNAPPY, Buffer.from("ffffffff0f00", "hex")],
+    [LZ4, LZ4_LINKED_FRAME],
+    [ZSTD, await compressZstd(zeros)],
+  ] as const;
+  for (const [codec, input] of rows) {
+    const budget = { remainingBytes: 50_000 };
+    assert.throws(() => decompress(codec, input, budget), { errorCode: 10 });
+    assert.equal(budget.remainingBytes, 0);
+  }
+});
+
+Deno.test("decompress() charges for zstd frames without content", async () => {
+  const frames = Buffer.concat(
+    Array(100).fill(await compressZstd(new Uint8Array(0))),
+  );
+  assert.throws(() => run(ZSTD, frames, 10_000), { errorCode: 10 });
+});
+
+Deno.test("decompress() rejects a match that precedes the output", () => {
+  const lz4 = "04224d18604082" + "05000000" + "1061020000" + "00000000";
+  assert.throws(() => run(LZ4, Buffer.from(lz4, "hex")), { errorCode: 87 });
+  assert.throws(() => run(SNAPPY, Buffer.from("0500610102", "hex")), {
+    errorCode: 87,
+  });
+});

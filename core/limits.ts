@@ -154,6 +154,8 @@ export const PRODUCER_REQUESTS_MAX = 1_280_000;
 
 /** Maximum number of logs, not counting "default". */
 export const LOG_COUNT_MAX = 100_000;
+/** Maximum number of partitions of a topic. */
+export const PARTITION_COUNT_MAX = 10_000;
 /** Maximum number of labels per log. */
 export const LOG_LABELS_MAX = 32;
 /**

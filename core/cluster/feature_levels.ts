@@ -10,7 +10,7 @@ import { CONSUMER_GROUPS } from "./consumer_groups.ts";
 import { QUEUES } from "./queues.ts";
 import type { SectionTag } from "./replicated_state.ts";
 import { STORAGE } from "./storage_state.ts";
-import { TOPICS } from "./topics.ts";
+import { TOPICS } from "./topic_commands.ts";
 
 /** A feature level and the first version that supports it. */
 export interface LevelVersion {

@@ -126,6 +126,17 @@ export class Logs implements ReplicatedState {
     return this.#table.findId(name);
   }
 
+  /** Returns the name of a log, or undefined if the log does not exist. */
+  name(id: LogId): string | undefined {
+    const row = this.#table.findRow(id);
+    return row === undefined ? undefined : this.#table.name(row);
+  }
+
+  /** The total length of the labels of all logs. */
+  get labelChars(): number {
+    return this.#table.labelChars;
+  }
+
   /**
    * Returns the offset of the first live record, or undefined if the log does
    * not exist.
@@ -462,6 +473,11 @@ export class Logs implements ReplicatedState {
       if (!isProglogError(error)) throw error;
       return { ok: false, reason: error.code, message: error.message };
     }
+    return this.run(command, appendTimeMs);
+  }
+
+  /** Like `execute`, for a decoded command. */
+  run(command: LogCommand, appendTimeMs: number): CommandResult {
     if (command.kind === "create") return this.#create(command, appendTimeMs);
     if (command.kind === "carried") {
       this.#locations.raiseFirstIndex(command.beforeIndex);
@@ -480,12 +496,17 @@ export class Logs implements ReplicatedState {
    */
   executeDespiteDamage(command: Command): CommandResult | undefined {
     const decoded = tryDecodeLogCommand(command);
-    if (decoded?.kind === "create") this.#nextId += 1;
+    if (decoded?.kind === "create") this.skipIds(1);
     if (decoded?.kind !== "trim" && decoded?.kind !== "delete") return;
     const row = this.#table.findRow(decoded.id);
     return row === undefined
       ? logNotFoundRejection(decoded.id)
       : this.#modify(row, decoded);
+  }
+
+  /** Skips the IDs of logs whose creation is not executed because of damage. */
+  skipIds(count: number): void {
+    this.#nextId += count;
   }
 
   #modify(

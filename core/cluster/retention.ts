@@ -11,6 +11,7 @@ import { CURSORS, type CursorState } from "./cursors.ts";
 import { isInternalCursor } from "./dead_letter_log.ts";
 import type { LogSettings } from "./log_settings.ts";
 import { type LogState, tryDecodeLogCommand } from "./logs.ts";
+import { tryDecodeTopicCommand } from "./topic_commands.ts";
 import { QUEUE_EXPIRED_BYTES_MAX } from "../limits.ts";
 import { findOpenedQueueLogId } from "./queue_commands.ts";
 import { QUEUES, type QueueState } from "./queues.ts";
@@ -128,6 +129,8 @@ function retainUnfinishedJobs(
 export function findLogWithChangedLimits(encoded: Command): LogId | undefined {
   const logCommand = tryDecodeLogCommand(encoded);
   if (logCommand?.kind === "alter") return logCommand.id;
+  const topicCommand = tryDecodeTopicCommand(encoded);
+  if (topicCommand?.kind === "configure") return topicCommand.id;
   try {
     if (encoded.section === QUEUES) return findOpenedQueueLogId(encoded.bytes);
     if (encoded.section !== CURSORS) return undefined;

@@ -1,12 +1,51 @@
 /**
- * The topics of a Raft group. Every log is a topic of one partition, so that
- * Kafka clients and native clients share their records.
+ * The topics section of the replicated state. A topic is a list of logs, one for
+ * each partition, and a log that belongs to no stored topic is a topic of one
+ * partition. Only topics with several partitions or a configuration are stored:
+ * ```
+ * time of the last deletion | count x { logs | configs }
+ * ```
+ * The fields are encoded as in topic_commands.ts, and topics are sorted by their
+ * first log. An unused section is empty. The layout is permanent.
+ *
+ * Invariants:
+ * 1. Every log of a stored topic exists, and belongs to no other topic.
+ * 2. Partition 0 has the name of its topic, and partition n is named "TOPIC/n".
  */
-import type { LogId } from "../ids.ts";
-import type { Logs } from "./logs.ts";
-
-/** The tag of the topics section. It is permanent. */
-export const TOPICS = 8;
+import { assert } from "../assert.ts";
+import { ByteReader, ByteWriter } from "../byte_codec.ts";
+import { DEFAULT_LOG_ID, type LogId } from "../ids.ts";
+import type { Cursors } from "./cursors.ts";
+import {
+  type LogChange,
+  type LogCommand,
+  readLabels,
+  writeLabels,
+} from "./log_commands.ts";
+import { findDeletedOrRenamedLog, type Logs } from "./logs.ts";
+import type { Queues } from "./queues.ts";
+import type {
+  Command,
+  CommandResult,
+  CommittedEntry,
+  ReplicatedState,
+} from "./replicated_state.ts";
+import {
+  readLogIds,
+  type TopicCommand,
+  type TopicConfigs,
+  TOPICS,
+  tryDecodeTopicCommand,
+  writeLogIds,
+} from "./topic_commands.ts";
+import {
+  adaptChange,
+  checkTopicCommand,
+  countConfigChars,
+  inheritSettings,
+  partitionLogName,
+  type Rejection,
+} from "./topic_rules.ts";
 
 /** The settings of a topic that affect its records. */
 export interface TopicSettings {
@@ -16,50 +55,303 @@ export interface TopicSettings {
   readonly timestampType: "CreateTime" | "LogAppendTime";
 }
 
-/** A named list of logs. */
+/** A named list of logs. It is immutable: a change replaces the object. */
 export interface Topic {
   readonly name: string;
   /** The log of each partition. */
   readonly logIds: readonly LogId[];
   readonly settings: TopicSettings;
+  /** The configuration as it was last set. The logs' own settings override it. */
+  readonly configs: TopicConfigs;
 }
 
-const DEFAULT_SETTINGS: TopicSettings = {
-  messageBytesMax: Infinity,
-  timestampType: "CreateTime",
-};
+/** The place of a log in its topic. */
+export interface Partition {
+  readonly topic: Topic;
+  readonly partition: number;
+}
+
+/** The sections that topic commands read and change. */
+export interface TopicDependencies {
+  readonly logs: Logs;
+  readonly cursors: Pick<Cursors, "deleteByLogs">;
+  readonly queues: Pick<Queues, "listByLog">;
+}
+
+const NO_CONFIGS: TopicConfigs = new Map();
+const DEFAULT_SETTINGS = parseSettings(NO_CONFIGS);
+const SUCCESS: CommandResult = { ok: true, response: new Uint8Array(0) };
 
 /** Maps topics and partitions to logs. */
-export class Topics {
+export class Topics implements ReplicatedState {
+  readonly #sections: TopicDependencies;
   readonly #logs: Logs;
+  /** The partitions of all stored topics. */
+  readonly #partitions = new Map<LogId, Partition>();
+  #configChars = 0;
+  #lastDeletionMs = 0;
 
-  constructor(logs: Logs) {
-    this.#logs = logs;
+  constructor(sections: TopicDependencies) {
+    this.#sections = sections;
+    this.#logs = sections.logs;
   }
 
-  /** The time of the last deletion of a topic, or 0 if none is recorded. */
+  /**
+   * The time at which a topic was last deleted or renamed, or 0 if none was.
+   * Changes below the feature level of topics are not recorded.
+   */
   get lastDeletionMs(): number {
-    return 0;
+    return this.#lastDeletionMs;
   }
 
-  /** Returns a topic, or undefined if it does not exist. */
+  /** The total length of the configurations of all topics. */
+  get configChars(): number {
+    return this.#configChars;
+  }
+
+  /**
+   * Returns a topic, or undefined if it does not exist. The log of a partition
+   * after the first is not a topic of its own.
+   */
   find(name: string): Topic | undefined {
     const id = this.#logs.findId(name);
     if (id === undefined) return undefined;
-    return { name, logIds: [id], settings: DEFAULT_SETTINGS };
+    const stored = this.#partitions.get(id);
+    if (stored === undefined) return plainTopic(name, id);
+    return stored.partition === 0 ? stored.topic : undefined;
   }
 
   /** Returns the topic and the partition of a log, if the log exists. */
-  findByLog(
-    id: LogId,
-  ): { readonly topic: Topic; readonly partition: number } | undefined {
-    const name = this.#logs.get(id)?.name;
-    const topic = name === undefined ? undefined : this.find(name);
-    return topic && { topic, partition: 0 };
+  findByLog(id: LogId): Partition | undefined {
+    const stored = this.#partitions.get(id);
+    if (stored !== undefined) return stored;
+    const name = this.#logs.name(id);
+    if (name === undefined) return undefined;
+    return { topic: plainTopic(name, id), partition: 0 };
   }
 
-  /** Returns the names of all topics. */
-  names(): Iterable<string> {
-    return this.#logs.names();
+  /** Yields the names of all topics in no particular order. */
+  *names(): Iterable<string> {
+    for (const name of this.#logs.names()) {
+      if (!this.#partitions.get(this.#logs.findId(name)!)?.partition) {
+        yield name;
+      }
+    }
   }
+
+  /** Returns the rejection of a command, or undefined if it can be executed now. */
+  check(command: TopicCommand): Rejection | undefined {
+    const { logs, queues } = this.#sections;
+    return checkTopicCommand({ logs, queues, topics: this }, command);
+  }
+
+  /** Returns the logs that a command of any section is about to delete or rename. */
+  findReleasedLogs(command: Command): readonly LogId[] {
+    const id = findDeletedOrRenamedLog(command);
+    if (id !== undefined) return [id];
+    const decoded = tryDecodeTopicCommand(command);
+    if (decoded?.kind !== "delete") return [];
+    const stored = this.#partitions.get(decoded.logIds[0]!)?.topic.logIds ?? [];
+    return stored.length > decoded.logIds.length ? stored : decoded.logIds;
+  }
+
+  /** Executes a topic command. The response is empty. */
+  execute(bytes: Uint8Array, { appendTimeMs }: CommittedEntry): CommandResult {
+    const command = tryDecodeTopicCommand({ section: TOPICS, bytes });
+    if (command === undefined) {
+      const message = "Cannot read a topic command: it is malformed";
+      return { ok: false, reason: "corrupt", message };
+    }
+    const rejection = this.check(command);
+    if (rejection !== undefined) return rejection;
+    if (command.kind === "create") this.#create(command, appendTimeMs);
+    else if (command.kind === "grow") this.#grow(command, appendTimeMs);
+    else if (command.kind === "configure") this.#configure(command);
+    else this.#delete(command.logIds[0]!, appendTimeMs);
+    return SUCCESS;
+  }
+
+  /**
+   * Handles a command that follows a damaged entry, like
+   * `Logs.executeDespiteDamage`: it deletes the listed logs of a deletion, and
+   * skips the IDs of new logs.
+   */
+  executeDespiteDamage(encoded: Command): void {
+    const command = tryDecodeTopicCommand(encoded);
+    if (command?.kind === "create") this.#logs.skipIds(command.partitionCount);
+    if (command?.kind === "grow") {
+      const { partitionCount, previousCount } = command;
+      this.#logs.skipIds(Math.max(0, partitionCount - previousCount));
+    }
+    if (command?.kind !== "delete") return;
+    for (const id of command.logIds) {
+      if (id === DEFAULT_LOG_ID) return;
+      this.#forget(id);
+      this.#logs.run({ kind: "delete", id }, 0);
+    }
+  }
+
+  /**
+   * Must be called after the logs section has deleted or renamed a log. If the
+   * log was one of several partitions, the others become topics of their own.
+   */
+  logReleased(id: LogId): void {
+    const topic = this.#forget(id);
+    if (topic === undefined || this.#logs.name(id) === undefined) return;
+    this.#store(topic.logIds, topic.configs);
+  }
+
+  /** Records the time at which a topic was deleted or renamed. */
+  recordDeletion(timeMs: number): void {
+    this.#lastDeletionMs = Math.max(this.#lastDeletionMs, timeMs);
+  }
+
+  /** Keeps only the topics whose logs are all selected. */
+  retainLogs(isKept: (id: LogId) => boolean): void {
+    for (const id of this.#partitions.keys()) {
+      if (!isKept(id)) this.#forget(id);
+    }
+  }
+
+  #create(
+    command: Extract<TopicCommand, { kind: "create" }>,
+    timeMs: number,
+  ): void {
+    const logIds = this.#addPartitions([], command, timeMs);
+    this.#store(logIds, command.configs);
+  }
+
+  #grow(
+    { id, createdBy, partitionCount }: Extract<TopicCommand, { kind: "grow" }>,
+    timeMs: number,
+  ): void {
+    const { name, logIds, configs } = this.findByLog(id)!.topic;
+    const change = inheritSettings(this.#logs.settings(id)!);
+    const logs = { name, createdBy, partitionCount, change };
+    this.#store(this.#addPartitions(logIds, logs, timeMs), configs);
+  }
+
+  /** Creates the logs that follow `existing`, and returns all logs of the topic. */
+  #addPartitions(
+    existing: readonly LogId[],
+    { name: topicName, createdBy, partitionCount, change }: {
+      readonly name: string;
+      readonly createdBy: string;
+      readonly partitionCount: number;
+      readonly change: LogChange;
+    },
+    timeMs: number,
+  ): LogId[] {
+    const logIds = [...existing];
+    while (logIds.length < partitionCount) {
+      const name = partitionLogName(topicName, logIds.length);
+      this.#run({ kind: "create", name, createdBy, change }, timeMs);
+      logIds.push(this.#logs.findId(name)!);
+    }
+    return logIds;
+  }
+
+  #configure(command: Extract<TopicCommand, { kind: "configure" }>): void {
+    const { logIds } = this.findByLog(command.id)!.topic;
+    for (const id of logIds) {
+      const change = adaptChange(command.change, this.#logs.settings(id)!);
+      this.#run({ kind: "alter", id, change }, 0);
+    }
+    this.#store(logIds, command.configs);
+  }
+
+  /** Deletes a topic, including partitions that are newer than the command. */
+  #delete(firstId: LogId, timeMs: number): void {
+    const logIds = this.#forget(firstId)?.logIds ?? [firstId];
+    this.#sections.cursors.deleteByLogs(new Set(logIds));
+    for (const id of logIds) this.#run({ kind: "delete", id }, timeMs);
+    this.recordDeletion(timeMs);
+  }
+
+  /** Executes a log command that the rules of topics have accepted. */
+  #run(command: LogCommand, timeMs: number): void {
+    const { ok } = this.#logs.run(command, timeMs);
+    assert(ok, "A log rejected a part of a topic command");
+  }
+
+  /** Adds or replaces a topic. */
+  #store(logIds: readonly LogId[], configs: TopicConfigs): void {
+    const firstId = logIds[0]!;
+    this.#forget(firstId);
+    if (logIds.length === 1 && configs.size === 0) return;
+    const name = this.#logs.name(firstId)!;
+    const topic = { name, logIds, configs, settings: parseSettings(configs) };
+    for (const [partition, id] of logIds.entries()) {
+      this.#partitions.set(id, { topic, partition });
+    }
+    this.#configChars += countConfigChars(configs);
+  }
+
+  /** Removes and returns the stored topic of a log, if any. Its logs remain. */
+  #forget(id: LogId): Topic | undefined {
+    const topic = this.#partitions.get(id)?.topic;
+    if (topic === undefined) return undefined;
+    for (const logId of topic.logIds) this.#partitions.delete(logId);
+    this.#configChars -= countConfigChars(topic.configs);
+    return topic;
+  }
+
+  /** Encodes the section. */
+  encode(): Uint8Array {
+    if (this.#partitions.size === 0 && this.#lastDeletionMs === 0) {
+      return new Uint8Array(0);
+    }
+    const topics = [...this.#partitions.values()]
+      .flatMap(({ topic, partition }) => partition === 0 ? [topic] : [])
+      .sort((a, b) => a.logIds[0]! - b.logIds[0]!);
+    const writer = new ByteWriter();
+    writer.varint(this.#lastDeletionMs);
+    writer.varint(topics.length);
+    for (const { logIds, configs } of topics) {
+      writeLogIds(writer, logIds);
+      writeLabels(writer, configs);
+    }
+    return writer.finish().slice();
+  }
+
+  /**
+   * Replaces the section with the output of `encode`. The logs section must have
+   * been reset first. Throws `corrupt` if the input is malformed.
+   */
+  reset(bytes: Uint8Array): void {
+    this.#partitions.clear();
+    this.#configChars = 0;
+    this.#lastDeletionMs = 0;
+    if (bytes.length === 0) return;
+    const reader = new ByteReader(bytes, "the topics of a group");
+    this.#lastDeletionMs = reader.varint();
+    for (let remaining = reader.varint(); remaining > 0; remaining--) {
+      const logIds = readLogIds(reader);
+      for (const id of logIds) {
+        if (this.#logs.name(id) === undefined || this.#partitions.has(id)) {
+          reader.fail(`log ${id} is missing or belongs to two topics`);
+        }
+      }
+      this.#store(logIds, readLabels(reader));
+    }
+    reader.end();
+  }
+}
+
+function plainTopic(name: string, id: LogId): Topic {
+  return {
+    name,
+    logIds: [id],
+    settings: DEFAULT_SETTINGS,
+    configs: NO_CONFIGS,
+  };
+}
+
+function parseSettings(configs: TopicConfigs): TopicSettings {
+  const isAppendTime =
+    configs.get("message.timestamp.type") === "LogAppendTime";
+  return {
+    messageBytesMax: Number(configs.get("max.message.bytes") ?? Infinity),
+    timestampType: isAppendTime ? "LogAppendTime" : "CreateTime",
+  };
 }

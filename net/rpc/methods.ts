@@ -19,6 +19,7 @@ import { Consumers } from "./gen/proglog/v1/consumers_pb.ts";
 import { Logs } from "./gen/proglog/v1/logs_pb.ts";
 import { Queues } from "./gen/proglog/v1/queues_pb.ts";
 import { Storage } from "./gen/proglog/v1/storage_pb.ts";
+import { Topics } from "./gen/proglog/v1/topics_pb.ts";
 import {
   decodeStream,
   type MethodEntry,
@@ -103,7 +104,20 @@ export function apiMethods(service: Service): Methods {
     binder.unary(Backups.method.endRestore, restores.end),
 
     ...storageMethods(binder, service),
+    ...topicMethods(binder, service),
   ]);
+}
+
+/** Returns the handlers of the methods that manage topics. */
+function topicMethods(binder: Binder, { topics }: Service): MethodEntry[] {
+  const { method } = Topics;
+  return [
+    binder.unary(method.create, topics.create),
+    binder.unary(method.describe, topics.describe),
+    binder.unary(method.grow, topics.grow),
+    binder.unary(method.configure, topics.configure),
+    binder.unary(method.delete, topics.delete),
+  ];
 }
 
 /** Returns the handlers of the methods that manage packs and the archive. */

@@ -58,6 +58,10 @@ import {
   type StreamOperations,
   streamOperations,
 } from "./streams/stream_operations.ts";
+import {
+  type TopicOperations,
+  topicOperations,
+} from "./topics/topic_operations.ts";
 import type { Call, Caller, IncomingCall } from "./types.ts";
 
 /**
@@ -86,6 +90,7 @@ export class Service {
   readonly records: RecordOperations;
   readonly partitions: PartitionOperations;
   readonly logs: LogOperations;
+  readonly topics: TopicOperations;
   readonly streams: StreamOperations;
   readonly cursors: CursorOperations;
   readonly membership: MembershipOperations;
@@ -106,6 +111,7 @@ export class Service {
     this.records = recordOperations(dispatcher, options.scheduler);
     this.partitions = partitionOperations(dispatcher);
     this.logs = logOperations(dispatcher);
+    this.topics = topicOperations(dispatcher, options.scheduler);
     this.streams = streamOperations(dispatcher);
     this.cursors = cursorOperations(dispatcher);
     this.membership = membershipOperations(dispatcher);

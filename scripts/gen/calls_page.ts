@@ -127,6 +127,7 @@ const PROTO_FILES = [
   "plan",
   "backups",
   "storage",
+  "topics",
 ];
 
 const PAGE_HEADER = `# Calls and errors

@@ -10,6 +10,7 @@ import { FEATURES } from "../../cluster/feature_levels.ts";
 import { FEATURE_LEVEL } from "../../cluster/feature_state.ts";
 import { STORAGE } from "../../cluster/storage_state.ts";
 import { freesSpace } from "../../cluster/logs.ts";
+import { tryDecodeTopicCommand } from "../../cluster/topic_commands.ts";
 import type { Accepted, Proposal } from "../../cluster/proposal.ts";
 import type { Command, CommandResult } from "../../cluster/replicated_state.ts";
 import { ProglogError } from "../../errors.ts";
@@ -456,6 +457,8 @@ export class Proposals {
 
 /** Reports whether a command deletes records, or is a step in packing them. */
 function mayFreeSpace(command: Command): boolean {
+  const topicChange = tryDecodeTopicCommand(command)?.kind;
+  if (topicChange === "delete" || topicChange === "configure") return true;
   return freesSpace(command) || command.section === STORAGE ||
     command.section === FEATURE_LEVEL;
 }

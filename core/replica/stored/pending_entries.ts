@@ -12,7 +12,8 @@
 import { assert, failAssertion } from "../../assert.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import type { CommandResult } from "../../cluster/replicated_state.ts";
-import { findDeletedOrRenamedLog, LOGS } from "../../cluster/logs.ts";
+import { LOGS } from "../../cluster/logs.ts";
+import { TOPICS } from "../../cluster/topic_commands.ts";
 import { findLogWithChangedLimits } from "../../cluster/retention.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import type { ProglogError } from "../../errors.ts";
@@ -121,7 +122,8 @@ export class PendingEntries {
   /** Whether an unapplied entry may delete or move records. */
   get mayDeleteOrMove(): boolean {
     return this.#tail.some((entry) =>
-      entry?.isCarried || entry?.command?.section === LOGS
+      entry?.isCarried || entry?.command?.section === LOGS ||
+      entry?.command?.section === TOPICS
     );
   }
 
@@ -233,10 +235,9 @@ export class PendingEntries {
       if (entry.recordCount > 0 && !entry.isCarried) {
         changedLogs.add(entry.logId);
       }
-      const deletedOrRenamedLog = entry.command &&
-        findDeletedOrRenamedLog(entry.command);
-      if (deletedOrRenamedLog !== undefined) {
-        changedLogs.add(deletedOrRenamedLog);
+      if (entry.command !== undefined) {
+        const released = this.#sections.topics.findReleasedLogs(entry.command);
+        for (const id of released) changedLogs.add(id);
       }
       const result = this.#apply(entry);
       // The callback may recycle a batch, so `entry` must not be used

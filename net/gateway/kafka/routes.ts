@@ -1,5 +1,8 @@
 /** Lists the Kafka APIs that an authenticated client may call. */
 import { clusterRoutes } from "./cluster.ts";
+import { configRoutes } from "./configs.ts";
+import { metadataRoutes } from "./metadata.ts";
+import { topicRoutes } from "./topics.ts";
 import { membershipRoutes } from "./membership.ts";
 import { fetchRoutes } from "./fetch.ts";
 import { partitionOffsetRoutes } from "./partition_offsets.ts";
@@ -9,6 +12,9 @@ import type { KafkaContext, Route } from "./route.ts";
 /** The functions that return the routes of each group of APIs. */
 const ROUTE_GROUPS: readonly ((context: KafkaContext) => readonly Route[])[] = [
   clusterRoutes,
+  metadataRoutes,
+  topicRoutes,
+  configRoutes,
   produceRoutes,
   fetchRoutes,
   partitionOffsetRoutes,

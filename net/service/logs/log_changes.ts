@@ -17,6 +17,7 @@ import {
 import { LOGS, type LogState } from "../../../core/cluster/logs.ts";
 import { throwIfRejected } from "../../../core/cluster/plan.ts";
 import { planDeletion } from "../../../core/cluster/plan_records.ts";
+import { checkPartitionCommand } from "../../../core/cluster/topic_rules.ts";
 import type { Cold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
@@ -151,6 +152,7 @@ export async function deleteLog(
   request: DeleteLogRequest,
 ): Promise<DeletedLog> {
   const log = requireLog(group, call, request);
+  checkRules(group, { kind: "delete", id: log.id });
   const view = withCursors(group, log);
   const plan = planDeletion(view);
   const response = { log: describeLog(log), plan: planReport(plan, request) };
@@ -177,6 +179,7 @@ export async function handleRename(
   const renamedId = await completeDeadLetterLogRename(group, renameOptions);
   if (renamedId !== undefined) return describeById(group, renamedId);
   const { id } = requireLog(group, call, request);
+  checkRules(group, { kind: "rename", id, name: renameOptions.newName });
   const cold = await renameLog(group, id, renameOptions);
   return cold ?? describeById(group, id);
 }
@@ -227,9 +230,10 @@ async function execute(group: Group, command: LogCommand): Promise<Uint8Array> {
 /** Compaction happens in packs, so it needs their feature level. */
 const COMPACTION_FEATURE = { ...FEATURES.packs, name: "compaction" };
 
-/** Throws `invalid_argument` if a command breaks a rule of compacted logs. */
+/** Throws `invalid_argument` if a command breaks a rule of compaction or topics. */
 function checkRules({ replica }: Group, command: LogCommand): void {
-  const message = checkLogCommand(replica, command);
+  const message = checkLogCommand(replica, command) ??
+    checkPartitionCommand(replica.topics, command);
   if (message !== undefined) {
     throw new ProglogError("invalid_argument", message);
   }

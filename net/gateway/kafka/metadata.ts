@@ -1,0 +1,218 @@
+/**
+ * Serves Metadata. The Raft leader leads every partition, and the voters are its
+ * replicas. The leader epoch is always -1: readers see only committed records, so
+ * there is no truncation for them to detect.
+ */
+import type { Action } from "../../../core/actions.ts";
+import { isProglogError, type ProglogError } from "../../../core/errors.ts";
+import {
+  KAFKA_ERROR,
+  type KafkaErrorCode,
+} from "../../protocol/kafka/error_codes.ts";
+import { METADATA } from "../../protocol/kafka/messages/cluster.ts";
+import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
+import { ANY_LOG } from "../../service/node.ts";
+import type { TopicInfo } from "../../service/topics/topic_changes.ts";
+import type { LookupResult } from "../../service/topics/topic_lookup.ts";
+import { mapItems } from "./admin_results.ts";
+import {
+  type ClusterView,
+  type KafkaCall,
+  type KafkaContext,
+  type Route,
+  route,
+} from "./route.ts";
+import { isTopicId, TopicIds } from "./topic_ids.ts";
+
+type Request = RequestOf<typeof METADATA>;
+type Response = ResponseOf<typeof METADATA>;
+type TopicResponse = NonNullable<Response["topics"]>[number];
+type RequestedTopic = NonNullable<Request["topics"]>[number];
+
+/** A topic of the response, before the cluster's view is added. */
+type Found = { readonly info: TopicInfo } | { readonly failure: TopicResponse };
+
+/** The bits of Kafka's ACL operations. */
+const READ = 1 << 3;
+const WRITE = 1 << 4;
+const CREATE = 1 << 5;
+const DELETE = 1 << 6;
+const ALTER = 1 << 7;
+const DESCRIBE = 1 << 8;
+const DESCRIBE_CONFIGS = 1 << 10;
+const ALTER_CONFIGS = 1 << 11;
+const IDEMPOTENT_WRITE = 1 << 12;
+
+/** The operations on a topic that each permission allows. */
+const TOPIC_OPERATIONS: Readonly<Record<Action, number>> = {
+  consume: READ | DESCRIBE | DESCRIBE_CONFIGS,
+  produce: WRITE | DESCRIBE | DESCRIBE_CONFIGS,
+  create: CREATE,
+  admin: DELETE | ALTER | ALTER_CONFIGS | DESCRIBE | DESCRIBE_CONFIGS,
+};
+
+/** The maximum number of topics that one request creates. Clients retry for the rest. */
+const CREATIONS_MAX = 64;
+
+/** Returns the route of Metadata. */
+export function metadataRoutes(context: KafkaContext): readonly Route[] {
+  return [route(METADATA, (call, request) => describe(context, call, request))];
+}
+
+/** Returns the bit set of the operations that the caller may perform on the cluster. */
+export function clusterOperations(
+  { service }: KafkaContext,
+  call: KafkaCall,
+): number {
+  const actions = service.topics.permittedActions(call, ANY_LOG);
+  return DESCRIBE | DESCRIBE_CONFIGS | IDEMPOTENT_WRITE |
+    (actions.includes("create") ? CREATE : 0) |
+    (actions.includes("admin") ? ALTER : 0);
+}
+
+async function describe(
+  context: KafkaContext,
+  call: KafkaCall,
+  request: Request,
+): Promise<Response> {
+  const firstView = await context.viewCluster(call.signal);
+  const ids = new TopicIds(firstView.clusterId);
+  const found = await findTopics(context, call, { request, ids });
+  // The leader may have changed during the lookup.
+  const view = firstView.leader === undefined
+    ? firstView
+    : await context.viewCluster(call.signal);
+  const placement = describePlacement(view);
+  const describeTopic = ({ name, id, partitionCount }: TopicInfo) => ({
+    name,
+    topicId: ids.fromLogId(id),
+    partitions: Array.from(
+      { length: partitionCount },
+      (_, partitionIndex) => ({ partitionIndex, ...placement }),
+    ),
+    topicAuthorizedOperations: request.includeTopicAuthorizedOperations
+      ? context.service.topics.permittedActions(call, name)
+        .reduce((bits, action) => bits | TOPIC_OPERATIONS[action], 0)
+      : undefined,
+  });
+  return {
+    brokers: view.brokers.map(({ id, ...rest }) => ({ nodeId: id, ...rest })),
+    clusterId: view.clusterId,
+    controllerId: view.leader?.id,
+    topics: found.map((topic) =>
+      "info" in topic ? describeTopic(topic.info) : topic.failure
+    ),
+    clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
+      ? clusterOperations(context, call)
+      : undefined,
+  };
+}
+
+/** Returns the fields that all partitions have in common. */
+function describePlacement(
+  { leader, brokers, voterIds }: ClusterView,
+): NonNullable<TopicResponse["partitions"]>[number] {
+  const isUp = (id: number) => brokers.some((broker) => broker.id === id);
+  // Kafka's tools take the first replica for the preferred leader.
+  const replicaNodes = [
+    ...new Set(leader ? [leader.id, ...voterIds] : voterIds),
+  ];
+  return {
+    errorCode: leader ? KAFKA_ERROR.NONE : KAFKA_ERROR.LEADER_NOT_AVAILABLE,
+    leaderId: leader?.id,
+    replicaNodes,
+    isrNodes: replicaNodes.filter(isUp),
+    offlineReplicas: replicaNodes.filter((id) => !isUp(id)),
+  };
+}
+
+async function findTopics(
+  context: KafkaContext,
+  call: KafkaCall,
+  { request, ids }: { readonly request: Request; readonly ids: TopicIds },
+): Promise<Found[]> {
+  const { topics } = context.service;
+  const isAll = call.apiVersion === 0 && request.topics?.length === 0;
+  if (request.topics === null || isAll) {
+    return (await topics.list(call)).map((info) => ({ info }));
+  }
+  const requested = removeDuplicates(request.topics);
+  const refs = requested.map((topic) =>
+    isById(topic) ? ids.toLogId(topic.topicId) : topic.name ?? ""
+  );
+  const results = await topics.find(call, refs);
+  if (context.createsTopics && request.allowAutoTopicCreation) {
+    const missing = [...refs.entries()].filter(([index, ref]) =>
+      typeof ref === "string" && isProglogError(results[index], "not_found")
+    );
+    await mapItems(missing.slice(0, CREATIONS_MAX), async ([index, name]) => {
+      results[index] = await createOnFirstUse(context, call, `${name}`);
+    });
+  }
+  return results.map((result, index) =>
+    isProglogError(result)
+      ? { failure: describeFailure(call, requested[index]!, result) }
+      : { info: result }
+  );
+}
+
+function isById({ name, topicId }: RequestedTopic): boolean {
+  return !name && isTopicId(topicId);
+}
+
+function removeDuplicates(topics: readonly RequestedTopic[]): RequestedTopic[] {
+  const keyOf = (topic: RequestedTopic) =>
+    isById(topic) ? `id ${topic.topicId}` : `name ${topic.name ?? ""}`;
+  return [...new Map(topics.map((topic) => [keyOf(topic), topic])).values()];
+}
+
+async function createOnFirstUse(
+  { service: { topics }, partitionsDefault: partitionCount }: KafkaContext,
+  call: KafkaCall,
+  name: string,
+): Promise<LookupResult> {
+  try {
+    const request = { name, partitionCount, configs: {}, dryRun: false };
+    return await topics.create(call, request);
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    if (error.code !== "already_exists") return error;
+    return (await topics.find(call, [name]))[0]!;
+  }
+}
+
+function describeFailure(
+  call: KafkaCall,
+  topic: RequestedTopic,
+  error: ProglogError,
+): TopicResponse {
+  // Clients poll for topics that do not exist yet, which is not a failed call.
+  if (error.code !== "not_found") call.reject(error);
+  const errorCode = toErrorCode(error);
+  if (!isById(topic)) return { errorCode, name: topic.name ?? "" };
+  return {
+    errorCode: error.code === "not_found"
+      ? KAFKA_ERROR.UNKNOWN_TOPIC_ID
+      : errorCode,
+    name: call.apiVersion >= 12 ? null : "",
+    topicId: topic.topicId,
+  };
+}
+
+function toErrorCode({ code, details }: ProglogError): KafkaErrorCode {
+  switch (code) {
+    case "permission_denied":
+    case "unauthenticated":
+      return KAFKA_ERROR.TOPIC_AUTHORIZATION_FAILED;
+    case "invalid_argument":
+      return details["kind"] === "topic_name"
+        ? KAFKA_ERROR.INVALID_TOPIC
+        : KAFKA_ERROR.POLICY_VIOLATION;
+    case "too_large":
+      return KAFKA_ERROR.POLICY_VIOLATION;
+    case "not_found":
+      return KAFKA_ERROR.UNKNOWN_TOPIC_OR_PARTITION;
+    default:
+      return KAFKA_ERROR.LEADER_NOT_AVAILABLE;
+  }
+}

@@ -1,0 +1,166 @@
+/**
+ * Converts between the configuration of a topic and the settings of its logs.
+ * The logs are authoritative, because the native API can change them too. The
+ * stored configuration supplies the keys that have no effect on the logs, such as
+ * `retention.ms` while the policy is only `compact`.
+ */
+import {
+  COMPACTION_LABELS,
+  isCompacted,
+} from "../../../core/cluster/compaction_settings.ts";
+import type {
+  LogChange,
+  RetentionLimit,
+} from "../../../core/cluster/log_commands.ts";
+import type { LogSettings } from "../../../core/cluster/log_settings.ts";
+import type { RetentionLimits } from "../../../core/cluster/retention.ts";
+import type { TopicConfigs } from "../../../core/cluster/topic_commands.ts";
+import {
+  type ConfigChange,
+  ConfigOperation,
+} from "../../rpc/gen/proglog/v1/topics_pb.ts";
+import type { Plain } from "../../rpc/types.ts";
+import {
+  configError,
+  parseConfigValue,
+  requireConfigKey,
+  splitList,
+} from "./config_keys.ts";
+
+const POLICY = "cleanup.policy";
+/** The keys that are retention limits of a log. */
+const LIMIT_KEYS = [
+  ["retention.bytes", "retentionBytes"],
+  ["retention.ms", "retentionMs"],
+] as const;
+/** The keys that are labels of a compacted log. */
+const LABEL_KEYS = [
+  ["delete.retention.ms", COMPACTION_LABELS.tombstoneAgeMs],
+  ["min.compaction.lag.ms", COMPACTION_LABELS.lagMs],
+] as const;
+/** The largest number that a compaction label holds. In milliseconds, 31,000 years. */
+const NUMBER_MAX = 10 ** 15 - 1;
+
+/** Returns the configuration that is in effect, given the log of partition 0. */
+export function readConfigs(
+  stored: TopicConfigs,
+  log: LogSettings,
+): Map<string, string> {
+  const configs = new Map(stored);
+  const storedPolicy = parsePolicy(stored);
+  const compacts = isCompacted(log);
+  const deletes = !compacts ||
+    LIMIT_KEYS.some(([, field]) => Number.isFinite(log[field])) ||
+    (storedPolicy.compacts && storedPolicy.deletes);
+  if (compacts !== storedPolicy.compacts || deletes !== storedPolicy.deletes) {
+    const policy = [compacts && "compact", deletes && "delete"];
+    configs.set(POLICY, policy.filter(Boolean).join(","));
+  }
+  for (const [key, field] of LIMIT_KEYS) {
+    const limit = log[field];
+    if (limit === undefined) {
+      if (deletes) configs.delete(key);
+    } else if (limit !== parseLimit(stored.get(key))) {
+      configs.set(key, formatLimit(limit));
+    }
+  }
+  for (const [key, label] of compacts ? LABEL_KEYS : []) {
+    const value = log.labels.get(label);
+    if (value === undefined) configs.delete(key);
+    else if (value !== toLabel(stored.get(key))) configs.set(key, value);
+  }
+  return configs;
+}
+
+/**
+ * Returns the change that gives a log the settings of a configuration. A
+ * compacted log does not inherit the agent's limits, so the policy
+ * `compact,delete` copies them from `defaults`.
+ */
+export function toLogChange(
+  configs: TopicConfigs,
+  defaults: RetentionLimits,
+): LogChange {
+  const { compacts, deletes } = parsePolicy(configs);
+  const toLimit = (key: string, defaultLimit: number): RetentionLimit => {
+    if (!deletes) return "default";
+    const isCopied = compacts && defaultLimit !== Infinity;
+    return parseLimit(configs.get(key)) ??
+      (isCopied ? defaultLimit : "default");
+  };
+  const labels = new Map<string, string>();
+  labels.set(COMPACTION_LABELS.mode, compacts ? "on" : "off");
+  for (const [key, label] of LABEL_KEYS) {
+    labels.set(label, compacts ? toLabel(configs.get(key)) : "");
+  }
+  return {
+    retentionBytes: toLimit("retention.bytes", defaults.bytesMax),
+    retentionMs: toLimit("retention.ms", defaults.ageMaxMs),
+    labels,
+  };
+}
+
+/** Returns a configuration with changes applied. Throws `invalid_argument`. */
+export function applyConfigChanges(
+  current: TopicConfigs,
+  changes: readonly Plain<ConfigChange>[],
+): TopicConfigs {
+  const configs = new Map(current);
+  for (const change of changes) {
+    const { key, operation } = change;
+    const { type, defaultValue } = requireConfigKey(key);
+    if (operation === ConfigOperation.DELETE) {
+      configs.delete(key);
+    } else if (operation === ConfigOperation.SET) {
+      configs.set(key, parseConfigValue(key, change.value));
+    } else if (type === "list") {
+      const list = editList(configs.get(key) ?? defaultValue, change);
+      configs.set(key, parseConfigValue(key, list));
+    } else {
+      throw configError(`Cannot add to or remove from "${key}": not a list`);
+    }
+  }
+  return configs;
+}
+
+function editList(
+  list: string,
+  { key, operation, value }: Plain<ConfigChange>,
+): string {
+  const items = splitList(list);
+  const operands = splitList(parseConfigValue(key, value));
+  switch (operation) {
+    case ConfigOperation.APPEND:
+      return [...items, ...operands].join(",");
+    case ConfigOperation.SUBTRACT:
+      return items.filter((item) => !operands.includes(item)).join(",");
+    default:
+      throw configError(`Unknown operation ${operation} on "${key}"`);
+  }
+}
+
+/** Formats a retention limit. Kafka writes -1 for no limit. */
+export function formatLimit(limit: number): string {
+  return limit === Infinity ? "-1" : `${limit}`;
+}
+
+/** Parses a retention limit. 0 becomes 1, because the native API reads 0 as no limit. */
+function parseLimit(value: string | undefined): number | undefined {
+  if (value === undefined) return undefined;
+  const limit = Number(value);
+  return limit < 0 || limit > NUMBER_MAX ? Infinity : Math.max(1, limit);
+}
+
+function toLabel(value: string | undefined): string {
+  return value === undefined ? "" : `${Math.min(Number(value), NUMBER_MAX)}`;
+}
+
+function parsePolicy(
+  configs: TopicConfigs,
+): { readonly compacts: boolean; readonly deletes: boolean } {
+  const policy = splitList(configs.get(POLICY) ?? "delete");
+  return {
+    compacts: policy.includes("compact"),
+    deletes: policy.includes("delete"),
+  };
+}

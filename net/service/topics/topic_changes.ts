@@ -1,0 +1,254 @@
+/**
+ * Creates, describes, grows, configures and deletes a topic on the leader. A plain
+ * log is created and deleted with log commands, which need no feature level.
+ */
+import { FEATURES } from "../../../core/cluster/feature_levels.ts";
+import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
+import { isExpired } from "../../../core/cluster/log_lifetime.ts";
+import { LOGS } from "../../../core/cluster/logs.ts";
+import type { Command } from "../../../core/cluster/replicated_state.ts";
+import {
+  encodeTopicCommand,
+  type TopicCommand,
+} from "../../../core/cluster/topic_commands.ts";
+import { adaptChange } from "../../../core/cluster/topic_rules.ts";
+import { DEFAULT_LOG_SETTINGS } from "../../../core/cluster/log_settings.ts";
+import type { Topic } from "../../../core/cluster/topics.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { PARTITION_COUNT_MAX } from "../../../core/limits.ts";
+import {
+  isLogName,
+  LOG_NAME_BYTES_MAX,
+  quoteName,
+} from "../../../core/names.ts";
+import * as api from "../../rpc/gen/proglog/v1/topics_pb.ts";
+import type { Plain } from "../../rpc/types.ts";
+import type { Group } from "../group.ts";
+import { executeCommand } from "../replica.ts";
+import type { Call } from "../types.ts";
+import {
+  applyConfigChanges,
+  readConfigs,
+  toLogChange,
+} from "./config_mapping.ts";
+
+/** The description of a topic. */
+export type TopicInfo = Plain<api.TopicInfo>;
+
+/** Maximum length of a new topic's name. It leaves room for the last partition. */
+const TOPIC_NAME_CHARS_MAX = LOG_NAME_BYTES_MAX -
+  `/${PARTITION_COUNT_MAX - 1}`.length;
+/** How often a change of configuration is tried while concurrent ones overtake it. */
+const CONFIGURE_ATTEMPTS_MAX = 16;
+
+/** Creates a topic, replacing an expired log of the same name. Throws `already_exists`. */
+export async function createTopic(
+  group: Group,
+  call: Call,
+  request: Plain<api.CreateTopicRequest>,
+): Promise<TopicInfo> {
+  const { name, partitionCount, dryRun } = request;
+  const { topics, retention } = group.replica;
+  if (findLiveTopic(group, name) === undefined) checkNewName(name);
+  checkPartitionCount(partitionCount);
+  const configs = applyConfigChanges(
+    new Map(),
+    Object.entries(request.configs).map(([key, value]) => (
+      { key, value, operation: api.ConfigOperation.SET }
+    )),
+  );
+  const info = { name, id: 0, partitionCount };
+  const preview = { ...info, configs: Object.fromEntries(configs) };
+  const existing = topics.find(name);
+  if (existing !== undefined && hasExpired(group, existing)) {
+    if (dryRun) return preview;
+    await removeTopic(group, existing);
+  }
+  const command = {
+    kind: "create",
+    name,
+    createdBy: call.peer.subject ?? "",
+    partitionCount,
+    change: adaptChange(toLogChange(configs, retention), DEFAULT_LOG_SETTINGS),
+    configs,
+  } as const;
+  check(group, command);
+  if (dryRun) return preview;
+  await executeCommand(group.replica, encodeCreation(command));
+  return describeTopic(group, requireTopic(group, name));
+}
+
+function encodeCreation(
+  command: Extract<TopicCommand, { kind: "create" }>,
+): Command {
+  const { kind, name, createdBy, partitionCount, configs } = command;
+  if (partitionCount > 1 || configs.size > 0) {
+    return encodeTopicCommand(command);
+  }
+  const bytes = encodeLogCommand({ kind, name, createdBy, change: {} });
+  return { section: LOGS, bytes };
+}
+
+/** Adds partitions. Throws `conflict` if the topic already has that many. */
+export async function growTopic(
+  group: Group,
+  call: Call,
+  { name, partitionCount, dryRun }: Plain<api.GrowTopicRequest>,
+): Promise<TopicInfo> {
+  const topic = requireTopic(group, name);
+  checkPartitionCount(partitionCount);
+  const info = { ...describeTopic(group, topic), partitionCount };
+  const command = {
+    kind: "grow",
+    id: topic.logIds[0]!,
+    createdBy: call.peer.subject ?? "",
+    previousCount: topic.logIds.length,
+    partitionCount,
+  } as const;
+  check(group, command);
+  if (!dryRun) await executeCommand(group.replica, encodeTopicCommand(command));
+  return info;
+}
+
+/** Changes the configuration of a topic. Throws `not_found` or `invalid_argument`. */
+export async function configureTopic(
+  group: Group,
+  _call: Call,
+  { name, changes, replace, dryRun }: Plain<api.ConfigureTopicRequest>,
+): Promise<TopicInfo> {
+  for (let attempt = 1;; attempt++) {
+    const topic = requireTopic(group, name);
+    const info = describeTopic(group, topic);
+    const current = new Map(replace ? [] : Object.entries(info.configs));
+    const configs = applyConfigChanges(current, changes);
+    const command = {
+      kind: "configure",
+      id: topic.logIds[0]!,
+      change: toLogChange(configs, group.replica.retention),
+      previousConfigs: topic.configs,
+      configs,
+    } as const;
+    check(group, command);
+    try {
+      if (!dryRun) {
+        await executeCommand(group.replica, encodeTopicCommand(command));
+      }
+      return { ...info, configs: Object.fromEntries(configs) };
+    } catch (error) {
+      const isOvertaken = isProglogError(error, "conflict");
+      if (!isOvertaken || attempt === CONFIGURE_ATTEMPTS_MAX) throw error;
+    }
+  }
+}
+
+/** Deletes a topic. Throws `not_found`. */
+export async function deleteTopic(
+  group: Group,
+  _call: Call,
+  { name, expectId, dryRun }: Plain<api.DeleteTopicRequest>,
+): Promise<TopicInfo> {
+  const topic = requireTopic(group, name);
+  const info = describeTopic(group, topic);
+  if (expectId !== 0 && expectId !== info.id) throw noSuchTopicError(name);
+  check(group, { kind: "delete", logIds: topic.logIds });
+  if (!dryRun) await removeTopic(group, topic);
+  return info;
+}
+
+/** Deletes the logs of a topic, and ends the leases and queues of their consumers. */
+export async function removeTopic(
+  { replica, consumers }: Group,
+  { logIds }: Topic,
+): Promise<void> {
+  const ids = new Set(logIds);
+  const cursors = [...replica.cursors.values()]
+    .filter(({ logId }) => ids.has(logId));
+  const command = replica.features.level >= FEATURES.topics.level
+    ? encodeTopicCommand({ kind: "delete", logIds })
+    : {
+      section: LOGS,
+      bytes: encodeLogCommand({ kind: "delete", id: logIds[0]! }),
+    };
+  await executeCommand(replica, command);
+  for (const id of new Set(cursors.map(({ logId }) => logId))) {
+    consumers.queues.logChanged(id);
+  }
+  for (const cursor of cursors) consumers.leases.cursorChanged(cursor);
+}
+
+/** Returns the description of a topic that exists. */
+export function describeTopic(
+  { replica }: Group,
+  { name, logIds, configs }: Topic,
+): TopicInfo {
+  const id = logIds[0]!;
+  return {
+    name,
+    id,
+    partitionCount: logIds.length,
+    configs: Object.fromEntries(
+      readConfigs(configs, replica.logs.settings(id)!),
+    ),
+  };
+}
+
+/** Returns a topic. Throws `not_found` if it is missing or has expired. */
+export function requireTopic(group: Group, name: string): Topic {
+  const topic = findLiveTopic(group, name);
+  if (topic === undefined) throw noSuchTopicError(name);
+  return topic;
+}
+
+/** Returns a topic, or undefined if it is missing or has expired. */
+export function findLiveTopic(group: Group, name: string): Topic | undefined {
+  const topic = group.replica.topics.find(name);
+  return topic && hasExpired(group, topic) ? undefined : topic;
+}
+
+function hasExpired({ replica, consumers }: Group, topic: Topic): boolean {
+  const log = replica.logs.get(topic.logIds[0]!)!;
+  return isExpired(log, consumers.clock.wallMs());
+}
+
+/** Throws the error with which the state machine would reject a command now. */
+function check({ replica }: Group, command: TopicCommand): void {
+  const rejection = replica.topics.check(command);
+  if (rejection === undefined) return;
+  throw new ProglogError(rejection.reason, rejection.message);
+}
+
+/** Throws `invalid_argument` unless a topic can have this name. */
+export function checkTopicName(name: string): void {
+  if (!isLogName(name)) throw invalidNameError(name);
+}
+
+/** Rejects "/" too, so that a new topic cannot take the name of a partition. */
+function checkNewName(name: string): void {
+  if (name.length > TOPIC_NAME_CHARS_MAX || name.includes("/")) {
+    throw invalidNameError(name);
+  }
+}
+
+function checkPartitionCount(count: number): void {
+  if (count >= 1 && count <= PARTITION_COUNT_MAX) return;
+  throw new ProglogError(
+    "invalid_argument",
+    `Invalid number of partitions ${count}: expected 1 to ${PARTITION_COUNT_MAX}`,
+    { details: { kind: "partition_count" } },
+  );
+}
+
+function invalidNameError(name: string): ProglogError {
+  return new ProglogError(
+    "invalid_argument",
+    `Invalid topic name ${
+      quoteName(name)
+    }: expected up to ${TOPIC_NAME_CHARS_MAX} letters, digits and ._-`,
+    { details: { kind: "topic_name" } },
+  );
+}
+
+/** Returns the error for a topic that does not exist. */
+export function noSuchTopicError(name: string): ProglogError {
+  return new ProglogError("not_found", `There is no topic "${name}"`);
+}

@@ -1,0 +1,136 @@
+/**
+ * Describes topics from the local replica, so that every node can tell clients
+ * where the partitions are, even during an election.
+ */
+import { type Action, ACTIONS } from "../../../core/actions.ts";
+import type { Scheduler } from "../../../core/env.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
+import { logNameBarrier } from "../barriers.ts";
+import type { Group } from "../group.ts";
+import { TurnBudget } from "../limits/turn_budget.ts";
+import { authorizeAny, isPermitted, VIEW_ACTIONS } from "../logs/log_access.ts";
+import { ANY_LOG, type Node } from "../node.ts";
+import type { Call } from "../types.ts";
+import {
+  checkTopicName,
+  describeTopic,
+  findLiveTopic,
+  noSuchTopicError,
+  type TopicInfo,
+} from "./topic_changes.ts";
+
+/** The name of a topic, or the ID of its first log. */
+export type TopicRef = string | number;
+
+/** The description of a requested topic, or the reason why there is none. */
+export type LookupResult = TopicInfo | ProglogError;
+
+/** How long a lookup waits for the read barrier before it uses the local state. */
+const BARRIER_WAIT_MS = 1_000;
+/** The number of topics that are described in one turn of the event loop. */
+const TOPICS_PER_TURN = 512;
+
+/** Finds the topics that a caller may see. */
+export class TopicLookup {
+  readonly #node: Node;
+  readonly #scheduler: Scheduler;
+  readonly #budget: TurnBudget;
+
+  constructor(node: Node, scheduler: Scheduler) {
+    this.#node = node;
+    this.#scheduler = scheduler;
+    this.#budget = new TurnBudget(scheduler, TOPICS_PER_TURN);
+  }
+
+  /**
+   * Returns one result for each topic. A missing topic is `not_found` only if this
+   * node is known to be up to date, and `unavailable` otherwise.
+   */
+  async find(call: Call, refs: readonly TopicRef[]): Promise<LookupResult[]> {
+    const group = this.#node.groupFor(ANY_LOG);
+    const isCurrent = refs.length > 0 && await this.#catchUp(group);
+    const results: LookupResult[] = [];
+    for (const ref of refs) {
+      await this.#budget.take(1);
+      try {
+        results.push(describeRef(group, call, ref));
+      } catch (error) {
+        if (!isProglogError(error)) throw error;
+        const isUncertain = error.code === "not_found" && !isCurrent;
+        results.push(isUncertain ? staleStateError() : error);
+      }
+    }
+    return results;
+  }
+
+  /** Returns the visible topics whose names have no "/", which Kafka forbids. */
+  async list(call: Call): Promise<TopicInfo[]> {
+    const group = this.#node.groupFor(ANY_LOG);
+    await this.#catchUp(group);
+    const infos: TopicInfo[] = [];
+    for (const log of [...group.replica.logs.names()]) {
+      if (log.includes("/")) continue;
+      await this.#budget.take(1);
+      const topic = findLiveTopic(group, log);
+      const access = { log, actions: VIEW_ACTIONS };
+      if (topic && isPermitted(group.guard, call.peer, access)) {
+        infos.push(describeTopic(group, topic));
+      }
+    }
+    return infos;
+  }
+
+  /** Returns the actions that the caller may perform on a topic. */
+  permittedActions({ peer }: Call, log: string): Action[] {
+    return ACTIONS.filter((action) =>
+      isPermitted(this.#node.guard, peer, { log, actions: [action] })
+    );
+  }
+
+  /**
+   * Waits at a read barrier, and reports whether the local state is current. It
+   * does so for known topics too, because a stale partition count would make a
+   * producer send keys to the wrong partitions.
+   */
+  async #catchUp(group: Group): Promise<boolean> {
+    if (group.forwarder.leaders.leader() === undefined) return false;
+    const timeout = new AbortController();
+    const cancel = this.#scheduler.after(
+      BARRIER_WAIT_MS,
+      () => timeout.abort(staleStateError()),
+    );
+    try {
+      await logNameBarrier(group, timeout.signal);
+      return !group.replica.isSkippingCommands;
+    } catch (error) {
+      if (!isProglogError(error)) throw error;
+      return false;
+    } finally {
+      cancel();
+    }
+  }
+}
+
+function describeRef(group: Group, call: Call, ref: TopicRef): TopicInfo {
+  const name = typeof ref === "string" ? ref : findName(group, ref);
+  checkTopicName(name);
+  authorizeAny(group.guard, call.peer, { log: name, actions: VIEW_ACTIONS });
+  const topic = findLiveTopic(group, name);
+  if (topic === undefined) throw noSuchTopicError(name);
+  return describeTopic(group, topic);
+}
+
+function findName({ replica }: Group, id: number): string {
+  const found = replica.topics.findByLog(id as LogId);
+  if (found?.partition === 0) return found.topic.name;
+  throw new ProglogError("not_found", "There is no topic with this ID");
+}
+
+function staleStateError(): ProglogError {
+  return new ProglogError(
+    "unavailable",
+    "Cannot tell whether the topic exists: this node may be out of date",
+    { outcome: "not_done" },
+  );
+}

@@ -1,0 +1,95 @@
+/** The operations that manage topics, and the permissions that they need. */
+import type { Action } from "../../../core/actions.ts";
+import type { RetentionLimits } from "../../../core/cluster/retention.ts";
+import type { Scheduler } from "../../../core/env.ts";
+import * as api from "../../rpc/gen/proglog/v1/topics_pb.ts";
+import type { Plain } from "../../rpc/types.ts";
+import {
+  type Dispatcher,
+  type UnaryOperation,
+  unlessDryRun,
+} from "../dispatcher.ts";
+import { authorizeAny, VIEW_ACTIONS } from "../logs/log_access.ts";
+import { ANY_LOG } from "../node.ts";
+import type { Call } from "../types.ts";
+import {
+  checkTopicName,
+  configureTopic,
+  createTopic,
+  deleteTopic,
+  describeTopic,
+  growTopic,
+  requireTopic,
+  type TopicInfo,
+} from "./topic_changes.ts";
+import {
+  type LookupResult,
+  TopicLookup,
+  type TopicRef,
+} from "./topic_lookup.ts";
+
+type TopicOperation<Request> = UnaryOperation<Plain<Request>, TopicInfo>;
+
+/** The operations on topics. Those that return one topic run on the leader. */
+export interface TopicOperations {
+  readonly create: TopicOperation<api.CreateTopicRequest>;
+  readonly describe: TopicOperation<api.DescribeTopicRequest>;
+  readonly grow: TopicOperation<api.GrowTopicRequest>;
+  readonly configure: TopicOperation<api.ConfigureTopicRequest>;
+  readonly delete: TopicOperation<api.DeleteTopicRequest>;
+  /** Describes topics on this node, as `TopicLookup.find` does. */
+  readonly find: UnaryOperation<readonly TopicRef[], LookupResult[]>;
+  /** Lists topics on this node, as `TopicLookup.list` does. */
+  readonly list: UnaryOperation<void, TopicInfo[]>;
+  /** Returns the caller's permissions on a topic, or on the cluster for `ANY_LOG`. */
+  permittedActions(call: Call, name: string): readonly Action[];
+  /** Returns the retention limits of the topics that have none of their own. */
+  defaultRetention(): RetentionLimits;
+}
+
+/** Returns the operations on topics. */
+export function topicOperations(
+  dispatcher: Dispatcher,
+  scheduler: Scheduler,
+): TopicOperations {
+  const { method } = api.Topics;
+  const { node } = dispatcher;
+  const lookup = new TopicLookup(node, scheduler);
+  const needs =
+    (actions: readonly Action[]) =>
+    (call: Call, { name }: { readonly name: string }) => {
+      checkTopicName(name);
+      authorizeAny(node.guard, call.peer, { log: name, actions });
+      return name;
+    };
+  const change = { isAudited: unlessDryRun, authorize: needs(["admin"]) };
+  const read = { method: method.describe };
+  return {
+    create: dispatcher.onLeader<Plain<api.CreateTopicRequest>, TopicInfo>({
+      ...change,
+      method: method.create,
+      authorize: needs(["create"]),
+      execute: createTopic,
+    }),
+    grow: dispatcher.onLeader<Plain<api.GrowTopicRequest>, TopicInfo>(
+      { ...change, method: method.grow, execute: growTopic },
+    ),
+    configure: dispatcher.onLeader<Plain<api.ConfigureTopicRequest>, TopicInfo>(
+      { ...change, method: method.configure, execute: configureTopic },
+    ),
+    delete: dispatcher.onLeader<Plain<api.DeleteTopicRequest>, TopicInfo>(
+      { ...change, method: method.delete, execute: deleteTopic },
+    ),
+    describe: dispatcher.onLeader({
+      ...read,
+      isRepeatable: "yes",
+      authorize: needs(VIEW_ACTIONS),
+      execute: (group, _call, { name }) =>
+        describeTopic(group, requireTopic(group, name)),
+    }),
+    find: dispatcher.unary(read, (call, refs) => lookup.find(call, refs)),
+    list: dispatcher.unary(read, (call) => lookup.list(call)),
+    permittedActions: (call, name) => lookup.permittedActions(call, name),
+    defaultRetention: () => node.groupFor(ANY_LOG).replica.retention,
+  };
+}

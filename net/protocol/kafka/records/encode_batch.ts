@@ -6,13 +6,11 @@
 import { assert } from "../../../../core/assert.ts";
 import { EMPTY_BYTES } from "../../../../core/bytes.ts";
 import {
-  EMPTY_KEY_FLAG,
   HEADER_NAME_TAG,
   HEADER_NULL_TAG,
   HEADER_TAG,
   HEADER_VALUE_TAG,
   NO_TIMESTAMP_FLAG,
-  ZERO_TIMESTAMP_FLAG,
 } from "../../../../core/log/record.ts";
 import type { AppendTimeChange } from "../../../../core/log/record_run.ts";
 import { RecordCursor } from "../../../../core/log/record_walk.ts";
@@ -240,7 +238,9 @@ class RecordEncoder {
     const workspace = this.#workspace;
     const cursor = this.#cursor;
     const { headerCount } = cursor;
-    const keyLength = getKeyLength(cursor);
+    const keyLength = cursor.hasKey
+      ? cursor.keyEnd - cursor.keyStart
+      : NULL_LENGTH;
     const valueLength = cursor.isTombstone
       ? NULL_LENGTH
       : cursor.valueEnd - cursor.valueStart;
@@ -325,15 +325,10 @@ class RecordEncoder {
  * set none. A stored timestamp has 64 bits, and is capped at 2^53 - 1.
  */
 function getCreateTime(cursor: RecordCursor, appendTimeMs: number): number {
+  if (cursor.usesAppendTime) return appendTimeMs;
   const { timestampMs, flags } = cursor;
-  if (timestampMs > 0) return Math.min(timestampMs, Number.MAX_SAFE_INTEGER);
-  if (flags & NO_TIMESTAMP_FLAG) return NO_TIMESTAMP;
-  return flags & ZERO_TIMESTAMP_FLAG ? 0 : appendTimeMs;
-}
-
-function getKeyLength({ keyStart, keyEnd, flags }: RecordCursor): number {
-  const length = keyEnd - keyStart;
-  return length > 0 || flags & EMPTY_KEY_FLAG ? length : NULL_LENGTH;
+  if (timestampMs === 0 && flags & NO_TIMESTAMP_FLAG) return NO_TIMESTAMP;
+  return Math.min(timestampMs, Number.MAX_SAFE_INTEGER);
 }
 
 /** Returns the size of a key or value and its length in Kafka's encoding. */

@@ -35,6 +35,7 @@ import {
   CLIENT_PUMP_LIMITS,
   type PumpLimits,
 } from "../transport/socket_pump.ts";
+import { startGroupExpiry } from "./consumer_group_expiry.ts";
 import type { Host } from "./host.ts";
 import type { NodeParts } from "./assemble_node.ts";
 import type { Plan } from "../../core/cluster/plan.ts";
@@ -96,6 +97,7 @@ export class AgentNode implements Node, LeaderFinder {
   readonly guard: Guard;
   readonly nodeId: string;
   readonly #group: Group;
+  readonly #stopGroupExpiry: () => void;
   readonly #options: AgentNodeOptions;
   /** The replica of group 0, which holds the membership and all logs. */
   readonly #replica: Replica;
@@ -125,6 +127,7 @@ export class AgentNode implements Node, LeaderFinder {
       recordBytesMax: options.recordBytesMax,
       createsLogs: options.createsLogs,
     });
+    this.#stopGroupExpiry = startGroupExpiry(this.#group, host);
     this.leaderChanged();
   }
 
@@ -147,6 +150,7 @@ export class AgentNode implements Node, LeaderFinder {
 
   /** Ends all leases and queues, and closes the connections to the leader. */
   close(): void {
+    this.#stopGroupExpiry();
     this.#group.close();
   }
 

@@ -198,7 +198,8 @@ export class Audit implements AuditLog {
  */
 function toAuditLine(change: AuditedChange, outcome: string): AuditLine {
   const { subject = "nobody", address } = change.call.peer;
-  const act = formatMethodName(change.method);
+  const { method } = change;
+  const act = typeof method === "string" ? method : formatMethodName(method);
   return { act, ...requestFields(change), subject, address, outcome };
 }
 
@@ -208,6 +209,7 @@ function toAuditLine(change: AuditedChange, outcome: string): AuditLine {
  */
 function requestFields({ method, request }: AuditedChange): LogFields {
   if (request === undefined) return { request: "not readable" };
+  if (typeof method === "string") return abbreviate(request as LogFields);
   const bytes = getCodec(method).encodeRequest(request);
   const message = fromBinary(method.input, bytes);
   const { key: _, ...fields } = toJson(method.input, message) as LogFields;

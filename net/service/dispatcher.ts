@@ -85,7 +85,8 @@ export interface LeaderSpec<Request, Response>
 
 /** A change that a caller requested. */
 export interface AuditedChange {
-  readonly method: ApiMethod;
+  /** The method, or the name of an operation that has none. */
+  readonly method: ApiMethod | string;
   readonly call: Call;
   /** The decoded request, or undefined if it was malformed. */
   readonly request: unknown;
@@ -153,7 +154,7 @@ export class Dispatcher {
 
   /**
    * Returns a unary operation that has no method in the API, and therefore can be
-   * neither forwarded nor audited.
+   * neither forwarded nor audited by its specification.
    */
   withoutMethod<Request, Response>(
     spec: Omit<OperationSpec<Request, Response>, "method" | "isAudited">,
@@ -172,6 +173,17 @@ export class Dispatcher {
       limits.charge(account, spec.responseBytes?.(response) ?? 0);
       return response;
     };
+  }
+
+  /**
+   * Adds auditing to an operation without a method. The audit line has `name` and
+   * the string fields of the request.
+   */
+  audited<Request, Response>(
+    name: string,
+    operation: UnaryOperation<Request, Response>,
+  ): UnaryOperation<Request, Response> {
+    return this.#withAudit({ method: name, isAudited: always }, operation);
   }
 
   /** Returns an operation that runs on the leader of the log that it concerns. */
@@ -270,7 +282,9 @@ export class Dispatcher {
   }
 
   #withAudit<Request, Response>(
-    { method, isAudited }: OperationSpec<Request, Response>,
+    { method, isAudited }:
+      & Pick<AuditedChange, "method">
+      & Pick<OperationSpec<Request, Response>, "isAudited">,
     operation: UnaryOperation<Request, Response>,
   ): UnaryOperation<Request, Response> {
     const { auditLog } = this.#options;

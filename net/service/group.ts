@@ -3,6 +3,7 @@ import type { Clock, Random, Scheduler } from "../../core/env.ts";
 import { RECORD_BYTES_DEFAULT } from "../../core/limits.ts";
 import { Coordinator } from "./consumer_groups/coordinator.ts";
 import { generationStore } from "./consumer_groups/group_store.ts";
+import { OffsetWriter } from "./consumer_groups/offset_writer.ts";
 import { ConsumerState } from "./consumers/consumer_state.ts";
 import { Forwarder, type LeaderFinder } from "./forward.ts";
 import type { Guard } from "./guard.ts";
@@ -54,6 +55,7 @@ export class Group {
   readonly recordTimes: RecordTimeIndexes = new RecordTimeIndexes();
   readonly tenure: Tenure;
   readonly coordinator: Coordinator;
+  readonly offsetWriter: OffsetWriter;
 
   constructor(options: GroupOptions) {
     this.replica = options.replica;
@@ -68,6 +70,7 @@ export class Group {
     this.catchUpPacer = new CatchUpPacer(options);
     this.producePauses = new ProducePauses(options.scheduler);
     this.tenure = new Tenure(options);
+    this.offsetWriter = new OffsetWriter(options.replica);
     this.coordinator = new Coordinator({
       ...options,
       tenure: this.tenure,

@@ -29,6 +29,11 @@ export interface Guard {
    */
   authorize(caller: Caller, object: string, action: Action): void;
   /**
+   * Throws like `authorize` unless the caller has some permission. A guard
+   * without this method admits every caller.
+   */
+  authorizeSubject?(caller: Caller): void;
+  /**
    * A counter that increases whenever the results of `authorize` may have
    * changed.
    */
@@ -42,6 +47,8 @@ export interface AccessPolicy {
   authorize(
     request: { subject: string; object: string; action: Action },
   ): AccessDecision;
+  /** Reports whether any rule grants a subject a permission. */
+  hasAnyPermission(subject: string): boolean;
 }
 
 type AccessDecision =
@@ -76,23 +83,17 @@ export class AclGuard implements Guard {
     return this.#policy.generation + (this.#tokens?.generation ?? 0);
   }
 
-  authorize(
-    { subject, isTokenExpired }: Caller,
-    object: string,
-    action: Action,
-  ): void {
-    if (subject === undefined) {
-      throw new ProglogError(
-        "unauthenticated",
-        "Authentication required: no client certificate was presented",
-      );
-    }
-    if (isTokenExpired?.()) {
-      throw new ProglogError(
-        "unauthenticated",
-        "The token has expired or was revoked",
-      );
-    }
+  authorizeSubject(caller: Caller): void {
+    const subject = requireSubject(caller);
+    if (this.#policy.hasAnyPermission(subject)) return;
+    throw new ProglogError(
+      "permission_denied",
+      `${subject} has no permission in the policy`,
+    );
+  }
+
+  authorize(caller: Caller, object: string, action: Action): void {
+    const subject = requireSubject(caller);
     const policy = this.#policy;
     if (this.#generation !== policy.generation) {
       this.#generation = policy.generation;
@@ -109,6 +110,23 @@ export class AclGuard implements Guard {
       throw new ProglogError("permission_denied", decision.message);
     }
   }
+}
+
+/** Returns the subject of a caller. Throws `unauthenticated`. */
+function requireSubject({ subject, isTokenExpired }: Caller): string {
+  if (subject === undefined) {
+    throw new ProglogError(
+      "unauthenticated",
+      "Authentication required: no client certificate was presented",
+    );
+  }
+  if (isTokenExpired?.()) {
+    throw new ProglogError(
+      "unauthenticated",
+      "The token has expired or was revoked",
+    );
+  }
+  return subject;
 }
 
 /** A resource that a subject has created in a log, such as a cursor. */

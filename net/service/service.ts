@@ -31,6 +31,10 @@ import {
   membershipOperations,
 } from "./consumer_groups/membership_operations.ts";
 import {
+  type ConsumerGroupOperations,
+  consumerGroupOperations,
+} from "./consumer_groups/group_operations.ts";
+import {
   type CursorOperations,
   cursorOperations,
 } from "./consumers/cursor_operations.ts";
@@ -93,6 +97,7 @@ export class Service {
   readonly topics: TopicOperations;
   readonly streams: StreamOperations;
   readonly cursors: CursorOperations;
+  readonly consumerGroups: ConsumerGroupOperations;
   readonly membership: MembershipOperations;
   readonly queues: QueueOperations;
   readonly admin: AdminOperations;
@@ -114,6 +119,7 @@ export class Service {
     this.topics = topicOperations(dispatcher, options.scheduler);
     this.streams = streamOperations(dispatcher);
     this.cursors = cursorOperations(dispatcher);
+    this.consumerGroups = consumerGroupOperations(dispatcher);
     this.membership = membershipOperations(dispatcher);
     this.queues = queueOperations(dispatcher);
     this.admin = adminOperations(dispatcher, options.process);

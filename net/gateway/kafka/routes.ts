@@ -5,6 +5,8 @@ import { metadataRoutes } from "./metadata.ts";
 import { topicRoutes } from "./topics.ts";
 import { membershipRoutes } from "./membership.ts";
 import { fetchRoutes } from "./fetch.ts";
+import { groupRoutes } from "./groups.ts";
+import { offsetRoutes } from "./offsets.ts";
 import { partitionOffsetRoutes } from "./partition_offsets.ts";
 import { produceRoutes } from "./produce.ts";
 import type { KafkaContext, Route } from "./route.ts";
@@ -18,6 +20,8 @@ const ROUTE_GROUPS: readonly ((context: KafkaContext) => readonly Route[])[] = [
   produceRoutes,
   fetchRoutes,
   partitionOffsetRoutes,
+  offsetRoutes,
+  groupRoutes,
   membershipRoutes,
 ];
 

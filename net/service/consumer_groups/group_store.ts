@@ -27,7 +27,7 @@ import type { Caller } from "../types.ts";
 import type { Coordinator, GenerationStore } from "./coordinator.ts";
 
 /** The start of the name of every cursor of a consumer group. */
-export const GROUP_CURSOR_PREFIX = "kafka/";
+const GROUP_CURSOR_PREFIX = "kafka/";
 /** The size of the payload of a command, which leaves room for its header. */
 export const PAYLOAD_BYTES_MAX = COMMAND_BYTES_MAX - 16;
 /** The length of the readable part of a hashed cursor name. */
@@ -130,6 +130,7 @@ export function authorizeGroup(
   caller: Caller,
   groupId: string,
 ): void {
+  group.guard.authorizeSubject?.(caller);
   if (utf8Bytes(groupId) > GROUP_ID_BYTES_MAX) {
     throw new ProglogError(
       "invalid_argument",

@@ -23,6 +23,7 @@ import type {
   ResetResponse,
 } from "../../rpc/gen/proglog/v1/consumers_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
+import { checkGroupCursorAccess } from "../consumer_groups/native_access.ts";
 import type { Group } from "../group.ts";
 import { authorizeOwner } from "../guard.ts";
 import { repeatOnLeader } from "../leader_reads.ts";
@@ -73,6 +74,7 @@ export async function putCursor(
   // A hold can fill the disk, so setting one requires "admin".
   if (holdBytesMax) group.guard.authorize(call.peer, openedLog.name, "admin");
   const existing = group.replica.cursors.get(ref);
+  if (existing === undefined) checkGroupCursorAccess(group, call.peer, ref);
   // Removing a hold lets retention delete records that the cursor's owner has
   // not processed.
   if (holdBytesMax === 0 && existing?.holdBytesMax) {
@@ -111,6 +113,7 @@ export async function commitCursor(
   if (release !== undefined) await release;
   const cursor = requireCursor(group, openedLog, name);
   checkNotQueue(group, cursor);
+  checkGroupCursorAccess(group, call.peer, cursor);
   checkCommitOffset(openedLog, offset);
   const isFenced = epoch !== cursor.epoch &&
     (epoch !== 0 || cursor.holder !== "");
@@ -134,6 +137,7 @@ export async function resetCursor(
   const openedLog = openLog(group, request.log, call);
   const cursor = requireCursor(group, openedLog, request.name);
   authorizeCursorOwner(group, call, { openedLog, cursor });
+  checkGroupCursorAccess(group, call.peer, cursor);
   const offset = resolvePosition(openedLog, position);
   if (isCold(offset)) return offset;
   const plan = planCursorMove(openedLog.state, cursor, offset);
@@ -153,6 +157,7 @@ export async function deleteCursor(
   const openedLog = openLog(group, request.log, call);
   const cursor = requireCursor(group, openedLog, request.name);
   authorizeCursorOwner(group, call, { openedLog, cursor });
+  checkGroupCursorAccess(group, call.peer, cursor);
   const info = describeCursor(group, openedLog, request.name);
   if (isCold(info)) return info;
   const plan = planCursorDeletion(openedLog.state, cursor);

@@ -16,6 +16,7 @@ import {
   type SubscribeResponse,
 } from "../../rpc/gen/proglog/v1/consumers_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
+import { checkGroupCursorAccess } from "../consumer_groups/native_access.ts";
 import type { Group } from "../group.ts";
 import { parseName } from "../guard.ts";
 import { repeatOnLeader } from "../leader_reads.ts";
@@ -119,6 +120,7 @@ async function ensureCursor(
 ): Promise<CursorRef | Cold> {
   const ref = cursorRef(log, open.cursor);
   checkNotQueue(group, ref);
+  checkGroupCursorAccess(group, call.peer, ref);
   if (group.replica.cursors.get(ref) !== undefined) return ref;
   if (open.mustExist) throw noSuchCursorError(ref);
   const search = searchTailPosition(group, call, open);
@@ -204,7 +206,7 @@ class Subscription {
   }
 
   #commit({ nextOffset, durable }: Plain<SubscribeRequest_CommitPlace>): void {
-    const { group, log, cursor } = this.#options;
+    const { group, log, cursor, call } = this.#options;
     const { epoch } = this.#waiter;
     if (epoch === 0) {
       throw new ProglogError(
@@ -212,6 +214,7 @@ class Subscription {
         `Cannot commit cursor "${cursor.name}" before its lease is granted`,
       );
     }
+    checkGroupCursorAccess(group, call.peer, cursor);
     checkCommitOffset(log, nextOffset);
     const { commits } = group.consumers;
     const written = commits.add({ ...cursor, epoch, offset: nextOffset });
@@ -269,7 +272,9 @@ class Subscription {
    * from.
    */
   #announceLease(epoch: number): Offset {
-    const { group, log: { log }, cursor } = this.#options;
+    const { group, log: { log }, cursor, call } = this.#options;
+    // Members may have joined the cursor's consumer group while the reader waited.
+    checkGroupCursorAccess(group, call.peer, cursor);
     const committed = group.replica.cursors.get(cursor)?.offset ?? 0;
     const from = offset(Math.max(committed, log.lowestOffset));
     this.#notify({

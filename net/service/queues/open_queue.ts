@@ -22,6 +22,7 @@ import type { Plain } from "../../rpc/types.ts";
 import type { QueueOptions as QueueOptionsMessage } from "../../rpc/gen/proglog/v1/queues_pb.ts";
 import { executeCommand } from "../replica.ts";
 import { authorizeOwner } from "../guard.ts";
+import { checkNotGroupCursor } from "../consumer_groups/native_access.ts";
 import type { Group } from "../group.ts";
 import type { LeaderQueue } from "./leader_queue.ts";
 
@@ -94,6 +95,7 @@ export async function openQueue(
     ? []
     : changedSettings(existing, settings);
   if (existing === undefined) {
+    checkNotGroupCursor(group, ref);
     checkCursorNotLeased(group, openedLog, options.queue);
   } else if (changes.length === 0) return consumers.queues.open(existing);
   else authorizeQueue(group, openedLog, { state: existing, call });

@@ -1,0 +1,27 @@
+/** Periodically deletes the consumer groups that have been idle for too long. */
+import { isProglogError } from "../../core/errors.ts";
+import { MINUTE_MS } from "../../core/time.ts";
+import { expireGroups } from "../service/consumer_groups/deletions.ts";
+import type { Group } from "../service/group.ts";
+import type { Host } from "./host.ts";
+
+const INTERVAL_MS = 10 * MINUTE_MS;
+
+/** Starts the expiry of consumer groups, and returns a function that stops it. */
+export function startGroupExpiry(
+  group: Group,
+  { scheduler, logger }: Pick<Host, "scheduler" | "logger">,
+): () => void {
+  const run = async (): Promise<void> => {
+    cancel = scheduler.after(INTERVAL_MS, run);
+    try {
+      const { length: groups } = await expireGroups(group);
+      if (groups > 0) logger.info("deleted idle consumer groups", { groups });
+    } catch (error) {
+      if (!isProglogError(error)) throw error;
+      logger.warn("cannot delete idle consumer groups", { error });
+    }
+  };
+  let cancel = scheduler.after(INTERVAL_MS, run);
+  return () => cancel();
+}

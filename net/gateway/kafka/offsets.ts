@@ -1,0 +1,192 @@
+/** Serves OffsetCommit, OffsetFetch and OffsetDelete. */
+import { ProglogError } from "../../../core/errors.ts";
+import {
+  KAFKA_ERROR,
+  type KafkaErrorCode,
+} from "../../protocol/kafka/error_codes.ts";
+import {
+  OFFSET_COMMIT,
+  OFFSET_DELETE,
+  OFFSET_FETCH,
+} from "../../protocol/kafka/messages/offsets.ts";
+import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
+import type {
+  FetchedOffset,
+  FetchedOffsets,
+  OffsetsQuery,
+} from "../../service/consumer_groups/fetch_offsets.ts";
+import type { ConsumerGroupOperations } from "../../service/consumer_groups/group_operations.ts";
+import { createOffsetErrorReporter, reportGroupError } from "./group_errors.ts";
+import { toKafkaCode } from "./membership.ts";
+import {
+  type KafkaCall,
+  type KafkaContext,
+  type Route,
+  route,
+} from "./route.ts";
+
+/** The first version of OffsetFetch with an error code for the whole group. */
+const GROUP_ERROR_VERSION = 2;
+/** The first version of OffsetFetch that reads several groups. */
+const MULTIPLE_GROUPS_VERSION = 8;
+
+type RequestedTopics = RequestOf<typeof OFFSET_DELETE>["topics"];
+type RequestedGroup = RequestOf<typeof OFFSET_FETCH>["groups"][number];
+type TopicErrors = ResponseOf<typeof OFFSET_DELETE>["topics"];
+type FetchedTopics = ResponseOf<typeof OFFSET_FETCH>["topics"];
+
+/** Returns the routes of the APIs for committed offsets. */
+export function offsetRoutes({ service }: KafkaContext): readonly Route[] {
+  const operations = service.consumerGroups;
+  return [
+    route(OFFSET_COMMIT, (call, request) => commit(operations, call, request)),
+    route(
+      OFFSET_FETCH,
+      (call, request) => fetchOffsets(operations, call, request),
+    ),
+    route(
+      OFFSET_DELETE,
+      (call, request) => deleteOffsets(operations, call, request),
+    ),
+  ];
+}
+
+async function commit(
+  operations: ConsumerGroupOperations,
+  call: KafkaCall,
+  request: RequestOf<typeof OFFSET_COMMIT>,
+): Promise<ResponseOf<typeof OFFSET_COMMIT>> {
+  const { groupId, generationId, memberId, groupInstanceId, topics } = request;
+  const instanceId = groupInstanceId ?? undefined;
+  const offsets = topics.flatMap(({ name, partitions }) =>
+    partitions.map(({ partitionIndex, committedOffset, metadata }) => ({
+      topic: name,
+      partition: partitionIndex,
+      offset: committedOffset,
+      metadata: metadata ?? "",
+    }))
+  );
+  const claim = { generationId, memberId, instanceId };
+  const report = createOffsetErrorReporter(call);
+  const codes = await operations.commitOffsets(call, {
+    groupId,
+    claim,
+    offsets,
+  })
+    .then((failures) =>
+      failures.map((failure) => {
+        if (failure === undefined) return KAFKA_ERROR.NONE;
+        if (failure instanceof ProglogError) return report(failure);
+        return failure === "metadata_too_large"
+          ? KAFKA_ERROR.OFFSET_METADATA_TOO_LARGE
+          : toKafkaCode(failure);
+      }), (error) => {
+      const code = reportGroupError(call, error);
+      return offsets.map(() => code);
+    });
+  return { topics: toTopicErrors(topics, codes) };
+}
+
+async function fetchOffsets(
+  operations: ConsumerGroupOperations,
+  call: KafkaCall,
+  request: RequestOf<typeof OFFSET_FETCH>,
+): Promise<ResponseOf<typeof OFFSET_FETCH>> {
+  const isBatch = call.apiVersion >= MULTIPLE_GROUPS_VERSION;
+  const queries = (isBatch ? request.groups : [request]).map(toQuery);
+  let results: readonly FetchedOffsets[];
+  try {
+    results = await operations.fetchOffsets(call, queries);
+  } catch (error) {
+    if (!(error instanceof ProglogError)) throw error;
+    results = queries.map(() => error);
+  }
+  const groups = queries.map((query, index) => ({
+    groupId: query.groupId,
+    ...toFetchedGroup(call, query, results[index] ?? []),
+  }));
+  return isBatch ? { groups } : { ...groups[0] };
+}
+
+function toQuery({ groupId, topics }: RequestedGroup): OffsetsQuery {
+  const partitions = topics?.flatMap(({ name, partitionIndexes }) =>
+    partitionIndexes.map((partition) => ({ topic: name, partition }))
+  );
+  return { groupId, partitions };
+}
+
+function toFetchedGroup(
+  call: KafkaCall,
+  { partitions = [] }: OffsetsQuery,
+  result: FetchedOffsets,
+): { readonly errorCode: KafkaErrorCode; readonly topics: FetchedTopics } {
+  if (result instanceof ProglogError) {
+    const errorCode = reportGroupError(call, result);
+    // Older versions can report the error only for each partition.
+    const failed = call.apiVersion < GROUP_ERROR_VERSION ? partitions : [];
+    return { errorCode, topics: toFetchedTopics(failed, () => errorCode) };
+  }
+  const report = createOffsetErrorReporter(call);
+  const topics = toFetchedTopics(
+    result,
+    ({ denial }) => denial ? report(denial) : KAFKA_ERROR.NONE,
+  );
+  return { errorCode: KAFKA_ERROR.NONE, topics };
+}
+
+function toFetchedTopics(
+  offsets: readonly FetchedOffset[],
+  getCode: (offset: FetchedOffset) => KafkaErrorCode,
+): FetchedTopics {
+  const byTopic = Map.groupBy(offsets, ({ topic }) => topic);
+  return [...byTopic].map(([name, partitions]) => ({
+    name,
+    partitions: partitions.map((fetched) => ({
+      partitionIndex: fetched.partition,
+      committedOffset: fetched.committed?.offset,
+      metadata: fetched.committed?.metadata,
+      errorCode: getCode(fetched),
+    })),
+  }));
+}
+
+async function deleteOffsets(
+  operations: ConsumerGroupOperations,
+  call: KafkaCall,
+  { groupId, topics }: RequestOf<typeof OFFSET_DELETE>,
+): Promise<ResponseOf<typeof OFFSET_DELETE>> {
+  const partitions = topics.flatMap(({ name, partitions }) =>
+    partitions.map((item) => ({ topic: name, partition: item.partitionIndex }))
+  );
+  const report = createOffsetErrorReporter(call);
+  try {
+    const failures = await operations.deleteOffsets(call, {
+      groupId,
+      partitions,
+    });
+    const codes = failures.map((failure) => {
+      if (failure === undefined) return KAFKA_ERROR.NONE;
+      return failure === "subscribed"
+        ? KAFKA_ERROR.GROUP_SUBSCRIBED_TO_TOPIC
+        : report(failure);
+    });
+    return { topics: toTopicErrors(topics, codes) };
+  } catch (error) {
+    return { errorCode: reportGroupError(call, error) };
+  }
+}
+
+/** Arranges one code per requested partition by topic. */
+function toTopicErrors(
+  topics: RequestedTopics,
+  codes: readonly KafkaErrorCode[],
+): TopicErrors {
+  let position = 0;
+  return topics.map(({ name, partitions }) => ({
+    name,
+    partitions: partitions.map(({ partitionIndex }) => ({
+      partitionIndex,
+      errorCode: codes[position++],
+    })),
+  }));
+}

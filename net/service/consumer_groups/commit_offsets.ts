@@ -1,0 +1,175 @@
+/** Commits the offsets of a consumer group on the leader. */
+import { utf8Bytes } from "../../../core/cluster/consumer_group_codec.ts";
+import type {
+  CommittedOffset,
+  GroupIdentity,
+} from "../../../core/cluster/consumer_group_types.ts";
+import type { OffsetResult } from "../../../core/cluster/consumer_groups.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
+import type { GroupError, MemberClaim } from "../../../core/kafka/types.ts";
+import { COMMIT_METADATA_BYTES_MAX } from "../../../core/limits.ts";
+import { quoteName } from "../../../core/names.ts";
+import { HOUR_MS } from "../../../core/time.ts";
+import { leaderBarrier } from "../barriers.ts";
+import type { Group } from "../group.ts";
+import type { Call } from "../types.ts";
+import {
+  checkStateComplete,
+  type PartitionRef,
+  PartitionResolver,
+} from "./group_access.ts";
+import { authorizeGroup, findOwner, toCursorName } from "./group_store.ts";
+
+/**
+ * The idle time after which a commit is written even if it changes nothing, so
+ * that the group does not expire.
+ */
+const REFRESH_INTERVAL_MS = HOUR_MS;
+
+/** The position of a group in a partition. */
+export interface PartitionOffset extends PartitionRef {
+  readonly offset: number;
+  readonly metadata: string;
+}
+
+/** A request to commit offsets. */
+export interface CommitOffsetsRequest {
+  readonly groupId: string;
+  readonly claim: MemberClaim;
+  readonly offsets: readonly PartitionOffset[];
+}
+
+/** The reason why an offset was not stored, or undefined if it was. */
+export type CommitFailure =
+  | ProglogError
+  | GroupError
+  | "metadata_too_large"
+  | undefined;
+
+/** Commits offsets, and returns the outcome of each in the order of the request. */
+export async function commitOffsets(
+  group: Group,
+  call: Call,
+  { groupId, claim, offsets }: CommitOffsetsRequest,
+): Promise<readonly CommitFailure[]> {
+  const tenure = group.tenure.confirmed ?? await group.tenure.confirm();
+  tenure.throwIfAborted();
+  checkStateComplete(group);
+  authorizeGroup(group, call.peer, groupId);
+  const resolver = new PartitionResolver(group, call.peer);
+  const checked = offsets.map((offset) => checkOffset(resolver, offset));
+  const rejection = group.coordinator.checkCommit(groupId, claim);
+  if (rejection !== undefined) {
+    return checked.map((item) => "failure" in item ? item.failure : rejection);
+  }
+  const identity = identifyGroup(group, call, groupId);
+  const valid = checked.flatMap((item) => "failure" in item ? [] : item);
+  const results = await store(group, call, { identity, valid, tenure });
+  const failures = new Map<OffsetResult, CommitFailure>();
+  for (const result of new Set(results.values())) {
+    failures.set(result, toFailure(result, { groupId, resolver }));
+  }
+  return checked.map((item) =>
+    "failure" in item
+      ? item.failure
+      : failures.get(results.get(item.logId) ?? "done")
+  );
+}
+
+function checkOffset(
+  resolver: PartitionResolver,
+  request: PartitionOffset,
+): CommittedOffset | { readonly failure: CommitFailure } {
+  const { offset, metadata } = request;
+  const logId = resolver.resolve(request);
+  if (logId instanceof ProglogError) return { failure: logId };
+  if (utf8Bytes(metadata) > COMMIT_METADATA_BYTES_MAX) {
+    return { failure: "metadata_too_large" };
+  }
+  if (Number.isSafeInteger(offset)) return { logId, offset, metadata };
+  const message = `Cannot commit offset ${offset}: it exceeds 2^53 - 1`;
+  return { failure: new ProglogError("offset_out_of_range", message) };
+}
+
+function identifyGroup(group: Group, call: Call, id: string): GroupIdentity {
+  return group.replica.consumerGroups.get(id) ?? {
+    id,
+    cursorName: toCursorName(id),
+    owner: findOwner(group, id) ?? call.peer.subject ?? "",
+  };
+}
+
+/** Writes the offsets that change the state, and returns their results. */
+async function store(
+  group: Group,
+  call: Call,
+  { identity, valid, tenure }: {
+    readonly identity: GroupIdentity;
+    readonly valid: readonly CommittedOffset[];
+    readonly tenure: AbortSignal;
+  },
+): Promise<ReadonlyMap<LogId, OffsetResult>> {
+  // If a request names a partition twice, the last offset applies.
+  const latest = new Map(valid.map((offset) => [offset.logId, offset]));
+  const offsets = omitUnchanged(group, identity, [...latest.values()]);
+  if (offsets.length === 0) {
+    // A deposed leader may have compared the offsets with stale ones.
+    await leaderBarrier(group, call);
+    return new Map();
+  }
+  const commit = { group: identity, offsets };
+  const results = await group.offsetWriter.write(commit, tenure);
+  const byLog = new Map<LogId, OffsetResult>();
+  for (const [index, { logId }] of offsets.entries()) {
+    byLog.set(logId, results[index] ?? "done");
+    // The commit has fenced the native reader of the cursor, if there was one.
+    group.consumers.leases.cursorChanged({ logId, name: identity.cursorName });
+  }
+  return byLog;
+}
+
+function omitUnchanged(
+  { replica: { consumerGroups, cursors }, offsetWriter, consumers }: Group,
+  { id, cursorName: name }: GroupIdentity,
+  offsets: readonly CommittedOffset[],
+): readonly CommittedOffset[] {
+  const activeMs = consumerGroups.get(id)?.activeMs ?? 0;
+  const isDue = consumers.clock.wallMs() - activeMs >= REFRESH_INTERVAL_MS;
+  if (isDue || offsetWriter.pending(id) !== undefined) return offsets;
+  return offsets.filter(({ logId, offset, metadata }) => {
+    const stored = consumerGroups.getOffset(id, logId);
+    return stored?.offset !== offset || stored.metadata !== metadata ||
+      cursors.get({ logId, name })?.holder !== "";
+  });
+}
+
+function toFailure(
+  result: OffsetResult,
+  { groupId, resolver }: {
+    readonly groupId: string;
+    readonly resolver: PartitionResolver;
+  },
+): CommitFailure {
+  switch (result) {
+    case "done":
+      return undefined;
+    case "log_deleted":
+      return resolver.notFound;
+    case "cursor_taken":
+    case "group_taken":
+      return new ProglogError(
+        "conflict",
+        `Cannot commit for consumer group ${
+          quoteName(groupId)
+        }: its cursor belongs to another reader or to a work queue`,
+      );
+    case "limit_reached":
+      return new ProglogError(
+        "too_large",
+        `Cannot commit for consumer group ${
+          quoteName(groupId)
+        }: the limit on groups, commit metadata or cursors has been reached`,
+      );
+  }
+}

@@ -1,0 +1,84 @@
+/** Reads the committed offsets of consumer groups on the leader. */
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { isDenial } from "../dispatcher.ts";
+import type { Group } from "../group.ts";
+import type { Call, Caller } from "../types.ts";
+import {
+  groupBarrier,
+  type PartitionRef,
+  PartitionResolver,
+} from "./group_access.ts";
+import { authorizeGroup } from "./group_store.ts";
+
+/** A request for the offsets of one group. */
+export interface OffsetsQuery {
+  readonly groupId: string;
+  /** The partitions to read. Undefined selects all that have an offset. */
+  readonly partitions: readonly PartitionRef[] | undefined;
+}
+
+/** The result for one partition. */
+export interface FetchedOffset extends PartitionRef {
+  /** The offset and its metadata. Absent if the group has not committed one. */
+  readonly committed?:
+    | { readonly offset: number; readonly metadata: string }
+    | undefined;
+  /** Set if the caller may not consume the topic. */
+  readonly denial?: ProglogError;
+}
+
+/** The offsets of a group, or the reason why the caller cannot read them. */
+export type FetchedOffsets = readonly FetchedOffset[] | ProglogError;
+
+/**
+ * Returns the result of each query, as of a read barrier. A group or partition that
+ * does not exist has no offsets.
+ */
+export async function fetchOffsets(
+  group: Group,
+  call: Call,
+  queries: readonly OffsetsQuery[],
+): Promise<readonly FetchedOffsets[]> {
+  await groupBarrier(group, call, queries.map(({ groupId }) => groupId));
+  const resolver = new PartitionResolver(group, call.peer);
+  return queries.map((query) =>
+    readOffsets(group, query, { caller: call.peer, resolver })
+  );
+}
+
+function readOffsets(
+  group: Group,
+  { groupId, partitions }: OffsetsQuery,
+  { caller, resolver }: {
+    readonly caller: Caller;
+    readonly resolver: PartitionResolver;
+  },
+): FetchedOffsets {
+  try {
+    authorizeGroup(group, caller, groupId);
+  } catch (error) {
+    if (isProglogError(error)) return error;
+    throw error;
+  }
+  const read = (ref: PartitionRef): FetchedOffset => {
+    const logId = resolver.resolve(ref);
+    if (logId instanceof ProglogError) {
+      return isDenial(logId) ? { ...ref, denial: logId } : ref;
+    }
+    const committed = group.replica.consumerGroups.getOffset(groupId, logId);
+    return { ...ref, committed };
+  };
+  return partitions?.map(read) ??
+    listPartitions(group, groupId).map(read).filter(({ committed }) =>
+      committed !== undefined
+    );
+}
+
+/** Returns the partitions in which a group has an offset. */
+function listPartitions({ replica }: Group, groupId: string): PartitionRef[] {
+  const logIds = replica.consumerGroups.get(groupId)?.offsets.keys() ?? [];
+  return [...logIds].flatMap((logId) => {
+    const found = replica.topics.findByLog(logId);
+    return found ? { topic: found.topic.name, partition: found.partition } : [];
+  });
+}

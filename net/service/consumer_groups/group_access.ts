@@ -1,0 +1,107 @@
+/** The first steps of the operations on consumer groups and their offsets. */
+import type { StoredMember } from "../../../core/cluster/consumer_group_types.ts";
+import type { Topic } from "../../../core/cluster/topics.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
+import { quoteName } from "../../../core/names.ts";
+import { leaderBarrier } from "../barriers.ts";
+import type { Group } from "../group.ts";
+import type { Call, Caller } from "../types.ts";
+
+/** A partition of a topic. */
+export interface PartitionRef {
+  readonly topic: string;
+  readonly partition: number;
+}
+
+/**
+ * Throws unless this node's state shows every committed offset and the records
+ * that it refers to. A consumer that is wrongly told "no commit" or "out of range"
+ * resets its position.
+ */
+export function checkStateComplete({ replica }: Group): void {
+  if (!replica.isSkippingCommands && !replica.restored.isInProgress) return;
+  const reason = replica.isSkippingCommands
+    ? "damaged entries on this node may hide commits"
+    : "a backup is being restored";
+  throw new ProglogError(
+    "unavailable",
+    `Cannot serve consumer groups: ${reason}`,
+    { details: { kind: "groups_incomplete" }, outcome: "not_done" },
+  );
+}
+
+/**
+ * Resolves when the state includes every acknowledged change, and the commits of
+ * a group that were in flight. Rejects with `not_leader` or `unavailable`.
+ */
+export async function groupBarrier(
+  group: Group,
+  call: Call,
+  groupIds: readonly string[] = [],
+): Promise<void> {
+  const tenure = group.tenure.confirmed ?? await group.tenure.confirm();
+  const writes = groupIds.flatMap((id) => group.offsetWriter.pending(id) ?? []);
+  await Promise.all([leaderBarrier(group, call), ...writes]);
+  tenure.throwIfAborted();
+  checkStateComplete(group);
+}
+
+/** Returns the current members of a group. */
+export function currentMembers(
+  group: Group,
+  groupId: string,
+): readonly StoredMember[] {
+  const source = group.tenure.confirmed === undefined
+    ? group.replica.consumerGroups.get(groupId)?.generation
+    : group.coordinator.describe(groupId);
+  return source?.members ?? [];
+}
+
+/** Returns the error for a group that does not exist. */
+export function noSuchGroupError(groupId: string): ProglogError {
+  const message = `There is no consumer group ${quoteName(groupId)}`;
+  return new ProglogError("not_found", message);
+}
+
+/** Finds the logs of the partitions of one request. It authorizes each topic once. */
+export class PartitionResolver {
+  readonly #group: Group;
+  readonly #caller: Caller;
+  readonly #topics = new Map<string, Topic | ProglogError | undefined>();
+  #notFound: ProglogError | undefined;
+
+  constructor(group: Group, caller: Caller) {
+    this.#group = group;
+    this.#caller = caller;
+  }
+
+  /**
+   * Returns the log of a partition, a denial if the caller may not consume the
+   * topic, or `not_found`.
+   */
+  resolve({ topic: name, partition }: PartitionRef): LogId | ProglogError {
+    if (!this.#topics.has(name)) this.#topics.set(name, this.#open(name));
+    const topic = this.#topics.get(name);
+    if (topic instanceof ProglogError) return topic;
+    return topic?.logIds[partition] ?? this.notFound;
+  }
+
+  /** The error for a partition that does not exist. */
+  get notFound(): ProglogError {
+    return this.#notFound ??= new ProglogError(
+      "not_found",
+      "There is no such topic or partition",
+    );
+  }
+
+  #open(name: string): Topic | ProglogError | undefined {
+    try {
+      this.#group.guard.authorize(this.#caller, name, "consume");
+    } catch (error) {
+      if (isProglogError(error)) return error;
+      throw error;
+    }
+    return this.#group.replica.topics.find(name);
+  }
+}

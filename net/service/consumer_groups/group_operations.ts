@@ -1,0 +1,139 @@
+/**
+ * The operations on the offsets of consumer groups, and their administration.
+ * They run only on the leader, and a follower rejects them with `not_leader`.
+ */
+import { isProglogError, type ProglogError } from "../../../core/errors.ts";
+import type { GroupDescription } from "../../../core/kafka/types.ts";
+import type { Dispatcher, UnaryOperation } from "../dispatcher.ts";
+import type { Group } from "../group.ts";
+import { isPermitted } from "../logs/log_access.ts";
+import { ANY_LOG } from "../node.ts";
+import type { Call } from "../types.ts";
+import {
+  type CommitFailure,
+  commitOffsets,
+  type CommitOffsetsRequest,
+} from "./commit_offsets.ts";
+import {
+  deleteGroup,
+  deleteOffsets,
+  type DeleteOffsetsRequest,
+  type DeletionFailure,
+} from "./deletions.ts";
+import {
+  type FetchedOffsets,
+  fetchOffsets,
+  type OffsetsQuery,
+} from "./fetch_offsets.ts";
+import { groupBarrier } from "./group_access.ts";
+import { authorizeGroup, findOwner } from "./group_store.ts";
+
+/** A group, undefined if it does not exist, or why the caller cannot see it. */
+export type DescribedGroup = GroupDescription | ProglogError | undefined;
+
+/** A group in a list. */
+export interface GroupSummary
+  extends Pick<GroupDescription, "state" | "protocolType"> {
+  readonly groupId: string;
+}
+
+/** The operations on consumer groups, except for those of their members. */
+export interface ConsumerGroupOperations {
+  readonly commitOffsets: UnaryOperation<
+    CommitOffsetsRequest,
+    readonly CommitFailure[]
+  >;
+  readonly fetchOffsets: UnaryOperation<
+    readonly OffsetsQuery[],
+    readonly FetchedOffsets[]
+  >;
+  readonly deleteOffsets: UnaryOperation<
+    DeleteOffsetsRequest,
+    readonly DeletionFailure[]
+  >;
+  /** Describes the groups with the given IDs. */
+  readonly describe: UnaryOperation<
+    readonly string[],
+    readonly DescribedGroup[]
+  >;
+  /** Lists the groups that the caller may use. A follower lists none. */
+  readonly list: UnaryOperation<undefined, readonly GroupSummary[]>;
+  readonly delete: UnaryOperation<{ readonly groupId: string }, void>;
+}
+
+/** Returns the operations on consumer groups. */
+export function consumerGroupOperations(
+  dispatcher: Dispatcher,
+): ConsumerGroupOperations {
+  const group = () => dispatcher.node.groupFor(ANY_LOG);
+  // A fenced node does not count as the leader, so it needs no further check.
+  const spec = {};
+  return {
+    commitOffsets: dispatcher.withoutMethod(
+      spec,
+      (call, request) => commitOffsets(group(), call, request),
+    ),
+    fetchOffsets: dispatcher.withoutMethod(
+      spec,
+      (call, queries) => fetchOffsets(group(), call, queries),
+    ),
+    deleteOffsets: dispatcher.audited(
+      "ConsumerGroups.DeleteOffsets",
+      dispatcher.withoutMethod(
+        spec,
+        (call, request) => deleteOffsets(group(), call, request),
+      ),
+    ),
+    describe: dispatcher.withoutMethod(
+      spec,
+      (call, groupIds) => describeGroups(group(), call, groupIds),
+    ),
+    list: dispatcher.withoutMethod(spec, (call) => listGroups(group(), call)),
+    delete: dispatcher.audited(
+      "ConsumerGroups.Delete",
+      dispatcher.withoutMethod(
+        spec,
+        (call, { groupId }) => deleteGroup(group(), call, groupId),
+      ),
+    ),
+  };
+}
+
+async function describeGroups(
+  group: Group,
+  call: Call,
+  groupIds: readonly string[],
+): Promise<readonly DescribedGroup[]> {
+  await groupBarrier(group, call);
+  return groupIds.map((groupId) => {
+    try {
+      authorizeGroup(group, call.peer, groupId);
+    } catch (error) {
+      if (isProglogError(error)) return error;
+      throw error;
+    }
+    return group.coordinator.describe(groupId);
+  });
+}
+
+async function listGroups(
+  group: Group,
+  call: Call,
+): Promise<readonly GroupSummary[]> {
+  const { guard, replica } = group;
+  guard.authorizeSubject?.(call.peer);
+  // Clients ask every broker, and merge the lists.
+  if (!replica.isLeader) return [];
+  await groupBarrier(group, call);
+  const asAdmin = { log: ANY_LOG, actions: ["admin"] } as const;
+  const isAdmin = isPermitted(guard, call.peer, asAdmin);
+  const groupIds = new Set(group.coordinator.groupIds());
+  for (const { id } of replica.consumerGroups.values()) groupIds.add(id);
+  return [...groupIds].flatMap((groupId) => {
+    const owner = findOwner(group, groupId);
+    if (!isAdmin && owner !== "" && owner !== call.peer.subject) return [];
+    const found = group.coordinator.describe(groupId);
+    if (found === undefined) return [];
+    return { groupId, state: found.state, protocolType: found.protocolType };
+  });
+}

@@ -1,0 +1,163 @@
+/**
+ * Writes the offsets of consumer groups on the leader. One command is in flight at
+ * a time, and the commits that arrive meanwhile share the next one. Commits are
+ * applied in the order of their arrival.
+ */
+import {
+  type GroupCommit,
+  utf8Bytes,
+} from "../../../core/cluster/consumer_group_codec.ts";
+import { groupBytes } from "../../../core/cluster/consumer_group_quota.ts";
+import type {
+  CommittedOffset,
+  GroupIdentity,
+} from "../../../core/cluster/consumer_group_types.ts";
+import {
+  OFFSET_RESULTS,
+  type OffsetResult,
+} from "../../../core/cluster/consumer_groups.ts";
+import { assert } from "../../../core/assert.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import type { GroupReplica } from "../replica.ts";
+import {
+  changeGroups,
+  PAYLOAD_BYTES_MAX,
+  requireGroupFeature,
+} from "./group_store.ts";
+
+/** The size of the queue at which further commits are rejected. */
+const QUEUED_BYTES_MAX = 8 * 1024 * 1024;
+/** Maximum encoded size of an offset without its metadata. */
+const OFFSET_BYTES_MAX = 20;
+
+/** The part of a commit that fits in one command. */
+interface Slice extends GroupCommit {
+  readonly offsets: CommittedOffset[];
+  /** An upper bound on the encoded size. */
+  sizeBytes: number;
+}
+
+interface QueuedSlice extends Slice {
+  /** The leadership under which the commit was accepted. */
+  readonly tenure: AbortSignal;
+  readonly written: PromiseWithResolvers<readonly OffsetResult[]>;
+}
+
+/** The commits of consumer groups that have not been applied yet. */
+export class OffsetWriter {
+  readonly #replica: GroupReplica;
+  readonly #queue: QueuedSlice[] = [];
+  /** The end of the latest unfinished commit of each group. */
+  readonly #lastWrites = new Map<string, Promise<unknown>>();
+  #queuedBytes = 0;
+  #isWriting = false;
+
+  constructor(replica: GroupReplica) {
+    this.#replica = replica;
+  }
+
+  /**
+   * Returns a promise that resolves when the current commits of a group have
+   * succeeded or failed, or undefined if there are none.
+   */
+  pending(groupId: string): Promise<unknown> | undefined {
+    return this.#lastWrites.get(groupId);
+  }
+
+  /**
+   * Queues a commit, and resolves to the result of each offset. If it rejects,
+   * some offsets may have been stored. Throws `overloaded` if the queue is full.
+   */
+  write(
+    { group, offsets }: GroupCommit,
+    tenure: AbortSignal,
+  ): Promise<readonly OffsetResult[]> {
+    if (this.#queuedBytes >= QUEUED_BYTES_MAX) {
+      throw new ProglogError(
+        "overloaded",
+        "Cannot commit the offsets: too many commits are waiting",
+      );
+    }
+    const writes = split(group, offsets).map((slice) => {
+      const written = Promise.withResolvers<readonly OffsetResult[]>();
+      this.#queue.push({ ...slice, tenure, written });
+      this.#queuedBytes += slice.sizeBytes;
+      return written.promise;
+    });
+    const end = Promise.allSettled(writes).then(() => {
+      if (this.#lastWrites.get(group.id) === end) {
+        this.#lastWrites.delete(group.id);
+      }
+    });
+    this.#lastWrites.set(group.id, end);
+    if (!this.#isWriting) void this.#drain();
+    return end.then(() => Promise.all(writes)).then((lists) => lists.flat());
+  }
+
+  /** Writes until the queue is empty. It never rejects. */
+  async #drain(): Promise<void> {
+    this.#isWriting = true;
+    while (this.#queue.length > 0) {
+      const batch = this.#takeBatch();
+      await this.#writeBatch(batch).catch((error) => {
+        for (const { written } of batch) written.reject(error);
+      });
+    }
+    this.#isWriting = false;
+  }
+
+  #takeBatch(): QueuedSlice[] {
+    let count = 0;
+    let bytes = 0;
+    for (const { sizeBytes } of this.#queue) {
+      if (count > 0 && bytes + sizeBytes > PAYLOAD_BYTES_MAX) break;
+      count += 1;
+      bytes += sizeBytes;
+    }
+    this.#queuedBytes -= bytes;
+    return this.#queue.splice(0, count);
+  }
+
+  async #writeBatch(batch: readonly QueuedSlice[]): Promise<void> {
+    await requireGroupFeature(this.#replica);
+    // Another leader may have accepted newer commits since a tenure ended.
+    for (const { tenure, written } of batch) {
+      if (tenure.aborted) written.reject(tenure.reason);
+    }
+    const commits = batch.filter(({ tenure }) => !tenure.aborted);
+    if (commits.length === 0) return;
+    const codes = await changeGroups(this.#replica, {
+      kind: "commit",
+      commits,
+    });
+    let position = 0;
+    for (const { offsets, written } of commits) {
+      written.resolve(offsets.map(() => toResult(codes[position++])));
+    }
+  }
+}
+
+/** Divides the offsets of a group into slices that each fit in a command. */
+function split(
+  group: GroupIdentity,
+  offsets: readonly CommittedOffset[],
+): Slice[] {
+  const slices: Slice[] = [];
+  for (const offset of offsets) {
+    const bytes = OFFSET_BYTES_MAX + utf8Bytes(offset.metadata);
+    let slice = slices.at(-1);
+    if (slice === undefined || slice.sizeBytes + bytes > PAYLOAD_BYTES_MAX) {
+      slice = { group, offsets: [], sizeBytes: groupBytes(group) };
+      slices.push(slice);
+    }
+    slice.offsets.push(offset);
+    slice.sizeBytes += bytes;
+  }
+  return slices;
+}
+
+function toResult(code: number | undefined): OffsetResult {
+  const result = OFFSET_RESULTS[code ?? -1];
+  assert(result !== undefined, "A commit has no result");
+  return result;
+}

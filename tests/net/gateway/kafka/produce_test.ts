@@ -1,0 +1,180 @@
+/** Tests Produce and InitProducerId, including idempotence. */
+import { assert, assertEquals } from "@std/assert";
+import { ProducerTable } from "../../../../core/cluster/producer_table.ts";
+import { DEFAULT_LOG_ID } from "../../../../core/ids.ts";
+import { INIT_PRODUCER_ID } from "../../../../net/protocol/kafka/messages/records.ts";
+import { createTestCall } from "../../../support/test_service.ts";
+import {
+  batchOf,
+  TestBroker,
+  testBroker,
+  valuesOf,
+} from "./support/partition_world.ts";
+
+async function initProducer(broker: TestBroker): Promise<bigint> {
+  return (await broker.settled(broker.start(INIT_PRODUCER_ID, {}))).producerId;
+}
+
+/** Deletes the topic "a" and creates it again, which loses its producers. */
+async function recreateTopic({ service, world }: TestBroker): Promise<void> {
+  const call = createTestCall();
+  await world.time.settled(service.topics.delete(call, { name: "a" }));
+  await world.time.settled(service.logs.create(call, { name: "a" }));
+}
+
+testBroker("Produce reports each failure with Kafka's code", async (broker) => {
+  const batch = batchOf(["x"]);
+  const damaged = batch.with(-1, 7);
+  broker.forbidden.add("b");
+  const labels = { "proglog.compact": "on" };
+  await broker.settled(broker.service.logs.create(createTestCall(), {
+    name: "keyed",
+    settings: { labels },
+  }));
+  const cases = {
+    "a wrong CRC": [2, "a", damaged],
+    "an unknown topic": [3, "unknown", batch],
+    "an invalid name": [3, "", batch],
+    "a large record": [10, "a", batchOf(["x".repeat(2 ** 20)])],
+    "invalid acks": [21, "a", batch, { acks: 2 }],
+    "a denial, before decoding": [29, "b", damaged],
+    "a transactional ID": [53, "a", batch, { transactionalId: "t" }],
+    "a transactional batch": [53, "a", batchOf(["x"], { attributes: 0x10 })],
+    "a null key in a compacted topic": [87, "keyed", batch],
+  } as const;
+  for (const [name, [code, topic, records, fields]] of Object.entries(cases)) {
+    assertEquals(
+      await broker.produce(topic, records, fields),
+      [code, -1],
+      name,
+    );
+  }
+  assertEquals(await broker.produce("a", batch), [0, 0]);
+});
+
+testBroker("acks=0 has no response, and an error closes", async (broker) => {
+  const batch = batchOf(["x"]);
+  assertEquals(await broker.produce("a", batch, { acks: 0 }), undefined);
+  assertEquals(broker.closeReasons, []);
+  assertEquals(await broker.produce("unknown", batch, { acks: 0 }), undefined);
+  assertEquals(broker.closeReasons.length, 1);
+  assertEquals(await broker.produce("a", batch), [0, 1]);
+});
+
+testBroker("no wait reorders the produces of a connection", async (broker) => {
+  broker.limits.rules = [{ subject: "*", resource: "requests", max: 4 }];
+  broker.group.producePauses.pause("a");
+  const values = Array.from({ length: 20 }, (_, index) => `${index}`);
+  const responses: Promise<unknown>[] = [];
+  for (const value of values) {
+    responses.push(broker.startProduce("a", batchOf([value])));
+    if (value === "3") void broker.startProduce("unknown", batchOf(["x"]));
+    if (value === "10") broker.limits.rules = [];
+    if (Number(value) > 6) await broker.world.time.run(30);
+  }
+  await broker.settled(Promise.all(responses));
+  assertEquals(valuesOf((await broker.fetch({ a: 0 }))[0].records), values);
+});
+
+testBroker("a follower responds 6, a lost leader 7", async (broker) => {
+  const { world, node } = broker;
+  const follower = new TestBroker(world, world.getFollowers(node)[0]!);
+  assertEquals(await follower.produce("a", batchOf(["x"])), [6, -1]);
+  await broker.produce("a", batchOf(["x"]));
+  world.isolate(node.id);
+  assertEquals(await broker.produce("a", batchOf(["y"])), [7, -1]);
+});
+
+testBroker("sequence numbers count records", async (broker) => {
+  const id = await initProducer(broker);
+  const send = (values: string[], sequence: number, epoch = 0) =>
+    broker.startProduce("a", batchOf(values, { id, sequence, epoch }));
+  const requests: [string[], number, number?][] = [
+    [["a", "b"], 0],
+    [["c"], 2],
+    [["a", "b"], 0],
+    [["a"], 0],
+    [["e"], 4],
+  ];
+  const expected = [[0, 0], [0, 2], [0, 0], [45, -1], [45, -1]];
+  // The originals are in flight in the first round, and committed in the second.
+  for (let round = 0; round < 2; round++) {
+    const responses = Promise.all(requests.map((args) => send(...args)));
+    assertEquals(await broker.settled(responses), expected);
+  }
+  assertEquals(await broker.settled(send(["d"], 3, 1)), [45, -1]);
+  assertEquals(await broker.settled(send(["d"], 0, 1)), [0, 3]);
+  assertEquals(await broker.settled(send(["e"], 3, 0)), [47, -1]);
+});
+
+testBroker("duplicates are found after failover and restart", async (first) => {
+  const { world } = first;
+  const id = await initProducer(first);
+  const original = batchOf(["a", "b"], { id });
+  await first.produce("a", original);
+  const second = new TestBroker(world, await world.electSuccessor(first.node));
+  assertEquals(await second.produce("a", original), [0, 0]);
+  world.heal();
+  for (const node of world.nodes.keys()) await world.restart(node);
+  const third = new TestBroker(world, await world.leader());
+  assertEquals(await third.produce("a", original), [0, 0]);
+  const next = batchOf(["c"], { id, sequence: 2 });
+  assertEquals(await third.produce("a", next), [0, 2]);
+});
+
+testBroker("only a forgotten producer may start late", async (broker) => {
+  const old = await initProducer(broker);
+  const late = (id: bigint) => batchOf(["x"], { id, sequence: 5 });
+  assertEquals(await broker.produce("a", late(old)), [45, -1]);
+  await recreateTopic(broker);
+  await broker.world.time.run(2_000);
+  const recent = await initProducer(broker);
+  assertEquals(await broker.produce("a", late(recent)), [45, -1]);
+  assertEquals(await broker.produce("a", late(old)), [0, 0]);
+});
+
+testBroker("a batch does not overtake a rejected first one", async (broker) => {
+  const id = await initProducer(broker);
+  await recreateTopic(broker);
+  const first = batchOf(["a"], { id });
+  const second = batchOf(["b"], { id, sequence: 1 });
+  assertEquals(await broker.produce("a", first.with(-1, 7)), [2, -1]);
+  assertEquals(await broker.produce("a", second), [45, -1]);
+  assertEquals(await broker.produce("a", first), [0, 0]);
+  assertEquals(await broker.produce("a", second), [0, 1]);
+});
+
+testBroker("sequence numbers wrap at 2^31", async (broker) => {
+  const id = await initProducer(broker);
+  await recreateTopic(broker);
+  const last = batchOf(["a", "b", "c"], { id, sequence: 2 ** 31 - 2 });
+  assertEquals(await broker.produce("a", last), [0, 0]);
+  const wrapped = batchOf(["d"], { id, sequence: 1 });
+  assertEquals(await broker.produce("a", wrapped), [0, 3]);
+  assertEquals(await broker.produce("a", last), [0, 0]);
+});
+
+testBroker("InitProducerId rejects a transactional ID", async (broker) => {
+  const response = broker.start(INIT_PRODUCER_ID, { transactionalId: "t" });
+  assertEquals((await broker.settled(response)).errorCode, 53);
+  const id = await initProducer(broker);
+  assert(id >= 0n && id !== await initProducer(broker));
+});
+
+Deno.test("evictedUntilMs covers every evicted producer", () => {
+  const limits = { ageMaxMs: 10_000, countMax: 3, requestsMax: 1_000 };
+  const table = new ProducerTable(limits);
+  const use = (producerId: bigint, appendTimeMs: number) => {
+    const mark = { producerId, epoch: 0, sequence: 1, relativeOffset: 0 };
+    const marks = [{ ...mark, count: 1 }];
+    table.apply({ logId: DEFAULT_LOG_ID, baseOffset: 0, appendTimeMs, marks });
+  };
+  use(1n, 1_000);
+  use(2n, 2_000);
+  assertEquals(table.evictedUntilMs, -Infinity);
+  use(3n, 3_000);
+  use(4n, 4_000);
+  assertEquals(table.evictedUntilMs, 2_000);
+  use(5n, 20_000);
+  assertEquals(table.evictedUntilMs, 10_000);
+});

@@ -1,0 +1,218 @@
+/**
+ * Runs the Kafka handlers for records on a cluster of real replicas, on virtual
+ * time and without sockets.
+ */
+import { concatBytes } from "../../../../../core/bytes.ts";
+import { ProglogError } from "../../../../../core/errors.ts";
+import { encodeRecords } from "../../../../../core/log/record.ts";
+import { decodeRecords } from "../../../../../core/log/record_walk.ts";
+import { toGroupReplica } from "../../../../../net/agent/group_part.ts";
+import { fetchRoutes } from "../../../../../net/gateway/kafka/fetch.ts";
+import { partitionOffsetRoutes } from "../../../../../net/gateway/kafka/partition_offsets.ts";
+import { produceRoutes } from "../../../../../net/gateway/kafka/produce.ts";
+import { toMessageVersion } from "../../../../../net/protocol/kafka/header.ts";
+import { MessageReader } from "../../../../../net/protocol/kafka/message_reader.ts";
+import { MessageWriter } from "../../../../../net/protocol/kafka/message_writer.ts";
+import {
+  FETCH,
+  PRODUCE,
+} from "../../../../../net/protocol/kafka/messages/records.ts";
+import { crc32c } from "../../../../../net/protocol/kafka/records/crc32c.ts";
+import { decodeBatches } from "../../../../../net/protocol/kafka/records/decode_batch.ts";
+import { encodeBatch } from "../../../../../net/protocol/kafka/records/encode_batch.ts";
+import { SubjectLimits } from "../../../../../net/service/limits/subject_limits.ts";
+import {
+  ReplicaWorld,
+  type WorldNode,
+} from "../../../../core/replica/support/replica_world.ts";
+import { SeededRandom } from "../../../../sim/world/random.ts";
+import { withColdReads } from "../../../../support/cold_reads.ts";
+import {
+  createTestCall,
+  createTestNode,
+  createTestService,
+} from "../../../../support/test_service.ts";
+
+const MIB = 1024 * 1024;
+
+/** The optional header fields of a test batch. */
+interface BatchOptions {
+  readonly id?: bigint;
+  readonly epoch?: number;
+  readonly sequence?: number;
+  readonly attributes?: number;
+  readonly timeMs?: number;
+}
+
+/** Returns a record batch with the given values and no keys. */
+export function batchOf(values: readonly string[], options: BatchOptions = {}) {
+  const { id, epoch = 0, sequence = 0, attributes = 0, timeMs = 1 } = options;
+  const buffer = encodeRecords(
+    values.map((value) => ({ value: new TextEncoder().encode(value) })),
+  );
+  const stored = { baseOffset: 0, count: values.length, recordsStart: 0 };
+  const bytes = encodeBatch({ ...stored, buffer, appendTimeMs: timeMs }, {
+    timestampType: "CreateTime",
+  });
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  view.setInt16(21, attributes);
+  if (id !== undefined) {
+    view.setBigInt64(43, id);
+    view.setInt16(51, epoch);
+    view.setInt32(53, sequence);
+  }
+  view.setInt32(17, crc32c(bytes.subarray(21)));
+  return bytes;
+}
+
+/** Returns the values in fetched batches, whose offsets must be consecutive. */
+export function valuesOf(bytes: Uint8Array): string[] {
+  if (bytes.length === 0) return [];
+  const end = 12 + new DataView(bytes.buffer, bytes.byteOffset).getInt32(8);
+  const decoded = decodeBatches(bytes.subarray(0, end), {
+    recordBytesMax: Infinity,
+    budget: { remainingBytes: 32 * MIB },
+    keepsTimestamps: true,
+  });
+  if (!decoded.ok) throw new Error(decoded.message);
+  const values = decodeRecords(decoded.records).map(({ value }) =>
+    new TextDecoder().decode(value)
+  );
+  return [...values, ...valuesOf(bytes.subarray(end))];
+}
+
+/** The handlers of one node, and one connection to them. */
+export class TestBroker {
+  /** The topics that the caller may not access. */
+  readonly forbidden = new Set<string>();
+  /** Makes the reads of a log cold, or throws. */
+  intercept: (log: string) => Promise<void> | undefined = () => undefined;
+  readonly closeReasons: string[] = [];
+  readonly audited: unknown[] = [];
+  readonly limits: SubjectLimits;
+  readonly group;
+  readonly service;
+  readonly #connection = {
+    close: (reason: string) => void this.closeReasons.push(reason),
+  };
+  readonly #routes;
+
+  constructor(readonly world: ReplicaWorld, readonly node: WorldNode) {
+    const { replica } = node;
+    const timers = { clock: world.time, scheduler: world.time };
+    const retention = { bytesMax: undefined, ageMaxMs: undefined };
+    const logById = (id) =>
+      withColdReads(
+        replica.log(id),
+        () => this.intercept(replica.sections.logs.findName(id)!),
+      );
+    const authorize = (_caller, topic: string) => {
+      if (!this.forbidden.has(topic)) return;
+      throw new ProglogError("permission_denied", "Not permitted");
+    };
+    const testNode = createTestNode(node.id, {
+      ...timers,
+      replica: Object.create(toGroupReplica(replica, retention), {
+        logById: { value: logById },
+      }),
+      log: replica.findLog,
+      guard: { generation: 0, authorize },
+    });
+    this.group = testNode.groupFor("");
+    this.limits = new SubjectLimits({ ...timers, rules: [] });
+    this.service = createTestService(testNode, {
+      ...timers,
+      limits: this.limits,
+      auditLog: {
+        succeeded: ({ request }) => void this.audited.push(request),
+        failed: () => undefined,
+      },
+    });
+    const context = {
+      ...timers,
+      service: this.service,
+      random: new SeededRandom(1),
+      recordBytesMax: MIB,
+    } as never;
+    this.#routes = [produceRoutes, fetchRoutes, partitionOffsetRoutes]
+      .flatMap((createRoutes) => createRoutes(context));
+  }
+
+  /** Starts a request without advancing the time. */
+  async start(api, fields, apiVersion = api.versionMax) {
+    const version = toMessageVersion(api, apiVersion);
+    const transmit = (type, value) => {
+      const writer = new MessageWriter(version);
+      type.write(writer, value);
+      return type.read(
+        new MessageReader(concatBytes([...writer.finish()]), version),
+      );
+    };
+    const call = {
+      ...createTestCall(),
+      apiVersion,
+      clientId: "test",
+      connection: this.#connection,
+      reject: () => undefined,
+    };
+    const { handle } = this.#routes.find((route) => route.api === api)!;
+    const response = await handle(call, transmit(api.request, fields));
+    return response && transmit(api.response, response);
+  }
+
+  /** Advances the time until a request has ended. */
+  settled<T>(response: Promise<T>): Promise<T> {
+    return this.world.time.settled(response, 60_000);
+  }
+
+  /** Creates one-partition topics. */
+  async create(...names: string[]): Promise<void> {
+    for (const name of names) {
+      await this.settled(this.service.logs.create(createTestCall(), { name }));
+    }
+  }
+
+  /** Starts a produce, and resolves to its error code and its offset. */
+  async startProduce(name: string, records: Uint8Array, fields = {}) {
+    const topics = [{ name, partitions: [{ records }] }];
+    const response = await this.start(PRODUCE, { acks: -1, topics, ...fields });
+    const partition = response?.topics[0].partitions[0];
+    return partition && [partition.errorCode, partition.baseOffset];
+  }
+
+  produce(name: string, records: Uint8Array, fields = {}) {
+    return this.settled(this.startProduce(name, records, fields));
+  }
+
+  /** Starts a fetch from an offset per topic, and resolves to the partitions. */
+  async startFetch(
+    offsets: Record<string, number>,
+    { partitionMaxBytes = MIB, ...fields }: Record<string, number> = {},
+  ) {
+    const topics = Object.entries(offsets).map(([name, fetchOffset]) => ({
+      name,
+      partitions: [{ fetchOffset, partitionMaxBytes }],
+    }));
+    const request = { minBytes: 1, maxBytes: 50 * MIB, topics, ...fields };
+    const response = await this.start(FETCH, request);
+    return response.topics.map(({ partitions }) => partitions[0]);
+  }
+
+  fetch(offsets: Record<string, number>, fields = {}) {
+    return this.settled(this.startFetch(offsets, fields));
+  }
+}
+
+/** Defines a test on the leader of three nodes, which has the topics "a" and "b". */
+export function testBroker(
+  name: string,
+  test: (broker: TestBroker) => Promise<void>,
+): void {
+  Deno.test(name, async () => {
+    const world = await ReplicaWorld.create(["a", "b", "c"]);
+    const broker = new TestBroker(world, await world.leader());
+    await broker.create("a", "b");
+    await test(broker);
+    await world.stopAll();
+  });
+}

@@ -126,6 +126,17 @@ export class Logs implements ReplicatedState {
     return this.#table.findId(name);
   }
 
+  /**
+   * Returns the time until which a deleted log may have had the name of this one:
+   * its creation time, or 0 if no log was ever deleted.
+   */
+  getPredecessorEndMs(id: LogId): number {
+    const table = this.#table;
+    const row = table.findRow(id);
+    const hasDeletedLogs = this.#nextId - 1 > table.size;
+    return hasDeletedLogs && row !== undefined ? table.createdMs[row]! : 0;
+  }
+
   /** Returns the name of a log, or undefined if the log does not exist. */
   name(id: LogId): string | undefined {
     const row = this.#table.findRow(id);

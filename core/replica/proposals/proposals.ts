@@ -283,7 +283,9 @@ export class Proposals {
     if (producer.countsRecords === undefined) {
       return producers.check(producer, logId);
     }
-    const { lastDeletionMs } = sections.topics;
+    // Deletions below the feature level of topics have no recorded time.
+    const lastDeletionMs = sections.topics.lastDeletionMs ||
+      sections.logs.getPredecessorEndMs(logId);
     const request = { logId, count, lastDeletionMs };
     return producers.checkRecordSequence(producer, request);
   }

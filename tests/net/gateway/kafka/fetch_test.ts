@@ -1,5 +1,5 @@
 /** Tests Fetch, ListOffsets and DeleteRecords. */
-import { assert, assertEquals, assertObjectMatch } from "@std/assert";
+import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
 import {
   DELETE_RECORDS,
@@ -32,7 +32,7 @@ async function assertWaiting(
   response: Promise<unknown>,
 ) {
   const waited = world.time.run(1_000).then(() => "waiting");
-  assertEquals(await Promise.race([response, waited]), "waiting");
+  assert.deepEqual(await Promise.race([response, waited]), "waiting");
 }
 
 testBroker("Fetch observes both limits and loses no record", async (broker) => {
@@ -44,20 +44,26 @@ testBroker("Fetch observes both limits and loses no record", async (broker) => {
     const limits = { maxBytes: 700, partitionMaxBytes: 500 };
     const partitions = await broker.fetch(offsets, limits);
     const [a, b] = partitions.map(({ records }) => records.length);
-    assert(a <= 500 && b <= 500 && a + b <= 700 && a + b > 0, `${a}, ${b}`);
+    assert.ok(a <= 500 && b <= 500 && a + b <= 700 && a + b > 0, `${a}, ${b}`);
     for (const index of [0, 1]) {
       read[index]!.push(...valuesOf(partitions[index].records));
     }
   }
-  assertEquals(read, [values, values]);
+  assert.deepEqual(read, [values, values]);
 });
 
 testBroker("partitions take turns at an oversized record", async (broker) => {
   const batch = batchOf(["x".repeat(1_000), "y".repeat(1_000)]);
   for (const topic of ["a", "b"]) await broker.produce(topic, batch);
   for (const limit of [{ maxBytes: 0 }, { partitionMaxBytes: 10 }]) {
-    assertEquals(countsOf(await broker.fetch({ a: 0, b: 0 }, limit)), [1, 0]);
-    assertEquals(countsOf(await broker.fetch({ a: 0, b: 0 }, limit)), [0, 1]);
+    assert.deepEqual(countsOf(await broker.fetch({ a: 0, b: 0 }, limit)), [
+      1,
+      0,
+    ]);
+    assert.deepEqual(countsOf(await broker.fetch({ a: 0, b: 0 }, limit)), [
+      0,
+      1,
+    ]);
   }
 });
 
@@ -67,7 +73,7 @@ testBroker("a response has at most 8 MiB", async (broker) => {
   const [{ records }] = await broker.fetch({ a: 0 }, {
     partitionMaxBytes: 2 ** 30,
   });
-  assert(records.length > 2 ** 21 && records.length <= 2 ** 23);
+  assert.ok(records.length > 2 ** 21 && records.length <= 2 ** 23);
 });
 
 testBroker("Fetch waits for minBytes until maxWaitMs", async (broker) => {
@@ -78,10 +84,10 @@ testBroker("Fetch waits for minBytes until maxWaitMs", async (broker) => {
     await assertWaiting(broker, response);
   }
   await broker.produce("a", batchOf(["x".repeat(400)]));
-  assertEquals(countsOf(await broker.settled(response)), [2, 1]);
+  assert.deepEqual(countsOf(await broker.settled(response)), [2, 1]);
   const partial = broker.startFetch(offsets, { maxWaitMs: 3e3, minBytes: 9e3 });
   await assertWaiting(broker, partial);
-  assertEquals(countsOf(await broker.settled(partial)), [2, 1]);
+  assert.deepEqual(countsOf(await broker.settled(partial)), [2, 1]);
 });
 
 const WAKERS: Record<string, [number, (broker: TestBroker) => unknown]> = {
@@ -110,20 +116,20 @@ for (const [cause, [code, wake]] of Object.entries(WAKERS)) {
     await assertWaiting(broker, response);
     await wake(broker);
     const partitions = await broker.settled(response);
-    assertEquals(codesOf(partitions), [code]);
-    assertEquals(countsOf(partitions), [code === 0 ? 1 : 0]);
+    assert.deepEqual(codesOf(partitions), [code]);
+    assert.deepEqual(countsOf(partitions), [code === 0 ? 1 : 0]);
   });
 }
 
 testBroker("a deposed leader reports neither 1 nor 3", async (broker) => {
   const offsets = { a: 1, b: -1, unknown: 0 };
-  assertEquals(codesOf(await broker.fetch(offsets, LONG_WAIT)), [1, 1, 3]);
+  assert.deepEqual(codesOf(await broker.fetch(offsets, LONG_WAIT)), [1, 1, 3]);
   broker.world.isolate(broker.node.id);
   const responses = [{ a: 1 }, { unknown: 0 }].map((offsets) =>
     broker.startFetch(offsets)
   );
   const partitions = await broker.settled(Promise.all(responses));
-  assertEquals(codesOf(partitions.flat()), [6, 6]);
+  assert.deepEqual(codesOf(partitions.flat()), [6, 6]);
 });
 
 testBroker("a fetch waits for a cold read", async (broker) => {
@@ -134,7 +140,7 @@ testBroker("a fetch waits for a cold read", async (broker) => {
   await broker.world.time.run(100);
   broker.intercept = () => undefined;
   load.resolve();
-  assertEquals(countsOf(await broker.settled(response)), [1]);
+  assert.deepEqual(countsOf(await broker.settled(response)), [1]);
 });
 
 testBroker("a stalled partition fails without blocking", async (broker) => {
@@ -143,8 +149,8 @@ testBroker("a stalled partition fails without blocking", async (broker) => {
   for (const code of [0, 0, 56]) {
     const response = broker.startFetch({ a: 0, b: 0 }, LONG_WAIT);
     const partitions = await broker.world.time.settled(response, 200);
-    assertEquals(countsOf(partitions), [0, 1]);
-    assertEquals(codesOf(partitions), [code, 0]);
+    assert.deepEqual(countsOf(partitions), [0, 1]);
+    assert.deepEqual(codesOf(partitions), [code, 0]);
     await broker.world.time.run(6_000);
   }
 });
@@ -156,7 +162,7 @@ testBroker("a damaged or missing record is error 56", async (broker) => {
       throw new ProglogError(code, "Cannot read");
     };
     const partitions = await broker.fetch({ a: 0 }, LONG_WAIT);
-    assertEquals([codesOf(partitions), countsOf(partitions)], [[56], [0]]);
+    assert.deepEqual([codesOf(partitions), countsOf(partitions)], [[56], [0]]);
   }
 });
 
@@ -173,15 +179,15 @@ testBroker("a fetch in a gap returns the next record", async (broker) => {
   }));
   const [{ records, highWatermark }] = await broker.fetch({ sparse: 2 });
   const view = new DataView(records.buffer, records.byteOffset);
-  assertEquals([view.getBigInt64(0), highWatermark], [7n, 8]);
-  assertEquals(valuesOf(records), ["x"]);
+  assert.deepEqual([view.getBigInt64(0), highWatermark], [7n, 8]);
+  assert.deepEqual(valuesOf(records), ["x"]);
 });
 
 testBroker("a throttled fetch is empty and has no error", async (broker) => {
   await broker.produce("a", batchOf(["x".repeat(10_000)]));
   broker.limits.rules = [{ subject: "*", resource: "bytes", max: 100 }];
-  assertEquals(countsOf(await broker.fetch({ a: 0 })), [1]);
-  assertEquals(await broker.fetch({ a: 0 }), []);
+  assert.deepEqual(countsOf(await broker.fetch({ a: 0 })), [1]);
+  assert.deepEqual(await broker.fetch({ a: 0 }), []);
 });
 
 testBroker("ListOffsets finds the bounds and record times", async (broker) => {
@@ -194,18 +200,18 @@ testBroker("ListOffsets finds the bounds and record times", async (broker) => {
     const response = broker.start(LIST_OFFSETS, request, version);
     return (await broker.settled(response)).topics[0].partitions;
   };
-  assertEquals(
+  assert.deepEqual(
     (await list([-1, -2, -3, 150, 301], 7)).map((
       found,
     ) => [found.offset, found.timestamp]),
     [[3, -1], [0, -1], [1, 300], [1, 300], [-1, -1]],
   );
-  assertEquals(
+  assert.deepEqual(
     (await list([-1, -2], 0)).map((found) => found.oldStyleOffsets),
     [[3], [0]],
   );
   broker.forbidden.add("a");
-  assertEquals(codesOf(await list([-1, 150], 7)), [29, 29]);
+  assert.deepEqual(codesOf(await list([-1, 150], 7)), [29, 29]);
 });
 
 testBroker("DeleteRecords trims a partition and is audited", async (broker) => {
@@ -218,13 +224,16 @@ testBroker("DeleteRecords trims a partition and is audited", async (broker) => {
     const [{ errorCode, lowWatermark }] = response.topics[0].partitions;
     return [errorCode, lowWatermark];
   };
-  assertEquals(await trim(2), [0, 2]);
-  assertObjectMatch(broker.audited.at(-1)!, { log: "a", beforeOffset: 2 });
-  assertEquals(codesOf(await broker.fetch({ a: 1 })), [1]);
-  assertEquals(await trim(1), [0, 2]);
-  assertEquals(await trim(4), [1, -1]);
-  assertEquals(await trim(-2), [1, -1]);
-  assertEquals(await trim(-1), [0, 3]);
+  assert.deepEqual(await trim(2), [0, 2]);
+  assert.partialDeepStrictEqual(broker.audited.at(-1)!, {
+    log: "a",
+    beforeOffset: 2,
+  });
+  assert.deepEqual(codesOf(await broker.fetch({ a: 1 })), [1]);
+  assert.deepEqual(await trim(1), [0, 2]);
+  assert.deepEqual(await trim(4), [1, -1]);
+  assert.deepEqual(await trim(-2), [1, -1]);
+  assert.deepEqual(await trim(-1), [0, 3]);
   broker.forbidden.add("a");
-  assertEquals(await trim(-1), [29, -1]);
+  assert.deepEqual(await trim(-1), [29, -1]);
 });

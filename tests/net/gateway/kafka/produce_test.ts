@@ -1,8 +1,11 @@
 /** Tests Produce and InitProducerId, including idempotence. */
-import { assert, assertEquals } from "@std/assert";
+import assert from "node:assert/strict";
 import { ProducerTable } from "../../../../core/cluster/producer_table.ts";
 import { DEFAULT_LOG_ID } from "../../../../core/ids.ts";
-import { INIT_PRODUCER_ID } from "../../../../net/protocol/kafka/messages/records.ts";
+import {
+  INIT_PRODUCER_ID,
+  PRODUCE,
+} from "../../../../net/protocol/kafka/messages/records.ts";
 import { createTestCall } from "../../../support/test_service.ts";
 import {
   batchOf,
@@ -18,7 +21,7 @@ async function initProducer(broker: TestBroker): Promise<bigint> {
 /** Deletes the topic "a" and creates it again, which loses its producers. */
 async function recreateTopic({ service, world }: TestBroker): Promise<void> {
   const call = createTestCall();
-  await world.time.settled(service.topics.delete(call, { name: "a" }));
+  await world.time.settled(service.logs.delete(call, { name: "a" }));
   await world.time.settled(service.logs.create(call, { name: "a" }));
 }
 
@@ -43,22 +46,25 @@ testBroker("Produce reports each failure with Kafka's code", async (broker) => {
     "a null key in a compacted topic": [87, "keyed", batch],
   } as const;
   for (const [name, [code, topic, records, fields]] of Object.entries(cases)) {
-    assertEquals(
+    assert.deepEqual(
       await broker.produce(topic, records, fields),
       [code, -1],
       name,
     );
   }
-  assertEquals(await broker.produce("a", batch), [0, 0]);
+  assert.deepEqual(await broker.produce("a", batch), [0, 0]);
 });
 
 testBroker("acks=0 has no response, and an error closes", async (broker) => {
   const batch = batchOf(["x"]);
-  assertEquals(await broker.produce("a", batch, { acks: 0 }), undefined);
-  assertEquals(broker.closeReasons, []);
-  assertEquals(await broker.produce("unknown", batch, { acks: 0 }), undefined);
-  assertEquals(broker.closeReasons.length, 1);
-  assertEquals(await broker.produce("a", batch), [0, 1]);
+  assert.deepEqual(await broker.produce("a", batch, { acks: 0 }), undefined);
+  assert.deepEqual(broker.closeReasons, []);
+  assert.deepEqual(
+    await broker.produce("unknown", batch, { acks: 0 }),
+    undefined,
+  );
+  assert.deepEqual(broker.closeReasons.length, 1);
+  assert.deepEqual(await broker.produce("a", batch), [0, 1]);
 });
 
 testBroker("no wait reorders the produces of a connection", async (broker) => {
@@ -73,16 +79,16 @@ testBroker("no wait reorders the produces of a connection", async (broker) => {
     if (Number(value) > 6) await broker.world.time.run(30);
   }
   await broker.settled(Promise.all(responses));
-  assertEquals(valuesOf((await broker.fetch({ a: 0 }))[0].records), values);
+  assert.deepEqual(valuesOf((await broker.fetch({ a: 0 }))[0].records), values);
 });
 
 testBroker("a follower responds 6, a lost leader 7", async (broker) => {
   const { world, node } = broker;
   const follower = new TestBroker(world, world.getFollowers(node)[0]!);
-  assertEquals(await follower.produce("a", batchOf(["x"])), [6, -1]);
+  assert.deepEqual(await follower.produce("a", batchOf(["x"])), [6, -1]);
   await broker.produce("a", batchOf(["x"]));
   world.isolate(node.id);
-  assertEquals(await broker.produce("a", batchOf(["y"])), [7, -1]);
+  assert.deepEqual(await broker.produce("a", batchOf(["y"])), [7, -1]);
 });
 
 testBroker("sequence numbers count records", async (broker) => {
@@ -100,11 +106,11 @@ testBroker("sequence numbers count records", async (broker) => {
   // The originals are in flight in the first round, and committed in the second.
   for (let round = 0; round < 2; round++) {
     const responses = Promise.all(requests.map((args) => send(...args)));
-    assertEquals(await broker.settled(responses), expected);
+    assert.deepEqual(await broker.settled(responses), expected);
   }
-  assertEquals(await broker.settled(send(["d"], 3, 1)), [45, -1]);
-  assertEquals(await broker.settled(send(["d"], 0, 1)), [0, 3]);
-  assertEquals(await broker.settled(send(["e"], 3, 0)), [47, -1]);
+  assert.deepEqual(await broker.settled(send(["d"], 3, 1)), [45, -1]);
+  assert.deepEqual(await broker.settled(send(["d"], 0, 1)), [0, 3]);
+  assert.deepEqual(await broker.settled(send(["e"], 3, 0)), [47, -1]);
 });
 
 testBroker("duplicates are found after failover and restart", async (first) => {
@@ -113,24 +119,28 @@ testBroker("duplicates are found after failover and restart", async (first) => {
   const original = batchOf(["a", "b"], { id });
   await first.produce("a", original);
   const second = new TestBroker(world, await world.electSuccessor(first.node));
-  assertEquals(await second.produce("a", original), [0, 0]);
-  world.heal();
-  for (const node of world.nodes.keys()) await world.restart(node);
+  // The new leader cannot commit yet.
+  assert.deepEqual(await second.produce("a", original), [6, -1]);
+  world.filter = () => true;
+  const again = new TestBroker(world, await world.leader());
+  assert.deepEqual(await again.produce("a", original), [0, 0]);
+  await world.stopAll();
+  for (const node of world.nodes.keys()) await world.open(node);
   const third = new TestBroker(world, await world.leader());
-  assertEquals(await third.produce("a", original), [0, 0]);
+  assert.deepEqual(await third.produce("a", original), [0, 0]);
   const next = batchOf(["c"], { id, sequence: 2 });
-  assertEquals(await third.produce("a", next), [0, 2]);
+  assert.deepEqual(await third.produce("a", next), [0, 2]);
 });
 
 testBroker("only a forgotten producer may start late", async (broker) => {
   const old = await initProducer(broker);
   const late = (id: bigint) => batchOf(["x"], { id, sequence: 5 });
-  assertEquals(await broker.produce("a", late(old)), [45, -1]);
+  assert.deepEqual(await broker.produce("a", late(old)), [45, -1]);
   await recreateTopic(broker);
   await broker.world.time.run(2_000);
   const recent = await initProducer(broker);
-  assertEquals(await broker.produce("a", late(recent)), [45, -1]);
-  assertEquals(await broker.produce("a", late(old)), [0, 0]);
+  assert.deepEqual(await broker.produce("a", late(recent)), [45, -1]);
+  assert.deepEqual(await broker.produce("a", late(old)), [0, 0]);
 });
 
 testBroker("a batch does not overtake a rejected first one", async (broker) => {
@@ -138,27 +148,55 @@ testBroker("a batch does not overtake a rejected first one", async (broker) => {
   await recreateTopic(broker);
   const first = batchOf(["a"], { id });
   const second = batchOf(["b"], { id, sequence: 1 });
-  assertEquals(await broker.produce("a", first.with(-1, 7)), [2, -1]);
-  assertEquals(await broker.produce("a", second), [45, -1]);
-  assertEquals(await broker.produce("a", first), [0, 0]);
-  assertEquals(await broker.produce("a", second), [0, 1]);
+  assert.deepEqual(await broker.produce("a", first.with(-1, 7)), [2, -1]);
+  assert.deepEqual(await broker.produce("a", second), [45, -1]);
+  assert.deepEqual(await broker.produce("a", first), [0, 0]);
+  assert.deepEqual(await broker.produce("a", second), [0, 1]);
 });
 
 testBroker("sequence numbers wrap at 2^31", async (broker) => {
   const id = await initProducer(broker);
   await recreateTopic(broker);
   const last = batchOf(["a", "b", "c"], { id, sequence: 2 ** 31 - 2 });
-  assertEquals(await broker.produce("a", last), [0, 0]);
+  assert.deepEqual(await broker.produce("a", last), [0, 0]);
   const wrapped = batchOf(["d"], { id, sequence: 1 });
-  assertEquals(await broker.produce("a", wrapped), [0, 3]);
-  assertEquals(await broker.produce("a", last), [0, 0]);
+  assert.deepEqual(await broker.produce("a", wrapped), [0, 3]);
+  assert.deepEqual(await broker.produce("a", last), [0, 0]);
 });
+
+testBroker(
+  "the settings of a topic apply to its partitions",
+  async (broker) => {
+    await broker.settled(broker.service.topics.create(createTestCall(), {
+      name: "orders",
+      partitionCount: 2,
+      configs: {
+        "max.message.bytes": "200",
+        "message.timestamp.type": "LogAppendTime",
+      },
+      dryRun: false,
+    }));
+    // The policy applies to the topic, not to the logs of its partitions.
+    broker.forbidden.add("orders/1");
+    const partitions = ["x".repeat(200), "y", "z"].map((value, index) => ({
+      partitionIndex: index,
+      records: batchOf([value]),
+    }));
+    const request = { acks: 1, topics: [{ name: "orders", partitions }] };
+    const beforeMs = broker.world.time.wallMs();
+    const { topics } = await broker.settled(broker.start(PRODUCE, request));
+    const results = topics[0].partitions;
+    assert.deepEqual(results.map(({ errorCode }) => errorCode), [10, 0, 3]);
+    assert.ok(results[1].logAppendTimeMs >= beforeMs);
+    assert.ok(results[1].logAppendTimeMs <= broker.world.time.wallMs());
+  },
+);
 
 testBroker("InitProducerId rejects a transactional ID", async (broker) => {
   const response = broker.start(INIT_PRODUCER_ID, { transactionalId: "t" });
-  assertEquals((await broker.settled(response)).errorCode, 53);
+  assert.deepEqual((await broker.settled(response)).errorCode, 53);
   const id = await initProducer(broker);
-  assert(id >= 0n && id !== await initProducer(broker));
+  assert.ok(id >= 0n && id !== await initProducer(broker));
 });
 
 Deno.test("evictedUntilMs covers every evicted producer", () => {
@@ -171,10 +209,10 @@ Deno.test("evictedUntilMs covers every evicted producer", () => {
   };
   use(1n, 1_000);
   use(2n, 2_000);
-  assertEquals(table.evictedUntilMs, -Infinity);
+  assert.deepEqual(table.evictedUntilMs, -Infinity);
   use(3n, 3_000);
   use(4n, 4_000);
-  assertEquals(table.evictedUntilMs, 2_000);
+  assert.deepEqual(table.evictedUntilMs, 2_000);
   use(5n, 20_000);
-  assertEquals(table.evictedUntilMs, 10_000);
+  assert.deepEqual(table.evictedUntilMs, 10_000);
 });

@@ -11,6 +11,8 @@ import { FEATURES } from "./feature_levels.ts";
 
 /** Gossip tag with the address at which the node serves clients and peers. */
 export const TAG_RPC_ADDRESS = "rpc_addr";
+/** Gossip tag with the address at which the node serves Kafka clients, if it does. */
+export const TAG_KAFKA_ADDRESS = "kafka_addr";
 /** Gossip tag with the node's ID. */
 export const TAG_NODE_ID = "node_id";
 /** Gossip tag with the ID of the node's cluster. */

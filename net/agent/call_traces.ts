@@ -92,7 +92,7 @@ export class CallTraces {
     const span = this.#tracer.begin(parent, {
       name: call.path.slice(1),
       attributes: {
-        "rpc.system.name": "grpc",
+        "rpc.system.name": call.path.startsWith("/kafka/") ? "kafka" : "grpc",
         "rpc.method": call.path.slice(1),
         ...serverFields(this.#getAddress()),
       },

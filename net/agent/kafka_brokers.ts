@@ -3,7 +3,10 @@
  * says which nodes there are, and gossip carries their Kafka addresses.
  */
 import { type Endpoint, parseEndpoint } from "../../core/address.ts";
-import { TAG_NODE_ID } from "../../core/cluster/node_view.ts";
+import {
+  TAG_KAFKA_ADDRESS,
+  TAG_NODE_ID,
+} from "../../core/cluster/node_view.ts";
 import { crc32 } from "../../core/crc32.ts";
 import type { Clock, Scheduler } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
@@ -12,8 +15,6 @@ import type { MemberView } from "../../core/swim/serf/events.ts";
 import { sleep } from "../../core/time.ts";
 import type { Broker, ClusterView } from "../gateway/kafka/route.ts";
 
-/** Gossip tag with the address at which the node serves Kafka clients. */
-export const TAG_KAFKA_ADDRESS = "kafka_addr";
 /** How long a request waits for a leader. Clients back off if there is none. */
 const LEADER_WAIT_MS = 2_000;
 const POLL_INTERVAL_MS = 20;

@@ -4,6 +4,7 @@
  */
 import { readIdentity } from "../../certs/subject.ts";
 import { type Endpoint, formatEndpoint } from "../../core/address.ts";
+import { TAG_KAFKA_ADDRESS } from "../../core/cluster/node_view.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { quoteName } from "../../core/names.ts";
 import type { Tags } from "../../core/swim/wire/tags.ts";
@@ -26,11 +27,7 @@ import type { ListenerLimits, Rejection } from "../transport/types.ts";
 import type { AgentOptions } from "./agent_config.ts";
 import type { NodeParts } from "./assemble_node.ts";
 import type { Host } from "./host.ts";
-import {
-  BrokerDirectory,
-  type BrokerSources,
-  TAG_KAFKA_ADDRESS,
-} from "./kafka_brokers.ts";
+import { BrokerDirectory, type BrokerSources } from "./kafka_brokers.ts";
 import type { Part } from "./parts.ts";
 import type { SecurityPart } from "./security_part.ts";
 import { ThrottledLogger } from "./throttled_logger.ts";

@@ -32,6 +32,7 @@ async function checkDevCluster(
   first: CapturedProcess,
 ): Promise<void> {
   await first.untilPrinted("Three agents are running");
+  await first.untilPrinted("Kafka clients connect to 127.0.0.1:");
 
   const second = await workspace.run(args);
   assert.equal(second.code, 1);

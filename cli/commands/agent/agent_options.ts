@@ -545,7 +545,9 @@ function rejectWildcardAddresses(
   for (const [flag, { host }] of Object.entries(addresses)) {
     if (host !== "0.0.0.0" && host !== "::") continue;
     command.error(
-      `Other nodes cannot reach this node at ${host}: set a routable address with ${flag}`,
+      `${
+        flag === "--advertise-kafka-addr" ? "Kafka clients" : "Other nodes"
+      } cannot reach this node at ${host}: set a routable address with ${flag}`,
     );
   }
 }

@@ -19,6 +19,7 @@ import { initSecurityFiles } from "../../../net/auth/pki.ts";
 import { SECURITY_FILES } from "../../../net/auth/security_files.ts";
 import { createClient, type ProglogClient } from "../../../net/client/mod.ts";
 import { type AgentProcessSpec, DevNode, superviseNodes } from "./dev_nodes.ts";
+import { chooseKafkaPorts, describeKafkaAccess } from "./dev_kafka.ts";
 import { V8_FLAGS } from "../../shared/v8_flags.ts";
 import { defineCommand, valueOption } from "../../options/options.ts";
 import { printLine } from "../../terminal/output.ts";
@@ -27,6 +28,7 @@ import { pause } from "../../terminal/lines.ts";
 import { blankSettings } from "../../options/environment.ts";
 
 const NODE_COUNT = 3;
+const BASE_PORT_DEFAULT = 8400;
 const READY_TIMEOUT_MS = 30_000;
 const POLL_INTERVAL_MS = 100;
 /** The file mode bit that makes a directory world-writable. */
@@ -35,6 +37,8 @@ const WORLD_WRITABLE_BIT = 0o002;
 interface DevOptions {
   readonly directory: string;
   readonly basePort: number;
+  /** The Kafka port of each agent. The system chooses a missing one, or 0. */
+  readonly kafkaPorts: readonly number[];
   /**
    * The level at which the agents' logs are shown. If undefined, they are shown
    * only when an agent fails.
@@ -58,7 +62,7 @@ export function devCommand(): AnyCommand {
         "--base-port <port>",
         "first port to use; each node needs three",
         (text) => parseWholeNumber(text, { min: 1, max: 65_000 }),
-      ).default(8400),
+      ).default(BASE_PORT_DEFAULT),
     )
     .addOption(
       new Option(
@@ -67,9 +71,13 @@ export function devCommand(): AnyCommand {
       )
         .choices(["debug", "info", "warn", "error"]),
     )
-    .action((_, cmd) => {
+    .action(async (_, cmd) => {
       const { dir: directory, basePort, logLevel } = cmd.opts();
-      return runDev({ directory, basePort, logLevel });
+      // A cluster on other ports leaves the usual Kafka ports to the default one.
+      const kafkaPorts = basePort === BASE_PORT_DEFAULT
+        ? await chooseKafkaPorts(NODE_COUNT)
+        : [];
+      await runDev({ directory, basePort, kafkaPorts, logLevel });
     });
 }
 
@@ -97,7 +105,10 @@ async function runDev(options: DevOptions): Promise<void> {
     if (startResult !== "ready") {
       throw reportStartFailure(startResult, { ...options, nodes });
     }
-    printInstructions(options);
+    printInstructions(
+      options,
+      await describeKafkaAccess(client, clientTlsFiles(options)),
+    );
     await superviseNodes(nodes, { client, interrupted });
   } finally {
     await client.close();
@@ -129,7 +140,7 @@ function checkDirectoryOwnership(directory: string): void {
  * from 1.
  */
 function buildAgentSpec(
-  { directory, basePort, logLevel }: DevOptions,
+  { directory, basePort, kafkaPorts, logLevel }: DevOptions,
   nodeNumber: number,
 ): AgentProcessSpec {
   const port = basePort + 2 * (nodeNumber - 1);
@@ -147,6 +158,9 @@ function buildAgentSpec(
       `127.0.0.1:${port + 1}`,
       "--http-addr",
       `127.0.0.1:${httpPort(basePort, nodeNumber)}`,
+      "--kafka-addr",
+      `127.0.0.1:${kafkaPorts[nodeNumber - 1] ?? 0}`,
+      "--auto-create",
       "--bootstrap-expect",
       `${NODE_COUNT}`,
       ...joinArguments(basePort, nodeNumber),
@@ -241,8 +255,13 @@ function clientTlsFiles({ directory }: DevOptions) {
   };
 }
 
-function printInstructions({ directory, basePort }: DevOptions): void {
-  const addrFlag = basePort === 8400 ? "" : ` --addr 127.0.0.1:${basePort}`;
+function printInstructions(
+  { directory, basePort }: DevOptions,
+  kafkaHelp: string,
+): void {
+  const addrFlag = basePort === BASE_PORT_DEFAULT
+    ? ""
+    : ` --addr 127.0.0.1:${basePort}`;
   const keyHelp = isTerminal("stdin")
     ? `
 Keys: 1 2 3 kill or restart a node   l kill the leader   q quit
@@ -261,6 +280,8 @@ Kill one of them, and the others continue; Ctrl-C stops all.`;
   proglog top${addrFlag}
   proglog console${addrFlag}
   curl http://127.0.0.1:${httpPort(basePort, 1)}/metrics
+
+${kafkaHelp}
 ${keyHelp}
 Data is kept in ${directory}.`);
 }

@@ -15,6 +15,7 @@ import type {
   AcceptedConnection,
   ServedConnection,
 } from "../../transport/types.ts";
+import { ResponseMemory } from "./response_memory.ts";
 import type { Route } from "./route.ts";
 import { Session, type SessionHost } from "./session.ts";
 
@@ -24,9 +25,7 @@ import { Session, type SessionHost } from "./session.ts";
  */
 const REQUESTS_BYTES_MAX = 96 * 1024 * 1024;
 /** Maximum size of the responses that clients have not read. */
-const RESPONSES_BYTES_MAX = 96 * 1024 * 1024;
-/** The size of a read while unread responses take half of their memory. */
-const REDUCED_READ_BYTES = 16 * 1024;
+const RESPONSES_BYTES_MAX = 64 * 1024 * 1024;
 /** How long a client without a certificate has to present a token. */
 const LOGIN_TIMEOUT_MS = 30_000;
 /**
@@ -60,16 +59,11 @@ export class KafkaServer {
 
   constructor(options: KafkaServerOptions) {
     this.#options = options;
+    const responseMemory = new ResponseMemory(this.#responseBudget);
     this.#host = {
       ...options,
       routes: new Map(options.routes.map((route) => [route.api.key, route])),
-      reserveResponse: (bytes) =>
-        Promise.resolve({
-          bytes: this.#responseBudget.isUnderPressure
-            ? Math.min(bytes, REDUCED_READ_BYTES)
-            : bytes,
-          release: () => undefined,
-        }),
+      reserveResponse: (bytes) => responseMemory.reserve(bytes),
     };
   }
 

@@ -134,6 +134,36 @@ Deno.test("readAgentOptions() disables HTTP for --http-addr none", () => {
   assert.equal(parseValidOptions({}).httpAddress?.port, 8402);
 });
 
+Deno.test("readAgentOptions() enables Kafka only with an address", () => {
+  assert.equal(parseValidOptions({}).kafkaAddress, undefined);
+  const disabled = parseValidOptions({ args: ["--kafka-addr", "none"] });
+  assert.equal(disabled.kafkaAddress, undefined);
+  const options = parseValidOptions({
+    args: ["--kafka-addr", "0.0.0.0:9092", "--kafka-partitions", "12"],
+    env: { PROGLOG_ADVERTISE_KAFKA_ADDR: "broker.test:19092" },
+  });
+  assert.deepEqual(options.kafkaAddress, { host: "0.0.0.0", port: 9092 });
+  assert.deepEqual(options.advertiseKafkaAddress, {
+    host: "broker.test",
+    port: 19092,
+  });
+  assert.equal(options.kafkaPartitions, 12);
+});
+
+Deno.test("readAgentOptions() rejects unsafe or unusable Kafka settings", () => {
+  const rows: [string[], RegExp][] = [
+    [
+      ["--insecure", "--kafka-addr", "0.0.0.0:9092"],
+      /loopback addresses only, and --kafka-addr/,
+    ],
+    [["--advertise-kafka-addr", "0.0.0.0:9092"], /Kafka clients cannot reach/],
+    [["--kafka-partitions", "0"], /--kafka-partitions/],
+  ];
+  for (const [args, message] of rows) {
+    assert.match(String(parseAgentOptions({ args })), message);
+  }
+});
+
 Deno.test("applySettings() reads every agent option from the environment and from a file", () => {
   const command = addAgentOptions(new Command("agent"));
   const values: Record<string, string> = {
@@ -142,6 +172,9 @@ Deno.test("applySettings() reads every agent option from the environment and fro
     "advertise-addr": "127.0.0.1:1",
     "advertise-rpc-addr": "127.0.0.1:1",
     "http-addr": "127.0.0.1:1",
+    "kafka-addr": "127.0.0.1:1",
+    "advertise-kafka-addr": "127.0.0.1:1",
+    "kafka-partitions": "3",
     "left-grace": "1h",
     "join-timeout": "1s",
     "bootstrap-expect": "3",

@@ -1,5 +1,5 @@
 /** A minimal Kafka client for tests, built on the message tables. */
-import { assertEquals } from "@std/assert";
+import assert from "node:assert/strict";
 import { once } from "node:events";
 import net from "node:net";
 import tls from "node:tls";
@@ -99,10 +99,10 @@ export class KafkaClient {
     const correlationId = this.send(api, version, fields);
     const message = await this.receiveMessage();
     const reader = new MessageReader(message, toMessageVersion(api, version));
-    assertEquals(reader.int32(), correlationId, "the correlation ID");
+    assert.equal(reader.int32(), correlationId, "the correlation ID");
     if (api.key !== API_VERSIONS.key) reader.skipTaggedFields();
     const response = api.response.read(reader);
-    assertEquals(reader.position, message.length, "the size of the response");
+    assert.equal(reader.position, message.length, "the size of the response");
     return response as ValueOf<A["response"]>;
   }
 

@@ -14,6 +14,7 @@ import {
 } from "../../options/commander.ts";
 import { join, resolve } from "node:path";
 import {
+  PARTITION_COUNT_MAX,
   RECORD_BYTES_DEFAULT,
   SEGMENT_BYTES_DEFAULT,
 } from "../../../core/limits.ts";
@@ -55,7 +56,6 @@ const MESSAGE_BYTES_DEFAULT = 9 * 1024 * 1024;
 /** The value that disables an option which takes a path or an address. */
 const NONE = "none";
 const GOSSIP_PORT_DEFAULT = 8401;
-const PARTITIONS_MAX = 10_000;
 const FSYNC_INTERVAL_MAX_MS = 3_600_000;
 
 /** Adds all agent options to `command`. `env` determines the default paths. */
@@ -165,7 +165,7 @@ function kafkaOptions() {
       valueOption(
         "--kafka-partitions <n>",
         "partitions of a new topic if the Kafka client does not choose a number",
-        (text) => parseWholeNumber(text, { min: 1, max: PARTITIONS_MAX }),
+        (text) => parseWholeNumber(text, { min: 1, max: PARTITION_COUNT_MAX }),
       ).default(1),
     );
 }

@@ -1,0 +1,28 @@
+/** Tests how fetches share the memory for responses. */
+import assert from "node:assert/strict";
+import { ResponseMemory } from "../../../../net/gateway/kafka/response_memory.ts";
+
+const MIB = 1024 * 1024;
+
+Deno.test("reserve() keeps simultaneous unread responses within the budget", async () => {
+  const budget = { maxBytes: 64 * MIB, heldBytes: 0 };
+  const memory = new ResponseMemory(budget);
+  const grants = await Promise.all(Array.from({ length: 300 }, async () => {
+    const { bytes, release } = await memory.reserve(8 * MIB);
+    release();
+    queueMicrotask(() => budget.heldBytes += bytes);
+    return bytes;
+  }));
+  assert.equal(grants[0], 8 * MIB);
+  assert.equal(grants.at(-1), 64 * 1024);
+  assert.ok(budget.heldBytes < budget.maxBytes);
+});
+
+Deno.test("reserve() grants the full size to every client that reads", async () => {
+  const memory = new ResponseMemory({ maxBytes: 64 * MIB, heldBytes: 0 });
+  await Promise.all(Array.from({ length: 300 }, async () => {
+    const { bytes, release } = await memory.reserve(8 * MIB);
+    release();
+    assert.equal(bytes, 8 * MIB);
+  }));
+});

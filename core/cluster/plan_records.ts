@@ -98,6 +98,28 @@ export function planDeletion({ log, cursors }: LogWithCursors): Plan {
   };
 }
 
+/** Returns the plan for deleting all partitions of a topic. */
+export function planTopicDeletion(
+  name: string,
+  partitions: readonly LogWithCursors[],
+): Plan {
+  const plans = partitions.map(planDeletion);
+  const sum = (field: "records" | "bytes" | "cursorCount") =>
+    plans.reduce((total, plan) => total + plan[field], 0);
+  return {
+    change: `delete topic ${name}`,
+    records: sum("records"),
+    bytes: sum("bytes"),
+    cursors: plans.flatMap(({ cursors }) => cursors).slice(
+      0,
+      LISTED_CURSORS_MAX,
+    ),
+    cursorCount: sum("cursorCount"),
+    remarks: plans.length > 1 ? [`${name} has ${plans.length} partitions`] : [],
+    rejection: plans[0]?.rejection,
+  };
+}
+
 const DEFAULT_LOG_REJECTION: PlanRejection = {
   reason: "is_default",
   explanation: "it serves requests that do not name a log",

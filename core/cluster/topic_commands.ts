@@ -7,6 +7,7 @@
  *    2 grow       first log | creator | previous count | partition count
  *    3 configure  first log | change | previous configs | configs
  *    4 delete     logs
+ *    5 adopt      logs | configs
  *    configs      count x { key | value }
  *    logs         count x { ID minus the previous ID }
  *
@@ -70,9 +71,15 @@ export type TopicCommand =
      * commands because of damage.
      */
     readonly logIds: readonly LogId[];
+  }
+  | {
+    /** Makes existing logs the partitions of a topic. Their settings stay. */
+    readonly kind: "adopt";
+    readonly logIds: readonly LogId[];
+    readonly configs: TopicConfigs;
   };
 
-const KINDS = ["create", "grow", "configure", "delete"] as const;
+const KINDS = ["create", "grow", "configure", "delete", "adopt"] as const;
 
 /** Encodes a topic command. */
 export function encodeTopicCommand(command: TopicCommand): Command {
@@ -100,6 +107,10 @@ export function encodeTopicCommand(command: TopicCommand): Command {
       break;
     case "delete":
       writeLogIds(writer, command.logIds);
+      break;
+    case "adopt":
+      writeLogIds(writer, command.logIds);
+      writeLabels(writer, command.configs);
       break;
     default:
       return unreachable(command);
@@ -156,6 +167,8 @@ function readCommand(reader: ByteReader): TopicCommand {
       };
     case "delete":
       return { kind, logIds: readLogIds(reader) };
+    case "adopt":
+      return { kind, logIds: readLogIds(reader), configs: readLabels(reader) };
     default:
       return reader.fail("its kind is unknown");
   }

@@ -77,7 +77,7 @@ export function checkTopicCommand(
   command: TopicCommand,
 ): Rejection | undefined {
   if (command.kind === "create") return checkCreation(state, command);
-  const id = command.kind === "delete" ? command.logIds[0]! : command.id;
+  const id = "logIds" in command ? command.logIds[0]! : command.id;
   const found = state.topics.findByLog(id);
   if (found?.partition !== 0) {
     return reject("not_found", "The topic no longer exists");
@@ -85,6 +85,9 @@ export function checkTopicCommand(
   if (command.kind === "grow") return checkGrowth(state, found.topic, command);
   if (command.kind === "configure") {
     return checkConfiguration(state, found.topic, command);
+  }
+  if (command.kind === "adopt") {
+    return checkAdoption(state, found.topic, command);
   }
   if (id !== DEFAULT_LOG_ID) return undefined;
   return reject(
@@ -163,6 +166,41 @@ function checkGrowth(
   const change = inheritSettings(first);
   const logs = { name, previousCount, partitionCount, change };
   return checkNewLogs(state, action, logs);
+}
+
+/** Checks an adoption. It is idempotent, so that an interrupted restore can resume. */
+function checkAdoption(
+  state: TopicRuleState,
+  topic: Topic,
+  { logIds, configs }: CommandOf<"adopt">,
+): Rejection | undefined {
+  const action = `Cannot form topic "${topic.name}"`;
+  if (topic.logIds.length > logIds.length) {
+    return reject(
+      "conflict",
+      `${action}: it already has ${topic.logIds.length} partitions`,
+    );
+  }
+  for (const [partition, id] of logIds.entries()) {
+    const name = partitionLogName(topic.name, partition);
+    if (state.logs.name(id) !== name) {
+      return reject("not_found", `${action}: there is no log "${name}"`);
+    }
+    if (
+      logIds.length === 1 || topic.logIds[partition] === id && partition > 0
+    ) continue;
+    const isTaken = partition > 0 &&
+      state.topics.findByLog(id)!.topic.logIds.length > 1;
+    const obstacle = isTaken
+      ? "it has partitions of its own"
+      : findGrowthObstacle(id, name, state.logs.settings(id)!);
+    if (obstacle === undefined) continue;
+    return reject(
+      "invalid_argument",
+      `${action} with log "${name}": ${obstacle}`,
+    );
+  }
+  return checkConfigCapacity(state, action, countConfigChars(configs));
 }
 
 function findGrowthObstacle(

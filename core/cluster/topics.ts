@@ -151,8 +151,13 @@ export class Topics implements ReplicatedState {
     if (id !== undefined) return [id];
     const decoded = tryDecodeTopicCommand(command);
     if (decoded?.kind !== "delete") return [];
-    const stored = this.#partitions.get(decoded.logIds[0]!)?.topic.logIds ?? [];
-    return stored.length > decoded.logIds.length ? stored : decoded.logIds;
+    return [...this.#findDeletedLogs(decoded.logIds)];
+  }
+
+  /** Returns the listed logs that exist, and partitions that were added since. */
+  #findDeletedLogs(listed: readonly LogId[]): Set<LogId> {
+    const stored = this.#partitions.get(listed[0]!)?.topic.logIds ?? [];
+    return new Set([...listed.filter((id) => this.#logs.name(id)), ...stored]);
   }
 
   /** Executes a topic command. The response is empty. */
@@ -167,7 +172,9 @@ export class Topics implements ReplicatedState {
     if (command.kind === "create") this.#create(command, appendTimeMs);
     else if (command.kind === "grow") this.#grow(command, appendTimeMs);
     else if (command.kind === "configure") this.#configure(command);
-    else this.#delete(command.logIds[0]!, appendTimeMs);
+    else if (command.kind === "adopt") {
+      this.#store(command.logIds, command.configs);
+    } else this.#delete(command.logIds, appendTimeMs);
     return SUCCESS;
   }
 
@@ -184,8 +191,9 @@ export class Topics implements ReplicatedState {
       this.#logs.skipIds(Math.max(0, partitionCount - previousCount));
     }
     if (command?.kind !== "delete") return;
+    const firstId = command.logIds[0]!;
+    if (firstId === DEFAULT_LOG_ID || !this.#logs.name(firstId)) return;
     for (const id of command.logIds) {
-      if (id === DEFAULT_LOG_ID) return;
       this.#forget(id);
       this.#logs.run({ kind: "delete", id }, 0);
     }
@@ -260,11 +268,13 @@ export class Topics implements ReplicatedState {
     this.#store(logIds, command.configs);
   }
 
-  /** Deletes a topic, including partitions that are newer than the command. */
-  #delete(firstId: LogId, timeMs: number): void {
-    const logIds = this.#forget(firstId)?.logIds ?? [firstId];
-    this.#sections.cursors.deleteByLogs(new Set(logIds));
-    for (const id of logIds) this.#run({ kind: "delete", id }, timeMs);
+  #delete(listed: readonly LogId[], timeMs: number): void {
+    const logIds = this.#findDeletedLogs(listed);
+    this.#sections.cursors.deleteByLogs(logIds);
+    for (const id of logIds) {
+      this.#forget(id);
+      this.#run({ kind: "delete", id }, timeMs);
+    }
     this.recordDeletion(timeMs);
   }
 
@@ -276,10 +286,9 @@ export class Topics implements ReplicatedState {
 
   /** Adds or replaces a topic. */
   #store(logIds: readonly LogId[], configs: TopicConfigs): void {
-    const firstId = logIds[0]!;
-    this.#forget(firstId);
+    for (const id of logIds) this.#forget(id);
     if (logIds.length === 1 && configs.size === 0) return;
-    const name = this.#logs.name(firstId)!;
+    const name = this.#logs.name(logIds[0]!)!;
     const topic = { name, logIds, configs, settings: parseSettings(configs) };
     for (const [partition, id] of logIds.entries()) {
       this.#partitions.set(id, { topic, partition });

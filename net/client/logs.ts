@@ -19,6 +19,7 @@ import {
   type LogInfo as WireLog,
   Logs as Service,
 } from "../rpc/gen/proglog/v1/logs_pb.ts";
+import { Topics } from "../rpc/gen/proglog/v1/topics_pb.ts";
 import type { LeaderCall } from "./unary.ts";
 import { fromWirePlan, isDryRun, type Mode, type Plan } from "./plan.ts";
 
@@ -267,6 +268,38 @@ export class Logs {
     const request = { name: text(name, "name"), dryRun: isDryRun(mode) };
     const response = await this.#callLeader(Service.method.delete, request);
     return fromWirePlan(response.plan);
+  }
+
+  /**
+   * Deletes the logs of all partitions of a Kafka topic, with their records and
+   * cursors. {@link Logs.delete} rejects a log that is one of several partitions.
+   *
+   * @param mode Pass "dry_run" to preview the change without applying it.
+   * @returns What the deletion changed, or would change.
+   * @throws {ProglogError} `not_found` if the topic does not exist.
+   */
+  async deleteTopic(name: string, mode: Mode = "do"): Promise<Plan> {
+    const request = {
+      name: text(name, "name"),
+      dryRun: isDryRun(mode),
+      wholeTopic: true,
+    };
+    const response = await this.#callLeader(Service.method.delete, request);
+    return fromWirePlan(response.plan);
+  }
+
+  /**
+   * Makes existing logs the partitions of a topic. `proglog restore` uses it.
+   * @internal
+   */
+  async adoptTopic(
+    topic: {
+      name: string;
+      partitionCount: number;
+      configs: Record<string, string>;
+    },
+  ): Promise<void> {
+    await this.#callLeader(Topics.method.adopt, topic);
   }
 }
 

@@ -117,6 +117,7 @@ function topicMethods(binder: Binder, { topics }: Service): MethodEntry[] {
     binder.unary(method.grow, topics.grow),
     binder.unary(method.configure, topics.configure),
     binder.unary(method.delete, topics.delete),
+    binder.unary(method.adopt, topics.adopt),
   ];
 }
 

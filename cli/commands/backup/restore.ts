@@ -18,6 +18,7 @@ import {
 } from "./read_backup.ts";
 import { checkTarget, restoreBackup } from "./restore_backup.ts";
 import {
+  addPartitions,
   checkTargetNames,
   getOffsetShift,
   restoreLogs,
@@ -222,11 +223,12 @@ async function restoreSelected(
   { disk, path, contents, isDryRun }: RestoreInput,
   names: readonly LogNameMapping[],
 ): Promise<void> {
-  const selections = names.map(({ from, to }) => {
+  const namedLogs = names.map(({ from, to }) => {
     const log = contents.logs.find(({ name }) => name === from);
     if (log === undefined) throw notInBackupError(from);
     return { log, name: to };
   });
+  const selections = addPartitions(contents, namedLogs);
   const recordCount = countRecords(selections.map(({ log }) => log));
   await withClient(options, async (client) => {
     await checkTargetNames({ client, contents }, selections);

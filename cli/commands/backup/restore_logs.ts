@@ -10,6 +10,7 @@ import {
   batchRecordCount,
 } from "../../../core/cluster/backup_codec.ts";
 import { mayHaveGaps } from "../../../core/cluster/compaction_settings.ts";
+import { partitionLogName } from "../../../core/cluster/topic_rules.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { skipRecords } from "../../../core/log/record_walk.ts";
@@ -49,6 +50,25 @@ export interface RestoreLogsOptions {
 }
 
 type RestoreContext = Pick<RestoreLogsOptions, "client" | "contents">;
+
+/**
+ * Replaces each selected topic with all its partitions, in order. A partition that
+ * is also selected explicitly under the same name is restored once.
+ */
+export function addPartitions(
+  { sections, logs }: BackupContents,
+  selections: readonly LogSelection[],
+): LogSelection[] {
+  const logsById = new Map(logs.map((log) => [log.id, log]));
+  const partitionsOf = ({ log, name }: LogSelection) =>
+    (sections.topics.find(log.name)?.logIds.slice(1) ?? []).map((id, index) => (
+      { log: logsById.get(id)!, name: partitionLogName(name, index + 1) }
+    ));
+  const keyOf = ({ log, name }: LogSelection) => `${log.id} ${name}`;
+  const added = new Set(selections.flatMap(partitionsOf).map(keyOf));
+  return selections.filter((selection) => !added.has(keyOf(selection)))
+    .flatMap((selection) => [selection, ...partitionsOf(selection)]);
+}
 
 /**
  * Checks that the target names are distinct and available. Throws
@@ -105,6 +125,7 @@ export async function restoreLogs(options: RestoreLogsOptions): Promise<void> {
     if (overrun !== undefined) throw foreignRecordError(overrun.endOffset - 1);
   }
   for (const selection of selections) {
+    await restoreTopic(options, selection);
     await restoreCursors(options, selection);
     await restoreQueues(client, { ...selection, sections: contents.sections });
     const label = positionLabel(toSourceId(contents, selection.log));
@@ -204,6 +225,19 @@ function nameTakenError({ log, name }: LogSelection): ProglogError {
     `Cannot restore log "${log.name}" as "${name}": a log with this name already exists`,
     { details: { kind: "restored_log", log: name } },
   );
+}
+
+/** Restores the topic whose first partition is a selected log, if it has any state. */
+async function restoreTopic(
+  { client, contents }: RestoreContext,
+  { log, name }: LogSelection,
+): Promise<void> {
+  const topic = contents.sections.topics.find(log.name);
+  if (topic === undefined) return;
+  const partitionCount = topic.logIds.length;
+  if (partitionCount === 1 && topic.configs.size === 0) return;
+  const configs = Object.fromEntries(topic.configs);
+  await client.logs.adoptTopic({ name, partitionCount, configs });
 }
 
 async function restoreCursors(

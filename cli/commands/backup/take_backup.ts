@@ -158,8 +158,13 @@ function selectState(
   const allLogs = [...sections.logs.ids()].flatMap((id) =>
     sections.logs.get(id) ?? []
   );
-  const logs = selectLogs(allLogs, patterns);
-  const ids = new Set<LogId>(logs.map(({ id }) => id));
+  // The name of a topic selects all its partitions.
+  const ids = new Set<LogId>(
+    selectLogs(allLogs, patterns).flatMap(({ id, name }) =>
+      sections.topics.find(name)?.logIds ?? id
+    ),
+  );
+  const logs = allLogs.filter(({ id }) => ids.has(id));
   sections.retainLogs((id) => ids.has(id));
   return { sections, logs };
 }

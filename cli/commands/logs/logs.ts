@@ -5,6 +5,7 @@ import { formatDuration, formatSize } from "../../../core/units.ts";
 import {
   addOptions,
   type AnyCommand,
+  Option,
   type OptionsOf,
 } from "../../options/commander.ts";
 import type {
@@ -26,6 +27,7 @@ import { cursorToJson, formatCursorTable } from "./cursors.ts";
 import { logRetentionOptions } from "../../options/limit_options.ts";
 import {
   addClientOptions,
+  commandLineOnly,
   defineCommand,
   listOption,
   readClientOptions,
@@ -236,14 +238,23 @@ function deleteCommand(): AnyCommand {
   const command = defineCommand("delete", {
     summary: "delete a log with its records and cursors",
     examples: ["proglog logs delete orders/eu --dry-run"],
-  }).argument("<log>", "name of the log");
+  }).argument("<log>", "name of the log")
+    .addOption(
+      commandLineOnly(
+        new Option(
+          "--topic",
+          "delete all partitions of the Kafka topic with this name",
+        ),
+      ),
+    );
   return addPlanOptions(addClientOptions(command))
-    .action(async (log: string, _, cmd) => {
+    .action(async (log: string, { topic }, cmd) => {
+      const method = topic ? "deleteTopic" : "delete";
       const options = readClientOptions(cmd);
-      await confirmPlan(cmd, ({ logs }) => logs.delete(log, "dry_run"));
+      await confirmPlan(cmd, ({ logs }) => logs[method](log, "dry_run"));
       const plan = await withClient(
         options,
-        (client) => client.logs.delete(log, readMode(cmd)),
+        (client) => client.logs[method](log, readMode(cmd)),
       );
       printPlan(plan, options);
     });

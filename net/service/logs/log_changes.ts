@@ -26,6 +26,7 @@ import type { Group } from "../group.ts";
 import { parseLogName, parseNewLogName } from "../guard.ts";
 import { type PlanReport, planReport } from "../plan_report.ts";
 import { executeCommand } from "../replica.ts";
+import { removeTopic, requireTopic } from "../topics/topic_changes.ts";
 import type { Call } from "../types.ts";
 import {
   describeLog,
@@ -33,7 +34,7 @@ import {
   type LogSettings,
   toLogChange,
 } from "./log_info.ts";
-import { planAlteration, withCursors } from "./log_plans.ts";
+import { planAlteration, planWholeTopic, withCursors } from "./log_plans.ts";
 import { completeDeadLetterLogRename, renameLog } from "./rename_log.ts";
 
 /** A request to create a log. */
@@ -59,10 +60,12 @@ export interface DeleteLogRequest {
   readonly expectLogId?: number;
   /** Whether to return the plan without applying it. */
   readonly dryRun?: boolean;
+  /** Whether to delete all partitions of the topic that has the log's name. */
+  readonly wholeTopic?: boolean;
 }
 
 /** A request to change the settings of a log. */
-export interface AlterLogRequest extends DeleteLogRequest {
+export interface AlterLogRequest extends Omit<DeleteLogRequest, "wholeTopic"> {
   readonly settings?: LogSettings | undefined;
   /** Whether to reset the size limit to the agent's default. */
   readonly defaultBytes?: boolean;
@@ -152,6 +155,7 @@ export async function deleteLog(
   request: DeleteLogRequest,
 ): Promise<DeletedLog> {
   const log = requireLog(group, call, request);
+  if (request.wholeTopic) return await deleteWholeTopic(group, log, request);
   checkRules(group, { kind: "delete", id: log.id });
   const view = withCursors(group, log);
   const plan = planDeletion(view);
@@ -163,6 +167,20 @@ export async function deleteLog(
     group.consumers.leases.cursorChanged(cursor);
   }
   return response;
+}
+
+async function deleteWholeTopic(
+  group: Group,
+  log: LogState,
+  request: DeleteLogRequest,
+): Promise<DeletedLog> {
+  const topic = requireTopic(group, log.name);
+  const plan = planWholeTopic(group, topic);
+  if (!request.dryRun) {
+    throwIfRejected(plan);
+    await removeTopic(group, topic);
+  }
+  return { log: describeLog(log), plan: planReport(plan, request) };
 }
 
 /** Renames a log and its dead-letter log. Throws `not_found` or `already_exists`. */

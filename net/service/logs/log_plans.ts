@@ -22,9 +22,11 @@ import {
 import {
   type LogWithCursors,
   planDeletion,
+  planTopicDeletion,
   planTrim,
 } from "../../../core/cluster/plan_records.ts";
 import { isInternalCursor } from "../../../core/cluster/dead_letter_log.ts";
+import type { Topic } from "../../../core/cluster/topics.ts";
 import { readWhenWarm } from "../cold_reads.ts";
 import type { Group } from "../group.ts";
 import { leaderContext } from "../leader_reads.ts";
@@ -35,6 +37,18 @@ export function withCursors(group: Group, log: LogState): LogWithCursors {
   const cursors = [...group.replica.cursors.values()]
     .filter((cursor) => cursor.logId === log.id && !isInternalCursor(cursor));
   return { log, cursors };
+}
+
+/** Returns the plan for deleting all logs of a topic. */
+export function planWholeTopic({ replica }: Group, topic: Topic): Plan {
+  const cursorsByLog = Map.groupBy(
+    [...replica.cursors.values()].filter((cursor) => !isInternalCursor(cursor)),
+    ({ logId }) => logId,
+  );
+  const partitions = topic.logIds.map((id) => (
+    { log: replica.logs.get(id)!, cursors: cursorsByLog.get(id) ?? [] }
+  ));
+  return planTopicDeletion(topic.name, partitions);
 }
 
 /**

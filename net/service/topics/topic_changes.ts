@@ -1,6 +1,6 @@
 /**
- * Creates, describes, grows, configures and deletes a topic on the leader. A plain
- * log is created and deleted with log commands, which need no feature level.
+ * Creates, describes, grows, configures and deletes a topic on the leader. A topic
+ * of one partition without a configuration needs no feature level.
  */
 import { FEATURES } from "../../../core/cluster/feature_levels.ts";
 import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
@@ -10,11 +10,16 @@ import type { Command } from "../../../core/cluster/replicated_state.ts";
 import {
   encodeTopicCommand,
   type TopicCommand,
+  type TopicConfigs,
 } from "../../../core/cluster/topic_commands.ts";
-import { adaptChange } from "../../../core/cluster/topic_rules.ts";
+import {
+  adaptChange,
+  partitionLogName,
+} from "../../../core/cluster/topic_rules.ts";
 import { DEFAULT_LOG_SETTINGS } from "../../../core/cluster/log_settings.ts";
 import type { Topic } from "../../../core/cluster/topics.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
 import { PARTITION_COUNT_MAX } from "../../../core/limits.ts";
 import {
   isLogName,
@@ -23,6 +28,7 @@ import {
 } from "../../../core/names.ts";
 import * as api from "../../rpc/gen/proglog/v1/topics_pb.ts";
 import type { Plain } from "../../rpc/types.ts";
+import { noSuchLogError } from "../barriers.ts";
 import type { Group } from "../group.ts";
 import { executeCommand } from "../replica.ts";
 import type { Call } from "../types.ts";
@@ -51,12 +57,7 @@ export async function createTopic(
   const { topics, retention } = group.replica;
   if (findLiveTopic(group, name) === undefined) checkNewName(name);
   checkPartitionCount(partitionCount);
-  const configs = applyConfigChanges(
-    new Map(),
-    Object.entries(request.configs).map(([key, value]) => (
-      { key, value, operation: api.ConfigOperation.SET }
-    )),
-  );
+  const configs = parseConfigs(request.configs);
   const info = { name, id: 0, partitionCount };
   const preview = { ...info, configs: Object.fromEntries(configs) };
   const existing = topics.find(name);
@@ -87,6 +88,47 @@ function encodeCreation(
   }
   const bytes = encodeLogCommand({ kind, name, createdBy, change: {} });
   return { section: LOGS, bytes };
+}
+
+function parseConfigs(values: Readonly<Record<string, string>>): TopicConfigs {
+  const changes = Object.entries(values).map(([key, value]) => (
+    { key, value, operation: api.ConfigOperation.SET }
+  ));
+  return applyConfigChanges(new Map(), changes);
+}
+
+/**
+ * Makes existing logs the partitions of a topic. Permissions on the topic then
+ * apply to them, so the caller must administer each one.
+ */
+export async function adoptTopic(
+  group: Group,
+  call: Call,
+  { name, partitionCount, configs }: Plain<api.AdoptTopicRequest>,
+): Promise<TopicInfo> {
+  checkPartitionCount(partitionCount);
+  const logIds: LogId[] = [];
+  while (logIds.length < partitionCount) {
+    const logName = partitionLogName(name, logIds.length);
+    group.guard.authorize(call.peer, logName, "admin");
+    const id = group.replica.logs.findId(logName);
+    if (id === undefined) throw noSuchLogError(group, logName, call.peer);
+    if (id < (logIds.at(-1) ?? 0)) {
+      throw new ProglogError(
+        "invalid_argument",
+        `Cannot form topic "${name}": log "${logName}" is older than the partition before it`,
+      );
+    }
+    logIds.push(id);
+  }
+  const command = {
+    kind: "adopt",
+    logIds,
+    configs: parseConfigs(configs),
+  } as const;
+  check(group, command);
+  await executeCommand(group.replica, encodeTopicCommand(command));
+  return describeTopic(group, requireTopic(group, name));
 }
 
 /** Adds partitions. Throws `conflict` if the topic already has that many. */
@@ -151,8 +193,24 @@ export async function deleteTopic(
   const info = describeTopic(group, topic);
   if (expectId !== 0 && expectId !== info.id) throw noSuchTopicError(name);
   check(group, { kind: "delete", logIds: topic.logIds });
-  if (!dryRun) await removeTopic(group, topic);
+  if (dryRun) return info;
+  await tryRaiseLevel(group);
+  await removeTopic(group, topic);
   return info;
+}
+
+/**
+ * Raises the feature level if that is allowed. Only then is the time of a deletion
+ * recorded, which lets idempotent producers continue in a recreated topic.
+ */
+async function tryRaiseLevel({ replica }: Group): Promise<void> {
+  try {
+    await replica.featureGate.require(FEATURES.topics);
+  } catch (error) {
+    const isBlocked = isProglogError(error) &&
+      `${error.details["kind"]}`.startsWith("feature_");
+    if (!isBlocked) throw error;
+  }
 }
 
 /** Deletes the logs of a topic, and ends the leases and queues of their consumers. */

@@ -5,6 +5,7 @@ import type { Scheduler } from "../../../core/env.ts";
 import * as api from "../../rpc/gen/proglog/v1/topics_pb.ts";
 import type { Plain } from "../../rpc/types.ts";
 import {
+  always,
   type Dispatcher,
   type UnaryOperation,
   unlessDryRun,
@@ -13,6 +14,7 @@ import { authorizeAny, VIEW_ACTIONS } from "../logs/log_access.ts";
 import { ANY_LOG } from "../node.ts";
 import type { Call } from "../types.ts";
 import {
+  adoptTopic,
   checkTopicName,
   configureTopic,
   createTopic,
@@ -37,6 +39,7 @@ export interface TopicOperations {
   readonly grow: TopicOperation<api.GrowTopicRequest>;
   readonly configure: TopicOperation<api.ConfigureTopicRequest>;
   readonly delete: TopicOperation<api.DeleteTopicRequest>;
+  readonly adopt: TopicOperation<api.AdoptTopicRequest>;
   /** Describes topics on this node, as `TopicLookup.find` does. */
   readonly find: UnaryOperation<readonly TopicRef[], LookupResult[]>;
   /** Lists topics on this node, as `TopicLookup.list` does. */
@@ -79,6 +82,14 @@ export function topicOperations(
     ),
     delete: dispatcher.onLeader<Plain<api.DeleteTopicRequest>, TopicInfo>(
       { ...change, method: method.delete, execute: deleteTopic },
+    ),
+    adopt: dispatcher.onLeader<Plain<api.AdoptTopicRequest>, TopicInfo>(
+      {
+        ...change,
+        isAudited: always,
+        method: method.adopt,
+        execute: adoptTopic,
+      },
     ),
     describe: dispatcher.onLeader({
       ...read,

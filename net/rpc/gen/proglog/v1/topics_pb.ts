@@ -7,7 +7,7 @@ import { enumDesc, fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf
 import type { Message } from "@bufbuild/protobuf";
 
 export const file_proglog_v1_topics: GenFile = /*@__PURE__*/
-  fileDesc("Chdwcm9nbG9nL3YxL3RvcGljcy5wcm90bxIKcHJvZ2xvZy52MSKjAQoJVG9waWNJbmZvEgwKBG5hbWUYASABKAkSCgoCaWQYAiABKA0SFwoPcGFydGl0aW9uX2NvdW50GAMgASgNEjMKB2NvbmZpZ3MYBCADKAsyIi5wcm9nbG9nLnYxLlRvcGljSW5mby5Db25maWdzRW50cnkaLgoMQ29uZmlnc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiugEKEkNyZWF0ZVRvcGljUmVxdWVzdBIMCgRuYW1lGAEgASgJEhcKD3BhcnRpdGlvbl9jb3VudBgCIAEoDRI8Cgdjb25maWdzGAMgAygLMisucHJvZ2xvZy52MS5DcmVhdGVUb3BpY1JlcXVlc3QuQ29uZmlnc0VudHJ5Eg8KB2RyeV9ydW4YBCABKAgaLgoMQ29uZmlnc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiJAoURGVzY3JpYmVUb3BpY1JlcXVlc3QSDAoEbmFtZRgBIAEoCSJKChBHcm93VG9waWNSZXF1ZXN0EgwKBG5hbWUYASABKAkSFwoPcGFydGl0aW9uX2NvdW50GAIgASgNEg8KB2RyeV9ydW4YAyABKAgiWgoMQ29uZmlnQ2hhbmdlEgsKA2tleRgBIAEoCRIuCglvcGVyYXRpb24YAiABKA4yGy5wcm9nbG9nLnYxLkNvbmZpZ09wZXJhdGlvbhINCgV2YWx1ZRgDIAEoCSJyChVDb25maWd1cmVUb3BpY1JlcXVlc3QSDAoEbmFtZRgBIAEoCRIpCgdjaGFuZ2VzGAIgAygLMhgucHJvZ2xvZy52MS5Db25maWdDaGFuZ2USDwoHcmVwbGFjZRgDIAEoCBIPCgdkcnlfcnVuGAQgASgIIkYKEkRlbGV0ZVRvcGljUmVxdWVzdBIMCgRuYW1lGAEgASgJEhEKCWV4cGVjdF9pZBgCIAEoDRIPCgdkcnlfcnVuGAMgASgIKoQBCg9Db25maWdPcGVyYXRpb24SGAoUQ09ORklHX09QRVJBVElPTl9TRVQQABIbChdDT05GSUdfT1BFUkFUSU9OX0RFTEVURRABEhsKF0NPTkZJR19PUEVSQVRJT05fQVBQRU5EEAISHQoZQ09ORklHX09QRVJBVElPTl9TVUJUUkFDVBADMtMCCgZUb3BpY3MSPwoGQ3JlYXRlEh4ucHJvZ2xvZy52MS5DcmVhdGVUb3BpY1JlcXVlc3QaFS5wcm9nbG9nLnYxLlRvcGljSW5mbxJDCghEZXNjcmliZRIgLnByb2dsb2cudjEuRGVzY3JpYmVUb3BpY1JlcXVlc3QaFS5wcm9nbG9nLnYxLlRvcGljSW5mbxI7CgRHcm93EhwucHJvZ2xvZy52MS5Hcm93VG9waWNSZXF1ZXN0GhUucHJvZ2xvZy52MS5Ub3BpY0luZm8SRQoJQ29uZmlndXJlEiEucHJvZ2xvZy52MS5Db25maWd1cmVUb3BpY1JlcXVlc3QaFS5wcm9nbG9nLnYxLlRvcGljSW5mbxI/CgZEZWxldGUSHi5wcm9nbG9nLnYxLkRlbGV0ZVRvcGljUmVxdWVzdBoVLnByb2dsb2cudjEuVG9waWNJbmZvQh5aHHByb2dsb2cvcHJvZ2xvZy92MTtwcm9nbG9ndjFiBnByb3RvMw");
+  fileDesc("Chdwcm9nbG9nL3YxL3RvcGljcy5wcm90bxIKcHJvZ2xvZy52MSKjAQoJVG9waWNJbmZvEgwKBG5hbWUYASABKAkSCgoCaWQYAiABKA0SFwoPcGFydGl0aW9uX2NvdW50GAMgASgNEjMKB2NvbmZpZ3MYBCADKAsyIi5wcm9nbG9nLnYxLlRvcGljSW5mby5Db25maWdzRW50cnkaLgoMQ29uZmlnc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiugEKEkNyZWF0ZVRvcGljUmVxdWVzdBIMCgRuYW1lGAEgASgJEhcKD3BhcnRpdGlvbl9jb3VudBgCIAEoDRI8Cgdjb25maWdzGAMgAygLMisucHJvZ2xvZy52MS5DcmVhdGVUb3BpY1JlcXVlc3QuQ29uZmlnc0VudHJ5Eg8KB2RyeV9ydW4YBCABKAgaLgoMQ29uZmlnc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEipwEKEUFkb3B0VG9waWNSZXF1ZXN0EgwKBG5hbWUYASABKAkSFwoPcGFydGl0aW9uX2NvdW50GAIgASgNEjsKB2NvbmZpZ3MYAyADKAsyKi5wcm9nbG9nLnYxLkFkb3B0VG9waWNSZXF1ZXN0LkNvbmZpZ3NFbnRyeRouCgxDb25maWdzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASIkChREZXNjcmliZVRvcGljUmVxdWVzdBIMCgRuYW1lGAEgASgJIkoKEEdyb3dUb3BpY1JlcXVlc3QSDAoEbmFtZRgBIAEoCRIXCg9wYXJ0aXRpb25fY291bnQYAiABKA0SDwoHZHJ5X3J1bhgDIAEoCCJaCgxDb25maWdDaGFuZ2USCwoDa2V5GAEgASgJEi4KCW9wZXJhdGlvbhgCIAEoDjIbLnByb2dsb2cudjEuQ29uZmlnT3BlcmF0aW9uEg0KBXZhbHVlGAMgASgJInIKFUNvbmZpZ3VyZVRvcGljUmVxdWVzdBIMCgRuYW1lGAEgASgJEikKB2NoYW5nZXMYAiADKAsyGC5wcm9nbG9nLnYxLkNvbmZpZ0NoYW5nZRIPCgdyZXBsYWNlGAMgASgIEg8KB2RyeV9ydW4YBCABKAgiRgoSRGVsZXRlVG9waWNSZXF1ZXN0EgwKBG5hbWUYASABKAkSEQoJZXhwZWN0X2lkGAIgASgNEg8KB2RyeV9ydW4YAyABKAgqhAEKD0NvbmZpZ09wZXJhdGlvbhIYChRDT05GSUdfT1BFUkFUSU9OX1NFVBAAEhsKF0NPTkZJR19PUEVSQVRJT05fREVMRVRFEAESGwoXQ09ORklHX09QRVJBVElPTl9BUFBFTkQQAhIdChlDT05GSUdfT1BFUkFUSU9OX1NVQlRSQUNUEAMykgMKBlRvcGljcxI/CgZDcmVhdGUSHi5wcm9nbG9nLnYxLkNyZWF0ZVRvcGljUmVxdWVzdBoVLnByb2dsb2cudjEuVG9waWNJbmZvEkMKCERlc2NyaWJlEiAucHJvZ2xvZy52MS5EZXNjcmliZVRvcGljUmVxdWVzdBoVLnByb2dsb2cudjEuVG9waWNJbmZvEjsKBEdyb3cSHC5wcm9nbG9nLnYxLkdyb3dUb3BpY1JlcXVlc3QaFS5wcm9nbG9nLnYxLlRvcGljSW5mbxJFCglDb25maWd1cmUSIS5wcm9nbG9nLnYxLkNvbmZpZ3VyZVRvcGljUmVxdWVzdBoVLnByb2dsb2cudjEuVG9waWNJbmZvEj8KBkRlbGV0ZRIeLnByb2dsb2cudjEuRGVsZXRlVG9waWNSZXF1ZXN0GhUucHJvZ2xvZy52MS5Ub3BpY0luZm8SPQoFQWRvcHQSHS5wcm9nbG9nLnYxLkFkb3B0VG9waWNSZXF1ZXN0GhUucHJvZ2xvZy52MS5Ub3BpY0luZm9CHloccHJvZ2xvZy9wcm9nbG9nL3YxO3Byb2dsb2d2MWIGcHJvdG8z");
 
 export type TopicInfo = Message<"proglog.v1.TopicInfo"> & {
   name: string;
@@ -29,12 +29,21 @@ export type CreateTopicRequest = Message<"proglog.v1.CreateTopicRequest"> & {
 export const CreateTopicRequestSchema: GenMessage<CreateTopicRequest> = /*@__PURE__*/
   messageDesc(file_proglog_v1_topics, 1);
 
+export type AdoptTopicRequest = Message<"proglog.v1.AdoptTopicRequest"> & {
+  name: string;
+  partitionCount: number;
+  configs: { [key: string]: string };
+};
+
+export const AdoptTopicRequestSchema: GenMessage<AdoptTopicRequest> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_topics, 2);
+
 export type DescribeTopicRequest = Message<"proglog.v1.DescribeTopicRequest"> & {
   name: string;
 };
 
 export const DescribeTopicRequestSchema: GenMessage<DescribeTopicRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_topics, 2);
+  messageDesc(file_proglog_v1_topics, 3);
 
 export type GrowTopicRequest = Message<"proglog.v1.GrowTopicRequest"> & {
   name: string;
@@ -43,7 +52,7 @@ export type GrowTopicRequest = Message<"proglog.v1.GrowTopicRequest"> & {
 };
 
 export const GrowTopicRequestSchema: GenMessage<GrowTopicRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_topics, 3);
+  messageDesc(file_proglog_v1_topics, 4);
 
 export type ConfigChange = Message<"proglog.v1.ConfigChange"> & {
   key: string;
@@ -52,7 +61,7 @@ export type ConfigChange = Message<"proglog.v1.ConfigChange"> & {
 };
 
 export const ConfigChangeSchema: GenMessage<ConfigChange> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_topics, 4);
+  messageDesc(file_proglog_v1_topics, 5);
 
 export type ConfigureTopicRequest = Message<"proglog.v1.ConfigureTopicRequest"> & {
   name: string;
@@ -62,7 +71,7 @@ export type ConfigureTopicRequest = Message<"proglog.v1.ConfigureTopicRequest"> 
 };
 
 export const ConfigureTopicRequestSchema: GenMessage<ConfigureTopicRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_topics, 5);
+  messageDesc(file_proglog_v1_topics, 6);
 
 export type DeleteTopicRequest = Message<"proglog.v1.DeleteTopicRequest"> & {
   name: string;
@@ -71,7 +80,7 @@ export type DeleteTopicRequest = Message<"proglog.v1.DeleteTopicRequest"> & {
 };
 
 export const DeleteTopicRequestSchema: GenMessage<DeleteTopicRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_topics, 6);
+  messageDesc(file_proglog_v1_topics, 7);
 
 export enum ConfigOperation {
   SET = 0,
@@ -107,6 +116,11 @@ export const Topics: GenService<{
   delete: {
     methodKind: "unary";
     input: typeof DeleteTopicRequestSchema;
+    output: typeof TopicInfoSchema;
+  },
+  adopt: {
+    methodKind: "unary";
+    input: typeof AdoptTopicRequestSchema;
     output: typeof TopicInfoSchema;
   },
 }> = /*@__PURE__*/

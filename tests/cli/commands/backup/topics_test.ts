@@ -1,0 +1,67 @@
+/** Tests that backups, restores and `logs delete` treat a topic as a whole. */
+import assert from "node:assert/strict";
+import { Sections } from "../../../../core/cluster/sections.ts";
+import { concatBytes } from "../../../../core/bytes.ts";
+import { TestCluster } from "../../support/cluster.ts";
+
+/** Returns the number of partitions and the configuration of a topic. */
+async function readTopic({ client }: TestCluster, name: string) {
+  const sections = new Sections({});
+  sections.reset(concatBytes((await client.backups.readState()).parts));
+  const topic = sections.topics.find(name);
+  return topic && [topic.logIds.length, Object.fromEntries(topic.configs)];
+}
+
+Deno.test("the commands keep the partitions of a topic together", async (t) => {
+  await using cluster = await TestCluster.start();
+  await cluster.create("a", "zero");
+  await cluster.create("a/1", "one");
+  await cluster.create("other");
+  const configs = { "segment.ms": "5" };
+  await cluster.client.logs.adoptTopic({
+    name: "a",
+    partitionCount: 2,
+    configs,
+  });
+  const file = `${cluster.directory}/a.backup`;
+  const run = async (...args: string[]) => {
+    const { code, out, err } = await cluster.run(args);
+    assert.equal(code, 0, err);
+    return out;
+  };
+  await run("backup", file, "--log", "a");
+
+  await t.step(
+    "restore --log restores a topic under another name",
+    async () => {
+      await run("restore", file, "--log", "a=b,a/1=b/1");
+      assert.deepEqual(await readTopic(cluster, "b"), [2, configs]);
+      assert.deepEqual(await cluster.values("b/1"), ["one"]);
+    },
+  );
+
+  await t.step("logs delete needs --topic", async () => {
+    const { err } = await cluster.run(["logs", "delete", "b", "--yes"]);
+    assert.match(err, /proglog logs delete b --topic/);
+    const plan = await run(
+      "logs",
+      "delete",
+      "b",
+      "--topic",
+      "--dry-run",
+      "--json",
+    );
+    assert.equal(JSON.parse(plan).records, 2);
+    await run("logs", "delete", "b", "--topic", "--yes");
+    assert.equal(await readTopic(cluster, "b"), undefined);
+    await assert.rejects(cluster.values("b/1"), { code: "not_found" });
+  });
+
+  await t.step("a new cluster gets the topic from the backup", async () => {
+    await cluster.replace();
+    await run("restore", file);
+    assert.deepEqual(await readTopic(cluster, "a"), [2, configs]);
+    assert.deepEqual(await cluster.values("a/1"), ["one"]);
+    assert.equal(await readTopic(cluster, "other"), undefined);
+  });
+});

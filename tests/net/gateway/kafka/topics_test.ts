@@ -1,0 +1,357 @@
+/** Tests Metadata and the administration of topics against an agent. */
+import assert from "node:assert/strict";
+import type { AgentOptions } from "../../../../net/agent/agent_config.ts";
+import { METADATA } from "../../../../net/protocol/kafka/messages/cluster.ts";
+import {
+  ALTER_CONFIGS,
+  CREATE_PARTITIONS,
+  CREATE_TOPICS,
+  DELETE_TOPICS,
+  DESCRIBE_CONFIGS,
+  INCREMENTAL_ALTER_CONFIGS,
+} from "../../../../net/protocol/kafka/messages/topics.ts";
+import {
+  agentOptions,
+  certificateFiles,
+  type RunningAgent,
+  tlsSecurity,
+  withAgent,
+} from "../../../support/agent_in_process.ts";
+import { KAFKA_LOOPBACK, KafkaClient } from "../../../support/kafka_client.ts";
+import { initSecurityFiles } from "../../../../net/auth/pki.ts";
+
+const [SET, DELETE, APPEND, SUBTRACT] = [0, 1, 2, 3];
+const TOPIC = 2;
+
+/** The administrative requests, for one topic at a time. */
+class Admin {
+  constructor(readonly kafka: KafkaClient) {}
+
+  async create(
+    name: string,
+    configs: Record<string, string | null> = {},
+    fields = {},
+  ) {
+    const entries = Object.entries(configs).map(([name, value]) => ({
+      name,
+      value,
+    }));
+    const topics = [{ name, numPartitions: 2, configs: entries, ...fields }];
+    return (await this.kafka.request(CREATE_TOPICS, 7, { topics })).topics[0];
+  }
+
+  async describe(name: string, fields = {}) {
+    const request = {
+      topics: [{ name }],
+      allowAutoTopicCreation: false,
+      ...fields,
+    };
+    return (await this.kafka.request(METADATA, 12, request)).topics[0];
+  }
+
+  async grow(name: string, count: number, validateOnly = false) {
+    const request = { topics: [{ name, count }], validateOnly };
+    return (await this.kafka.request(CREATE_PARTITIONS, 3, request)).results[0]
+      .errorCode;
+  }
+
+  async delete(topic: { name?: string; topicId?: Uint8Array }) {
+    return (await this.kafka.request(DELETE_TOPICS, 6, { topics: [topic] }))
+      .results[0].errorCode;
+  }
+
+  async alter(resourceName: string, ...changes: [string, number, string?][]) {
+    const configs = changes.map(([name, configOperation, value]) => ({
+      name,
+      configOperation,
+      value,
+    }));
+    const resources = [{ resourceType: TOPIC, resourceName, configs }];
+    return (await this.kafka.request(INCREMENTAL_ALTER_CONFIGS, 1, {
+      resources,
+    })).results[0].errorCode;
+  }
+
+  /** Returns the settings that do not have their default. */
+  async configs(resourceName: string) {
+    const resources = [{ resourceType: TOPIC, resourceName }];
+    const { results } = await this.kafka.request(DESCRIBE_CONFIGS, 4, {
+      resources,
+    });
+    return Object.fromEntries(
+      results[0].configs.filter(({ configSource }) => configSource === 1).map((
+        { name, value },
+      ) => [name, value]),
+    );
+  }
+}
+
+async function inDirectory(test: (directory: string) => Promise<void>) {
+  const directory = Deno.makeTempDirSync({ prefix: "proglog_topics_" });
+  try {
+    await test(directory);
+  } finally {
+    Deno.removeSync(directory, { recursive: true });
+  }
+}
+
+function withBroker(
+  overrides: Partial<AgentOptions>,
+  test: (admin: Admin, running: RunningAgent) => Promise<void>,
+): Promise<void> {
+  return inDirectory((directory) => {
+    const options = agentOptions(directory, { kind: "insecure" });
+    return withAgent(
+      { ...options, kafkaAddress: KAFKA_LOOPBACK, ...overrides },
+      async (running) => {
+        await using kafka = await KafkaClient.connect(running.agent.kafkaPort);
+        await test(new Admin(kafka), running);
+      },
+    );
+  });
+}
+
+Deno.test("Metadata describes topics in every version, by name and by ID", () =>
+  withBroker({}, async (admin, { client }) => {
+    const { kafka } = admin;
+    const { topicId } = await admin.create("orders");
+    await client().logs.create("app/events");
+    for (let version = 0; version <= 12; version++) {
+      const all = await kafka.request(METADATA, version, {
+        topics: version === 0 ? [] : null,
+      });
+      assert.deepEqual(all.topics.map(({ name }) => name).sort(), [
+        "default",
+        "orders",
+      ]);
+      const { partitions } = all.topics.find(({ name }) => name === "orders")!;
+      const { nodeId } = all.brokers[0];
+      assert.deepEqual(
+        partitions.map((
+          p,
+        ) => [p.partitionIndex, p.leaderId, p.leaderEpoch, p.isrNodes]),
+        [[0, nodeId, -1, [nodeId]], [1, nodeId, -1, [nodeId]]],
+      );
+    }
+    assert.deepEqual(
+      (await kafka.request(METADATA, 1, { topics: [] })).topics,
+      [],
+    );
+    const topics = [
+      { topicId },
+      { topicId: new Uint8Array(16).fill(1) },
+      ...["app/events", "missing", "missing", "a b", ""].map((name) => ({
+        name,
+      })),
+    ];
+    const response = await kafka.request(METADATA, 12, { topics });
+    assert.deepEqual(
+      response.topics.map(({ name, errorCode }) => [name, errorCode]),
+      [["orders", 0], [null, 100], ["app/events", 0], ["missing", 3], [
+        "a b",
+        17,
+      ], ["", 17]],
+    );
+  }));
+
+Deno.test("Metadata creates a topic only with the request's consent", () =>
+  withBroker({ autoCreate: true, kafkaPartitions: 3 }, async (admin) => {
+    assert.equal((await admin.describe("a")).errorCode, 3);
+    const topic = await admin.describe("a", { allowAutoTopicCreation: true });
+    assert.deepEqual([topic.errorCode, topic.partitions.length], [0, 3]);
+  }));
+
+Deno.test("CreateTopics rejects invalid requests and creates nothing", () =>
+  withBroker({}, async (admin) => {
+    const assigned = (brokerIds: number[]) => ({
+      numPartitions: -1,
+      assignments: [{ brokerIds }],
+    });
+    const rows: [string, Record<string, string | null>, object, number][] = [
+      ["default", {}, {}, 36],
+      ["a/1", {}, {}, 17],
+      ["a".repeat(196), {}, {}, 17],
+      ["a", {}, { numPartitions: 0 }, 37],
+      ["a", {}, { numPartitions: 10_001 }, 37],
+      ["a", {}, { replicationFactor: 0 }, 38],
+      ["a", {}, assigned([-7]), 39],
+      ["a", {}, { ...assigned([1]), numPartitions: 1 }, 42],
+      ["a", { unknown: "1" }, {}, 40],
+      ["a", { "retention.ms": "soon" }, {}, 40],
+      ["a", { "retention.ms": null }, {}, 40],
+      ["a", { "cleanup.policy": "never" }, {}, 40],
+    ];
+    for (const [name, configs, fields, errorCode] of rows) {
+      const result = await admin.create(name, configs, fields);
+      assert.equal(result.errorCode, errorCode, `${result.errorMessage}`);
+    }
+    const topics = [{ name: "a" }, { name: "b" }, { name: "a" }];
+    const response = await admin.kafka.request(CREATE_TOPICS, 4, {
+      topics,
+      validateOnly: true,
+    });
+    assert.deepEqual(response.topics.map(({ errorCode }) => errorCode), [
+      42,
+      0,
+    ]);
+    assert.equal((await admin.kafka.request(METADATA, 1, {})).topics.length, 1);
+  }));
+
+Deno.test("the configuration of a topic maps to the settings of its logs", () =>
+  withBroker({ retentionBytes: 1e9 }, async (admin, { client }) => {
+    const { logs } = client();
+    const configs = {
+      "cleanup.policy": "compact",
+      "retention.ms": "60000",
+      "delete.retention.ms": "5",
+      "segment.bytes": "1000",
+    };
+    await admin.create("a", configs);
+    assert.deepEqual(await admin.configs("a"), configs);
+    const settings = async (name: string) => {
+      const { compact, retentionMs, retentionBytes } = await logs.describe(
+        name,
+      );
+      return [compact, retentionMs, retentionBytes];
+    };
+    assert.deepEqual(await settings("a/1"), [true, "default", "default"]);
+    assert.equal(
+      await admin.alter("a", ["cleanup.policy", APPEND, "delete"]),
+      0,
+    );
+    assert.equal(await admin.grow("a", 3), 0);
+    assert.deepEqual(await settings("a/2"), [true, 60_000, 1e9]);
+    await admin.alter("a", ["cleanup.policy", SUBTRACT, "compact"], [
+      "retention.bytes",
+      DELETE,
+    ], ["retention.ms", SET, "-1"]);
+    assert.deepEqual(await settings("a/1"), [false, Infinity, "default"]);
+    await logs.alter("a", { retentionMs: 7_000 });
+    assert.deepEqual(await admin.configs("a"), {
+      ...configs,
+      "cleanup.policy": "delete",
+      "retention.ms": "7000",
+    });
+    assert.equal(await admin.alter("a", ["retention.ms", APPEND, "1"]), 40);
+    assert.equal(
+      await admin.alter("a", ["flush.ms", DELETE], ["flush.ms", DELETE]),
+      42,
+    );
+    assert.equal(await admin.alter("missing"), 3);
+    const resources = [{
+      resourceType: TOPIC,
+      resourceName: "a",
+      configs: [{ name: "flush.ms", value: "1" }],
+    }];
+    await admin.kafka.request(ALTER_CONFIGS, 2, {
+      resources,
+      validateOnly: true,
+    });
+    assert.equal((await admin.configs("a"))["flush.ms"], undefined);
+    await admin.kafka.request(ALTER_CONFIGS, 2, { resources });
+    assert.deepEqual(await admin.configs("a"), { "flush.ms": "1" });
+  }));
+
+Deno.test("concurrent changes to a configuration are all kept", () =>
+  withBroker({}, async (admin, { agent }) => {
+    await admin.create("a");
+    const keys = ["flush.ms", "retention.ms", "segment.ms"];
+    await Promise.all(keys.map(async (key) => {
+      await using kafka = await KafkaClient.connect(agent.kafkaPort);
+      assert.equal(await new Admin(kafka).alter("a", [key, SET, "9"]), 0);
+    }));
+    assert.deepEqual(Object.keys(await admin.configs("a")), keys);
+  }));
+
+Deno.test("a native log grows into a topic, which is deleted only as a whole", () =>
+  withBroker({}, async (admin, { client }) => {
+    const { logs } = client();
+    await logs.create("a");
+    assert.equal(await admin.grow("a", 5, true), 0);
+    assert.deepEqual([await admin.grow("a", 2), await admin.grow("a", 2)], [
+      0,
+      37,
+    ]);
+    await assert.rejects(logs.delete("a/1"), /proglog logs delete a --topic/);
+    await assert.rejects(logs.delete("a", "dry_run"), /2 partitions/);
+    await assert.rejects(logs.rename("a", "b"), /2 partitions/);
+    const { topicId } = await admin.describe("a");
+    await logs.deleteTopic("a");
+    await admin.create("a");
+    assert.equal(await admin.delete({ topicId }), 100);
+    assert.equal(
+      await admin.delete({ topicId: (await admin.describe("a")).topicId }),
+      0,
+    );
+    assert.deepEqual([
+      await admin.delete({ name: "a" }),
+      await admin.delete({ name: "default" }),
+    ], [3, 44]);
+    await assert.rejects(logs.describe("a/1"), { code: "not_found" });
+  }));
+
+Deno.test("a pinned cluster has only plain topics, and says why", () =>
+  withBroker({}, async (admin, { client }) => {
+    await client().pinFeatureLevel();
+    const { errorCode, errorMessage } = await admin.create("a");
+    assert.equal(errorCode, 44);
+    assert.match(`${errorMessage}`, /pinned at level 1/);
+    assert.equal(
+      (await admin.create("a", {}, { numPartitions: 1 })).errorCode,
+      0,
+    );
+    assert.equal(await admin.delete({ name: "a" }), 0);
+  }));
+
+Deno.test("the policy decides which topics a caller sees and changes", () =>
+  inDirectory(async (directory) => {
+    initSecurityFiles({ directory });
+    const policy = "\np, nobody, shared, consume\np, nobody, absent, consume\n";
+    Deno.writeTextFileSync(`${directory}/policy.csv`, policy, { append: true });
+    const auditFile = `${directory}/audit`;
+    const options = {
+      ...agentOptions(directory, tlsSecurity(directory)),
+      kafkaAddress: KAFKA_LOOPBACK,
+      autoCreate: true,
+      auditFile,
+    };
+    await withAgent(options, async ({ agent }) => {
+      const connect = (name: string) => {
+        const { caFile, certFile, keyFile } = certificateFiles(directory, name);
+        const [ca, cert, key] = [caFile, certFile, keyFile].map((file) =>
+          Deno.readTextFileSync(file)
+        );
+        return KafkaClient.connect(agent.kafkaPort, { tls: { ca, cert, key } });
+      };
+      await using root = await connect("root-client");
+      await using kafka = await connect("nobody-client");
+      for (const name of ["shared", "secret"]) {
+        await new Admin(root).create(name);
+      }
+      const { topics } = await kafka.request(METADATA, 12, {
+        includeTopicAuthorizedOperations: true,
+      });
+      // READ, DESCRIBE and DESCRIBE_CONFIGS.
+      assert.deepEqual(
+        topics.map((t) => [t.name, t.topicAuthorizedOperations]),
+        [["shared", 8 + 256 + 1_024]],
+      );
+      const admin = new Admin(kafka);
+      assert.deepEqual([
+        (await admin.describe("secret")).errorCode,
+        (await admin.describe("unknown")).errorCode,
+        (await admin.describe("absent", { allowAutoTopicCreation: true }))
+          .errorCode,
+        (await admin.create("mine")).errorCode,
+        await admin.grow("shared", 3),
+        await admin.alter("shared"),
+        await admin.delete({ name: "shared" }),
+      ], Array(7).fill(29));
+    });
+    const audit = Deno.readTextFileSync(auditFile);
+    assert.match(
+      audit,
+      /"act":"Topics.Create","name":"secret".*"subject":"root"/,
+    );
+    assert.match(audit, /"kind":"denied".*"subject":"nobody"/);
+  }));

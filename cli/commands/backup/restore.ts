@@ -75,7 +75,7 @@ function declareRestoreCommand() {
       commandLineOnly(
         listOption(
           "--log <name[=new-name]>",
-          "restore only these logs, as new logs, into a running cluster",
+          "restore only these logs or topics, as new logs, into a running cluster",
           parseLogNameMapping,
         ),
       ),

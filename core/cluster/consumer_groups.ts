@@ -135,6 +135,23 @@ export class ConsumerGroups implements ReplicatedState, CursorObserver {
   }
 
   /**
+   * Returns the offset at which a group resumes in a log: its commit, or else the
+   * position of a native cursor that its first commit would adopt.
+   */
+  getResumeOffset(
+    identity: GroupIdentity,
+    logId: LogId,
+  ): CommittedOffset | undefined {
+    const committed = this.getOffset(identity.id, logId);
+    if (committed || !this.#mayUseCursor(identity, logId)) return committed;
+    const cursor = this.#parts.cursors.get({
+      logId,
+      name: identity.cursorName,
+    });
+    return cursor && { logId, offset: cursor.offset, metadata: "" };
+  }
+
+  /**
    * Reports whether a group has had no members and no commits since a time, and
    * no native reader uses its cursors.
    */

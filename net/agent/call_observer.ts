@@ -1,5 +1,8 @@
 /** Reports the calls of the service to the agent's traces, metrics, audit and debug log. */
+import type { ProglogError } from "../../core/errors.ts";
+import { MINUTE_MS } from "../../core/time.ts";
 import type { CallObserver } from "../service/service.ts";
+import type { Call } from "../service/types.ts";
 import type { RootLogger } from "../telemetry/logger.ts";
 import type { Audit } from "./audit.ts";
 import type { CallTraces } from "./call_traces.ts";
@@ -7,7 +10,7 @@ import type { Host } from "./host.ts";
 
 /** The dependencies of `createCallObserver`. */
 export interface CallObserverOptions {
-  readonly host: Pick<Host, "logger" | "events">;
+  readonly host: Pick<Host, "logger" | "events" | "clock">;
   /** The logger's settings, from which the current level is read. */
   readonly settings: RootLogger["settings"];
   readonly audit: Audit;
@@ -17,13 +20,16 @@ export interface CallObserverOptions {
 
 /** Returns the observer of an agent's calls. */
 export function createCallObserver(
-  { host: { logger, events }, settings, audit, traces }: CallObserverOptions,
+  { host, settings, audit, traces }: CallObserverOptions,
 ): CallObserver {
+  const { logger, events } = host;
+  const warnIfBlocked = createFeatureWarning(host);
   return {
     started: (call) => traces?.begin(call),
     rejected: (call, error) => {
       events.countFailedCall(error.code);
       audit.rejected(call, error);
+      warnIfBlocked(call, error);
     },
     finished: (call, status) => {
       traces?.end(call, status);
@@ -35,5 +41,23 @@ export function createCallObserver(
         address: call.peer.address,
       });
     },
+  };
+}
+
+/**
+ * Returns a function that logs, at most once a minute, why the feature level cannot
+ * rise for a Kafka request. Most Kafka responses cannot carry the reason.
+ */
+function createFeatureWarning(
+  { logger, clock }: CallObserverOptions["host"],
+): (call: Call, error: ProglogError) => void {
+  let silentUntilMs = -Infinity;
+  return ({ path }, { details, message }) => {
+    const isBlocked = `${details["kind"]}`.startsWith("feature_");
+    if (!isBlocked || !path.startsWith("/kafka/")) return;
+    if (clock.monotonicMs() < silentUntilMs) return;
+    silentUntilMs = clock.monotonicMs() + MINUTE_MS;
+    const fields = { method: path, reason: message };
+    logger.warn("cannot raise the feature level for a Kafka request", fields);
   };
 }

@@ -246,10 +246,12 @@ async function restoreCursors(
 ): Promise<void> {
   for (const cursor of contents.sections.cursors.values()) {
     if (cursor.logId !== log.id) continue;
+    // The cursor of a Kafka consumer group can be past the end of its log.
+    const offset = Math.min(cursor.offset, log.nextOffset);
     await client.cursors.put({
       log: name,
       cursor: cursor.name,
-      offset: Math.max(cursor.offset - getOffsetShift(log), 0),
+      offset: Math.max(offset - getOffsetShift(log), 0),
       holdBytesMax: cursor.holdBytesMax,
     });
   }

@@ -19,7 +19,7 @@ import {
   type PartitionRef,
   PartitionResolver,
 } from "./group_access.ts";
-import { authorizeGroup, findOwner, toCursorName } from "./group_store.ts";
+import { authorizeGroup, identifyGroup } from "./group_store.ts";
 
 /**
  * The idle time after which a commit is written even if it changes nothing, so
@@ -63,7 +63,7 @@ export async function commitOffsets(
   if (rejection !== undefined) {
     return checked.map((item) => "failure" in item ? item.failure : rejection);
   }
-  const identity = identifyGroup(group, call, groupId);
+  const identity = identifyGroup(group, call.peer, groupId);
   const valid = checked.flatMap((item) => "failure" in item ? [] : item);
   const results = await store(group, call, { identity, valid, tenure });
   const failures = new Map<OffsetResult, CommitFailure>();
@@ -90,14 +90,6 @@ function checkOffset(
   if (Number.isSafeInteger(offset)) return { logId, offset, metadata };
   const message = `Cannot commit offset ${offset}: it exceeds 2^53 - 1`;
   return { failure: new ProglogError("offset_out_of_range", message) };
-}
-
-function identifyGroup(group: Group, call: Call, id: string): GroupIdentity {
-  return group.replica.consumerGroups.get(id) ?? {
-    id,
-    cursorName: toCursorName(id),
-    owner: findOwner(group, id) ?? call.peer.subject ?? "",
-  };
 }
 
 /** Writes the offsets that change the state, and returns their results. */

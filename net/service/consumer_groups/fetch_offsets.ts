@@ -8,7 +8,7 @@ import {
   type PartitionRef,
   PartitionResolver,
 } from "./group_access.ts";
-import { authorizeGroup } from "./group_store.ts";
+import { authorizeGroup, identifyGroup } from "./group_store.ts";
 
 /** A request for the offsets of one group. */
 export interface OffsetsQuery {
@@ -60,12 +60,16 @@ function readOffsets(
     if (isProglogError(error)) return error;
     throw error;
   }
+  const identity = identifyGroup(group, caller, groupId);
   const read = (ref: PartitionRef): FetchedOffset => {
     const logId = resolver.resolve(ref);
     if (logId instanceof ProglogError) {
       return isDenial(logId) ? { ...ref, denial: logId } : ref;
     }
-    const committed = group.replica.consumerGroups.getOffset(groupId, logId);
+    const committed = group.replica.consumerGroups.getResumeOffset(
+      identity,
+      logId,
+    );
     return { ...ref, committed };
   };
   return partitions?.map(read) ??

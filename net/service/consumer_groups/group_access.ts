@@ -32,8 +32,8 @@ export function checkStateComplete({ replica }: Group): void {
 }
 
 /**
- * Resolves when the state includes every acknowledged change, and the commits of
- * a group that were in flight. Rejects with `not_leader` or `unavailable`.
+ * Resolves when the state includes every acknowledged change, and the commits that
+ * these groups had in flight. Rejects with `not_leader` or `unavailable`.
  */
 export async function groupBarrier(
   group: Group,

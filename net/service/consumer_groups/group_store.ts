@@ -6,7 +6,10 @@ import {
   encodeGroupCommand,
   utf8Bytes,
 } from "../../../core/cluster/consumer_group_codec.ts";
-import type { Generation } from "../../../core/cluster/consumer_group_types.ts";
+import type {
+  Generation,
+  GroupIdentity,
+} from "../../../core/cluster/consumer_group_types.ts";
 import { CONSUMER_GROUPS } from "../../../core/cluster/consumer_groups.ts";
 import { FEATURES } from "../../../core/cluster/feature_levels.ts";
 import { crc32 } from "../../../core/crc32.ts";
@@ -118,6 +121,19 @@ export function changeGroups(
 export function findOwner(group: Group, groupId: string): string | undefined {
   return group.replica.consumerGroups.get(groupId)?.owner ??
     group.coordinator.ownerOf(groupId);
+}
+
+/** Returns the identity of a group, or the one that the caller would create. */
+export function identifyGroup(
+  group: Group,
+  caller: Caller,
+  id: string,
+): GroupIdentity {
+  return group.replica.consumerGroups.get(id) ?? {
+    id,
+    cursorName: toCursorName(id),
+    owner: findOwner(group, id) ?? caller.subject ?? "",
+  };
 }
 
 /**

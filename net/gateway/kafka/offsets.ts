@@ -93,7 +93,7 @@ async function fetchOffsets(
   request: RequestOf<typeof OFFSET_FETCH>,
 ): Promise<ResponseOf<typeof OFFSET_FETCH>> {
   const isBatch = call.apiVersion >= MULTIPLE_GROUPS_VERSION;
-  const queries = (isBatch ? request.groups : [request]).map(toQuery);
+  const queries = toQueries(isBatch ? request.groups : [request]);
   let results: readonly FetchedOffsets[];
   try {
     results = await operations.fetchOffsets(call, queries);
@@ -108,11 +108,28 @@ async function fetchOffsets(
   return isBatch ? { groups } : { ...groups[0] };
 }
 
-function toQuery({ groupId, topics }: RequestedGroup): OffsetsQuery {
-  const partitions = topics?.flatMap(({ name, partitionIndexes }) =>
-    partitionIndexes.map((partition) => ({ topic: name, partition }))
-  );
-  return { groupId, partitions };
+/**
+ * Returns one query per group, with each partition once, so that repetitions in a
+ * request cannot multiply the metadata in its response.
+ */
+function toQueries(groups: readonly RequestedGroup[]): OffsetsQuery[] {
+  const byGroup = Map.groupBy(groups, ({ groupId }) => groupId);
+  return [...byGroup].map(([groupId, requests]) => ({
+    groupId,
+    partitions: requests.some(({ topics }) => topics === null)
+      ? undefined
+      : toDistinctPartitions(requests.flatMap(({ topics }) => topics ?? [])),
+  }));
+}
+
+function toDistinctPartitions(
+  topics: NonNullable<RequestedGroup["topics"]>,
+): OffsetsQuery["partitions"] {
+  const byName = Map.groupBy(topics, ({ name }) => name);
+  return [...byName].flatMap(([topic, requests]) => {
+    const indexes = new Set(requests.flatMap((item) => item.partitionIndexes));
+    return [...indexes].map((partition) => ({ topic, partition }));
+  });
 }
 
 function toFetchedGroup(

@@ -108,12 +108,13 @@ test("OffsetFetch returns what OffsetCommit stored, in every version", async ({ 
     assert.deepEqual(topics[0]?.partitions.map((p) => p.errorCode), [0, 3]);
     const query = {
       groupId: "g",
-      topics: [{ name: "orders", partitionIndexes: [0, 1] }],
+      topics: [{ name: "orders", partitionIndexes: [0, 1, 0] }],
     };
     const response = await root.request(OFFSET_FETCH, version, {
       ...query,
-      groups: [query],
+      groups: [query, query],
     });
+    assert.equal(response.groups.length, version < 8 ? 0 : 1);
     const common = { committedLeaderEpoch: -1, errorCode: 0 };
     assert.deepEqual((response.groups[0] ?? response).topics[0]?.partitions, [
       { ...common, partitionIndex: 0, ...stored },

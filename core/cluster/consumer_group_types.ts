@@ -21,7 +21,7 @@ export interface Generation {
   readonly id: number;
   readonly protocolType: string;
   readonly protocolName: string;
-  /** The ID of the member that computes the assignments. */
+  /** The ID of the member that computed the assignments. Empty if there are none yet. */
   readonly leaderId: string;
   readonly members: readonly StoredMember[];
 }

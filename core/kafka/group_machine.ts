@@ -9,8 +9,10 @@
  *     +--no members---+      |    +---members change-----+     stored
  *                            +--------members change-------- Stable
  *
- * No member learns an assignment before its generation is stored. The next
- * coordinator therefore continues from the last generation that anyone acts on.
+ * A generation is stored twice: without a leader and assignments before members
+ * learn its ID, and with them before members learn their assignments. The next
+ * coordinator therefore never reuses an ID, and rebalances only if it finds the
+ * first form.
  */
 import { assert } from "../assert.ts";
 import { EMPTY_BYTES } from "../bytes.ts";
@@ -125,6 +127,7 @@ export class GroupMachine {
       member.assignment = assignment;
       extendSession(member, nowMs);
     }
+    if (!this.isEmpty && !this.#hasAssignments) this.#prepareRebalance(nowMs);
   }
 
   get isEmpty(): boolean {
@@ -378,7 +381,6 @@ export class GroupMachine {
       this.#delayEndsAtMs = nowMs + INITIAL_DELAY_MS;
     }
     this.#holdJoin(member, request, context);
-    this.#storeStaticId(member);
     this.#prepareRebalance(nowMs);
   }
 
@@ -424,26 +426,7 @@ export class GroupMachine {
       return;
     }
     // The leader may already be computing an assignment for the replaced ID.
-    this.#storeStaticId(member);
     this.#prepareRebalance(context.nowMs);
-  }
-
-  /**
-   * Stores the new ID of a static member if the store may hold an older one.
-   * Otherwise the next coordinator would fence the new member, which is fatal to it.
-   */
-  #storeStaticId({ id, instanceId }: Member): void {
-    if (instanceId === undefined) return;
-    const settled = this.#settled;
-    const old = settled.members.find((each) => each.instanceId === instanceId);
-    if (old === undefined && this.#stored === settled) return;
-    this.#store({
-      ...settled,
-      leaderId: settled.leaderId === old?.id ? id : settled.leaderId,
-      members: settled.members.map((each) =>
-        each === old ? { ...each, id } : each
-      ),
-    });
   }
 
   #holdJoin(
@@ -458,12 +441,12 @@ export class GroupMachine {
   #sync(request: SyncRequest, context: RequestContext): GroupError | undefined {
     const member = this.#verify(request);
     if (typeof member === "string") return member;
+    extendSession(member, context.nowMs);
+    if (this.#state === "PreparingRebalance") return "rebalance_in_progress";
     if (
       (request.protocolType ?? this.#protocolType) !== this.#protocolType ||
       (request.protocolName ?? this.#protocolName) !== this.#protocolName
     ) return "inconsistent_protocol";
-    extendSession(member, context.nowMs);
-    if (this.#state === "PreparingRebalance") return "rebalance_in_progress";
     // Only the leader's first sync counts: a repeated one may differ from it.
     if (member.id === this.#leaderId && !this.#hasAssignments) {
       const error = this.#assign(request, context);
@@ -477,7 +460,8 @@ export class GroupMachine {
   }
 
   get #hasAssignments(): boolean {
-    return this.#settled.id === this.#generationId;
+    const { id, leaderId } = this.#settled;
+    return id === this.#generationId && leaderId !== "";
   }
 
   /** Stores the leader's assignments. A member that it omits gets an empty one. */
@@ -552,7 +536,7 @@ export class GroupMachine {
     if (this.#state === "PreparingRebalance" && this.#members.size === 0) {
       this.#becomeEmpty();
     }
-    // Waiting requests may depend on the store for an assignment or a static ID.
+    // Waiting requests may depend on the store that is in flight.
     if (this.#storing !== undefined) return;
     if (this.#state === "PreparingRebalance") this.#tryCompleteJoin(nowMs);
     if (this.#state === "CompletingRebalance" && this.#hasAssignments) {
@@ -579,19 +563,46 @@ export class GroupMachine {
     const joined = [...this.#members].filter(({ join }) => join !== undefined);
     const isOverdue = this.#phaseEndsAtMs === Infinity;
     if (joined.length < this.#members.size && !isOverdue) return;
-    this.#startPhase(nowMs);
     const leader = joined.find(({ id }) => id === this.#leaderId) ?? joined[0];
-    // Only absent static members remain, and none of them can lead.
-    if (leader === undefined) return;
+    // If only absent static members remain, none of them can lead.
+    if (leader === undefined) return this.#startPhase(nowMs);
+    const protocolName = this.#members.selectProtocol(leader);
+    if (!this.#isNextReserved()) return this.#reserveNext(protocolName);
     this.#state = "CompletingRebalance";
     this.#generationId += 1;
     this.#leaderId = leader.id;
-    this.#protocolName = this.#members.selectProtocol(leader);
+    this.#protocolName = protocolName;
+    this.#startPhase(nowMs);
     for (const member of this.#members) {
       member.assignment = EMPTY_BYTES;
       member.hasSynced = false;
       this.#acceptJoin(member, nowMs);
     }
+  }
+
+  /**
+   * Reports whether the store holds the next generation's ID and the IDs of its
+   * static members. Otherwise the next coordinator could reuse the former, and would
+   * fence the latter.
+   */
+  #isNextReserved(): boolean {
+    const stored = this.#stored;
+    if (stored?.id !== this.#generationId + 1) return false;
+    const storedIds = new Set(stored.members.map(({ id }) => id));
+    return [...this.#members].every(({ id, instanceId }) =>
+      instanceId === undefined || storedIds.has(id)
+    );
+  }
+
+  #reserveNext(protocolName: string): void {
+    this.#store({
+      id: this.#generationId + 1,
+      protocolType: this.#protocolType,
+      protocolName,
+      leaderId: "",
+      members: this.#members.toStored(protocolName)
+        .map((member) => ({ ...member, assignment: EMPTY_BYTES })),
+    });
   }
 
   /** Responds to a member's waiting join, if it has one. */
@@ -678,13 +689,11 @@ export class GroupMachine {
       return;
     }
     for (const member of this.#members) {
-      // The waiting join of a dynamic member does not depend on the store.
-      const isDynamicJoin = member.join !== undefined &&
-        member.instanceId === undefined;
-      if (!isWaiting(member) || isDynamicJoin) continue;
+      if (!isWaiting(member)) continue;
       this.#rejectWaiting(member, "coordinator_not_available");
       extendSession(member, nowMs);
     }
-    this.#prepareRebalance(nowMs);
+    this.#state = "PreparingRebalance";
+    this.#startPhase(nowMs);
   }
 }

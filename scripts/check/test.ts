@@ -21,7 +21,9 @@ import {
 
 interface RunScope {
   /** The number of runs of each simulator. */
-  readonly simulatorRuns: Readonly<Record<"raft" | "replica" | "node", number>>;
+  readonly simulatorRuns: Readonly<
+    Record<"raft" | "replica" | "node" | "groups", number>
+  >;
   /**
    * The number of shards into which the mutants are divided. Each commit runs
    * one shard.
@@ -35,12 +37,12 @@ interface RunScope {
 }
 
 const TEST_SCOPE: RunScope = {
-  simulatorRuns: { raft: 100, replica: 50, node: 12 },
+  simulatorRuns: { raft: 100, replica: 50, node: 12, groups: 300 },
   mutantShards: 4,
   slowShards: 8,
 };
 const SOAK_SCOPE: RunScope = {
-  simulatorRuns: { raft: 5_000, replica: 2_000, node: 400 },
+  simulatorRuns: { raft: 5_000, replica: 2_000, node: 400, groups: 10_000 },
   mutantShards: 1,
   slowShards: 1,
 };
@@ -75,6 +77,7 @@ const compileResult = runStep({
 const simulatorResults = compileResult.then(() =>
   runSteps([
     createSimulatorStep("raft", simulatorRuns.raft),
+    createSimulatorStep("groups", simulatorRuns.groups),
     ...createStorageSteps("replica", simulatorRuns.replica),
     ...createStorageSteps("node", simulatorRuns.node),
   ])

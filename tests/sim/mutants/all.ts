@@ -3,6 +3,7 @@ import { ARCHIVE_MUTANTS } from "./archive_mutants.ts";
 import { CLIENT_MUTANTS } from "./client_mutants.ts";
 import { COLD_WAIT_MUTANTS } from "./cold_wait_mutants.ts";
 import { COMPACTION_MUTANTS } from "./compaction_mutants.ts";
+import { CONSUMER_GROUP_MUTANTS } from "./consumer_group_mutants.ts";
 import { CONSUMER_MUTANTS } from "./consumer_mutants.ts";
 import { DELETION_MUTANTS } from "./deletion_mutants.ts";
 import { FEATURE_LEVEL_MUTANTS } from "./feature_level_mutants.ts";
@@ -34,6 +35,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...MEMBERSHIP_MUTANTS,
   ...CLIENT_MUTANTS,
   ...CONSUMER_MUTANTS,
+  ...CONSUMER_GROUP_MUTANTS,
   ...MANY_LOGS_MUTANTS,
   ...DELETION_MUTANTS,
   ...RESTORE_MUTANTS,

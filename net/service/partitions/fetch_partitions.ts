@@ -1,4 +1,5 @@
 /** Reads several partitions on the leader, and waits for records if necessary. */
+import type { BufferSource } from "../../../core/buffer_pool.ts";
 import { isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
@@ -66,6 +67,7 @@ export interface FetchTask {
   readonly request: FetchPartitionsRequest;
   readonly history: FetchHistory;
   readonly meter: WorkMeter;
+  readonly buffers: BufferSource;
 }
 
 /** The partitions of a request in the current state. */

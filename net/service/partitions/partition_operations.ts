@@ -27,6 +27,7 @@ import {
 } from "./partition_offsets.ts";
 import { issueProducerId } from "./producer_ids.ts";
 import { FetchHistory } from "./read_pass.ts";
+import { ScratchBuffer } from "./scratch_buffer.ts";
 import { WorkMeter } from "./work_meter.ts";
 import { WriteLane } from "./write_lane.ts";
 import {
@@ -111,6 +112,7 @@ function writeOperation(dispatcher: Dispatcher): PartitionOperations["write"] {
 
 function fetchOperation(dispatcher: Dispatcher): PartitionOperations["fetch"] {
   const histories = new WeakMap<object, FetchHistory>();
+  const buffers = new ScratchBuffer();
   const meter = new WorkMeter();
   return dispatcher.unary<FetchPartitionsRequest, Outcome<Fetched>[]>(
     { ...READ_SPEC, responseBytes: fetchedBytes },
@@ -118,7 +120,8 @@ function fetchOperation(dispatcher: Dispatcher): PartitionOperations["fetch"] {
       const group = dispatcher.node.groupFor(ANY_LOG);
       const history = histories.get(request.connection) ?? new FetchHistory();
       histories.set(request.connection, history);
-      return new PartitionFetch({ group, call, request, history, meter }).run();
+      const task = { group, call, request, history, meter, buffers };
+      return new PartitionFetch(task).run();
     },
   );
 }

@@ -2,6 +2,7 @@
  * Reads the available records of several partitions into one response. A pass is
  * synchronous, so a fetch holds no records while it waits.
  */
+import type { BufferSource } from "../../../core/buffer_pool.ts";
 import type { TopicSettings } from "../../../core/cluster/topics.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -10,7 +11,6 @@ import { CONSUME_BATCH_BYTES_MAX } from "../../../core/limits.ts";
 import { offsetAfter } from "../../../core/log/batch_offsets.ts";
 import type { Group } from "../group.ts";
 import { limitChunk } from "../records/gaps.ts";
-import type { ServedLog } from "../replica.ts";
 import type { RecordBatch } from "../types.ts";
 import { type Outcome, type Partition, toFailure } from "./partition_lookup.ts";
 import type { WorkMeter } from "./work_meter.ts";
@@ -55,6 +55,7 @@ export class FetchHistory {
 export interface ReadPassOptions {
   readonly group: Group;
   readonly meter: WorkMeter;
+  readonly buffers: BufferSource;
   readonly encoder: RecordEncoder;
   readonly history: FetchHistory;
   readonly bytesMax: number;
@@ -122,20 +123,22 @@ export class ReadPass {
   }
 
   #readPartition(cursor: PartitionCursor): void {
-    const { log, logId } = cursor.partition;
-    const responseRoom = this.#options.bytesMax - this.bytes;
+    const { buffers, bytesMax } = this.#options;
+    const responseRoom = bytesMax - this.bytes;
     const limit = Math.min(cursor.bytesMax, responseRoom);
     const start = this.bytes;
     do {
       const room = limit - (this.bytes - start);
-      const batch = readRecords(log, cursor.offset, room * READ_FRACTION);
+      const batch = readRecords(cursor, room * READ_FRACTION, buffers);
       if (isCold(batch)) return this.#markCold(cursor, batch);
-      if (!this.#add(cursor, batch, room)) break;
+      const isWhole = this.#add(cursor, batch, room);
+      buffers.giveBack(batch.buffer.buffer);
+      if (!isWhole) break;
     } while (hasRecords(cursor) && this.bytes - start < limit / 2);
     if (!hasRecords(cursor)) return;
     this.isLimited = true;
     this.#isFull = responseRoom <= cursor.bytesMax;
-    if (cursor.parts.length === 0) this.#leaveOut(logId);
+    if (cursor.parts.length === 0) this.#leaveOut(cursor.partition.logId);
   }
 
   /** Adds as much of a batch as fits. Returns whether all of it did. */
@@ -194,10 +197,10 @@ export function hasRecords({ partition, offset }: PartitionCursor): boolean {
  * Reads at least one record at or after an offset within a log. The result is
  * empty if the offset is in a gap, and then starts at the end of that gap.
  */
-export function readRecords(
-  log: ServedLog,
-  from: number,
+function readRecords(
+  { partition: { log }, offset: from }: PartitionCursor,
   bytesMax: number,
+  buffers?: BufferSource,
 ): RecordBatch | Cold {
   const batch = log.read({
     offset: offset(from),
@@ -207,6 +210,7 @@ export function readRecords(
       Math.min(Math.floor(bytesMax), CONSUME_BATCH_BYTES_MAX),
     ),
     headroomBytes: 0,
+    buffers,
     appendTimes: "all",
     gaps: log.mayHaveGaps ? "span" : "stop",
   });
@@ -219,13 +223,13 @@ export function readRecords(
   );
 }
 
-/** Like `readRecords` at a cursor, but returns an expected error as a value. */
+/** Reads at a cursor without moving it. Returns an expected error as a value. */
 export function probeRecords(
-  { partition, offset }: PartitionCursor,
+  cursor: PartitionCursor,
   bytesMax: number,
 ): Outcome<RecordBatch | Cold> {
   try {
-    return readRecords(partition.log, offset, bytesMax);
+    return readRecords(cursor, bytesMax);
   } catch (error) {
     return toFailure(error);
   }

@@ -1,0 +1,36 @@
+/** The read buffer of fetches, whose records are transcoded at once. */
+import {
+  type BufferSource,
+  POOLED_BYTES_MIN,
+} from "../../../core/buffer_pool.ts";
+import { CONSUME_BATCH_BYTES_MAX } from "../../../core/limits.ts";
+
+/** The size of the largest read, with room for the entries that precede it. */
+const SCRATCH_BYTES = CONSUME_BATCH_BYTES_MAX + 256 * 1024;
+
+/**
+ * A pool of one buffer that fits reads of any size. A read allocates for its
+ * limit, however little it finds, which is costly with many partitions.
+ */
+export class ScratchBuffer implements BufferSource {
+  #buffer: ArrayBuffer | undefined;
+  #isTaken = false;
+
+  /** Returns a buffer that may contain data from earlier use. */
+  take(sizeBytes: number): Uint8Array<ArrayBuffer> {
+    if (sizeBytes < POOLED_BYTES_MIN || sizeBytes > SCRATCH_BYTES) {
+      return new Uint8Array(sizeBytes);
+    }
+    // A buffer that was not returned belongs to its last user.
+    if (this.#buffer === undefined || this.#isTaken) {
+      this.#buffer = new ArrayBuffer(SCRATCH_BYTES);
+    }
+    this.#isTaken = true;
+    return new Uint8Array(this.#buffer, 0, sizeBytes);
+  }
+
+  /** Releases a buffer. One that did not come from this pool is ignored. */
+  giveBack(buffer: ArrayBufferLike): void {
+    if (buffer === this.#buffer) this.#isTaken = false;
+  }
+}

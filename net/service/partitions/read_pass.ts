@@ -19,6 +19,8 @@ import type { WorkMeter } from "./work_meter.ts";
 const STALL_MAX_MS = 10_000;
 /** Number of cold partitions after which a pass starts no more reads of packs. */
 const COLD_READS_MAX = 16;
+/** Number of records that exceed the limit of their partition after which a pass ends. */
+const DISCARDED_READS_MAX = 8;
 /** The part of a limit that is read, which leaves room for the encoding to grow. */
 const READ_FRACTION = 7 / 8;
 
@@ -75,6 +77,7 @@ export class ReadPass {
   readonly #options: ReadPassOptions;
   readonly #coldSinceMs = new Map<LogId, number>();
   #starvedLogId: LogId | undefined;
+  #discardedCount = 0;
   #isFull = false;
 
   constructor(options: ReadPassOptions) {
@@ -117,7 +120,9 @@ export class ReadPass {
       if (cursor.parts.length === 0) cursor.error = failure;
     }
     meter.charge(this.bytes - bytesBefore);
-    if (this.bytes > 0 && meter.yieldIfDue(group.catchUpPacer)) {
+    // Every response lists all partitions, so a small one is inefficient.
+    const isSubstantial = this.bytes >= CONSUME_BATCH_BYTES_MAX;
+    if (isSubstantial && meter.yieldIfDue(group.catchUpPacer)) {
       this.#isFull = true;
     }
   }
@@ -138,7 +143,10 @@ export class ReadPass {
     if (!hasRecords(cursor)) return;
     this.isLimited = true;
     this.#isFull = responseRoom <= cursor.bytesMax;
-    if (cursor.parts.length === 0) this.#leaveOut(cursor.partition.logId);
+    if (cursor.parts.length > 0) return;
+    this.#leaveOut(cursor.partition.logId);
+    this.#discardedCount += 1;
+    this.#isFull ||= this.#discardedCount >= DISCARDED_READS_MAX;
   }
 
   /** Adds as much of a batch as fits. Returns whether all of it did. */

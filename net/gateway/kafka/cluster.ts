@@ -9,6 +9,7 @@ import {
 } from "../../protocol/kafka/messages/cluster.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
 import { reportError } from "./errors.ts";
+import { clusterOperations } from "./metadata.ts";
 import {
   type KafkaCall,
   type KafkaContext,
@@ -37,7 +38,10 @@ export function clusterRoutes(context: KafkaContext): readonly Route[] {
         })),
       };
     }),
-    route(DESCRIBE_CLUSTER, (call) => describeCluster(context, call)),
+    route(
+      DESCRIBE_CLUSTER,
+      (call, request) => describeCluster(context, call, request),
+    ),
   ];
 }
 
@@ -73,6 +77,7 @@ async function findCoordinator(
 async function describeCluster(
   context: KafkaContext,
   call: KafkaCall,
+  request: RequestOf<typeof DESCRIBE_CLUSTER>,
 ): Promise<ResponseOf<typeof DESCRIBE_CLUSTER>> {
   try {
     const view = await context.viewCluster(call.signal);
@@ -84,6 +89,9 @@ async function describeCluster(
         host,
         port,
       })),
+      clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
+        ? clusterOperations(context, call)
+        : undefined,
     };
   } catch (error) {
     return reportError(call, error, {

@@ -11,9 +11,10 @@ import {
 import { peekProducer } from "../../protocol/kafka/records/batch_producer.ts";
 import { decodeBatches } from "../../protocol/kafka/records/decode_batch.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
-import type {
-  WriteRequest,
-  Written,
+import {
+  getInvalidIndexes,
+  type WriteRequest,
+  type Written,
 } from "../../service/partitions/write_partitions.ts";
 import { reportError } from "./errors.ts";
 import {
@@ -120,9 +121,14 @@ function toResponse(
         logAppendTimeMs: written.appendTimeMs,
         logStartOffset: written.lowestOffset,
       }),
-      failed: (fields, { partitionIndex }, { details }): Partition => ({
+      failed: (fields, { partitionIndex }, error): Partition => ({
         partitionIndex,
-        errorCode: Number(details["kafka_error_code"] ?? fields.errorCode),
+        errorCode: Number(
+          error.details["kafka_error_code"] ?? fields.errorCode,
+        ),
+        recordErrors: getInvalidIndexes(error).map((batchIndex) => ({
+          batchIndex,
+        })),
         errorMessage: fields.errorMessage,
       }),
     }),

@@ -8,7 +8,10 @@ import type { TopicSettings } from "../../../core/cluster/topics.ts";
 import { isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { Group } from "../group.ts";
-import { checkCompactedRecords } from "../records/compacted_records.ts";
+import {
+  checkCompactedRecords,
+  findKeylessRecords,
+} from "../records/compacted_records.ts";
 import { cancelledError, type ValidatedRecords } from "../records/produce.ts";
 import { readSingleRecord, type ServedLog } from "../replica.ts";
 import type { Call } from "../types.ts";
@@ -21,6 +24,9 @@ import {
 import { getIssueTimeMs } from "./producer_ids.ts";
 import type { WorkMeter } from "./work_meter.ts";
 import type { AddressedBatch, WriteLane } from "./write_lane.ts";
+
+/** The maximum number of invalid records that the error of a batch identifies. */
+const INVALID_INDEXES_MAX = 100;
 
 /** A batch in the encoding of its protocol. */
 export interface PartitionWrite extends AddressedBatch {
@@ -98,12 +104,35 @@ function startWrite(
   const decoded = decodeWrite(task, write, partition.settings);
   if (decoded instanceof ProglogError) return decoded;
   const error = isCompacted(logSettings)
-    ? checkCompactedRecords(group, name, decoded.records)
+    ? checkKeys(group, name, decoded.records)
     : undefined;
   return error ?? group.producePauses.run(
     name,
     () => propose(task, write, { partition, decoded }),
   );
+}
+
+/** Checks a batch for a compacted log. The error identifies the records without a key. */
+function checkKeys(
+  group: Group,
+  name: string,
+  records: Uint8Array,
+): ProglogError | undefined {
+  const error = checkCompactedRecords(group, name, records);
+  if (error === undefined) return undefined;
+  const indexes = findKeylessRecords(records, INVALID_INDEXES_MAX);
+  const details = { ...error.details, record_indexes: indexes.join() };
+  const { code, message } = error;
+  return new ProglogError(code, message, { details, outcome: "not_done" });
+}
+
+/**
+ * Returns the indexes of all invalid records of a rejected batch, or an empty list
+ * if the error concerns the whole batch.
+ */
+export function getInvalidIndexes({ details }: ProglogError): number[] {
+  const indexes = details["record_indexes"];
+  return indexes ? `${indexes}`.split(",").map(Number) : [];
 }
 
 function decodeWrite(

@@ -31,3 +31,19 @@ export function checkCompactedRecords(
   }
   return undefined;
 }
+
+/**
+ * Returns the indexes of the valid, encoded records that have no key, or an empty
+ * list if there are more than `countMax`.
+ */
+export function findKeylessRecords(
+  records: Uint8Array,
+  countMax: number,
+): number[] {
+  const indexes: number[] = [];
+  const cursor = new RecordCursor(records);
+  for (let index = 0; cursor.next(); index++) {
+    if (!cursor.hasKey && indexes.push(index) > countMax) return [];
+  }
+  return indexes;
+}

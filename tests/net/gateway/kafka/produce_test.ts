@@ -6,6 +6,8 @@ import {
   INIT_PRODUCER_ID,
   PRODUCE,
 } from "../../../../net/protocol/kafka/messages/records.ts";
+import { encodeRecords } from "../../../../core/log/record.ts";
+import { encodeBatch } from "../../../../net/protocol/kafka/records/encode_batch.ts";
 import { createTestCall } from "../../../support/test_service.ts";
 import {
   batchOf,
@@ -53,6 +55,34 @@ testBroker("Produce reports each failure with Kafka's code", async (broker) => {
     );
   }
   assert.deepEqual(await broker.produce("a", batch), [0, 0]);
+});
+
+testBroker("Produce identifies the records without a key", async (broker) => {
+  await broker.settled(broker.service.logs.create(createTestCall(), {
+    name: "keyed",
+    settings: { labels: { "proglog.compact": "on" } },
+  }));
+  const value = Uint8Array.of(1);
+  const findInvalid = async (keys: readonly string[]) => {
+    const buffer = encodeRecords(
+      keys.map((key) => ({ key: Uint8Array.from(key, () => 1), value })),
+    );
+    const stored = { baseOffset: 0, count: keys.length, recordsStart: 0 };
+    const records = encodeBatch({ ...stored, buffer, appendTimeMs: 1 }, {
+      timestampType: "CreateTime",
+    });
+    const topics = [{ name: "keyed", partitions: [{ records }] }];
+    const response = await broker.settled(
+      broker.start(PRODUCE, { acks: -1, topics }),
+    );
+    const { errorCode, recordErrors } = response.topics[0].partitions[0];
+    assert.equal(errorCode, 87);
+    return recordErrors.map(({ batchIndex }) => batchIndex);
+  };
+  assert.deepEqual(await findInvalid(["k", "", "k", ""]), [1, 3]);
+  assert.equal((await findInvalid(Array(100).fill(""))).length, 100);
+  // A partial list would declare the remaining records valid.
+  assert.deepEqual(await findInvalid(Array(101).fill("")), []);
 });
 
 testBroker("acks=0 has no response, and an error closes", async (broker) => {

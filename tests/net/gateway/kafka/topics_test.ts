@@ -18,6 +18,7 @@ import {
   withAgent,
 } from "../../../support/agent_in_process.ts";
 import { KAFKA_LOOPBACK, KafkaClient } from "../../../support/kafka_client.ts";
+import { until } from "../../../support/serf_agent.ts";
 import { initSecurityFiles } from "../../../../net/auth/pki.ts";
 
 const [SET, DELETE, APPEND, SUBTRACT] = [0, 1, 2, 3];
@@ -354,4 +355,71 @@ Deno.test("the policy decides which topics a caller sees and changes", () =>
       /"act":"Topics.Create","name":"secret".*"subject":"root"/,
     );
     assert.match(audit, /"kind":"denied".*"subject":"nobody"/);
+  }));
+
+Deno.test("deleting a topic ends the readers that wait on its partitions", () =>
+  withBroker({}, async (admin, { client }) => {
+    await admin.create("a");
+    const native = client();
+    await native.produce(["one"], { log: "a/1" });
+    const records = native.records({ log: "a/1", follow: true })
+      [Symbol.asyncIterator]();
+    await records.next();
+    const ended = assert.rejects(records.next(), { code: "not_found" });
+    assert.equal(await admin.delete({ name: "a" }), 0);
+    await ended;
+  }));
+
+Deno.test("a follower forwards changes, and then describes their result", () =>
+  inDirectory((directory) => {
+    const options = {
+      ...agentOptions(directory, { kind: "insecure" }),
+      kafkaAddress: KAFKA_LOOPBACK,
+      autoCreate: true,
+    };
+    return withAgent(options, async ({ lines, client }) => {
+      const [, gossip] = /gossiping.*?=(127\.0\.0\.1:\d+)/.exec(
+        lines.join(""),
+      )!;
+      const follower = {
+        ...options,
+        nodeName: "follower",
+        dataDirectory: `${directory}/follower`,
+        bootstrap: false,
+        joinSeeds: [gossip],
+      };
+      await withAgent(follower, async ({ agent }) => {
+        const native = client();
+        await until(
+          "both are servers",
+          async () => (await native.servers()).length === 2,
+        );
+        await using kafka = await KafkaClient.connect(agent.kafkaPort);
+        const admin = new Admin(kafka);
+        await until(
+          "the follower is current",
+          async () => (await admin.describe("a")).errorCode === 3,
+        );
+        const created = await admin.create("a", { "segment.ms": "1" });
+        assert.equal(created.errorCode, 0, `${created.errorMessage}`);
+        assert.equal(await admin.grow("a", 3), 0);
+        assert.equal((await admin.describe("a")).partitions.length, 3);
+        assert.equal(await admin.alter("a", ["flush.ms", SET, "2"]), 0);
+        assert.deepEqual(await admin.configs("a"), {
+          "flush.ms": "2",
+          "segment.ms": "1",
+        });
+        assert.equal(await admin.alter("a", ["flush.ms", SET, "x"]), 40);
+        assert.equal(
+          (await admin.create("b", {}, { numPartitions: 10_001 })).errorCode,
+          37,
+        );
+        assert.equal(await admin.delete({ topicId: created.topicId }), 0);
+        assert.equal((await admin.describe("a")).errorCode, 3);
+        const recreated = await admin.describe("a", {
+          allowAutoTopicCreation: true,
+        });
+        assert.equal(recreated.partitions.length, 1);
+      });
+    });
   }));

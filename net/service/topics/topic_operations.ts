@@ -13,6 +13,7 @@ import {
 import { authorizeAny, VIEW_ACTIONS } from "../logs/log_access.ts";
 import { ANY_LOG } from "../node.ts";
 import type { Call } from "../types.ts";
+import { LargeChanges } from "./large_changes.ts";
 import {
   adoptTopic,
   checkTopicName,
@@ -58,6 +59,7 @@ export function topicOperations(
   const { method } = api.Topics;
   const { node } = dispatcher;
   const lookup = new TopicLookup(node, scheduler);
+  const large = new LargeChanges();
   const needs =
     (actions: readonly Action[]) =>
     (call: Call, { name }: { readonly name: string }) => {
@@ -72,23 +74,31 @@ export function topicOperations(
       ...change,
       method: method.create,
       authorize: needs(["create"]),
-      execute: createTopic,
+      execute: large.serialize(createTopic),
     }),
     grow: dispatcher.onLeader<Plain<api.GrowTopicRequest>, TopicInfo>(
-      { ...change, method: method.grow, execute: growTopic },
+      { ...change, method: method.grow, execute: large.serialize(growTopic) },
     ),
     configure: dispatcher.onLeader<Plain<api.ConfigureTopicRequest>, TopicInfo>(
-      { ...change, method: method.configure, execute: configureTopic },
+      {
+        ...change,
+        method: method.configure,
+        execute: large.serialize(configureTopic),
+      },
     ),
     delete: dispatcher.onLeader<Plain<api.DeleteTopicRequest>, TopicInfo>(
-      { ...change, method: method.delete, execute: deleteTopic },
+      {
+        ...change,
+        method: method.delete,
+        execute: large.serialize(deleteTopic),
+      },
     ),
     adopt: dispatcher.onLeader<Plain<api.AdoptTopicRequest>, TopicInfo>(
       {
         ...change,
         isAudited: always,
         method: method.adopt,
-        execute: adoptTopic,
+        execute: large.serialize(adoptTopic),
       },
     ),
     describe: dispatcher.onLeader({

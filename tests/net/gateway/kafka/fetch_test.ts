@@ -5,6 +5,7 @@ import {
   DELETE_RECORDS,
   LIST_OFFSETS,
 } from "../../../../net/protocol/kafka/messages/records.ts";
+import { emptyBatch } from "../../../../net/service/records/record_batch.ts";
 import { GAP_LABELS } from "../../../support/sparse_log.ts";
 import { createTestCall } from "../../../support/test_service.ts";
 import { encodeValues } from "../../../core/replica/support/replica_world.ts";
@@ -181,6 +182,33 @@ testBroker("a fetch in a gap returns the next record", async (broker) => {
   const view = new DataView(records.buffer, records.byteOffset);
   assert.deepEqual([view.getBigInt64(0), highWatermark], [7n, 8]);
   assert.deepEqual(valuesOf(records), ["x"]);
+});
+
+testBroker("a fetch skips a gap at the end of a log", async (broker) => {
+  await broker.produce("a", batchOf(["x", "y", "z"]));
+  // This is how a log reads once compaction has removed its last records.
+  const { replica } = broker.node;
+  const log = replica.log(replica.sections.logs.findId("a")!);
+  replica.log = () => Object.assign(log, { read: () => emptyBatch(3) });
+  const [{ errorCode, records }] = await broker.fetch({ a: 1 }, LONG_WAIT);
+  const view = new DataView(records.buffer, records.byteOffset);
+  const isControl = (view.getInt16(21) & 0x20) !== 0;
+  assert.deepEqual([errorCode, view.getBigInt64(0), isControl], [0, 2n, true]);
+});
+
+testBroker("reads that share a buffer keep their records", async (broker) => {
+  const values = ["a", "b"].map((topic) =>
+    Array.from({ length: 3_000 }, (_, n) => `${topic}${n}`.padEnd(200, topic))
+  );
+  await broker.produce("a", batchOf(values[0]!));
+  await broker.produce("b", batchOf(values[1]!));
+  for (let round = 0; round < 2; round++) {
+    const partitions = await broker.fetch({ a: 0, b: 0 });
+    assert.deepEqual(
+      partitions.map(({ records }) => valuesOf(records)),
+      values,
+    );
+  }
 });
 
 testBroker("a throttled fetch is empty and has no error", async (broker) => {

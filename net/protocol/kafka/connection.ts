@@ -4,7 +4,7 @@
  * of both. The meaning of the requests is left to a `RequestHandler`.
  */
 import type { Clock, Scheduler } from "../../../core/env.ts";
-import { ProglogError } from "../../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { MINUTE_MS } from "../../../core/time.ts";
 import type {
   MemoryBudget,
@@ -165,7 +165,8 @@ export class ServerConnection implements WireProtocol, OutputState {
 
   /** Reports an error, and closes the connection immediately. */
   fail(error: unknown): void {
-    if (!this.#disconnected.signal.aborted) {
+    // Expected errors no longer matter once the client has left, but bugs do.
+    if (!this.#disconnected.signal.aborted || !isProglogError(error)) {
       this.#options.handler.onError(error);
     }
     this.#abandon("The connection has failed");
@@ -262,7 +263,8 @@ export class ServerConnection implements WireProtocol, OutputState {
     result.then(
       (response) => this.#complete(exchange, response),
       (error) => {
-        if (isPipelined || !signal.aborted) this.fail(error);
+        const isCancelled = signal.aborted && isProglogError(error);
+        if (!isCancelled) this.fail(error);
         this.#complete(exchange, undefined);
       },
     );

@@ -1,8 +1,11 @@
 /** Tests the Kafka port of an agent: discovery, bad input and authentication. */
 import assert from "node:assert/strict";
+import { X509Certificate } from "node:crypto";
+import type { TLSSocket } from "node:tls";
 import { join } from "node:path";
 import type { AgentOptions } from "../../../net/agent/agent_config.ts";
 import { initSecurityFiles } from "../../../net/auth/pki.ts";
+import { renewCertificates } from "../../../net/auth/renew.ts";
 import { SECURITY_FILES } from "../../../net/auth/security_files.ts";
 import { issueToken, revokeTokens } from "../../../net/auth/tokens.ts";
 import { MessageReader } from "../../../net/protocol/kafka/message_reader.ts";
@@ -238,11 +241,22 @@ function withSecureAgent(
   });
 }
 
+/** Waits for a log line. The agent takes up to four seconds to reload a file. */
+async function untilLogged(
+  lines: readonly string[],
+  pattern: RegExp,
+): Promise<void> {
+  for (let n = 0; !lines.some((line) => pattern.test(line)); n++) {
+    assert.ok(n < 600, `The agent did not log ${pattern}`);
+    await new Promise((resolve) => setTimeout(resolve, 50));
+  }
+}
+
 async function assertServed(client: KafkaClient): Promise<void> {
   assert.equal((await client.request(DESCRIBE_CLUSTER, 0, {})).errorCode, 0);
 }
 
-Deno.test("a Kafka client is served with a certificate or a token, until it is revoked", () =>
+Deno.test("a Kafka client is served with a certificate or a token, and reloads of both apply", () =>
   withSecureAgent(async ({ directory, tokensFile, tokens, lines, connect }) => {
     const read = (name: string) => Deno.readTextFileSync(join(directory, name));
     const { certificate, key } = SECURITY_FILES.rootClient;
@@ -261,9 +275,14 @@ Deno.test("a Kafka client is served with a certificate or a token, until it is r
     await assertServed(legacy);
 
     revokeTokens(tokensFile, "root");
-    while (!lines.some((line) => line.includes("reloaded the tokens"))) {
-      await new Promise((resolve) => setTimeout(resolve, 50));
-    }
+    renewCertificates({ directory });
+    await untilLogged(lines, /reloaded the tokens/);
+    await untilLogged(lines, /reloaded the certificates.*server\.pem/);
+    await using renewed = await connect();
+    assert.equal(
+      (renewed.socket as TLSSocket).getPeerCertificate().fingerprint256,
+      new X509Certificate(read("server.pem")).fingerprint256,
+    );
     await assert.rejects(assertServed(current), CLOSED);
     await assertServed(certified);
     assert.ok(!lines.some((line) => line.includes(tokens.valid)));

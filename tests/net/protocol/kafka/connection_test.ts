@@ -182,6 +182,16 @@ Deno.test("ServerConnection sends no later response after a handler fails", asyn
   ], ""]);
 });
 
+Deno.test("ServerConnection reports the bug of a handler whose client has left", async () => {
+  const fixture = new Fixture();
+  const error = new Error("bug");
+  fixture.send("X");
+  fixture.disconnect();
+  fixture.started.get("X")!.reject(error);
+  await settle();
+  assert.deepEqual(fixture.errors, [error]);
+});
+
 Deno.test("ServerConnection responds to the requests before an oversized one, then closes", async () => {
   const fixture = new Fixture();
   fixture.send("a");

@@ -9,8 +9,8 @@ import type { Caller } from "../types.ts";
 import { currentMembers } from "./group_access.ts";
 
 /**
- * Throws if a cursor belongs to a consumer group and the caller may not create,
- * lease, move or delete it: `permission_denied` if another subject owns the group,
+ * Throws if a cursor belongs to a consumer group and the caller may not lease,
+ * move or delete it: `permission_denied` if another subject owns the group,
  * and `conflict` while it has members.
  */
 export function checkGroupCursorAccess(
@@ -18,22 +18,34 @@ export function checkGroupCursorAccess(
   caller: Caller,
   cursor: CursorRef,
 ): void {
-  const owner = findOwningGroup(group, cursor);
-  if (owner === undefined) return;
-  authorizeOwner(group.guard, caller, {
-    log: group.replica.logs.get(cursor.logId)?.name ?? "",
-    description: `cursor "${cursor.name}"`,
-    createdBy: owner.owner,
-  });
-  if (currentMembers(group, owner.id).length === 0) return;
-  throw conflictError(cursor, owner, "stop its members first");
+  const stored = findOwningGroup(group, cursor);
+  if (stored === undefined) return;
+  authorizeGroupOwner(group, caller, { cursor, stored });
+  if (currentMembers(group, stored.id).length === 0) return;
+  throw conflictError(cursor, stored, "stop its members first");
+}
+
+/**
+ * Returns the creator to record for a new cursor. For a cursor of a consumer group
+ * that is the group's owner, so that the group can adopt it. Throws
+ * `permission_denied` if the caller may not act for that owner.
+ */
+export function resolveCursorCreator(
+  group: Group,
+  caller: Caller,
+  cursor: CursorRef,
+): string | undefined {
+  const stored = findOwningGroup(group, cursor);
+  if (stored === undefined) return caller.subject;
+  authorizeGroupOwner(group, caller, { cursor, stored });
+  return stored.owner;
 }
 
 /** Throws `conflict` if a cursor belongs to a consumer group. */
 export function checkNotGroupCursor(group: Group, cursor: CursorRef): void {
-  const owner = findOwningGroup(group, cursor);
-  if (owner === undefined) return;
-  throw conflictError(cursor, owner, "it cannot be a work queue");
+  const stored = findOwningGroup(group, cursor);
+  if (stored === undefined) return;
+  throw conflictError(cursor, stored, "it cannot be a work queue");
 }
 
 /**
@@ -47,6 +59,21 @@ function findOwningGroup(
   const stored = replica.consumerGroups.findByCursorName(cursor.name);
   if (stored === undefined || stored.offsets.has(cursor.logId)) return stored;
   return replica.cursors.get(cursor) === undefined ? stored : undefined;
+}
+
+function authorizeGroupOwner(
+  { guard, replica }: Group,
+  caller: Caller,
+  { cursor, stored }: {
+    readonly cursor: CursorRef;
+    readonly stored: StoredGroup;
+  },
+): void {
+  authorizeOwner(guard, caller, {
+    log: replica.logs.get(cursor.logId)?.name ?? "",
+    description: `cursor "${cursor.name}"`,
+    createdBy: stored.owner,
+  });
 }
 
 function conflictError(

@@ -23,7 +23,10 @@ import type {
   ResetResponse,
 } from "../../rpc/gen/proglog/v1/consumers_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
-import { checkGroupCursorAccess } from "../consumer_groups/native_access.ts";
+import {
+  checkGroupCursorAccess,
+  resolveCursorCreator,
+} from "../consumer_groups/native_access.ts";
 import type { Group } from "../group.ts";
 import { authorizeOwner } from "../guard.ts";
 import { repeatOnLeader } from "../leader_reads.ts";
@@ -74,13 +77,14 @@ export async function putCursor(
   // A hold can fill the disk, so setting one requires "admin".
   if (holdBytesMax) group.guard.authorize(call.peer, openedLog.name, "admin");
   const existing = group.replica.cursors.get(ref);
-  if (existing === undefined) checkGroupCursorAccess(group, call.peer, ref);
   // Removing a hold lets retention delete records that the cursor's owner has
   // not processed.
   if (holdBytesMax === 0 && existing?.holdBytesMax) {
     authorizeCursorOwner(group, call, { openedLog, cursor: existing });
   }
-  const createdBy = call.peer.subject;
+  const createdBy = existing === undefined
+    ? resolveCursorCreator(group, call.peer, ref)
+    : call.peer.subject;
   await changeCursor(group, {
     kind: "put",
     ...ref,

@@ -16,7 +16,10 @@ import {
   type SubscribeResponse,
 } from "../../rpc/gen/proglog/v1/consumers_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
-import { checkGroupCursorAccess } from "../consumer_groups/native_access.ts";
+import {
+  checkGroupCursorAccess,
+  resolveCursorCreator,
+} from "../consumer_groups/native_access.ts";
 import type { Group } from "../group.ts";
 import { parseName } from "../guard.ts";
 import { repeatOnLeader } from "../leader_reads.ts";
@@ -131,7 +134,7 @@ async function ensureCursor(
     ...ref,
     offset,
     holdBytesMax: undefined,
-    createdBy: call.peer.subject,
+    createdBy: resolveCursorCreator(group, call.peer, ref),
   });
   return ref;
 }

@@ -33,6 +33,10 @@ export class TestCluster {
     return this.#agent?.httpPort;
   }
 
+  get kafkaPort() {
+    return this.#agent?.kafkaPort;
+  }
+
   connect(timeoutMs = 30_000) {
     return createClient({ addrs: [this.address], timeoutMs });
   }

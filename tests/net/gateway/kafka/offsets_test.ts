@@ -341,3 +341,14 @@ test("OffsetCommit returns a retryable code and logs the cause while the level i
   await root.unpinFeatureLevel();
   assert.equal(await billing.commit("orders", 1), 0);
 });
+
+test("Only the owner of a group or an admin creates its cursors", async ({ kafka, root, nobody }) => {
+  const owner = new GroupClient(kafka.alice, "billing");
+  const claim = await owner.join("orders");
+  await assert.rejects(nobody.cursors.put({ ...CURSOR, offset: 1 }), {
+    code: "permission_denied",
+  });
+  await root.cursors.put({ ...CURSOR, offset: 2 });
+  assert.equal(await owner.fetch("orders"), 2);
+  assert.equal(await owner.commit("orders", 3, claim), 0);
+});

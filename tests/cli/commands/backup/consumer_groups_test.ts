@@ -1,0 +1,51 @@
+// Tests that `backup` and `restore` carry the offsets of Kafka consumer groups.
+
+import assert from "node:assert/strict";
+import { GroupClient } from "../../../net/gateway/kafka/support/group_client.ts";
+import { KAFKA_LOOPBACK, KafkaClient } from "../../../support/kafka_client.ts";
+import { TestCluster } from "../../support/cluster.ts";
+
+Deno.test("a backup has the offsets of a consumer group", async (t) => {
+  await using cluster = await TestCluster.start({
+    kafkaAddress: KAFKA_LOOPBACK,
+  });
+  await cluster.create("orders", "a", "b");
+  const file = `${cluster.directory}/all.backup`;
+  const withGroup = async (use: (group: GroupClient) => Promise<void>) => {
+    await using kafka = await KafkaClient.connect(cluster.kafkaPort);
+    await use(new GroupClient(kafka, "billing"));
+  };
+  await withGroup(async (group) => {
+    assert.equal(
+      await group.commit("orders", 9, await group.join("orders")),
+      0,
+    );
+  });
+  assert.equal((await cluster.run(["backup", file])).code, 0);
+
+  await t.step(
+    "a restored log has an offset past its end at the end",
+    async () => {
+      const { code, err } = await cluster.run([
+        "restore",
+        file,
+        "--log",
+        "orders=copy",
+      ]);
+      assert.equal(code, 0, err);
+      await withGroup(async (group) =>
+        assert.equal(await group.fetch("copy"), 2)
+      );
+    },
+  );
+
+  await t.step("a restored cluster has the group without members", async () => {
+    await cluster.replace();
+    const { code, err } = await cluster.run(["restore", file]);
+    assert.equal(code, 0, err);
+    await withGroup(async (group) => {
+      assert.equal(await group.fetch("orders"), 9);
+      assert.equal(await group.delete(), 0);
+    });
+  });
+});

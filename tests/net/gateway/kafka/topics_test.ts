@@ -1,7 +1,10 @@
 /** Tests Metadata and the administration of topics against an agent. */
 import assert from "node:assert/strict";
 import type { AgentOptions } from "../../../../net/agent/agent_config.ts";
-import { METADATA } from "../../../../net/protocol/kafka/messages/cluster.ts";
+import {
+  DESCRIBE_CLUSTER,
+  METADATA,
+} from "../../../../net/protocol/kafka/messages/cluster.ts";
 import {
   ALTER_CONFIGS,
   CREATE_PARTITIONS,
@@ -337,6 +340,11 @@ Deno.test("the policy decides which topics a caller sees and changes", () =>
         topics.map((t) => [t.name, t.topicAuthorizedOperations]),
         [["shared", 8 + 256 + 1_024]],
       );
+      const cluster = await kafka.request(DESCRIBE_CLUSTER, 0, {
+        includeClusterAuthorizedOperations: true,
+      });
+      // DESCRIBE, DESCRIBE_CONFIGS and IDEMPOTENT_WRITE.
+      assert.equal(cluster.clusterAuthorizedOperations, 256 + 1_024 + 4_096);
       const admin = new Admin(kafka);
       assert.deepEqual([
         (await admin.describe("secret")).errorCode,

@@ -12,7 +12,7 @@ import {
 } from "../../protocol/kafka/messages/groups.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
 import type { MembershipOperations } from "../../service/consumer_groups/membership_operations.ts";
-import { type ErrorTable, reportError } from "./errors.ts";
+import { reportGroupError } from "./group_errors.ts";
 import {
   type KafkaCall,
   type KafkaContext,
@@ -31,19 +31,6 @@ const GROUP_ERROR_CODES: Readonly<Record<GroupError, KafkaErrorCode>> = {
   not_coordinator: KAFKA_ERROR.NOT_COORDINATOR,
   rebalance_in_progress: KAFKA_ERROR.REBALANCE_IN_PROGRESS,
   unknown_member: KAFKA_ERROR.UNKNOWN_MEMBER_ID,
-};
-
-/** The codes of the service's errors. Consumers treat most other codes as fatal. */
-const SERVICE_ERROR_CODES: ErrorTable = {
-  cancelled: KAFKA_ERROR.COORDINATOR_NOT_AVAILABLE,
-  deadline_exceeded: KAFKA_ERROR.COORDINATOR_NOT_AVAILABLE,
-  invalid_argument: KAFKA_ERROR.INVALID_GROUP_ID,
-  not_leader: KAFKA_ERROR.NOT_COORDINATOR,
-  overloaded: KAFKA_ERROR.COORDINATOR_NOT_AVAILABLE,
-  permission_denied: KAFKA_ERROR.GROUP_AUTHORIZATION_FAILED,
-  unauthenticated: KAFKA_ERROR.GROUP_AUTHORIZATION_FAILED,
-  unavailable: KAFKA_ERROR.NOT_COORDINATOR,
-  wrong_cluster: KAFKA_ERROR.NOT_COORDINATOR,
 };
 
 /** Returns the routes of the group protocol. */
@@ -182,5 +169,5 @@ function toErrorResponse(
   call: KafkaCall,
   error: unknown,
 ): { readonly errorCode: KafkaErrorCode } {
-  return reportError(call, error, SERVICE_ERROR_CODES);
+  return { errorCode: reportGroupError(call, error) };
 }

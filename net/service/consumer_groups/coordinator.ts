@@ -24,6 +24,7 @@ import type {
   SyncRequest,
   SyncResponse,
 } from "../../../core/kafka/types.ts";
+import type { GroupReplica } from "../replica.ts";
 import type { Tenure } from "../tenure.ts";
 import { CoordinatorBudget } from "./coordinator_budget.ts";
 
@@ -43,7 +44,7 @@ export interface GenerationStore {
 
 /** The dependencies of a `Coordinator`. */
 export interface CoordinatorOptions {
-  readonly replica: { readonly isLeader: boolean };
+  readonly replica: Pick<GroupReplica, "isLeader" | "isSkippingCommands">;
   readonly tenure: Pick<Tenure, "confirm" | "confirmed">;
   readonly store: GenerationStore;
   readonly clock: Pick<Clock, "monotonicMs">;
@@ -61,8 +62,8 @@ interface ActiveGroup {
   cancelTimer: (() => void) | undefined;
 }
 
-/** The delay before a new leader repeats a failed read barrier. */
-const CONFIRM_RETRY_MS = 1_000;
+/** The delay before a new leader tries again to load the groups. */
+const LOAD_RETRY_MS = 1_000;
 
 /**
  * The coordinator of all consumer groups. Until the tenure is confirmed, it has no
@@ -77,7 +78,7 @@ export class Coordinator {
   /** The tenure in which the groups were loaded. */
   #tenure: AbortSignal | undefined;
   #nextTicket = 0;
-  #cancelConfirmRetry: (() => void) | undefined;
+  #cancelLoadRetry: (() => void) | undefined;
   #isClosed = false;
 
   constructor(options: CoordinatorOptions) {
@@ -89,24 +90,21 @@ export class Coordinator {
    * groups without waiting for a request, since their members may never return.
    */
   leaderChanged(): void {
-    this.#cancelConfirmRetry?.();
-    const { replica, tenure, scheduler } = this.#options;
+    this.#cancelLoadRetry?.();
+    const { replica, tenure } = this.#options;
     if (this.#isClosed || !replica.isLeader) return;
-    tenure.confirm().then(() => this.#load(), (error) => {
+    tenure.confirm().then(() => {
+      if (!this.#load()) this.#retryLoad();
+    }, (error) => {
       if (!isProglogError(error)) throw error;
-      this.#cancelConfirmRetry?.();
-      if (this.#isClosed || !replica.isLeader) return;
-      this.#cancelConfirmRetry = scheduler.after(
-        CONFIRM_RETRY_MS,
-        () => this.leaderChanged(),
-      );
+      this.#retryLoad();
     });
   }
 
   /** Ends all waiting requests and timers. */
   close(): void {
     this.#isClosed = true;
-    this.#cancelConfirmRetry?.();
+    this.#cancelLoadRetry?.();
     this.#unload();
   }
 
@@ -206,15 +204,27 @@ export class Coordinator {
 
   /** Loads the stored groups once per tenure. Reports whether this node coordinates. */
   #load(): boolean {
-    const { tenure: { confirmed }, store } = this.#options;
+    const { tenure: { confirmed }, replica, store } = this.#options;
     if (confirmed === undefined || this.#isClosed) return false;
     if (confirmed === this.#tenure) return true;
+    // A stale generation would be continued with IDs that are already in use.
+    if (replica.isSkippingCommands) return false;
     this.#tenure = confirmed;
     confirmed.addEventListener("abort", () => this.#unload(), { once: true });
     for (const { id, owner, generation } of store.values()) {
       if (generation?.members.length) this.#flush(this.#activate(id, owner));
     }
     return true;
+  }
+
+  #retryLoad(): void {
+    const { replica, scheduler } = this.#options;
+    this.#cancelLoadRetry?.();
+    if (this.#isClosed || !replica.isLeader) return;
+    this.#cancelLoadRetry = scheduler.after(
+      LOAD_RETRY_MS,
+      () => this.leaderChanged(),
+    );
   }
 
   #unload(): void {

@@ -17,6 +17,7 @@ import type { Dispatcher, UnaryOperation } from "../dispatcher.ts";
 import { ANY_LOG } from "../node.ts";
 import type { Call } from "../types.ts";
 import type { Coordinator } from "./coordinator.ts";
+import { checkStateComplete } from "./group_access.ts";
 import { authorizeGroup } from "./group_store.ts";
 
 /** An operation on one group. */
@@ -27,7 +28,8 @@ type GroupOperation<Request, Response> = UnaryOperation<
 
 /**
  * The operations of the group protocol. They return the protocol's errors, and
- * throw `not_leader`, `invalid_argument` for an invalid group ID, and the errors of
+ * throw `not_leader`, `unavailable` if the replicated state is incomplete,
+ * `invalid_argument` for an invalid group ID, and the errors of
  * authorization and rate limits.
  */
 export interface MembershipOperations {
@@ -88,6 +90,7 @@ function onCoordinator<Request extends { readonly groupId: string }, Response>(
     }
     const group = dispatcher.node.groupFor(ANY_LOG);
     if (group.tenure.confirmed === undefined) await group.tenure.confirm();
+    checkStateComplete(group);
     // No `await` may follow this check, or two subjects could both create the group.
     authorizeGroup(group, call.peer, request.groupId);
     return execute(group.coordinator, call, request);

@@ -107,7 +107,7 @@ export class SimCluster implements GenerationStore {
 
   #createNode(): SimNode {
     const { events, random } = this.#world;
-    const replica = { isLeader: false };
+    const replica = { isLeader: false, isSkippingCommands: false };
     const tenure = new Tenure({ replica, log: () => undefined });
     const coordinator = new Coordinator({
       replica,

@@ -10,6 +10,9 @@ await runCommand({
   task: "sim:groups",
   draw: drawOptions,
   run: (seed, { trace }) => simulate(seed, trace),
-  regressions: [],
+  regressions: [{
+    seed: 430,
+    bug: "A sync after a failover failed with a fatal protocol error",
+  }],
   requiredEvents: REQUIRED_EVENTS,
 });

@@ -37,8 +37,8 @@ export const CONSUMER_GROUP_MUTANTS: readonly Mutant[] = [
   }),
   simulated("load_groups_only_on_request", {
     file: COORDINATOR,
-    find: "then(() => this.#load(),",
-    replace: "then(() => undefined,",
+    find: "      if (!this.#load()) this.#retryLoad();\n",
+    replace: "",
   }),
 ];
 

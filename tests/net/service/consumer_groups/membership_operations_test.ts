@@ -111,6 +111,22 @@ Deno.test("membershipOperations() return the error of a failed store as the caus
   group.close();
 });
 
+Deno.test("membershipOperations() wait until damage no longer hides commands", async () => {
+  const { time, replica, group, membership } = setUp();
+  replica.isSkippingCommands = true;
+  group.leaderChanged();
+  await assert.rejects(() => membership.join(callOf("alice"), JOIN), {
+    code: "unavailable",
+  });
+  await time.run(5_000);
+  assert.equal(time.timerCount, 1);
+  replica.isSkippingCommands = false;
+  await time.run(1_000);
+  assert.equal(time.timerCount, 0);
+  const outsider = { memberId: "", instanceId: undefined, generationId: -1 };
+  assert.equal(group.coordinator.checkCommit("g", outsider), undefined);
+});
+
 Deno.test("CoordinatorBudget gives one subject half of each limit", () => {
   const half = { groups: 10_000, bytes: 32 * 1024 * 1024 };
   const budget = new CoordinatorBudget();

@@ -7,6 +7,7 @@ import type {
   Generation,
   StoredGroup,
 } from "../../../core/cluster/consumer_group_types.ts";
+import { timerSlackMs } from "../../../core/coalescing_scheduler.ts";
 import type { Clock, Random, Scheduler } from "../../../core/env.ts";
 import { isProglogError, type ProglogError } from "../../../core/errors.ts";
 import {
@@ -281,8 +282,9 @@ export class Coordinator {
       machine.deadlineMs - this.#nowMs,
       SESSION_TIMEOUT_MAX_MS,
     );
+    // A coalesced timer may fire late. It is set early, and its tick sets a shorter one.
     group.cancelTimer = this.#options.scheduler.after(
-      Math.max(1, Math.ceil(delayMs)),
+      Math.max(1, Math.ceil(delayMs - timerSlackMs(delayMs))),
       () => {
         machine.tick(this.#nowMs);
         this.#flush(group);

@@ -18,7 +18,11 @@ import type { Broker, ClusterView } from "../gateway/kafka/route.ts";
 /** How long a request waits for a leader. Clients back off if there is none. */
 const LEADER_WAIT_MS = 2_000;
 const POLL_INTERVAL_MS = 20;
-const BROKER_ID_MASK = 2 ** 30 - 1;
+/**
+ * The first byte of a broker ID must be zero. librdkafka reads the cluster ID in
+ * Metadata up to a zero byte, and the next field is the controller's ID.
+ */
+const BROKER_ID_MASK = 2 ** 24 - 1;
 
 /** The state of the cluster as this node knows it. */
 export interface BrokerSources {

@@ -39,8 +39,8 @@ function startView(overrides: Partial<BrokerSources>) {
   return { time, sources, view: directory.view(new AbortController().signal) };
 }
 
-Deno.test("toBrokerId() is the low 30 bits of the CRC-32", () => {
-  assert.equal(toBrokerId("123456789"), 0x0bf43926);
+Deno.test("toBrokerId() is the low 24 bits of the CRC-32", () => {
+  assert.equal(toBrokerId("123456789"), 0xf43926);
 });
 
 Deno.test("view() lists the running members that serve Kafka", async () => {

@@ -59,6 +59,7 @@ export class Cell {
     this.#driver = await this.activity.setUp({
       log: this.log,
       addrs: cluster.addrs,
+      kafkaPorts: cluster.kafkaPorts,
       event,
       directory: await Deno.makeTempDir({ dir: cluster.directory }),
       admin: () => cluster.admin,

@@ -18,6 +18,7 @@ interface Node {
   readonly name: string;
   readonly rpcPort: number;
   readonly gossipPort: number;
+  readonly kafkaPort: number;
   agent?: Agent;
 }
 
@@ -30,21 +31,31 @@ export class Cluster {
    * The proxy in front of a single-agent cluster. Larger clusters have none.
    */
   proxy: Proxy | undefined;
+  /** The addresses that activities connect to: the proxy's, if there is one. */
+  readonly addrs: string[] = [];
+  /** The Kafka ports that activities connect to: the proxy's, if there is one. */
+  readonly kafkaPorts: number[] = [];
   readonly #nodes: Node[] = [];
 
   /** Starts a cluster, and waits until all its agents are members. */
   async open(size: number): Promise<void> {
     for (let index = 0; index < size; index++) {
       const [rpcPort, gossipPort] = [await freePort(), await freePort()];
-      this.#nodes.push({ name: `node-${index}`, rpcPort, gossipPort });
+      const kafkaPort = await freePort();
+      this.#nodes.push({
+        name: `node-${index}`,
+        rpcPort,
+        gossipPort,
+        kafkaPort,
+      });
     }
-    if (size === 1) this.proxy = await Proxy.start(this.#nodes[0].rpcPort);
+    if (size === 1) this.proxy = new Proxy();
+    const expose = (port: number) => this.proxy?.forward(port) ?? port;
+    for (const { rpcPort, kafkaPort } of this.#nodes) {
+      this.addrs.push(`${HOST}:${await expose(rpcPort)}`);
+      this.kafkaPorts.push(await expose(kafkaPort));
+    }
     await this.start();
-  }
-
-  /** The addresses that activities connect to: the proxy's, if there is one. */
-  get addrs(): string[] {
-    return this.proxy ? [this.proxy.address] : this.directAddrs;
   }
 
   /** The addresses of the agents themselves. */
@@ -102,7 +113,7 @@ export class Cluster {
     await Deno.remove(this.directory, { recursive: true });
   }
 
-  #startAgent({ name, rpcPort, gossipPort }: Node): Promise<Agent> {
+  #startAgent({ name, rpcPort, gossipPort, kafkaPort }: Node): Promise<Agent> {
     const nodes = this.#nodes;
     const isAlone = nodes.length === 1;
     return Agent.start({
@@ -110,6 +121,7 @@ export class Cluster {
       nodeName: name,
       rpcAddress: { host: HOST, port: rpcPort },
       bindAddress: { host: HOST, port: gossipPort },
+      kafkaAddress: { host: HOST, port: kafkaPort },
       bootstrap: isAlone,
       bootstrapExpect: isAlone ? undefined : nodes.length,
       joinSeeds: name === nodes[0].name

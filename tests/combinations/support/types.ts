@@ -33,6 +33,8 @@ export interface Context {
    * them.
    */
   readonly addrs: readonly string[];
+  /** The Kafka ports on loopback, whose connections the runner can cut too. */
+  readonly kafkaPorts: readonly number[];
   /** The name of the event, for activities whose settings depend on it. */
   readonly event: string;
   /** An empty temporary directory. */

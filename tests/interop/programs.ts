@@ -333,6 +333,55 @@ export function workerd() {
   };
 }
 
+/** Requires `kcat`. */
+export function kcat() {
+  return {
+    name: "kcat",
+    isMet: succeeds("kcat", ["-V"]),
+    remedy: "apt-get install kcat",
+  };
+}
+
+/** The path of rsyslog's daemon, which is not on the PATH of most users. */
+export const RSYSLOGD = "/usr/sbin/rsyslogd";
+
+/** Requires rsyslog with its Kafka output module. */
+export function rsyslogKafka() {
+  const module = `/usr/lib/${Deno.build.arch}-linux-gnu/rsyslog/omkafka.so`;
+  return {
+    name: "rsyslog with omkafka",
+    isMet: succeeds(RSYSLOGD, ["-v"]) && pathExists(module),
+    remedy: "apt-get install rsyslog-kafka",
+  };
+}
+
+/** The path of the Python that has confluent-kafka. */
+export const KAFKA_PYTHON = Deno.env.get("PROGLOG_KAFKA_PYTHON") ??
+  "/opt/kafka-clients/bin/python";
+
+/** Requires Python with confluent-kafka, which wraps librdkafka. */
+export function confluentKafka() {
+  return {
+    name: "python with confluent-kafka",
+    isMet: succeeds(KAFKA_PYTHON, ["-c", "import confluent_kafka"]),
+    remedy:
+      "install python-confluent-kafka from conda-forge into /opt/kafka-clients",
+  };
+}
+
+const KAFKAJS = "kafkajs@2.2.4";
+
+/** Requires Node with KafkaJS. */
+export function kafkaJs() {
+  return {
+    name: "node with kafkajs",
+    env: { NODE_PATH: join(cacheDirectory("kafkajs"), "node_modules") },
+    isMet: succeeds("node", ["--version"]) &&
+      ensureInstalled("kafkajs", [KAFKAJS]),
+    remedy: `nodejs, npm, and its registry with ${KAFKAJS}`,
+  };
+}
+
 function cacheDirectory(name: string): string {
   const cache = Deno.env.get("PROGLOG_INTEROP_CACHE") ??
     join(Deno.env.get("HOME") ?? ".", ".cache", "proglog-interop");

@@ -1,0 +1,110 @@
+/** Runs agent processes with Kafka listeners, and configures their clients. */
+import assert from "node:assert/strict";
+import { Cluster } from "../../e2e/support/cluster.ts";
+import { program, type Workspace } from "../../e2e/support/process.ts";
+import { freePort } from "../../support/free_port.ts";
+
+/** Configuration properties of librdkafka. */
+export type ClientSettings = Readonly<Record<string, string>>;
+
+/** The permissions of the subject `alice`, who has a token. */
+const ALICE_POLICY = `
+p, alice, alice-*, *
+p, alice, shared, consume
+`;
+
+/** A cluster with TLS whose agents accept Kafka clients. */
+export class KafkaCluster {
+  readonly nodes: Cluster;
+  /** The Kafka port of each node, by its name. */
+  readonly ports: ReadonlyMap<string, number>;
+  /** The token of the subject `alice`. */
+  readonly token: string;
+
+  /** Starts `count` agents, and waits until all are voters. */
+  static async start(
+    workspace: Workspace,
+    count: number,
+  ): Promise<KafkaCluster> {
+    const issued = await workspace.run(["tokens", "issue", "alice"]);
+    assert.equal(issued.code, 0, issued.stderr);
+    const policyFile = workspace.path("config/policy.csv");
+    await Deno.writeTextFile(policyFile, ALICE_POLICY, { append: true });
+    const ports = new Map<string, number>();
+    for (let n = 1; n <= count; n++) ports.set(`node-${n}`, await freePort());
+    const nodes = await Cluster.start(workspace, {
+      count,
+      args: (name) => [
+        `--kafka-addr=127.0.0.1:${ports.get(name)}`,
+        `--tokens-file=${workspace.path("config/tokens")}`,
+      ],
+    });
+    return new KafkaCluster(nodes, ports, issued.stdout.trim());
+  }
+
+  private constructor(
+    nodes: Cluster,
+    ports: ReadonlyMap<string, number>,
+    token: string,
+  ) {
+    this.nodes = nodes;
+    this.ports = ports;
+    this.token = token;
+  }
+
+  /** The Kafka addresses of all nodes, as "host:port". */
+  get brokers(): string[] {
+    return [...this.ports.values()].map((port) => `127.0.0.1:${port}`);
+  }
+
+  /** Returns the settings of a client that presents a subject's certificate. */
+  withCertificate(subject = "root"): ClientSettings {
+    return {
+      ...this.#tlsSettings,
+      "security.protocol": "ssl",
+      "ssl.certificate.location": this.#pemFile(`${subject}-client`),
+      "ssl.key.location": this.#pemFile(`${subject}-client-key`),
+    };
+  }
+
+  /** Returns the settings of a client that sends a token with SASL PLAIN. */
+  withToken(token = this.token): ClientSettings {
+    return {
+      ...this.#tlsSettings,
+      "security.protocol": "sasl_ssl",
+      "sasl.mechanism": "PLAIN",
+      "sasl.username": "alice",
+      "sasl.password": token,
+    };
+  }
+
+  /**
+   * Returns the argument of a check script: the settings of each subject, and
+   * what the script needs to run `proglog` against the cluster.
+   */
+  toScriptArgument(): string {
+    const { workspace, addresses } = this.nodes;
+    return JSON.stringify({
+      root: this.withCertificate(),
+      nobody: this.withCertificate("nobody"),
+      alice: this.withToken(),
+      program: program(),
+      flags: addresses,
+      env: {
+        CONFIG_DIR: workspace.path("config"),
+        PROGLOG_RUNTIME_DIR: workspace.path("run"),
+      },
+    });
+  }
+
+  get #tlsSettings(): ClientSettings {
+    return {
+      "bootstrap.servers": this.brokers.join(),
+      "ssl.ca.location": this.#pemFile("ca"),
+    };
+  }
+
+  #pemFile(name: string): string {
+    return this.nodes.workspace.path(`config/${name}.pem`);
+  }
+}

@@ -204,6 +204,18 @@ export function golang() {
   };
 }
 
+/** Requires Go with Debian's package of the Kafka client Sarama. */
+export function sarama() {
+  const gopath = "/usr/share/gocode";
+  return {
+    name: "go with sarama",
+    env: { GO111MODULE: "off", GOPATH: gopath, GOFLAGS: "-p=1" },
+    isMet: succeeds("go", ["version"]) &&
+      pathExists(`${gopath}/src/github.com/Shopify/sarama`),
+    remedy: "apt-get install golang-go golang-github-shopify-sarama-dev",
+  };
+}
+
 /** The path of the system Python, which sees Debian's Python packages. */
 export const PYTHON = "/usr/bin/python3";
 

@@ -20,7 +20,7 @@ const PAGES = [
 /** The tests that run the code blocks of each page. */
 const RUN_BY: Readonly<Record<string, readonly string[]>> = {
   "CONTRIBUTING.md": ["e2e/pages_test.ts"],
-  "README.md": ["e2e/pages_test.ts"],
+  "README.md": ["e2e/pages_test.ts", "interop/kafka_page_test.ts"],
   "docs/answers.md": ["net/client/resumable/store_test.ts"],
   "docs/clients.md": [
     "interop/clients_page_test.ts",
@@ -31,6 +31,7 @@ const RUN_BY: Readonly<Record<string, readonly string[]>> = {
     "interop/systemd_test.ts",
   ],
   "docs/files.md": ["core/log/entry_test.ts"],
+  "docs/kafka.md": ["interop/kafka_page_test.ts"],
   "docs/logs.md": ["e2e/pages_test.ts", "interop/postgresql_test.ts"],
   "docs/options.md": ["e2e/pages_test.ts"],
   "docs/runbook.md": ["e2e/runbook_test.ts", "e2e/three_machines_test.ts"],
@@ -54,6 +55,11 @@ const NOT_RUN: readonly {
     reason: "needs Docker, Kubernetes or AWS",
     matches: ({ code }) =>
       /^(docker|kubectl|service\.beta\.kubernetes)|s3:\/\/BUCKET/m.test(code),
+  },
+  {
+    reason: "needs Kafka's Java client, which Debian does not package",
+    matches: ({ language }, page) =>
+      page === "docs/kafka.md" && language === "properties",
   },
   {
     reason: "only runs tasks from deno.json",

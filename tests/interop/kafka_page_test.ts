@@ -1,0 +1,135 @@
+/**
+ * Runs the examples of docs/kafka.md, and the Kafka example of README.md, against
+ * a real agent. Only the port differs from the pages.
+ */
+import assert from "node:assert/strict";
+import { type AgentProcess, Workspace } from "../e2e/support/process.ts";
+import { readCodeBlocks } from "../support/code_blocks.ts";
+import { freePort } from "../support/free_port.ts";
+import { testWith } from "../support/requirements.ts";
+import { Terminal } from "../support/terminal.ts";
+import {
+  confluentKafka,
+  KAFKA_PYTHON,
+  kafkaJs,
+  kcat,
+  sarama,
+} from "./programs.ts";
+
+const PAGE = "docs/kafka.md";
+const DOCUMENTED_ADDRESS = "127.0.0.1:9092";
+
+/** Returns a named code block, with `address` in place of the documented one. */
+async function readExample(
+  { page, name, address }: { page: string; name: string; address: string },
+): Promise<string> {
+  const block = (await readCodeBlocks(page)).find((b) => b.name === name);
+  assert.ok(block, `${page} has no code block "${name}"`);
+  return block.code.replaceAll(DOCUMENTED_ADDRESS, address);
+}
+
+/** Returns the words of each command of a shell example, without comments. */
+function splitCommands(code: string): string[][] {
+  return code.trim().split("\n")
+    .map((line) => line.replace(/ +# .*/, "").split(" "));
+}
+
+async function runCommand(
+  workspace: Workspace,
+  agent: AgentProcess,
+  args: readonly string[],
+): Promise<string> {
+  const result = await workspace.run([...args, ...agent.address]);
+  assert.equal(result.code, 0, result.stderr);
+  return result.stdout;
+}
+
+/** An example that prints the record that it has appended. */
+interface Example {
+  /** The name of the code block, which is also the name of its file. */
+  readonly name: string;
+  readonly interpreter: readonly string[];
+  readonly env?: Record<string, string>;
+  readonly runsUntilInterrupted?: boolean;
+}
+
+/** Starts an agent as the page describes, and runs an example against it. */
+function checkExample(example: Example): Promise<void> {
+  const { name, interpreter, env = {} } = example;
+  return Workspace.use(async (workspace) => {
+    const source = { page: PAGE, address: `127.0.0.1:${await freePort()}` };
+    const [start = [], create = []] = splitCommands(
+      await readExample({ ...source, name: "start" }),
+    );
+    const agent = await workspace.agent({ args: start.slice(2) });
+    await runCommand(workspace, agent, create.slice(1));
+
+    const file = workspace.path(name);
+    await Deno.writeTextFile(file, await readExample({ ...source, name }));
+    const cwd = workspace.path("config");
+    const terminal = Terminal.open([...interpreter, file], { cwd, env });
+    try {
+      await terminal.waitForOutput(/^hello$/m);
+      if (!example.runsUntilInterrupted) {
+        assert.equal(await terminal.ended(), 0, terminal.text);
+      }
+    } finally {
+      await terminal.interrupt();
+    }
+    const consume = ["consume", "--log", "orders"];
+    assert.equal(await runCommand(workspace, agent, consume), "hello\n");
+    if (example.runsUntilInterrupted) return;
+    const cursors = await runCommand(workspace, agent, ["cursors", "list"]);
+    assert.match(cursors, /^orders +kafka\/billing +1 +0 /m);
+  });
+}
+
+testWith(
+  kcat(),
+  "docs/kafka.md: the kcat example works",
+  () => checkExample({ name: "kcat", interpreter: ["sh", "-e"] }),
+);
+
+const KAFKA_JS = kafkaJs();
+testWith(KAFKA_JS, "docs/kafka.md: the Node example works", () =>
+  checkExample({
+    name: "kafka.cjs",
+    interpreter: ["node"],
+    env: KAFKA_JS.env,
+    runsUntilInterrupted: true,
+  }));
+
+testWith(
+  confluentKafka(),
+  "docs/kafka.md: the Python example works",
+  () => checkExample({ name: "orders.py", interpreter: [KAFKA_PYTHON] }),
+);
+
+const SARAMA = sarama();
+testWith(
+  SARAMA,
+  "docs/kafka.md: the Go example works",
+  () =>
+    checkExample({
+      name: "orders.go",
+      interpreter: ["go", "run"],
+      env: SARAMA.env,
+    }),
+);
+
+testWith(
+  kcat(),
+  "README.md: the kcat example works",
+  () =>
+    Workspace.use(async (workspace) => {
+      const address = `127.0.0.1:${await freePort()}`;
+      const [start = [], read = []] = splitCommands(
+        await readExample({ page: "README.md", name: "kafka", address }),
+      );
+      const agent = await workspace.agent({ args: start.slice(2) });
+      await runCommand(workspace, agent, ["produce", "hello", "--insecure"]);
+      const terminal = Terminal.open(read, { cwd: workspace.directory });
+      assert.equal(await terminal.ended(), 0, terminal.text);
+      assert.match(terminal.text, /^hello$/m);
+    }),
+);

@@ -4,7 +4,13 @@
  * guide under load.
  */
 import assert from "node:assert/strict";
-import { dnsmasq, etcd, helmProgram, kubernetes } from "../interop/programs.ts";
+import {
+  dnsmasq,
+  etcd,
+  helmProgram,
+  kcat,
+  kubernetes,
+} from "../interop/programs.ts";
 import { allOf, testWith } from "../support/requirements.ts";
 import { CLIENT, DNS, Kubernetes } from "./support/kubernetes/cluster.ts";
 import { fetchLogStatus } from "./support/cluster.ts";
@@ -26,7 +32,14 @@ const HOSTS = [
 ];
 
 testWith(
-  allOf(isolatedNetwork(), helmProgram(), kubernetes(), etcd(), dnsmasq()),
+  allOf(
+    isolatedNetwork(),
+    helmProgram(),
+    kubernetes(),
+    etcd(),
+    dnsmasq(),
+    kcat(),
+  ),
   "the Helm chart loses no records through scaling, eviction, upgrades and a rollback",
   async () => {
     await Network.use([DNS, CLIENT, ...PODS], async (network) => {
@@ -61,8 +74,13 @@ async function operate(kubernetes: Kubernetes): Promise<void> {
   // Drain all machines at once. The disruption budget allows only one eviction.
   const gone = (await evictAll(kubernetes)).filter((isGone) => isGone);
   assert.equal(gone.length, 1, "wrong number of evicted pods");
-  const values = { replicas: 3, config: { "log-format": "json" } };
+  const values = {
+    replicas: 3,
+    config: { "log-format": "json" },
+    kafka: { enabled: true },
+  };
   await kubernetes.install(values);
+  await checkKafka(kubernetes);
   await load.untilAcknowledged(20);
   await breakAndRollBack(kubernetes, load);
   const history = await load.check();
@@ -72,6 +90,24 @@ async function operate(kubernetes: Kubernetes): Promise<void> {
   await untilVoters(kubernetes);
   const kept = await readNode(kubernetes, "proglog-0");
   assert.deepEqual(kept, history);
+}
+
+/** Checks that kcat reaches the leader's pod by way of the client service. */
+async function checkKafka(kubernetes: Kubernetes): Promise<void> {
+  await kubernetes.run("logs", "create", "events");
+  const kcat = [
+    "kcat -b proglog.default:9092 -t events -X security.protocol=ssl",
+    "-X ssl.endpoint.identification.algorithm=https",
+    "-X ssl.ca.location=/etc/proglog/ca.pem",
+    "-X ssl.certificate.location=/etc/proglog/root-client.pem",
+    "-X ssl.key.location=/etc/proglog/root-client-key.pem",
+  ].join(" ");
+  const { stdout, stderr } = await kubernetes.startClient({
+    entrypoint: ["timeout", "60", "sh", "-ec"],
+    args: [`echo hello | ${kcat} -P -X enable.idempotence=true; ${kcat} -C -e`],
+  }).output();
+  const decoder = new TextDecoder();
+  assert.equal(decoder.decode(stdout), "hello\n", decoder.decode(stderr));
 }
 
 function evictAll(kubernetes: Kubernetes): Promise<boolean[]> {

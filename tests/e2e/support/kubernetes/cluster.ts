@@ -13,7 +13,7 @@ import { ControlPlane } from "../../../support/kubernetes/control_plane.ts";
 import type { Network } from "../network.ts";
 import type { NodeAddress } from "../node_link.ts";
 import { type RunOptions, until, type Workspace } from "../process.ts";
-import { Image } from "./image.ts";
+import { type ContainerOptions, Image } from "./image.ts";
 import { NameServer } from "../name_server.ts";
 import { Kubelet, PODS, resolvConf } from "./kubelet.ts";
 
@@ -174,23 +174,28 @@ export class Kubernetes {
    * cluster.
    */
   get workspace(): Pick<Workspace, "spawn"> {
-    const { network, image, dns } = this.#components;
-    const { namespace = "" } = network.location(CLIENT);
-    const config = this.#workspace.path("client");
-    const resolver = this.#workspace.path("client_resolv.conf");
-    Deno.writeTextFileSync(resolver, resolvConf(dns));
     return {
       spawn: (args: string[], { stdin }: RunOptions = {}) =>
-        image.start({
-          namespace,
+        this.startClient({
           args,
-          volumes: [
-            { from: config, to: "/etc/proglog" },
-            { from: resolver, to: "/etc/resolv.conf" },
-          ],
           stdin: stdin === undefined ? "null" : "piped",
         }),
     };
+  }
+
+  /** Starts a container inside the cluster, with certificates in /etc/proglog. */
+  startClient(
+    options: Pick<ContainerOptions, "entrypoint" | "args" | "stdin">,
+  ): Deno.ChildProcess {
+    const { network, image, dns } = this.#components;
+    const { namespace = "" } = network.location(CLIENT);
+    const resolver = this.#workspace.path("client_resolv.conf");
+    Deno.writeTextFileSync(resolver, resolvConf(dns));
+    const volumes = [
+      { from: this.#workspace.path("client"), to: "/etc/proglog" },
+      { from: resolver, to: "/etc/resolv.conf" },
+    ];
+    return image.start({ ...options, namespace, volumes });
   }
 
   /** Runs a client command inside the cluster, retrying until it succeeds. */

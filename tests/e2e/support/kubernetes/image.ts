@@ -55,6 +55,8 @@ export interface Volume {
 export interface ContainerOptions {
   /** The network namespace to run in. */
   readonly namespace: string;
+  /** Replaces the image's entry point. */
+  readonly entrypoint?: readonly string[];
   readonly args: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
   readonly volumes?: readonly Volume[];
@@ -147,7 +149,7 @@ export class Image {
         ...["netns", "exec", namespace],
         ...this.#enter({ mode: "ro", volumes, user }),
         ...formatEnv({ ...this.#env, ...env }),
-        ...this.#entrypoint,
+        ...options.entrypoint ?? this.#entrypoint,
         ...args,
       ],
       stdin: options.stdin ?? "null",

@@ -65,8 +65,8 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
     name: "let_commit_move_cursor_backward",
     edits: [{
       file: CURSORS,
-      find: "    if (offset > cursor.offset) this.#set(",
-      replace: "    if (offset !== cursor.offset) this.#set(",
+      find: '    if (offset <= cursor.offset) return "done";',
+      replace: '    if (offset === cursor.offset) return "done";',
     }],
     killers: [HISTORY],
   },

@@ -301,7 +301,7 @@ function invalidNameError(name: string): ProglogError {
     "invalid_argument",
     `Invalid topic name ${
       quoteName(name)
-    }: expected up to ${TOPIC_NAME_CHARS_MAX} letters, digits and ._-`,
+    }: expected up to ${TOPIC_NAME_CHARS_MAX} letters, digits and ._-, but not only dots`,
     { details: { kind: "topic_name" } },
   );
 }

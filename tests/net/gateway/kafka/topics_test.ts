@@ -201,6 +201,15 @@ Deno.test("CreateTopics rejects invalid requests and creates nothing", () =>
     assert.equal((await admin.kafka.request(METADATA, 1, {})).topics.length, 1);
   }));
 
+Deno.test("CreateTopics explains why a name that has only dots is invalid", () =>
+  withBroker({}, async (admin) => {
+    for (const name of [".", "..", "..."]) {
+      const { errorCode, errorMessage } = await admin.create(name);
+      assert.equal(errorCode, 17);
+      assert.match(`${errorMessage}`, /not only dots/);
+    }
+  }));
+
 Deno.test("the configuration of a topic maps to the settings of its logs", () =>
   withBroker({ retentionBytes: 1e9 }, async (admin, { client }) => {
     const { logs } = client();

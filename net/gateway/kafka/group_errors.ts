@@ -50,6 +50,21 @@ export function reportGroupError(
 }
 
 /**
+ * Like `reportGroupError`, for a commit. On a full disk it asks the client to retry
+ * on the same connection. COORDINATOR_NOT_AVAILABLE would make it reconnect, which
+ * interrupts its heartbeats and can end its session.
+ */
+export function reportCommitError(
+  call: KafkaCall,
+  error: unknown,
+): KafkaErrorCode {
+  const errorCode = reportGroupError(call, error);
+  return isProglogError(error, "disk_full")
+    ? KAFKA_ERROR.COORDINATOR_LOAD_IN_PROGRESS
+    : errorCode;
+}
+
+/**
  * Returns a function that maps the error of one offset to its code. It reports an
  * error once, however many offsets share it.
  */

@@ -16,7 +16,11 @@ import type {
   OffsetsQuery,
 } from "../../service/consumer_groups/fetch_offsets.ts";
 import type { ConsumerGroupOperations } from "../../service/consumer_groups/group_operations.ts";
-import { createOffsetErrorReporter, reportGroupError } from "./group_errors.ts";
+import {
+  createOffsetErrorReporter,
+  reportCommitError,
+  reportGroupError,
+} from "./group_errors.ts";
 import { toKafkaCode } from "./membership.ts";
 import {
   type KafkaCall,
@@ -81,7 +85,7 @@ async function commit(
           ? KAFKA_ERROR.OFFSET_METADATA_TOO_LARGE
           : toKafkaCode(failure);
       }), (error) => {
-      const code = reportGroupError(call, error);
+      const code = reportCommitError(call, error);
       return offsets.map(() => code);
     });
   return { topics: toTopicErrors(topics, codes) };

@@ -73,7 +73,6 @@ export interface DecodedBatch {
   readonly count: number;
   /** The size of the largest stored record, including its tag and length. */
   readonly longestBytes: number;
-  readonly hasNullKey: boolean;
   readonly isTransactional: boolean;
   readonly producer: BatchProducer | undefined;
 }
@@ -134,7 +133,6 @@ function decodeBatch(bytes: Uint8Array, options: DecodeOptions): DecodedBatch {
     records: workspace.takeOutput(),
     count,
     longestBytes: decoder.longestBytes,
-    hasNullKey: decoder.hasNullKey,
     isTransactional: (attributes & TRANSACTIONAL_BIT) !== 0,
     producer,
   };
@@ -199,7 +197,6 @@ function readBaseTime(view: DataView): number {
 /** Transcodes the records in a workspace, one at a time. */
 class RecordDecoder {
   longestBytes = 0;
-  hasNullKey = false;
   readonly #workspace: Workspace;
   readonly #baseTimeMs: number;
   readonly #options: DecodeOptions;
@@ -228,7 +225,6 @@ class RecordDecoder {
     const valueAt = workspace.readAt - valueLength;
     const headerCount = workspace.readZigzag();
     const headersBytes = this.#measureHeaders(headerCount);
-    if (keyLength === NULL_LENGTH) this.hasNullKey = true;
     const flags = (valueLength === NULL_LENGTH ? TOMBSTONE_FLAG : 0) |
       (keyLength === 0 ? EMPTY_KEY_FLAG : 0) | this.#getTimeFlag(timeMs);
     this.#writeRecordStart(

@@ -125,7 +125,6 @@ for (const [codec, batch] of Object.entries(BATCHES)) {
       ]),
       count: 4,
       longestBytes: encodeRecords([first]).length,
-      hasNullKey: true,
       isTransactional: false,
       producer: undefined,
     });
@@ -140,7 +139,7 @@ Deno.test("encodeBatch() writes the same bytes as kafka-python", () => {
 });
 
 Deno.test("decodeBatches() reports the producer of a batch", () => {
-  const { producer, isTransactional, hasNullKey } = decodeValid(
+  const { producer, isTransactional } = decodeValid(
     TRANSACTIONAL_BATCH,
   );
   assert.deepEqual(producer, {
@@ -148,7 +147,7 @@ Deno.test("decodeBatches() reports the producer of a batch", () => {
     epoch: 3,
     baseSequence: 77,
   });
-  assert.deepEqual([isTransactional, hasNullKey], [true, false]);
+  assert.equal(isTransactional, true);
 });
 
 Deno.test("decodeBatches() rejects an invalid batch with Kafka's error code", () => {

@@ -611,8 +611,8 @@ export class GroupMachine {
     if (join === undefined) return;
     member.join = undefined;
     extendSession(member, nowMs);
-    // A stable group ignores new assignments. A restarted leader that cannot be
-    // told to skip them is told that its predecessor leads.
+    // A stable group ignores new assignments. If a restarted leader does not
+    // support skipping them, the response names its predecessor as the leader.
     const isRestartedLeader = this.#state === "Stable" &&
       member.id === this.#leaderId;
     const leaderId = isRestartedLeader && !join.canSkipAssignment

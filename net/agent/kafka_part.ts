@@ -104,7 +104,7 @@ export class KafkaPart implements Part {
   }
 
   /**
-   * Returns the address that clients are told to connect to. A wildcard host is
+   * Returns the address that is advertised to clients. A wildcard host is
    * replaced by the host at which they reach the RPC port.
    */
   #getAdvertisedAddress(bound: Endpoint): Endpoint {

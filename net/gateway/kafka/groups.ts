@@ -19,7 +19,7 @@ import {
   route,
 } from "./route.ts";
 
-/** The bits of READ, DELETE and DESCRIBE. Whoever may use a group has all three. */
+/** The bits of READ, DELETE and DESCRIBE. Access to a group grants all three. */
 const GROUP_OPERATIONS = (1 << 3) | (1 << 6) | (1 << 8);
 /** The type of a group that uses JoinGroup and SyncGroup. */
 const GROUP_TYPE = "classic";

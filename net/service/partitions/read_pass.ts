@@ -43,7 +43,7 @@ export interface PartitionCursor {
   error: ProglogError | undefined;
 }
 
-/** What the fetches of one connection remember. */
+/** The state that one connection keeps between its fetches. */
 export class FetchHistory {
   /** The first partition that the last response had no room for. */
   starvedLogId: LogId | undefined;

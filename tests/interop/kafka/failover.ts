@@ -27,11 +27,11 @@ export interface FailoverOptions {
   readonly recordCount: number;
   /** The highest rate of the producer, in records per second. */
   readonly rate: number;
-  /** What is killed, in order. Each kill has an equal share of the records. */
+  /** The processes to kill, in order. Each kill has an equal share of the records. */
   readonly kills: readonly ("leader" | "consumer")[];
 }
 
-/** What the clients observed in a scenario that passed its checks. */
+/** The clients' observations in a scenario that passed its checks. */
 export interface FailoverResult {
   /** The longest time without an acknowledgement, for each killed leader. */
   readonly pausesMs: readonly number[];

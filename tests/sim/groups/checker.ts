@@ -23,7 +23,7 @@ export class Checker {
   readonly #world: World;
   readonly #cluster: SimCluster;
   readonly #planByGeneration = new Map<number, number>();
-  /** For each instance ID, the last process that asked for a member ID. */
+  /** The last process that asked for a member ID, by instance ID. */
   readonly #lastClaimants = new Map<string, Owner>();
 
   constructor(world: World, cluster: SimCluster) {

@@ -48,7 +48,7 @@ export const METADATA = {
     controllerId: since(1, optionalInt32),
     topics: arrayOf({
       errorCode: int16,
-      /** It may be null only from version 12 on. */
+      /** The topic's name. It may be null only from version 12 on. */
       name: nullableString,
       topicId: since(10, uuid),
       isInternal: since(1, boolean),

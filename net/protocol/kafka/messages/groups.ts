@@ -42,7 +42,7 @@ export const JOIN_GROUP = {
     errorCode: int16,
     generationId: optionalInt32,
     protocolType: since(7, nullableString),
-    /** It may be null only from version 7 on. */
+    /** The selected protocol. It may be null only from version 7 on. */
     protocolName: withDefault(nullableString, ""),
     leader: string,
     skipAssignment: since(9, boolean),

@@ -154,7 +154,9 @@ function toJobMessage(job: AssignedJob): api.Job {
   const record = create(RecordSchema);
   record.value = value;
   record.key = key;
-  record.headers = headers.map((header) => create(HeaderSchema, header));
+  record.headers = headers.map(({ name, value, isNull = false }) =>
+    create(HeaderSchema, { name, value, isNull })
+  );
   record.type = type;
   record.flags = flags;
   record.offset = BigInt(job.offset);

@@ -139,9 +139,10 @@ export class JsonCodec {
       // response.
       alwaysEmitImplicit: true,
     });
-    // A record without flags keeps the form that it had before 0.4.0. Quotes are
-    // escaped within strings, so the pattern matches only the field itself.
-    return json.replaceAll(',"flags":0', "");
+    // A record without flags or null headers keeps the form that it had before
+    // these fields existed. Quotes are escaped within strings, so the patterns
+    // match only the fields themselves.
+    return json.replaceAll(',"flags":0', "").replaceAll(',"isNull":false', "");
   }
 
   /** Returns the details of a serialized `google.rpc.Status`. */

@@ -234,9 +234,9 @@ function acceptAccusation(
   if (isGone(previousStatus) && !isGone(claim.status)) {
     state.delegate.onJoin(member);
   }
-  if (!isGone(previousStatus) && isGone(claim.status)) {
-    state.delegate.onLeave(member);
-  }
+  const hasGone = !isGone(previousStatus) && isGone(claim.status);
+  const isLateLeave = previousStatus === "dead" && claim.status === "left";
+  if (hasGone || isLateLeave) state.delegate.onLeave(member);
 }
 
 /** Starts a suspicion timer for a member, or confirms the running one. */

@@ -86,7 +86,10 @@ export interface SwimDelegate {
   mergeRemoteState(state: Uint8Array, options: { isOurJoin: boolean }): void;
   /** Called when a member joins or comes back after it was dead or had left. */
   onJoin(member: Member): void;
-  /** Called when a member is declared dead or has left. */
+  /**
+   * Called when a member is declared dead or has left, and again if a dead
+   * member turns out to have left.
+   */
   onLeave(member: Member): void;
   /** Called when a member's address or metadata changes. */
   onUpdate(member: Member): void;

@@ -40,12 +40,14 @@ export function handleMemberJoin(context: SerfContext, member: Member): void {
 
 /**
  * Handles memberlist's notification that a member is gone. It has "left" if it
- * announced a leave intent, and has "failed" otherwise.
+ * announced its leave, and has "failed" otherwise. A leave is announced twice,
+ * as a Serf intent and as a memberlist claim. Either is enough, because gossip
+ * can lose one of them.
  */
 export function handleMemberGone(context: SerfContext, member: Member): void {
   const serfMember = context.members.get(member.name);
-  if (serfMember === undefined) return;
-  if (serfMember.status === "leaving") {
+  if (serfMember === undefined || serfMember.status === "left") return;
+  if (serfMember.status === "leaving" || member.status === "left") {
     setStatus(context, serfMember, "left");
     emitMemberEvent(context, "member_leave", serfMember);
   } else if (serfMember.status === "alive") {

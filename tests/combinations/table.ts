@@ -163,7 +163,15 @@ export const TABLE: Record<string, Record<string, Expectation>> = {
   resumable_answer: {
     rename: ends(/reader: .*renamed.*; writer: .*renamed/),
     delete: ends(/reader: .*deleted.*; writer: .*deleted/),
-    recreate: ends(/reader: .*(deleted|superseded).*; writer: .*superseded/),
+    recreate: {
+      // The writer may append between the deletion and the creation.
+      connected: ends(
+        /reader: .*(deleted|superseded).*; writer: .*(deleted|superseded)/,
+      ),
+      disconnected: ends(
+        /reader: .*(deleted|superseded).*; writer: .*superseded/,
+      ),
+    },
     trim: continues,
     retention: continues,
     cursor_reset: continues,

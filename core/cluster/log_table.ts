@@ -30,6 +30,11 @@ const COLUMNS = [
 
 const INITIAL_ROW_COUNT = 4;
 const GROWTH_FACTOR = 1.5;
+/**
+ * The number of name changes above which rebuilding the name index is cheaper
+ * than updating it. Each update takes time linear in the number of logs.
+ */
+const INDEX_UPDATES_MAX = 256;
 
 /**
  * The metadata of all logs of a group, one row per log. Removing a log may
@@ -124,6 +129,14 @@ export class LogTable {
     this.#idsByName.set(name, id);
     this.#nameIndex.add(name);
     return row;
+  }
+
+  /**
+   * Prepares the table for the addition or removal of `count` logs. It affects
+   * only performance.
+   */
+  prepareBulkChange(count: number): void {
+    if (count > INDEX_UPDATES_MAX) this.#nameIndex.clear();
   }
 
   /** Removes the log in a row. */

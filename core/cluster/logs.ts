@@ -10,14 +10,18 @@
  * 2. A log's start offset never decreases. Its offsets have no gaps unless it
  *    is or was compacted.
  */
-import { failAssertion } from "../assert.ts";
+import { assert, failAssertion } from "../assert.ts";
 import { ByteReader, ByteWriter } from "../byte_codec.ts";
 import { isProglogError } from "../errors.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../ids.ts";
 import { LOG_COUNT_MAX } from "../limits.ts";
 import { DEFAULT_LOG } from "../names.ts";
 import { mayHaveGaps } from "./compaction_settings.ts";
-import { decodeLogCommand, type LogCommand } from "./log_commands.ts";
+import {
+  decodeLogCommand,
+  type LogChange,
+  type LogCommand,
+} from "./log_commands.ts";
 import {
   applyLogChange,
   checkLabelLimits,
@@ -501,6 +505,36 @@ export class Logs implements ReplicatedState {
   }
 
   /**
+   * Creates logs that share their settings, and returns their IDs. The caller
+   * must have checked the names, and the limits on logs and labels.
+   */
+  createAll(
+    names: readonly string[],
+    { createdBy, change, createdMs }: {
+      readonly createdBy: string;
+      readonly change: LogChange;
+      readonly createdMs: number;
+    },
+  ): LogId[] {
+    const defaults = { ...DEFAULT_LOG_SETTINGS, createdBy };
+    const settings = applyLogChange(defaults, change);
+    this.#table.prepareBulkChange(names.length);
+    return names.map((name) => {
+      assert(this.findId(name) === undefined, "A new log's name is taken");
+      return this.#add(name, settings, createdMs);
+    });
+  }
+
+  /** Deletes logs. They must exist, and must not include the default log. */
+  deleteAll(ids: ReadonlySet<LogId>): void {
+    this.#table.prepareBulkChange(ids.size);
+    for (const id of ids) {
+      const { ok } = this.run({ kind: "delete", id }, 0);
+      assert(ok, "A log cannot be deleted");
+    }
+  }
+
+  /**
    * Handles a command that follows a damaged entry. Only trims and deletions
    * are executed, because they identify the log by ID and delete the same
    * records regardless of any missed commands.
@@ -580,13 +614,17 @@ export class Logs implements ReplicatedState {
       table,
     });
     if (problem !== undefined) return createRejection("too_large", problem);
+    const response = new ByteWriter();
+    response.varint(this.#add(name, settings, createdMs));
+    return { ok: true, response: response.finish() };
+  }
+
+  #add(name: string, settings: LogSettings, createdMs: number): LogId {
     const id = this.#nextId as LogId;
     this.#nextId += 1;
-    const row = table.add(id, name, settings);
-    table.createdMs[row] = createdMs;
-    const response = new ByteWriter();
-    response.varint(id);
-    return { ok: true, response: response.finish() };
+    const row = this.#table.add(id, name, settings);
+    this.#table.createdMs[row] = createdMs;
+    return id;
   }
 
   #trim(row: number, command: Extract<LogCommand, { kind: "trim" }>): void {

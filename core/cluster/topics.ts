@@ -16,12 +16,7 @@ import { assert } from "../assert.ts";
 import { ByteReader, ByteWriter } from "../byte_codec.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../ids.ts";
 import type { Cursors } from "./cursors.ts";
-import {
-  type LogChange,
-  type LogCommand,
-  readLabels,
-  writeLabels,
-} from "./log_commands.ts";
+import { type LogChange, readLabels, writeLabels } from "./log_commands.ts";
 import { findDeletedOrRenamedLog, type Logs } from "./logs.ts";
 import type { Queues } from "./queues.ts";
 import type {
@@ -250,20 +245,20 @@ export class Topics implements ReplicatedState {
     },
     timeMs: number,
   ): LogId[] {
-    const logIds = [...existing];
-    while (logIds.length < partitionCount) {
-      const name = partitionLogName(topicName, logIds.length);
-      this.#run({ kind: "create", name, createdBy, change }, timeMs);
-      logIds.push(this.#logs.findId(name)!);
-    }
-    return logIds;
+    const names = Array.from(
+      { length: partitionCount - existing.length },
+      (_, index) => partitionLogName(topicName, existing.length + index),
+    );
+    const options = { createdBy, change, createdMs: timeMs };
+    return existing.concat(this.#logs.createAll(names, options));
   }
 
   #configure(command: Extract<TopicCommand, { kind: "configure" }>): void {
     const { logIds } = this.findByLog(command.id)!.topic;
     for (const id of logIds) {
       const change = adaptChange(command.change, this.#logs.settings(id)!);
-      this.#run({ kind: "alter", id, change }, 0);
+      const { ok } = this.#logs.run({ kind: "alter", id, change }, 0);
+      assert(ok, "A log rejected a part of a topic command");
     }
     this.#store(logIds, command.configs);
   }
@@ -271,17 +266,9 @@ export class Topics implements ReplicatedState {
   #delete(listed: readonly LogId[], timeMs: number): void {
     const logIds = this.#findDeletedLogs(listed);
     this.#sections.cursors.deleteByLogs(logIds);
-    for (const id of logIds) {
-      this.#forget(id);
-      this.#run({ kind: "delete", id }, timeMs);
-    }
+    for (const id of logIds) this.#forget(id);
+    this.#logs.deleteAll(logIds);
     this.recordDeletion(timeMs);
-  }
-
-  /** Executes a log command that the rules of topics have accepted. */
-  #run(command: LogCommand, timeMs: number): void {
-    const { ok } = this.#logs.run(command, timeMs);
-    assert(ok, "A log rejected a part of a topic command");
   }
 
   /** Adds or replaces a topic. */

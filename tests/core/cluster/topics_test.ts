@@ -19,6 +19,7 @@ import {
 } from "../../../core/cluster/topic_commands.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { commandEntry } from "../../support/committed_entry.ts";
+import { threadCpuMs } from "../../support/thread_cpu.ts";
 
 const NO_CONFIGS = new Map<string, string>();
 const COMPACT = { labels: new Map([["proglog.compact", "on"]]) };
@@ -259,4 +260,21 @@ Deno.test("Topics rejects every truncation of a command", () => {
       "corrupt",
     );
   }
+});
+
+Deno.test("Topics does not update the sorted names once per partition of a large topic", () => {
+  const f = setUp();
+  const list = () => [...f.logs.sortedNames({ prefix: "a", after: "" })];
+  for (const name of "bcdefghij") f.create(name, 10_000);
+  const assertFast = (apply: () => string) => {
+    const startMs = threadCpuMs();
+    assert.equal(apply(), "ok");
+    assert.ok(threadCpuMs() - startMs < 500);
+  };
+  assert.deepEqual(list(), []);
+  assertFast(() => f.create("a", 10_000));
+  const expected = Array.from({ length: 9_999 }, (_, n) => `a/${n + 1}`);
+  assert.deepEqual(list(), ["a", ...expected.sort()]);
+  assertFast(() => f.topic({ kind: "delete", logIds: f.ids("a") }));
+  assert.deepEqual(list(), []);
 });

@@ -29,7 +29,7 @@ import type { NodeParts } from "./assemble_node.ts";
 import type { Host } from "./host.ts";
 import { BrokerDirectory, type BrokerSources } from "./kafka_brokers.ts";
 import type { Part } from "./parts.ts";
-import type { SecurityPart } from "./security_part.ts";
+import { findHostMismatch, type SecurityPart } from "./security_part.ts";
 import { ThrottledLogger } from "./throttled_logger.ts";
 
 const PROTOCOL_KAFKA = "kafka";
@@ -93,7 +93,9 @@ export class KafkaPart implements Part {
     const listener = await this.#listen(kafkaAddress, server);
     this.#listener = listener;
     security.onRotation((material) => listener.setSecureContext(material));
-    const address = formatEndpoint(this.#getAdvertisedAddress(kafkaAddress));
+    const advertised = this.#getAdvertisedAddress(kafkaAddress);
+    this.#warnIfHostNotCovered(advertised.host);
+    const address = formatEndpoint(advertised);
     advertise({ [TAG_KAFKA_ADDRESS]: address });
     host.logger.info("serving Kafka clients", { kafka_addr: address });
   }
@@ -116,6 +118,22 @@ export class KafkaPart implements Part {
     const { host } = advertiseKafkaAddress ??
       (usesRpcHost ? advertiseRpcAddress ?? rpcAddress : bound);
     return { host, port };
+  }
+
+  /**
+   * Logs a warning if the server certificate is not valid for the advertised
+   * host. It is not an error, because clients can disable host name verification.
+   */
+  #warnIfHostNotCovered(host: string): void {
+    const { options: { security }, security: { tls } } = this.#options;
+    if (security.kind !== "tls" || tls === undefined) return;
+    const path = security.server.certFile;
+    const mismatch = findHostMismatch(host, { cert: tls.cert, path });
+    if (mismatch === undefined) return;
+    this.#options.host.logger.warn(
+      "Kafka clients cannot verify this node: its certificate does not cover the advertised Kafka host",
+      { host, file: path, valid_for: mismatch.names, remedy: mismatch.remedy },
+    );
   }
 
   async #createServer(bound: Endpoint): Promise<KafkaServer> {

@@ -319,18 +319,13 @@ export function checkAdvertisedHost(
   logger: Logger,
 ): void {
   const { host } = options.advertiseRpcAddress ?? options.rpcAddress;
-  const certificate = new X509Certificate(cert);
-  const { subject } = certificate.toLegacyObject();
-  const { raw, issuer } = certificate;
-  if (isLoopback(host) || !checkCertificateHost(host, { subject, raw })) return;
-  if (options.security.kind !== "tls") return;
+  if (isLoopback(host) || options.security.kind !== "tls") return;
   const path = options.security.server.certFile;
-  const names = certificateHosts(raw).join(", ") || "nobody";
+  const mismatch = findHostMismatch(host, { cert, path });
+  if (mismatch === undefined) return;
+  const { names, remedy } = mismatch;
   const problem =
     `the certificate ${path} does not name ${host}, where other agents connect to this one, only ${names}`;
-  const remedy = GENERATED_CA_NAME.test(issuer)
-    ? formatRenewalAdvice(dirname(path), host)
-    : `have its CA issue one with the subject alternative name ${host}`;
   const { joinSeeds, bootstrapExpect = 1 } = options;
   if (joinSeeds.length === 0 && bootstrapExpect === 1) {
     return logger.warn("other agents cannot join this one", {
@@ -343,6 +338,34 @@ export function checkAdvertisedHost(
     `Cannot start: ${problem}. To repair it, ${remedy}`,
     { details: { host, path, kind: "advertised_host" } },
   );
+}
+
+/** Describes a certificate that is not valid for a host. */
+export interface HostMismatch {
+  /** The hosts for which the certificate is valid, as text. */
+  readonly names: string;
+  /** Instructions for obtaining a certificate that is valid for the host. */
+  readonly remedy: string;
+}
+
+/**
+ * Checks the server certificate `cert`, which was read from `path`, against a
+ * host. Returns undefined if the certificate is valid for it.
+ */
+export function findHostMismatch(
+  host: string,
+  { cert, path }: { readonly cert: string; readonly path: string },
+): HostMismatch | undefined {
+  const certificate = new X509Certificate(cert);
+  const { subject } = certificate.toLegacyObject();
+  const { raw, issuer } = certificate;
+  if (!checkCertificateHost(host, { subject, raw })) return undefined;
+  return {
+    names: certificateHosts(raw).join(", ") || "nobody",
+    remedy: GENERATED_CA_NAME.test(issuer)
+      ? formatRenewalAdvice(dirname(path), host)
+      : `have its CA issue one with the subject alternative name ${host}`,
+  };
 }
 
 /**

@@ -192,7 +192,8 @@ function isSameAddress(left: string, right: string): boolean {
 
 function canonicalizeAddress(address: string): string {
   if (isIP(address) !== 6) return address;
-  return new URL(`http://[${address}]`).hostname;
+  // Neither a certificate nor a URL can contain a zone, such as "%eth0".
+  return new URL(`http://[${address.split("%")[0]}]`).hostname;
 }
 
 /**

@@ -4,7 +4,10 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { checkAdvertisedHost } from "../../../net/agent/security_part.ts";
+import {
+  checkAdvertisedHost,
+  findHostMismatch,
+} from "../../../net/agent/security_part.ts";
 import type { AgentOptions } from "../../../net/agent/agent_config.ts";
 import { initSecurityFiles } from "../../../net/auth/pki.ts";
 import { renewCertificates } from "../../../net/auth/renew.ts";
@@ -145,4 +148,13 @@ Deno.test("checkAdvertisedHost() also checks certificates from an external CA", 
       () => check(directory, UNCOVERED_HOST),
       /only log1.example.net. To repair it, have its CA issue one with the subject alternative name 10.0.0.1/,
     );
+  }));
+
+Deno.test("findHostMismatch() ignores the zone of an IPv6 address", () =>
+  withFiles((directory) => {
+    renewCertificates({ directory, hosts: ["fe80::1"] });
+    const path = join(directory, "server.pem");
+    const server = { cert: Deno.readTextFileSync(path), path };
+    assert.equal(findHostMismatch("fe80::1%eth0", server), undefined);
+    assert.notEqual(findHostMismatch("fe80::2%eth0", server), undefined);
   }));

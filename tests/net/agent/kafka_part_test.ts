@@ -256,6 +256,30 @@ async function assertServed(client: KafkaClient): Promise<void> {
   assert.equal((await client.request(DESCRIBE_CLUSTER, 0, {})).errorCode, 0);
 }
 
+Deno.test("an agent warns if its certificate does not cover the advertised Kafka host", () =>
+  withDirectory(async (directory) => {
+    initSecurityFiles({ directory });
+    const options = {
+      ...agentOptions(directory, tlsSecurity(directory)),
+      kafkaAddress: KAFKA_LOOPBACK,
+      advertiseKafkaAddress: { host: "broker.test", port: 0 },
+    };
+    const collectWarnings = async (): Promise<string[]> => {
+      let warnings: string[] = [];
+      await withAgent(options, ({ lines }) => {
+        warnings = lines.filter((line) => line.includes("cannot verify"));
+        return Promise.resolve();
+      });
+      return warnings;
+    };
+    const warnings = await collectWarnings();
+    assert.equal(warnings.length, 1);
+    assert.match(warnings[0]!, /warn.*Kafka clients cannot verify/i);
+    assert.match(warnings[0]!, /proglog certs renew --host broker\.test`/);
+    renewCertificates({ directory, hosts: ["broker.test"] });
+    assert.deepEqual(await collectWarnings(), []);
+  }));
+
 Deno.test("a Kafka client is served with a certificate or a token, and reloads of both apply", () =>
   withSecureAgent(async ({ directory, tokensFile, tokens, lines, connect }) => {
     const read = (name: string) => Deno.readTextFileSync(join(directory, name));

@@ -19,6 +19,7 @@ const CODES_BY_KIND: ReadonlyMap<unknown, KafkaErrorCode> = new Map([
   ["feature_pinned", KAFKA_ERROR.POLICY_VIOLATION],
   ["feature_unsupported", KAFKA_ERROR.POLICY_VIOLATION],
   ["feature_unconfirmed", KAFKA_ERROR.POLICY_VIOLATION],
+  ["older_agent", KAFKA_ERROR.POLICY_VIOLATION],
 ]);
 
 /** Like `reportError`, with the codes of requests about topics. */

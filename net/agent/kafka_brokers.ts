@@ -32,7 +32,7 @@ export interface BrokerSources {
   /** Empty until the node has joined a cluster. */
   readonly clusterId: string;
   readonly leaderId: string | undefined;
-  readonly raftMembers: readonly Pick<Member, "id" | "role">[];
+  readonly raftMembers: readonly Pick<Member, "id" | "name" | "role">[];
   readonly gossipMembers: readonly Pick<MemberView, "tags" | "status">[];
   /** Whether this node leads, or has a connection to the leader. */
   readonly isLeaderReachable: boolean;
@@ -44,6 +44,11 @@ export interface BrokerDirectoryOptions {
   readonly scheduler: Scheduler;
   /** Returns the current state. Throws if this node must not serve clients. */
   readonly read: () => BrokerSources;
+  /**
+   * Called with the leader's name if a request cannot be served because the
+   * leader has no Kafka address.
+   */
+  readonly onLeaderWithoutAddress: (name: string) => void;
 }
 
 /** Provides the view of the cluster to Kafka requests. */
@@ -58,12 +63,16 @@ export class BrokerDirectory {
 
   /** Implements `KafkaContext.viewCluster`. */
   async view(signal: AbortSignal): Promise<ClusterView> {
-    const { clock } = this.#options;
+    const { clock, onLeaderWithoutAddress } = this.#options;
     const deadlineMs = clock.monotonicMs() + LEADER_WAIT_MS;
     let reading = this.#read();
     while (!reading.isSettled && clock.monotonicMs() < deadlineMs) {
       reading = await (this.#poll ??= this.#readLater());
       signal.throwIfAborted();
+    }
+    if (reading.view.leader === undefined) {
+      const name = findLeaderWithoutAddress(reading.sources);
+      if (name !== undefined) onLeaderWithoutAddress(name);
     }
     if (reading.view.clusterId !== "") return reading.view;
     throw new ProglogError(
@@ -85,11 +94,12 @@ export class BrokerDirectory {
     // An unreachable leader has probably failed, and its successor is near.
     const isSettled = view.clusterId !== "" && view.leader !== undefined &&
       sources.isLeaderReachable;
-    return { view, isSettled };
+    return { sources, view, isSettled };
   }
 }
 
 interface Reading {
+  readonly sources: BrokerSources;
   readonly view: ClusterView;
   /** Whether the view is worth sending without waiting for a better one. */
   readonly isSettled: boolean;
@@ -130,4 +140,16 @@ function findAddress(
   const member = claims.find(({ status }) => status === "alive") ??
     (nodeId === leaderId && isLeaderReachable ? claims[0] : undefined);
   return parseEndpoint(member?.tags[TAG_KAFKA_ADDRESS] ?? "");
+}
+
+/** Returns the leader's name if gossip shows that it runs without a Kafka address. */
+function findLeaderWithoutAddress(
+  { leaderId, raftMembers, gossipMembers }: BrokerSources,
+): string | undefined {
+  const lacksAddress = gossipMembers.some(({ tags, status }) =>
+    status === "alive" && tags[TAG_NODE_ID] === leaderId &&
+    !tags[TAG_KAFKA_ADDRESS]
+  );
+  if (!lacksAddress) return undefined;
+  return raftMembers.find(({ id }) => id === leaderId)?.name;
 }

@@ -162,6 +162,7 @@ export class KafkaPart implements Part {
         service.checkNotFenced();
         return this.#readCluster(bound);
       },
+      onLeaderWithoutAddress: (name) => this.#logLeaderWithoutAddress(name),
     });
     return {
       service,
@@ -210,6 +211,19 @@ export class KafkaPart implements Part {
       onBytes: this.#options.onBytes,
       onRejected: (rejection) => this.#logRejection(rejection),
       onError: (reason) => logger.error("error on the Kafka port", { reason }),
+    });
+  }
+
+  #logLeaderWithoutAddress(leader: string): void {
+    this.#throttledLogger.log({
+      level: "warn",
+      message: "cannot serve Kafka clients: the leader has no Kafka port",
+      source: leader,
+      fields: {
+        leader,
+        remedy:
+          `run version 0.5.0 or later with --kafka-addr on ${leader}, or run \`proglog transfer-leader --to ${this.#options.options.nodeName}\``,
+      },
     });
   }
 

@@ -15,10 +15,10 @@ const SOURCES: BrokerSources = {
   leaderId: "b",
   isLeaderReachable: true,
   raftMembers: [
-    { id: "a", role: "voter" },
-    { id: "b", role: "voter" },
-    { id: "c", role: "voter" },
-    { id: "d", role: "learner" },
+    { id: "a", name: "node-a", role: "voter" },
+    { id: "b", name: "node-b", role: "voter" },
+    { id: "c", name: "node-c", role: "voter" },
+    { id: "d", name: "node-d", role: "learner" },
   ],
   gossipMembers: [
     { status: "alive", tags: { node_id: "b", kafka_addr: "b:2" } },
@@ -31,12 +31,15 @@ const SOURCES: BrokerSources = {
 function startView(overrides: Partial<BrokerSources>) {
   const time = new VirtualTime();
   const sources = { ...SOURCES, ...overrides };
+  const reportedLeaders: string[] = [];
   const directory = new BrokerDirectory({
     clock: time,
     scheduler: time,
     read: () => sources,
+    onLeaderWithoutAddress: (name) => reportedLeaders.push(name),
   });
-  return { time, sources, view: directory.view(new AbortController().signal) };
+  const view = directory.view(new AbortController().signal);
+  return { time, sources, view, reportedLeaders };
 }
 
 Deno.test("toBrokerId() is the low 24 bits of the CRC-32", () => {
@@ -66,4 +69,20 @@ Deno.test("view() stops waiting for a leader or a cluster ID after two seconds",
   assert.equal(leaderless.time.monotonicMs(), 2_000);
   const { time, view } = startView({ clusterId: "" });
   await assert.rejects(time.settled(view), { code: "unavailable" });
+});
+
+Deno.test("view() reports a leader only if it is known to have no Kafka address", async () => {
+  const findReported = async (overrides: Partial<BrokerSources>) => {
+    const { time, view, reportedLeaders } = startView(overrides);
+    await time.settled(view);
+    return reportedLeaders;
+  };
+  assert.deepEqual(await findReported({ leaderId: "d" }), ["node-d"]);
+  assert.deepEqual(await findReported({ leaderId: "b" }), []);
+  assert.deepEqual(await findReported({ leaderId: undefined }), []);
+  assert.deepEqual(await findReported({ gossipMembers: [] }), []);
+  assert.deepEqual(
+    await findReported({ leaderId: "c", isLeaderReachable: false }),
+    [],
+  );
 });

@@ -75,6 +75,14 @@ export class MemoryManager implements Part {
   readonly recordTraffic = (bytes: number): void => {
     this.recordAllocation(bytes);
     this.#bytesSinceIdleCheck += bytes;
+    this.recordBuffer(bytes);
+  };
+
+  /**
+   * Records a short-lived buffer. It does not count as activity, because an
+   * idle agent also allocates buffers for gossip.
+   */
+  readonly recordBuffer = (bytes: number): void => {
     this.#bytesSinceCollection += bytes;
     if (this.#bytesSinceCollection < COLLECTION_THRESHOLD_BYTES) return;
     this.#bytesSinceCollection = 0;

@@ -56,6 +56,11 @@ export interface GossipSocketOptions {
   readonly onError: (reason: string) => void;
   /** Called with the size of each received packet or chunk. */
   readonly onBytes?: (count: number) => void;
+  /**
+   * Called with the size of the buffer that holds a received packet. The runtime
+   * allocates 64 KiB for each one, however small it is.
+   */
+  readonly onBuffer?: (sizeBytes: number) => void;
 }
 
 /**
@@ -104,6 +109,7 @@ class SocketTransport implements GossipTransport {
   #udpSocket: dgram.Socket | undefined;
   readonly #handler: TransportHandler;
   readonly #onBytes: ((count: number) => void) | undefined;
+  readonly #onBuffer: ((sizeBytes: number) => void) | undefined;
   readonly #streams = new Set<net.Socket>();
   readonly #inbound = new Admission<net.Socket>(INBOUND_LIMITS);
   #packetsInFlight = 0;
@@ -112,6 +118,7 @@ class SocketTransport implements GossipTransport {
   constructor(bind: Endpoint, options: SocketTransportOptions) {
     this.#handler = options.handler;
     this.#onBytes = options.onBytes;
+    this.#onBuffer = options.onBuffer;
     this.#tcpListener = new AcceptSocket({
       ...bind,
       ...options,
@@ -135,6 +142,7 @@ class SocketTransport implements GossipTransport {
     udpSocket.on("message", (bytes, from) => {
       if (this.#isClosed) return;
       this.#onBytes?.(bytes.length);
+      this.#onBuffer?.(bytes.buffer.byteLength);
       const source = { host: from.address, port: from.port };
       this.#handler.packet(source, toUint8Array(bytes));
     });

@@ -60,6 +60,17 @@ Deno.test("MemoryManager does not treat light traffic as idle", () => {
   assert.deepEqual(calls, ["young", "young", "pages"]);
 });
 
+Deno.test("MemoryManager.recordBuffer() triggers a collection, but does not count as activity", () => {
+  const { time, calls, manager } = createManager();
+  manager.recordBuffer(COLLECTION_THRESHOLD_BYTES);
+  assert.deepEqual(calls, ["young"]);
+  for (let n = 0; n < 60; n++) {
+    time.advance(100);
+    manager.recordBuffer(COLLECTION_THRESHOLD_BYTES / 100);
+  }
+  assert.deepEqual(calls, ["young", "young", "pages"]);
+});
+
 Deno.test("MemoryManager.stop() cancels the idle timer", async () => {
   const { time, calls, manager } = createManager();
   manager.recordTraffic(COLLECTION_THRESHOLD_BYTES);

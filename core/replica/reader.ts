@@ -18,7 +18,6 @@ import type { CommittedReadRequest } from "../log/record_run.ts";
 import type { RecordSpan } from "../log/size_search.ts";
 import type { PackedBatch } from "../pack/batch_builder.ts";
 import type { Extent, Manifest } from "../pack/manifest.ts";
-import { LOCAL } from "../pack/names.ts";
 import {
   estimateAppendTimeMs,
   findNewestPacked,
@@ -34,8 +33,8 @@ import {
 import type { MissingRecords } from "./missing_records.ts";
 import { withArchiveDeadline } from "./packs/archive_wait.ts";
 import type { ManifestStore } from "./packs/manifest_store.ts";
+import type { NewestManifest } from "./packs/newest_manifest.ts";
 import type { PackStorage } from "./packs/pack_storage.ts";
-import type { Leadership } from "./types.ts";
 import { UnpackedKeys } from "./unpacked_keys.ts";
 import type { SnapshotInstaller } from "./loop/snapshot_installer.ts";
 
@@ -45,6 +44,7 @@ export interface ReaderParts {
   readonly missing: MissingRecords;
   readonly sections: Sections;
   readonly manifests: ManifestStore;
+  readonly newestManifest: NewestManifest;
   readonly storage: PackStorage;
   readonly installer: SnapshotInstaller;
   readonly clock: Clock;
@@ -52,10 +52,7 @@ export interface ReaderParts {
   /**
    * The loop, which is notified when a reader starts waiting for new records.
    */
-  readonly loop: {
-    awaitCommits(): void;
-    readonly leadership: Readonly<Leadership>;
-  };
+  readonly loop: { awaitCommits(): void };
 }
 
 /** A suffix of a log: its first offset and its size. */
@@ -246,14 +243,10 @@ export class ReplicaReader {
 
   /** Returns the error for a packed record that cannot be read. */
   #packError(extent: Extent, from: number, cause: ProglogError): ProglogError {
-    const { sections: { storage }, loop: { leadership } } = this.#parts;
+    const { storage, newestManifest } = this.#parts;
     const log = this.#logName(extent.logId);
-    // An archived pack is not lost if a later manifest may have replaced it.
-    const mayBeReplaced = extent.pack.home !== LOCAL &&
-      (leadership.leaderId === undefined ||
-        storage.published.name !== this.#manifest.name);
-    const isLost = cause.code === "corrupt" && !mayBeReplaced &&
-      !this.#parts.storage.mayBeDead(extent.pack);
+    const isLost = cause.code === "corrupt" &&
+      !newestManifest.mayOmit(extent.pack) && !storage.mayBeDead(extent.pack);
     return new ProglogError(
       isLost ? "corrupt" : "unavailable",
       `Cannot read offsets ${from} to ${

@@ -28,8 +28,12 @@ import { createRaft } from "./loop/create_raft.ts";
 import { ReplicaLoop } from "./loop/replica_loop.ts";
 import type { ScannedBatch } from "./latest_by_key.ts";
 import { NodeMemory } from "./node_memory.ts";
+import {
+  NewestManifest,
+  type NewestManifestParts,
+} from "./packs/newest_manifest.ts";
 import { PackManager } from "./packs/pack_manager.ts";
-import { PackStorage } from "./packs/pack_storage.ts";
+import { PackStorage, type PackStorageParts } from "./packs/pack_storage.ts";
 import type { PackStatus } from "./packs/types.ts";
 import { PendingRequests } from "./pending_requests.ts";
 import {
@@ -65,7 +69,7 @@ import { DiskSpace } from "./disk_space.ts";
 import { LeaderPreference } from "./leader_preference.ts";
 import { MissingRecords } from "./missing_records.ts";
 import { SegmentReclaimer } from "./segment_reclaimer.ts";
-import { StorageReports } from "./storage_reports.ts";
+import { StorageReports, type StorageReportsParts } from "./storage_reports.ts";
 import type { PendingEntries } from "./stored/pending_entries.ts";
 
 /**
@@ -166,16 +170,10 @@ export class Replica {
     this.#installer = installer;
     const missing = new MissingRecords({ ...commonParts, installer });
     this.#missingRecords = missing;
-    const storage = new PackStorage({ ...commonParts, space });
-    const reports = new StorageReports({
-      ...commonParts,
-      space,
-      missing,
-      storage,
-    });
-    this.#reports = reports;
+    const packParts = createPackParts({ ...commonParts, space, missing });
+    const reports = this.#reports = packParts.reports;
     this.#leaderPreference = new LeaderPreference({ options, reports });
-    const storageParts = { space, installer, missing, reports, storage };
+    const storageParts = { ...packParts, space, installer, missing };
     const parts = { ...commonParts, ...storageParts, recovered, leadership };
     const fence = this.#fence;
     this.nodeId = recovered.nodeId;
@@ -750,4 +748,23 @@ function proposeChange(
         }),
     })
   );
+}
+
+/** Creates the access to a replica's packs, and the reports that describe them. */
+function createPackParts(
+  parts:
+    & NewestManifestParts
+    & Omit<
+      PackStorageParts & StorageReportsParts,
+      "newestManifest" | "storage"
+    >,
+): {
+  newestManifest: NewestManifest;
+  storage: PackStorage;
+  reports: StorageReports;
+} {
+  const newestManifest = new NewestManifest(parts);
+  const storage = new PackStorage({ ...parts, newestManifest });
+  const reports = new StorageReports({ ...parts, storage, newestManifest });
+  return { newestManifest, storage, reports };
 }

@@ -19,6 +19,7 @@ import type { DiskSpace } from "./disk_space.ts";
 import { getElectionTimeoutMs } from "./election_timeout.ts";
 import type { MissingRecords } from "./missing_records.ts";
 import type { ManifestStore } from "./packs/manifest_store.ts";
+import type { NewestManifest } from "./packs/newest_manifest.ts";
 import type { ReplicaLogView } from "./stored/log_view.ts";
 import type { Leadership, ReplicaOptions } from "./types.ts";
 
@@ -44,6 +45,7 @@ export interface StorageReportsParts {
   readonly space: DiskSpace;
   readonly missing: MissingRecords;
   readonly manifests: ManifestStore;
+  readonly newestManifest: NewestManifest;
   readonly storage: { readonly lacksLocalPacks: boolean };
 }
 
@@ -232,7 +234,9 @@ export class StorageReports {
     const { from, term, storage: report } = message;
     if (term !== leadership.term) return;
     if (message.kind === "heartbeat") {
-      if (from === leadership.leaderId) this.#leader = report;
+      if (from !== leadership.leaderId) return;
+      this.#leader = report;
+      this.#parts.newestManifest.recordLeaderReport(report);
       return;
     }
     const isFollower = leadership.role === "leader" &&

@@ -30,6 +30,7 @@ import type { Leadership, ReplicaOptions } from "../types.ts";
 import { EntryScan } from "./entry_scan.ts";
 import type { LocalPacks } from "./local_packs.ts";
 import { isLater, type ManifestStore } from "./manifest_store.ts";
+import type { NewestManifest } from "./newest_manifest.ts";
 import type { PackStorage } from "./pack_storage.ts";
 import type { PeerFiles } from "./peer_files.ts";
 import type { PackCounters } from "./types.ts";
@@ -42,6 +43,7 @@ export interface AdopterParts {
   readonly pendingEntries: PendingEntries;
   readonly leadership: Readonly<Leadership>;
   readonly manifests: ManifestStore;
+  readonly newestManifest: NewestManifest;
   readonly storage: PackStorage;
   readonly peers: PeerFiles;
   readonly localPacks: LocalPacks;
@@ -162,7 +164,7 @@ export class Adopter {
     target: ManifestReference,
     pause: Pause,
   ): Promise<EncodedManifest> {
-    const { peers, storage } = this.#parts;
+    const { peers, storage, newestManifest } = this.#parts;
     const { name, index, home } = target;
     // A new leader would otherwise wait for the peer that it has just replaced.
     const bytes = home === LOCAL
@@ -174,6 +176,7 @@ export class Adopter {
     const source = `manifest ${name}`;
     const manifest = await decodeManifest(bytes, { source, pause });
     if (manifest.name === name && manifest.index === index) {
+      newestManifest.recordFetched(manifest);
       return { manifest, bytes };
     }
     throw new ProglogError(

@@ -24,6 +24,7 @@ import type { DiskSpace } from "../disk_space.ts";
 import { stoppingError } from "../errors.ts";
 import type { ReplicaOptions } from "../types.ts";
 import type { ManifestStore } from "./manifest_store.ts";
+import type { NewestManifest } from "./newest_manifest.ts";
 import { PackFiles } from "./pack_files.ts";
 
 /**
@@ -45,11 +46,12 @@ export interface PackStorageParts {
   readonly options: ReplicaOptions;
   readonly sections: Sections;
   readonly manifests: ManifestStore;
+  readonly newestManifest: NewestManifest;
   readonly space: DiskSpace;
 }
 
 /** The access of a replica to its packs. */
-export class PackStorage implements PackSource {
+export class PackStorage {
   readonly files: PackFiles;
   /** The reader for consumers. */
   readonly reader: PackReader;
@@ -84,17 +86,29 @@ export class PackStorage implements PackSource {
     this.files = new PackFiles(parts.options);
     this.limits = packs?.limits ?? PACK_LIMITS;
     this.compression = packs?.compression ?? NO_COMPRESSION;
-    this.reader = this.createReader(
+    this.reader = this.#createReader(
+      (pack, range) => this.#readForConsumer(pack, range),
       packs?.cacheBytes ?? PACK_CACHE_DEFAULT_BYTES,
     );
   }
 
   /** Returns a reader with its own cache, so that a job evicts no consumer's blocks. */
-  createReader(bytesMax = JOB_CACHE_PACKS * this.limits.packBytes): PackReader {
+  createReader(): PackReader {
+    return this.#createReader(
+      (pack, range) => this.read(pack, range),
+      JOB_CACHE_PACKS * this.limits.packBytes,
+    );
+  }
+
+  #createReader(read: PackSource["read"], bytesMax: number): PackReader {
     const { compression } = this;
     const { clock } = this.#parts.options;
+    const source: PackSource = {
+      read,
+      handleFailure: (pack, error) => this.handleFailure(pack, error),
+    };
     return new PackReader(
-      new PackBlockCache({ source: this, compression, clock, bytesMax }),
+      new PackBlockCache({ source, compression, clock, bytesMax }),
     );
   }
 
@@ -160,13 +174,34 @@ export class PackStorage implements PackSource {
   }
 
   /**
-   * Records a pack as damaged if `error` says so, the manifest lists it, and this
-   * node has not removed it as dead. A read can outlast the records of its pack.
+   * Reads like `read`, but rejects with `unavailable` if a sweep may have deleted
+   * the pack. The check of a manifest needs `corrupt` instead: it skips an old
+   * pack that is gone, and would otherwise never pass.
+   */
+  async #readForConsumer(pack: Pack, range: ByteRange): Promise<Uint8Array> {
+    try {
+      return await this.read(pack, range);
+    } catch (cause) {
+      if (!isProglogError(cause, "corrupt")) throw cause;
+      if (!this.#parts.newestManifest.mayOmit(pack)) throw cause;
+      throw new ProglogError(
+        "unavailable",
+        `Cannot read pack ${pack.name}: it is not in the archive, and a newer manifest may have replaced it`,
+        { outcome: "not_done", details: cause.details, cause },
+      );
+    }
+  }
+
+  /**
+   * Records a pack as damaged if `error` says so, the manifest lists it, this node
+   * has not removed it as dead, and no sweep may have deleted it. A read can
+   * outlast the records of its pack.
    */
   handleFailure(pack: Pack, error: unknown): void {
     const isListed = this.#parts.manifests.current.packs.has(pack.name);
     if (!isListed || !isProglogError(error, "corrupt")) return;
     if (this.removedDead.has(pack.name)) return;
+    if (this.#parts.newestManifest.mayOmit(pack)) return;
     if (this.damaged.has(pack.name) || this.#isClosed) return;
     this.damaged.add(pack.name);
     this.onDamage(pack, error);

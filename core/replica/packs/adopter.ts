@@ -248,7 +248,7 @@ export class Adopter {
         }),
       starts: sections.logs,
       memoryBytes: storage.limits.sortBytes,
-      reader: storage.createReader(),
+      reader: storage.createReader(pause),
       pause,
     }).catch(async (error) => {
       await this.#discardIfDamaged(error);

@@ -26,9 +26,10 @@ import type { ReplicaOptions } from "../types.ts";
 import type { ManifestStore } from "./manifest_store.ts";
 import type { NewestManifest } from "./newest_manifest.ts";
 import { PackFiles } from "./pack_files.ts";
+import { withRetries } from "./retrying_read.ts";
 
 /**
- * The time after a failure of the archive during which reads fail at once.
+ * The time after a failure of the archive during which `read` fails at once.
  * Otherwise a scan of many logs would wait for a timeout for each of them.
  */
 const FAIL_FAST_MS = 1_000;
@@ -78,7 +79,7 @@ export class PackStorage {
   #archiveFailure:
     | { readonly error: ProglogError; readonly atMs: number }
     | undefined;
-  #isClosed = false;
+  readonly #closing = new AbortController();
 
   constructor(parts: PackStorageParts) {
     const { packs } = parts.options;
@@ -92,12 +93,18 @@ export class PackStorage {
     );
   }
 
-  /** Returns a reader with its own cache, so that a job evicts no consumer's blocks. */
-  createReader(): PackReader {
-    return this.#createReader(
-      (pack, range) => this.read(pack, range),
-      JOB_CACHE_PACKS * this.limits.packBytes,
+  /**
+   * Returns a reader for one job or check, which retries failed reads of the
+   * archive. It has its own cache, so that it evicts no consumer's blocks.
+   */
+  createReader(pause: Pause): PackReader {
+    const { clock, scheduler, random } = this.#parts.options;
+    // The failed reads of consumers must not use up the attempts of a task.
+    const read = withRetries(
+      (pack, range) => this.#readOnce(pack, range),
+      { clock, scheduler, random, pause, signal: this.#closing.signal },
     );
+    return this.#createReader(read, JOB_CACHE_PACKS * this.limits.packBytes);
   }
 
   #createReader(read: PackSource["read"], bytesMax: number): PackReader {
@@ -128,7 +135,7 @@ export class PackStorage {
   getArchive(): ObjectStore {
     const { sections, options: { packs } } = this.#parts;
     const address = sections.storage.archive;
-    if (this.#isClosed) throw stoppingError();
+    if (this.#closing.signal.aborted) throw stoppingError();
     if (address === undefined || packs === undefined) {
       throw new ProglogError(
         "unavailable",
@@ -154,6 +161,19 @@ export class PackStorage {
       throw failure.error;
     }
     try {
+      return await this.#readOnce(pack, range);
+    } catch (error) {
+      if (isProglogError(error, "unavailable")) {
+        this.#archiveFailure = { error, atMs: clock.monotonicMs() };
+      }
+      throw error;
+    }
+  }
+
+  /** Reads like `read`, even if another read of the archive has just failed. */
+  async #readOnce(pack: Pack, range: ByteRange): Promise<Uint8Array> {
+    if (pack.home === LOCAL) return await this.files.read(pack.name, range);
+    try {
       const bytes = await this.getArchive().get(packKey(pack), range);
       if (bytes.length === range.length) return bytes;
       throw new ProglogError("corrupt", "its object is too short");
@@ -163,13 +183,11 @@ export class PackStorage {
         throw damagedPackError(pack, cause.message, cause);
       }
       // The reader's own permissions and arguments are not at fault.
-      const error = new ProglogError("unavailable", cause.message, {
+      throw new ProglogError("unavailable", cause.message, {
         outcome: "not_done",
         details: { kind: "archive" },
         cause,
       });
-      this.#archiveFailure = { error, atMs: clock.monotonicMs() };
-      throw error;
     }
   }
 
@@ -202,7 +220,7 @@ export class PackStorage {
     if (!isListed || !isProglogError(error, "corrupt")) return;
     if (this.removedDead.has(pack.name)) return;
     if (this.#parts.newestManifest.mayOmit(pack)) return;
-    if (this.damaged.has(pack.name) || this.#isClosed) return;
+    if (this.damaged.has(pack.name) || this.#closing.signal.aborted) return;
     this.damaged.add(pack.name);
     this.onDamage(pack, error);
   }
@@ -255,7 +273,7 @@ export class PackStorage {
 
   /** Aborts all requests to the archive. */
   close(): void {
-    this.#isClosed = true;
+    this.#closing.abort();
     this.#archive?.store.close();
   }
 }

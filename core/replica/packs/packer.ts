@@ -399,7 +399,7 @@ export class Packer {
       for await (const runs of scan) await sorter.add(runs);
       await sorter.finish();
     }
-    const reader = storage.createReader();
+    const reader = storage.createReader(pause);
     const context = { manifest, starts: logs, reader, writer, pause };
     const rewritten = await job.rewrite?.(context) ??
       { removed: new Set<Extent>() };

@@ -27,6 +27,8 @@ testWith(
       await Deno.rename(workspace.path("archive"), workspace.path("away"));
       await cluster.run("produce", "b");
       await summary.locator(".warn", { hasText: "behind" }).waitFor();
+      await page.locator("header .warn", { hasText: "cannot use the archive" })
+        .waitFor();
       await page.getByText(/^because it could not write/).first().waitFor();
       await checkAccessibility(page, "storage");
     }),

@@ -4,17 +4,15 @@
  */
 import { describeUnsupportedLevel } from "../../../core/cluster/feature_levels.ts";
 import { majority } from "../../../core/raft/quorum.ts";
-import { DAY_MS } from "../../../core/time.ts";
-import { formatDuration, formatSize } from "../../../core/units.ts";
-import type { GetStatusResponse } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
+import { formatDuration } from "../../../core/units.ts";
+import { checkNodeStatus } from "../../shared/node_problems.ts";
 import type { ClusterSnapshot, NodeSnapshot } from "./cluster_snapshot.ts";
 import type { Finding } from "./finding.ts";
+import { toFindings } from "./node_findings.ts";
 import { checkStorage } from "./storage_findings.ts";
 
 export type { Finding };
 
-const CERTIFICATE_DAYS_MIN = 30;
-const FREE_BYTES_MIN = 1e9;
 const LAG_MS_MAX = 10_000;
 
 /** Returns the problems of a cluster, most severe first. */
@@ -136,9 +134,7 @@ function checkNode(
       `Start it again${versionNote}, or remove it with \`proglog remove ${name}\``,
     )];
   }
-  const findings = [...checkStatus(status, nowMs)].map(([problem, remedy]) =>
-    createWarning(problem, remedy)
-  );
+  const findings = toFindings(name, status, checkNodeStatus(status, nowMs));
   if (progress !== undefined && Number(progress.lagMs) > LAG_MS_MAX) {
     findings.push(createWarning(
       `is ${progress.lagRecords} records (${
@@ -148,65 +144,4 @@ function checkNode(
     ));
   }
   return findings;
-}
-
-function describeFailedCheck(
-  name: string,
-  problem: string,
-): [problem: string, remedy: string] {
-  switch (name) {
-    case "disk_writable":
-      return [
-        `appends are rejected: ${problem}`,
-        "Appends resume automatically when the cause is fixed",
-      ];
-    case "records_complete":
-      return [
-        `lacks live records: ${problem}`,
-        "It fetches them from the leader. If every node lacks them, accept the loss with `proglog trim`",
-      ];
-    default:
-      return [
-        `fails the check ${name}: ${problem}`,
-        "The check passes again when its cause is fixed",
-      ];
-  }
-}
-
-function* checkStatus(
-  status: GetStatusResponse,
-  nowMs: number,
-): Iterable<[problem: string, remedy: string]> {
-  for (const { name, problem } of status.failedChecks) {
-    yield describeFailedCheck(name, problem);
-  }
-  const daysLeft = Math.floor(
-    (Number(status.certificateEndsMs) - nowMs) / DAY_MS,
-  );
-  if (status.tls && daysLeft < CERTIFICATE_DAYS_MIN) {
-    yield [
-      `has a certificate that expires in ${daysLeft} days`,
-      "Renew the certificates with `proglog certs renew`: agents reload them without a restart",
-    ];
-  }
-  if (Number(status.diskFreeBytes) < FREE_BYTES_MIN) {
-    yield [
-      `has ${formatSize(Number(status.diskFreeBytes))} left on its disk`,
-      "Free space, lower --retention-bytes, or drop old records with `proglog trim --before 7d`",
-    ];
-  }
-  for (const log of status.logs) {
-    if (log.damage.length > 0) {
-      yield [
-        `has ${log.damage.length} damaged ranges in log ${log.name}`,
-        `See them with \`proglog status ${status.nodeName}\`; the node repairs them from other nodes that have the entries`,
-      ];
-    }
-    if (log.atRisk !== "") {
-      yield [
-        `is at risk: ${log.atRisk}`,
-        "Let it finish its repair before you restart it",
-      ];
-    }
-  }
 }

@@ -1,11 +1,15 @@
 /** Summarizes the health of the cluster in one sentence for the page header. */
-import type { LogStatus } from "./messages.ts";
-import { formatTolerance } from "./format.ts";
+import {
+  checkNodeStatus,
+  checkNodeStorage,
+} from "../../shared/node_problems.ts";
+import type { LogStatus, NodeStatus } from "./messages.ts";
+import { formatTolerance, pluralize } from "./format.ts";
 
 interface NodeState {
   readonly server: { readonly id: string };
   /** The node's own status, or undefined if it did not respond. */
-  readonly status: unknown;
+  readonly status: NodeStatus | undefined;
   /**
    * Whether both the console and the leader have lost contact with the node.
    */
@@ -29,6 +33,7 @@ interface ClusterState {
  */
 export function summarizeHealth(
   { nodes, leader, logs, failure }: ClusterState,
+  nowMs: number,
 ): { kind: "" | "good" | "warn" | "bad"; text: string } {
   if (failure !== "") return { kind: "bad", text: failure };
   if (nodes.length === 0) {
@@ -58,6 +63,8 @@ export function summarizeHealth(
       text: `${unreachableNames} unreachable; ${tolerance}`,
     };
   }
+  const problems = summarizeProblems(nodes, nowMs);
+  if (problems !== undefined) return { kind: "warn", text: problems };
   // A node that has just started may connect to the leader before the console
   // can reach it, so it has no status but is not unreachable.
   const pendingNames = joinNames(
@@ -70,6 +77,25 @@ export function summarizeHealth(
     ? "The node is up"
     : `All ${nodes.length} nodes are up`;
   return { kind: "good", text: `${upText}; ${tolerance}` };
+}
+
+/**
+ * Describes the first problem that the nodes report, and counts the others.
+ * Returns undefined if there are none.
+ */
+function summarizeProblems(
+  nodes: readonly NodeState[],
+  nowMs: number,
+): string | undefined {
+  const [first, ...others] = nodes.flatMap(({ server, status }) =>
+    status === undefined ? [] : [
+      ...checkNodeStatus(status, nowMs),
+      ...checkNodeStorage(status, nowMs),
+    ].map(({ summary }) => `${server.id}: ${summary}`)
+  );
+  return others.length === 0
+    ? first
+    : `${first}; ${pluralize(others.length, "more problem")}`;
 }
 
 function joinNames(nodes: readonly NodeState[]): string {

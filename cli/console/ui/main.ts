@@ -37,7 +37,7 @@ function App() {
     addEventListener("hashchange", handleHashChange);
     return () => removeEventListener("hashchange", handleHashChange);
   }, []);
-  const { kind, text } = summarizeHealth(cluster);
+  const { kind, text } = summarizeHealth(cluster, Date.now());
   return html`
     <header>
       <h1><svg viewBox="0 0 20 20" aria-hidden="true"><path

@@ -1,6 +1,26 @@
 /** Tests the health summary in the console's header. */
 import assert from "node:assert/strict";
 import { summarizeHealth } from "../../../cli/console/ui/health.ts";
+import { findProblems } from "../../../cli/commands/monitor/cluster_findings.ts";
+import { GetStatusResponseSchema } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
+import { create } from "../../../net/rpc/protobuf.ts";
+
+const NOW_MS = 1_000_000;
+
+/** Returns the status of a healthy node, with some fields replaced. */
+function createStatus(fields = {}) {
+  return create(GetStatusResponseSchema, {
+    diskFreeBytes: 10n ** 10n,
+    ...fields,
+  });
+}
+
+/** Returns a message as the page receives it, with 64-bit integers as strings. */
+function toJson(message: unknown) {
+  const replace = (_: string, value: unknown) =>
+    typeof value === "bigint" ? `${value}` : value;
+  return JSON.parse(JSON.stringify(message, replace));
+}
 
 /**
  * Returns the summary for a cluster led by node a. A node that is starting is
@@ -11,7 +31,7 @@ function healthText(
 ): string {
   const node = (id: string, state: string) => ({
     server: { id },
-    status: state === "up" ? {} : undefined,
+    status: state === "up" ? toJson(createStatus()) : undefined,
     isUnreachable: state === "silent",
   });
   const silent =
@@ -28,7 +48,7 @@ function healthText(
       raft: { isLeader: true, faultToleranceLeft: 1 - silent, replicas: [] },
     } as never],
     failure: "",
-  }).text;
+  }, NOW_MS).text;
 }
 
 Deno.test("summarizeHealth() reports a node as unreachable only if the leader cannot reach it either", () => {
@@ -45,3 +65,59 @@ Deno.test("summarizeHealth() reports a node as unreachable only if the leader ca
     "All 3 nodes are up; tolerates 1 more failure",
   );
 });
+
+const SETTINGS = { backupIntervalMs: 10_000n };
+
+/** The status fields of a node, and the header that they must produce. */
+const CASES = {
+  "a healthy archive": {
+    fields: { storage: { settings: SETTINGS, backup: { lagMs: 9_000n } } },
+    text: "The node is up; tolerates 0 more failures",
+  },
+  "an archive outage": {
+    fields: { storage: { backup: { lagMs: 12_000n, error: "refused" } } },
+    text: "a: cannot use the archive, and the backup is 12 s behind",
+  },
+  "an archive outage that also stops packing": {
+    fields: { storage: { error: "refused", backup: { error: "refused" } } },
+    text: "a: cannot pack its 0 B of segments; 1 more problem",
+  },
+  "a late backup": {
+    fields: { storage: { settings: SETTINGS, backup: { lagMs: 120_000n } } },
+    text: "a: uploads too slowly",
+  },
+  "a damaged pack": {
+    fields: { storage: { damagedPackCount: 1n, damagedPacks: ["p"] } },
+    text: "a: has a missing or damaged pack, p",
+  },
+  "an overdue erasure": {
+    fields: { storage: { erasureDeadlineMs: 970_000n } },
+    text: "a: has not erased deleted records, 30 s after the deadline",
+  },
+  "a failed readiness check": {
+    fields: { failedChecks: [{ name: "records_complete", problem: "gap" }] },
+    text: "a: lacks live records",
+  },
+  "a nearly full disk": {
+    fields: { diskFreeBytes: 0n },
+    text: "a: has 0 B left on its disk",
+  },
+};
+
+for (const [name, { fields, text }] of Object.entries(CASES)) {
+  Deno.test(`summarizeHealth() agrees with proglog health on ${name}`, () => {
+    const status = createStatus(fields);
+    const snapshot = { leader: "a", nodes: [{ name: "a", status }] };
+    const isHealthy = findProblems(snapshot as never, NOW_MS).length === 0;
+    const node = {
+      server: { id: "a" },
+      status: toJson(status),
+      isUnreachable: false,
+    };
+    const cluster = { nodes: [node], leader: {}, logs: [], failure: "" };
+    assert.deepEqual(summarizeHealth(cluster, NOW_MS), {
+      kind: isHealthy ? "good" : "warn",
+      text,
+    });
+  });
+}

@@ -1,0 +1,57 @@
+/** Turns the problems of a node into findings, which add a remedy. */
+import { unreachable } from "../../../core/assert.ts";
+import type { GetStatusResponse } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
+import type { NodeProblem } from "../../shared/node_problems.ts";
+import type { Finding } from "./finding.ts";
+
+/** Returns the warnings for the problems of the node with this name and status. */
+export function toFindings(
+  node: string,
+  status: GetStatusResponse,
+  problems: Iterable<NodeProblem>,
+): Finding[] {
+  return Array.from(problems, ({ kind, summary, detail }) => ({
+    severity: "care",
+    node,
+    problem: detail === undefined ? summary : `${summary}: ${detail}`,
+    remedy: getRemedy(kind, status),
+  }));
+}
+
+function getRemedy(
+  kind: NodeProblem["kind"],
+  { nodeName, storage }: GetStatusResponse,
+): string {
+  switch (kind) {
+    case "certificate":
+      return "Renew the certificates with `proglog certs renew`: agents reload them without a restart";
+    case "low_disk":
+      return "Free space, lower --retention-bytes, or drop old records with `proglog trim --before 7d`";
+    case "disk_writable":
+      return "Appends resume automatically when the cause is fixed";
+    case "records_complete":
+      return "It fetches them from the leader. If every node lacks them, accept the loss with `proglog trim`";
+    case "failed_check":
+      return "The check passes again when its cause is fixed";
+    case "damaged_log":
+      return `See them with \`proglog status ${nodeName}\`; the node repairs them from other nodes that have the entries`;
+    case "at_risk":
+      return "Let it finish its repair before you restart it";
+    case "late_erasure":
+      return "Run `proglog storage pack`, which shows what blocks the erasure";
+    case "feature_level":
+      return "Upgrade and start all nodes, and remove a pin with `proglog feature-level unpin`";
+    case "packing":
+      return "Packing resumes automatically when the cause is fixed; until then the segments grow";
+    case "damaged_pack":
+      return storage?.archive === undefined
+        ? "It copies packs from nodes that have them. If every node lacks one, accept the loss with `proglog trim`"
+        : "Run `proglog storage verify` to list the affected records, then restore the objects or accept the loss with `proglog trim`";
+    case "archive":
+      return "The backup resumes automatically when the cause is fixed";
+    case "late_backup":
+      return "Check the archive and the network to it; a restore would lack the newest records";
+    default:
+      return unreachable(kind);
+  }
+}

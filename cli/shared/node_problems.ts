@@ -1,0 +1,174 @@
+/**
+ * Derives the problems of one node from its status. `proglog health` and the
+ * console's header both use these checks, so this file must run in a browser.
+ */
+import { DAY_MS } from "../../core/time.ts";
+import { formatDuration, formatSize } from "../../core/units.ts";
+import type { GetStatusResponse } from "../../net/rpc/gen/proglog/v1/admin_pb.ts";
+import type { NodeStatus } from "../console/ui/messages.ts";
+
+const CERTIFICATE_DAYS_MIN = 30;
+const FREE_BYTES_MIN = 1e9;
+/** A backup is late if it exceeds its interval by this much. */
+const BACKUP_GRACE_MS = 60_000;
+
+/** The status of a node, as a protobuf message or in its JSON form. */
+type Status = GetStatusResponse | NodeStatus;
+type StorageStatus = NonNullable<Status["storage"]>;
+
+/** A problem of a node that needs the attention of an operator. */
+export interface NodeProblem {
+  readonly kind:
+    | "certificate"
+    | "low_disk"
+    | "disk_writable"
+    | "records_complete"
+    | "failed_check"
+    | "damaged_log"
+    | "at_risk"
+    | "late_erasure"
+    | "feature_level"
+    | "packing"
+    | "damaged_pack"
+    | "archive"
+    | "late_backup";
+  /** A short description, such as "cannot use the archive". */
+  readonly summary: string;
+  /** The cause or the extent of the problem, which may be long. */
+  readonly detail?: string;
+}
+
+/** Yields the problems of a node, except those of its packs and the archive. */
+export function* checkNodeStatus(
+  status: Status,
+  nowMs: number,
+): Iterable<NodeProblem> {
+  for (const { name, problem } of status.failedChecks) {
+    yield { ...describeFailedCheck(name), detail: problem };
+  }
+  const daysLeft = Math.floor(
+    (Number(status.certificateEndsMs) - nowMs) / DAY_MS,
+  );
+  if (status.tls && daysLeft < CERTIFICATE_DAYS_MIN) {
+    yield {
+      kind: "certificate",
+      summary: `has a certificate that expires in ${daysLeft} days`,
+    };
+  }
+  const freeBytes = Number(status.diskFreeBytes);
+  if (freeBytes < FREE_BYTES_MIN) {
+    yield {
+      kind: "low_disk",
+      summary: `has ${formatSize(freeBytes)} left on its disk`,
+    };
+  }
+  yield* checkLogs(status);
+}
+
+function describeFailedCheck(name: string): NodeProblem {
+  switch (name) {
+    case "disk_writable":
+      return {
+        kind: "disk_writable",
+        summary: "appends are rejected",
+      };
+    case "records_complete":
+      return {
+        kind: "records_complete",
+        summary: "lacks live records",
+      };
+    default:
+      return {
+        kind: "failed_check",
+        summary: `fails the check ${name}`,
+      };
+  }
+}
+
+function* checkLogs({ logs }: Status): Iterable<NodeProblem> {
+  for (const log of logs) {
+    if (log.damage.length > 0) {
+      yield {
+        kind: "damaged_log",
+        summary: `has ${log.damage.length} damaged ranges in log ${log.name}`,
+      };
+    }
+    if (log.atRisk !== "") {
+      yield {
+        kind: "at_risk",
+        summary: "is at risk",
+        detail: log.atRisk,
+      };
+    }
+  }
+}
+
+/**
+ * Yields the problems of a node's packs and of its access to the archive. A node
+ * with a version before 0.4.0 has none.
+ */
+export function* checkNodeStorage(
+  { storage }: Status,
+  nowMs: number,
+): Iterable<NodeProblem> {
+  if (storage === undefined) return;
+  if (storage.error !== "") yield describePackingError(storage);
+  if (Number(storage.damagedPackCount) > 0) yield describeDamage(storage);
+  yield* checkBackup(storage);
+  const deadlineMs = Number(storage.erasureDeadlineMs);
+  if (deadlineMs > 0 && nowMs > deadlineMs) {
+    const overdue = formatDuration(nowMs - deadlineMs);
+    yield {
+      kind: "late_erasure",
+      summary: `has not erased deleted records, ${overdue} after the deadline`,
+    };
+  }
+}
+
+function describePackingError(storage: StorageStatus): NodeProblem {
+  if (storage.isBlockedByFeatureLevel) {
+    return {
+      kind: "feature_level",
+      summary: "cannot pack, so only fully dead segments are freed",
+      detail: storage.error,
+    };
+  }
+  const size = formatSize(Number(storage.segmentBytes));
+  return {
+    kind: "packing",
+    summary: `cannot pack its ${size} of segments`,
+    detail: storage.error,
+  };
+}
+
+function describeDamage(storage: StorageStatus): NodeProblem {
+  const count = Number(storage.damagedPackCount);
+  const [firstName] = storage.damagedPacks;
+  return {
+    kind: "damaged_pack",
+    summary: count === 1
+      ? `has a missing or damaged pack, ${firstName}`
+      : `has ${count} missing or damaged packs, such as ${firstName}`,
+  };
+}
+
+function* checkBackup(
+  { backup, settings }: StorageStatus,
+): Iterable<NodeProblem> {
+  if (backup === undefined) return;
+  const lagMs = Number(backup.lagMs);
+  const lagNote = `the backup is ${formatDuration(lagMs)} behind`;
+  if (backup.error !== "") {
+    yield {
+      kind: "archive",
+      summary: `cannot use the archive${lagMs > 0 ? `, and ${lagNote}` : ""}`,
+      detail: backup.error,
+    };
+  } else if (lagMs > Number(settings?.backupIntervalMs) + BACKUP_GRACE_MS) {
+    yield {
+      kind: "late_backup",
+      summary: "uploads too slowly",
+      detail: lagNote,
+    };
+  }
+}

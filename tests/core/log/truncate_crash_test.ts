@@ -7,6 +7,7 @@ import { byteWindow } from "../../../core/bytes.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { logIndex, offset, term } from "../../../core/ids.ts";
 import { ENTRY_HEADER_BYTES, stampLocation } from "../../../core/log/entry.ts";
+import type { Log } from "../../../core/log/log.ts";
 import { SEGMENT_HEADER_BYTES } from "../../../core/log/segment_header.ts";
 import { findIntactEntries } from "../../../core/log/intact_entries.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
@@ -35,6 +36,30 @@ Deno.test("truncateFrom() is durable: after a crash the log opens without the re
     assert.ok(!third?.includes("old"), `seed ${seed}: ${third}`);
   }
 });
+
+for (
+  const [name, shorten] of [
+    ["truncateFrom()", (log: Log) => log.truncateFrom(logIndex(3))],
+    [
+      "resetTo()",
+      (log: Log) => log.resetTo({ index: logIndex(2), term: term(1) }),
+    ],
+  ] as const
+) {
+  Deno.test(`a sync() that overlaps ${name} does not report removed entries as durable`, async () => {
+    // Start the sync after each possible number of microtasks.
+    for (let [delay, isOverlapping] = [0, true]; isOverlapping; delay++) {
+      const { log } = await openLog(new MemoryDisk());
+      for (let n = 1; n <= 6; n++) log.append(createNextEntry(log, ["old"]));
+      let isDone = false;
+      const shortened = shorten(log).then(() => isDone = true);
+      for (let n = 0; n < delay; n++) await Promise.resolve();
+      isOverlapping = !isDone;
+      await Promise.all([log.sync(), shortened]);
+      assert.equal(log.durableIndex, 2, `after ${delay} microtasks`);
+    }
+  });
+}
 
 Deno.test("Log.open() searches later segments for proof that a damaged entry was durable", async () => {
   const disk = new MemoryDisk();

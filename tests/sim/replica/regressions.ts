@@ -6,6 +6,12 @@ import type { Regression } from "../world/command.ts";
 /** The seeds, each with a description of its bug. */
 export const REPLICA_REGRESSIONS: readonly Regression[] = [
   {
+    seed: 1197434920,
+    storage: "local",
+    keepsColdReads: true,
+    bug: "a sync that overlapped a truncation restored the old durable index",
+  },
+  {
     seed: 202272,
     storage: "local",
     keepsColdReads: true,

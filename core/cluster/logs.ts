@@ -105,6 +105,11 @@ export class Logs implements ReplicatedState {
     return this.#table.size;
   }
 
+  /** The ID that the next new log will get. */
+  get nextId(): LogId {
+    return this.#nextId as LogId;
+  }
+
   /**
    * A counter that increases whenever a name may stop referring to the same
    * log. Callers use it to invalidate cached name lookups.

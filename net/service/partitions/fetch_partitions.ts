@@ -1,7 +1,7 @@
 /** Reads several partitions on the leader, and waits for records if necessary. */
 import type { BufferSource } from "../../../core/buffer_pool.ts";
 import { isCold } from "../../../core/cold_read.ts";
-import { ProglogError } from "../../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { offsetAfter } from "../../../core/log/batch_offsets.ts";
 import type { Group } from "../group.ts";
@@ -110,9 +110,22 @@ export class PartitionFetch {
       } finally {
         reservation?.release();
       }
-      if (Array.isArray(step)) return step;
+      if (Array.isArray(step)) {
+        this.#updateStaleOffsets(step);
+        return step;
+      }
       await step;
     }
+  }
+
+  /** Remembers the reads of missing partitions until the client gets another result. */
+  #updateStaleOffsets(outcomes: readonly Outcome<Fetched>[]): void {
+    const { group, request, history: { staleOffsets } } = this.#task;
+    request.reads.forEach((read, index) => {
+      if (isProglogError(outcomes[index], "not_found")) {
+        staleOffsets.remember(read, group.replica.logs.nextId);
+      } else staleOffsets.forget(read);
+    });
   }
 
   /** Returns the response, or a promise for the time of the next step. */
@@ -128,7 +141,7 @@ export class PartitionFetch {
   }
 
   #open(): Opened {
-    const { group, call, request } = this.#task;
+    const { group, call, request, history } = this.#task;
     const lookup = new PartitionLookup(group, call, "consume");
     const cursors: PartitionCursor[] = [];
     let rangeError: ProglogError | undefined;
@@ -139,6 +152,9 @@ export class PartitionFetch {
       const { log } = partition;
       if (offset < log.lowestOffset || offset > log.nextOffset) {
         return rangeError ??= outOfRangeError(log, offset);
+      }
+      if (history.staleOffsets.isStale(read, partition.logId)) {
+        return rangeError ??= staleOffsetError(read);
       }
       const cursor = {
         partition,
@@ -282,4 +298,11 @@ function toFetched(outcome: Outcome<PartitionCursor>): Outcome<Fetched> {
   const { error, parts, partition: { log } } = outcome;
   return error ??
     { parts, lowestOffset: log.lowestOffset, nextOffset: log.nextOffset };
+}
+
+function staleOffsetError({ topic, offset }: PartitionRead): ProglogError {
+  return new ProglogError(
+    "offset_out_of_range",
+    `Cannot read offset ${offset}: it was requested before topic "${topic}" had this partition`,
+  );
 }

@@ -13,6 +13,7 @@ import type { Group } from "../group.ts";
 import { limitChunk } from "../records/gaps.ts";
 import type { RecordBatch } from "../types.ts";
 import { type Outcome, type Partition, toFailure } from "./partition_lookup.ts";
+import { StaleOffsets } from "./stale_offsets.ts";
 import type { WorkMeter } from "./work_meter.ts";
 
 /** The time after which a partition whose reads stay cold reports an error. */
@@ -51,6 +52,7 @@ export class FetchHistory {
   coldSinceMs: ReadonlyMap<LogId, number> = new Map();
   /** When a fetch last waited for those partitions before reading others. */
   warmedAtMs = -Infinity;
+  readonly staleOffsets = new StaleOffsets();
 }
 
 /** The dependencies and the limit of a `ReadPass`. */

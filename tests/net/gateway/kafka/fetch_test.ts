@@ -242,6 +242,51 @@ testBroker("ListOffsets finds the bounds and record times", async (broker) => {
   assert.deepEqual(codesOf(await list([-1, 150], 7)), [29, 29]);
 });
 
+testBroker(
+  "Fetch rejects an offset from a deleted topic once, even if the new topic has it",
+  async (broker) => {
+    const { logs } = broker.service;
+    for (const name of ["a", "b"]) {
+      await broker.settled(logs.delete(createTestCall(), { name }));
+    }
+    assert.deepEqual(codesOf(await broker.fetch({ a: 2, b: 0 })), [3, 3]);
+    await broker.create("a", "b");
+    await broker.produce("a", batchOf(["x", "y", "z"]));
+    await broker.produce("b", batchOf(["x"]));
+    assert.deepEqual(codesOf(await broker.fetch({ b: 0 })), [0]);
+    assert.deepEqual(codesOf(await broker.fetch({ a: 2 })), [1]);
+    assert.deepEqual(countsOf(await broker.fetch({ a: 2 })), [1]);
+  },
+);
+
+testBroker(
+  "Fetch accepts a different offset in a recreated topic",
+  async (broker) => {
+    const { logs } = broker.service;
+    await broker.settled(logs.delete(createTestCall(), { name: "a" }));
+    assert.deepEqual(codesOf(await broker.fetch({ a: 2 })), [3]);
+    await broker.create("a");
+    await broker.produce("a", batchOf(["x", "y", "z"]));
+    assert.deepEqual(countsOf(await broker.fetch({ a: 1 })), [2]);
+    assert.deepEqual(countsOf(await broker.fetch({ a: 2 })), [1]);
+  },
+);
+
+testBroker(
+  "Fetch continues in a topic that was renamed and renamed back",
+  async (broker) => {
+    const rename = (name: string, newName: string) =>
+      broker.settled(
+        broker.service.logs.rename(createTestCall(), { name, newName }),
+      );
+    await broker.produce("b", batchOf(["x", "y", "z"]));
+    await rename("b", "c");
+    assert.deepEqual(codesOf(await broker.fetch({ b: 2 })), [3]);
+    await rename("c", "b");
+    assert.deepEqual(countsOf(await broker.fetch({ b: 2 })), [1]);
+  },
+);
+
 testBroker("DeleteRecords trims a partition and is audited", async (broker) => {
   await broker.produce("a", batchOf(["x", "y", "z"]));
   const trim = async (offset: number) => {

@@ -34,7 +34,7 @@ export interface WireProtocol {
   readonly session: OutputState;
   /** Processes bytes from the peer. Never throws on invalid input. */
   receive(chunk: Uint8Array, nowMs: number): void;
-  /** Removes and returns the buffers to write. The result may be empty. */
+  /** Removes and returns the next buffers to write. The result may be empty. */
   takeOutput(): readonly Uint8Array[];
   /** The memory that the queued output holds, if that exceeds `queuedBytes`. */
   readonly heldBytes?: number;

@@ -5,8 +5,11 @@
 import process from "node:process";
 import type { MemoryBudget } from "../../transport/memory_budget.ts";
 
-/** The smallest grant. Clients that do not read cannot stop the others. */
-const GRANT_BYTES_MIN = 64 * 1024;
+/**
+ * The smallest grant, which keeps clients that do not read from stopping the
+ * others. A thousand such grants fit in the other half of the server's budget.
+ */
+const GRANT_BYTES_MIN = 32 * 1024;
 /** The fraction of the free memory that one response may take. */
 const GRANT_FRACTION = 1 / 4;
 

@@ -24,6 +24,12 @@ const MESSAGE_OVERHEAD_BYTES = 4 * 1024;
  * client that disconnects while its request waits.
  */
 const READ_AHEAD_BYTES = 64 * 1024;
+/**
+ * The size at which `takeOutput` stops adding chunks. The runtime copies and
+ * encrypts what a socket is given, which multiplies the memory of a response
+ * that the client does not read.
+ */
+export const WRITE_BYTES_TARGET = 256 * 1024;
 /** How long a client has to read the last responses of a closing connection. */
 const LINGER_MS = 1_000;
 
@@ -130,10 +136,15 @@ export class ServerConnection implements WireProtocol, OutputState {
   }
 
   takeOutput(): readonly Uint8Array[] {
-    const output = this.#output;
-    if (output.length === 0) return output;
-    this.#output = [];
-    this.#outputBytes = this.#outputOverheadBytes = 0;
+    if (this.#output.length === 0) return [];
+    let count = 0;
+    let bytes = 0;
+    while (count < this.#output.length && bytes < WRITE_BYTES_TARGET) {
+      bytes += this.#output[count++]!.length;
+    }
+    const output = this.#output.splice(0, count);
+    this.#outputBytes -= bytes;
+    if (this.#output.length === 0) this.#outputOverheadBytes = 0;
     this.#lastActiveMs = this.#options.clock.monotonicMs();
     // The caller must write this output before any later one.
     if (this.#frames.bufferedBytes > 0) queueMicrotask(() => this.#advance());

@@ -7,14 +7,14 @@ const MIB = 1024 * 1024;
 Deno.test("reserve() keeps simultaneous unread responses within the budget", async () => {
   const budget = { maxBytes: 64 * MIB, heldBytes: 0 };
   const memory = new ResponseMemory(budget);
-  const grants = await Promise.all(Array.from({ length: 300 }, async () => {
+  const grants = await Promise.all(Array.from({ length: 1_000 }, async () => {
     const { bytes, release } = await memory.reserve(8 * MIB);
     release();
     queueMicrotask(() => budget.heldBytes += bytes);
     return bytes;
   }));
   assert.equal(grants[0], 8 * MIB);
-  assert.equal(grants.at(-1), 64 * 1024);
+  assert.equal(grants.at(-1), 32 * 1024);
   assert.ok(budget.heldBytes < budget.maxBytes);
 });
 

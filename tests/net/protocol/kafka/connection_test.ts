@@ -7,6 +7,7 @@ import {
   IN_FLIGHT_BYTES_MAX,
   type Response,
   ServerConnection,
+  WRITE_BYTES_TARGET,
 } from "../../../../net/protocol/kafka/connection.ts";
 import { encodeFrame } from "../../../../net/protocol/kafka/frame.ts";
 import { MemoryBudget } from "../../../../net/transport/memory_budget.ts";
@@ -130,6 +131,23 @@ Deno.test("ServerConnection starts no request while too many responses are unsen
   fixture.connection.takeOutput();
   await settle();
   assert.equal(fixture.order, "XY");
+});
+
+Deno.test("takeOutput() returns a large response in parts, and counts the rest as queued", async () => {
+  const { connection, started } = new Fixture();
+  connection.receive(concatBytes(encodeFrame([Uint8Array.of(0x58)])), 0);
+  const chunks = [1, 2, 3].map((n) =>
+    new Uint8Array(WRITE_BYTES_TARGET).fill(n)
+  );
+  started.get("X")!.resolve(chunks);
+  await settle();
+  const parts = [concatBytes(connection.takeOutput())];
+  assert.equal(connection.queuedBytes, 2 * WRITE_BYTES_TARGET);
+  while (connection.queuedBytes > 0) {
+    parts.push(concatBytes(connection.takeOutput()));
+  }
+  assert.equal(parts.length, 3);
+  assert.deepEqual(concatBytes(parts), concatBytes(encodeFrame(chunks)));
 });
 
 Deno.test("ServerConnection stops pipelining when the shared budget is half used", async () => {

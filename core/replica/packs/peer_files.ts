@@ -9,8 +9,6 @@ import type { Pack } from "../../pack/manifest.ts";
 import { isPackName } from "../../pack/names.ts";
 import type { Pause } from "../../pack/run.ts";
 import type { NodeId } from "../../raft/configuration.ts";
-import { getElectionTimeoutMs } from "../election_timeout.ts";
-import { stoppingError } from "../errors.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
 import {
   encodeRepairMessage,
@@ -18,17 +16,14 @@ import {
   type FileResponse,
 } from "../repair/messages.ts";
 import type { ReplicaOptions } from "../types.ts";
+import { type Chunk, ChunkRequests } from "./chunk_requests.ts";
 import type { ManifestStore } from "./manifest_store.ts";
 import type { PackStorage } from "./pack_storage.ts";
 
 /** The number of chunks of one pack that are requested at a time. */
 const CHUNKS_IN_FLIGHT = 4;
-/** The factor by which each attempt's timeout grows from one election timeout. */
-const TIMEOUT_GROWTH = 4;
-/** The number of times that a request is sent to a peer that does not respond. */
-const ATTEMPTS_MAX = 3;
-/** The number of probes that a peer other than the leader may leave unanswered. */
-const PROBES_MAX = 2;
+/** The number of pings that a peer other than the leader may leave unanswered. */
+const PINGS_MAX = 2;
 /** Maximum number of peers' requests that are being served. Others are dropped. */
 const SERVING_MAX = 32;
 /** Maximum size of a chunk that a peer may request. */
@@ -47,18 +42,10 @@ export interface PeerFilesParts {
 
 const DEAD = "has deleted all its records";
 
-type Chunk = Pick<FileRequest, "name" | "position" | "length">;
-
 /** Requests files from peers, and serves their requests. */
 export class PeerFiles {
   readonly #parts: PeerFilesParts;
-  /** The requests in flight, by ID. */
-  readonly #requests = new Map<number, {
-    readonly peer: NodeId;
-    readonly settle: (response: FileResponse | undefined) => void;
-  }>();
-  /** The last request ID. It starts at random, so that a restart repeats none. */
-  #lastId: number | undefined;
+  readonly #requests: ChunkRequests;
   #servingCount = 0;
   /** The peer that supplied the last file. It is tried first. */
   #preferredPeer: NodeId | undefined;
@@ -66,6 +53,7 @@ export class PeerFiles {
 
   constructor(parts: PeerFilesParts) {
     this.#parts = parts;
+    this.#requests = new ChunkRequests(parts.options);
   }
 
   /** Fetches an encoded manifest. Rejects with `unavailable` if no peer has it. */
@@ -161,16 +149,13 @@ export class PeerFiles {
   }
 
   /**
-   * Throws unless a peer responds promptly to a tiny request. The timeouts of a
-   * transfer allow for a slow link, and are too long for a peer that is down: a
+   * Throws unless a peer responds promptly to a tiny request. The deadline of a
+   * transfer allows for a slow link, and is too long for a peer that is down: a
    * follower cannot catch up until it has the files.
    */
   async #probe(peer: NodeId, name: string): Promise<void> {
-    const timeoutMs = getElectionTimeoutMs(this.#parts.options);
-    for (let attempt = 0; attempt < PROBES_MAX; attempt++) {
-      if (this.#isStopped) throw stoppingError();
-      const chunk = { name, position: 0, length: 1 };
-      if (await this.#request(peer, chunk, timeoutMs) !== undefined) return;
+    for (let attempt = 0; attempt < PINGS_MAX; attempt++) {
+      if (await this.#requests.ping(peer, { name, position: 0 })) return;
     }
     throw new PeerError("does not respond");
   }
@@ -181,52 +166,17 @@ export class PeerFiles {
 
   async #fetch(peer: NodeId, chunk: Chunk): Promise<Uint8Array> {
     const wasLeader = peer === this.#leaderId;
-    const timeoutMs = getElectionTimeoutMs(this.#parts.options);
-    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-      if (this.#isStopped) throw stoppingError();
-      const response = await this.#request(
-        peer,
-        chunk,
-        timeoutMs * TIMEOUT_GROWTH ** attempt,
-      );
-      if (response?.state === "found") return response.bytes;
-      if (response?.state === "dead") throw new PeerError(DEAD);
-      if (response !== undefined) throw new PeerError("does not have it");
-      if (wasLeader && peer !== this.#leaderId) break;
-    }
-    throw new PeerError("does not respond");
-  }
-
-  /** Sends one request. Resolves to undefined after the timeout. */
-  #request(
-    peer: NodeId,
-    chunk: Chunk,
-    timeoutMs: number,
-  ): Promise<FileResponse | undefined> {
-    const { network, nodeId, group, scheduler, random } = this.#parts.options;
-    const id = this.#lastId = (this.#lastId ?? random.nextU32()) + 1;
-    return new Promise((resolve) => {
-      const settle = (response: FileResponse | undefined): void => {
-        cancel();
-        this.#requests.delete(id);
-        resolve(response);
-      };
-      const cancel = scheduler.after(timeoutMs, () => settle(undefined));
-      this.#requests.set(id, { peer, settle });
-      const envelope = { group, from: nodeId, to: peer, id };
-      network.sendRepair(
-        peer,
-        encodeRepairMessage({ kind: "file_request", ...envelope, ...chunk }),
-      );
-    });
+    const shouldWait = () => !wasLeader || peer === this.#leaderId;
+    const response = await this.#requests.request(peer, chunk, shouldWait);
+    if (response === undefined) throw new PeerError("does not respond");
+    if (response.state === "found") return response.bytes;
+    throw new PeerError(response.state === "dead" ? DEAD : "does not have it");
   }
 
   /** Handles a request or response from a peer. */
   receive(message: FileRequest | FileResponse): void {
     if (message.kind === "file_response") {
-      const request = this.#requests.get(message.id);
-      if (request?.peer === message.from) request.settle(message);
-      return;
+      return this.#requests.receive(message);
     }
     if (this.#servingCount >= SERVING_MAX) return;
     this.#servingCount += 1;
@@ -271,7 +221,7 @@ export class PeerFiles {
   /** Fails the requests in flight. */
   stop(): void {
     this.#isStopped = true;
-    for (const { settle } of [...this.#requests.values()]) settle(undefined);
+    this.#requests.stop();
   }
 }
 

@@ -4,6 +4,12 @@ import type { Regression } from "../world/command.ts";
 /** The seeds, each with a description of its bug. */
 export const NODE_REGRESSIONS: readonly Regression[] = [
   {
+    seed: 1197434408,
+    storage: "local",
+    keepsColdReads: true,
+    bug: "three lost chunk requests kept a follower from catching up for 10 s",
+  },
+  {
     seed: 807732224,
     storage: "archive",
     keepsColdReads: true,

@@ -262,6 +262,9 @@ export class GossipPart implements Part {
     } else if (tick % intervalsPerSeedRound === 0) {
       this.#contactSeeds(node, options.joinSeeds);
     }
+    // Live seeds are not contacted, but may have rejected this node's name while
+    // it was reserved for a failed node.
+    if (isWaiting() && tick % intervalsPerSeedRound === 0) node.exchangeState();
     this.#scheduleRejoin(node, tick + 1);
   }
 

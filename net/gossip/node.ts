@@ -171,6 +171,14 @@ export class GossipNode {
   }
 
   /**
+   * Exchanges member lists with a random live member now, instead of at the end
+   * of the push/pull interval.
+   */
+  exchangeState(): void {
+    this.#handleInput((serf, nowMs) => serf.exchangeState(nowMs));
+  }
+
+  /**
    * Leaves the cluster gracefully. Resolves when the departure has been
    * broadcast.
    */

@@ -137,6 +137,11 @@ export class Serf {
     this.#swim.startPushPull(to, { isJoin: true }, nowMs);
   }
 
+  /** Exchanges state with a random live member at the next tick. */
+  exchangeState(nowMs: number): void {
+    this.#swim.advancePushPull(nowMs);
+  }
+
   /** Starts a graceful leave. A `left` event reports its completion. */
   leave(nowMs: number): void {
     this.#context.nowMs = nowMs;

@@ -4,6 +4,13 @@ import type { Regression } from "../world/command.ts";
 /** The seeds, each with a description of its bug. */
 export const NODE_REGRESSIONS: readonly Regression[] = [
   {
+    seed: 1197434257,
+    storage: "local",
+    keepsColdReads: true,
+    bug:
+      "a wiped node that saw all its seeds alive stopped announcing its name",
+  },
+  {
     seed: 1197434408,
     storage: "local",
     keepsColdReads: true,

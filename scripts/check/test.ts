@@ -38,7 +38,7 @@ interface RunScope {
 
 const TEST_SCOPE: RunScope = {
   simulatorRuns: { raft: 100, replica: 50, node: 12, groups: 300 },
-  mutantShards: 4,
+  mutantShards: 8,
   slowShards: 8,
 };
 const SOAK_SCOPE: RunScope = {
@@ -80,7 +80,7 @@ const simulatorResults = compileResult.then(() =>
     createSimulatorStep("groups", simulatorRuns.groups),
     ...createStorageSteps("replica", simulatorRuns.replica),
     ...createStorageSteps("node", simulatorRuns.node),
-  ])
+  ], navigator.hardwareConcurrency)
 );
 const initialResults = [...await runPreCommitChecks(), await compileResult];
 const slowTests = takeShard(listTests("slow"), {

@@ -50,8 +50,12 @@ async function pack(options: ClientOptions): Promise<void> {
     (client) => client.storage.erase(),
   );
   const statusLine = new StatusLine();
-  const snapshot = await waitForErasure(options, erasureIndex, statusLine)
-    .finally(() => statusLine.clear());
+  const snapshot = await waitForErasure({
+    erasureIndex,
+    timeoutMs: options.timeoutMs,
+    takeSnapshot: createSnapshotSource(options),
+    statusLine,
+  }).finally(() => statusLine.clear());
   const storage = findClusterStorage(snapshot)!;
   const pending = listPendingNodes(snapshot, erasureIndex);
   if (options.json) {
@@ -77,24 +81,35 @@ async function pack(options: ClientOptions): Promise<void> {
   printNotice(
     `not erased on ${
       pending.join(", ")
-    }: a node that is away erases its records when it returns`,
+    }: an unreachable node erases its records when it reconnects`,
   );
   throw new ExitError(EXIT.needsAttention);
 }
 
+/** The arguments of `waitForErasure`. */
+export interface ErasureWait {
+  readonly erasureIndex: number;
+  readonly timeoutMs: number;
+  /** Returns a snapshot of the cluster, or the error if no agent responds. */
+  readonly takeSnapshot: () => Promise<ClusterSnapshot | ProglogError>;
+  readonly statusLine: Pick<StatusLine, "show">;
+}
+
 /**
- * Polls the cluster until the leader reports the erasure as complete. Throws if
- * an error blocks it for longer than the timeout.
+ * Polls the cluster until all reachable nodes report the erasure as complete.
+ * Throws if an error blocks it for longer than the timeout.
+ *
+ * The leader finishes after the followers that it hears from. A follower can still
+ * be pending then, because its status was read earlier or because it is cut off
+ * from the leader. The timeout limits the wait for it.
  */
-async function waitForErasure(
-  initialOptions: ClientOptions,
-  erasureIndex: number,
-  statusLine: StatusLine,
+export async function waitForErasure(
+  { erasureIndex, timeoutMs, takeSnapshot, statusLine }: ErasureWait,
 ): Promise<ClusterSnapshot> {
-  let options = initialOptions;
   let unblockedAtMs = performance.now();
+  let leaderDoneAtMs: number | undefined;
   const reportBlocker = (blocker: string): void => {
-    if (performance.now() - unblockedAtMs > options.timeoutMs) {
+    if (performance.now() - unblockedAtMs > timeoutMs) {
       throw new ProglogError(
         "unavailable",
         `Cannot complete the erasure, which continues in the background: ${blocker}`,
@@ -105,15 +120,22 @@ async function waitForErasure(
   };
   for (let delayMs = POLL_INTERVAL_MIN_MS;; delayMs *= 1.5) {
     await pause(Math.min(delayMs, POLL_INTERVAL_MAX_MS));
-    const snapshot = await tryTakeSnapshot(options);
+    const snapshot = await takeSnapshot();
     if (snapshot instanceof ProglogError) {
       reportBlocker(snapshot.message);
       continue;
     }
-    options = withNodeAddresses(initialOptions, snapshot);
     const pending = listPendingNodes(snapshot, erasureIndex);
-    const { leader } = snapshot;
-    if (leader !== undefined && !pending.includes(leader)) return snapshot;
+    const { leader, nodes } = snapshot;
+    if (leader !== undefined && !pending.includes(leader)) {
+      leaderDoneAtMs ??= performance.now();
+      const isAwaited = nodes.some(({ name, status }) =>
+        status !== undefined && pending.includes(name)
+      );
+      const isLate = performance.now() - leaderDoneAtMs > timeoutMs;
+      if (!isAwaited || isLate) return snapshot;
+      continue;
+    }
     const blocker = findBlocker(snapshot);
     if (blocker === undefined) {
       unblockedAtMs = performance.now();
@@ -122,17 +144,22 @@ async function waitForErasure(
   }
 }
 
-/** Returns a snapshot of the cluster, or the error if no agent responds. */
-async function tryTakeSnapshot(
-  options: ClientOptions,
-): Promise<ClusterSnapshot | ProglogError> {
-  try {
-    return await takeClusterSnapshot(options);
-  } catch (error) {
-    if (isProglogError(error, "unavailable")) return error;
-    if (isProglogError(error, "deadline_exceeded")) return error;
-    throw error;
-  }
+/** Returns a function that takes snapshots through any node of the previous one. */
+function createSnapshotSource(
+  initialOptions: ClientOptions,
+): ErasureWait["takeSnapshot"] {
+  let options = initialOptions;
+  return async () => {
+    try {
+      const snapshot = await takeClusterSnapshot(options);
+      options = withNodeAddresses(initialOptions, snapshot);
+      return snapshot;
+    } catch (error) {
+      if (isProglogError(error, "unavailable")) return error;
+      if (isProglogError(error, "deadline_exceeded")) return error;
+      throw error;
+    }
+  };
 }
 
 /** Returns the names of the members that have not reported the erasure as complete. */

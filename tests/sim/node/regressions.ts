@@ -4,6 +4,13 @@ import type { Regression } from "../world/command.ts";
 /** The seeds, each with a description of its bug. */
 export const NODE_REGRESSIONS: readonly Regression[] = [
   {
+    seed: 1619133939,
+    storage: "local",
+    keepsColdReads: true,
+    bug:
+      "a leader withheld a snapshot forever from a follower that needed none",
+  },
+  {
     seed: 1197434257,
     storage: "local",
     keepsColdReads: true,

@@ -181,6 +181,7 @@ function addMember(state: SwimState, alive: Alive): void {
     incarnation: 0,
     status: "dead",
     statusChangedAtMs: state.nowMs,
+    deadSinceMs: Number.POSITIVE_INFINITY,
     conflictNotifiedAtMs: Number.NEGATIVE_INFINITY,
   };
   state.members.add(member);
@@ -281,6 +282,11 @@ function setStatus(
   if (member.status === status) return;
   member.status = status;
   member.statusChangedAtMs = state.nowMs;
+  // A suspicion may concern a new owner of the name, so it keeps this time.
+  if (status === "alive") member.deadSinceMs = Number.POSITIVE_INFINITY;
+  if (status === "dead") {
+    member.deadSinceMs = Math.min(member.deadSinceMs, state.nowMs);
+  }
 }
 
 function claimedStatus(claim: Accusation): NodeStatus {

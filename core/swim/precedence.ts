@@ -36,9 +36,9 @@ export function isGone(status: NodeStatus): boolean {
   return status === "dead" || status === "left";
 }
 
-/** The winning claim about a member, and when its status last changed. */
+/** The winning claim about a member, and when it was declared dead. */
 export interface KnownMember extends Claim {
-  readonly statusChangedAtMs: number;
+  readonly deadSinceMs: number;
 }
 
 /**
@@ -51,7 +51,7 @@ export function resolveTakeover(
   options: { nowMs: number; reclaimMs: number },
 ): "move" | "conflict" {
   if (known.status === "left") return "move";
-  const goneForMs = options.nowMs - known.statusChangedAtMs;
+  const goneForMs = options.nowMs - known.deadSinceMs;
   return known.status === "dead" && goneForMs >= options.reclaimMs
     ? "move"
     : "conflict";

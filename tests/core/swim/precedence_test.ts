@@ -55,7 +55,7 @@ const MOVES = [
 
 for (const { status, goneForMs, verdict } of MOVES) {
   Deno.test(`resolveTakeover() returns "${verdict}" for a member that has been ${status} for ${goneForMs} ms`, () => {
-    const known = { status, incarnation: 1, statusChangedAtMs: 0 };
+    const known = { status, incarnation: 1, deadSinceMs: 0 };
     const options = { nowMs: goneForMs, reclaimMs: 30_000 };
     assert.equal(resolveTakeover(known, options), verdict);
   });

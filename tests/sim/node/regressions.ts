@@ -4,6 +4,12 @@ import type { Regression } from "../world/command.ts";
 /** The seeds, each with a description of its bug. */
 export const NODE_REGRESSIONS: readonly Regression[] = [
   {
+    seed: 1619134060,
+    storage: "local",
+    keepsColdReads: true,
+    bug: "a suspicion of a new node restarted the reservation of its name",
+  },
+  {
     seed: 1619133939,
     storage: "local",
     keepsColdReads: true,

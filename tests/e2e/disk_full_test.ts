@@ -43,7 +43,9 @@ async function fillAndFree(workspace: Workspace, disk: string): Promise<void> {
     );
   assert.equal((await run(["produce", "before"])).code, 0);
 
-  // Packing must not make room by compressing the records.
+  // The pin prevents packing, which would free some space at an arbitrary time.
+  const pin = await run(["feature-level", "pin"]);
+  assert.equal(pin.code, 0, pin.stderr);
   const lines = Array.from(
     { length: 5_000 },
     (_, n) => randomText(`${n}`, 999),

@@ -6,16 +6,10 @@ import { isProglogError, ProglogError } from "../errors.ts";
 import { formatIsoTime } from "../iso_time.ts";
 import type { Entry } from "../log/entry.ts";
 import type { Pack } from "../pack/manifest.ts";
-import {
-  decodeManifest,
-  type EncodedManifest,
-} from "../pack/manifest_codec.ts";
-import { type Home, manifestKey } from "../pack/names.ts";
-import type { Pause } from "../pack/run.ts";
+import type { Home } from "../pack/names.ts";
 import {
   type ArchiveReader,
   type Catalog,
-  type ClusterArchive,
   describeRanges,
   listNamed,
 } from "./catalog.ts";
@@ -86,22 +80,6 @@ export function notRestorableError(
 /** Reports whether an error means that an object is missing or damaged. */
 export function isObjectError(error: unknown): error is ProglogError {
   return isProglogError(error, "not_found") || isProglogError(error, "corrupt");
-}
-
-/** Reads the manifest with this name under a cluster's prefix. */
-export async function readManifest(
-  { store, clusterId: home }: ClusterArchive,
-  name: string,
-  pause: Pause,
-): Promise<EncodedManifest> {
-  const source = manifestKey({ home, name });
-  const bytes = await store.get(source);
-  const manifest = await decodeManifest(bytes, { source, pause });
-  if (manifest.name === name) return { manifest, bytes };
-  throw new ProglogError(
-    "corrupt",
-    `Cannot read ${source}: it holds manifest ${manifest.name}`,
-  );
 }
 
 /** The sizes of the packs in an archive. Each cluster's prefix is listed once. */

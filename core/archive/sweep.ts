@@ -17,10 +17,10 @@
 import { ProglogError } from "../errors.ts";
 import type { Term } from "../ids.ts";
 import type { ObjectStore } from "../object_store.ts";
-import { decodeManifest } from "../pack/manifest_codec.ts";
 import { getNameTerm, manifestKey, packKey } from "../pack/names.ts";
 import type { Pause } from "../pack/run.ts";
 import { Catalog, hasManifest, listNamed } from "./catalog.ts";
+import { readManifest } from "./manifests.ts";
 import type { RestorePoint } from "./objects.ts";
 
 /** Maximum number of deletions in flight. */
@@ -107,9 +107,8 @@ export class Sweeper {
     const home = this.#clusterId;
     for (const name of names) {
       if (this.#readManifests.has(name)) continue;
-      const source = manifestKey({ home, name });
-      const bytes = await store.get(source);
-      const { packs } = await decodeManifest(bytes, { source, pause });
+      const archive = { store, clusterId: home };
+      const { packs } = (await readManifest(archive, name, pause)).manifest;
       for (const pack of packs.values()) {
         const isLatest = name > (this.#listedBy.get(pack.name) ?? "");
         if (pack.home === home && isLatest) this.#listedBy.set(pack.name, name);

@@ -20,7 +20,8 @@ import {
   type ListedObject,
   type RestorePoint,
 } from "./objects.ts";
-import { isObjectError, PackListing, readManifest } from "./restore_plan.ts";
+import { readManifest } from "./manifests.ts";
+import { isObjectError, PackListing } from "./restore_plan.ts";
 import type {
   ArchiveProblem,
   ArchiveReport,

@@ -44,6 +44,9 @@ export const FEATURES = {
     name: "consumer groups",
     section: CONSUMER_GROUPS,
   },
+  archiveFork: { level: 6, version: "0.6.0", name: "a new archive prefix" },
+  manifestParts: { level: 6, version: "0.6.0", name: "manifests with parts" },
+  lostPacks: { level: 6, version: "0.6.0", name: "the acceptance of a loss" },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 /** The highest level that this version supports. */

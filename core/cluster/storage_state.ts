@@ -8,9 +8,11 @@
  *   3 publish     name | home | index
  *   4 erase
  *   5 relocate    url | endpoint | region
+ *   6 fork        cluster ID | prefix
  *
  *   state         the fields of commands 1 to 3 | erasure index | erasure time |
- *                 deleted logs | deleted offsets | reset index
+ *                 deleted logs | deleted offsets | reset index |
+ *                 the fields of command 6, if there has been one
  *
  * Numbers are varints, and strings have a one-byte length. A duration is 0 if it
  * is not set, and n + 1 for n milliseconds.
@@ -72,6 +74,15 @@ export interface Erasure {
   readonly mark: DeletionMark;
 }
 
+/**
+ * A prefix that replaces a cluster's ID in the archive. It does not apply to a
+ * cluster that is restored or recovered from that one, which has its own ID.
+ */
+export interface Fork {
+  readonly clusterId: string;
+  readonly prefix: string;
+}
+
 /** A command for the storage section. */
 export type StorageCommand =
   | { readonly kind: "configure"; readonly change: Partial<StorageSettings> }
@@ -79,9 +90,18 @@ export type StorageCommand =
   | { readonly kind: "publish"; readonly manifest: ManifestReference }
   /** Replaces the address with that of a copy. Only a restore writes it. */
   | { readonly kind: "relocate"; readonly address: ArchiveAddress }
-  | { readonly kind: "erase" };
+  | { readonly kind: "erase" }
+  /** It needs the level of `FEATURES.archiveFork`. */
+  | { readonly kind: "fork"; readonly fork: Fork };
 
-const KINDS = ["configure", "archive", "publish", "erase", "relocate"] as const;
+const KINDS = [
+  "configure",
+  "archive",
+  "publish",
+  "erase",
+  "relocate",
+  "fork",
+] as const;
 const NO_ARCHIVE: ArchiveAddress = { url: "", endpoint: "", region: "" };
 const NO_MANIFEST: ManifestReference = {
   name: "",
@@ -102,6 +122,7 @@ export class StorageState implements ReplicatedState {
   #published = NO_MANIFEST;
   #erasure = NO_ERASURE;
   #resetIndex = logIndex(0);
+  #fork: Fork | undefined;
 
   constructor(logs: Logs) {
     this.#logs = logs;
@@ -115,6 +136,11 @@ export class StorageState implements ReplicatedState {
   /** The address of the archive, or undefined if packs stay on the nodes. */
   get archive(): ArchiveAddress | undefined {
     return this.#archive.url === "" ? undefined : this.#archive;
+  }
+
+  /** Returns the prefix below which the cluster with this ID writes to the archive. */
+  getPrefix(clusterId: string): string {
+    return this.#fork?.clusterId === clusterId ? this.#fork.prefix : clusterId;
   }
 
   /** The last published manifest. Its name is "" if there is none. */
@@ -176,6 +202,9 @@ export class StorageState implements ReplicatedState {
         this.#erasure = { index, timeMs, mark: this.#logs.deletionMark };
         return undefined;
       }
+      case "fork":
+        this.#fork = command.fork;
+        return undefined;
       default:
         return unreachable(command);
     }
@@ -209,6 +238,7 @@ export class StorageState implements ReplicatedState {
     writer.varint(mark.logCount);
     writer.varint(mark.offsetSum);
     writer.varint(this.#resetIndex);
+    if (this.#fork !== undefined) writeFork(writer, this.#fork);
     const bytes = writer.finish();
     return bytes.every((byte) => byte === 0) ? EMPTY_BYTES : bytes.slice();
   }
@@ -220,6 +250,7 @@ export class StorageState implements ReplicatedState {
     this.#published = NO_MANIFEST;
     this.#erasure = NO_ERASURE;
     this.#resetIndex = logIndex(0);
+    this.#fork = undefined;
     if (bytes.length === 0) return;
     const reader = new ByteReader(bytes, "the storage state of a group");
     this.#settings = readSettings(reader);
@@ -231,6 +262,7 @@ export class StorageState implements ReplicatedState {
       mark: { logCount: reader.varint(), offsetSum: reader.varint() },
     };
     this.#resetIndex = logIndex(reader.varint());
+    if (!reader.isAtEnd) this.#fork = readFork(reader);
     reader.end();
   }
 }
@@ -242,6 +274,7 @@ export function encodeStorageCommand(command: StorageCommand): Command {
   if (command.kind === "configure") writeSettings(writer, command.change);
   if ("address" in command) writeAddress(writer, command.address);
   if (command.kind === "publish") writeReference(writer, command.manifest);
+  if (command.kind === "fork") writeFork(writer, command.fork);
   return { section: STORAGE, bytes: writer.finish() };
 }
 
@@ -254,6 +287,8 @@ function decodeCommand(bytes: Uint8Array): StorageCommand {
     ? { kind, address: readAddress(reader) }
     : kind === "publish"
     ? { kind, manifest: readReference(reader) }
+    : kind === "fork"
+    ? { kind, fork: readFork(reader) }
     : { kind };
   reader.end();
   return command;
@@ -292,4 +327,13 @@ function writeReference(writer: ByteWriter, manifest: ManifestReference): void {
 function readReference(reader: ByteReader): ManifestReference {
   const [name, home] = [reader.text(), reader.text()];
   return { name, home, index: logIndex(reader.varint()) };
+}
+
+function writeFork(writer: ByteWriter, fork: Fork): void {
+  writer.text(fork.clusterId);
+  writer.text(fork.prefix);
+}
+
+function readFork(reader: ByteReader): Fork {
+  return { clusterId: reader.text(), prefix: reader.text() };
 }

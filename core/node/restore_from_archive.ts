@@ -8,6 +8,7 @@
  * recognizes it and starts again.
  */
 import { Catalog, type ClusterArchive } from "../archive/catalog.ts";
+import { readManifest } from "../archive/manifests.ts";
 import { decodeRestorePoint, decodeTail } from "../archive/objects.ts";
 import {
   downloadTails,
@@ -15,7 +16,6 @@ import {
   notRestorableError,
   PackListing,
   planRestore,
-  readManifest,
   type RestorePlan,
 } from "../archive/restore_plan.ts";
 import type { ArchiveProgress } from "../archive/types.ts";

@@ -21,6 +21,7 @@ import type { RepairMessage } from "./repair/messages.ts";
 import { notLeaderError, replicaFailedError, stoppingError } from "./errors.ts";
 import { ArchiveManager } from "./archive/archive_manager.ts";
 import { bootstrap } from "./bootstrap.ts";
+import { ExpiryClock } from "./expiry_clock.ts";
 import { FeatureGate } from "./feature_gate.ts";
 import { Fence, type FenceReason } from "./fence.ts";
 import { TransferBeforeStop } from "./transfer_before_stop.ts";
@@ -89,6 +90,8 @@ export class Replica {
   };
   /** Raises and pins the feature level on the leader. */
   readonly featureGate: FeatureGate;
+  /** The clock for every decision to delete or expire something. */
+  readonly expiryClock: ExpiryClock;
   readonly #options: ReplicaOptions;
   readonly #recovered: Recovered;
   readonly #fence = new Fence();
@@ -186,8 +189,10 @@ export class Replica {
     const repair = this.#repair = new Repair(parts);
     const checkpoints = new Checkpoints({ ...parts, repair });
     this.#checkpoints = checkpoints;
+    const expiryClock = this.expiryClock = new ExpiryClock(parts);
     const taskParts = {
       ...parts,
+      expiryClock,
       repair,
       checkpoints,
       proposals: requests.proposals,
@@ -197,18 +202,19 @@ export class Replica {
       fence,
     });
     const reclaimer = this.#reclaimer = new SegmentReclaimer(taskParts);
+    const archive = this.#archive = new ArchiveManager({
+      ...parts,
+      confirmLeadership: (signal) => this.readBarrier("leader", signal),
+    });
     this.#packs = new PackManager({
       ...taskParts,
       featureGate,
       reclaimer,
       reader,
+      archive,
     });
     loop.addTurnListener(() => this.#packs.pollIfChanged());
-    this.#archive = new ArchiveManager({
-      ...parts,
-      confirmLeadership: (signal) => this.readBarrier("leader", signal),
-    });
-    loop.addTurnListener(() => this.#archive.poll());
+    loop.addTurnListener(() => archive.poll());
     const retention = new Retention({ ...taskParts, reader, reclaimer });
     this.#retention = retention;
     const worker = new ReadyWorker({ ...parts, requests, reader, retention });

@@ -17,14 +17,13 @@ import {
 } from "../cluster/retention.ts";
 import type { Sections } from "../cluster/sections.ts";
 import { type Cold, isCold, whenWarm } from "../cold_read.ts";
-import type { Clock } from "../env.ts";
 import { isProglogError, ProglogError } from "../errors.ts";
 import { type LogId, logIndex, type Offset, offset } from "../ids.ts";
-import { AgeClock, type ClockReading } from "../log/age_clock.ts";
 import type { Log } from "../log/log.ts";
 import type { ReadRequest } from "../log/record_run.ts";
 import { TimeSlicer } from "../time_slicer.ts";
 import { isDamageError, notLeaderError, stoppingError } from "./errors.ts";
+import type { ExpiryClock } from "./expiry_clock.ts";
 import type { ReplicaLoop } from "./loop/replica_loop.ts";
 import type { MissingRecords } from "./missing_records.ts";
 import type { ManifestStore } from "./packs/manifest_store.ts";
@@ -57,6 +56,7 @@ export interface RetentionParts {
   readonly missing: MissingRecords;
   readonly manifests: ManifestStore;
   readonly reclaimer: SegmentReclaimer;
+  readonly expiryClock: ExpiryClock;
   readonly onFailure: (cause: unknown) => void;
 }
 
@@ -72,12 +72,6 @@ export class Retention {
   readonly #slicer: TimeSlicer;
   readonly #limits: RetentionLimits;
   #cancelCheck: (() => void) | undefined;
-  /**
-   * The clock used to compute record ages, which ignores sudden jumps of the
-   * system clock. It is created when this node becomes leader, or at the first
-   * check.
-   */
-  #ageClock: AgeClock | undefined;
   /** The monotonic time of the last age check of each log. */
   readonly #lastAgeCheckMs = new Map<LogId, number>();
   /** The monotonic time at which the current check started. */
@@ -102,13 +96,9 @@ export class Retention {
     });
   }
 
-  /**
-   * Recreates the age clock when this node becomes leader. This must happen
-   * before the node appends records, whose timestamps would make a wrong system
-   * time look correct.
-   */
+  /** Restarts the expiry clock. It must be called before a new leader appends. */
   handleLeadershipGain(): void {
-    this.#ageClock = this.#createAgeClock();
+    this.#parts.expiryClock.restart();
   }
 
   /** Cancels the periodic checks. */
@@ -152,7 +142,8 @@ export class Retention {
   }
 
   async #check(): Promise<void> {
-    this.#updateAgeClock();
+    this.#checkStartedMs = this.#parts.options.clock.monotonicMs();
+    this.#parts.expiryClock.update();
     if (this.#knowsLimits) await this.#applyLimits().catch(ignoreRejection);
     await this.#parts.reclaimer.maintain();
   }
@@ -172,7 +163,7 @@ export class Retention {
   /** Deletes the logs whose lifetime has expired. */
   async #deleteExpiredLogs(isCurrent: (id: LogId) => boolean): Promise<void> {
     const { logs } = this.#parts.sections;
-    const nowMs = this.#getRetentionTimeMs(Infinity);
+    const nowMs = this.#parts.expiryClock.nowMs(Infinity);
     const expiredLogs = [...logs.labeledLogs()].filter((log) =>
       isExpired(log, nowMs)
     );
@@ -252,7 +243,7 @@ export class Retention {
     return offset(
       await computeStartOffset(log, {
         limits,
-        nowMs: this.#getRetentionTimeMs(limits.ageMaxMs),
+        nowMs: this.#parts.expiryClock.nowMs(limits.ageMaxMs),
         cursors,
         queues: sections.queues.listByLog(id),
         records: { offsetAtTime, newest: (bytes) => reader.newest(id, bytes) },
@@ -362,44 +353,6 @@ export class Retention {
     });
     if (!result.ok) throw new ProglogError(result.reason, result.message);
   }
-
-  /**
-   * Creates an age clock anchored at the latest append time, because the system
-   * clock may already be wrong.
-   */
-  #createAgeClock(): AgeClock {
-    const { logs } = this.#parts.sections;
-    return new AgeClock({
-      ageMaxMs: this.#limits.ageMaxMs,
-      newestAppendTimeMs: logs.appendedMs,
-      reading: readClock(this.#parts.options.clock),
-    });
-  }
-
-  /**
-   * Feeds the current time to the age clock, and warns if the system clock has
-   * jumped.
-   */
-  #updateAgeClock(): void {
-    const reading = readClock(this.#parts.options.clock);
-    this.#checkStartedMs = reading.monotonicMs;
-    this.#ageClock ??= this.#createAgeClock();
-    const jumpMs = this.#ageClock.recordReading(reading);
-    if (jumpMs === undefined) return;
-    this.#parts.options.watcher.warn?.(
-      "the clock jumped ahead: retention by age ignores the jump for a day",
-      new Error(`The clock is ${jumpMs} ms ahead of the expected time`),
-    );
-  }
-
-  /**
-   * Returns the wall-clock time against which an age limit of `ageMaxMs` is
-   * evaluated.
-   */
-  #getRetentionTimeMs(ageMaxMs: number): number {
-    this.#ageClock ??= this.#createAgeClock();
-    return this.#ageClock.retentionTimeMs(ageMaxMs);
-  }
 }
 
 /** Ignores the error of a command for a log that was deleted meanwhile. */
@@ -410,10 +363,6 @@ function ignoreDeleted(error: unknown): void {
 /** Ignores an expected failure. The next check retries. */
 function ignoreRejection(error: unknown): void {
   if (!isProglogError(error)) throw error;
-}
-
-function readClock(clock: Clock): ClockReading {
-  return { wallMs: clock.wallMs(), monotonicMs: clock.monotonicMs() };
 }
 
 /** Reports whether the log holds an undamaged copy of the record. */

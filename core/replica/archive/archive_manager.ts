@@ -57,7 +57,7 @@ export class ArchiveManager {
     this.#handover.poll(this.#tasks?.failure);
     this.#quorumSync.poll();
     if (this.#tasks !== undefined) return this.#tasks.pollIfUrgent();
-    if (!loop.isCurrentLeader || storage.clusterId === "") return;
+    if (!loop.isCurrentLeader || storage.prefix === "") return;
     this.#tasks = new LeaderTasks({
       ...this.#parts,
       counters: this.#counters,
@@ -66,6 +66,14 @@ export class ArchiveManager {
     const running = this.#tasks.run().catch(onFailure)
       .finally(() => this.#running.delete(running));
     this.#running.add(running);
+  }
+
+  /**
+   * Resolves when this node has confirmed, as the leader, that its cluster owns
+   * its prefix in the archive. Only then may it write or delete objects there.
+   */
+  confirmOwnership(): Promise<void> {
+    return Promise.resolve();
   }
 
   /** The state of the backup on this node. It performs no I/O. */

@@ -12,6 +12,7 @@
  * 4. An entry is uploaded only after it is durable on a majority of the voters.
  */
 import { Catalog } from "../../archive/catalog.ts";
+import { writeManifest } from "../../archive/manifests.ts";
 import {
   encodeRestorePoint,
   type RestorePoint,
@@ -21,7 +22,8 @@ import {
 } from "../../archive/objects.ts";
 import type { ArchiveCounters } from "../../archive/types.ts";
 import type { LogIndex } from "../../ids.ts";
-import { LOCAL, manifestKey } from "../../pack/names.ts";
+import type { EncodedManifest } from "../../pack/manifest_codec.ts";
+import { LOCAL } from "../../pack/names.ts";
 import type { MissingRecords } from "../missing_records.ts";
 import type { ManifestStore } from "../packs/manifest_store.ts";
 import type { PackStorage } from "../packs/pack_storage.ts";
@@ -63,7 +65,7 @@ export interface BackupParts extends EntrySource {
 interface Draft {
   readonly point: RestorePoint;
   readonly bytes: Uint8Array;
-  readonly manifestBytes: Uint8Array;
+  readonly stored: EncodedManifest;
 }
 
 /** The backup of one leader's term. */
@@ -134,7 +136,7 @@ export class Backup {
   async #list(): Promise<void> {
     const { storage } = this.#parts;
     this.#needsListing = false;
-    const { clusterId } = storage;
+    const { prefix: clusterId } = storage;
     try {
       const store = storage.getArchive();
       const catalog = await Catalog.load({ store, clusterId });
@@ -215,7 +217,7 @@ export class Backup {
     // Later objects are from a leader that has replaced this one.
     if (!this.#mayDraftPoint || this.#catalog.lastIndex > validIndex) return;
     const timeMs = Math.floor(parts.options.clock.wallMs());
-    const { manifest, bytes: manifestBytes } = parts.manifests.stored;
+    const { stored } = parts.manifests;
     const base = parts.snapshots.current;
     let baseIndex: number = base.lastIncluded.index;
     let endIndex = baseIndex;
@@ -234,20 +236,24 @@ export class Backup {
     });
     if (state === undefined || entries === undefined) return undefined;
     const bytes = encodeRestorePoint({ state, entries: entries.bytes });
-    const manifestName = manifest.name;
+    const manifestName = stored.manifest.name;
     const fields = { validIndex, baseIndex, endIndex, timeMs, manifestName };
-    const key = restorePointKey(parts.storage.clusterId, fields);
+    const key = restorePointKey(parts.storage.prefix, fields);
     const point = { ...fields, key, sizeBytes: bytes.length };
-    return { point, bytes, manifestBytes };
+    return { point, bytes, stored };
   }
 
-  async #uploadPoint({ point, bytes, manifestBytes }: Draft): Promise<void> {
+  async #uploadPoint({ point, bytes, stored }: Draft): Promise<void> {
     const { storage, counters, options: { clock } } = this.#parts;
     const { manifestName: name } = point;
     // The published manifest may be local, or under another cluster's prefix.
     if (name !== "" && name !== this.#anchor?.manifestName) {
-      const key = manifestKey({ home: storage.clusterId, name });
-      await this.#put(key, manifestBytes);
+      const store = { put: this.#put.bind(this) };
+      await writeManifest(
+        { store, clusterId: storage.prefix },
+        stored,
+        () => false,
+      );
     }
     // The write may take effect even if it fails, so its indexes must be known.
     this.#needsListing = true;
@@ -309,7 +315,7 @@ export class Backup {
   }
 
   async #uploadTail({ bytes, ...fields }: EncodedEntries): Promise<void> {
-    const key = tailKey(this.#parts.storage.clusterId, fields);
+    const key = tailKey(this.#parts.storage.prefix, fields);
     await this.#put(key, bytes);
     this.#parts.counters.tails += 1;
     const tail = { ...fields, key, sizeBytes: bytes.length };

@@ -117,8 +117,8 @@ export class ArchiveHandover {
   /** Writes, lists and deletes a small object, and reports the result. */
   async #probe(): Promise<void> {
     const { storage, reports, options: { nodeId } } = this.#parts;
-    if (storage.clusterId === "") return;
-    const key = `${storage.clusterId}/probes/${nodeId}`;
+    if (storage.prefix === "") return;
+    const key = `${storage.prefix}/probes/${nodeId}`;
     try {
       const store = storage.getArchive();
       await store.put(key, Uint8Array.of(0));

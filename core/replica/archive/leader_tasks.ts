@@ -81,7 +81,7 @@ export class LeaderTasks {
     const syncOnMajority = (index: LogIndex) => this.#syncOnMajority(index);
     this.#parts = { ...parts, checkLeadership, pause, syncOnMajority };
     this.#backup = new Backup(this.#parts);
-    this.#sweeper = new Sweeper(storage.clusterId, this.term);
+    this.#sweeper = new Sweeper(storage.prefix, this.term);
     this.#caughtUpAtMs = this.#nowMs;
   }
 

@@ -119,16 +119,17 @@ export class PackStorage {
     );
   }
 
-  /** The ID of the cluster, or "" while it is unknown. */
-  get clusterId(): string {
-    return this.#parts.options.packs?.getClusterId() ?? "";
+  /** The cluster's prefix in the archive, or "" while its ID is unknown. */
+  get prefix(): string {
+    const { options: { packs }, sections } = this.#parts;
+    return sections.storage.getPrefix(packs?.getClusterId() ?? "");
   }
 
   /** The home of new packs. */
   get home(): Home {
     return this.#parts.sections.storage.archive === undefined
       ? LOCAL
-      : this.clusterId;
+      : this.prefix;
   }
 
   /** Returns the archive. Throws `unavailable` if this node knows of none yet. */

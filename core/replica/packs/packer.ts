@@ -67,6 +67,7 @@ export interface PackerParts extends AdopterParts {
   readonly missing: MissingRecords;
   readonly featureGate: FeatureGate;
   readonly adopter: Adopter;
+  readonly archive: { confirmOwnership(): Promise<void> };
 }
 
 /** The work of one job. */
@@ -111,9 +112,9 @@ export class Packer {
     const { loop, sections, missing, manifests, storage } = this.#parts;
     const { published, archive } = sections.storage;
     const isOwnArchive = published.home !== LOCAL &&
-      published.home === storage.clusterId;
+      published.home === storage.prefix;
     return loop.isCurrentLeader && !sections.isSuspended && !missing.mayExist &&
-      (archive === undefined || storage.clusterId !== "") &&
+      (archive === undefined || storage.prefix !== "") &&
       (!isOwnArchive || manifests.current.name === published.name);
   }
 
@@ -326,12 +327,15 @@ export class Packer {
       ? storage.home
       : this.#homeOfReplacement;
     await localPacks.removeUnlisted();
+    if (home !== LOCAL) await this.#parts.archive.confirmOwnership();
     const manifest = await this.#build(job, { names, home, pause });
     const bytes = await encodeManifest(manifest, pause);
     await adopter.check(manifest, pause);
     const reference = { name: manifest.name, index: manifest.index, home };
     if (home !== LOCAL) {
       await storage.getArchive().put(manifestKey(reference), bytes);
+      // A share may have been unmounted, or the prefix lost, during the job.
+      await this.#parts.archive.confirmOwnership();
     }
     checkLeadership();
     const result = await this.#parts.featureGate.execute(

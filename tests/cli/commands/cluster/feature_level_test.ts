@@ -59,7 +59,7 @@ Deno.test("feature-level shows, pins and unpins, and status shows the result", (
   withNode(async ({ run, client, lines }) => {
     assert.match(
       (await run("feature-level")).out,
-      /^feature level 1 \(needs 0\.1\.0 or later\), not pinned\n\nNODE +VERSION +SUPPORTS\nonly +[\d.]+ +5\n$/,
+      /^feature level 1 \(needs 0\.1\.0 or later\), not pinned\n\nNODE +VERSION +SUPPORTS\nonly +[\d.]+ +6\n$/,
     );
     assert.equal(
       (await run("feature-level", "pin")).out,
@@ -91,7 +91,7 @@ Deno.test("feature-level shows, pins and unpins, and status shows the result", (
       min_version: "0.2.0",
       pinned_level: null,
     });
-    assert.equal(status.nodes[0].supported_feature_level, 5);
+    assert.equal(status.nodes[0].supported_feature_level, 6);
   }));
 
 Deno.test("an invalid pin is rejected and leaves the pin unchanged", () =>
@@ -108,8 +108,8 @@ Deno.test("an invalid pin is rejected and leaves the pin unchanged", () =>
       /already at level 2/,
     );
     assert.match(
-      (await run("feature-level", "pin", "6")).err,
-      /levels up to 5/,
+      (await run("feature-level", "pin", "7")).err,
+      /levels up to 6/,
     );
     for (const level of [0, 2 ** 32, 1.5, {}]) {
       await assert.rejects(client.pinFeatureLevel(level), /Invalid level/);

@@ -9,7 +9,7 @@ import {
   decodeManifest,
   type EncodedManifest,
 } from "../pack/manifest_codec.ts";
-import { LOCAL, manifestKey, packKey } from "../pack/names.ts";
+import { isArchived, manifestKey, packKey } from "../pack/names.ts";
 import type { Pause } from "../pack/run.ts";
 import type { ClusterArchive } from "./catalog.ts";
 
@@ -96,7 +96,7 @@ export class ReferenceIndex {
     this.#extend({ key, sizeBytes: bytes.length, kind: "manifest" }, manifest);
     for (const pack of manifest.packs.values()) {
       await pause();
-      if (pack.home === LOCAL) continue;
+      if (!isArchived(pack)) continue;
       const { sizeBytes } = pack;
       this.#extend({ key: packKey(pack), sizeBytes, kind: "pack" }, manifest);
     }

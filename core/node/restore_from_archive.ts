@@ -41,10 +41,7 @@ import { packKey } from "../pack/names.ts";
 import { NO_PAUSE } from "../pack/run.ts";
 import { makeConfiguration } from "../raft/configuration.ts";
 import { encodeConfiguration } from "../raft/configuration_codec.ts";
-import {
-  MANIFEST_FILE_NAME,
-  toManifestFile,
-} from "../replica/packs/manifest_store.ts";
+import { createManifestFiles } from "../replica/packs/manifest_store.ts";
 import {
   BASE_FILE_NAME,
   CHECKPOINT_FILE_NAME,
@@ -250,8 +247,7 @@ class ArchiveRestore {
       await saveState(disk, file, { ...state, reason: "trimmed" });
     }
     if (manifest === undefined) return;
-    const path = `${directory}/${MANIFEST_FILE_NAME}`;
-    await replaceFileDurably(disk, path, toManifestFile(manifest.bytes));
+    await createManifestFiles(disk, directory, manifest);
   }
 
   /** Appends the entries of a plan, up to the requested time. */

@@ -13,7 +13,7 @@
 import { assert } from "../assert.ts";
 import { type LogId, type LogIndex, logIndex } from "../ids.ts";
 import type { CompactionProgress } from "./compaction/progress.ts";
-import type { StoredObject } from "./names.ts";
+import { LOCAL, type StoredObject } from "./names.ts";
 import type { OffsetRange, Pause } from "./run.ts";
 
 /** The number of logs that a long loop handles between two pauses. */
@@ -94,6 +94,11 @@ export class Manifest implements ManifestFields {
     this.reliableTimeMs = fields.reliableTimeMs ?? 0;
     this.logs = fields.logs ?? new Map();
     this.packs = fields.packs ?? new Map();
+  }
+
+  /** Whether any pack is on the disks of the nodes. */
+  get hasLocalPacks(): boolean {
+    return this.packs.values().some(({ home }) => home === LOCAL);
   }
 
   /** Returns the extent that covers an offset, if there is one. */

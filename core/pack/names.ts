@@ -3,7 +3,7 @@
  * permanent.
  *
  *   name   TERM-SEQUENCE-RANDOM, with 12, 8 and 8 hexadecimal digits
- *   key    CLUSTER_ID/packs/NAME, CLUSTER_ID/manifests/NAME
+ *   key    PREFIX/packs/NAME, PREFIX/manifests/NAME, PREFIX/parts/NAME
  *
  * Only a leader creates names, and a term has one leader, so names sort in the
  * order of their creation. The random part keeps a name unique even if a node
@@ -13,13 +13,19 @@ import type { Random } from "../env.ts";
 import { type Term, term } from "../ids.ts";
 
 /**
- * The place where a pack or manifest is stored: `LOCAL`, or the ID of the
- * cluster under whose prefix it is in the archive.
+ * The place where a pack or manifest is stored: `LOCAL`, `LOST`, or the prefix
+ * under which it is in the archive.
  */
 export type Home = string;
 
 /** The home of files that every node keeps on its own disk. */
 export const LOCAL: Home = "";
+
+/**
+ * The home of a pack that stands for records whose loss an operator has accepted.
+ * No such file or object exists. The value is permanent, and is not a valid prefix.
+ */
+export const LOST: Home = "/lost";
 
 /** Generates the names of one leader's term, in ascending order. */
 export class NameSequence {
@@ -59,6 +65,11 @@ export interface StoredObject {
   readonly name: string;
 }
 
+/** Reports whether a pack is in the archive, rather than local or lost. */
+export function isArchived({ home }: Pick<StoredObject, "home">): boolean {
+  return home !== LOCAL && home !== LOST;
+}
+
 /** Returns the key of a pack in the archive. */
 export function packKey({ home, name }: StoredObject): string {
   return `${home}/packs/${name}`;
@@ -67,6 +78,11 @@ export function packKey({ home, name }: StoredObject): string {
 /** Returns the key of a manifest in the archive. */
 export function manifestKey({ home, name }: StoredObject): string {
   return `${home}/manifests/${name}`;
+}
+
+/** Returns the key of a part of a manifest in the archive. */
+export function partKey({ home, name }: StoredObject): string {
+  return `${home}/parts/${name}`;
 }
 
 function toHex(value: number, digits: number): string {

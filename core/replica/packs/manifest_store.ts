@@ -190,8 +190,18 @@ export class ManifestStore {
   }
 }
 
+/** Durably writes a manifest into the directory of a new replica. */
+export function createManifestFiles(
+  disk: Disk,
+  directory: string,
+  { bytes }: EncodedManifest,
+): Promise<void> {
+  const path = `${directory}/${MANIFEST_FILE_NAME}`;
+  return replaceFileDurably(disk, path, toManifestFile(bytes));
+}
+
 /** Returns the contents of the file for an encoded manifest. */
-export function toManifestFile(bytes: Uint8Array): Uint8Array {
+function toManifestFile(bytes: Uint8Array): Uint8Array {
   return concatBytes([bytes, bytes]);
 }
 

@@ -9,6 +9,7 @@ import { encodeStorageCommand } from "../../cluster/storage_state.ts";
 import { isProglogError, type ProglogError } from "../../errors.ts";
 import { logIndex } from "../../ids.ts";
 import { LOCAL } from "../../pack/names.ts";
+import { damagedPackError } from "../../pack/pack_format.ts";
 import { needsErasure } from "../../pack/planner.ts";
 import type { Pause } from "../../pack/run.ts";
 import type { PackUsage } from "../../pack/usage.ts";
@@ -33,6 +34,11 @@ const RETRY_ELECTION_TIMEOUTS_MAX = 16;
 const URGENT_RETRY_ELECTION_TIMEOUTS_MAX = 2;
 /** The number of consecutive failures at which one is logged. */
 const FAILURES_BEFORE_WARNING = 4;
+/**
+ * The number of damaged packs from which `reportDamage` records no more. Each one
+ * is checked again periodically, and an archive can lose millions at once.
+ */
+const REPORTED_DAMAGE_MAX = 1_024;
 
 /** The dependencies of `PackManager`. */
 export interface PackManagerParts
@@ -309,6 +315,28 @@ export class PackManager {
   /** Handles a request or response for a file. */
   receive(message: FileRequest | FileResponse): void {
     this.#peers.receive(message);
+  }
+
+  /**
+   * Records live packs as damaged, as a failed read would, because a listing of
+   * the archive found them missing or short.
+   */
+  reportDamage(names: Iterable<string>): void {
+    const { manifests: { current }, storage } = this.#parts;
+    for (const name of names) {
+      if (storage.damaged.size >= REPORTED_DAMAGE_MAX) return;
+      const pack = current.packs.get(name);
+      if (pack === undefined) continue;
+      const problem = "its object is missing or too short";
+      storage.handleFailure(pack, damagedPackError(pack, problem));
+    }
+  }
+
+  /** Cancels the backoff of a failed task, and starts the tasks that are due. */
+  retryNow(): void {
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
+    this.poll();
   }
 
   /** Attempts once to replace each missing or damaged pack. */

@@ -1,20 +1,22 @@
 /**
  * `deno task test` runs the checks of `deno task ok`, the integration and
- * security tests, the simulators, and a sample of the slow tests and mutants
- * (deliberate bugs that the tests must detect). The sample changes with each
- * commit.
+ * security tests, the simulators, and a sample of the slow tests, the mutants
+ * (deliberate bugs that the tests must detect) and the earlier releases. The
+ * sample changes with each commit.
  *
- * `deno task soak` runs all mutants and slow tests and many more simulations,
- * with a fresh seed unless `TEST_SEED` is set.
+ * `deno task soak` runs all mutants, slow tests and releases, and many more
+ * simulations, with a fresh seed unless `TEST_SEED` is set.
  */
 import { randomInt } from "node:crypto";
 import { resolve } from "node:path";
 import { runPreCommitChecks } from "./ok.ts";
 import { exitWithSummary, runStep, runSteps, type Step } from "./steps.ts";
 import {
+  getTestReleases,
   getTestRotation,
   getTestSeed,
   listTests,
+  sampleReleases,
   SEED_LIMIT,
   takeShard,
 } from "./test_plan.ts";
@@ -62,9 +64,12 @@ const { simulatorRuns, mutantShards, slowShards } = isSoak
   : TEST_SCOPE;
 const seed = getTestSeed();
 const rotation = getTestRotation();
+if (!isSoak && !Deno.env.get("TEST_RELEASES")) {
+  Deno.env.set("TEST_RELEASES", sampleReleases(rotation).join());
+}
 const replayCommand = isSoak
   ? `TEST_SEED=${seed} deno task soak`
-  : `TEST_SEED=${seed} TEST_ROTATION=${rotation} deno task test`;
+  : `TEST_SEED=${seed} TEST_ROTATION=${rotation} TEST_RELEASES=${getTestReleases()} deno task test`;
 console.log(replayCommand);
 
 const compileResult = runStep({

@@ -1,11 +1,12 @@
 /**
  * Decides which tests a run includes. Every test file belongs to one suite. The
- * slow suite and the mutants (deliberate bugs that the tests must detect) are
- * sampled, and the sample rotates with each commit.
+ * slow suite, the mutants (deliberate bugs that the tests must detect) and the
+ * earlier releases are sampled, and the sample rotates with each commit.
  */
 import { spawnSync } from "node:child_process";
 import { globSync } from "node:fs";
 import { join } from "node:path";
+import { type Release, RELEASES } from "./released.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 
@@ -66,6 +67,33 @@ export function getTestRotation(): number {
     encoding: "utf8",
   });
   return gitResult.status === 0 ? Number(gitResult.stdout) : 0;
+}
+
+/**
+ * Returns the versions that one commit is tested against: the latest release,
+ * and one of the earlier releases.
+ */
+export function sampleReleases(rotation: number): Release["version"][] {
+  const earlier = RELEASES.slice(0, -1);
+  return [earlier[rotation % earlier.length]!, RELEASES.at(-1)!]
+    .map(({ version }) => version);
+}
+
+/**
+ * Returns the versions to test against: those in the comma-separated list
+ * `TEST_RELEASES` if it is set, else all releases.
+ */
+export function getTestReleases(): Release["version"][] {
+  const versions = RELEASES.map(({ version }) => version);
+  const text = Deno.env.get("TEST_RELEASES");
+  if (!text) return versions;
+  const selected = new Set(text.split(","));
+  if (selected.isSubsetOf(new Set(versions))) {
+    return versions.filter((version) => selected.has(version));
+  }
+  throw new Error(
+    `Invalid TEST_RELEASES "${text}": expected some of ${versions.join(",")}`,
+  );
 }
 
 /** One more than the largest seed. */

@@ -13,8 +13,9 @@ import {
   findBreakingChanges,
   formatSurface,
   parseSurface,
+  readSurface,
+  resolveDefaults,
   type SurfaceEntry,
-  surfaceFile,
 } from "./support/surface.ts";
 
 Deno.test("commands, flags, JSON keys, settings, metrics and exports of every release are unchanged", () =>
@@ -22,8 +23,7 @@ Deno.test("commands, flags, JSON keys, settings, metrics and exports of every re
     const cluster = await Cluster.start(workspace);
     const current = await collectSurface(cluster, CURRENT_SOURCES);
     for (const { version } of RELEASES) {
-      const released = await Deno.readTextFile(surfaceFile(version));
-      const breaks = findBreakingChanges(parseSurface(released), current);
+      const breaks = findBreakingChanges(readSurface(version), current);
       assert.deepEqual({ version, breaks }, { version, breaks: [] });
     }
   }));
@@ -49,9 +49,9 @@ Deno.test("findBreakingChanges() reports removals and changes, but not additions
 });
 
 Deno.test("a default that was recorded as help text is compared by its value", () => {
-  const released = parseSurface(
+  const released = resolveDefaults(parseSurface(
     "flag --port = has a value; default any that is free | proglog console\n",
-  );
+  ));
   const withDefault = (port: number): SurfaceEntry[] => [
     ["proglog console", "flag --port", `has a value; default ${port}`],
   ];

@@ -22,9 +22,8 @@ import {
   CURRENT_SOURCES,
   findBreakingChanges,
   isAgentSurface,
-  parseSurface,
+  readSurface,
   type SurfaceEntry,
-  surfaceFile,
 } from "./support/surface.ts";
 
 const NO_BYTES = new Uint8Array(0);
@@ -37,11 +36,9 @@ testWithEachRelease(
       await using currentClient = mixed.client(current);
       await using releasedClient = mixed.client(await released.client());
       const load = new MixedLoad([currentClient, releasedClient]);
-      const recorded = parseSurface(
-        await Deno.readTextFile(surfaceFile(released.version)),
-      );
+      const recorded = readSurface(released.version);
       const { cluster } = mixed;
-      const level = released.version === "0.1.0" ? 1 : 2;
+      const level = { "0.1.0": 1, "0.2.0": 2, "0.5.0": 5 }[released.version];
       let isPinned = false;
       /**
        * Pins the feature level on the first upgraded node, and checks that it

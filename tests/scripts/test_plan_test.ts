@@ -2,7 +2,12 @@
 import assert from "node:assert/strict";
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { listTests, takeShard } from "../../scripts/check/test_plan.ts";
+import { RELEASES } from "../../scripts/check/released.ts";
+import {
+  listTests,
+  sampleReleases,
+  takeShard,
+} from "../../scripts/check/test_plan.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
 
@@ -29,4 +34,14 @@ Deno.test("takeShard() puts each item into exactly one shard", () => {
     takeShard(items, { index, count: 3 })
   );
   assert.deepEqual(shards, [["a", "d"], ["b", "e"], ["c"]]);
+});
+
+Deno.test("sampleReleases() always has the latest release, and rotates through the others", () => {
+  const versions = RELEASES.map(({ version }) => version);
+  const samples = versions.slice(1).map((_, n) => sampleReleases(100 + n));
+  assert.ok(samples.every(([, latest]) => latest === versions.at(-1)));
+  assert.deepEqual(
+    new Set(samples.map(([earlier]) => earlier)),
+    new Set(versions.slice(0, -1)),
+  );
 });

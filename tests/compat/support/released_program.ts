@@ -19,6 +19,7 @@ import {
   type Release,
   RELEASES,
 } from "../../../scripts/check/released.ts";
+import { getTestReleases } from "../../../scripts/check/test_plan.ts";
 import { programFromSource } from "../../e2e/support/process.ts";
 import { type Requirement, testWith } from "../../support/requirements.ts";
 
@@ -65,12 +66,16 @@ export function releaseSources(version: Release["version"]): Requirement {
   };
 }
 
-/** Declares a test that needs one release. It is skipped in a shallow clone. */
+/**
+ * Declares a test that needs one release, if this run includes the release
+ * (`TEST_RELEASES`). The test is skipped in a shallow clone.
+ */
 export function testWithRelease(
   version: Release["version"],
   name: string,
   run: ReleaseTest,
 ): void {
+  if (!getTestReleases().includes(version)) return;
   const history = releaseSources(version);
   testWith(history, name, (test) => run(getRelease(version), test));
 }

@@ -65,15 +65,28 @@ const DESCRIBED_DEFAULTS: ReadonlyMap<string, string> = new Map([
   ["4MiB - 1KiB", `${4 * 1024 * 1024 - 1024}`],
 ]);
 
-/** Replaces the help text of a default with the value that it describes. */
-function resolveDefault(description: string): string {
-  return description.replace(
-    /(?<=; default ).*/,
-    (text) => DESCRIBED_DEFAULTS.get(text) ?? text,
-  );
+/** Replaces the help text of each default with the value that it describes. */
+export function resolveDefaults(
+  entries: readonly SurfaceEntry[],
+): SurfaceEntry[] {
+  return entries.map(([owner, item, description]) => [
+    owner,
+    item,
+    description.replace(
+      /(?<=; default ).*/,
+      (text) => DESCRIBED_DEFAULTS.get(text) ?? text,
+    ),
+  ]);
 }
 
-/** Parses a surface file. Defaults recorded as help text become values. */
+/** Returns the recorded surface of a release. */
+export function readSurface(version: string): SurfaceEntry[] {
+  const entries = parseSurface(Deno.readTextFileSync(surfaceFile(version)));
+  const hasHelpText = version === "0.1.0" || version === "0.2.0";
+  return hasHelpText ? resolveDefaults(entries) : entries;
+}
+
+/** Parses a surface file. */
 export function parseSurface(text: string): SurfaceEntry[] {
   return text.trimEnd().split("\n").flatMap((line) => {
     const [, item = "", description = "", owner = ""] =
@@ -81,7 +94,7 @@ export function parseSurface(text: string): SurfaceEntry[] {
         [];
     return owner.split(", ").map((
       name,
-    ): SurfaceEntry => [name, item, resolveDefault(description)]);
+    ): SurfaceEntry => [name, item, description]);
   });
 }
 

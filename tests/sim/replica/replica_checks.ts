@@ -33,6 +33,7 @@ export async function checkRecords(
   if (log === undefined) return fail(`Convergence: ${id} is not up`);
   // Clients may append more records during the scan.
   const end = history.knownEnd;
+  const { nextOffset } = log;
   const values = new Map<number, string>();
   await scanLog({ disk, log }, {
     onRecord: (record) => {
@@ -41,14 +42,13 @@ export async function checkRecords(
     },
   });
   // Retention may have deleted records during the scan.
-  const { lowestOffset, nextOffset } = log;
+  const { lowestOffset } = log;
   for (const offset of values.keys()) {
     if (offset < lowestOffset) values.delete(offset);
   }
-  if (values.size !== nextOffset - lowestOffset) {
-    fail(
-      `No gaps: ${id} has ${values.size} records between offsets ${lowestOffset} and ${nextOffset}`,
-    );
+  const scanEnd = Math.max(nextOffset, lowestOffset + values.size);
+  for (let offset: number = lowestOffset; offset < scanEnd; offset++) {
+    if (!values.has(offset)) fail(`No gaps: ${id} lacks offset ${offset}`);
   }
   history.checkComplete(values, { start: lowestOffset, end, node: id });
 }

@@ -1,8 +1,8 @@
 /**
- * Crash recovery, which runs whenever a log is opened. Every durable entry is
- * kept. A torn tail, which is damage at the end of the log in entries that were
- * not yet durable, is truncated and reported. Damage that is found in durable
- * entries is a `corrupt` error with the file and position.
+ * Crash recovery, which runs whenever a log is opened. Every intact durable entry
+ * before the first damage is kept. Damage in entries that are proven durable is a
+ * `corrupt` error with the file and position. Other damage at the end of the log
+ * is a torn tail, which is reported and truncated.
  *
  * The rules are (docs/files.md gives the reasons):
  *
@@ -13,8 +13,8 @@
  * 2. All other segments, always including the last, are scanned entry by entry.
  * 3. Let `e` be the index expected at the first damage. If a segment header,
  *    the clean-shutdown marker, the caller or any intact later entry proves
- *    that `e` was durable, the log is corrupt. Otherwise `e` was never
- *    acknowledged, and the log is truncated there.
+ *    that `e` was durable, the log is corrupt. Otherwise the log is
+ *    truncated there, although `e` may have been durable (see torn_tail.ts).
  * 4. Entries not proven durable are rewritten and synced, because after a
  *    failed fsync the page cache may hold bytes that never reached the device.
  * 5. Padding (see padding.ts) after the last entry is damage under rule 3, but
@@ -31,7 +31,6 @@ import {
   type UnprovenEntry,
 } from "./recovery_scan.ts";
 import { removeUnfinishedRepairs } from "./segment_repair.ts";
-import { findPaddingStart } from "./padding.ts";
 import { finishReset } from "./reset.ts";
 import type { ActiveSegment, SegmentInfo } from "./segment.ts";
 import {
@@ -39,12 +38,12 @@ import {
   findSegments,
   type FoundSegment,
   removeLeftoverPadding,
-  removeSegment,
   repairHeaders,
 } from "./segment_files.ts";
 import { SEGMENT_HEADER_BYTES } from "./segment_header.ts";
 import { provenDurableIndex } from "./entry.ts";
 import { findIntactEntries } from "./intact_entries.ts";
+import { type TornTailContext, truncateTornTail } from "./torn_tail.ts";
 
 /**
  * A summary of what recovery found and changed. Its field names are part of the
@@ -88,9 +87,7 @@ type RecoveredTail = Omit<RecoveredSegments, "report"> & {
 };
 
 /** The inputs of recovery. */
-export interface RecoveryContext {
-  readonly disk: Disk;
-  readonly directory: string;
+export interface RecoveryContext extends TornTailContext {
   readonly random: Random;
   /** An index that the caller knows to be durable. */
   readonly durableIndexMin: LogIndex;
@@ -273,7 +270,7 @@ async function finishRecovery(
     readonly sealedCount: number;
   },
 ): Promise<RecoveredTail> {
-  const truncation = await truncateTornTail(context, segments, scan);
+  const tail = await truncateTornTail(context, segments, scan);
   const active = scan.active ?? createFirstSegment(context);
   const rewrittenBytes = await makeDurable(context, {
     segments,
@@ -290,10 +287,13 @@ async function finishRecovery(
       : []
   );
   const { entriesScanned } = scan;
+  const cut = tail &&
+    { file: tail.file, position: tail.position, reason: tail.reason };
+  const cutBytes = tail?.sizeBytes ?? 0;
   return {
     sealed,
     active,
-    report: { ...truncation, entriesScanned, rewrittenBytes },
+    report: { cut, cutBytes, entriesScanned, rewrittenBytes },
   };
 }
 
@@ -309,38 +309,6 @@ async function makeDurable(
   removeShutdownMarker(disk, directory);
   await disk.syncDirectory(directory);
   return rewrittenBytes;
-}
-
-/** Truncates the log at the damage, removing later segments newest first. */
-async function truncateTornTail(
-  { disk, directory }: RecoveryContext,
-  segments: readonly FoundSegment[],
-  { damage, active }: RecoveryScan,
-): Promise<Pick<RecoveryReport, "cut" | "cutBytes">> {
-  const damagedSegment = damage === undefined
-    ? undefined
-    : segments[damage.segmentNumber];
-  if (damage === undefined || damagedSegment === undefined) {
-    return { cut: undefined, cutBytes: 0 };
-  }
-  const keepsFile = damage.position > 0;
-  const segmentsToRemove = segments.slice(
-    damage.segmentNumber + (keepsFile ? 1 : 0),
-  );
-  const tail = { from: damage.position, end: damagedSegment.sizeBytes };
-  let cutBytes = keepsFile && active !== undefined
-    ? findPaddingStart(active.file, tail) - tail.from
-    : 0;
-  for (const segment of segmentsToRemove.toReversed()) {
-    cutBytes += segment.sizeBytes;
-    await removeSegment(disk, directory, segment.firstIndex);
-  }
-  if (keepsFile) active?.file.truncate(damage.position);
-  if (cutBytes === 0 && segmentsToRemove.length === 0) {
-    return { cut: undefined, cutBytes };
-  }
-  const { position, reason } = damage;
-  return { cut: { file: damagedSegment.path, position, reason }, cutBytes };
 }
 
 /** Creates the first segment of a new log. */

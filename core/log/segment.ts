@@ -14,6 +14,7 @@ import type { LogFile } from "./non_blocking_disk.ts";
 import type { IndexSample } from "./index_search.ts";
 import { SegmentIndex } from "./segment_index.ts";
 import { SEGMENT_HEADER_BYTES, type SegmentHeader } from "./segment_header.ts";
+import { writeEntries } from "./unfinished_write.ts";
 
 /** The path, header and size of a segment. */
 export interface SegmentInfo {
@@ -187,10 +188,19 @@ export class TailCachedFile implements LogFile {
   }
 
   writeAt(bytes: Uint8Array, position: number): void {
-    if (position < this.#tailPosition + this.#tailLength) {
-      this.#invalidateFrom(position);
-    }
+    this.#invalidateFrom(position);
     this.uncached.writeAt(bytes, position);
+    this.#cache(bytes, position);
+  }
+
+  /** Writes encoded entries. See unfinished_write.ts. */
+  writeEntries(bytes: Uint8Array, position: number): void {
+    this.#invalidateFrom(position);
+    writeEntries(this.uncached, bytes, position);
+    this.#cache(bytes, position);
+  }
+
+  #cache(bytes: Uint8Array, position: number): void {
     if (
       position !== this.#tailPosition + this.#tailLength ||
       bytes.length > TAIL_BYTES

@@ -1,6 +1,6 @@
 /**
  * Protects against followers that lose entries after acknowledging them,
- * because of an unsynced or faulty disk or a data directory restored from an
+ * because of an unsynced disk, a torn tail or a data directory restored from an
  * old copy. The commit index depends on acknowledgements, so the leader must
  * stop counting such a follower as a replica of those entries. Each heartbeat
  * carries the follower's match index and term, which the follower checks
@@ -53,6 +53,8 @@ export function checkCaughtUp(state: RaftState, heartbeat: Heartbeat): void {
     state.catchUpTarget = { term: heartbeat.term, index: heartbeat.lastIndex };
   }
   if (heartbeat.matchIndex < state.catchUpTarget.index) return;
+  // The match index may predate the loss, so it does not prove a sync.
+  if (state.entries.durableIndex < state.catchUpTarget.index) return;
   emit(state, { kind: "caught_up", index: state.catchUpTarget.index });
   setIntegrity(state, "whole");
 }

@@ -43,11 +43,12 @@ export async function bootstrap(
   });
   if (currentTerm === undefined) return { ok: false, reason: "not_empty" };
   await recovered.log.sync();
-  await loop.call(({ readyNumber }) => {
+  await loop.call(({ readyNumber, status: { memory } }) => {
     // The node may have voted for a candidate that failed before sending an
     // entry, so it continues in a new term in which it has not voted. After a
     // power loss, the term reverts to that of the entry or the vote.
-    const nextHardState = { ...hardState, term: term(currentTerm + 1) };
+    // A node whose log is empty because recovery truncated it stays doubtful.
+    const nextHardState = { ...hardState, term: term(currentTerm + 1), memory };
     // The loop tracks durability by the sequence number of Raft's `Ready`
     // batches, so the new Raft node must continue the numbering.
     const raft = createRaft(

@@ -5,6 +5,7 @@ import type { Clock, Disk, Random, Scheduler } from "../env.ts";
 import type { ProglogError } from "../errors.ts";
 import type { Term } from "../ids.ts";
 import type { LogWriterConfig } from "../log/log_writer.ts";
+import type { TornTail } from "../log/torn_tail.ts";
 import type { Attachment } from "../raft/codec.ts";
 import type { RaftConfig } from "../raft/config.ts";
 import type { NodeId } from "../raft/configuration.ts";
@@ -49,6 +50,8 @@ export interface ReplicaWatcher {
     cause?: Error,
     fields?: Readonly<Record<string, string>>,
   ): void;
+  /** Called before recovery truncates the end of the log. */
+  truncatingTail?(tail: TornTail): void;
   /**
    * Called on the leader after each retention check with the records that were
    * deleted.

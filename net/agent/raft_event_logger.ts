@@ -54,9 +54,12 @@ export class RaftEventLogger {
           members: formatMembers(event.configuration),
         });
       case "truncated":
-        return logger.info("truncated entries that were never committed", {
-          from_index: event.from,
-        });
+        return logger.info(
+          "truncated entries that conflict with the leader's log",
+          {
+            from_index: event.from,
+          },
+        );
       case "reset":
         return logger.warn(
           "reset the log to the leader's first entry",
@@ -108,7 +111,7 @@ export class RaftEventLogger {
     switch (event.kind) {
       case "forgot":
         return logger.error(
-          "this node lost entries that it had acknowledged and will not vote until it has them again; check whether its disk was restored or not synced",
+          "this node lost entries that it had acknowledged and its vote counts only in a unanimous election until it has them again; check whether its disk was restored or not synced",
           { acknowledged: event.acknowledged, last_index: event.lastIndex },
         );
       case "follower_forgot":
@@ -121,7 +124,7 @@ export class RaftEventLogger {
           },
         );
       case "caught_up":
-        return logger.info("this node has recovered its lost entries", {
+        return logger.info("this node has caught up and votes normally again", {
           index: event.index,
         });
     }

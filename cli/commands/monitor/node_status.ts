@@ -82,7 +82,7 @@ function formatRaftLines(raft: RaftStatus): string[] {
   if (raft.isLeader) lines.push(`          ${formatTolerance(raft)}`);
   if (raft.isDoubtful) {
     lines.push(
-      "          may have lost acknowledged records, and does not vote until it has recovered them",
+      "          may have lost acknowledged records; until it has caught up, its vote counts only if all voters agree",
     );
   }
   return [

@@ -13,6 +13,7 @@ import { type LogIndex, logIndex, term } from "../../ids.ts";
 import type { DamagedRange } from "../../log/damage.ts";
 import { Log } from "../../log/log.ts";
 import type { RecoveryReport } from "../../log/recovery.ts";
+import type { TornTail } from "../../log/torn_tail.ts";
 import type { NodeId } from "../../raft/configuration.ts";
 import type { HardState } from "../../raft/ready.ts";
 import { ManifestStore } from "../packs/manifest_store.ts";
@@ -66,16 +67,21 @@ export async function recover(options: ReplicaOptions): Promise<Recovered> {
   await makeDirectoryDurably(disk, directory);
   const found = StateFile.read(disk, directory);
   if (found === undefined) throwIfLogRequired(options);
+  else checkIdentity(options, found);
   const { log, recovery } = await Log.open({
     disk,
     directory: `${directory}/log`,
     random: options.random,
     config: options.config,
     durableIndexMin: found?.commitHint ?? logIndex(0),
+    beforeTruncate: async (tail) => {
+      if (found !== undefined) await recordTornTail(options, tail);
+    },
   });
   try {
-    const stored = found ?? await createState(options, log);
-    checkIdentity(options, stored);
+    // Read the state again, because a torn tail may have changed it.
+    const stored = StateFile.read(disk, directory) ??
+      await createState(options, log);
     const base = await openBase(options, log);
     if (log.lastIndex === 0) throwIfLogRequired(options);
     const replayed = replayLog(options, { log, base, stored });
@@ -107,6 +113,21 @@ export async function recover(options: ReplicaOptions): Promise<Recovered> {
     await log.close().catch(() => undefined);
     throw error;
   }
+}
+
+/**
+ * Reports a torn tail and, if it may hold acknowledged entries, makes the node
+ * doubtful. That must be durable before the truncation destroys the evidence.
+ */
+async function recordTornTail(
+  { disk, directory, fsync, watcher }: ReplicaOptions,
+  tail: TornTail,
+): Promise<void> {
+  if (tail.mayHaveBeenDurable) {
+    const memory = "doubtful";
+    (await StateFile.open(disk, { directory, fsync, memory })).close();
+  }
+  watcher.truncatingTail?.(tail);
 }
 
 /**

@@ -126,17 +126,22 @@ export class StateFile {
 
   /**
    * Opens the file for writing and durably rewrites both slots, recording
-   * whether this run syncs entries before acknowledging them.
+   * whether this run syncs entries before acknowledging them. With `memory`, it
+   * also records that the log may have lost acknowledged entries.
    */
   static async open(
     disk: Disk,
-    options: { readonly directory: string; readonly fsync: FsyncPolicy },
+    options: {
+      readonly directory: string;
+      readonly fsync: FsyncPolicy;
+      readonly memory?: "doubtful";
+    },
   ): Promise<StateFile> {
     const path = `${options.directory}/${FILE_NAME}`;
     const file = disk.open(path, "existing");
     try {
       const { slot, position } = readNewestSlot(file, path);
-      const memory = getLogIntegrity(slot);
+      const memory = options.memory ?? getLogIntegrity(slot);
       const isUnsynced = options.fsync.kind !== "always";
       const state = new StateFile(file, { ...slot, isUnsynced });
       // Overwrite the slot that was read only after the other one is intact.

@@ -14,6 +14,7 @@ import { LOGS } from "../../../../core/cluster/logs.ts";
 import { type LogId, offset } from "../../../../core/ids.ts";
 import { encodeRecords } from "../../../../core/log/record.ts";
 import { decodeRecords } from "../../../../core/log/record_walk.ts";
+import type { TornTail } from "../../../../core/log/torn_tail.ts";
 import {
   type Attachment,
   decodeMessage,
@@ -84,6 +85,8 @@ export class WorldNode {
   disk = new MemoryDisk();
   readonly events: RaftEvent[] = [];
   readonly warnings: string[] = [];
+  /** The torn tails that recovery has reported. */
+  readonly tornTails: TornTail[] = [];
   failure: Error | undefined;
   instance: Replica | undefined;
   /**
@@ -351,6 +354,7 @@ export class ReplicaWorld {
       watcher: {
         event: (event) => node.events.push(event),
         warn: (text) => node.warnings.push(text),
+        truncatingTail: (tail) => node.tornTails.push(tail),
         failed: (cause) => {
           if (incarnation === node.incarnation) node.failure = cause;
         },

@@ -63,6 +63,7 @@ export const RARE_EVENTS: readonly string[] = [
   "client_trimmed",
   "erasure_checked",
   "portable_read",
+  "tail_damage",
   "unsynced_loss",
   "leave_for_good",
   "leave_of_leader",

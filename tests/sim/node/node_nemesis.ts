@@ -1,11 +1,12 @@
 /**
  * The nemesis of the node simulator. It injects crashes, pauses, partitions,
- * blackouts, leaves, address changes, and wiped and cloned disks, and it adds
+ * blackouts, leaves, address changes, and damaged, wiped and cloned disks, and it adds
  * new machines. Permanent losses are limited so that a majority always keeps
  * its data.
  */
 import { voterIds } from "../../../core/raft/configuration.ts";
 import { SeededRandom } from "../world/random.ts";
+import { damageTail } from "../world/tail_damage.ts";
 import type { NodeWorld } from "./node_world.ts";
 import type { NodeSimOptions } from "./options.ts";
 import { losePower } from "./power.ts";
@@ -71,8 +72,13 @@ export class NodeNemesis {
     world.every(options.cloneEveryMs, () => this.#clone());
     world.every(options.suspendEveryMs, () => this.#suspend());
     if (options.fsync.kind !== "always") {
-      world.every(POWER_LOSS_EVERY_MS, () => this.#losePower());
+      world.every(POWER_LOSS_EVERY_MS, () => this.#loseUnsyncedWrites());
     }
+    world.every(
+      options.tailDamageEveryMs,
+      () => this.#damageLastEntries(),
+      this.#extraRandom,
+    );
     world.onCriticalEvent = (node) => {
       if (
         !world.isSafetyPhase ||
@@ -183,7 +189,23 @@ export class NodeNemesis {
     );
   }
 
-  #losePower(): void {
+  #loseUnsyncedWrites(): void {
+    this.#losePower((node) =>
+      this.#world.recordEvent("unsynced_loss", node.id)
+    );
+  }
+
+  #damageLastEntries(): void {
+    this.#losePower((node) => {
+      const damage = damageTail(node.disk, this.#extraRandom);
+      if (damage === undefined) return;
+      node.damagedSegment = damage.path;
+      this.#world.recordEvent("tail_damage", `${damage.fault} on ${node.id}`);
+    });
+  }
+
+  /** Cuts the power of a follower, and calls `whileDown` with it. */
+  #losePower(whileDown: (node: SimNode) => void): void {
     losePower({
       world: this.#world,
       random: this.#random,
@@ -191,7 +213,10 @@ export class NodeNemesis {
       onLoss: () => {
         this.#lastLossMs = this.#world.events.nowMs;
       },
-      crash: (node) => this.#crash(node, POWER_DOWN_MS),
+      crash: (node) => {
+        this.#crash(node, POWER_DOWN_MS);
+        whileDown(node);
+      },
     });
   }
 

@@ -194,7 +194,10 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
     if (isFull && isProglogError(cause, "disk_full")) {
       return this.#restartAfterFullDisk(node);
     }
-    if (node.hasLostLog && isProglogError(cause, "corrupt")) {
+    const isInjected = isProglogError(cause, "corrupt") &&
+      (node.hasLostLog || (node.damagedSegment !== undefined &&
+        node.damagedSegment === cause.details["file"]));
+    if (isInjected) {
       return this.#wipeAndRestart(node);
     }
     this.addTrace(`${node.id} FAILED ${cause}`);
@@ -202,7 +205,7 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
   }
 
   /**
-   * Wipes and restarts a node that cannot start without its log, as its error
+   * Wipes and restarts a node that cannot start with a missing or corrupt log, as its error
    * message tells the operator to.
    */
   #wipeAndRestart(node: SimNode): void {

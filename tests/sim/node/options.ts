@@ -68,6 +68,8 @@ export interface NodeSimOptions {
    */
   readonly logLossEveryMs: number;
   readonly blackoutEveryMs: number;
+  /** Mean interval between power losses that damage a node's last entries. */
+  readonly tailDamageEveryMs: number;
   /** Whether a second node may lose its disk before the first is replaced. */
   readonly wipes: "one_at_a_time" | "two_at_a_time";
   /**
@@ -201,6 +203,7 @@ function drawRare(seed: number) {
     largeRecordEveryMs: random.chance(0.03) ? 10_000 : Infinity,
     plainStreams: random.pick(["none", "none", "some"] as const),
     olderNodes: random.pick(["none", "none", "some"] as const),
+    tailDamageEveryMs: random.pick([Infinity, 6_000]),
   };
 }
 
@@ -214,6 +217,7 @@ const NO_OTHER_FAULTS = {
   wipeEveryMs: Infinity,
   logLossEveryMs: Infinity,
   blackoutEveryMs: Infinity,
+  tailDamageEveryMs: Infinity,
   suspendEveryMs: Infinity,
   slowDiskEveryMs: Infinity,
   fullDiskEveryMs: Infinity,

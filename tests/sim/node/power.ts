@@ -1,6 +1,6 @@
 /**
- * Power loss under an fsync policy other than "always". One node loses its
- * unsynced writes while all others have what they acknowledged.
+ * Power loss that costs one node its last entries, because they were not synced
+ * or are damaged. All other nodes have what they acknowledged.
  *
  * No record may be lost, even though the latest records are on a minimal
  * majority and the leader may be isolated at the same moment. See "What an
@@ -23,6 +23,7 @@ export interface PowerLossOptions {
   readonly isHealthy: () => boolean;
   /** Tells the nemesis not to lose another disk for a while. */
   readonly onLoss: () => void;
+  /** Crashes the node, whose power is about to be cut. */
   readonly crash: (node: SimNode) => void;
 }
 
@@ -43,7 +44,6 @@ export function losePower(options: PowerLossOptions): void {
   isolate(world, leader, lagging);
   world.events.after(LAG_MS, () => {
     if (!world.isSafetyPhase) return;
-    world.recordEvent("unsynced_loss", victim.id);
     victim.losesPower = true;
     options.crash(victim);
     if (random.chance(0.5)) return world.network.heal();

@@ -3,22 +3,26 @@
  * initial voter, both while it is down and while it runs. Only one node is
  * affected per run, so a majority keeps its data.
  *
- * Only entries that are provably durable are corrupted, because recovery treats
- * other damage as a torn write and truncates it (docs/files.md). Entries in old
- * segments must be repaired from other nodes by the end of the liveness phase.
+ * Any entry may be corrupted, including the last ones, which recovery truncates.
+ * Entries must be repaired or replicated again by the end of the liveness phase.
  * So must packs, which are also truncated and removed.
  * A node that fails to start because of a corrupt file is replaced.
  */
-import { ENTRY_HEADER_BYTES, ENTRY_MAGIC } from "../../../core/log/entry.ts";
-import { SEGMENT_HEADER_BYTES } from "../../../core/log/segment_header.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { fail } from "../world/fail.ts";
 import type { SeededRandom } from "../world/random.ts";
+import { damageTail, findEntries } from "../world/tail_damage.ts";
+import {
+  failInMinimalMajority,
+  MINIMAL_MAJORITY_MS,
+} from "./minimal_majority.ts";
 import { replace } from "./replacement.ts";
 import type { ReplicaCluster } from "./replica_cluster.ts";
 import { DIRECTORY, type ReplicaNode } from "./replica_node.ts";
 
 const DOWN_MS = 50;
+/** The share of the runs with bit rot that damage only the last entries. */
+const TAIL_ONLY_CHANCE = 0.4;
 /** The size of each of the two copies in the state file. */
 const SLOT_BYTES = 1024;
 
@@ -39,6 +43,9 @@ export function scheduleBitRot(cluster: ReplicaCluster, everyMs: number): void {
   cluster.expectedReadErrors.push((node, error) =>
     bitRot.isInjected(node, error)
   );
+  cluster.every(everyMs / 2, () => bitRot.damageLastEntries());
+  // The other faults soon get the victim replaced, so some runs have none.
+  if (cluster.random.chance(TAIL_ONLY_CHANCE)) return;
   cluster.every(everyMs, () => bitRot.corruptWhileDown());
   cluster.every(everyMs / 2, () => bitRot.corruptWhileRunning());
   cluster.every(everyMs / 2, () => bitRot.damagePack());
@@ -67,6 +74,7 @@ class BitRot {
    * a manifest whose second copy is corrupt too. Other damage is repaired.
    */
   readonly #repairableFiles = new Set<string>();
+  #tailFaultEndMs = 0;
 
   constructor(cluster: ReplicaCluster) {
     this.#cluster = cluster;
@@ -100,6 +108,7 @@ class BitRot {
     }
     host.crash();
     node.hasHadDiskFault = true;
+    cluster.dropMessagesTo(node);
     const targets = findTargets(node);
     if (targets.length > 0) {
       const kinds = [...new Set(targets.map(({ kind }) => kind))];
@@ -114,6 +123,35 @@ class BitRot {
       );
     }
     cluster.events.after(DOWN_MS, () => host.start());
+  }
+
+  /**
+   * Stops the victim and damages its last entries, at a moment when the cluster
+   * depends on them.
+   */
+  damageLastEntries(): void {
+    const cluster = this.#cluster;
+    const node = cluster.nodes.get(this.#victim);
+    const host = cluster.hosts.get(this.#victim);
+    if (node === undefined || host === undefined) return;
+    if (node.replica?.leadership.leaderId === undefined) return;
+    // Overlapping faults would heal each other's partitions.
+    if (cluster.events.nowMs < this.#tailFaultEndMs) return;
+    this.#tailFaultEndMs = cluster.events.nowMs + MINIMAL_MAJORITY_MS;
+    failInMinimalMajority(cluster, node.id, () => {
+      if (!cluster.isSafetyPhase || !cluster.nodes.has(node.id)) return;
+      if (this.#faultKinds.chance(0.5)) host.crash();
+      else host.kill();
+      const damage = damageTail(node.disk, this.#random);
+      cluster.dropMessagesTo(node);
+      cluster.events.after(DOWN_MS, () => host.start());
+      if (damage === undefined) return;
+      this.#repairableFiles.add(damage.path);
+      cluster.recordEvent(
+        `tail_${damage.fault}`,
+        `${damage.path} on ${node.id}`,
+      );
+    });
   }
 
   /** Corrupts a sealed segment while the victim runs. */
@@ -186,14 +224,15 @@ class BitRot {
    * whether it did so.
    */
   replaceIfCorrupt(node: ReplicaNode, error: unknown): boolean {
-    if (!this.isInjected(node, error) || node.replica !== undefined) {
-      return false;
-    }
-    const file = isProglogError(error) ? error.details["file"] : "";
+    // Recovery rewrites the entries that it cannot prove durable.
+    const isUnreadable = isProglogError(error, "disk_failed") &&
+      node.id === this.#victim && error.message.endsWith("unreadable sector");
+    if (node.replica !== undefined) return false;
+    if (!isUnreadable && !this.isInjected(node, error)) return false;
     const cluster = this.#cluster;
     cluster.countEvent("bit_rot_refused");
     const newId = cluster.wipe(node.id);
-    cluster.addTrace(`${node.id} cannot open ${file} and restarts as ${newId}`);
+    cluster.addTrace(`${node.id} restarts as ${newId} after ${error}`);
     replace(cluster, { id: node.id, newId });
     return true;
   }
@@ -230,7 +269,6 @@ function baseName(path: string): string {
 
 /** Returns all parts of a node's disk that may be corrupted. */
 function findTargets({ disk }: ReplicaNode): Target[] {
-  const segments: { path: string; content: Uint8Array }[] = [];
   const targets: Target[] = [];
   for (const path of disk.paths()) {
     const content = disk.contentOf(path);
@@ -238,8 +276,7 @@ function findTargets({ disk }: ReplicaNode): Target[] {
     if (content.length === 0) continue;
     if (path.endsWith(".index")) {
       targets.push({ kind: "index", path, ranges: entireFile });
-    } else if (path.endsWith(".segment")) segments.push({ path, content });
-    else if (path === `${DIRECTORY}/base`) {
+    } else if (path === `${DIRECTORY}/base`) {
       targets.push({ kind: "base", path, ranges: entireFile });
     } else if (path === `${DIRECTORY}/manifest`) {
       targets.push({ kind: "manifest", path, ranges: entireFile });
@@ -248,42 +285,8 @@ function findTargets({ disk }: ReplicaNode): Target[] {
       targets.push({ kind: "state", path, ranges });
     }
   }
-  return [...targets, ...findDurableEntries(segments)];
-}
-
-/**
- * Returns the entries that a later intact entry proves to have been durable.
- * See core/log/entry.ts for the header layout.
- */
-function findDurableEntries(
-  segments: readonly { path: string; content: Uint8Array }[],
-): Target[] {
-  const found: (Target & { index: number })[] = [];
-  let durableIndex = 0;
-  for (const { path, content } of segments) {
-    const view = new DataView(content.slice().buffer);
-    for (
-      let at = SEGMENT_HEADER_BYTES;
-      at + ENTRY_HEADER_BYTES <= view.byteLength;
-    ) {
-      const to = at + view.getUint32(at + 16);
-      if (view.getUint32(at) !== ENTRY_MAGIC || to > view.byteLength) break;
-      const index = Number(view.getBigUint64(at + 24));
-      // A torn header can hold any value, so trust it only if its index is
-      // consecutive.
-      const last = found.at(-1);
-      if (last !== undefined && index !== last.index + 1) break;
-      if (last !== undefined) {
-        const before = index - 1 - view.getUint32(at + 8);
-        if (found.length > 1) {
-          durableIndex = Math.max(durableIndex, Math.min(before, index - 2));
-        }
-      }
-      found.push({ kind: "segment", path, ranges: [{ from: at, to }], index });
-      at = to;
-    }
+  for (const { path, ...range } of findEntries(disk)) {
+    targets.push({ kind: "segment", path, ranges: [range] });
   }
-  // The last entries may be torn, in which case they prove nothing.
-  const untorn = found.slice(0, -4);
-  return untorn.filter(({ index }) => index < durableIndex - 3);
+  return targets;
 }

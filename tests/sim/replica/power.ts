@@ -12,19 +12,13 @@ import { voterIds } from "../../../core/raft/configuration.ts";
 import type { SeededRandom } from "../world/random.ts";
 import type { SimOptions } from "../world/options.ts";
 import type { LocalFaults } from "../world/local_faults.ts";
+import { failInMinimalMajority } from "./minimal_majority.ts";
 import { replace } from "./replacement.ts";
 import type { ReplicaCluster } from "./replica_cluster.ts";
 import type { ReplicaNode } from "./replica_node.ts";
 
 const BLACKOUT_EVERY_MS = 1_000;
 const LOSS_EVERY_MS = 400;
-/** How long followers lag before the power loss; shorter than an election. */
-const LAG_MS = 60;
-/**
- * How long the leader is isolated after the power loss; longer than an
- * election.
- */
-const ISOLATION_MS = 700;
 const DOWN_MAX_MS = 300;
 const POLL_MS = 20;
 /** Allowance for slow clocks in the bound on data loss. */
@@ -103,27 +97,11 @@ class PowerNemesis {
     );
     if (!isSafe) return;
     this.#cluster.recordEvent("power_loss", id);
-    if (id === leader.id) this.#cutPower(id);
-    else this.#failFollower(leader.id, id, others);
-  }
-
-  /**
-   * Cuts the power of follower `id` in the worst case: the latest records are
-   * on a minimal majority that includes it, and the leader is isolated at the
-   * same moment.
-   */
-  #failFollower(leader: string, id: string, others: readonly string[]): void {
-    const { events, network } = this.#cluster;
-    const followers = others.filter((other) => other !== leader);
-    const lagging = followers.slice(0, Math.floor(others.length / 2));
-    network.split({ from: [leader], to: lagging, ways: "both" });
     this.#isLossPending = true;
-    events.after(LAG_MS, () => {
+    failInMinimalMajority(this.#cluster, id, () => {
       this.#isLossPending = false;
       this.#cutPower(id);
-      network.split({ from: [leader], to: [id, ...followers], ways: "both" });
     });
-    events.after(LAG_MS + ISOLATION_MS, () => network.heal());
   }
 
   #cutPower(id: string): void {

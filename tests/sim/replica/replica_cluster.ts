@@ -31,9 +31,15 @@ import { SnapshotChecker } from "./snapshot_checker.ts";
 import { Commands } from "./commands.ts";
 import { DIRECTORY, type NodeObserver, ReplicaNode } from "./replica_node.ts";
 
+/** A message in flight. */
+interface Packet {
+  readonly bytes: Uint8Array;
+  readonly sentAtMs: number;
+}
+
 /** A simulated cluster of production replicas. */
 export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
-  readonly network: Network;
+  readonly network: Network<Packet>;
   readonly archive: SimArchive;
   readonly commands = new Commands((error) => this.reportViolation(error));
   /** The retention limits of all nodes. */
@@ -76,6 +82,8 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
   readonly #storage: StorageOptions;
   /** The last report of the manifest on each disk. */
   readonly #manifests = new WeakMap<MemoryDisk, PackReport>();
+  /** The time of the last call of `dropMessagesTo`, by node ID. */
+  readonly #droppedAtMs = new Map<string, number>();
 
   constructor(setup: {
     readonly options: SimOptions;
@@ -107,7 +115,10 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
       random: this.random.fork(),
       counter: this,
       faults: options,
-      deliver: (to, bytes) => this.hosts.get(to)?.receive(bytes),
+      deliver: (to, { bytes, sentAtMs }) => {
+        if (sentAtMs <= (this.#droppedAtMs.get(to) ?? -1)) return;
+        this.hosts.get(to)?.receive(bytes);
+      },
     });
     const names = [..."abcdefgh"];
     const initialVoters = names.slice(0, options.voterCount);
@@ -259,6 +270,15 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
   }
 
   /**
+   * Drops the messages in flight to a node that has lost entries. Connections do
+   * not outlive a process, and the node relies on that to tell when it has caught
+   * up. After other crashes, the simulator delivers such messages anyway.
+   */
+  dropMessagesTo({ id }: ReplicaNode): void {
+    this.#droppedAtMs.set(id, this.events.nowMs);
+  }
+
+  /**
    * Erases the disk of a node, restarts it under a new ID and returns that ID.
    */
   wipe(id: string): string {
@@ -305,7 +325,11 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
       send: createVersionedSend(
         id,
         this.#options,
-        (to, bytes) => this.network.send({ from: id, to }, bytes),
+        (to, bytes) =>
+          this.network.send({ from: id, to }, {
+            bytes,
+            sentAtMs: this.events.nowMs,
+          }),
       ),
       boot: (machine) => {
         this.#coldReads.attach(node.disk, machine);

@@ -61,6 +61,8 @@ const REQUIRED_EVENTS = [
   "stepped_down_removed",
   "sync_on_loop",
   "sync_on_pool",
+  "tail_flip",
+  "tail_zeros",
   "torn_tail_cut",
   "torn_write",
   "transfer",

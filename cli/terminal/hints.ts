@@ -73,10 +73,12 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "Check the path, permissions and #! line of the program in --exec, and of the programs that it runs",
   feature_label:
     "Use `proglog feature-level pin` or `proglog feature-level unpin`",
+  feature_pin_flag:
+    "Restart these agents without the flag, its variable and its config key",
   feature_pin_range:
     "`proglog feature-level` shows the level, and what each node supports",
   feature_pinned:
-    "If you no longer need to roll back, run `proglog feature-level unpin`",
+    "If you no longer need to roll back, remove the pin: run `proglog feature-level unpin`, or restart the agents that have --feature-level-pin without it",
   feature_unconfirmed:
     "Start these nodes, or remove them with `proglog remove NODE`",
   feature_unsupported:

@@ -2,9 +2,11 @@
  * Defines the feature levels and the rules for changing a cluster's level. A
  * level determines which commands a node must be able to apply. It is raised
  * when a feature is first used and never decreases. An operator can pin the
- * level, which sets an upper limit on it. feature_state.ts stores the level,
- * and core/replica/feature_gate.ts enforces the rules on the leader.
+ * level, which sets an upper limit on it, with a command or with a flag of any
+ * member. feature_state.ts stores the level, and core/replica/feature_gate.ts
+ * enforces the rules on the leader.
  */
+import { assert } from "../assert.ts";
 import { ProglogError } from "../errors.ts";
 import { CONSUMER_GROUPS } from "./consumer_groups.ts";
 import { QUEUES } from "./queues.ts";
@@ -54,11 +56,28 @@ export const SUPPORTED_LEVEL: number = Math.max(
   ...Object.values(FEATURES).map(({ level }) => level),
 );
 
+/** Parses a level in a label or a gossip tag. Returns undefined if it is invalid. */
+export function parseLevel(text: string | undefined): number | undefined {
+  return /^[1-9]\d{0,8}$/.test(text ?? "") ? Number(text) : undefined;
+}
+
+/** Returns a level with the first version that supports it. */
+export function getLevelVersion(
+  level: number,
+  features: readonly Feature[] = Object.values(FEATURES),
+): LevelVersion {
+  const feature = features.find((candidate) => candidate.level === level);
+  assert(feature !== undefined, `No feature has level ${level}`);
+  return { level, version: feature.version };
+}
+
 /** The feature level that a member supports, as known to the leader. */
 export interface MemberSupport {
   readonly name: string;
   /** The level that the member last announced; undefined if it is unknown. */
   readonly supportedLevel: number | undefined;
+  /** The value of the member's --feature-level-pin, if it has that flag. */
+  readonly pinnedLevel?: number | undefined;
   /**
    * Whether the member is running, which means that its announced level is
    * current.
@@ -66,23 +85,86 @@ export interface MemberSupport {
   readonly isUp: boolean;
 }
 
+/** The pin that the replicated state stores, and the members of a cluster. */
+export interface LevelLimits {
+  readonly pin: number | undefined;
+  readonly members: readonly MemberSupport[];
+}
+
+/** The upper limit that an operator has set on the level. */
+export interface Pin {
+  readonly level: number;
+  /** The sorted names of the members whose flag sets this level. */
+  readonly pinnedBy: readonly string[];
+}
+
+/** Returns the lowest of the stored pin and the members' flags, if there is any. */
+export function findPin({ pin, members }: LevelLimits): Pin | undefined {
+  const level = Math.min(
+    pin ?? Infinity,
+    ...members.map(({ pinnedLevel = Infinity }) => pinnedLevel),
+  );
+  if (level === Infinity) return undefined;
+  const pinnedBy = members.filter(({ pinnedLevel }) => pinnedLevel === level)
+    .map(({ name }) => name).sort();
+  return { level, pinnedBy };
+}
+
+/**
+ * Returns the highest level that the given nodes support and their flags allow.
+ * It is Infinity if nothing is known about them.
+ */
+export function findCommonLevel(
+  nodes: readonly Pick<MemberSupport, "supportedLevel" | "pinnedLevel">[],
+): number {
+  return Math.min(
+    ...nodes.map(({ supportedLevel = Infinity, pinnedLevel = Infinity }) =>
+      Math.min(supportedLevel, pinnedLevel)
+    ),
+  );
+}
+
+/** Returns the words that follow "pinned at N" if flags set the pin, or "". */
+export function formatPinSource({ pinnedBy }: Pick<Pin, "pinnedBy">): string {
+  return pinnedBy.length === 0
+    ? ""
+    : ` by --feature-level-pin on ${pinnedBy.join(", ")}`;
+}
+
 /**
  * Returns an error if the level cannot be raised to that of `feature`, or
- * undefined if it can. `pin` is the upper limit set by an operator, if any.
+ * undefined if it can.
  */
 export function checkLevelIncrease(
   feature: Feature,
-  { pin, members }: {
-    readonly pin: number | undefined;
-    readonly members: readonly MemberSupport[];
-  },
+  limits: LevelLimits,
 ): ProglogError | undefined {
-  const { name, level, version } = feature;
-  const action = `Cannot use ${name} (feature level ${level})`;
-  if (pin !== undefined && pin < level) {
+  const action = `Cannot use ${feature.name} (feature level ${feature.level})`;
+  return checkLimits(action, feature, limits);
+}
+
+/** Like `checkLevelIncrease`, for a level that an operator has requested. */
+export function checkRequestedLevel(
+  target: LevelVersion,
+  limits: LevelLimits,
+): ProglogError | undefined {
+  const action = `Cannot raise the feature level to ${target.level}`;
+  return checkLimits(action, target, limits);
+}
+
+function checkLimits(
+  action: string,
+  { level, version }: LevelVersion,
+  limits: LevelLimits,
+): ProglogError | undefined {
+  const { members } = limits;
+  const pin = findPin(limits);
+  if (pin !== undefined && pin.level < level) {
     return new ProglogError(
       "invalid_argument",
-      `${action}: the cluster is pinned at level ${pin}`,
+      `${action}: the cluster is pinned at level ${pin.level}${
+        formatPinSource(pin)
+      }`,
       { details: { kind: "feature_pinned" } },
     );
   }
@@ -137,6 +219,27 @@ export function checkPin(
     "invalid_argument",
     `Cannot pin the feature level at ${pin}: ${reason}`,
     { details: { kind: "feature_pin_range" } },
+  );
+}
+
+/**
+ * Returns an error if the flags of `members` would keep the level pinned without
+ * the stored pin, or undefined if they would not.
+ */
+export function checkUnpin(
+  members: readonly MemberSupport[],
+): ProglogError | undefined {
+  const pinning = members.filter(({ pinnedLevel }) =>
+    pinnedLevel !== undefined
+  );
+  if (pinning.length === 0) return undefined;
+  const verbForm = pinning.length === 1 ? "runs" : "run";
+  return new ProglogError(
+    "invalid_argument",
+    `Cannot unpin the feature level: ${
+      joinNames(pinning)
+    } ${verbForm} with --feature-level-pin`,
+    { details: { kind: "feature_pin_flag" } },
   );
 }
 

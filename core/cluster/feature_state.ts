@@ -10,6 +10,11 @@
  *   higher        versions stop when they encounter it.
  *   the pin       A label on the default log.
  *
+ * A new cluster stores the level that it starts with as "new:N" in the label of
+ * level 2, which earlier versions preserve and ignore. The leader raises the
+ * level to N when the cluster is first used. Until then every version can read
+ * the data, so a pin or an older node can still lower N.
+ *
  * The section's state and its only command have the same layout:
  * ```
  * | level varint | first version that supports it, string |
@@ -19,7 +24,13 @@
 import { ByteReader, ByteWriter } from "../byte_codec.ts";
 import { isProglogError, ProglogError } from "../errors.ts";
 import { DEFAULT_LOG_ID, NO_LOG } from "../ids.ts";
-import { type Feature, FEATURES, type LevelVersion } from "./feature_levels.ts";
+import {
+  type Feature,
+  FEATURES,
+  getLevelVersion,
+  type LevelVersion,
+  parseLevel,
+} from "./feature_levels.ts";
 import { encodeLogCommand } from "./log_commands.ts";
 import { LOGS, type Logs, type LogState } from "./logs.ts";
 import { encodeQueueCommand } from "./queue_commands.ts";
@@ -37,6 +48,7 @@ export const FEATURE_LEVEL = 6;
 
 const LEVEL_LABEL = "proglog.feature-level";
 const PIN_LABEL = "proglog.feature-level-pin";
+const INITIAL_LEVEL_PREFIX = "new:";
 const QUEUES_LEVEL_LABEL_VALUE = `${FEATURES.queues.level}`;
 
 /** The feature level and the pin of a group, as of the last applied entry. */
@@ -77,8 +89,18 @@ export class FeatureState implements ReplicatedState {
    * pinned.
    */
   get pin(): number | undefined {
-    const value = this.#getLabel(PIN_LABEL) ?? "";
-    return /^[1-9]\d{0,8}$/.test(value) ? Number(value) : undefined;
+    return parseLevel(this.#getLabel(PIN_LABEL));
+  }
+
+  /**
+   * The level that a new cluster takes when it is first used, or undefined if
+   * the cluster is no longer new.
+   */
+  get initialLevel(): number | undefined {
+    const value = this.#getLabel(LEVEL_LABEL);
+    return value?.startsWith(INITIAL_LEVEL_PREFIX)
+      ? parseLevel(value.slice(INITIAL_LEVEL_PREFIX.length))
+      : undefined;
   }
 
   /**
@@ -95,6 +117,11 @@ export class FeatureState implements ReplicatedState {
    */
   get restoreRequirement(): Feature {
     return { ...this.current, name: "this backup" };
+  }
+
+  /** Returns a supported level with the first version that supports it. */
+  getLevelVersion(level: number): LevelVersion {
+    return getLevelVersion(level, this.#features);
   }
 
   /** Returns the feature that added a section, if any. */
@@ -194,6 +221,15 @@ export function createLevelLabelCommand(): Command {
   return createLabelCommand(LEVEL_LABEL, QUEUES_LEVEL_LABEL_VALUE);
 }
 
+/**
+ * Returns the command that sets the initial level of a new cluster, or removes
+ * it if `level` is undefined.
+ */
+export function createInitialLevelCommand(level: number | undefined): Command {
+  const value = level === undefined ? "" : `${INITIAL_LEVEL_PREFIX}${level}`;
+  return createLabelCommand(LEVEL_LABEL, value);
+}
+
 /** Returns the command that sets the pin, or removes it if `pin` is undefined. */
 export function createPinCommand(pin: number | undefined): Command {
   return createLabelCommand(PIN_LABEL, `${pin ?? ""}`);
@@ -221,7 +257,8 @@ function createLabelCommand(key: string, value: string): Command {
   return { section: LOGS, bytes };
 }
 
-function encodeLevel({ level, version }: LevelVersion): Uint8Array {
+/** Encodes the section for a level from 3 on. */
+export function encodeLevel({ level, version }: LevelVersion): Uint8Array {
   const writer = new ByteWriter();
   writer.varint(level);
   writer.text(version);

@@ -7,7 +7,7 @@ import { isDialable } from "../address.ts";
 import type { NodeId } from "../raft/configuration.ts";
 import type { MemberStatus, MemberView } from "../swim/serf/events.ts";
 import type { Tags } from "../swim/wire/tags.ts";
-import { FEATURES } from "./feature_levels.ts";
+import { FEATURES, parseLevel } from "./feature_levels.ts";
 
 /** Gossip tag with the address at which the node serves clients and peers. */
 export const TAG_RPC_ADDRESS = "rpc_addr";
@@ -24,6 +24,8 @@ export const TAG_VERSION = "version";
  * version 0.3.0.
  */
 export const TAG_FEATURE_LEVEL = "feature_level";
+/** Gossip tag with the node's --feature-level-pin, if it has that flag. */
+export const TAG_FEATURE_LEVEL_PIN = "feature_level_pin";
 
 /** A proglog node as seen through gossip. */
 export interface NodeView {
@@ -43,12 +45,14 @@ export interface NodeView {
   readonly sinceMs: number;
   /** The highest feature level that the node supports. */
   readonly supportedLevel: number;
+  /** The value of the node's --feature-level-pin, if it has that flag. */
+  readonly pinnedLevel?: number;
 }
 
 /** Returns the highest feature level that a node with these tags supports. */
 export function parseSupportedLevel(tags: Tags): number {
-  const level = tags[TAG_FEATURE_LEVEL] ?? "";
-  if (/^[1-9]\d{0,8}$/.test(level)) return Number(level);
+  const level = parseLevel(tags[TAG_FEATURE_LEVEL]);
+  if (level !== undefined) return level;
   // Version 0.2.0 announces only its version, and 0.1.0 announces neither tag.
   return (TAG_VERSION in tags ? FEATURES.queues : FEATURES.logs).level;
 }
@@ -122,6 +126,7 @@ export function toNodeViews(members: readonly MemberView[]): NodeView[] {
     ) return [];
     const clusterId = tags[TAG_CLUSTER_ID] ?? "";
     const supportedLevel = parseSupportedLevel(tags);
+    const pinnedLevel = parseLevel(tags[TAG_FEATURE_LEVEL_PIN]);
     return [{
       name,
       id,
@@ -130,6 +135,7 @@ export function toNodeViews(members: readonly MemberView[]): NodeView[] {
       status,
       sinceMs,
       supportedLevel,
+      ...(pinnedLevel !== undefined && { pinnedLevel }),
     }];
   });
   return nodes.sort((left, right) => left.name < right.name ? -1 : 1);

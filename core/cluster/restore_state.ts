@@ -20,7 +20,11 @@ import { ByteReader, ByteWriter } from "../byte_codec.ts";
 import { concatBytes } from "../bytes.ts";
 import { isProglogError } from "../errors.ts";
 import { RESTORED_STATE_BYTES_MAX } from "../limits.ts";
-import type { CommandResult, ReplicatedState } from "./replicated_state.ts";
+import type {
+  Command,
+  CommandResult,
+  ReplicatedState,
+} from "./replicated_state.ts";
 
 /** The tag of this section. It is permanent. */
 export const RESTORE = 4;
@@ -64,6 +68,8 @@ export interface RestoreTarget {
  */
 const PHASES = ["none", "loading", "open", "ended"] as const;
 const KINDS = ["part", "begin", "end"] as const;
+/** Size of the parts that the leader adds. A command holds one with its other fields. */
+const PART_BYTES = 48 * 1024;
 
 /** The progress of a restore in a Raft group. */
 export class RestoreState implements ReplicatedState {
@@ -193,6 +199,26 @@ export class RestoreState implements ReplicatedState {
   }
 
   /**
+   * The bytes that `attach` has stored. They are empty in the state of a
+   * cluster.
+   */
+  get attachment(): Uint8Array {
+    return concatBytes(this.#phase === "ended" ? this.#parts : []);
+  }
+
+  /**
+   * Stores opaque bytes in the state of a backup (backup_state.ts). They take
+   * the place of the parts of an ended restore, which every version preserves
+   * and none installs.
+   */
+  attach(bytes: Uint8Array): void {
+    if (this.#phase !== "ended") this.#backupId = "";
+    this.#phase = "ended";
+    this.#parts = [bytes];
+    this.#loadedBytes = bytes.length;
+  }
+
+  /**
    * Encodes the section. The layout is permanent:
    * ```
    * phase u8 | backup ID | highest epoch | parts to the end
@@ -242,6 +268,24 @@ export function encodeRestoreCommand(command: RestoreCommand): Uint8Array {
       return writer.finish();
     default:
       return unreachable(command);
+  }
+}
+
+/** Yields the commands that add `bytes` to the state that was uploaded so far. */
+export function* createPartCommands(
+  bytes: Uint8Array,
+  { backup, position }: { readonly backup: string; readonly position: number },
+): Generator<Command> {
+  for (let start = 0; start < bytes.length; start += PART_BYTES) {
+    yield {
+      section: RESTORE,
+      bytes: encodeRestoreCommand({
+        kind: "part",
+        backup,
+        position: position + start,
+        bytes: bytes.subarray(start, start + PART_BYTES),
+      }),
+    };
   }
 }
 

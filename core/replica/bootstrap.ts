@@ -1,13 +1,18 @@
 /**
  * Bootstraps a new Raft group. Every initial member writes the same first
  * entry, a configuration that lists all of them, so that any of them can be
- * elected.
+ * elected. If a single member bootstraps the group, its second entry may store
+ * the initial feature level.
  */
-import { term } from "../ids.ts";
+import { encodeCommand } from "../cluster/command_codec.ts";
+import { FEATURES } from "../cluster/feature_levels.ts";
+import { createInitialLevelCommand } from "../cluster/feature_state.ts";
+import { logIndex, term } from "../ids.ts";
 import { type Bootstrap, makeBootstrap } from "../raft/bootstrap.ts";
 import { createRaft } from "./loop/create_raft.ts";
 import type { ReplicaLoop } from "./loop/replica_loop.ts";
-import { createInternalEntry } from "./stored/entries.ts";
+import { ENTRY_HEADER_BYTES } from "../log/entry.ts";
+import { createInternalEntry, createNoopEntry } from "./stored/entries.ts";
 import type { Recovered } from "./stored/recover.ts";
 import type {
   BootstrapMember,
@@ -22,8 +27,8 @@ import type {
 const FIRST_ENTRY_APPEND_TIME_MS = 0;
 
 /**
- * Writes and syncs the first entry, then restarts Raft from it. Changes nothing
- * if the log is not empty.
+ * Writes and syncs the first entries, then restarts Raft from them. Changes
+ * nothing if the log is not empty.
  */
 export async function bootstrap(
   options: ReplicaOptions,
@@ -31,13 +36,17 @@ export async function bootstrap(
     readonly recovered: Recovered;
     readonly loop: ReplicaLoop;
     readonly initialMembers: readonly BootstrapMember[];
+    readonly initialLevel: number | undefined;
   },
 ): Promise<BootstrapResult> {
-  const { recovered, loop } = parts;
+  const { recovered, loop, initialLevel = FEATURES.logs.level } = parts;
   const { hardState, entry } = makeBootstrap(parts.initialMembers);
   const currentTerm = await loop.call((raft) => {
     if (recovered.log.lastIndex > 0) return undefined;
     writeFirstEntry(recovered, entry);
+    if (initialLevel > FEATURES.logs.level) {
+      writeInitialLevel(recovered, { firstEntry: entry, initialLevel });
+    }
     loop.pauseRaft();
     return raft.status.term;
   });
@@ -70,6 +79,32 @@ function writeFirstEntry(
   const pendingEntry = createInternalEntry({
     ...entry,
     appendTimeMs: FIRST_ENTRY_APPEND_TIME_MS,
+  });
+  log.append(pendingEntry);
+  pendingEntries.append(pendingEntry);
+}
+
+/**
+ * Appends the initial feature level in the term of the first entry. No leader
+ * has that term, so no other entry can have the same index and term.
+ */
+function writeInitialLevel(
+  { log, pendingEntries }: Recovered,
+  { firstEntry, initialLevel }: {
+    readonly firstEntry: Bootstrap["entry"];
+    readonly initialLevel: number;
+  },
+): void {
+  const command = createInitialLevelCommand(initialLevel);
+  const meta = encodeCommand(command);
+  const pendingEntry = createNoopEntry({
+    kind: "control",
+    index: logIndex(firstEntry.index + 1),
+    term: firstEntry.term,
+    appendTimeMs: FIRST_ENTRY_APPEND_TIME_MS,
+    sizeBytes: ENTRY_HEADER_BYTES + meta.length,
+    command,
+    meta,
   });
   log.append(pendingEntry);
   pendingEntries.append(pendingEntry);

@@ -7,19 +7,31 @@
  * Three operations depend on each other: raising the level, changing the pin, and
  * adding an older node. The gate runs them one at a time, each after all earlier
  * entries have been applied. Their checks therefore hold in the order of the log.
+ * The gate also raises a new cluster to its initial level when it is first used
+ * (core/cluster/feature_state.ts).
  */
+import { completeUploadedState } from "../cluster/backup_state.ts";
 import {
   checkLevelIncrease,
   checkPin,
+  checkRequestedLevel,
+  checkUnpin,
   type Feature,
+  FEATURES,
+  findCommonLevel,
+  findPin,
+  type LevelLimits,
+  type LevelVersion,
+  type Pin,
 } from "../cluster/feature_levels.ts";
 import {
+  createInitialLevelCommand,
   createLevelLabelCommand,
   createPinCommand,
   createRaiseLevelCommand,
 } from "../cluster/feature_state.ts";
 import type { Command, CommandResult } from "../cluster/replicated_state.ts";
-import { RESTORE } from "../cluster/restore_state.ts";
+import { createPartCommands, RESTORE } from "../cluster/restore_state.ts";
 import type { Sections } from "../cluster/sections.ts";
 import { createContactCheck } from "../cluster/voter_set.ts";
 import { ProglogError, withOutcome } from "../errors.ts";
@@ -42,6 +54,11 @@ export interface FeatureGateParts
   };
 }
 
+/** The feature level of a cluster as it is reported to operators. */
+export interface FeatureStatus extends LevelVersion {
+  readonly pin: Pin | undefined;
+}
+
 /**
  * Serializes the operations that read or change the cluster's feature level.
  */
@@ -54,9 +71,54 @@ export class FeatureGate {
    * set while the command is in flight and after it was rejected.
    */
   #levelLabelTerm: Term | undefined;
+  /**
+   * The applied index at which `poll` last looked for an initial level. It is
+   * Infinity during an attempt to adopt that level, and once there is none.
+   */
+  #polledIndex = 0;
 
   constructor(parts: FeatureGateParts) {
     this.#parts = parts;
+  }
+
+  /** The level and the pin. A new cluster reports its initial level. */
+  get status(): FeatureStatus {
+    const { features } = this.#parts.sections;
+    return {
+      ...features.getLevelVersion(this.#effectiveLevel),
+      pin: findPin(this.#limits),
+    };
+  }
+
+  /** The level, or the level that a new cluster would take if it were used now. */
+  get #effectiveLevel(): number {
+    const { level, initialLevel, supportedLevel } =
+      this.#parts.sections.features;
+    if (initialLevel === undefined) return level;
+    const { pin = Infinity, members } = this.#limits;
+    const allowedLevel = Math.min(
+      pin,
+      supportedLevel,
+      findCommonLevel(members),
+    );
+    return Math.max(level, Math.min(initialLevel, allowedLevel));
+  }
+
+  /**
+   * Raises a new cluster to its initial level once it is in use. Call it after
+   * entries have been applied.
+   */
+  poll(): void {
+    const { sections, pendingEntries: { applied }, loop } = this.#parts;
+    if (applied.index <= this.#polledIndex || !loop.isCurrentLeader) return;
+    const { index } = applied;
+    this.#polledIndex = index;
+    if (sections.isUnused) return;
+    this.#polledIndex = Infinity;
+    if (sections.features.initialLevel === undefined) return;
+    // After a failure, the next applied entry causes another attempt.
+    this.#runSerialized(() => this.#adoptInitialLevel())
+      .catch(() => this.#polledIndex = index);
   }
 
   /**
@@ -86,15 +148,49 @@ export class FeatureGate {
   }
 
   /**
-   * Pins the feature level, by default at its current value. Rejects if the
-   * cluster cannot be pinned at that level.
+   * Raises the level, by default to the highest that this node supports, and
+   * resolves to the level that results. A dry run only checks that it is
+   * possible. Rejects like `require`.
+   */
+  raise(
+    { level, dryRun }: {
+      readonly level?: number | undefined;
+      readonly dryRun: boolean;
+    },
+  ): Promise<LevelVersion> {
+    const { features } = this.#parts.sections;
+    return this.#runSerialized(async () => {
+      const requested = level ?? features.supportedLevel;
+      if (requested > features.supportedLevel) {
+        throw unsupportedLevelError(requested, features);
+      }
+      const effectiveLevel = this.#effectiveLevel;
+      const target = features.getLevelVersion(
+        Math.max(requested, effectiveLevel),
+      );
+      const error = requested > effectiveLevel
+        ? checkRequestedLevel(target, this.#limits)
+        : undefined;
+      if (error !== undefined) throw error;
+      if (!dryRun) {
+        await this.#raiseLevel({ ...target, name: "a requested level" });
+      }
+      return target;
+    });
+  }
+
+  /**
+   * Pins the feature level, by default at its current value. In a new cluster,
+   * a lower pin also lowers the initial level. Rejects if the cluster cannot be
+   * pinned at that level.
    */
   pin(level?: number): Promise<void> {
     const { sections: { features }, proposals } = this.#parts;
     return this.#runSerialized(async () => {
-      const pin = level ?? features.level;
+      const pin = level ?? this.#effectiveLevel;
       const error = checkPin(pin, features);
       if (error !== undefined) throw error;
+      await this.#limitInitialLevel(pin);
       const result = await proposals.execute(createPinCommand(pin));
       if (result.ok) return;
       const message =
@@ -103,31 +199,62 @@ export class FeatureGate {
     });
   }
 
-  /** Removes the pin, if there is one. */
-  async unpin(): Promise<void> {
-    const { proposals } = this.#parts;
-    await this.#runSerialized(() =>
-      proposals.execute(createPinCommand(undefined))
-    );
+  /**
+   * Removes the pin, if there is one. Rejects while the flag of a member pins
+   * the level.
+   */
+  unpin(): Promise<void> {
+    return this.#runSerialized(async () => {
+      const error = checkUnpin(this.#limits.members);
+      if (error !== undefined) throw error;
+      await this.#parts.proposals.execute(createPinCommand(undefined));
+    });
   }
 
   /**
    * Calls `addMember`, unless the node does not support the cluster's current
-   * feature level.
+   * feature level. A new cluster first lowers its initial level to what the
+   * node allows.
    */
   admit(
     id: NodeId,
     addMember: () => Promise<ChangeOutcome>,
   ): Promise<ChangeOutcome> {
     const { options, sections: { features } } = this.#parts;
-    const level = options.featureGate?.getMemberSupport(id)?.supportedLevel;
-    if (level === undefined || level >= features.supportedLevel) {
-      return addMember();
+    const node = options.featureGate?.getMemberSupport(id);
+    const allowedLevel = findCommonLevel(node === undefined ? [] : [node]);
+    if (allowedLevel >= features.supportedLevel) return addMember();
+    return this.#runSerialized(async () => {
+      if ((node?.supportedLevel ?? Infinity) < features.level) {
+        return { ok: false, reason: "too_old" };
+      }
+      await this.#limitInitialLevel(allowedLevel);
+      return await addMember();
+    });
+  }
+
+  /** Lowers the initial level of a new cluster to `level`, if it is higher. */
+  async #limitInitialLevel(level: number): Promise<void> {
+    const { sections: { features }, proposals } = this.#parts;
+    if ((features.initialLevel ?? 0) <= level) return;
+    await proposals.execute(createInitialLevelCommand(level));
+  }
+
+  /**
+   * Raises a new cluster to its initial level. The members need not be up: each
+   * of them supported that level when it was added.
+   */
+  async #adoptInitialLevel(): Promise<void> {
+    const { sections: { features }, proposals } = this.#parts;
+    if (features.initialLevel === undefined) return;
+    const target = features.getLevelVersion(this.#effectiveLevel);
+    if (target.level > features.level) {
+      await proposals.execute(createRaiseLevelCommand(target));
     }
-    return this.#runSerialized(async () =>
-      level < features.level
-        ? { ok: false, reason: "too_old" }
-        : await addMember()
+    await proposals.execute(
+      target.level === FEATURES.queues.level
+        ? createLevelLabelCommand()
+        : createInitialLevelCommand(undefined),
     );
   }
 
@@ -141,15 +268,26 @@ export class FeatureGate {
     if (preview === undefined) return await proposals.execute(command);
     if ("ok" in preview) return preview;
     const backup = sections.createEmpty();
-    backup.reset(preview.state);
+    const missingBytes = completeUploadedState(backup, preview.state);
     const { pin } = sections.features;
     if (pin !== undefined && backup.features.pin !== pin) {
       throw pinLossError(pin);
     }
-    return await this.#raiseAndExecute(
-      backup.features.restoreRequirement,
-      command,
-    );
+    await this.#raiseLevel(backup.features.restoreRequirement);
+    const parts = createPartCommands(missingBytes, {
+      backup: sections.restored.backup,
+      position: preview.state.length,
+    });
+    for (const part of parts) {
+      const result = await proposals.execute(part);
+      if (!result.ok) return result;
+    }
+    const result = await proposals.execute(command);
+    // Older clients send the pin of the cluster from which they took the backup.
+    if (sections.features.pin !== pin) {
+      await proposals.execute(createPinCommand(pin));
+    }
+    return result;
   }
 
   async #raiseAndExecute(
@@ -162,29 +300,37 @@ export class FeatureGate {
 
   async #raiseLevel(feature: Feature): Promise<void> {
     const { sections: { features }, proposals, options } = this.#parts;
+    await this.#adoptInitialLevel();
     if (feature.level <= features.level) return;
-    this.#checkRaise(feature);
+    const error = checkLevelIncrease(feature, this.#limits);
+    if (error !== undefined) throw error;
     await proposals.execute(createRaiseLevelCommand(feature));
     options.featureGate?.onRaised(feature);
     this.#proposeMissingLevelLabel();
   }
 
-  /**
-   * Throws if the pin or any member (including learners) prevents raising the
-   * level for `feature`.
-   */
-  #checkRaise(feature: Feature): void {
+  /** The stored pin, and what is known about each member, including learners. */
+  get #limits(): LevelLimits {
     const { sections: { features }, options, loop } = this.#parts;
     const { status } = loop.raft;
     const isResponsive = createContactCheck(status);
+    const self = {
+      supportedLevel: features.supportedLevel,
+      pinnedLevel: options.featureGate?.pinnedLevel,
+      isUp: true,
+    };
     const members = status.configuration.members.map(({ id, name }) => {
-      const { supportedLevel, isUp = false } = id === status.id
-        ? { supportedLevel: features.supportedLevel, isUp: true }
+      const { supportedLevel, pinnedLevel, isUp = false } = id === status.id
+        ? self
         : options.featureGate?.getMemberSupport(id) ?? {};
-      return { name, supportedLevel, isUp: isUp && isResponsive(id) };
+      return {
+        name,
+        supportedLevel,
+        pinnedLevel,
+        isUp: isUp && isResponsive(id),
+      };
     });
-    const error = checkLevelIncrease(feature, { pin: features.pin, members });
-    if (error !== undefined) throw error;
+    return { pin: features.pin, members };
   }
 
   /**
@@ -249,6 +395,17 @@ export class FeatureGate {
       pendingEntries.wait({ index, term, committed, failed });
     });
   }
+}
+
+function unsupportedLevelError(
+  level: number,
+  { supportedLevel }: { readonly supportedLevel: number },
+): ProglogError {
+  return new ProglogError(
+    "invalid_argument",
+    `Cannot raise the feature level to ${level}: the leader's version supports levels up to ${supportedLevel}`,
+    { details: { kind: "feature_pin_range" } },
+  );
 }
 
 /**

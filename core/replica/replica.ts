@@ -201,6 +201,7 @@ export class Replica {
       ...taskParts,
       fence,
     });
+    loop.addTurnListener(() => featureGate.poll());
     const reclaimer = this.#reclaimer = new SegmentReclaimer(taskParts);
     const archive = this.#archive = new ArchiveManager({
       ...parts,
@@ -494,16 +495,19 @@ export class Replica {
    * Bootstraps a new group. Every initial member must call this with the same
    * list. A sole member is the leader when the promise resolves, unless other
    * voters have joined by then. Rejects with `unavailable` if the replica stops
-   * first.
+   * first. If only one member bootstraps the group, it may set the feature level
+   * that the group starts with.
    */
   async bootstrap(
     initialMembers: readonly BootstrapMember[],
+    initialLevel?: number,
   ): Promise<BootstrapResult> {
     if (this.#fence.failure !== undefined) throw this.#fence.failure;
     const parts = {
       recovered: this.#recovered,
       loop: this.#loop,
       initialMembers,
+      initialLevel,
     };
     const result = await bootstrap(this.#options, parts);
     await this.#whenReady();

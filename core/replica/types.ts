@@ -76,6 +76,8 @@ export interface ExpiredRecords {
  * which determines the commands that may be used.
  */
 export interface FeatureGateOptions {
+  /** The value of this node's --feature-level-pin, if it has that flag. */
+  readonly pinnedLevel?: number | undefined;
   /**
    * Returns what gossip reports about a node, or undefined if the node is
    * unknown.

@@ -105,6 +105,11 @@ export interface AgentOptions {
    */
   readonly bootstrapExpect: number | undefined;
   /**
+   * The feature level that the cluster must not exceed while this node is a
+   * member. Undefined sets no limit.
+   */
+  readonly featureLevelPin?: number | undefined;
+  /**
    * How long a failed member stays in the cluster before it is removed.
    * Defaults to 72 hours.
    */

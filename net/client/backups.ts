@@ -14,6 +14,7 @@ import {
   type LogRecords,
   LogRecordsSchema,
   ReadRecordsRequestSchema,
+  ReadStateRequestSchema,
   type StatePart_Origin,
   StatePartSchema,
 } from "../rpc/gen/proglog/v1/backups_pb.ts";
@@ -81,22 +82,30 @@ export class Backups {
    * Returns a snapshot of the replicated state. After a failure the read
    * restarts from the beginning, so the snapshot always comes from a single
    * agent.
+   *
+   * @param featureLevel The highest level whose state the caller can decode.
    */
-  async readState(): Promise<ClusterState> {
+  async readState(featureLevel?: number): Promise<ClusterState> {
+    const request = toBinary(
+      ReadStateRequestSchema,
+      create(ReadStateRequestSchema, { featureLevel: featureLevel ?? 0 }),
+    );
     const retry = new RetryState(this.#options, this.#options.timeoutMs);
     for (;;) {
       try {
-        return await this.#readStateOnce(retry);
+        return await this.#readStateOnce(request, retry);
       } catch (error) {
         await retry.backOff(asProglogError(error));
       }
     }
   }
 
-  async #readStateOnce(retry: RetryState): Promise<ClusterState> {
+  async #readStateOnce(
+    request: Uint8Array,
+    retry: RetryState,
+  ): Promise<ClusterState> {
     let origin: StatePart_Origin | undefined;
     const parts: Uint8Array[] = [];
-    const request = new Uint8Array(0);
     const call = { method: Service.method.readState, request, retry };
     for await (const part of this.#streamMessages(StatePartSchema, call)) {
       origin ??= part.origin;

@@ -120,6 +120,7 @@ export type {
   Member,
   MembersResponse,
   RaftStatus,
+  RaiseFeatureLevelResponse,
   RateSample,
   ReplicaStatus,
   SetLogLevelResponse,

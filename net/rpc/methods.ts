@@ -86,6 +86,7 @@ export function apiMethods(service: Service): Methods {
     binder.unary(Admin.method.trim, admin.trim),
     binder.unary(Admin.method.pinFeatureLevel, admin.pinFeatureLevel),
     binder.unary(Admin.method.unpinFeatureLevel, admin.unpinFeatureLevel),
+    binder.unary(Admin.method.raiseFeatureLevel, admin.raiseFeatureLevel),
     binder.unary(Admin.method.members, cluster.members),
     binder.unary(Admin.method.transferLeader, cluster.transferLeader),
     binder.unary(Admin.method.removeNode, cluster.removeNode),

@@ -5,7 +5,7 @@
  */
 import type { ConsumerGroups } from "../../core/cluster/consumer_groups.ts";
 import type { Cursors } from "../../core/cluster/cursors.ts";
-import type { Feature } from "../../core/cluster/feature_levels.ts";
+import type { FeatureGate } from "../../core/replica/feature_gate.ts";
 import type { FeatureState } from "../../core/cluster/feature_state.ts";
 import type { Logs } from "../../core/cluster/logs.ts";
 import type { Accepted, Proposal } from "../../core/cluster/proposal.ts";
@@ -171,14 +171,12 @@ export interface GroupReplica {
   readonly resetIndex: number;
   readonly features: FeatureState;
   /**
-   * Changes the feature level. Only the leader may use it
-   * (core/replica/feature_gate.ts).
+   * Reports and changes the feature level. Only the leader may change it.
    */
-  readonly featureGate: {
-    require(feature: Feature): Promise<void>;
-    pin(level?: number): Promise<void>;
-    unpin(): Promise<void>;
-  };
+  readonly featureGate: Pick<
+    FeatureGate,
+    "status" | "require" | "raise" | "pin" | "unpin"
+  >;
   /** Returns a handle to a log. A log that does not exist appears empty. */
   logById(id: LogId): ServedLog;
   /** Calls `listener` after each commit, until the returned function is called. */

@@ -52,6 +52,8 @@ export interface Call {
   readonly reserveResponse?: (
     bytes: number,
   ) => Promise<{ readonly bytes: number; readonly release: () => void }>;
+  /** The initial HTTP/2 stream window of a gRPC caller. */
+  readonly peerWindowBytes?: number | undefined;
   /** A pool for the buffers of large stream responses. */
   readonly buffers?: BufferPool | undefined;
   /** Maximum number of records in one response. */

@@ -41,11 +41,11 @@ async function fillAndFree(workspace: Workspace, disk: string): Promise<void> {
       [...args, "--timeout", "2s", ...agent.address],
       stdin === undefined ? {} : { stdin },
     );
+  // The pin prevents packing, which would free some space at an arbitrary time.
+  const pin = await run(["feature-level", "pin", "1"]);
+  assert.equal(pin.code, 0, pin.stderr);
   assert.equal((await run(["produce", "before"])).code, 0);
 
-  // The pin prevents packing, which would free some space at an arbitrary time.
-  const pin = await run(["feature-level", "pin"]);
-  assert.equal(pin.code, 0, pin.stderr);
   const lines = Array.from(
     { length: 5_000 },
     (_, n) => randomText(`${n}`, 999),

@@ -71,7 +71,13 @@ export function fakeGroup(): GroupReplica {
     consumerGroups: sections.consumerGroups,
     restored,
     features: sections.features,
-    featureGate: { require: reject, pin: reject, unpin: reject },
+    featureGate: {
+      status: { ...sections.features.current, pin: undefined },
+      require: reject,
+      raise: reject,
+      pin: reject,
+      unpin: reject,
+    },
     state: () => ({ index: 0, bytes: sections.encode() }),
     logById: () => {
       throw new Error("The fake replica has no logs");

@@ -18,6 +18,7 @@ import {
   RECORD_BYTES_DEFAULT,
   SEGMENT_BYTES_DEFAULT,
 } from "../../../core/limits.ts";
+import { SUPPORTED_LEVEL } from "../../../core/cluster/feature_levels.ts";
 import { type Endpoint, formatEndpoint } from "../../../core/address.ts";
 import type {
   AgentOptions,
@@ -202,6 +203,13 @@ function membershipOptions() {
         "--bootstrap-expect <n>",
         "start a new cluster once N nodes without data have found each other; use the same N on all of them",
         (text) => parseWholeNumber(text, { min: 1, max: 99 }),
+      ),
+    )
+    .addOption(
+      valueOption(
+        "--feature-level-pin <level>",
+        "keep the feature level from rising above this level, so that rollback stays possible; a new cluster starts at it",
+        (text) => parseWholeNumber(text, { min: 1, max: SUPPORTED_LEVEL }),
       ),
     )
     .addOption(
@@ -460,6 +468,7 @@ export function readAgentOptions(command: AgentCommand): AgentOptions {
     kafkaAddress,
     advertiseKafkaAddress: values.advertiseKafkaAddr,
     kafkaPartitions: values.kafkaPartitions,
+    featureLevelPin: values.featureLevelPin,
     joinSeeds: [...values.join, ...values.startJoinAddrs],
     joinTimeoutMs: values.joinTimeout,
     bootstrap: values.bootstrap,

@@ -12,9 +12,10 @@ import {
   decodeEnd,
   decodeHead,
 } from "../../../core/cluster/backup_codec.ts";
+import { decodeBackupState } from "../../../core/cluster/backup_state.ts";
 import { mayHaveGaps } from "../../../core/cluster/compaction_settings.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
-import { Sections } from "../../../core/cluster/sections.ts";
+import type { Sections } from "../../../core/cluster/sections.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { checkRecords } from "../../../core/log/record_walk.ts";
@@ -121,14 +122,7 @@ class BackupValidator {
   }
 
   get #state(): Sections {
-    if (this.#sections === undefined) {
-      this.#sections = new Sections({});
-      this.#sections.reset(concatBytes(this.#stateChunks));
-      // Backups written by earlier versions include the internal labels that
-      // store the feature level and its pin, so reset those labels.
-      this.#sections.features.resetLabels({ pin: undefined });
-    }
-    return this.#sections;
+    return this.#sections ??= decodeBackupState(concatBytes(this.#stateChunks));
   }
 
   #addRecords(batch: BackupBatch): void {

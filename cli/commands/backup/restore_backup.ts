@@ -8,7 +8,11 @@ import {
   batchEndOffset,
   batchRecordCount,
 } from "../../../core/cluster/backup_codec.ts";
-import { checkLevelIncrease } from "../../../core/cluster/feature_levels.ts";
+import {
+  checkLevelIncrease,
+  type Feature,
+  SUPPORTED_LEVEL,
+} from "../../../core/cluster/feature_levels.ts";
 import type { RestoreState } from "../../../core/cluster/restore_state.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -44,7 +48,7 @@ export async function checkTarget(
   client: ProglogClient,
   { head, sections }: BackupContents,
 ): Promise<"unused" | "in_progress"> {
-  const { restored, isUnused, features } = await readState(client);
+  const { restored, isUnused } = await readState(client);
   if (restored.isInProgress && restored.backup === head.backupId) {
     return "in_progress";
   }
@@ -55,18 +59,29 @@ export async function checkTarget(
       { details: { kind: "restore" } },
     );
   }
-  // Check only the pin here. The leader checks the versions of the members when
-  // the restore begins.
-  const error = checkLevelIncrease(sections.features.restoreRequirement, {
-    pin: features.pin,
-    members: [],
-  });
-  if (error !== undefined) throw error;
+  await checkPin(client, sections.features.restoreRequirement);
   return "unused";
 }
 
+/**
+ * Throws if the cluster is pinned below the level of a backup. The leader checks
+ * the versions of the members when the restore begins.
+ */
+async function checkPin(
+  client: ProglogClient,
+  requirement: Feature,
+): Promise<void> {
+  const { featureLevel } = await client.status();
+  if (featureLevel === undefined || featureLevel.level >= requirement.level) {
+    return;
+  }
+  const pin = featureLevel.pinnedLevel || undefined;
+  const error = checkLevelIncrease(requirement, { pin, members: [] });
+  if (error !== undefined) throw error;
+}
+
 async function readState(client: ProglogClient): Promise<Sections> {
-  const { parts } = await client.backups.readState();
+  const { parts } = await client.backups.readState(SUPPORTED_LEVEL);
   const sections = new Sections({});
   sections.reset(concatBytes(parts));
   return sections;

@@ -10,7 +10,9 @@ import {
   encodeEnd,
   encodeHead,
 } from "../../../core/cluster/backup_codec.ts";
+import { reduceToBackup } from "../../../core/cluster/backup_state.ts";
 import { mayHaveGaps } from "../../../core/cluster/compaction_settings.ts";
+import { SUPPORTED_LEVEL } from "../../../core/cluster/feature_levels.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { concatBytes } from "../../../core/bytes.ts";
@@ -113,7 +115,7 @@ export async function writeBackup(
 ): Promise<BackupSummary> {
   const writer = new BackupWriter(output);
   const { client, nowMs: createdMs } = options;
-  const state = await client.backups.readState();
+  const state = await client.backups.readState(SUPPORTED_LEVEL);
   const { clusterId, index } = state;
   const { sections, logs } = selectState(state, options.patterns);
   const backupId = `${clusterId}-${index}-${createdMs}`;
@@ -165,7 +167,7 @@ function selectState(
     ),
   );
   const logs = allLogs.filter(({ id }) => ids.has(id));
-  sections.retainLogs((id) => ids.has(id));
+  reduceToBackup(sections, (id) => ids.has(id));
   return { sections, logs };
 }
 

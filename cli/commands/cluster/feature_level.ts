@@ -1,17 +1,29 @@
 /**
- * `proglog feature-level`: shows, pins and unpins the feature level of the
- * cluster. The level rises when a newer feature is first used, and determines
+ * `proglog feature-level`: shows, pins, unpins and raises the feature level of
+ * the cluster. The level rises when a newer feature is first used, and determines
  * the oldest version that can run the cluster. A pin keeps it from rising.
  */
 import type { AnyCommand } from "../../options/commander.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import type { FeatureLevel, ProglogClient } from "../../../net/client/mod.ts";
+import type {
+  FeatureLevel,
+  Mode,
+  ProglogClient,
+  RaiseFeatureLevelResponse,
+} from "../../../net/client/mod.ts";
 import { takeClusterSnapshot } from "../monitor/cluster_snapshot.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   featureLevelToJson,
   formatFeatureLevel,
 } from "../../shared/feature_level_text.ts";
+import {
+  addPlanOptions,
+  type ConfirmablePlan,
+  confirmPlan,
+  formatPlan,
+  readMode,
+} from "../../shared/plan.ts";
 import {
   addClientOptions,
   type ClientOptions,
@@ -61,14 +73,90 @@ export function featureLevelCommand(): AnyCommand {
   );
   return defineCommand("feature-level", {
     summary:
-      "show or pin the feature level; it limits how far you can roll back",
+      "show, pin or raise the feature level; it limits how far you can roll back",
     examples: [
       "proglog feature-level",
       "proglog feature-level pin",
       "proglog feature-level unpin",
+      "proglog feature-level raise",
     ],
   }).addCommand(showCommand, { isDefault: true }).addCommand(pinCommand)
-    .addCommand(unpinCommand);
+    .addCommand(unpinCommand).addCommand(raiseCommand());
+}
+
+function raiseCommand(): AnyCommand {
+  const command = defineCommand("raise", {
+    summary: "raise the level now; this ends rollback to older versions",
+    examples: [
+      "proglog feature-level raise --dry-run",
+      "proglog feature-level raise",
+    ],
+  }).argument(
+    "[level]",
+    "level to reach (default: the highest that the leader supports)",
+    parseLevel,
+  );
+  return addPlanOptions(addClientOptions(command)).action(
+    async (level: number | undefined, _, cmd) => {
+      const options = readClientOptions(cmd);
+      const raise = (client: ProglogClient, mode: Mode) =>
+        client.raiseFeatureLevel(level, mode)
+          .catch(explainOlderLeader("raise the feature level", "0.6.0"));
+      await confirmPlan(
+        cmd,
+        async (client) =>
+          toRaisePlan(await raise(client, "dry_run"), "dry_run"),
+      );
+      const mode = readMode(cmd);
+      const response = await withClient(
+        options,
+        (client) => raise(client, mode),
+      );
+      printRaise(response, { mode, isJson: options.json });
+    },
+  );
+}
+
+function toRaisePlan(
+  { featureLevel, previousLevel }: RaiseFeatureLevelResponse,
+  mode: Mode,
+): ConfirmablePlan {
+  const { level, minVersion } = featureLevel!;
+  return {
+    change: `raise the feature level from ${previousLevel} to ${level}`,
+    done: mode === "do",
+    isDestructive: level > previousLevel,
+    remarks: [
+      `versions before ${minVersion} cannot run a cluster at level ${level}`,
+    ],
+    refusal: undefined,
+    voters: undefined,
+    records: 0,
+    bytes: 0,
+    cursors: [],
+    cursorCount: 0,
+  };
+}
+
+function printRaise(
+  response: RaiseFeatureLevelResponse,
+  { mode, isJson }: { readonly mode: Mode; readonly isJson: boolean },
+): void {
+  const { previousLevel } = response;
+  const featureLevel = response.featureLevel!;
+  if (isJson) {
+    printJson({
+      ...featureLevelToJson(featureLevel),
+      previous_level: previousLevel,
+      done: mode === "do",
+    });
+  } else if (featureLevel.level === previousLevel) {
+    printEscaped(
+      `the feature level is already ${formatFeatureLevel(featureLevel)}`,
+    );
+  } else {
+    for (const line of formatPlan(toRaisePlan(response, mode))) printLine(line);
+  }
 }
 
 async function showLevel(options: ClientOptions): Promise<void> {
@@ -88,7 +176,7 @@ async function showLevel(options: ClientOptions): Promise<void> {
   if (options.json) {
     return printJson({ ...featureLevelToJson(featureLevel), nodes: rows });
   }
-  printLine(`feature level ${formatFeatureLevel(featureLevel)}`);
+  printEscaped(`feature level ${formatFeatureLevel(featureLevel)}`);
   printLine("");
   const cells = rows.map((row) =>
     Object.values(row).map((value) => `${value ?? "?"}`)
@@ -103,9 +191,11 @@ async function changePin(
   sendRequest: (client: ProglogClient) => Promise<FeatureLevel>,
 ): Promise<void> {
   await withClient(options, async (client) => {
-    const featureLevel = await sendRequest(client).catch(rethrowPinError);
+    const featureLevel = await sendRequest(client).catch(
+      explainOlderLeader("change the pin", "0.3.0"),
+    );
     if (options.json) printJson(featureLevelToJson(featureLevel));
-    else printLine(`feature level ${formatFeatureLevel(featureLevel)}`);
+    else printEscaped(`feature level ${formatFeatureLevel(featureLevel)}`);
     if (featureLevel.pinnedLevel === 1) await warnIfUnenforced(client);
   });
 }
@@ -127,18 +217,23 @@ async function warnIfUnenforced(client: ProglogClient): Promise<void> {
 }
 
 /**
- * Rethrows an error, with a clearer message if the leader does not support
- * pins.
+ * Returns a function that rethrows an error, with a clearer message if the
+ * leader lacks the call, which `version` added.
  */
-function rethrowPinError(cause: unknown): never {
-  if (!isProglogError(cause) || cause.details["kind"] !== "older_agent") {
-    throw cause;
-  }
-  throw new ProglogError(
-    "not_found",
-    "Cannot change the pin: the leader runs a version before 0.3.0",
-    { details: { kind: "older_leader" }, cause },
-  );
+function explainOlderLeader(
+  action: string,
+  version: string,
+): (cause: unknown) => never {
+  return (cause) => {
+    if (!isProglogError(cause) || cause.details["kind"] !== "older_agent") {
+      throw cause;
+    }
+    throw new ProglogError(
+      "not_found",
+      `Cannot ${action}: the leader runs a version before ${version}`,
+      { details: { kind: "older_leader" }, cause },
+    );
+  };
 }
 
 function parseLevel(text: string): number {

@@ -70,12 +70,21 @@ function checkLeadership(snapshot: ClusterSnapshot): Finding[] {
 }
 
 /**
- * Reports a feature level above the maximum that the operator has pinned. A
- * leader of version 0.2.0 can cause this, because it ignores the pin.
+ * Reports a feature level above the maximum that the operator has pinned. The
+ * flag may have been set too late, and a leader of version 0.2.0 ignores the pin.
  */
 function checkPin({ featureLevel }: ClusterSnapshot): Finding[] {
-  const { level = 0, pinnedLevel = 0 } = featureLevel ?? {};
+  const { level = 0, pinnedLevel = 0, pinnedBy = [] } = featureLevel ?? {};
   if (pinnedLevel === 0 || level <= pinnedLevel) return [];
+  if (pinnedBy.length > 0) {
+    return pinnedBy.map((node) => ({
+      severity: "care",
+      node,
+      problem:
+        `runs with --feature-level-pin ${pinnedLevel}, but the feature level is already ${level} and never falls`,
+      remedy: "Restart it without the flag",
+    }));
+  }
   return [{
     severity: "care",
     node: "",

@@ -21,6 +21,10 @@ serfPort: 8401
 httpPort: 8402
 clusterDomain: cluster.local
 
+# The feature level that the cluster must not exceed, so that a rollback stays possible.
+# Set it together with a new image, and remove it when you no longer need to roll back.
+featureLevelPin: null
+
 # Options of `proglog agent`, keyed by flag name, such as retention-age: 7d.
 config: {}
 extraArgs: []

@@ -3,6 +3,7 @@
  * node waits, it stores and advertises the initial voters that it agrees to, and
  * logs the reason for waiting.
  */
+import { findCommonLevel } from "../../../core/cluster/feature_levels.ts";
 import { toNodeViews } from "../../../core/cluster/node_view.ts";
 import type { PeerConnections } from "../../../core/cluster/reconcile_types.ts";
 import { isProglogError } from "../../../core/errors.ts";
@@ -117,6 +118,7 @@ export class ClusterBootstrap {
     this.#state = "in_progress";
     const outcome = await replica.bootstrap(
       this.#toRaftMembers(decision.voters),
+      this.#chooseInitialLevel(),
     );
     this.#state = outcome.ok ? "done" : "waiting";
     if (outcome.ok) this.#waitReason = undefined;
@@ -204,6 +206,15 @@ export class ClusterBootstrap {
       unresponsiveSeedCount: gossip().unresponsiveSeedCount,
       reachability: isLoopbackOnly ? "machine" : "network",
     };
+  }
+
+  /**
+   * Returns the highest feature level that all live nodes allow. They include
+   * this node, and founders of version 0.1.0, which are not initial voters.
+   */
+  #chooseInitialLevel(): number {
+    const nodes = toNodeViews(this.#options.gossip().members());
+    return findCommonLevel(nodes.filter(({ status }) => status === "alive"));
   }
 
   #toRaftMembers(ids: readonly string[]) {

@@ -40,13 +40,13 @@ const GROUP_METRICS: readonly MetricDefinition<Replica>[] = [
     name: "proglog_server_feature_level",
     help: "Feature level of the cluster.",
     type: "gauge",
-    read: ({ sections }) => sections.features.level,
+    read: ({ featureGate }) => featureGate.status.level,
   },
   {
     name: "proglog_server_feature_level_pinned",
     help: "Level at which the cluster is pinned; 0 if it is not.",
     type: "gauge",
-    read: ({ sections }) => sections.features.pin ?? 0,
+    read: ({ featureGate }) => featureGate.status.pin?.level ?? 0,
   },
   {
     name: "proglog_server_term",

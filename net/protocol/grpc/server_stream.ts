@@ -156,6 +156,10 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
     return this.#host.buffers;
   }
 
+  get peerWindowBytes(): number | undefined {
+    return this.session.peerWindowBytes;
+  }
+
   reserveResponse(bytes: number): Promise<ResponseReservation> {
     return this.#host.responseBudget.reserve(this, bytes);
   }

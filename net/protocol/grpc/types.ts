@@ -56,6 +56,8 @@ export interface ServerCall {
    * builds a large response. Absent in unit tests of handlers.
    */
   readonly reserveResponse?: (bytes: number) => Promise<ResponseReservation>;
+  /** The caller's initial HTTP/2 stream window. Absent in other protocols. */
+  readonly peerWindowBytes?: number | undefined;
   /**
    * A buffer pool for large responses. The connection returns each buffer to
    * the pool after writing it.

@@ -121,6 +121,10 @@ export class Connection
     return this.#peerSettings.headerListMaxBytes;
   }
 
+  get peerWindowBytes(): number {
+    return this.#peerSettings.streamWindowBytes;
+  }
+
   get isMidFrame(): boolean {
     return this.#reader.hasPartialFrame;
   }

@@ -41,6 +41,10 @@ export interface AdminOperations {
     unknown,
     api.UnpinFeatureLevelResponse
   >;
+  readonly raiseFeatureLevel: ApiOperation<
+    api.RaiseFeatureLevelRequest,
+    api.RaiseFeatureLevelResponse
+  >;
 }
 
 /** Returns the operations on an agent. */
@@ -87,7 +91,10 @@ export function adminOperations(
 
 function featureLevelOperations(
   dispatcher: Dispatcher,
-): Pick<AdminOperations, "pinFeatureLevel" | "unpinFeatureLevel"> {
+): Pick<
+  AdminOperations,
+  "pinFeatureLevel" | "unpinFeatureLevel" | "raiseFeatureLevel"
+> {
   const spec = {
     isUnlimited: true,
     isAudited: always,
@@ -113,6 +120,24 @@ function featureLevelOperations(
       execute: async ({ replica }) => {
         await replica.featureGate.unpin();
         return { featureLevel: featureLevelReport(replica) };
+      },
+    }),
+    raiseFeatureLevel: dispatcher.onLeader({
+      ...spec,
+      method: api.Admin.method.raiseFeatureLevel,
+      isAudited: unlessDryRun,
+      execute: async (
+        { replica },
+        _,
+        request: Plain<api.RaiseFeatureLevelRequest>,
+      ) => {
+        const previousLevel = replica.featureGate.status.level;
+        const { level, version } = await replica.featureGate.raise(request);
+        const report = featureLevelReport(replica);
+        return {
+          featureLevel: { ...report, level, minVersion: version },
+          previousLevel,
+        };
       },
     }),
   };

@@ -3,6 +3,8 @@
  * entry, and the records that it refers to. Records never change, so they may be read
  * later, and from other nodes.
  */
+import { encodeStateForClient } from "../../../core/cluster/backup_state.ts";
+import { FEATURES } from "../../../core/cluster/feature_levels.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { type LogId, offset } from "../../../core/ids.ts";
 import { offsetAfter, recordOffset } from "../../../core/log/batch_offsets.ts";
@@ -15,7 +17,7 @@ import type { Group } from "../group.ts";
 import type { Node } from "../node.ts";
 import { readWithReservation } from "../records/fetch.ts";
 import { waitForCapacity } from "../records/fetch_stream.ts";
-import { checkGapsAccepted, extendEnd } from "../records/gaps.ts";
+import { extendEnd, hasGaps } from "../records/gaps.ts";
 import { batchRecords } from "../records/record_batch.ts";
 import type { Call, RecordBatch, Sink } from "../types.ts";
 import { authorizeAdmin } from "./admin_access.ts";
@@ -27,10 +29,15 @@ const STATE_PART_BYTES = 256 * 1024;
 const RECORDS_PART_BYTES = 512 * 1024;
 /** Maximum number of offset ranges in one request. */
 const RANGES_MAX = 1_000;
+/** The HTTP/2 stream window of the clients of 0.1.0 and 0.2.0. Later ones start smaller. */
+const EARLY_CLIENT_WINDOW_BYTES = 8 * 1024 * 1024;
 
 /** The operations that read a backup. */
 export interface BackupOperations {
-  readonly readState: StreamOperation<unknown, Fields<api.StatePart>>;
+  readonly readState: StreamOperation<
+    Plain<api.ReadStateRequest>,
+    Fields<api.StatePart>
+  >;
   readonly readRecords: StreamOperation<
     Plain<api.ReadRecordsRequest>,
     Fields<api.LogRecords>
@@ -47,10 +54,14 @@ export function backupOperations(
   return {
     readState: dispatcher.stream(
       { method: method.readState, isUnlimited: true },
-      async (call, _, sink) => {
+      async (call, { featureLevel }, sink) => {
         const group = node.groupFor(authorizeAdmin(node, call));
         await catchUp(group, call);
-        const { index, bytes } = group.replica.state();
+        const { index, bytes: state } = group.replica.state();
+        const bytes = encodeStateForClient(state, {
+          clusterLevel: group.replica.features.level,
+          clientLevel: featureLevel || inferClientLevel(call),
+        });
         await send(sink, {
           origin: { clusterId: node.clusterId, index, version },
         });
@@ -79,6 +90,21 @@ export function backupOperations(
   };
 }
 
+/**
+ * Returns the feature level of a client that does not state one. All releases
+ * before 0.6.0 send the same request, and those before 0.5.0 differ only in
+ * their HTTP/2 settings. Nothing distinguishes 0.2.0 from 0.1.0.
+ *
+ * Level 1 would not do for every client: 0.5.0 would then select only the first
+ * partition of a topic. If a proxy hides the settings of an earlier client, that
+ * client rejects the state and writes no file.
+ */
+function inferClientLevel({ metadata, peerWindowBytes }: Call): number {
+  const isEarly = metadata.get("user-agent") === "proglog" &&
+    peerWindowBytes === EARLY_CLIENT_WINDOW_BYTES;
+  return (isEarly ? FEATURES.logs : FEATURES.topics).level;
+}
+
 /** Waits until this node has applied everything that was acknowledged before the call. */
 async function catchUp(group: Group, call: Call): Promise<void> {
   const log = findLog(group, DEFAULT_LOG, call.peer);
@@ -87,7 +113,8 @@ async function catchUp(group: Group, call: Call): Promise<void> {
 
 /**
  * Sends a range of a log. The log is looked up by ID before each read, because
- * it may be renamed or deleted in the meantime.
+ * it may be renamed or deleted in the meantime. A client that does not accept
+ * gaps can read a compacted log up to the first gap.
  */
 async function sendRange(
   group: Group,
@@ -105,7 +132,7 @@ async function sendRange(
     await group.consumers.timeSlicer.yieldIfDue();
     const name = group.replica.logs.get(logId as LogId)?.name;
     const log = name === undefined ? undefined : group.log(name);
-    if (log === undefined) return;
+    if (name === undefined || log === undefined) return;
     from = offset(Math.max(from, log.lowestOffset));
     if (range.acceptsGaps) end = extendEnd(log, end);
     if (from >= end) return;
@@ -114,8 +141,7 @@ async function sendRange(
       { log, bytesMax: RECORDS_PART_BYTES, call },
       (bytesMax) => {
         authorizeAdmin(node, call);
-        checkGapsAccepted(log, range);
-        end = extendEnd(log, end);
+        if (range.acceptsGaps) end = extendEnd(log, end);
         const limits = { bytesMax, endOffset: end };
         return log.read({ ...request, ...limits, appendTimes: "all" });
       },
@@ -125,6 +151,9 @@ async function sendRange(
       if (exists && from >= log.lowestOffset) throw laggingError();
       // The records or their log were deleted while the read was waiting.
       continue;
+    }
+    if (!range.acceptsGaps && log.mayHaveGaps) {
+      if (batch.count === 0 || hasGaps(batch, from)) throw gapsError(name);
     }
     if (batch.count === 0) {
       // A restored log must end with a record, so a range cannot end in a gap.
@@ -175,6 +204,14 @@ function findRunEnd(
     index++;
   }
   return index;
+}
+
+function gapsError(name: string): ProglogError {
+  return new ProglogError(
+    "invalid_argument",
+    `Cannot back up log "${name}" with this client: compaction has left gaps between its offsets, which the client's backup file cannot hold; use version ${FEATURES.topics.version} or later, or select the other logs with --log`,
+    { details: { kind: "gaps_not_accepted" } },
+  );
 }
 
 function laggingError(): ProglogError {

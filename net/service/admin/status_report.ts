@@ -29,10 +29,16 @@ export function statusReport(
  * node supports.
  */
 export function featureLevelReport(
-  { features }: GroupReplica,
+  { features: { supportedLevel }, featureGate }: GroupReplica,
 ): Fields<api.FeatureLevel> {
-  const { current: { level, version }, pin = 0, supportedLevel } = features;
-  return { level, minVersion: version, pinnedLevel: pin, supportedLevel };
+  const { level, version, pin } = featureGate.status;
+  return {
+    level,
+    minVersion: version,
+    pinnedLevel: pin?.level ?? 0,
+    pinnedBy: [...pin?.pinnedBy ?? []],
+    supportedLevel,
+  };
 }
 
 function logReport(

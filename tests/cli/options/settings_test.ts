@@ -179,6 +179,7 @@ Deno.test("applySettings() reads every agent option from the environment and fro
     "join-timeout": "1s",
     "bootstrap-expect": "3",
     "failed-reap": "1h",
+    "feature-level-pin": "5",
     "rpc-port": "1",
     "join": "a:1",
     "start-join-addrs": "a:1",

@@ -13,6 +13,7 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
+import { FEATURES } from "../../../core/cluster/feature_levels.ts";
 import {
   extractReleaseSources,
   formatMissingHistory,
@@ -28,6 +29,8 @@ type ClientModule = typeof import("../../../net/client/mod.ts");
 /** A released version that is ready to run. */
 export interface Released {
   readonly version: Release["version"];
+  /** The highest feature level that it supports. */
+  readonly level: number;
   /** The path of its source tree. */
   readonly sources: string;
   /** The command line that runs its CLI and agent. */
@@ -44,6 +47,7 @@ for (const release of RELEASES) {
   if (sources === undefined) continue;
   available.set(release, {
     version: release.version,
+    level: findLevel(release),
     sources,
     program: programFromSource(sources),
     client: () => import(join(sources, "net/client/mod.ts")),
@@ -90,4 +94,11 @@ export function testWithEachRelease(name: string, run: ReleaseTest): void {
 function findRelease(version: string): Release {
   return RELEASES.find((release) => release.version === version) ??
     assert.fail(`Version ${version} is not in scripts/check/released.ts`);
+}
+
+/** Returns the highest level among the features that a release has. */
+function findLevel(release: Release): number {
+  const isIncluded = ({ version }: { version: string }) =>
+    version.localeCompare(release.version, "en", { numeric: true }) <= 0;
+  return Object.values(FEATURES).findLast(isIncluded)!.level;
 }

@@ -4,160 +4,33 @@
  * released feature has level 3, so these tests define a fictional one.
  */
 import assert from "node:assert/strict";
-import { FEATURES } from "../../../core/cluster/feature_levels.ts";
 import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
 import { LOGS } from "../../../core/cluster/logs.ts";
-import { encodeQueueCommand } from "../../../core/cluster/queue_commands.ts";
-import { QUEUES } from "../../../core/cluster/queues.ts";
 import {
   encodeRestoreCommand,
   RESTORE,
 } from "../../../core/cluster/restore_state.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
-import { DEFAULT_LOG_ID, offset } from "../../../core/ids.ts";
+import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
 import { LOG_LABELS_MAX } from "../../../core/limits.ts";
 import {
-  bootstrapMember,
+  addLearner,
+  FUTURE,
+  Group,
+  IDS,
+  openQueue,
+  restore,
+  useFuture,
+} from "./support/feature_group.ts";
+import {
   createLog,
   executeOnLogs,
   readValues,
-  ReplicaWorld,
   type WorldNode,
 } from "./support/replica_world.ts";
 
-const IDS = ["a", "b", "c"];
-const FUTURE = {
-  level: 3,
-  version: "9.0.0",
-  name: "time travel",
-  section: 200,
-};
 const TOO_OLD =
   /it has feature level 3, and this version supports levels up to 2; run version 9\.0\.0 or later/;
-
-/**
- * A test cluster whose nodes support different feature levels, which simulated
- * gossip announces.
- */
-class Group {
-  readonly world = new ReplicaWorld({ segmentBytesMax: 400 });
-  readonly announced = new Map<
-    string,
-    { supportedLevel: number; isUp: boolean }
-  >();
-  readonly raised: number[] = [];
-
-  /** Starts three nodes that support `level`, with "a" as the leader. */
-  static async start(level: number) {
-    const group = new Group();
-    for (const id of IDS) await group.open(id, level);
-    for (const id of IDS) await group.world.bootstrap(id, IDS);
-    return { group, world: group.world, a: await group.lead("a") };
-  }
-
-  /**
-   * Starts a node. Level 1 can only be announced, because the current code
-   * always supports queues.
-   */
-  open(id: string, supportedLevel: number) {
-    this.announced.set(id, { supportedLevel, isUp: true });
-    const features = [FEATURES.logs, FEATURES.queues];
-    const future = {
-      features: [...features, FUTURE],
-      sections: [{
-        tag: FUTURE.section,
-        name: "future",
-        create: futureSection,
-      }],
-    };
-    return this.world.open(id, {
-      ...(supportedLevel === 3 ? future : { features }),
-      featureGate: {
-        getMemberSupport: (id) => this.announced.get(id),
-        onRaised: ({ level }) => this.raised.push(level),
-      },
-    });
-  }
-
-  async restart(id: string, level: number) {
-    await this.world.stop(id);
-    return await this.open(id, level);
-  }
-
-  async lead(id: string): Promise<WorldNode> {
-    const { world } = this;
-    await world.leader();
-    await world.time.run(1_000);
-    const leader = await world.leader();
-    if (leader.id !== id) {
-      await this.settled(leader.replica.transferLeadership(id));
-    }
-    const next = await world.leader([id]);
-    await world.time.run(500);
-    return next;
-  }
-
-  settled<T>(promise: Promise<T>): Promise<T> {
-    return this.world.time.settled(promise);
-  }
-
-  /** Asserts the level and the pin on every running node. */
-  async expect(level: number, pin?: number) {
-    await this.world.time.run(1_000);
-    for (const { id, instance: replica } of this.world.nodes.values()) {
-      const features = replica?.sections.features;
-      if (features === undefined) continue;
-      assert.deepEqual([id, features.level, features.pin], [id, level, pin]);
-    }
-  }
-
-  /** Writes and trims enough that a disconnected node needs a snapshot. */
-  async compact(leader: WorldNode) {
-    for (let n = 0; n < 20; n++) await this.world.produce(leader, [`${n}`]);
-    await this.world.time.run(200);
-    await this.settled(leader.replica.trim(offset(18)));
-    await this.world.time.run(6_000);
-  }
-}
-
-function futureSection() {
-  let state = new Uint8Array(0);
-  return {
-    execute(command) {
-      state = command;
-      return { ok: true, response: command };
-    },
-    encode: () => state,
-    reset: (bytes) => void (state = bytes),
-  };
-}
-
-function openQueue({ replica }: WorldNode, logId = DEFAULT_LOG_ID) {
-  const queue = { logId, name: "workers", offset: 0, createdBy: "" };
-  const bytes = encodeQueueCommand({ kind: "open", ...queue });
-  return replica.execute({ section: QUEUES, bytes });
-}
-
-function useFuture({ replica }: WorldNode) {
-  return replica.execute({ section: FUTURE.section, bytes: Uint8Array.of(1) });
-}
-
-function addLearner({ replica }: WorldNode, id: string) {
-  return replica.changeMembership({
-    kind: "add_learner",
-    member: bootstrapMember(id),
-  });
-}
-
-async function restore({ replica }: WorldNode, state: Uint8Array) {
-  const execute = (command) =>
-    replica.execute({
-      section: RESTORE,
-      bytes: encodeRestoreCommand({ backup: "b", ...command }),
-    });
-  await execute({ kind: "part", position: 0, bytes: state });
-  return await execute({ kind: "begin", epochsBefore: 0 });
-}
 
 /** Returns the state of a backup of a group in which `use` ran. */
 async function backupAfter(use: (leader: WorldNode) => Promise<unknown>) {
@@ -463,5 +336,84 @@ Deno.test("a default log at its label limit blocks pinning but not queues", asyn
     lastIndex + 1,
     "it proposes the label once",
   );
+  await world.stopAll();
+});
+
+for (const id of ["a", "c"]) {
+  Deno.test(`the flag of the ${id === "a" ? "leader" : "follower"} pins the level until it restarts without it`, async () => {
+    const { group, world } = await Group.start(3);
+    await group.restart(id, 3, 2);
+    const a = await group.lead("a");
+    const { featureGate } = a.replica;
+    const pinned = {
+      code: "invalid_argument",
+      message: new RegExp(`pinned at level 2 by --feature-level-pin on ${id}$`),
+    };
+    await assert.rejects(group.settled(useFuture(a)), pinned);
+    await assert.rejects(
+      group.settled(featureGate.raise({ dryRun: false })),
+      pinned,
+    );
+    await assert.rejects(group.settled(featureGate.unpin()), {
+      message:
+        `Cannot unpin the feature level: ${id} runs with --feature-level-pin`,
+    });
+    assert.ok((await group.settled(openQueue(a))).ok);
+    await group.expect(2);
+
+    await group.restart(id, 3);
+    assert.ok((await group.settled(useFuture(await group.lead("a")))).ok);
+    await group.expect(3);
+    await world.stopAll();
+  });
+}
+
+Deno.test("the lowest of the stored pin and all flags applies", async () => {
+  const { group, world, a } = await Group.start(3);
+  const { featureGate } = a.replica;
+  await group.restart("b", 3, 3);
+  await group.restart("c", 3, 2);
+  await group.settled(featureGate.pin(3));
+  assert.deepEqual(featureGate.status.pin, { level: 2, pinnedBy: ["c"] });
+  await group.settled(featureGate.pin(1));
+  assert.deepEqual(featureGate.status.pin, { level: 1, pinnedBy: [] });
+  await assert.rejects(group.settled(openQueue(a)), /pinned at level 1$/);
+  await world.stopAll();
+});
+
+Deno.test("raise() needs every member, and a dry run changes nothing", async () => {
+  const { group, world, a } = await Group.start(3);
+  const raise = (level: number | undefined, dryRun = false) =>
+    group.settled(a.replica.featureGate.raise({ level, dryRun }));
+  const highest = { level: 3, version: "9.0.0" };
+  assert.deepEqual(await raise(undefined, true), highest);
+  await assert.rejects(raise(4), /supports levels up to 3/);
+  await group.restart("c", 2);
+  for (const dryRun of [true, false]) {
+    await assert.rejects(raise(3, dryRun), {
+      message:
+        "Cannot raise the feature level to 3: c runs a version before 9.0.0",
+    });
+  }
+  await group.expect(1);
+  await raise(2);
+  await group.expect(2);
+
+  await group.restart("c", 3);
+  await world.time.run(1_000);
+  assert.deepEqual(await raise(undefined), highest);
+  assert.deepEqual(await raise(1), highest);
+  await group.expect(3);
+  await world.stopAll();
+});
+
+Deno.test("a restore does not take over the pin in the backup of an older client", async () => {
+  const source = await Group.start(2);
+  await source.group.settled(source.a.replica.featureGate.pin());
+  const state = source.a.replica.sections.encode();
+  await source.world.stopAll();
+  const { group, world, a } = await Group.start(2);
+  assert.ok((await group.settled(restore(a, state))).ok);
+  await group.expect(1, undefined);
   await world.stopAll();
 });

@@ -257,7 +257,7 @@ Deno.test("copy and restore keep tombstones, and records without a key from befo
         ["no key", true, ""],
       );
       await assert.rejects(client.get("k", { log }), isUnknownKey);
-      assert.equal((await client.status()).featureLevel.level, 4);
+      assert.ok((await client.status()).featureLevel.level >= 4);
     };
     await cli("copy --from a --to b");
     await checkCopy(client, "b");

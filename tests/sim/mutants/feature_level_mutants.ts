@@ -6,6 +6,14 @@ const GATE_TEST: TestKiller = {
   kind: "test",
   file: "tests/core/replica/feature_gate_test.ts",
 };
+const INITIAL_LEVEL_TEST: TestKiller = {
+  kind: "test",
+  file: "tests/core/replica/initial_level_test.ts",
+};
+const BACKUP_STATE_TEST: TestKiller = {
+  kind: "test",
+  file: "tests/core/cluster/backup_state_test.ts",
+};
 
 export const FEATURE_LEVEL_MUTANTS: readonly Mutant[] = [
   {
@@ -34,5 +42,32 @@ export const FEATURE_LEVEL_MUTANTS: readonly Mutant[] = [
       replace: "    if (command.section === -RESTORE) {",
     }],
     killers: [GATE_TEST],
+  },
+  {
+    name: "ignore_the_pin_flag_of_the_leader",
+    edits: [{
+      file: GATE,
+      find: "      pinnedLevel: options.featureGate?.pinnedLevel,\n",
+      replace: "      pinnedLevel: undefined,\n",
+    }],
+    killers: [GATE_TEST],
+  },
+  {
+    name: "keep_the_initial_level_when_an_older_node_joins",
+    edits: [{
+      file: GATE,
+      find: "      await this.#limitInitialLevel(allowedLevel);\n",
+      replace: "",
+    }],
+    killers: [INITIAL_LEVEL_TEST],
+  },
+  {
+    name: "omit_later_sections_from_the_backup_of_an_older_client",
+    edits: [{
+      file: "core/cluster/backup_state.ts",
+      find: "    known.set(RESTORE, restored.encode());\n",
+      replace: "",
+    }],
+    killers: [BACKUP_STATE_TEST],
   },
 ];

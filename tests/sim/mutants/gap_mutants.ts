@@ -52,7 +52,7 @@ export const GAP_MUTANTS: readonly Mutant[] = [
   }),
   mutant("back_up_gaps_that_state_forbids", COPY, {
     file: "net/service/admin/backup_operations.ts",
-    find: "        checkGapsAccepted(log, range);\n",
-    replace: "",
+    find: "if (!range.acceptsGaps && log.mayHaveGaps) {",
+    replace: "if (false) {",
   }),
 ];

@@ -91,6 +91,11 @@ spec:
                   fieldPath: status.podIP
             - name: CONFIG_DIR
               value: /etc/proglog
+            {{- with .Values.featureLevelPin }}
+            # Images before 0.6.0 ignore this variable, but would reject the flag.
+            - name: PROGLOG_FEATURE_LEVEL_PIN
+              value: {{ . | quote }}
+            {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}

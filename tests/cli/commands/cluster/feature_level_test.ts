@@ -32,15 +32,35 @@ async function withDirectory(test: (directory: string) => Promise<void>) {
   }
 }
 
+function startNode(
+  { directory, featureLevelPin }: {
+    directory: string;
+    featureLevelPin?: number;
+  },
+  test: (node: Node) => Promise<unknown>,
+): Promise<void> {
+  const options = agentOptions(directory, { kind: "insecure" });
+  return withAgent({ ...options, featureLevelPin }, async (running) => {
+    const client = running.client();
+    // The status has the level only once the node has applied its log.
+    await client.logs.describe("default");
+    await test({
+      ...running,
+      client,
+      run: (...args) =>
+        proglog([...args, "--insecure", "--addr", running.address]),
+    });
+  });
+}
+
+/** Runs a test against an unpinned node at level 1, as an upgrade leaves it. */
 function withNode(test: (node: Node) => Promise<void>): Promise<void> {
   return withDirectory((directory) =>
-    withAgent(agentOptions(directory, { kind: "insecure" }), (running) =>
-      test({
-        ...running,
-        client: running.client(),
-        run: (...args) =>
-          proglog([...args, "--insecure", "--addr", running.address]),
-      }))
+    startNode({ directory }, async (node) => {
+      await node.client.pinFeatureLevel(1);
+      await node.client.unpinFeatureLevel();
+      await test(node);
+    })
   );
 }
 
@@ -74,6 +94,7 @@ Deno.test("feature-level shows, pins and unpins, and status shows the result", (
         level: 1,
         min_version: "0.1.0",
         pinned_level: 2,
+        pinned_by: [],
       },
     );
     await runJob(client);
@@ -90,8 +111,114 @@ Deno.test("feature-level shows, pins and unpins, and status shows the result", (
       level: 2,
       min_version: "0.2.0",
       pinned_level: null,
+      pinned_by: [],
     });
     assert.equal(status.nodes[0].supported_feature_level, 6);
+  }));
+
+Deno.test("a new cluster starts at the highest level, and its backup has the level of its contents", () =>
+  withDirectory(async (directory) => {
+    const file = join(directory, "backup");
+    await startNode({ directory }, async (node) => {
+      assert.deepEqual(await levelAndPin(node), [6, 0]);
+      await node.client.produce("record");
+      await node.client.logs.create("deleted");
+      await node.client.logs.delete("deleted");
+      const { err } = await node.run("feature-level", "pin", "5");
+      assert.match(err, /already at level 6/);
+      await node.run("backup", "take", file);
+    });
+    await withNode(async (node) => {
+      await node.client.pinFeatureLevel();
+      assert.equal((await node.run("restore", file)).code, 0);
+      assert.deepEqual(await levelAndPin(node), [1, 1]);
+    });
+  }));
+
+Deno.test("--feature-level-pin sets the level of a new cluster, and pins it while it is set", () =>
+  withDirectory(async (directory) => {
+    const file = join(directory, "backup");
+    await withNode(async ({ client, run }) => {
+      await client.logs.create("table", { compact: true });
+      await run("backup", "take", file);
+    });
+    await startNode(
+      { directory, featureLevelPin: 2 },
+      async ({ client, run }) => {
+        assert.match(
+          (await run("feature-level")).out,
+          /^feature level 2 \(needs 0\.2\.0 or later\), pinned at 2 by --feature-level-pin on only\n/,
+        );
+        assert.match(
+          (await run("restore", file, "--dry-run")).err,
+          /pinned at level 2/,
+        );
+        await client.produce("record");
+        assert.match(
+          (await run("storage", "pack")).err,
+          /pinned at level 2 by --feature-level-pin on only/,
+        );
+        const unpin = await run("feature-level", "unpin");
+        assert.equal(unpin.code, 1);
+        assert.match(
+          unpin.err,
+          /only runs with --feature-level-pin[^]*without the flag/,
+        );
+        assert.equal((await run("health")).code, 0);
+      },
+    );
+    await startNode({ directory }, async (node) => {
+      assert.deepEqual(await levelAndPin(node), [2, 0]);
+    });
+  }));
+
+Deno.test("an agent whose data is above --feature-level-pin starts, warns, and goes no higher", () =>
+  withDirectory(async (directory) => {
+    await startNode(
+      { directory, featureLevelPin: 4 },
+      ({ client }) => client.logs.create("table", { compact: true }),
+    );
+    await startNode({ directory, featureLevelPin: 2 }, async (node) => {
+      assert.match(node.lines.join("\n"), /already above --feature-level-pin/);
+      const { code, out } = await node.run("health");
+      assert.equal(code, 3);
+      assert.match(
+        out,
+        /only: runs with --feature-level-pin 2, but the feature level is already 4/,
+      );
+      assert.equal((await node.run("storage", "pack")).code, 0);
+      assert.equal((await node.run("feature-level", "raise")).code, 1);
+      assert.deepEqual(await levelAndPin(node), [4, 2]);
+    });
+  }));
+
+Deno.test("feature-level raise moves an upgraded cluster to the requested or the highest level", () =>
+  withNode(async (node) => {
+    const raise = (...args: string[]) =>
+      node.run("feature-level", "raise", ...args);
+    assert.equal(
+      (await raise("--dry-run")).out,
+      "would raise the feature level from 1 to 6\nversions before 0.6.0 cannot run a cluster at level 6\n",
+    );
+    await node.client.pinFeatureLevel(5);
+    assert.match(
+      (await raise()).err,
+      /Cannot raise the feature level to 6: the cluster is pinned at level 5/,
+    );
+    assert.match((await raise("7")).err, /supports levels up to 6/);
+    assert.deepEqual(await levelAndPin(node), [1, 5]);
+    assert.deepEqual(JSON.parse((await raise("5", "--json")).out), {
+      level: 5,
+      min_version: "0.5.0",
+      pinned_level: 5,
+      pinned_by: [],
+      previous_level: 1,
+      done: true,
+    });
+    await node.client.unpinFeatureLevel();
+    assert.match((await raise()).out, /^raised the feature level from 5 to 6/);
+    assert.match((await raise("2")).out, /^the feature level is already 6/);
+    assert.deepEqual(await levelAndPin(node), [6, 0]);
   }));
 
 Deno.test("an invalid pin is rejected and leaves the pin unchanged", () =>
@@ -178,7 +305,7 @@ Deno.test("a backup has the level of its contents, and a restore keeps the targe
     });
   }));
 
-Deno.test("changing the pin requires the admin permission and is audited", () =>
+Deno.test("changing the pin or the level requires the admin permission and is audited", () =>
   withDirectory(async (directory) => {
     initSecurityFiles({ directory });
     const auditFile = join(directory, "audit.jsonl");
@@ -195,8 +322,13 @@ Deno.test("changing the pin requires the admin permission and is audited", () =>
       await assert.rejects(nobody.unpinFeatureLevel(), {
         code: "permission_denied",
       });
+      await assert.rejects(nobody.raiseFeatureLevel(), {
+        code: "permission_denied",
+      });
       await root.pinFeatureLevel(2);
       await root.unpinFeatureLevel();
+      await root.raiseFeatureLevel(4, "dry_run");
+      await root.raiseFeatureLevel(3);
     });
     const acts = Deno.readTextFileSync(auditFile).trim().split("\n")
       .map((line) => JSON.parse(line)).filter(({ kind }) => kind === "act");
@@ -205,6 +337,7 @@ Deno.test("changing the pin requires the admin permission and is audited", () =>
       [
         ["root", "PinFeatureLevel", 2],
         ["root", "UnpinFeatureLevel", undefined],
+        ["root", "RaiseFeatureLevel", 3],
       ],
     );
   }));

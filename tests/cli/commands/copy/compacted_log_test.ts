@@ -10,6 +10,7 @@ import { copyLog } from "../../../../cli/commands/copy/copy_log.ts";
 import type { LogRecord } from "../../../../net/client/mod.ts";
 import { createClock, createScheduler } from "../../../../net/os/clock.ts";
 import { createDisk } from "../../../../net/os/disk.ts";
+import { until } from "../../../e2e/support/process.ts";
 import {
   appendAt,
   collectOffsets,
@@ -170,14 +171,20 @@ Deno.test("a backup restores offsets, times and cursors, whole or by log", () =>
     });
   }));
 
-Deno.test("a backup fails if compaction is enabled after it saved the state", () =>
+Deno.test("a backup fails if compaction is enabled and leaves gaps after it saved the state", () =>
   withNewAgent(async ({ client, directory }) => {
     await client.logs.create("table");
-    await client.produce({ key: "a", value: "1" }, { log: "table" });
+    const record = { key: "a", value: "1" };
+    await client.produce([record, record], { log: "table" });
     const backups = {
       readState: async () => {
         const state = await client.backups.readState();
-        await client.logs.alter("table", { labels: GAP_LABELS });
+        await client.logs.alter("table", { compact: true });
+        await client.storage.erase();
+        await until(
+          "the log is compacted",
+          async () => (await client.status()).storage.isErased,
+        );
         return state;
       },
       readRecords: (ranges) => client.backups.readRecords(ranges),

@@ -33,8 +33,10 @@ Deno.test("storage enable reports the node and the cause, changes nothing on fai
   const failed = await enable(`file://${path}`);
   assert.notEqual(failed.code, 0);
   assert.match(failed.err, /archive: only: Cannot write .* does not exist/);
-  const { storage, featureLevel } = await cluster.client.status();
-  assert.deepEqual([storage?.archive, featureLevel?.level], [undefined, 1]);
+  assert.equal((await cluster.client.status()).storage?.archive, undefined);
+  // Only a cluster whose level has not been raised can be pinned this low.
+  await cluster.client.pinFeatureLevel(1);
+  await cluster.client.unpinFeatureLevel();
 
   Deno.mkdirSync(path);
   for (const url of [`file://${path}`, `file://${path}/`]) {
@@ -104,7 +106,7 @@ Deno.test("health reports that a pinned feature level blocks packing", async () 
     segmentBytesMax: 65_536,
     localBytes: 1,
   });
-  await cluster.client.pinFeatureLevel();
+  await cluster.client.pinFeatureLevel(1);
   for (let n = 0; n < 4; n++) await cluster.client.produce("a".repeat(60_000));
   await waitFor(async () => (await getStorage(cluster)).error !== "");
   const { code, out } = await cluster.run(["health"]);

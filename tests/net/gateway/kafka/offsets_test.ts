@@ -80,6 +80,9 @@ async function withFixture(
       const nobody = running.client(
         certificateFiles(directory, "nobody-client"),
       );
+      // Start below the level of consumer groups, as an upgraded cluster does.
+      await root.pinFeatureLevel(4);
+      await root.unpinFeatureLevel();
       await root.logs.create("orders");
       await root.logs.create("other");
       await root.produce(["a", "b", "c"], { log: "orders" });

@@ -305,7 +305,7 @@ Deno.test("a native log grows into a topic, which is deleted only as a whole", (
 
 Deno.test("a pinned cluster has only plain topics, and says why", () =>
   withBroker({}, async (admin, { client }) => {
-    await client().pinFeatureLevel();
+    await client().pinFeatureLevel(1);
     const { errorCode, errorMessage } = await admin.create("a");
     assert.equal(errorCode, 44);
     assert.match(`${errorMessage}`, /pinned at level 1/);

@@ -1,0 +1,194 @@
+/**
+ * Converts the replicated state for backups, so that a client of any version
+ * can back up and restore a cluster at any feature level.
+ *
+ * A client decodes the state, removes the logs that it was not asked for, and
+ * encodes the rest. It rejects a section that it does not know. For an older
+ * client, the agent therefore moves the later sections into an attachment of the
+ * restore section, which every version preserves:
+ * ```
+ * | feature level of the client, varint | state (section_codec.ts) to the end |
+ * ```
+ * The attached state also has the logs and cursors that its sections refer to.
+ * A current client unpacks it when it reads the file, and the leader does so
+ * when an older client restores the file. The layout is permanent.
+ *
+ * This works for every later level that adds its state as a new section, and
+ * leaves the encoding of the existing ones unchanged. The storage section is
+ * exempt, because a backup never contains it.
+ */
+import { ByteReader, ByteWriter } from "../byte_codec.ts";
+import { concatBytes } from "../bytes.ts";
+import { DEFAULT_LOG_ID, type LogId } from "../ids.ts";
+import { mayHaveGaps } from "./compaction_settings.ts";
+import {
+  type Feature,
+  FEATURES,
+  getLevelVersion,
+  type LevelVersion,
+} from "./feature_levels.ts";
+import { encodeLevel, FEATURE_LEVEL } from "./feature_state.ts";
+import type { SectionTag } from "./replicated_state.ts";
+import { RESTORE, type RestoreState } from "./restore_state.ts";
+import { joinSections, splitSections } from "./section_codec.ts";
+import { PRODUCERS, Sections } from "./sections.ts";
+import { STORAGE } from "./storage_state.ts";
+
+const NO_BYTES = new Uint8Array(0);
+const ALL_FEATURES: readonly Feature[] = Object.values(FEATURES);
+/** The sections that an attachment omits, because no later section needs them. */
+const UNATTACHED: readonly SectionTag[] = [PRODUCERS, RESTORE];
+
+/**
+ * Returns a cluster's encoded state in a form that a client of `clientLevel` can
+ * decode.
+ */
+export function encodeStateForClient(
+  state: Uint8Array,
+  { clusterLevel, clientLevel }: {
+    readonly clusterLevel: number;
+    readonly clientLevel: number;
+  },
+): Uint8Array {
+  if (clusterLevel <= clientLevel) return state;
+  // Level 3 extended the queues section, so a client of level 2 cannot decode it.
+  const level = clientLevel < FEATURES.jobHistory.level
+    ? FEATURES.logs.level
+    : clientLevel;
+  const sections = splitSections(state);
+  sections.delete(STORAGE);
+  sections.delete(FEATURE_LEVEL);
+  const known = new Map([...sections].filter(([tag]) => isKnown(tag, level)));
+  const restored = decodeRestoreSection(sections);
+  // A client refuses to back up a cluster during a restore, and must see it.
+  if (known.size < sections.size && !restored.isInProgress) {
+    const writer = new ByteWriter();
+    writer.varint(level);
+    const attached = [...sections].filter(([tag]) => !UNATTACHED.includes(tag));
+    restored.attach(concatBytes([writer.finish(), joinSections(attached)]));
+    known.set(RESTORE, restored.encode());
+  }
+  if (isKnown(FEATURE_LEVEL, level)) {
+    known.set(FEATURE_LEVEL, encodeLevel(getLevelVersion(level)));
+  }
+  return joinSections(known);
+}
+
+/**
+ * Reduces a cluster's state to that of a backup of the selected logs. The
+ * result has the lowest feature level that its contents allow.
+ */
+export function reduceToBackup(
+  sections: Sections,
+  isKept: (logId: LogId) => boolean,
+): void {
+  const { logs, topics, features } = sections;
+  sections.retainLogs(isKept);
+  // The time of the last deletion alone must not keep older versions from
+  // restoring the backup.
+  const hasStoredTopics = topics.configChars > 0 ||
+    [...topics.names()].length < logs.size;
+  if (!hasStoredTopics) topics.reset(NO_BYTES);
+  features.reset(NO_BYTES);
+  features.raiseTo(findContentLevel(sections));
+}
+
+/**
+ * Decodes the state in a backup file of any version. Throws `corrupt`, or
+ * `invalid_argument` if it needs a later version.
+ */
+export function decodeBackupState(state: Uint8Array): Sections {
+  const sections = new Sections({});
+  completeUploadedState(sections, state);
+  if (sections.restored.attachment.length > 0) {
+    sections.restored.attach(NO_BYTES);
+  }
+  reduceToBackup(sections, () => true);
+  return sections;
+}
+
+/**
+ * Decodes the state that a client has uploaded into `sections`, together with
+ * its attachment. Returns the bytes that must be appended to the upload so that
+ * it has all sections. The upload may already end with some of them, if an
+ * earlier attempt was interrupted. Throws like `Sections.reset`.
+ */
+export function completeUploadedState(
+  sections: Sections,
+  upload: Uint8Array,
+): Uint8Array {
+  const { attachment } = decodeRestoreSection(
+    splitSections(upload, (tag) => tag <= RESTORE),
+  );
+  if (attachment.length === 0) {
+    sections.reset(upload);
+    return NO_BYTES;
+  }
+  const reader = new ByteReader(attachment, "the attachment of a backup");
+  const level = reader.varint();
+  const known = joinSections(
+    splitSections(upload, (tag) => isKnown(tag, level)),
+  );
+  sections.reset(known);
+  const attached = sections.createEmpty();
+  attached.reset(reader.rest());
+  reduceToBackup(attached, createSelection({ selected: sections, attached }));
+  const later = [...splitSections(attached.encode())]
+    .filter(([tag]) => !isKnown(tag, level) && tag !== FEATURE_LEVEL);
+  const state = concatBytes([known, joinSections(later)]);
+  sections.reset(state);
+  sections.features.raiseTo(findContentLevel(sections));
+  return state.subarray(upload.length);
+}
+
+/** Returns a function that reports whether the client has selected a log. */
+function createSelection(
+  { selected, attached }: {
+    readonly selected: Sections;
+    readonly attached: Sections;
+  },
+): (logId: LogId) => boolean {
+  // The default log always exists, but loses its cursors if it is not selected.
+  const hasDefaultCursor = ({ cursors }: Sections): boolean =>
+    [...cursors.values()].some(({ logId }) => logId === DEFAULT_LOG_ID);
+  const hasDefaultLog = hasDefaultCursor(selected) ||
+    !hasDefaultCursor(attached);
+  return (logId) =>
+    logId === DEFAULT_LOG_ID
+      ? hasDefaultLog
+      : selected.logs.name(logId) !== undefined;
+}
+
+/** Returns the lowest level at which a cluster can hold a state. */
+function findContentLevel(sections: Sections): LevelVersion {
+  const { logs, queues } = sections;
+  const used = ALL_FEATURES.filter(({ section }) =>
+    section !== undefined && sections.get(section)!.encode().length > 0
+  );
+  const hasJobHistory = [...queues.values()].some(({ deletedCount, failed }) =>
+    deletedCount > 0 || failed.values().some(({ reason }) => reason !== "")
+  );
+  if (hasJobHistory) used.push(FEATURES.jobHistory);
+  if ([...logs.ids()].some((id) => mayHaveGaps(logs.settings(id)!))) {
+    used.push(FEATURES.packs);
+  }
+  const levels = used.map(({ level }) => level);
+  return getLevelVersion(Math.max(FEATURES.logs.level, ...levels));
+}
+
+/** Reports whether a client of `level` knows a section. */
+function isKnown(tag: SectionTag, level: number): boolean {
+  if (tag <= RESTORE) return true;
+  const feature = tag === FEATURE_LEVEL
+    ? FEATURES.jobHistory
+    : ALL_FEATURES.find(({ section }) => section === tag);
+  return feature !== undefined && feature.level <= level;
+}
+
+function decodeRestoreSection(
+  sections: ReadonlyMap<SectionTag, Uint8Array>,
+): RestoreState {
+  const { restored } = new Sections({});
+  restored.reset(sections.get(RESTORE) ?? NO_BYTES);
+  return restored;
+}

@@ -1,0 +1,63 @@
+/**
+ * Splits an encoded replicated state into its sections, and joins them. The
+ * sections are encoded in tag order:
+ * ```
+ * sections x { tag u8 | length u32 | bytes }
+ * ```
+ * Numbers are big-endian, and the layout is permanent.
+ */
+import { allocateWindow, byteWindow, concatBytes } from "../bytes.ts";
+import { ProglogError } from "../errors.ts";
+import type { SectionTag } from "./replicated_state.ts";
+
+const HEADER_BYTES = 5;
+
+/** The tag and the encoded content of one section. */
+export type EncodedSection = readonly [tag: SectionTag, bytes: Uint8Array];
+
+/**
+ * Splits an encoded state into the bytes of each section, by tag. It ignores
+ * the input from the first tag that `isLeading` rejects. Throws `corrupt` if
+ * the input is malformed.
+ */
+export function splitSections(
+  bytes: Uint8Array,
+  isLeading: (tag: SectionTag) => boolean = () => true,
+): Map<SectionTag, Uint8Array> {
+  const { view } = byteWindow(bytes);
+  const bytesByTag = new Map<SectionTag, Uint8Array>();
+  let previousTag = 0;
+  for (let position = 0; position < bytes.length;) {
+    const tag = view.getUint8(position);
+    if (!isLeading(tag)) break;
+    const start = position + HEADER_BYTES;
+    if (start > bytes.length) throw corruptError("is truncated");
+    const end = start + view.getUint32(position + 1);
+    if (tag <= previousTag) {
+      throw corruptError(`has section ${tag} after ${previousTag}`);
+    }
+    if (end > bytes.length) throw corruptError("is truncated");
+    bytesByTag.set(tag, bytes.subarray(start, end));
+    previousTag = tag;
+    position = end;
+  }
+  return bytesByTag;
+}
+
+/** Encodes a state from its sections, which may be in any order. */
+export function joinSections(sections: Iterable<EncodedSection>): Uint8Array {
+  const ordered = [...sections].sort(([left], [right]) => left - right);
+  return concatBytes(ordered.flatMap(([tag, bytes]) => {
+    const header = allocateWindow(HEADER_BYTES);
+    header.view.setUint8(0, tag);
+    header.view.setUint32(1, bytes.length);
+    return [header.bytes, bytes];
+  }));
+}
+
+function corruptError(problem: string): ProglogError {
+  return new ProglogError(
+    "corrupt",
+    `Cannot read the replicated state: it ${problem}`,
+  );
+}

@@ -10,36 +10,42 @@ import {
   decodeProduceResponse,
   encodeProduceRequest,
 } from "../../net/rpc/log_messages.ts";
-import { type AgentProcess, until, Workspace } from "../e2e/support/process.ts";
+import {
+  type AgentProcess,
+  program,
+  until,
+  Workspace,
+} from "../e2e/support/process.ts";
 import { freePort } from "../support/free_port.ts";
+import type { ClusterContents } from "./contents.ts";
+import { KafkaApi } from "./kafka_api.ts";
+import type { ExpectedKafka } from "./topics.ts";
 
 const TIMEOUT_MS = 30_000;
 
-/** A record in `expected.json`. The key, header values and value are base64. */
-export type ExpectedRecord = readonly [
-  offset: number,
-  appendTimeMs: number,
-  timestampMs: number,
-  key: string,
-  headers: readonly (readonly [name: string, value: string])[],
-  value: string,
-];
-
-/** The logs and cursors of a cluster. */
-export interface ClusterContents {
-  readonly logs: Readonly<
-    Record<string, { readonly records: readonly ExpectedRecord[] }>
-  >;
-  /** The cursors, keyed by "LOG CURSOR". */
-  readonly cursors: Readonly<Record<string, unknown>>;
-}
-
 /** One test case of an archive. */
 export interface ArchiveCase extends ClusterContents {
-  /** The node names, which are also the names of their data directories. */
+  /**
+   * The node names, which are also the names of their data directories. There
+   * are none if the cluster is restored from `backup` or from the object store.
+   */
   readonly nodes: readonly string[];
   /** A backup file to restore instead of opening data directories. */
   readonly backup?: string;
+  /** Whether the cluster uses the directory of object_store.ts. */
+  readonly hasStore?: boolean;
+  /** The time to which the object store is restored. Defaults to its end. */
+  readonly restoreTo?: string;
+  /** The feature level of the data, which an upgrade must not change. */
+  readonly featureLevel?: number;
+  readonly kafka?: ExpectedKafka;
+  /** JSON requests, with a part of the response or of the error. */
+  readonly calls?: readonly {
+    readonly method: string;
+    readonly request: object;
+    readonly response?: object;
+    readonly error?: string;
+  }[];
   /** Producer requests to resend. The name is a key in `expected.json`. */
   readonly repeated: readonly ProducerRequest[];
   /**
@@ -80,6 +86,7 @@ export class Archive {
   readonly #workspace: Workspace;
   /** The temporary directory, which is removed with the workspace. */
   readonly directory: string;
+  readonly #kafkaPorts = new Map<AgentProcess, number>();
 
   constructor(workspace: Workspace, version: string) {
     this.#workspace = workspace;
@@ -126,20 +133,45 @@ export class Archive {
     const joinArgs = nodes.length === 1
       ? []
       : ["--join", ports.map((port) => `127.0.0.1:${port}`).join()];
-    return await Promise.all(nodes.map((name, n) =>
-      this.#workspace.agent({
+    return await Promise.all(nodes.map(async (name, n) => {
+      const kafkaPort = await freePort();
+      const agent = await this.#workspace.agent({
         name,
+        program: this.#program,
         gossipPort: ports[n]!,
         dataDirectory: this.path(name),
         args: [
           ...["--acl-model-file", this.path("policy/model.conf")],
           ...["--acl-policy-file", this.path("policy/policy.csv")],
           ...["--segment-bytes-max", "64KiB"],
+          ...["--kafka-addr", `127.0.0.1:${kafkaPort}`],
           ...joinArgs,
           ...extraArgs,
         ],
-      })
-    ));
+      });
+      this.#kafkaPorts.set(agent, kafkaPort);
+      return agent;
+    }));
+  }
+
+  /** Runs a command, asserts that it succeeds, and returns its stdout. */
+  async run(args: string[]): Promise<string> {
+    const { code, stdout, stderr } = await this.#workspace.run(args, {
+      program: this.#program,
+      env: { PROGLOG_TIMEOUT: `${TIMEOUT_MS}ms` },
+    });
+    assert.equal(code, 0, `${args.join(" ")}: ${stdout}${stderr}`);
+    return stdout;
+  }
+
+  /** The command line that runs the program in the archive's directory. */
+  get #program(): string[] {
+    return ["sh", "-c", 'cd "$0" && exec "$@"', this.directory, ...program()];
+  }
+
+  /** Connects to the Kafka port of the leader of an agent's cluster. */
+  connectKafka(agent: AgentProcess): Promise<KafkaApi> {
+    return KafkaApi.connect(this.#workspace, this.#kafkaPorts.get(agent)!);
   }
 
   /** Returns a client of the agents, once one of them responds. */
@@ -159,52 +191,6 @@ export class Archive {
       () => client.servers().then(() => true, () => false),
     );
     return client;
-  }
-}
-
-/** Reads all logs, records and cursors of a cluster. */
-export async function readContents(
-  client: ProglogClient,
-): Promise<ClusterContents> {
-  const logs: Record<string, ClusterContents["logs"][string]> = {};
-  for await (const log of client.logs.list()) {
-    const { name, lowestOffset, nextOffset, createdBy, labels } = log;
-    const { retentionBytes, retentionMs } = log;
-    const records = lowestOffset === nextOffset
-      ? []
-      : await Array.fromAsync(readRecords(client, name));
-    logs[name] = {
-      ...{ lowestOffset, nextOffset, createdBy, retentionBytes, retentionMs },
-      ...{ labels: { ...labels }, records },
-    };
-  }
-  const cursors: Record<string, unknown> = {};
-  for await (const item of client.cursors.list()) {
-    const { log, cursor, nextOffset, holdBytesMax } = item;
-    cursors[`${log} ${cursor}`] = { nextOffset, holdBytesMax };
-  }
-  return { logs, cursors };
-}
-
-async function* readRecords(
-  client: ProglogClient,
-  log: string,
-): AsyncGenerator<ExpectedRecord> {
-  const records = client.records({
-    log,
-    start: "earliest",
-    appendTimes: "all",
-    consistency: "linearizable",
-  });
-  for await (const record of records) {
-    const { offset, appendTimeMs, timestampMs, key, headers, value } = record;
-    const encodedHeaders = headers.map((item) =>
-      [item.name, item.value.toBase64()] as const
-    );
-    yield [
-      ...[offset, appendTimeMs, timestampMs] as const,
-      ...[key.toBase64(), encodedHeaders, value.toBase64()] as const,
-    ];
   }
 }
 

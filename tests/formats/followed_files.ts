@@ -4,21 +4,22 @@
  * 12", which are sent to the log `ship/NAME`. NAME describes how the earlier
  * run ended:
  *
- *   rotated     stopped cleanly after line 5; the file was rotated after line 8
+ *   rotated     stopped cleanly, with unsent lines in a rotated file
  *   unanswered  killed with a batch in flight that reached the log
  *   unsent      killed with a batch in flight that did not reach the log
  */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
+import { basename } from "node:path";
 import type { ProglogClient } from "../../net/client/mod.ts";
 import {
   type AgentProcess,
   until,
   type Workspace,
 } from "../e2e/support/process.ts";
+import { listFiles } from "../e2e/support/storage.ts";
 import type { Archive } from "./archive.ts";
 
-const NAMES = ["rotated", "unanswered", "unsent"];
 const LINE_COUNT = 12;
 
 interface Setup {
@@ -34,7 +35,9 @@ interface Setup {
  * exactly once.
  */
 export async function checkFollowedFiles(setup: Setup): Promise<void> {
-  for (const name of NAMES) {
+  const positions = listFiles(setup.archive.path("follow"), "*.position");
+  assert.notDeepEqual(positions, []);
+  for (const name of positions.map((path) => basename(path, ".position"))) {
     const lines = Array.from(
       { length: LINE_COUNT },
       (_, n) => `${name} ${n + 1}`,
@@ -56,9 +59,13 @@ async function resumeFollowing(
   ).digest("hex");
   const directory = archive.path("state/proglog-follow");
   await Deno.mkdir(directory, { recursive: true, mode: 0o700 });
-  await Deno.copyFile(
+  // The second format holds paths, whose directory the archive calls @WORK@.
+  const position = await Deno.readTextFile(
     archive.path(`follow/${name}.position`),
+  );
+  await Deno.writeTextFile(
     `${directory}/${name}.log-${hash.slice(0, 16)}.json`,
+    position.replaceAll("@WORK@", archive.directory),
   );
 
   const readLines = () =>

@@ -1,9 +1,13 @@
 /**
  * Tests that the current agent opens data written by earlier versions. Records,
- * logs, cursors, producer state, queues, streams and position files must be
- * preserved, also after the records have moved into packs. Each archive is named after the version or commit that wrote it,
- * and make.ts writes one for the next release.
+ * logs, cursors, producer state, queues, streams, topics, consumer groups and
+ * position files must be preserved, also after the records have moved into new
+ * packs. Each archive is named after the version or commit that wrote it, and
+ * make.ts writes one for the next release.
  *
+ *   a76af84  version 0.5.0: a killed node with packs, compacted logs, topics and
+ *            groups, its backup, a killed cluster with a continuous backup in a
+ *            directory, and a node that was restored from it and never started
  *   0d6d43b  version 0.2.0: a single node with 14 logs and a snapshot, its backup, and
  *            a cluster whose leader was killed while a worker held jobs
  *   57cd8a5  version 0.1.0: a single node with 305 logs, deleted segments and
@@ -15,11 +19,15 @@ import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { type AgentProcess, Workspace } from "../e2e/support/process.ts";
 import { listFiles, PACKS } from "../e2e/support/storage.ts";
-import { Archive, type ArchiveCase, produce, readContents } from "./archive.ts";
+import { LINUX, stepWith } from "../support/requirements.ts";
+import { Archive, type ArchiveCase, produce } from "./archive.ts";
+import { checkContents } from "./contents.ts";
 import { checkFollowedFiles } from "./followed_files.ts";
 import { HttpApi } from "./http_api.ts";
+import { checkContinuedBackup, STORE_URL } from "./object_store.ts";
 import { checkQueues } from "./queues.ts";
 import { checkStreams } from "./streams.ts";
+import { checkKafka } from "./topics.ts";
 
 const ARCHIVES = [...Deno.readDirSync(import.meta.dirname ?? ".")]
   .flatMap(({ name }) => /^(.+)\.tar\.gz$/.exec(name)?.[1] ?? [])
@@ -30,17 +38,20 @@ for (const version of ARCHIVES) {
     Workspace.use(async (workspace) => {
       const cases = Archive.open(workspace, version).expected;
       for (const [name, expected] of Object.entries(cases)) {
-        await test.step(name, async () => {
+        const run = async () => {
           const archive = Archive.open(workspace, version);
-          const agents = expected.backup === undefined
+          const agents = expected.nodes.length > 0
             ? await startAgents(workspace, archive, expected)
-            : await restoreBackup(workspace, archive, expected.backup);
+            : await restore(archive, expected);
           try {
-            await checkContents({ workspace, archive, agents }, expected);
+            await checkCase({ workspace, archive, agents }, expected);
           } finally {
             await Promise.all(agents.map((agent) => agent.stop("SIGTERM")));
           }
-        });
+        };
+        await (expected.hasStore
+          ? stepWith(test, LINUX, name, run)
+          : test.step(name, run));
       }
     }));
 }
@@ -77,48 +88,72 @@ async function startAgents(
   return await archive.start(nodes);
 }
 
-async function restoreBackup(
-  workspace: Workspace,
+/** Starts a new node from the case's backup file, or from the object store. */
+async function restore(
   archive: Archive,
-  file: string,
+  { backup, restoreTo }: ArchiveCase,
 ): Promise<AgentProcess[]> {
-  const agents = await archive.start(["restored"]);
-  const args = ["restore", archive.path(file), ...agents[0]!.address];
-  const { code, stderr } = await workspace.run(args);
-  assert.equal(code, 0, stderr);
+  const node = "new";
+  if (backup === undefined) {
+    const time = restoreTo === undefined ? [] : ["--to", restoreTo];
+    await archive.run(["restore", STORE_URL, "--data-dir", node, ...time]);
+    return await archive.start([node]);
+  }
+  const agents = await archive.start([node]);
+  await archive.run(["restore", backup, ...agents[0]!.address]);
   return agents;
 }
 
-async function checkContents(
+async function checkCase(
   { workspace, archive, agents }: {
     workspace: Workspace;
     archive: Archive;
     agents: readonly AgentProcess[];
   },
-  { logs, cursors, repeated, hasQueuesAndStreams, followedClusterId }:
-    ArchiveCase,
+  expected: ArchiveCase,
 ): Promise<void> {
+  const { featureLevel, hasStore, followedClusterId: clusterId } = expected;
   const [agent = assert.fail()] = agents;
   await using client = await archive.client(agents);
-  assert.deepEqual(await readContents(client), { logs, cursors });
-  const packing = await workspace.run(["storage", "pack", ...agent.address]);
-  assert.equal(packing.code, 0, packing.stderr);
-  assert.notDeepEqual(listFiles(archive.directory, `*/${PACKS}`), []);
-  assert.deepEqual(
-    await readContents(client),
-    { logs, cursors },
-    "after packing",
-  );
-  for (const { offset, ...request } of repeated) {
+  using api = new HttpApi(workspace, agent);
+  await checkContents(client, expected);
+  await checkCalls(api, expected);
+  await archive.run(["storage", "pack", ...agent.address]);
+  if (!hasStore) {
+    assert.notDeepEqual(listFiles(archive.directory, `*/${PACKS}`), []);
+  }
+  await checkContents(client, expected);
+  if (expected.kafka !== undefined) {
+    await using kafka = await archive.connectKafka(agent);
+    await checkKafka(kafka, expected.kafka, expected);
+  }
+  for (const { offset, ...request } of expected.repeated) {
     assert.equal(await produce(client, request), offset);
   }
-  if (followedClusterId !== undefined) {
-    const clusterId = followedClusterId;
+  if (clusterId !== undefined) {
     await checkFollowedFiles({ workspace, archive, agent, client, clusterId });
   }
-  if (hasQueuesAndStreams) {
-    using api = new HttpApi(workspace, agent);
-    await checkStreams(api);
-    await checkQueues(api, client);
+  if (expected.hasQueuesAndStreams) {
+    await checkStreams(api, expected);
+    await checkQueues(api, client, expected);
+  }
+  if (featureLevel !== undefined) {
+    assert.equal((await client.status()).featureLevel?.level, featureLevel);
+  }
+  // The other cases of a store only differ in how the data directory is made.
+  if (hasStore && expected.nodes.length > 0) {
+    await checkContinuedBackup({ archive, agents, client }, expected);
+  }
+}
+
+async function checkCalls(
+  api: HttpApi,
+  { calls = [] }: ArchiveCase,
+): Promise<void> {
+  for (const { method, request, response, error } of calls) {
+    const call = api.call(method, request);
+    if (error === undefined) {
+      assert.partialDeepStrictEqual(await call, response);
+    } else await assert.rejects(call, new RegExp(error));
   }
 }

@@ -1,33 +1,28 @@
 /**
  * Writes an archive for formats_test.ts with the agents of this checkout:
  *
- *   deno run -A tests/formats/make.ts 0.3.0
+ *   deno run -A tests/formats/make.ts 0.6.0
  *
- * Run it before a release, after that version has passed its tests, because the
- * records that its agents return become the expected ones. It writes no
- * position files for `produce --follow`, because the 0.2.0 archive already
- * covers their only format.
+ * The expected values are derived from the requests (model.ts). It needs Linux.
+ * It writes no position files for `produce --follow`: the archives of 0.2.0 and
+ * 0.5.0 cover their two formats.
  */
 import assert from "node:assert/strict";
-import type { ProglogClient } from "../../net/client/mod.ts";
+import { SUPPORTED_LEVEL } from "../../core/cluster/feature_levels.ts";
 import { createTarball } from "../../scripts/release/tarball.ts";
-import { Workspace } from "../e2e/support/process.ts";
-import {
-  Archive,
-  produce,
-  type ProducerRequest,
-  readContents,
-} from "./archive.ts";
+import { type AgentProcess, Workspace } from "../e2e/support/process.ts";
+import { listFiles } from "../e2e/support/storage.ts";
+import { Archive, type ArchiveCase } from "./archive.ts";
 import { HttpApi } from "./http_api.ts";
-import { writeQueues } from "./queues.ts";
-import { writeStreams } from "./streams.ts";
+import { STORE_URL, untilBackedUp } from "./object_store.ts";
+import { DECADE_MS, SampleData } from "./sample_data.ts";
 
-const CLUSTERS = { one: ["one"], three: ["n1", "n2", "n3"] };
+type Cases = Record<string, ArchiveCase>;
+
 const BACKUP = "cluster.backup";
-const utf8 = new TextEncoder();
 
 const [version] = Deno.args;
-assert.ok(version !== undefined, "Specify the version, such as 0.3.0");
+assert.ok(version !== undefined, "Specify the version, such as 0.6.0");
 
 await Workspace.use(async (workspace) => {
   const archive = new Archive(workspace, version);
@@ -36,39 +31,15 @@ await Workspace.use(async (workspace) => {
     const source = workspace.path(`config/${name}`);
     Deno.copyFileSync(source, archive.path(`policy/${name}`));
   }
-  const expected: Record<string, unknown> = {};
-  for (const [cluster, nodes] of Object.entries(CLUSTERS)) {
-    const count = `${nodes.length}`;
-    const agents = await archive.start(nodes, ["--bootstrap-expect", count]);
-    await using client = await archive.client(agents);
-    const repeated = await writeSampleData(client);
-    using api = new HttpApi(workspace, agents[0]!);
-    await writeStreams(api);
-    await writeQueues(api, client);
-    const contents = {
-      ...await readContents(client),
-      repeated,
-      hasQueuesAndStreams: true,
-    };
-    expected[cluster] = { nodes, ...contents };
-    expected[`${cluster}_without_checkpoint`] = {
-      nodes,
-      withoutCheckpoint: true,
-      ...contents,
-    };
-    if (cluster === "one") {
-      const args = ["backup", archive.path(BACKUP), ...agents[0]!.address];
-      const { code, stderr } = await workspace.run(args);
-      assert.equal(code, 0, stderr);
-      expected["backup"] = { nodes: [], backup: BACKUP, ...contents };
-    }
-    // Kill the second of three nodes, so that its data needs crash recovery.
-    await Promise.all(
-      agents.map((agent, n) => agent.stop(n === 1 ? "SIGKILL" : "SIGTERM")),
-    );
+  const cases = {
+    ...await writeSingleNode(workspace, archive),
+    ...await writeCluster(workspace, archive),
+  };
+  Deno.writeTextFileSync(archive.path("expected.json"), JSON.stringify(cases));
+  // The reserve is empty space, which an agent creates again.
+  for (const path of listFiles(archive.directory, "*/reserve")) {
+    Deno.removeSync(path);
   }
-  const json = JSON.stringify(expected);
-  Deno.writeTextFileSync(archive.path("expected.json"), json);
   const names = [...Deno.readDirSync(archive.directory)].map(({ name }) =>
     name
   );
@@ -77,63 +48,91 @@ await Workspace.use(async (workspace) => {
   console.log(`${Archive.tarballPath(version)}: ${bytes.length} bytes`);
 });
 
-/**
- * Writes a sample of logs, records, producers and cursors. Returns the producer
- * requests to resend.
- */
-async function writeSampleData(
-  client: ProglogClient,
-): Promise<ProducerRequest[]> {
-  const { logs, cursors } = client;
-  const labels = { team: "shop", tier: "gold" };
-  await logs.create("orders/eu", { labels, retentionMs: 1e12 });
-  await logs.create("mail", { retentionBytes: 1e10 });
-  await logs.create("empty");
-  await logs.create("gone");
-  await logs.create("before");
-  for (const log of ["default", "orders/eu", "mail", "gone", "before"]) {
-    await fillLog(client, log);
-  }
-  await logs.rename("before", "after");
-  await logs.delete("gone");
-  const repeated: ProducerRequest[] = [];
-  for (const sequence of [1, 2]) {
-    const defaultProducer = { log: "", producerId: 4242, producerEpoch: 0 };
-    const producerWithEpoch = {
-      log: "orders/eu",
-      producerId: 77,
-      producerEpoch: 3,
-    };
-    for (const producer of [defaultProducer, producerWithEpoch]) {
-      const request = { ...producer, sequence, count: 2 };
-      repeated.push({ ...request, offset: await produce(client, request) });
-    }
-  }
-  await cursors.put({ cursor: "billing" });
-  await cursors.commit({ cursor: "billing", nextOffset: 450 });
-  await cursors.put({ log: "mail", cursor: "holds", holdBytesMax: 1e6 });
-  await client.trim({ log: "default", before: 300 });
-  return repeated;
+/** Writes a node with local packs, and its backup file. */
+async function writeSingleNode(
+  workspace: Workspace,
+  archive: Archive,
+): Promise<Cases> {
+  const nodes = ["one"];
+  await using cluster = await startCluster(workspace, archive, nodes);
+  const { data, run } = cluster;
+  await data.writePacked(() => run("storage", "pack"));
+  await data.writeUnpacked();
+  await run("backup", BACKUP);
+  const opened = {
+    nodes,
+    featureLevel: SUPPORTED_LEVEL,
+    ...data.toExpected("opened"),
+  };
+  return {
+    one: opened,
+    one_from_base: { ...opened, withoutCheckpoint: true },
+    backup: { nodes: [], backup: BACKUP, ...data.toExpected("restored") },
+  };
 }
 
-/**
- * Appends records with empty and non-empty values, with and without keys,
- * headers and timestamps.
- */
-async function fillLog(client: ProglogClient, log: string): Promise<void> {
-  for (let from = 0; from < 600; from += 100) {
-    const batch = Array.from({ length: 100 }, (_, n) => {
-      const i = from + n;
-      const text = `${log} ${i} ${"äß✓".repeat(i % 3)}${"x".repeat(i % 60)}`;
-      return {
-        value: i % 50 === 7 ? new Uint8Array(0) : utf8.encode(text),
-        ...(i % 5 > 0 && { key: utf8.encode(`user-${i % 13}`) }),
-        ...(i % 4 === 0 && { timestampMs: 1_700_000_000_000 + i }),
-        ...(i % 3 === 0 && {
-          headers: [{ name: "raw", value: Uint8Array.of(i % 256, 200) }],
-        }),
-      };
-    });
-    await client.produce(batch, { log });
-  }
+/** Writes a cluster with a continuous backup, and a node that is restored from it. */
+async function writeCluster(
+  workspace: Workspace,
+  archive: Archive,
+): Promise<Cases> {
+  const nodes = ["n1", "n2", "n3"];
+  await using cluster = await startCluster(workspace, archive, nodes);
+  const { data, run, client, agent } = cluster;
+  Deno.mkdirSync(archive.path("archive"));
+  await run("storage", "enable", "--archive", STORE_URL);
+  await client.storage.configure({
+    backupIntervalMs: 500,
+    archiveKeepMs: DECADE_MS,
+  });
+  await data.writePacked(() => run("storage", "pack"));
+  await untilBackedUp(client, archive, agent);
+  const earlier = {
+    restoreTo: new Date().toISOString(),
+    ...data.toExpected("restored"),
+  };
+  await data.writeUnpacked();
+  await untilBackedUp(client, archive, agent);
+  await cluster.kill();
+  await archive.run(["restore", STORE_URL, "--data-dir", "restored"]);
+  const opened = {
+    featureLevel: SUPPORTED_LEVEL,
+    ...data.toExpected("opened"),
+  };
+  const restored = data.toExpected("restored");
+  return {
+    three: { nodes, withoutCheckpoint: true, hasStore: true, ...opened },
+    archive: { nodes: [], hasStore: true, ...restored },
+    archive_earlier: { nodes: [], hasStore: true, ...earlier },
+    restored: { nodes: ["restored"], hasStore: true, ...restored },
+  };
+}
+
+/** Starts a cluster and its clients. Its agents are killed, so their data needs recovery. */
+async function startCluster(
+  workspace: Workspace,
+  archive: Archive,
+  nodes: readonly string[],
+) {
+  const agents = await archive.start(nodes, [
+    "--bootstrap-expect",
+    `${nodes.length}`,
+  ]);
+  const agent: AgentProcess = agents[0]!;
+  const stack = new AsyncDisposableStack();
+  stack.defer(async () => {
+    await Promise.all(agents.map((agent) => agent.stop("SIGKILL")));
+  });
+  const client = stack.use(await archive.client(agents));
+  const api = stack.use(new HttpApi(workspace, agent));
+  const kafka = stack.use(await archive.connectKafka(agent));
+  const kill = () => stack.disposeAsync();
+  return {
+    agent,
+    client,
+    data: new SampleData({ client, api, kafka }),
+    run: (...args: string[]) => archive.run([...args, ...agent.address]),
+    kill,
+    [Symbol.asyncDispose]: kill,
+  };
 }

@@ -10,14 +10,30 @@
  *   6             dead after 3 tries  13    delayed, due
  *
  * Queue "ordered" in log "keyed" has five jobs with the keys a, b, a, b, a.
- * Only job 1 is done.
+ * Only job 1 is done. The archive of 0.5.0 lacks this queue.
  */
 import assert from "node:assert/strict";
 import type { ProglogClient } from "../../net/client/mod.ts";
 import { until } from "../e2e/support/process.ts";
+import type { ClusterContents } from "./contents.ts";
 import type { HttpApi } from "./http_api.ts";
 
 const THIRTY_YEARS_MS = 946_080_000_000;
+/** Retries without the backoff, during which the lease of another job could end. */
+const AT_ONCE = { retry_after_ms: 0 };
+
+/** The logs and cursors of both queues. `checkQueues` checks their records. */
+export const QUEUE_CONTENTS: ClusterContents = {
+  logs: {
+    "jobs": { nextOffset: 14 },
+    "jobs.dead": { nextOffset: 2 },
+    "keyed": { nextOffset: 5 },
+  },
+  cursors: {
+    "jobs mail": { nextOffset: 2 },
+    "keyed ordered": { nextOffset: 0 },
+  },
+};
 
 interface Job {
   readonly offset: number;
@@ -43,12 +59,13 @@ export async function writeQueues(
   await mail.settle(pickJobs(0, 1, 3, 4, 9, 11), "DONE");
   await mail.settle(pickJobs(2), "RETRY", { retry_after_ms: THIRTY_YEARS_MS });
   await mail.settle(pickJobs(5), "DEAD");
-  await mail.settle(pickJobs(6, 7), "RETRY");
+  await mail.settle(pickJobs(6, 7), "RETRY", AT_ONCE);
   const secondAttempts = await mail.take([6, 7]);
-  await mail.settle(secondAttempts.slice(0, 1), "RETRY");
+  await mail.settle(secondAttempts.slice(0, 1), "RETRY", AT_ONCE);
   await mail.settle(
     [...await mail.take([6]), ...secondAttempts.slice(1)],
     "RETRY",
+    AT_ONCE,
   );
   await mail.settle(pickJobs(8, 10), "RELEASED");
   await waitForDeadLetters(client, 2);
@@ -70,10 +87,19 @@ export async function writeQueues(
 }
 
 /**
- * Drains both queues. Each must deliver exactly its unfinished jobs, once they
- * are due.
+ * Drains the queues of an archive. Each must deliver exactly its unfinished
+ * jobs, once they are due.
  */
 export async function checkQueues(
+  api: HttpApi,
+  client: ProglogClient,
+  { logs }: ClusterContents,
+): Promise<void> {
+  await checkMailQueue(api, client);
+  if ("keyed" in logs) await checkOrderedQueue(api);
+}
+
+async function checkMailQueue(
   api: HttpApi,
   client: ProglogClient,
 ): Promise<void> {
@@ -104,7 +130,9 @@ export async function checkQueues(
     ["7", "3", "job 7 failed ✗"],
   ]);
   assert.partialDeepStrictEqual(await mail.state(), { open: "0", dead: "3" });
+}
 
+async function checkOrderedQueue(api: HttpApi): Promise<void> {
   const ordered = new QueueWorker(api, { log: "keyed", queue: "ordered" });
   assert.partialDeepStrictEqual(await ordered.state(), {
     attemptsMax: 5,

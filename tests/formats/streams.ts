@@ -3,6 +3,7 @@
  * and checks that a later version can read and continue them.
  */
 import assert from "node:assert/strict";
+import type { ClusterContents } from "./contents.ts";
 import type { HttpApi } from "./http_api.ts";
 
 const JSON_STREAM = "v1/stream/chat/room-1";
@@ -10,6 +11,12 @@ const TEXT_STREAM = "v1/stream/answers/1";
 const EXPIRY = "2100-01-01T00:00:00Z";
 const JSON_TYPE = { "content-type": "application/json" };
 const TEXT_TYPE = { "content-type": "text/plain" };
+
+/** The logs of both streams. `checkStreams` checks their records. */
+export const STREAM_LOGS: ClusterContents["logs"] = {
+  "chat/room-1": { nextOffset: 4 },
+  "answers/1": {},
+};
 
 /**
  * Writes two streams: a JSON stream that uses an idempotent producer, a
@@ -41,8 +48,17 @@ export async function writeStreams(api: HttpApi): Promise<void> {
 
 /**
  * Checks the contents of the streams, and that their writers' state survived.
+ * The archive of 0.5.0 lacks the text stream.
  */
-export async function checkStreams(api: HttpApi): Promise<void> {
+export async function checkStreams(
+  api: HttpApi,
+  { logs }: ClusterContents,
+): Promise<void> {
+  await checkJsonStream(api);
+  if ("answers/1" in logs) await checkTextStream(api);
+}
+
+async function checkJsonStream(api: HttpApi): Promise<void> {
   const readNumbers = async (offset: string) => {
     const { pages, headers } = await readToEnd(api, JSON_STREAM, offset);
     assert.equal(headers["content-type"], "application/json");
@@ -79,19 +95,18 @@ export async function checkStreams(api: HttpApi): Promise<void> {
       JSON_STREAM,
       postRequest(producerHeaders(2, 2), '{"n":5}'),
     ),
-    afterClose: await requestStatus(
-      TEXT_STREAM,
-      postRequest(TEXT_TYPE, "more"),
-    ),
   }, {
     duplicate: 204,
     staleEpoch: 403,
     staleSeq: 409,
     next: 200,
-    afterClose: 409,
   });
   assert.deepEqual(await readNumbers("0000000000000002"), [3, 4, 5]);
+}
 
+async function checkTextStream(api: HttpApi): Promise<void> {
+  const append = await api.request(TEXT_STREAM, postRequest(TEXT_TYPE, "more"));
+  assert.equal(append.status, 409);
   const { pages, headers } = await readToEnd(api, TEXT_STREAM, "-1");
   assert.equal(pages.join(""), "Grüße, the end");
   assert.equal(headers["stream-closed"], "true");

@@ -1,0 +1,155 @@
+/** A client of the leader's Kafka port, authenticated as root. */
+import assert from "node:assert/strict";
+import { METADATA } from "../../net/protocol/kafka/messages/cluster.ts";
+import {
+  FETCH,
+  LIST_OFFSETS,
+  PRODUCE,
+} from "../../net/protocol/kafka/messages/records.ts";
+import { until, type Workspace } from "../e2e/support/process.ts";
+import {
+  buildBatch,
+  type KafkaRecord,
+  parseBatches,
+  seal,
+} from "../net/protocol/kafka/records/reference.ts";
+import { KafkaClient } from "../support/kafka_client.ts";
+
+const TIMEOUT_MS = 30_000;
+const FETCH_BYTES_MAX = 1024 * 1024;
+/** The times with which ListOffsets asks for the start and the end of a partition. */
+const [EARLIEST, LATEST] = [-2, -1];
+
+/** One partition of a topic. */
+export interface TopicPartition {
+  readonly topic: string;
+  readonly partition: number;
+}
+
+/** A batch for a partition. The offsets of its records count from 0. */
+export interface KafkaBatch extends TopicPartition {
+  readonly records: readonly KafkaRecord[];
+  /** The identity of an idempotent producer. Its ID is decimal. */
+  readonly producer?: {
+    readonly id: string;
+    readonly epoch: number;
+    readonly sequence: number;
+  };
+}
+
+/** Produces and fetches records with the reference codec of the tests. */
+export class KafkaApi implements AsyncDisposable {
+  readonly connection: KafkaClient;
+
+  private constructor(connection: KafkaClient) {
+    this.connection = connection;
+  }
+
+  /** Connects to the leader of the cluster to which `port` belongs. */
+  static async connect(workspace: Workspace, port: number): Promise<KafkaApi> {
+    const read = (name: string) =>
+      Deno.readTextFileSync(workspace.path(`config/${name}.pem`));
+    const tls = {
+      ca: read("ca"),
+      cert: read("root-client"),
+      key: read("root-client-key"),
+    };
+    await using first = await KafkaClient.connect(port, { tls });
+    let leaderPort: number | undefined;
+    await until("the Kafka metadata names a leader", async () => {
+      const { brokers, topics } = await first.request(METADATA, 4, {
+        topics: [{ name: "default" }],
+      });
+      const leaderId = topics[0]?.partitions[0]?.leaderId;
+      leaderPort = brokers.find(({ nodeId }) => nodeId === leaderId)?.port;
+      return leaderPort !== undefined;
+    });
+    return new KafkaApi(await KafkaClient.connect(leaderPort, { tls }));
+  }
+
+  /** Returns the number of partitions of every topic. */
+  async listTopics(): Promise<Map<string | null, number>> {
+    const { topics } = await this.connection.request(METADATA, 4, {
+      topics: null,
+    });
+    return new Map(
+      topics.map(({ name, partitions }) => [name, partitions.length]),
+    );
+  }
+
+  /** Sends a batch, and returns the error code and the offset of its first record. */
+  async produce({ topic, partition, records, producer }: KafkaBatch) {
+    const batch = buildBatch(records);
+    if (producer !== undefined) {
+      batch.writeBigInt64BE(BigInt(producer.id), 43);
+      batch.writeInt16BE(producer.epoch, 51);
+      batch.writeInt32BE(producer.sequence, 53);
+    }
+    const { topics } = await this.connection.request(PRODUCE, 7, {
+      acks: -1,
+      timeoutMs: TIMEOUT_MS,
+      topics: [{
+        name: topic,
+        partitions: [{ partitionIndex: partition, records: seal(batch) }],
+      }],
+    });
+    const { errorCode, baseOffset } = topics[0]!.partitions[0]!;
+    return { errorCode, baseOffset };
+  }
+
+  /** Returns the offset of the first record whose time is at least `timestamp`. */
+  async findOffset(
+    { topic, partition }: TopicPartition,
+    timestamp: number,
+  ): Promise<number> {
+    const { topics } = await this.connection.request(LIST_OFFSETS, 2, {
+      topics: [{
+        name: topic,
+        partitions: [{ partitionIndex: partition, timestamp }],
+      }],
+    });
+    const { errorCode, offset } = topics[0]!.partitions[0]!;
+    assert.equal(errorCode, 0, `ListOffsets of ${topic} ${partition}`);
+    return offset;
+  }
+
+  /** Returns all records of a partition. */
+  async fetchAll(source: TopicPartition): Promise<KafkaRecord[]> {
+    const records: KafkaRecord[] = [];
+    const end = await this.findOffset(source, LATEST);
+    for (let from = await this.findOffset(source, EARLIEST); from < end;) {
+      const fetched = await this.#fetch(source, from);
+      assert.notEqual(fetched.length, 0, `${source.topic} stops at ${from}`);
+      records.push(...fetched);
+      from = fetched.at(-1)!.offset + 1;
+    }
+    return records;
+  }
+
+  async #fetch(
+    { topic, partition }: TopicPartition,
+    fetchOffset: number,
+  ): Promise<KafkaRecord[]> {
+    const { topics } = await this.connection.request(FETCH, 4, {
+      maxWaitMs: TIMEOUT_MS,
+      minBytes: 1,
+      maxBytes: FETCH_BYTES_MAX,
+      topics: [{
+        name: topic,
+        partitions: [{
+          partitionIndex: partition,
+          fetchOffset,
+          partitionMaxBytes: FETCH_BYTES_MAX,
+        }],
+      }],
+    });
+    const { errorCode, records } = topics[0]!.partitions[0]!;
+    assert.equal(errorCode, 0, `Fetch of ${topic} ${partition}`);
+    return parseBatches(records).flatMap((batch) => batch.records)
+      .filter(({ offset }) => offset >= fetchOffset);
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.connection.close();
+  }
+}

@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import { VERSION } from "../../net/version.ts";
 import { Cluster } from "../e2e/support/cluster.ts";
+import { clusterClient } from "../e2e/support/cluster_client.ts";
 import { program, Workspace } from "../e2e/support/process.ts";
 import { testWithEachRelease } from "./support/released_program.ts";
 
@@ -29,6 +30,9 @@ for (const count of [1, 2]) {
         );
         await cluster.untilVoters(cluster.names);
         assert.equal(await cluster.run("produce", "one"), "0\n");
+        const { level } = await getFeatureLevel(cluster);
+        // A released founder starts the cluster at level 1.
+        assert.ok(level === released.level || level === 1, `level ${level}`);
         const versions = `${released.version} on ${
           older.join(", ")
         }, ${VERSION} on `;
@@ -41,4 +45,29 @@ for (const count of [1, 2]) {
         }
       }),
   );
+}
+
+testWithEachRelease(
+  "a new cluster takes the level of a released node that joins before its first use",
+  (released) =>
+    Workspace.use(async (workspace) => {
+      const cluster = await Cluster.start(workspace, {
+        count: 2,
+        program: (name) => name === "node-2" ? released.program : program(),
+      });
+      assert.equal(await cluster.run("produce", "one"), "0\n");
+      assert.equal((await getFeatureLevel(cluster)).level, released.level);
+      await cluster.run("transfer-leader", "--to", "node-2");
+      assert.equal(await cluster.run("produce", "two"), "1\n");
+    }),
+);
+
+/** Returns the feature level as the first node that runs the current version sees it. */
+async function getFeatureLevel(cluster: Cluster) {
+  for (const name of cluster.names) {
+    await using client = clusterClient(cluster, { names: [name] });
+    const { version, featureLevel } = await client.status();
+    if (version === VERSION) return featureLevel!;
+  }
+  assert.fail("No node runs the current version");
 }

@@ -81,8 +81,11 @@ testWithRelease(
       const cluster = await Cluster.start(workspace, {
         program: (name) => name === oldName ? released.program : program(),
       });
-      assert.equal(await cluster.agent("node-3").stop("SIGTERM"), 0);
       await using client = clusterClient(cluster, { names: ["node-1"] });
+      // Start at level 1, as a cluster that was upgraded from 0.1.0 does.
+      await client.pinFeatureLevel(1);
+      await client.unpinFeatureLevel();
+      assert.equal(await cluster.agent("node-3").stop("SIGTERM"), 0);
       await restoreQueues(client);
 
       oldName = "node-3";

@@ -47,6 +47,7 @@ const VARIANTS: readonly Values[] = [
     replicas: 5,
     imagePullSecrets: [{ name: "pull" }],
     storageClassName: "gp3",
+    featureLevelPin: 5,
     config: { "retention-age": "7d" },
     extraArgs: ["--log-format=json"],
     extraEnv: [{ name: "TZ", value: "UTC" }],
@@ -118,6 +119,22 @@ testWith(
       { ports: [{ port: 53 }, { port: 53, protocol: "UDP" }] },
       { ports: [{ port: 443 }] },
     ]);
+  },
+);
+
+testWith(
+  helmProgram(),
+  "the chart pins the feature level only on request",
+  async () => {
+    const findPin = async (values: Values) => {
+      const { spec } = (await render(values)).find(({ kind }) =>
+        kind === "StatefulSet"
+      )!;
+      return spec.template.spec.containers[0].env
+        .find(({ name }) => name === "PROGLOG_FEATURE_LEVEL_PIN")?.value;
+    };
+    assert.equal(await findPin({}), undefined);
+    assert.equal(await findPin({ featureLevelPin: 2 }), "2");
   },
 );
 

@@ -4,8 +4,10 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
+import type { AgentOptions } from "../../../../net/agent/agent_config.ts";
 import { initSecurityFiles } from "../../../../net/auth/pki.ts";
 import type { ProglogClient } from "../../../../net/client/mod.ts";
+import { until } from "../../../e2e/support/process.ts";
 import {
   agentOptions,
   certificateFiles,
@@ -33,14 +35,11 @@ async function withDirectory(test: (directory: string) => Promise<void>) {
 }
 
 function startNode(
-  { directory, featureLevelPin }: {
-    directory: string;
-    featureLevelPin?: number;
-  },
+  { directory, ...overrides }: { directory: string } & Partial<AgentOptions>,
   test: (node: Node) => Promise<unknown>,
 ): Promise<void> {
   const options = agentOptions(directory, { kind: "insecure" });
-  return withAgent({ ...options, featureLevelPin }, async (running) => {
+  return withAgent({ ...options, ...overrides }, async (running) => {
     const client = running.client();
     // The status has the level only once the node has applied its log.
     await client.logs.describe("default");
@@ -170,6 +169,24 @@ Deno.test("--feature-level-pin sets the level of a new cluster, and pins it whil
     await startNode({ directory }, async (node) => {
       assert.deepEqual(await levelAndPin(node), [2, 0]);
     });
+  }));
+
+Deno.test("--feature-level-pin prevents packing that is due when the agent starts", () =>
+  withDirectory(async (directory) => {
+    await startNode({ directory, featureLevelPin: 1 }, async ({ client }) => {
+      for (let n = 0; n < 8; n++) await client.produce("a".repeat(500_000));
+    });
+    await startNode(
+      { directory, featureLevelPin: 2, localBytes: 1 },
+      async (node) => {
+        await until(
+          "the leader has tried to pack",
+          async () =>
+            (await node.client.status()).storage!.isBlockedByFeatureLevel,
+        );
+        assert.deepEqual(await levelAndPin(node), [1, 2]);
+      },
+    );
   }));
 
 Deno.test("an agent whose data is above --feature-level-pin starts, warns, and goes no higher", () =>

@@ -3,18 +3,17 @@
  * archive, so it only counts the packs that are there.
  */
 import { crc32 } from "../crc32.ts";
-import { readWholeFile } from "../directories.ts";
 import type { Disk } from "../env.ts";
 import { isProglogError } from "../errors.ts";
 import type { DumpLine } from "../log/dump.ts";
-import type { Manifest, Pack } from "../pack/manifest.ts";
-import { LOCAL, packKey } from "../pack/names.ts";
+import { isLost, type Manifest, type Pack } from "../pack/manifest.ts";
+import { isArchived, LOCAL, LOST, packKey } from "../pack/names.ts";
 import { NO_PAUSE } from "../pack/run.ts";
 import { measureUsage } from "../pack/usage.ts";
 import {
-  decodeManifestFile,
   MANIFEST_FILE_NAME,
-} from "../replica/packs/manifest_store.ts";
+  ManifestFiles,
+} from "../replica/packs/manifest_files.ts";
 import { PackFiles } from "../replica/packs/pack_files.ts";
 import { inspectReplica } from "./inspect.ts";
 
@@ -55,12 +54,15 @@ export async function verifyPackFiles(
   if (manifest === undefined) return damage.length > 0 ? summary : undefined;
   summary.manifest = manifest.name;
   for (const { extents } of manifest.logs.values()) {
-    for (const { count } of extents) summary.records += count;
+    for (const extent of extents) {
+      if (!isLost(extent)) summary.records += extent.count;
+    }
   }
   const files = new PackFiles({ disk, directory });
   const present = files.list();
   const missing = new Set<Pack>();
   for (const pack of manifest.packs.values()) {
+    if (pack.home === LOST) continue;
     if (pack.home !== LOCAL) summary.archived += 1;
     else if (!present.has(pack.name)) missing.add(pack);
     else if (await isIntact(files, pack)) summary.verified += 1;
@@ -90,7 +92,8 @@ export async function* dumpManifest(
       yield {
         kind: "extent",
         pack: pack.name,
-        ...(pack.home !== LOCAL && { archiveKey: packKey(pack) }),
+        ...(isArchived(pack) && { archiveKey: packKey(pack) }),
+        ...(pack.home === LOST && { isLost: true }),
         logId,
         fromOffset,
         endOffset,
@@ -106,9 +109,8 @@ async function loadManifest(
 ): Promise<Manifest | undefined> {
   // A copy of the segments may be in any directory, beside unrelated files.
   if (!disk.exists(`${directory}/log`)) return undefined;
-  const source = `${directory}/${MANIFEST_FILE_NAME}`;
-  const bytes = readWholeFile(disk, source);
-  return bytes && (await decodeManifestFile(bytes, source)).manifest;
+  const files = new ManifestFiles({ disk, directory });
+  return (await files.load(MANIFEST_FILE_NAME))?.manifest;
 }
 
 async function isIntact(files: PackFiles, pack: Pack): Promise<boolean> {

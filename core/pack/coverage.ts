@@ -6,18 +6,26 @@
  * compacted log differ, compaction/verification.ts checks it record by record.
  */
 import { crc32 } from "../crc32.ts";
-import { isProglogError, ProglogError } from "../errors.ts";
+import { ProglogError } from "../errors.ts";
 import type { LogId } from "../ids.ts";
 import { checkCompaction } from "./compaction/verification.ts";
 import {
   type Extent,
   getLiveRange,
-  LOGS_PER_PAUSE,
+  isLost,
+  isSameExtent,
   type LogStarts,
   type Manifest,
+  NO_EXTENTS,
 } from "./manifest.ts";
 import type { PackReader } from "./pack_reader.ts";
-import type { OffsetRange, Pause, Run } from "./run.ts";
+import {
+  type OffsetRange,
+  type Pause,
+  pausePeriodically,
+  type Run,
+} from "./run.ts";
+import { notLostError, scanReadable } from "./salvage.ts";
 
 /** The input of `checkCoverage`. */
 export interface CoverageInput {
@@ -56,70 +64,80 @@ type Digests = Map<LogId, Digest[]>;
 
 /**
  * Rejects with `corrupt` if `next` lacks or alters a live record that this node
- * has. Rejects with the reader's error if a new pack cannot be read.
+ * has, or lists it as lost. Rejects with the reader's error if a new pack cannot
+ * be read.
  */
 export async function checkCoverage(input: CoverageInput): Promise<void> {
+  const { next, starts } = input;
+  const step = pausePeriodically(input.pause);
   const digests: Digests = new Map();
-  const { current, next, starts } = input;
-  const replaced = new Map<LogId, Extent[]>();
-  await digestReplacedExtents(input, digests);
+  const replaced = await listReplacedExtents(input);
+  for (const extents of replaced.values()) {
+    for (const extent of extents) await digestExtent(input, extent, digests);
+  }
   for await (const runs of input.scanEntries()) addRuns(digests, runs);
+  const compacted = new Map<LogId, readonly Extent[]>();
   // Read in the order of the packs, so that each block is loaded once.
   for (const id of Uint32Array.from(digests.keys()).sort()) {
     const logId = id as LogId;
     for (const expected of digests.get(logId)!) {
-      const isCovered = next.findUncovered(logId, expected).length === 0;
-      if (!isCovered) throw notCoveredError(next, logId, expected);
-      if (replaced.has(logId) || await matches(input, logId, expected)) {
+      await step();
+      if (!next.covers(logId, expected)) {
+        throw notCoveredError(next, logId, expected);
+      }
+      if (compacted.has(logId) || await matches(input, logId, expected)) {
         continue;
       }
       if (!starts.mayHaveGaps?.(logId)) {
         throw notCoveredError(next, logId, expected);
       }
-      const extents = current.logs.get(logId)?.extents ?? [];
-      replaced.set(logId, extents.filter((extent) => !isKept(extent, next)));
+      compacted.set(logId, replaced.get(logId) ?? []);
     }
   }
-  if (replaced.size > 0) await checkCompaction({ ...input, replaced });
+  if (compacted.size === 0) return;
+  await checkCompaction({ ...input, replaced: compacted });
 }
 
-/** Adds the digests of the live extents that `next` does not keep as they are. */
-async function digestReplacedExtents(
-  { current, next, starts, reader, pause }: CoverageInput,
+/** Returns the live extents that `next` does not keep as they are, by log. */
+async function listReplacedExtents(
+  { current, next, starts, pause }: CoverageInput,
+): Promise<Map<LogId, Extent[]>> {
+  const step = pausePeriodically(pause);
+  const replaced = new Map<LogId, Extent[]>();
+  for (const log of current.tables.logs.diff(next.tables.logs)) {
+    await step();
+    if (log.before === undefined) continue;
+    const { logId, extents } = log.before;
+    if (starts.startOffset(logId) === undefined) continue;
+    const nextExtents = log.after?.extents ?? NO_EXTENTS;
+    for (const { before, after } of extents.diff(nextExtents)) {
+      await step();
+      if (before === undefined || !getLiveRange(before, starts)) continue;
+      if (after !== undefined && isSameExtent(before, after)) continue;
+      if (!replaced.has(logId)) replaced.set(logId, []);
+      replaced.get(logId)!.push(before);
+    }
+  }
+  return replaced;
+}
+
+/** Adds the digests of the live records of an extent that this node can read. */
+async function digestExtent(
+  { next, starts, reader, pause }: CoverageInput,
+  extent: Extent,
   digests: Digests,
 ): Promise<void> {
-  const logIds = Uint32Array.from(current.logs.keys()).sort();
-  for (const [n, logId] of logIds.entries()) {
-    if (n % LOGS_PER_PAUSE === 0) await pause();
-    for (const extent of current.logs.get(logId as LogId)!.extents) {
-      const range = getLiveRange(extent, starts);
-      if (range === undefined || isKept(extent, next)) continue;
-      if (next.findUncovered(extent.logId, range).length > 0) {
-        throw notCoveredError(next, extent.logId, range);
-      }
-      try {
-        for await (const runs of reader.scan(extent, range)) {
-          addRuns(digests, runs);
-          await pause();
-        }
-      } catch (error) {
-        // Replacing a damaged pack loses nothing.
-        if (!isProglogError(error, "corrupt")) throw error;
-      }
-    }
+  await pause();
+  const range = getLiveRange(extent, starts);
+  if (range === undefined) return;
+  if (!next.covers(extent.logId, range)) {
+    throw notCoveredError(next, extent.logId, range);
   }
-}
-
-/** Reports whether a manifest has the same extent in the same pack. */
-function isKept(extent: Extent, manifest: Manifest): boolean {
-  const other = manifest.findExtent(extent.logId, extent.fromOffset);
-  if (other === undefined) return false;
-  const fieldsMatch = <T extends object>(a: T, b: T): boolean =>
-    (Object.keys(a) as (keyof T)[]).every((key) =>
-      key === "pack" || a[key] === b[key]
-    );
-  return other === extent ||
-    (fieldsMatch(extent, other) && fieldsMatch(extent.pack, other.pack));
+  for await (const runs of scanReadable([reader], extent, range)) {
+    // Replacing the damaged blocks of a pack loses nothing.
+    if (Array.isArray(runs)) addRuns(digests, runs);
+    await pause();
+  }
 }
 
 function addRuns(digests: Digests, runs: readonly Run[]): void {
@@ -163,6 +181,7 @@ async function matches(
 ): Promise<boolean> {
   const actual = createDigest(expected.fromOffset);
   for (const extent of next.extentsIn(logId, expected)) {
+    if (isLost(extent)) return false;
     for await (const runs of reader.scan(extent, expected)) {
       for (const run of runs) addRun(actual, run);
       await pause();
@@ -176,8 +195,13 @@ async function matches(
 function notCoveredError(
   manifest: Manifest,
   logId: LogId,
-  { fromOffset, endOffset }: OffsetRange,
+  range: OffsetRange,
 ): ProglogError {
+  const { fromOffset, endOffset } = range;
+  const lost = manifest.extentsIn(logId, range).find(isLost);
+  if (lost !== undefined) {
+    return notLostError(manifest, logId, Math.max(fromOffset, lost.fromOffset));
+  }
   return new ProglogError(
     "corrupt",
     `Cannot use manifest ${manifest.name}: its packs lack or alter records of log ${logId} from offset ${fromOffset} to ${

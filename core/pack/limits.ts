@@ -20,6 +20,8 @@ export interface PackLimits {
   readonly jobBytes: number;
   /** The size of one write to disk, and of one response to a peer. */
   readonly chunkBytes: number;
+  /** The size of one part of a manifest. */
+  readonly partBytes: number;
 }
 
 /** The sizes that agents use. */
@@ -30,6 +32,7 @@ export const PACK_LIMITS: PackLimits = {
   sortBytes: 32 * MIB,
   jobBytes: 256 * MIB,
   chunkBytes: 512 * KIB,
+  partBytes: 64 * KIB,
 };
 
 /** The default size of the cache of decompressed blocks. */

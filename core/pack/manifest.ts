@@ -2,22 +2,20 @@
  * Defines the manifest, which lists the packs that hold the live records of all
  * entries up to an index. A node that has the manifest and its packs does not
  * need those entries. A record is live until it is trimmed or its log is
- * deleted. Manifests are immutable; manifest_codec.ts defines their format.
+ * deleted. Manifests are immutable: manifest_editor.ts builds the next one, and
+ * manifest_codec.ts defines their format.
  *
  * Invariants:
  * 1. The extents of a log are sorted by offset and do not overlap.
- * 2. The last offset of an extent has a record. A gap belongs to the extent
- *    that follows it.
+ * 2. The last offset of an extent has a record, unless the extent is lost. A gap
+ *    belongs to the extent that follows it.
  * 3. Every pack has at least one extent.
  */
-import { assert } from "../assert.ts";
 import { type LogId, type LogIndex, logIndex } from "../ids.ts";
 import type { CompactionProgress } from "./compaction/progress.ts";
-import { LOCAL, type StoredObject } from "./names.ts";
-import type { OffsetRange, Pause } from "./run.ts";
-
-/** The number of logs that a long loop handles between two pauses. */
-export const LOGS_PER_PAUSE = 1_024;
+import { LOST, type StoredObject } from "./names.ts";
+import type { OffsetRange } from "./run.ts";
+import { type Chunk, compareText, ListMap, SortedList } from "./sorted_list.ts";
 
 /** The description of one pack. */
 export interface Pack extends StoredObject {
@@ -37,26 +35,46 @@ export interface Pack extends StoredObject {
   readonly writtenAtIndex: LogIndex;
 }
 
-/** A range of one log's offsets whose records are all in one pack. */
-export interface Extent extends OffsetRange {
+/** A range of one log's offsets that is in packs. */
+export interface Span extends OffsetRange {
   readonly logId: LogId;
-  readonly pack: Pack;
   /** The number of records. It is less than the range if there are gaps. */
   readonly count: number;
-  /** The size that the records had in their segments. */
+  /** The size that the records had in their segments, or 0 if they are lost. */
   readonly sourceBytes: number;
   /** The earliest and the latest search time of the records. */
   readonly timeMinMs: number;
   readonly timeMaxMs: number;
+}
+
+/** A range of one log's offsets whose records are all in one pack. */
+export interface Extent extends Span {
+  readonly pack: Pack;
   /** Set if the key table of the pack covers the records. */
   readonly hasKeyTable?: true;
 }
 
+/** The totals of adjacent extents, which let a search skip all of them. */
+export interface ExtentGroup extends Span {
+  /** The extents. None of them is lost. */
+  readonly extents: Chunk<Extent>;
+  /** The highest level of their packs. */
+  readonly levelMax: number;
+}
+
 /** The packed part of one log. */
 export interface PackedLog {
-  readonly extents: readonly Extent[];
+  readonly logId: LogId;
+  /** The extents in offset order. There is at least one. */
+  readonly extents: SortedList<Extent, Pick<Extent, "endOffset">>;
   /** The progress of compaction, if the log has been compacted. */
-  readonly compaction?: CompactionProgress;
+  readonly compaction: CompactionProgress | undefined;
+  /** The offset from which the extents leave no hole. */
+  readonly contiguousOffset: number;
+  /** The end of the last extent. */
+  readonly endOffset: number;
+  /** The groups by chunk of `extents`, if the log has many extents. */
+  readonly groups: ReadonlyMap<Chunk<Extent>, ExtentGroup> | undefined;
 }
 
 /** The start offsets of the logs, by which live records are recognized. */
@@ -65,71 +83,144 @@ export interface LogStarts {
   startOffset(id: LogId): number | undefined;
 }
 
-/** The contents of a manifest. */
-export interface ManifestFields {
+/** The fields of a manifest other than its packs. */
+export interface ManifestHeader {
   /** The unique name, or "" for the manifest of a group without packs. */
   readonly name: string;
   /** The last entry whose live records are in the packs. */
   readonly index: LogIndex;
   /** The latest plausible append time of the entries up to `index`. */
   readonly reliableTimeMs: number;
-  /** The logs that have packed records. */
-  readonly logs: ReadonlyMap<LogId, PackedLog>;
-  /** The packs, by name. */
-  readonly packs: ReadonlyMap<string, Pack>;
 }
 
+/** The position of an extent in the order of the packs. */
+export interface ExtentKey {
+  readonly pack: Pick<Pack, "name">;
+  readonly logId: number;
+  readonly endOffset: number;
+}
+
+/** The contents of a manifest. Two manifests are compared by diffing these. */
+export interface ManifestTables {
+  readonly logs: SortedList<PackedLog, Pick<PackedLog, "logId">>;
+  readonly packs: SortedList<Pack, Pick<Pack, "name">>;
+  /** The extents of all logs, sorted by pack, log and offset. */
+  readonly extentsByPack: SortedList<Extent, ExtentKey>;
+  readonly localPackCount: number;
+}
+
+/** The extents of a log that has none. */
+export const NO_EXTENTS: PackedLog["extents"] = new SortedList(
+  (a, b) => a.endOffset - b.endOffset,
+);
+
+const NO_TABLES: ManifestTables = {
+  logs: new SortedList((a, b) => a.logId - b.logId),
+  packs: new SortedList((a, b) => compareText(a.name, b.name)),
+  extentsByPack: new SortedList((a, b) =>
+    compareText(a.pack.name, b.pack.name) || a.logId - b.logId ||
+    a.endOffset - b.endOffset
+  ),
+  localPackCount: 0,
+};
+
 /** The list of a group's packs. */
-export class Manifest implements ManifestFields {
+export class Manifest implements ManifestHeader {
   readonly name: string;
   readonly index: LogIndex;
   readonly reliableTimeMs: number;
+  readonly tables: ManifestTables;
+  /** The logs that have packed records, in the order of their IDs. */
   readonly logs: ReadonlyMap<LogId, PackedLog>;
+  /** The packs, in the order of their names. */
   readonly packs: ReadonlyMap<string, Pack>;
 
   /** Creates a manifest. Omitted fields are those of a group without packs. */
-  constructor(fields: Partial<ManifestFields> = {}) {
-    this.name = fields.name ?? "";
-    this.index = fields.index ?? logIndex(0);
-    this.reliableTimeMs = fields.reliableTimeMs ?? 0;
-    this.logs = fields.logs ?? new Map();
-    this.packs = fields.packs ?? new Map();
+  constructor(header: Partial<ManifestHeader> = {}, tables = NO_TABLES) {
+    this.name = header.name ?? "";
+    this.index = header.index ?? logIndex(0);
+    this.reliableTimeMs = header.reliableTimeMs ?? 0;
+    this.tables = tables;
+    this.logs = new ListMap(tables.logs, "logId", (logId) => ({ logId }));
+    this.packs = new ListMap(tables.packs, "name", (name) => ({ name }));
   }
 
   /** Whether any pack is on the disks of the nodes. */
   get hasLocalPacks(): boolean {
-    return this.packs.values().some(({ home }) => home === LOCAL);
+    return this.tables.localPackCount > 0;
   }
 
   /** Returns the extent that covers an offset, if there is one. */
   findExtent(logId: LogId, offset: number): Extent | undefined {
-    const extents = this.logs.get(logId)?.extents;
-    const extent = extents?.[countExtentsBefore(extents, offset)];
-    return extent !== undefined && extent.fromOffset <= offset
-      ? extent
-      : undefined;
+    const log = this.logs.get(logId);
+    if (log === undefined || offset >= log.endOffset) return undefined;
+    const extent = log.extents.ceiling({ endOffset: offset + 1 })!;
+    return extent.fromOffset <= offset ? extent : undefined;
   }
 
   /** Yields the extents that overlap a range, in order. */
   *extentsIn(logId: LogId, range: OffsetRange): Generator<Extent> {
-    const extents = this.logs.get(logId)?.extents ?? [];
-    const first = countExtentsBefore(extents, range.fromOffset);
-    for (let position = first; position < extents.length; position++) {
-      const extent = extents[position]!;
+    const extents = this.logs.get(logId)?.extents ?? NO_EXTENTS;
+    for (const extent of extents.from({ endOffset: range.fromOffset + 1 })) {
       if (extent.fromOffset >= range.endOffset) return;
       yield extent;
     }
   }
 
+  /**
+   * Yields the same extents as `extentsIn`, but most of those in a long range as
+   * groups. A group is entirely within the range.
+   */
+  *spansIn(logId: LogId, range: OffsetRange): Generator<Extent | ExtentGroup> {
+    const { extents = NO_EXTENTS, groups } = this.logs.get(logId) ?? {};
+    const { fromOffset, endOffset } = range;
+    for (const chunk of extents.chunksFrom({ endOffset: fromOffset + 1 })) {
+      const group = groups?.get(chunk);
+      const isWithin = group !== undefined && group.fromOffset >= fromOffset &&
+        group.endOffset <= endOffset;
+      for (const span of isWithin ? [group] : chunk) {
+        if (span.fromOffset >= endOffset) return;
+        if (span.endOffset > fromOffset) yield span;
+      }
+    }
+  }
+
+  /** Yields the extents that overlap a range, last first. */
+  *extentsBackward(logId: LogId, range: OffsetRange): Generator<Extent> {
+    for (const span of [...this.spansIn(logId, range)].reverse()) {
+      yield* "pack" in span ? [span] : span.extents.toReversed();
+    }
+  }
+
+  /** Yields the extents of a pack, in the order of their logs and offsets. */
+  *extentsOf(pack: Pick<Pack, "name">): Generator<Extent> {
+    for (const extent of this.tables.extentsByPack.from(firstKeyOf(pack))) {
+      if (extent.pack.name !== pack.name) return;
+      yield extent;
+    }
+  }
+
+  /** Reports whether extents cover an entire range that is not empty. */
+  covers(logId: LogId, range: OffsetRange): boolean {
+    const log = this.logs.get(logId);
+    if (log === undefined || range.endOffset > log.endOffset) return false;
+    return range.fromOffset >= log.contiguousOffset ||
+      this.findUncovered(logId, range).length === 0;
+  }
+
   /** Returns the parts of a range that no extent covers, in order. */
   findUncovered(logId: LogId, range: OffsetRange): OffsetRange[] {
+    const log = this.logs.get(logId);
     const uncovered: OffsetRange[] = [];
     let { fromOffset } = range;
-    for (const extent of this.extentsIn(logId, range)) {
-      if (fromOffset < extent.fromOffset) {
-        uncovered.push({ fromOffset, endOffset: extent.fromOffset });
+    if (log !== undefined && fromOffset >= log.contiguousOffset) {
+      fromOffset = Math.max(fromOffset, log.endOffset);
+    }
+    for (const span of this.spansIn(logId, { ...range, fromOffset })) {
+      if (fromOffset < span.fromOffset) {
+        uncovered.push({ fromOffset, endOffset: span.fromOffset });
       }
-      fromOffset = extent.endOffset;
+      fromOffset = span.endOffset;
     }
     if (fromOffset < range.endOffset) uncovered.push({ ...range, fromOffset });
     return uncovered;
@@ -137,49 +228,33 @@ export class Manifest implements ManifestFields {
 
   /** Returns the offset after the last packed record of a log, or 0. */
   getEndOffset(logId: LogId): number {
-    return this.logs.get(logId)?.extents.at(-1)?.endOffset ?? 0;
+    return this.logs.get(logId)?.endOffset ?? 0;
   }
 }
 
-/** The result of a job, from which the next manifest is built. */
-export interface ManifestChange
-  extends Pick<ManifestFields, "name" | "index" | "reliableTimeMs"> {
-  /** The extents that were rewritten. */
-  readonly removed: ReadonlySet<Extent>;
-  readonly added: readonly Extent[];
-  /** The new progress of the logs that the job compacted. */
-  readonly compactions?: ReadonlyMap<LogId, CompactionProgress> | undefined;
+/** Returns a key that sorts just before the extents of a pack. */
+export function firstKeyOf(pack: Pick<Pack, "name">): ExtentKey {
+  return { pack, logId: 0, endOffset: 0 };
 }
 
-/**
- * Returns the manifest that results from a change. It omits the extents and
- * packs that have no live records.
- */
-export async function applyManifestChange(
-  manifest: Manifest,
-  change: ManifestChange,
-  { starts, pause }: { readonly starts: LogStarts; readonly pause: Pause },
-): Promise<Manifest> {
-  assert(change.index >= manifest.index, "A manifest must not move backward");
-  const addedByLog = Map.groupBy(change.added, ({ logId }) => logId);
-  const logs = new Map<LogId, PackedLog>();
-  const packs = new Map<string, Pack>();
-  const newLogIds = addedByLog.keys().filter((id) => !manifest.logs.has(id));
-  for (const [n, logId] of [...manifest.logs.keys(), ...newLogIds].entries()) {
-    if (n % LOGS_PER_PAUSE === 0) await pause();
-    const previous = manifest.logs.get(logId);
-    const startOffset = starts.startOffset(logId) ?? Infinity;
-    const extents = [...previous?.extents ?? [], ...addedByLog.get(logId) ?? []]
-      .filter((extent) =>
-        extent.endOffset > startOffset && !change.removed.has(extent)
-      )
-      .sort((a, b) => a.fromOffset - b.fromOffset);
-    if (extents.length === 0) continue;
-    const compaction = change.compactions?.get(logId) ?? previous?.compaction;
-    logs.set(logId, compaction ? { extents, compaction } : { extents });
-    for (const { pack } of extents) packs.set(pack.name, pack);
-  }
-  return new Manifest({ ...change, logs, packs });
+/** Reports whether an extent stands for records whose loss has been accepted. */
+export function isLost({ pack }: Extent): boolean {
+  return pack.home === LOST;
+}
+
+/** Reports whether two objects describe the same pack. */
+export function isSamePack(a: Pack, b: Pack): boolean {
+  return a === b || (Object.keys(a) as (keyof Pack)[])
+    .every((field) => a[field] === b[field]);
+}
+
+/** Reports whether two objects describe the same extent in the same pack. */
+export function isSameExtent(a: Extent, b: Extent): boolean {
+  return a.logId === b.logId && a.fromOffset === b.fromOffset &&
+    a.endOffset === b.endOffset && a.count === b.count &&
+    a.sourceBytes === b.sourceBytes && a.timeMinMs === b.timeMinMs &&
+    a.timeMaxMs === b.timeMaxMs && a.hasKeyTable === b.hasKeyTable &&
+    isSamePack(a.pack, b.pack);
 }
 
 /** Returns the live part of an extent, or undefined if it has none. */
@@ -190,18 +265,4 @@ export function getLiveRange(
   const startOffset = starts.startOffset(logId) ?? Infinity;
   if (startOffset >= endOffset) return undefined;
   return { fromOffset: Math.max(fromOffset, startOffset), endOffset };
-}
-
-/** Returns the number of extents that end at or before `offset`. */
-function countExtentsBefore(
-  extents: readonly Extent[],
-  offset: number,
-): number {
-  let [low, high] = [0, extents.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (extents[middle]!.endOffset <= offset) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }

@@ -1,17 +1,24 @@
 /**
- * Encodes and decodes a manifest. The layout is permanent.
+ * Encodes and decodes a manifest. Version 1 holds the entire manifest. Version 2
+ * is a root that lists immutable parts (manifest_part.ts), so that a job writes
+ * only what it changes. Both layouts are permanent.
  *
- *   magic "plm", version 1 | crc u32 of the rest | name | index | reliable time |
- *   count x pack | count x { log | count x extent | flags | progress }
+ *   magic "plm", version | crc u32 of the rest | name | index | reliable time |
+ *   body
  *
+ *   body 1   count x pack | count x { log | count x extent | flags | progress }
  *   pack     name | home | size | crc u32 | index size | index crc u32 |
  *            source size | level | written at index
  *   extent   number of its pack | distance from the previous extent | length |
  *            offsets without a record | source size | earliest time | time span |
  *            flags
  *
+ *   body 2   count x { name | size | crc u32 | size of the bitmap | bitmap }
+ *
  * The flags of an extent are 1 if it has a key table, and otherwise 0. The flags
  * of a log are 1 if its progress follows (compaction/progress.ts), and otherwise 0.
+ * The bitmap of a part marks the rows that are no longer in the manifest, so a
+ * removal costs one bit and changes no part.
  *
  * Strings have a one-byte length, u32 is big-endian, and all other numbers are
  * varints.
@@ -26,194 +33,248 @@ import {
 } from "../format_version.ts";
 import { type LogId, logIndex } from "../ids.ts";
 import { readProgress, writeProgress } from "./compaction/progress.ts";
+import type { Extent, Manifest, ManifestHeader, Pack } from "./manifest.ts";
+import { ManifestEditor } from "./manifest_editor.ts";
 import {
-  type Extent,
-  LOGS_PER_PAUSE,
-  Manifest,
-  type Pack,
-  type PackedLog,
-} from "./manifest.ts";
-import { isPackName } from "./names.ts";
-import type { Pause } from "./run.ts";
+  type Part,
+  type PartReference,
+  readName,
+  readPackFields,
+  writePackFields,
+} from "./manifest_part.ts";
+import { type Pause, pausePeriodically } from "./run.ts";
 
-const MAGIC = 0x706c6d01;
+const MAGIC_WHOLE = 0x706c6d01;
+const MAGIC_ROOT = 0x706c6d02;
 const HEADER_BYTES = 8;
+/** The number of bytes whose checksum is computed between two pauses. */
+const CHECKSUM_STEP_BYTES = 1024 * 1024;
 
 /** A manifest together with its encoding. */
 export interface EncodedManifest {
   readonly manifest: Manifest;
+  /** The entire manifest in version 1, or its root in version 2. */
   readonly bytes: Uint8Array;
+  /** The parts that the root lists, or undefined in version 1. */
+  readonly parts?: readonly Part[] | undefined;
 }
 
-/** Encodes a manifest. */
+/** The contents of a root. */
+export interface Root extends ManifestHeader {
+  readonly parts: readonly PartReference[];
+}
+
+/** The options for decoding. */
+export interface DecodeOptions {
+  /** The name of the file or object, for errors. */
+  readonly source: string;
+  readonly pause: Pause;
+}
+
+/** Encodes a manifest in version 1. */
 export async function encodeManifest(
   manifest: Manifest,
   pause: Pause,
 ): Promise<Uint8Array> {
-  const writer = new ByteWriter();
-  writer.u32(MAGIC);
-  writer.u32(0);
-  writer.text(manifest.name);
-  writer.varint(manifest.index);
-  writer.varint(manifest.reliableTimeMs);
+  const step = pausePeriodically(pause);
+  const writer = startEncoding(MAGIC_WHOLE, manifest);
   writer.varint(manifest.packs.size);
-  const packNumbers = new Map<string, number>();
+  const packNumbers = new Map<Pack, number>();
   for (const pack of manifest.packs.values()) {
-    if (packNumbers.size % LOGS_PER_PAUSE === 0) await pause();
-    packNumbers.set(pack.name, packNumbers.size);
-    writePack(writer, pack);
+    await step();
+    packNumbers.set(pack, packNumbers.size);
+    writer.text(pack.name);
+    writer.text(pack.home);
+    writePackFields(writer, pack);
   }
   writer.varint(manifest.logs.size);
-  let count = 0;
-  for (const [logId, log] of manifest.logs) {
-    if (count++ % LOGS_PER_PAUSE === 0) await pause();
+  for (const { logId, extents, compaction } of manifest.logs.values()) {
     writer.varint(logId);
-    writeLog(writer, log, packNumbers);
+    writer.varint(extents.size);
+    let previousEnd = 0;
+    for (const extent of extents) {
+      await step();
+      writer.varint(packNumbers.get(extent.pack)!);
+      writeExtent(writer, extent, previousEnd);
+      previousEnd = extent.endOffset;
+    }
+    writer.varint(compaction === undefined ? 0 : 1);
+    if (compaction !== undefined) writeProgress(writer, compaction);
   }
+  return await finishEncoding(writer, pause);
+}
+
+function writeExtent(
+  writer: ByteWriter,
+  extent: Extent,
+  previousEnd: number,
+): void {
+  const { fromOffset, endOffset } = extent;
+  writer.varint(fromOffset - previousEnd);
+  writer.varint(endOffset - fromOffset);
+  writer.varint(endOffset - fromOffset - extent.count);
+  writer.varint(extent.sourceBytes);
+  writer.varint(extent.timeMinMs);
+  writer.varint(extent.timeMaxMs - extent.timeMinMs);
+  writer.varint(extent.hasKeyTable ? 1 : 0);
+}
+
+/** Encodes the root of a manifest in version 2. */
+export function encodeRoot(root: Root, pause: Pause): Promise<Uint8Array> {
+  const writer = startEncoding(MAGIC_ROOT, root);
+  writer.varint(root.parts.length);
+  for (const { name, sizeBytes, checksum, removed } of root.parts) {
+    writer.text(name);
+    writer.varint(sizeBytes);
+    writer.u32(checksum);
+    writer.varint(removed.length);
+    writer.raw(removed);
+  }
+  return finishEncoding(writer, pause);
+}
+
+function startEncoding(magic: number, header: ManifestHeader): ByteWriter {
+  const writer = new ByteWriter();
+  writer.u32(magic);
+  writer.u32(0);
+  writer.text(header.name);
+  writer.varint(header.index);
+  writer.varint(header.reliableTimeMs);
+  return writer;
+}
+
+async function finishEncoding(
+  writer: ByteWriter,
+  pause: Pause,
+): Promise<Uint8Array> {
   const { bytes, view } = byteWindow(writer.finish());
-  view.setUint32(4, crc32(bytes.subarray(HEADER_BYTES)));
+  view.setUint32(4, await computeChecksum(bytes, pause));
   return bytes;
 }
 
-function writePack(writer: ByteWriter, pack: Pack): void {
-  writer.text(pack.name);
-  writer.text(pack.home);
-  writer.varint(pack.sizeBytes);
-  writer.u32(pack.checksum);
-  writer.varint(pack.indexBytes);
-  writer.u32(pack.indexChecksum);
-  writer.varint(pack.sourceBytes);
-  writer.varint(pack.level);
-  writer.varint(pack.writtenAtIndex);
-}
-
-function writeLog(
-  writer: ByteWriter,
-  { extents, compaction }: PackedLog,
-  packNumbers: ReadonlyMap<string, number>,
-): void {
-  writer.varint(extents.length);
-  let previousEnd = 0;
-  for (const extent of extents) {
-    const { fromOffset, endOffset } = extent;
-    if (fromOffset < previousEnd) {
-      throw new ProglogError(
-        "corrupt",
-        `Cannot encode a manifest: offset ${fromOffset} of log ${extent.logId} is in two packs`,
-      );
-    }
-    writer.varint(packNumbers.get(extent.pack.name)!);
-    writer.varint(fromOffset - previousEnd);
-    writer.varint(endOffset - fromOffset);
-    writer.varint(endOffset - fromOffset - extent.count);
-    writer.varint(extent.sourceBytes);
-    writer.varint(extent.timeMinMs);
-    writer.varint(extent.timeMaxMs - extent.timeMinMs);
-    writer.varint(extent.hasKeyTable ? 1 : 0);
-    previousEnd = endOffset;
-  }
-  writer.varint(compaction === undefined ? 0 : 1);
-  if (compaction !== undefined) writeProgress(writer, compaction);
+/** Reports whether bytes begin like a root, rather than like an entire manifest. */
+export function isRoot(bytes: Uint8Array): boolean {
+  return bytes.length >= HEADER_BYTES &&
+    byteWindow(bytes).view.getUint32(0) === MAGIC_ROOT;
 }
 
 /**
- * Decodes a manifest. `source` names it in errors. Rejects with `corrupt` if it
- * is damaged, and fails if it has another format version.
+ * Decodes a manifest in version 1. Rejects with `corrupt` if it is damaged or has
+ * another version. manifest_loader.ts reads both versions.
  */
 export async function decodeManifest(
   bytes: Uint8Array,
-  { source, pause }: { readonly source: string; readonly pause: Pause },
+  options: DecodeOptions,
 ): Promise<Manifest> {
-  checkHeader(bytes, source);
-  const reader = new ByteReader(bytes.subarray(HEADER_BYTES), source);
-  const name = readName(reader);
-  const index = logIndex(reader.varint());
-  const reliableTimeMs = reader.varint();
-  const packList: Pack[] = [];
-  const packs = new Map<string, Pack>();
+  const step = pausePeriodically(options.pause);
+  const { header, reader } = await startDecoding(bytes, MAGIC_WHOLE, options);
+  const packs: Pack[] = [];
   for (let remaining = reader.varint(); remaining > 0; remaining--) {
-    if (remaining % LOGS_PER_PAUSE === 0) await pause();
-    const pack = readPack(reader);
-    packList.push(pack);
-    packs.set(pack.name, pack);
+    await step();
+    packs.push(readPackFields(reader, readName(reader), reader.text()));
   }
-  const logs = new Map<LogId, PackedLog>();
-  for (let remaining = reader.varint(); remaining > 0; remaining--) {
-    if (remaining % LOGS_PER_PAUSE === 0) await pause();
+  const editor = new ManifestEditor();
+  for (let logCount = reader.varint(); logCount > 0; logCount--) {
     const logId = reader.varint() as LogId;
-    logs.set(logId, readLog(reader, logId, packList));
+    let previousEnd = 0;
+    for (let remaining = reader.varint(); remaining > 0; remaining--) {
+      await step();
+      const pack = packs[reader.varint()] ?? reader.fail("a pack is unknown");
+      const extent = readExtent(reader, { logId, pack, previousEnd });
+      editor.add(extent);
+      previousEnd = extent.endOffset;
+    }
+    if (readFlag(reader)) editor.setProgress(logId, readProgress(reader));
   }
   reader.end();
-  return new Manifest({ name, index, reliableTimeMs, logs, packs });
+  return await editor.finish(header, options.pause);
 }
 
-function checkHeader(bytes: Uint8Array, source: string): void {
-  const { view } = byteWindow(bytes);
-  const isIntact = bytes.length >= HEADER_BYTES &&
-    view.getUint32(4) === crc32(bytes.subarray(HEADER_BYTES));
-  const version = isIntact ? detectOtherVersion(bytes, MAGIC) : undefined;
-  if (version !== undefined) {
-    throw unsupportedVersionError(source, { version, magic: MAGIC });
-  }
-  if (isIntact && view.getUint32(0) === MAGIC) return;
-  throw new ProglogError(
-    "corrupt",
-    `Cannot read ${source}: its checksum does not match`,
-    { details: { file: source, position: 0 } },
-  );
-}
-
-/** Reads a name, which must be valid because it becomes part of a path. */
-function readName(reader: ByteReader): string {
-  const name = reader.text();
-  return isPackName(name) ? name : reader.fail("a name is invalid");
-}
-
-function readPack(reader: ByteReader): Pack {
-  return {
-    name: readName(reader),
-    home: reader.text(),
-    sizeBytes: reader.varint(),
-    checksum: reader.u32(),
-    indexBytes: reader.varint(),
-    indexChecksum: reader.u32(),
-    sourceBytes: reader.varint(),
-    level: reader.varint(),
-    writtenAtIndex: logIndex(reader.varint()),
-  };
-}
-
-function readLog(
+function readExtent(
   reader: ByteReader,
-  logId: LogId,
-  packs: readonly Pack[],
-): PackedLog {
-  const extents: Extent[] = [];
-  for (let remaining = reader.varint(); remaining > 0; remaining--) {
-    const pack = packs[reader.varint()] ?? reader.fail("a pack is unknown");
-    const fromOffset = (extents.at(-1)?.endOffset ?? 0) + reader.varint();
-    const length = reader.varint();
-    const count = length - reader.varint();
-    const sourceBytes = reader.varint();
-    const timeMinMs = reader.varint();
-    extents.push({
-      logId,
-      pack,
-      fromOffset,
-      endOffset: fromOffset + length,
-      count,
-      sourceBytes,
-      timeMinMs,
-      timeMaxMs: timeMinMs + reader.varint(),
-      ...(readFlag(reader) && { hasKeyTable: true }),
-    });
-  }
-  return readFlag(reader)
-    ? { extents, compaction: readProgress(reader) }
-    : { extents };
+  { logId, pack, previousEnd }: Pick<Extent, "logId" | "pack"> & {
+    readonly previousEnd: number;
+  },
+): Extent {
+  const fromOffset = previousEnd + reader.varint();
+  const length = reader.varint();
+  const count = length - reader.varint();
+  const sourceBytes = reader.varint();
+  const timeMinMs = reader.varint();
+  return {
+    logId,
+    pack,
+    fromOffset,
+    endOffset: fromOffset + length,
+    count,
+    sourceBytes,
+    timeMinMs,
+    timeMaxMs: timeMinMs + reader.varint(),
+    ...(readFlag(reader) && { hasKeyTable: true }),
+  };
 }
 
 function readFlag(reader: ByteReader): boolean {
   const flags = reader.varint();
   return flags > 1 ? reader.fail("a flag is unknown") : flags === 1;
+}
+
+/** Decodes the root of a manifest in version 2. Rejects like `decodeManifest`. */
+export async function decodeRoot(
+  bytes: Uint8Array,
+  options: DecodeOptions,
+): Promise<Root> {
+  const { header, reader } = await startDecoding(bytes, MAGIC_ROOT, options);
+  const parts: PartReference[] = [];
+  for (let remaining = reader.varint(); remaining > 0; remaining--) {
+    parts.push({
+      name: readName(reader),
+      sizeBytes: reader.varint(),
+      checksum: reader.u32(),
+      removed: reader.raw(reader.varint()),
+    });
+  }
+  reader.end();
+  return { ...header, parts };
+}
+
+/** Checks the version and the checksum, and reads the fields before the body. */
+async function startDecoding(
+  bytes: Uint8Array,
+  magic: number,
+  { source, pause }: DecodeOptions,
+): Promise<{ header: ManifestHeader; reader: ByteReader }> {
+  const { view } = byteWindow(bytes);
+  const isIntact = bytes.length >= HEADER_BYTES &&
+    view.getUint32(4) === await computeChecksum(bytes, pause);
+  const version = isIntact ? detectOtherVersion(bytes, MAGIC_ROOT) : undefined;
+  if (version !== undefined && version > (MAGIC_ROOT & 0xff)) {
+    throw unsupportedVersionError(source, { version, magic: MAGIC_ROOT });
+  }
+  if (!isIntact || view.getUint32(0) !== magic) {
+    throw new ProglogError(
+      "corrupt",
+      `Cannot read ${source}: its checksum does not match`,
+      { details: { file: source, position: 0 } },
+    );
+  }
+  const reader = new ByteReader(bytes.subarray(HEADER_BYTES), source);
+  const header = {
+    name: readName(reader),
+    index: logIndex(reader.varint()),
+    reliableTimeMs: reader.varint(),
+  };
+  return { header, reader };
+}
+
+async function computeChecksum(
+  bytes: Uint8Array,
+  pause: Pause,
+): Promise<number> {
+  let checksum = 0;
+  for (let at = HEADER_BYTES; at < bytes.length; at += CHECKSUM_STEP_BYTES) {
+    await pause();
+    checksum = crc32(bytes.subarray(at, at + CHECKSUM_STEP_BYTES), checksum);
+  }
+  return checksum;
 }

@@ -1,8 +1,15 @@
 /** Copies a manifest under a new name, for a cluster that changes its prefix. */
-import { type Extent, Manifest, type Pack } from "./manifest.ts";
-import { type EncodedManifest, encodeManifest } from "./manifest_codec.ts";
+import { PACK_LIMITS } from "./limits.ts";
+import { Manifest } from "./manifest.ts";
+import {
+  type EncodedManifest,
+  encodeManifest,
+  encodeRoot,
+} from "./manifest_codec.ts";
+import { ManifestEditor } from "./manifest_editor.ts";
+import { splitManifest } from "./manifest_splitter.ts";
 import { type Home, isArchived, type NameSequence } from "./names.ts";
-import type { Pause } from "./run.ts";
+import { type Pause, pausePeriodically } from "./run.ts";
 
 /** The options of `renameManifest`. */
 export interface RenameOptions {
@@ -17,29 +24,41 @@ export interface RenameOptions {
  * It copies no packs.
  */
 export async function renameManifest(
-  { manifest }: EncodedManifest,
+  { manifest: original, parts }: EncodedManifest,
   { names, home, pause }: RenameOptions,
 ): Promise<EncodedManifest> {
-  const packs = new Map<string, Pack>();
+  const contents = home === undefined
+    ? original
+    : await movePacks(original, home, pause);
+  if (parts !== undefined && home !== undefined) {
+    const { partBytes } = PACK_LIMITS;
+    return await splitManifest(contents, { names, partBytes, pause });
+  }
+  const header = { ...contents, name: names.next() };
+  const manifest = new Manifest(header, contents.tables);
+  const bytes = parts === undefined
+    ? await encodeManifest(manifest, pause)
+    : await encodeRoot({ ...header, parts }, pause);
+  return { manifest, bytes, parts };
+}
+
+async function movePacks(
+  manifest: Manifest,
+  home: Home,
+  pause: Pause,
+): Promise<Manifest> {
+  const step = pausePeriodically(pause);
+  const editor = new ManifestEditor();
   for (const pack of manifest.packs.values()) {
-    await pause();
-    const isMoved = home !== undefined && isArchived(pack);
-    packs.set(pack.name, isMoved ? { ...pack, home } : pack);
+    const moved = isArchived(pack) ? { ...pack, home } : pack;
+    for (const extent of manifest.extentsOf(pack)) {
+      await step();
+      editor.add({ ...extent, pack: moved });
+    }
   }
-  const move = (extent: Extent): Extent => ({
-    ...extent,
-    pack: packs.get(extent.pack.name)!,
-  });
-  const logs = new Map(manifest.logs);
-  for (const [logId, log] of logs) {
-    await pause();
-    logs.set(logId, { ...log, extents: log.extents.map(move) });
+  for (const { logId, compaction } of manifest.logs.values()) {
+    await step();
+    editor.setProgress(logId, compaction);
   }
-  const renamed = new Manifest({
-    ...manifest,
-    name: names.next(),
-    logs,
-    packs,
-  });
-  return { manifest: renamed, bytes: await encodeManifest(renamed, pause) };
+  return await editor.finish(manifest, pause);
 }

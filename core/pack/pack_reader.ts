@@ -4,11 +4,11 @@
  * never a gap or the end of the extent.
  */
 import { type Cold, isCold, whenWarm } from "../cold_read.ts";
-import { isProglogError, type ProglogError } from "../errors.ts";
+import { isProglogError, ProglogError } from "../errors.ts";
 import type { CommittedReadRequest } from "../log/record_run.ts";
 import { BatchBuilder, type PackedBatch } from "./batch_builder.ts";
 import type { BlockRange, PackBlockCache } from "./block_cache.ts";
-import type { Extent } from "./manifest.ts";
+import { type Extent, isLost } from "./manifest.ts";
 import { damagedPackError, findBlock } from "./pack_format.ts";
 import { clipRun, type OffsetRange, type Run } from "./run.ts";
 
@@ -70,6 +70,12 @@ export class PackReader {
   /** Returns the blocks that hold an extent from `fromOffset` on. */
   findBlocks(extent: Extent, fromOffset: number): BlockRange | Cold {
     const { pack, logId, endOffset } = extent;
+    if (isLost(extent)) {
+      throw new ProglogError(
+        "corrupt",
+        `Cannot read offset ${fromOffset} of log ${logId}: the record is lost`,
+      );
+    }
     const index = this.cache.getIndex(pack);
     if (isCold(index)) return index;
     const first = findBlock(index, logId, fromOffset);

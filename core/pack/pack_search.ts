@@ -3,7 +3,7 @@
  * the indexes rule out most blocks, so a search reads few or none.
  */
 import { type Cold, isCold, whenWarm } from "../cold_read.ts";
-import type { Extent } from "./manifest.ts";
+import { type Extent, type ExtentGroup, isLost } from "./manifest.ts";
 import type { PackReader } from "./pack_reader.ts";
 import { getSourceBytes, type OffsetRange } from "./run.ts";
 
@@ -30,20 +30,22 @@ export interface TimeMatch {
 
 const NO_MATCH: TimeMatch = { offset: undefined, isFinal: false };
 
-/** Searches extents, which must be in offset order, by time. */
+/** Searches extents and groups, which must be in offset order, by time. */
 export function findPackedOffsetAtTime(
   reader: PackReader,
-  extents: Iterable<Extent>,
+  spans: Iterable<Extent | ExtentGroup>,
   query: PackTimeQuery,
+  match = NO_MATCH,
 ): TimeMatch | Cold {
-  let match = NO_MATCH;
-  for (const extent of extents) {
-    const fromOffset = Math.max(extent.fromOffset, query.startOffset);
-    const next = extent.timeMaxMs < query.fromMs
+  for (const span of spans) {
+    const fromOffset = Math.max(span.fromOffset, query.startOffset);
+    const next = span.timeMaxMs < query.fromMs
       ? NO_MATCH
-      : extent.timeMinMs >= query.fromMs && extent.timeMaxMs <= query.nowMs
+      : span.timeMinMs >= query.fromMs && span.timeMaxMs <= query.nowMs
       ? { offset: match.offset ?? fromOffset, isFinal: true }
-      : searchBlocks(reader, extent, { ...query, fromOffset, match });
+      : "pack" in span
+      ? searchBlocks(reader, span, { ...query, fromOffset, match })
+      : findPackedOffsetAtTime(reader, span.extents, query, match);
     if (isCold(next) || next.isFinal) return next;
     match = next;
   }
@@ -64,6 +66,10 @@ function searchBlocks(
   // The extent cannot decide the search, and reading it all could exceed the cache.
   if (extent.timeMinMs > nowMs) {
     return { offset: offset ?? fromOffset, isFinal: false };
+  }
+  // Any lost record may be the match, so the search must not pass the first one.
+  if (isLost(extent)) {
+    return { offset: offset ?? fromOffset, isFinal: extent.timeMaxMs <= nowMs };
   }
   const blocks = reader.findBlocks(extent, fromOffset);
   if (isCold(blocks)) return blocks;
@@ -93,6 +99,13 @@ function searchBlocks(
   return { offset, isFinal: false };
 }
 
+/** A search for the newest records that have at least `bytesMin` bytes. */
+export interface PackSizeQuery {
+  /** The start of the log. Earlier records are ignored. */
+  readonly fromOffset: number;
+  readonly bytesMin: number;
+}
+
 /** The result of `findNewestPacked`. */
 export interface PackedSuffix {
   /** The size of the records that were counted. */
@@ -102,20 +115,35 @@ export interface PackedSuffix {
 }
 
 /**
- * Finds the shortest suffix of an extent's live records, which start at
- * `fromOffset`, that has at least `bytesMin` bytes.
+ * Finds the shortest suffix of a span's live records that has the given size. Lost
+ * records count as empty.
  */
 export async function findNewestPacked(
   reader: PackReader,
-  extent: Extent,
-  { fromOffset, bytesMin }: {
-    readonly fromOffset: number;
-    readonly bytesMin: number;
-  },
+  span: Extent | ExtentGroup,
+  query: PackSizeQuery,
 ): Promise<PackedSuffix> {
-  if (fromOffset <= extent.fromOffset && extent.sourceBytes < bytesMin) {
-    return { bytes: extent.sourceBytes, offset: undefined };
+  const { fromOffset, bytesMin } = query;
+  if (fromOffset <= span.fromOffset && span.sourceBytes < bytesMin) {
+    return { bytes: span.sourceBytes, offset: undefined };
   }
+  if ("pack" in span) return await findNewestInExtent(reader, span, query);
+  let bytes = 0;
+  for (const extent of span.extents.toReversed()) {
+    const rest = { fromOffset, bytesMin: bytesMin - bytes };
+    const suffix = await findNewestPacked(reader, extent, rest);
+    bytes += suffix.bytes;
+    if (suffix.offset !== undefined) return { bytes, offset: suffix.offset };
+  }
+  return { bytes, offset: undefined };
+}
+
+async function findNewestInExtent(
+  reader: PackReader,
+  extent: Extent,
+  { fromOffset, bytesMin }: PackSizeQuery,
+): Promise<PackedSuffix> {
+  if (isLost(extent)) return { bytes: 0, offset: undefined };
   const range: OffsetRange = {
     fromOffset: Math.max(fromOffset, extent.fromOffset),
     endOffset: extent.endOffset,

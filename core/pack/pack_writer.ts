@@ -70,6 +70,11 @@ export class PackWriter {
     }
   }
 
+  /** Adds an extent that stands for lost records. */
+  addLost(extent: Extent): void {
+    this.#extents.push(extent);
+  }
+
   /** Ends the open block, after which the writer refers to no records. */
   async flush(): Promise<void> {
     await this.#builder?.sealBlock();

@@ -5,12 +5,14 @@
 import type { PackLimits } from "./limits.ts";
 import type { Pack } from "./manifest.ts";
 import type { Home } from "./names.ts";
-import { estimateDeadBytes, type PackUsage } from "./usage.ts";
+import { type Pause, pausePeriodically } from "./run.ts";
+import { estimateDeadBytes, getDeadFraction, type PackUsage } from "./usage.ts";
+import { listByHome, sumTotals, type Usages } from "./usage_tracker.ts";
 
 /** The number of shared packs of one level that are merged. */
 const MERGE_COUNT = 4;
-/** The level from which packs are no longer merged. */
-const LEVEL_MAX = 12;
+/** Maximum number of packs that one job rewrites, however small they are. */
+const JOB_PACKS_MAX = 1_024;
 /**
  * The dead bytes in packs that are tolerated: a fraction of all bytes or a
  * number of packs, whichever is larger.
@@ -21,8 +23,9 @@ const LOW_SPACE_DEAD_ALLOWANCE = { fraction: 0.02, packs: 1 / 16 };
 
 /** The state from which a rewrite is planned. */
 export interface RewriteInput {
-  /** The usage of the readable packs. */
-  readonly usages: readonly PackUsage[];
+  readonly usages: Usages;
+  /** The names of the packs that cannot be read. */
+  readonly damaged: ReadonlySet<string>;
   /** The home of new packs. */
   readonly home: Home;
   /** The entry up to which deleted records must be erased, or 0. */
@@ -31,6 +34,7 @@ export interface RewriteInput {
   /** Maximum stored size of the live records that one job rewrites. */
   readonly jobBytes: number;
   readonly limits: PackLimits;
+  readonly pause: Pause;
 }
 
 /** A set of packs to rewrite. */
@@ -42,16 +46,13 @@ export interface RewritePlan {
 }
 
 /** Returns the most important rewrite, or undefined if none is due. */
-export function planRewrite(input: RewriteInput): RewritePlan | undefined {
-  const { home, erasureIndex } = input;
-  const live = input.usages.filter(({ extentCount }) => extentCount > 0);
-  const unerased = live.filter((usage) => needsErasure(usage, erasureIndex));
-  if (unerased.length > 0) return toPlan("erase", unerased, input);
-  const wasteful = findWastefulPacks(live, input);
-  if (wasteful.length > 0) return toPlan("free_space", wasteful, input);
-  const elsewhere = live.filter(({ pack }) => pack.home !== home);
-  if (elsewhere.length > 0) return toPlan("move", elsewhere, input);
-  return input.isLowOnSpace ? undefined : planMerge(live, input.limits);
+export async function planRewrite(
+  input: RewriteInput,
+): Promise<RewritePlan | undefined> {
+  return await toPlan("erase", listUnerased(input), input) ??
+    await toPlan("free_space", listWasteful(input), input) ??
+    await toPlan("move", listElsewhere(input), input) ??
+    (input.isLowOnSpace ? undefined : await planMerge(input));
 }
 
 /** Reports whether a pack may hold records that were deleted up to an entry. */
@@ -62,47 +63,60 @@ export function needsErasure(
   return pack.writtenAtIndex < erasureIndex && liveBytes < pack.sourceBytes;
 }
 
-/** Returns the plan for as many of the candidates as fit into one job. */
-function toPlan(
+/** Returns the plan for as many readable candidates as fit into one job, if any. */
+async function toPlan(
   reason: RewritePlan["reason"],
-  candidates: readonly PackUsage[],
-  { jobBytes }: RewriteInput,
-): RewritePlan {
+  candidates: Iterable<PackUsage>,
+  { damaged, jobBytes, pause }: RewriteInput,
+): Promise<RewritePlan | undefined> {
+  const step = pausePeriodically(pause);
   const packs = new Set<Pack>();
   let [bytes, level] = [0, 0];
   for (const usage of candidates) {
+    await step();
+    if (usage.extentCount === 0 || damaged.has(usage.pack.name)) continue;
     bytes += usage.pack.sizeBytes - estimateDeadBytes(usage);
     if (bytes > jobBytes && packs.size > 0) break;
     packs.add(usage.pack);
     level = Math.max(level, usage.pack.level);
+    if (packs.size === JOB_PACKS_MAX) break;
   }
-  return { reason, packs, level };
+  return packs.size === 0 ? undefined : { reason, packs, level };
+}
+
+function* listUnerased(
+  { usages, erasureIndex }: RewriteInput,
+): Generator<PackUsage> {
+  for (const usage of usages.unerased) {
+    if (!needsErasure(usage, erasureIndex)) return;
+    yield usage;
+  }
 }
 
 /**
- * Returns the packs with the largest share of dead bytes, if the total exceeds
- * its allowance.
+ * Yields the packs with the largest share of dead bytes, if the total exceeds its
+ * allowance.
  */
-function findWastefulPacks(
-  usages: readonly PackUsage[],
-  { isLowOnSpace, limits }: RewriteInput,
-): PackUsage[] {
+function* listWasteful(
+  { usages, isLowOnSpace, limits }: RewriteInput,
+): Generator<PackUsage> {
   const allowance = isLowOnSpace ? LOW_SPACE_DEAD_ALLOWANCE : DEAD_ALLOWANCE;
-  const totalBytes = usages.reduce((sum, { pack }) => sum + pack.sizeBytes, 0);
-  const deadBytes = usages.reduce(
-    (sum, usage) => sum + estimateDeadBytes(usage),
-    0,
-  );
+  const { sizeBytes, deadBytes } = sumTotals(usages);
   const allowedBytes = Math.max(
-    allowance.fraction * totalBytes,
+    allowance.fraction * sizeBytes,
     allowance.packs * limits.packBytes,
   );
-  if (deadBytes <= allowedBytes) return [];
-  const deadFraction = ({ pack, liveBytes }: PackUsage): number =>
-    1 - liveBytes / pack.sourceBytes;
-  return usages
-    .filter((usage) => deadFraction(usage) > allowance.fraction)
-    .sort((a, b) => deadFraction(b) - deadFraction(a));
+  if (deadBytes <= allowedBytes) return;
+  for (const usage of usages.wasteful) {
+    if (getDeadFraction(usage) <= allowance.fraction) return;
+    yield usage;
+  }
+}
+
+function* listElsewhere({ usages, home }: RewriteInput): Generator<PackUsage> {
+  for (const other of [...usages.totals.keys()].sort()) {
+    if (other !== home) yield* listByHome(usages.live, other);
+  }
 }
 
 /**
@@ -110,17 +124,15 @@ function findWastefulPacks(
  * overlap. A log then has only a few extents per level, and the size of an
  * extent grows by `MERGE_COUNT` with each level.
  */
-function planMerge(
-  usages: readonly PackUsage[],
-  { dedicatedBytes }: PackLimits,
-): RewritePlan | undefined {
-  const mergeable = usages.filter(({ pack, firstLogId, lastLogId }) =>
-    pack.level < LEVEL_MAX &&
-    (firstLogId < lastLogId || pack.sourceBytes < dedicatedBytes)
-  ).sort((a, b) => a.pack.level - b.pack.level || a.firstLogId - b.firstLogId);
+async function planMerge(
+  { usages, damaged, pause }: RewriteInput,
+): Promise<RewritePlan | undefined> {
+  const step = pausePeriodically(pause);
   let overlapping: PackUsage[] = [];
-  for (const usage of mergeable) {
-    const { level } = usage.pack;
+  for (const usage of usages.mergeable) {
+    await step();
+    const { name, level } = usage.pack;
+    if (damaged.has(name)) continue;
     overlapping = overlapping.filter(({ pack, lastLogId }) =>
       pack.level === level && lastLogId >= usage.firstLogId
     );

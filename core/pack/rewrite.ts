@@ -6,14 +6,14 @@ import type { LogId } from "../ids.ts";
 import {
   type Extent,
   getLiveRange,
-  LOGS_PER_PAUSE,
+  isLost,
   type LogStarts,
   type Manifest,
   type Pack,
 } from "./manifest.ts";
 import type { PackReader } from "./pack_reader.ts";
 import type { PackWriter } from "./pack_writer.ts";
-import type { Pause } from "./run.ts";
+import { type Pause, pausePeriodically } from "./run.ts";
 import { estimateLiveBytes } from "./usage.ts";
 
 /** The input and output of a job that reads and writes packs. */
@@ -27,7 +27,7 @@ export interface RewriteContext {
 
 /**
  * Rewrites packs, and returns the extents that the new packs replace. It omits
- * the `skipped` extents, which the job has replaced already.
+ * lost extents, and the `skipped` ones, which the job has replaced already.
  */
 export async function rewritePacks(
   packs: ReadonlySet<Pack>,
@@ -36,9 +36,7 @@ export async function rewritePacks(
 ): Promise<Set<Extent>> {
   const { starts, reader, writer } = context;
   const replaced = new Set<Extent>();
-  const isInput = (extent: Extent): boolean =>
-    packs.has(extent.pack) && !skipped.has(extent);
-  for (const log of await listInputs(isInput, context)) {
+  for (const log of await listInputs(packs, context, skipped)) {
     await writer.beginLog(log.logId, log.liveBytes);
     for (const extent of log.extents) {
       replaced.add(extent);
@@ -46,6 +44,7 @@ export async function rewritePacks(
       if (range === undefined) continue;
       for await (const runs of reader.scan(extent, range)) {
         await writer.write(runs);
+        await context.pause();
       }
     }
   }
@@ -53,28 +52,38 @@ export async function rewritePacks(
 }
 
 /** The extents of one log that a job reads. */
-interface LogInput {
+export interface LogInput {
   readonly logId: LogId;
   readonly extents: readonly Extent[];
   readonly liveBytes: number;
 }
 
 /**
- * Returns the selected extents by log. Small logs come first, so that large
+ * Returns the extents of the packs by log. Small logs come first, so that large
  * ones do not divide their pack.
  */
-async function listInputs(
-  isInput: (extent: Extent) => boolean,
+export async function listInputs(
+  packs: Iterable<Pack>,
   { manifest, starts, writer, pause }: RewriteContext,
+  skipped: ReadonlySet<Extent> = new Set(),
 ): Promise<LogInput[]> {
+  const step = pausePeriodically(pause);
+  const extentsByLog = new Map<LogId, Extent[]>();
+  for (const pack of packs) {
+    for (const extent of manifest.extentsOf(pack)) {
+      await step();
+      if (isLost(extent) || skipped.has(extent)) continue;
+      const extents = extentsByLog.get(extent.logId);
+      if (extents === undefined) extentsByLog.set(extent.logId, [extent]);
+      else extents.push(extent);
+    }
+  }
   const [small, large]: [LogInput[], LogInput[]] = [[], []];
-  const logIds = Uint32Array.from(manifest.logs.keys()).sort();
-  for (const [n, id] of logIds.entries()) {
-    if (n % LOGS_PER_PAUSE === 0) await pause();
+  for (const id of Uint32Array.from(extentsByLog.keys()).sort()) {
+    await step();
     const logId = id as LogId;
-    const extents = manifest.logs.get(logId)!.extents
-      .filter(isInput);
-    if (extents.length === 0) continue;
+    const extents = extentsByLog.get(logId)!
+      .sort((a, b) => a.fromOffset - b.fromOffset);
     const liveBytes = extents.reduce(
       (sum, extent) => sum + estimateLiveBytes(extent, starts),
       0,

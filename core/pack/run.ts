@@ -45,6 +45,18 @@ export type Pause = () => Promise<void> | undefined;
 /** A `Pause` for tasks that may block, such as those of offline commands. */
 export const NO_PAUSE: Pause = () => undefined;
 
+/** The number of brief steps that a long loop takes between two pauses. */
+const STEPS_PER_PAUSE = 128;
+
+/**
+ * Returns a `Pause` for a loop whose steps take about a microsecond. It calls
+ * `pause` at the first step, and then periodically.
+ */
+export function pausePeriodically(pause: Pause): Pause {
+  let count = 0;
+  return () => count++ % STEPS_PER_PAUSE === 0 ? pause() : undefined;
+}
+
 /**
  * Returns the size that a run had in its segment. Retention by size counts this
  * size, so packing does not change what a log keeps.

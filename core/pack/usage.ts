@@ -1,12 +1,6 @@
 /** Measures how much of each pack is still live, from the manifest alone. */
-import {
-  type Extent,
-  LOGS_PER_PAUSE,
-  type LogStarts,
-  type Manifest,
-  type Pack,
-} from "./manifest.ts";
-import type { Pause } from "./run.ts";
+import type { LogStarts, Manifest, Pack, Span } from "./manifest.ts";
+import { type Pause, pausePeriodically } from "./run.ts";
 
 /** The live contents of one pack. */
 export interface PackUsage {
@@ -18,7 +12,7 @@ export interface PackUsage {
    * source size exactly if the pack holds records that are no longer needed.
    */
   liveBytes: number;
-  /** The lowest and the highest ID of the logs with live records. */
+  /** The lowest and the highest ID of the logs with live records, or 0. */
   firstLogId: number;
   lastLogId: number;
 }
@@ -28,46 +22,61 @@ export async function measureUsage(
   manifest: Manifest,
   { starts, pause }: { readonly starts: LogStarts; readonly pause: Pause },
 ): Promise<PackUsage[]> {
-  const usages = new Map<Pack, PackUsage>();
+  const context = { manifest, starts, step: pausePeriodically(pause) };
+  const usages: PackUsage[] = [];
   for (const pack of manifest.packs.values()) {
-    usages.set(pack, {
-      pack,
-      extentCount: 0,
-      liveBytes: 0,
-      firstLogId: Infinity,
-      lastLogId: 0,
-    });
+    usages.push(await measurePack(pack, context));
   }
-  let count = 0;
-  for (const [logId, { extents }] of manifest.logs) {
-    if (++count % LOGS_PER_PAUSE === 0) await pause();
-    for (const extent of extents) {
-      const liveBytes = estimateLiveBytes(extent, starts);
-      if (liveBytes === 0) continue;
-      const usage = usages.get(extent.pack)!;
-      usage.extentCount += 1;
-      usage.liveBytes += liveBytes;
-      usage.firstLogId = Math.min(usage.firstLogId, logId);
-      usage.lastLogId = Math.max(usage.lastLogId, logId);
-    }
+  return usages;
+}
+
+/** Returns the usage of one pack. It calls `step` for each of its extents. */
+export async function measurePack(
+  pack: Pack,
+  { manifest, starts, step }: {
+    readonly manifest: Manifest;
+    readonly starts: LogStarts;
+    readonly step: Pause;
+  },
+): Promise<PackUsage> {
+  const usage = {
+    pack,
+    extentCount: 0,
+    liveBytes: 0,
+    firstLogId: 0,
+    lastLogId: 0,
+  };
+  for (const extent of manifest.extentsOf(pack)) {
+    await step();
+    const { logId, endOffset } = extent;
+    if ((starts.startOffset(logId) ?? Infinity) >= endOffset) continue;
+    usage.extentCount += 1;
+    usage.liveBytes += estimateLiveBytes(extent, starts);
+    usage.firstLogId ||= logId;
+    usage.lastLogId = logId;
   }
-  return [...usages.values()];
+  return usage;
 }
 
 /**
- * Estimates the source size of an extent's live records. It is 0 exactly if
- * there are none, and less than the extent's size if any offset was trimmed.
+ * Estimates the source size of a span's live records. It is 0 if there are none,
+ * and less than the span's size if any offset was trimmed.
  */
-export function estimateLiveBytes(extent: Extent, starts: LogStarts): number {
-  const { logId, fromOffset, endOffset, sourceBytes } = extent;
+export function estimateLiveBytes(span: Span, starts: LogStarts): number {
+  const { logId, fromOffset, endOffset, sourceBytes } = span;
   const startOffset = starts.startOffset(logId) ?? Infinity;
   if (startOffset <= fromOffset) return sourceBytes;
-  if (startOffset >= endOffset) return 0;
+  if (startOffset >= endOffset || sourceBytes === 0) return 0;
   const fraction = (endOffset - startOffset) / (endOffset - fromOffset);
   return Math.min(sourceBytes - 1, Math.ceil(sourceBytes * fraction));
 }
 
 /** Estimates the stored size of the records in a pack that are no longer needed. */
-export function estimateDeadBytes({ pack, liveBytes }: PackUsage): number {
-  return pack.sizeBytes * (1 - liveBytes / pack.sourceBytes);
+export function estimateDeadBytes(usage: PackUsage): number {
+  return Math.ceil(usage.pack.sizeBytes * getDeadFraction(usage));
+}
+
+/** Returns the fraction of a pack's records that are no longer needed, by size. */
+export function getDeadFraction({ pack, liveBytes }: PackUsage): number {
+  return liveBytes < pack.sourceBytes ? 1 - liveBytes / pack.sourceBytes : 0;
 }

@@ -12,7 +12,7 @@ import type { CommittedReadRequest } from "../log/record_run.ts";
 import { RecordCursor } from "../log/record_walk.ts";
 import { summarizeProgress } from "../pack/compaction/progress.ts";
 import { findKeyBlocks, hashKey } from "../pack/key_table.ts";
-import type { Extent, Manifest } from "../pack/manifest.ts";
+import { type Extent, isLost, type Manifest } from "../pack/manifest.ts";
 import type { PackReader } from "../pack/pack_reader.ts";
 import type { OffsetRange } from "../pack/run.ts";
 import type { TimeSlicer } from "../time_slicer.ts";
@@ -108,7 +108,7 @@ class KeySearch {
     });
     if (found !== undefined) return found;
     const packed = { fromOffset: lowestOffset, endOffset };
-    for (const extent of [...manifest.extentsIn(id, packed)].reverse()) {
+    for (const extent of manifest.extentsBackward(id, packed)) {
       // Offsets that no extent covers are in segments, or cannot be read.
       found =
         await this.#findByScan({ fromOffset: extent.endOffset, endOffset }) ??
@@ -179,6 +179,10 @@ class KeySearch {
   }
 
   async #findPacked(extent: Extent): Promise<number | undefined> {
+    // An older record must not pass for the newest one.
+    if (isLost(extent) && extent.endOffset > this.#lookup.log.lowestOffset) {
+      throw lostKeyError(extent);
+    }
     // The key table omits records without a key.
     if (extent.hasKeyTable && this.#lookup.key.length > 0) {
       try {
@@ -289,6 +293,16 @@ class KeySearch {
       await wait(result, signal);
     }
   }
+}
+
+function lostKeyError({ fromOffset, endOffset }: Extent): ProglogError {
+  return new ProglogError(
+    "corrupt",
+    `Cannot look up the key: its newest record may be among the lost offsets ${fromOffset} to ${
+      endOffset - 1
+    }; append the key again, or trim the log before offset ${endOffset}`,
+    { outcome: "not_done", details: { kind: "key_lost" } },
+  );
 }
 
 function createCursor({ buffer, recordsStart }: ScannedBatch): RecordCursor {

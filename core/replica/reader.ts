@@ -17,12 +17,13 @@ import type { Log } from "../log/log.ts";
 import type { CommittedReadRequest } from "../log/record_run.ts";
 import type { RecordSpan } from "../log/size_search.ts";
 import type { PackedBatch } from "../pack/batch_builder.ts";
-import type { Extent, Manifest } from "../pack/manifest.ts";
+import { type Extent, isLost, type Manifest } from "../pack/manifest.ts";
 import {
   estimateAppendTimeMs,
   findNewestPacked,
   findPackedOffsetAtTime,
 } from "../pack/pack_search.ts";
+import { lostRecordsError } from "../pack/lost_records.ts";
 import { TimeSlicer } from "../time_slicer.ts";
 import { BytesByLog } from "./bytes_by_log.ts";
 import {
@@ -136,10 +137,10 @@ export class ReplicaReader {
     const range = { fromOffset: from, endOffset: this.nextOffset(logId) };
     let count = Math.max(range.endOffset - from, 0);
     if (count === 0 || !this.mayHaveGaps(logId)) return count;
-    for (const extent of this.#manifest.extentsIn(logId, range)) {
-      const length = Math.min(extent.endOffset, range.endOffset) -
-        Math.max(extent.fromOffset, from);
-      count -= Math.max(length - extent.count, 0);
+    for (const span of this.#manifest.spansIn(logId, range)) {
+      const length = Math.min(span.endOffset, range.endOffset) -
+        Math.max(span.fromOffset, from);
+      count -= Math.max(length - span.count, 0);
     }
     return count;
   }
@@ -154,7 +155,7 @@ export class ReplicaReader {
   /**
    * Returns committed records starting at `request.offset`, undefined if the
    * offset is outside the log, or `Cold`. Throws `unavailable` if this node
-   * lacks the record, and `corrupt` if it is damaged.
+   * lacks the record, and `corrupt` if it is damaged or lost.
    */
   read(
     logId: LogId,
@@ -221,6 +222,7 @@ export class ReplicaReader {
     extent: Extent,
     request: CommittedReadRequest,
   ): PackedBatch | Cold {
+    if (isLost(extent)) throw this.#lostError(extent, request.offset);
     try {
       const batch = this.#parts.storage.reader.read(extent, request);
       if (isCold(batch)) return this.#withDeadline(batch);
@@ -245,10 +247,10 @@ export class ReplicaReader {
   #packError(extent: Extent, from: number, cause: ProglogError): ProglogError {
     const { storage, newestManifest } = this.#parts;
     const log = this.#logName(extent.logId);
-    const isLost = cause.code === "corrupt" &&
+    const isDamaged = cause.code === "corrupt" &&
       !newestManifest.mayOmit(extent.pack) && !storage.mayBeDead(extent.pack);
     return new ProglogError(
-      isLost ? "corrupt" : "unavailable",
+      isDamaged ? "corrupt" : "unavailable",
       `Cannot read offsets ${from} to ${
         extent.endOffset - 1
       } of log "${log}". ${cause.message}`,
@@ -258,6 +260,20 @@ export class ReplicaReader {
         cause,
       },
     );
+  }
+
+  /** Returns the error for a record whose loss has been accepted. */
+  #lostError({ logId, endOffset }: Extent, from: number): ProglogError {
+    let nextOffset = endOffset;
+    const rest = { fromOffset: endOffset, endOffset: Infinity };
+    for (const extent of this.#manifest.extentsIn(logId, rest)) {
+      if (!isLost(extent) || extent.fromOffset > nextOffset) break;
+      nextOffset = extent.endOffset;
+    }
+    return lostRecordsError(this.#logName(logId), {
+      fromOffset: from,
+      endOffset: nextOffset,
+    });
   }
 
   /**
@@ -346,7 +362,7 @@ export class ReplicaReader {
     const range = { fromOffset: startOffset, endOffset: Infinity };
     const packed = findPackedOffsetAtTime(
       storage.reader,
-      this.#manifest.extentsIn(logId, range),
+      this.#manifest.spansIn(logId, range),
       { fromMs, nowMs, startOffset },
     );
     if (isCold(packed)) return this.#withDeadline(packed);
@@ -377,13 +393,13 @@ export class ReplicaReader {
     if (this.isResetting) return { offset: fromOffset, bytes: 0 };
     const manifest = this.#manifest;
     const parts = [
-      ...manifest.extentsIn(logId, { fromOffset, endOffset: Infinity }),
+      ...manifest.spansIn(logId, { fromOffset, endOffset: Infinity }),
       ...listUnpackedSpans(sections.logs, manifest, logId),
     ].sort((a, b) => b.fromOffset - a.fromOffset);
     let bytes = 0;
     for (const part of parts) {
       const search = { fromOffset, bytesMin: bytesMin - bytes };
-      const result = "pack" in part
+      const result = "sourceBytes" in part
         ? await findNewestPacked(storage.reader, part, search)
         : await this.#findNewestUnpacked(part, search.bytesMin);
       if (result.offset !== undefined) {

@@ -35,7 +35,11 @@ import {
 } from "./packs/newest_manifest.ts";
 import { PackManager } from "./packs/pack_manager.ts";
 import { PackStorage, type PackStorageParts } from "./packs/pack_storage.ts";
-import type { PackStatus } from "./packs/types.ts";
+import type {
+  AcceptLossOptions,
+  LostRecords,
+  PackStatus,
+} from "./packs/types.ts";
 import { PendingRequests } from "./pending_requests.ts";
 import {
   type CommitListener,
@@ -314,6 +318,16 @@ export class Replica {
   /** The state of the packs on this node. */
   get packStatus(): PackStatus {
     return this.#packs.status;
+  }
+
+  /**
+   * Resolves to the live records that no node can read because their packs are
+   * missing or damaged. Unless it is a dry run, it also records that they are lost,
+   * so that those packs no longer count as damaged; reading the records still
+   * fails. Rejects with `not_leader` on a follower.
+   */
+  acceptLoss(options: AcceptLossOptions): Promise<LostRecords[]> {
+    return this.#packs.acceptLoss(options);
   }
 
   /** Whether this node is freeing disk space by moving segments to the archive. */

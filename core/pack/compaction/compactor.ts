@@ -11,10 +11,11 @@
  *    its key.
  * 4. A pack that loses an extent is replaced entirely, so that the removed
  *    records do not remain in a pack that other logs keep alive.
+ * 5. A lost range stays lost, and supersedes nothing.
  */
 import type { LogId } from "../../ids.ts";
 import { RecordCursor } from "../../log/record_walk.ts";
-import type { Extent, Pack } from "../manifest.ts";
+import { type Extent, isLost, type Pack } from "../manifest.ts";
 import { type RewriteContext, rewritePacks } from "../rewrite.ts";
 import type { OffsetRange, Run } from "../run.ts";
 import { OffsetMap } from "./offset_map.ts";
@@ -44,6 +45,14 @@ export interface CompactionTask {
   readonly packedBytes: number;
 }
 
+/** The times by which records and tombstones age. Both err toward keeping them. */
+export interface CompactionTimes {
+  /** Returns the latest time that is certainly at least `ageMs` ago. */
+  getCutoffMs(ageMs: number): number;
+  /** Returns a time that is certainly not in the past. */
+  getStampMs(): number;
+}
+
 /** The options of `compactLogs`. */
 export interface CompactionOptions {
   readonly tasks: readonly CompactionTask[];
@@ -51,8 +60,7 @@ export interface CompactionOptions {
   readonly jobBytes: number;
   /** The index of an erasure request whose earlier records are in packs, or 0. */
   readonly erasureIndex: number;
-  /** Returns the wall-clock time. */
-  readonly getTimeMs: () => number;
+  readonly clock: CompactionTimes;
 }
 
 /** The change that a job makes to the manifest, apart from its new extents. */
@@ -137,7 +145,10 @@ class LogCompactor {
     this.#range = { fromOffset: startOffset, endOffset };
     const { pass, tombstones } = this.#progress;
     const expired = pass === undefined
-      ? findExpiredRanges(tombstones, job.getTimeMs() - task.tombstoneAgeMs)
+      ? findExpiredRanges(
+        tombstones,
+        job.clock.getCutoffMs(task.tombstoneAgeMs),
+      )
       : [];
     this.#expired = {
       fromOffset: expired[0]?.fromOffset ?? 0,
@@ -147,7 +158,8 @@ class LogCompactor {
 
   /** Reports whether all live extents of the log are in the given packs. */
   isInPacks(packs: ReadonlySet<Pack>): boolean {
-    return this.#listExtents(this.#range).every(({ pack }) => packs.has(pack));
+    return this.#job.manifest.extentsIn(this.#task.logId, this.#range)
+      .every(({ pack }) => packs.has(pack));
   }
 
   /** Compacts the log, and returns its new progress. */
@@ -160,7 +172,7 @@ class LogCompactor {
     if (reachedOffset < endOffset) {
       return { ...progress, pass: { fromOffset: reachedOffset, endOffset } };
     }
-    const compactedAtMs = Math.floor(this.#job.getTimeMs());
+    const compactedAtMs = Math.floor(this.#job.clock.getStampMs());
     return {
       ...progress,
       cleanOffset: endOffset,
@@ -174,7 +186,7 @@ class LogCompactor {
 
   /** Reads the new records until the map is full or a record is too young. */
   async #readNewKeys(): Promise<NewKeys> {
-    const { reader, writer: { limits }, pause, getTimeMs } = this.#job;
+    const { reader, writer: { limits }, pause, clock } = this.#job;
     const { logId, scope, lagMs } = this.#task;
     const { cleanOffset, pass } = this.#progress;
     const fromOffset = Math.max(cleanOffset, this.#range.fromOffset);
@@ -197,8 +209,12 @@ class LogCompactor {
       nextTimeMs: 0,
       tombstones: undefined,
     };
-    const timeMaxMs = lagMs === 0 ? Infinity : getTimeMs() - lagMs;
+    const timeMaxMs = lagMs === 0 ? Infinity : clock.getCutoffMs(lagMs);
     for (const extent of extents) {
+      if (isLost(extent)) {
+        keys.endOffset = Math.min(extent.endOffset, endOffset);
+        continue;
+      }
       for await (const runs of reader.scan(extent, range)) {
         for (const run of runs) {
           if (run.searchTimeMs <= timeMaxMs && addKeys(keys, run)) continue;
@@ -226,6 +242,10 @@ class LogCompactor {
     for (const [n, extent] of extents.entries()) {
       // The gap at the end of a rewritten extent moves into the next one.
       const hasOpenGap = filter.gapOffset < extent.fromOffset;
+      if (isLost(extent)) {
+        if (hasOpenGap) this.#extendLost(extent, filter);
+        continue;
+      }
       if (!hasOpenGap && !this.#mayChange(extent, keys)) continue;
       if (!job.packs.has(extent.pack)) job.packBytes += extent.pack.sizeBytes;
       job.packs.add(extent.pack);
@@ -250,6 +270,13 @@ class LogCompactor {
       if (filter.gapOffset === extent.endOffset) filter.gapOffset = Infinity;
     }
     return endOffset;
+  }
+
+  /** Moves the open gap into the lost extent that follows it. */
+  #extendLost(extent: Extent, filter: RecordFilter): void {
+    this.#job.removed.add(extent);
+    this.#job.writer.addLost({ ...extent, fromOffset: filter.gapOffset });
+    filter.gapOffset = Infinity;
   }
 
   /** Reports whether the job must read an extent to tell whether it changes. */

@@ -66,13 +66,16 @@ export function summarizeProgress(
   }`;
 }
 
-/** Returns the leading ranges that were compacted at or before a time. */
+/**
+ * Returns the leading ranges that were compacted at or before a time. A range is
+ * at least as old as any later one, even if the clock was ahead when it was made.
+ */
 export function findExpiredRanges(
   ranges: readonly TombstoneRange[],
   timeMs: number,
 ): readonly TombstoneRange[] {
-  const count = ranges.findIndex(({ compactedAtMs }) => compactedAtMs > timeMs);
-  return count < 0 ? ranges : ranges.slice(0, count);
+  const last = ranges.findLastIndex((range) => range.compactedAtMs <= timeMs);
+  return ranges.slice(0, last + 1);
 }
 
 /** Returns the parts of the ranges that are at or after an offset. */

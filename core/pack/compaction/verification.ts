@@ -8,7 +8,7 @@
  * record must be an expired tombstone, and no record of its key may remain. If
  * the keys do not fit into memory, the check runs for each half of their hashes.
  */
-import { isProglogError, ProglogError } from "../../errors.ts";
+import { ProglogError } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";
 import { RecordCursor } from "../../log/record_walk.ts";
 import { hashKey } from "../key_table.ts";
@@ -16,11 +16,13 @@ import { PACK_LIMITS } from "../limits.ts";
 import {
   type Extent,
   getLiveRange,
+  isLost,
   type LogStarts,
   type Manifest,
 } from "../manifest.ts";
 import type { PackReader } from "../pack_reader.ts";
 import type { OffsetRange, Pause, Run } from "../run.ts";
+import { notLostError, scanReadable } from "../salvage.ts";
 
 /** The approximate memory that a noted key needs in addition to its bytes. */
 const KEY_OVERHEAD_BYTES = 64;
@@ -109,12 +111,11 @@ class Check {
     for (const [logId, extents] of replaced) {
       for (const extent of extents) {
         const range = getLiveRange(extent, starts);
-        try {
-          if (range !== undefined) yield* reader.scan(extent, range);
-        } catch (error) {
-          // Replacing a damaged pack loses nothing.
-          if (!isProglogError(error, "corrupt")) throw error;
-          this.#damagedLogIds.add(logId);
+        if (range === undefined) continue;
+        for await (const runs of scanReadable([reader], extent, range)) {
+          if (Array.isArray(runs)) yield runs;
+          // Replacing the damaged blocks of a pack loses nothing.
+          else if (!isLost(extent)) this.#damagedLogIds.add(logId);
         }
       }
     }
@@ -182,7 +183,8 @@ class Check {
     const fromOffset = starts.startOffset(logId) ?? Infinity;
     const range = { fromOffset, endOffset: Infinity };
     // Superseding records are usually among the newest.
-    for (const extent of [...next.extentsIn(logId, range)].reverse()) {
+    for (const extent of next.extentsBackward(logId, range)) {
+      if (isLost(extent)) continue;
       for await (const runs of reader.scan(extent, range)) {
         this.#noteSurvivors(keys, new RunCursor(runs));
         if (keys.size === 0) return;
@@ -212,7 +214,7 @@ class Check {
   async *#scanNext(logId: LogId, range: OffsetRange): AsyncGenerator<Run[]> {
     const { next, reader } = this.#input;
     for (const extent of next.extentsIn(logId, range)) {
-      yield* reader.scan(extent, range);
+      if (!isLost(extent)) yield* reader.scan(extent, range);
     }
   }
 
@@ -228,11 +230,14 @@ class Check {
     offset: number,
     problem: "lack" | "alter",
   ): ProglogError {
+    const { next } = this.#input;
+    const extent = next.findExtent(logId, offset);
+    if (extent && isLost(extent)) return notLostError(next, logId, offset);
     // The tombstone that justifies the loss may be in the damaged pack.
     const isInconclusive = problem === "lack" && this.#damagedLogIds.has(logId);
     return new ProglogError(
       "corrupt",
-      `Cannot use manifest ${this.#input.next.name}: its packs ${problem} the record at offset ${offset} of compacted log ${logId}`,
+      `Cannot use manifest ${next.name}: its packs ${problem} the record at offset ${offset} of compacted log ${logId}`,
       {
         details: {
           kind: isInconclusive ? "manifest_unverified" : "manifest_incomplete",

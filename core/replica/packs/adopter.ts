@@ -14,14 +14,11 @@ import type { ManifestReference } from "../../cluster/storage_state.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
 import type { Log } from "../../log/log.ts";
 import { checkCoverage } from "../../pack/coverage.ts";
-import type { Manifest } from "../../pack/manifest.ts";
-import {
-  decodeManifest,
-  type EncodedManifest,
-} from "../../pack/manifest_codec.ts";
-import { LOCAL, manifestKey } from "../../pack/names.ts";
-import type { Pause } from "../../pack/run.ts";
-import { measureUsage } from "../../pack/usage.ts";
+import type { LogStarts, Manifest } from "../../pack/manifest.ts";
+import type { EncodedManifest } from "../../pack/manifest_codec.ts";
+import { LOCAL } from "../../pack/names.ts";
+import { type Pause, pausePeriodically } from "../../pack/run.ts";
+import { measurePack } from "../../pack/usage.ts";
 import type { DiskSpace } from "../disk_space.ts";
 import type { StorageReports } from "../storage_reports.ts";
 import type { Checkpoints } from "../stored/checkpoints.ts";
@@ -29,6 +26,7 @@ import type { PendingEntries } from "../stored/pending_entries.ts";
 import type { Leadership, ReplicaOptions } from "../types.ts";
 import { EntryScan } from "./entry_scan.ts";
 import type { LocalPacks } from "./local_packs.ts";
+import { ManifestFetcher } from "./manifest_fetcher.ts";
 import { isLater, type ManifestStore } from "./manifest_store.ts";
 import type { NewestManifest } from "./newest_manifest.ts";
 import type { PackStorage } from "./pack_storage.ts";
@@ -61,9 +59,11 @@ type Step =
 /** Brings the manifest of a replica up to date. */
 export class Adopter {
   readonly #parts: AdopterParts;
+  readonly #fetcher: ManifestFetcher;
 
   constructor(parts: AdopterParts) {
     this.#parts = parts;
+    this.#fetcher = new ManifestFetcher(parts);
   }
 
   /** Whether there is a manifest to adopt or stage. */
@@ -114,10 +114,10 @@ export class Adopter {
 
   async #stage(target: ManifestReference, pause: Pause): Promise<void> {
     const { manifests, localPacks, space } = this.#parts;
-    const next = await this.#fetch(target, pause);
+    const next = await this.#fetcher.get(target, pause);
     await localPacks.removeUnlisted(next.manifest);
     // The state of this node is too old to tell which packs are dead.
-    await this.#copyPacks(next.manifest, new Set(), pause).catch((error) => {
+    await this.#copyPacks(next.manifest, undefined, pause).catch((error) => {
       if (!isProglogError(error, "disk_full")) throw error;
       if (!this.#isOnMajority(target)) throw error;
     });
@@ -127,24 +127,19 @@ export class Adopter {
 
   async #adopt(target: ManifestReference, pause: Pause): Promise<void> {
     const { localPacks, manifests, sections } = this.#parts;
-    const next = await this.#fetch(target, pause);
+    const next = await this.#fetcher.get(target, pause);
     const manifest = manifests.resolve(next.manifest);
     await localPacks.removeUnlisted(next.manifest);
-    const usages = sections.isSuspended
-      ? []
-      : await measureUsage(manifest, { starts: sections.logs, pause });
-    const deadNames = new Set(
-      usages.filter(({ extentCount }) => extentCount === 0)
-        .map(({ pack }) => pack.name),
-    );
+    const starts = sections.isSuspended ? undefined : sections.logs;
     try {
-      await this.#copyPacks(manifest, deadNames, pause);
+      await this.#copyPacks(manifest, starts, pause);
       await this.check(next.manifest, pause);
     } catch (error) {
       const kind = isProglogError(error) ? error.details["kind"] : undefined;
       const mayTrust = isProglogError(error, "disk_full") ||
         kind === "manifest_unverified" ||
-        (isProglogError(error, "corrupt") && this.#mayLackCommands);
+        (isProglogError(error, "corrupt") && this.#mayLackCommands &&
+          kind !== "manifest_not_lost");
       if (!mayTrust || !this.#isOnMajority(target)) throw error;
     }
     await pause();
@@ -159,47 +154,28 @@ export class Adopter {
       packs.isOnMajority;
   }
 
-  /** Fetches a manifest from its home in the archive or, failing that, from a peer. */
-  async #fetch(
-    target: ManifestReference,
-    pause: Pause,
-  ): Promise<EncodedManifest> {
-    const { peers, storage, newestManifest } = this.#parts;
-    const { name, index, home } = target;
-    // A new leader would otherwise wait for the peer that it has just replaced.
-    const bytes = home === LOCAL
-      ? await peers.fetchManifest(name)
-      : await storage.getArchive().get(manifestKey(target)).catch((error) => {
-        if (!isProglogError(error)) throw error;
-        return peers.fetchManifest(name).catch(() => Promise.reject(error));
-      });
-    const source = `manifest ${name}`;
-    const manifest = await decodeManifest(bytes, { source, pause });
-    if (manifest.name === name && manifest.index === index) {
-      newestManifest.recordFetched(manifest);
-      return { manifest, bytes };
-    }
-    throw new ProglogError(
-      "corrupt",
-      `Cannot read ${source}: received ${manifest.name} at entry ${manifest.index}`,
-    );
-  }
-
-  /** Durably copies the local packs of a manifest that are not on the disk. */
+  /**
+   * Durably copies the new local packs of a manifest that are not on the disk. It
+   * omits those that are dead according to `starts`, if that is given.
+   */
   async #copyPacks(
     manifest: Manifest,
-    deadNames: ReadonlySet<string>,
+    starts: LogStarts | undefined,
     pause: Pause,
   ): Promise<void> {
-    const { storage, peers, counters } = this.#parts;
-    const present = storage.files.list();
-    const { packs } = this.#parts.manifests.current;
+    const { storage, peers, counters, manifests: { current } } = this.#parts;
+    const step = pausePeriodically(pause);
     for (const name of storage.deadOnPeer) {
-      if (!packs.has(name)) storage.deadOnPeer.delete(name);
+      if (!current.packs.has(name)) storage.deadOnPeer.delete(name);
     }
-    for (const pack of manifest.packs.values()) {
-      const { name, home } = pack;
-      if (home !== LOCAL || present.has(name) || deadNames.has(name)) continue;
+    const changes = current.tables.packs.diff(manifest.tables.packs);
+    for (const { after: pack } of changes) {
+      await step();
+      if (pack?.home !== LOCAL || storage.files.has(pack.name)) continue;
+      const { name } = pack;
+      const usage = starts &&
+        await measurePack(pack, { manifest, starts, step });
+      if (usage?.extentCount === 0) continue;
       // This node loses nothing by lacking a pack that it lacks already.
       if (storage.damaged.has(name)) continue;
       try {
@@ -262,7 +238,7 @@ export class Adopter {
     if (!isProglogError(error, "corrupt")) return;
     const name = String(error.details["pack"] ?? "");
     if (name === "" || manifests.stored.manifest.packs.has(name)) return;
-    await storage.files.remove((other) => other === name, async () => {});
+    await storage.files.remove([name], async () => {});
   }
 
   /** Makes a manifest, whose packs are durable, the manifest of this node. */

@@ -9,8 +9,8 @@ import type { Sections } from "../../cluster/sections.ts";
 import { isProglogError } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";
 import { summarizeProgress } from "../../pack/compaction/progress.ts";
-import { LOGS_PER_PAUSE } from "../../pack/manifest.ts";
-import type { Pause } from "../../pack/run.ts";
+import { Manifest } from "../../pack/manifest.ts";
+import { type Pause, pausePeriodically } from "../../pack/run.ts";
 import type { FeatureGate } from "../feature_gate.ts";
 import type { ReplicaReader } from "../reader.ts";
 import type { ManifestStore } from "./manifest_store.ts";
@@ -33,10 +33,10 @@ export interface CompactedSizesParts {
 /** Keeps the sizes of compacted logs accurate while this node is the leader. */
 export class CompactedSizes {
   readonly #parts: CompactedSizesParts;
-  /** The name of the last manifest whose logs were examined. */
-  #manifestName = "";
-  /** A summary of each log's progress when its size was last corrected. */
-  #corrected = new Map<LogId, string>();
+  /** The last manifest whose logs were examined. */
+  #manifest = new Manifest();
+  /** The logs that could not be measured then. */
+  #failedIds: readonly LogId[] = [];
 
   constructor(parts: CompactedSizesParts) {
     this.#parts = parts;
@@ -45,29 +45,41 @@ export class CompactedSizes {
   /** Corrects the logs whose compaction has advanced since the last call. */
   async correct(pause: Pause): Promise<void> {
     const manifest = this.#parts.manifests.current;
-    if (manifest.name === this.#manifestName) return;
-    const corrected = new Map<LogId, string>();
-    const inFlight: Promise<unknown>[] = [];
-    let count = 0;
-    for (const [logId, { compaction }] of manifest.logs) {
-      if (++count % LOGS_PER_PAUSE === 0) await pause();
-      if (compaction === undefined) continue;
-      const summary = summarizeProgress(compaction);
-      corrected.set(logId, summary);
-      if (this.#corrected.get(logId) === summary) continue;
-      inFlight.push(
-        this.#correctLog(logId).catch((error) => {
-          if (!isProglogError(error)) throw error;
-          // A log that cannot be measured must not delay the next job.
-          corrected.delete(logId);
-        }),
+    if (manifest.name === this.#manifest.name) return;
+    const ids = [...await this.#listChangedLogs(manifest, pause)];
+    const failedIds: LogId[] = [];
+    const correctLog = (id: LogId): Promise<void> =>
+      this.#correctLog(id).catch((error) => {
+        if (!isProglogError(error)) throw error;
+        // A log that cannot be measured must not delay the next job.
+        failedIds.push(id);
+      });
+    for (let at = 0; at < ids.length; at += CORRECTIONS_IN_FLIGHT_MAX) {
+      await pause();
+      await Promise.all(
+        ids.slice(at, at + CORRECTIONS_IN_FLIGHT_MAX).map(correctLog),
       );
-      if (inFlight.length < CORRECTIONS_IN_FLIGHT_MAX) continue;
-      await Promise.all(inFlight.splice(0));
     }
-    await Promise.all(inFlight);
-    this.#corrected = corrected;
-    this.#manifestName = manifest.name;
+    this.#manifest = manifest;
+    this.#failedIds = failedIds;
+  }
+
+  async #listChangedLogs(
+    { tables }: Manifest,
+    pause: Pause,
+  ): Promise<Set<LogId>> {
+    const step = pausePeriodically(pause);
+    const ids = new Set(this.#failedIds);
+    const changes = this.#manifest.tables.logs.diff(tables.logs);
+    for (const { before, after } of changes) {
+      await step();
+      if (after?.compaction === undefined) continue;
+      const isSame = before?.compaction !== undefined &&
+        summarizeProgress(before.compaction) ===
+          summarizeProgress(after.compaction);
+      if (!isSame) ids.add(after.logId);
+    }
+    return ids;
   }
 
   async #correctLog(id: LogId): Promise<void> {

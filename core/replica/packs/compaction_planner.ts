@@ -9,10 +9,19 @@ import {
 } from "../../cluster/compaction_settings.ts";
 import type { Logs, LogState } from "../../cluster/logs.ts";
 import type { Erasure } from "../../cluster/storage_state.ts";
-import type { CompactionTask } from "../../pack/compaction/compactor.ts";
+import type { LogId } from "../../ids.ts";
+import type {
+  CompactionTask,
+  CompactionTimes,
+} from "../../pack/compaction/compactor.ts";
 import type { PackLimits } from "../../pack/limits.ts";
-import type { Extent, Manifest } from "../../pack/manifest.ts";
-import type { Pause } from "../../pack/run.ts";
+import {
+  type Extent,
+  type ExtentGroup,
+  getLiveRange,
+  type Manifest,
+} from "../../pack/manifest.ts";
+import { type Pause, pausePeriodically } from "../../pack/run.ts";
 import { estimateLiveBytes } from "../../pack/usage.ts";
 import {
   type CompactionProgress,
@@ -40,7 +49,7 @@ export interface CompactionInput extends CompactionState {
   /** The names of the packs that cannot be read. */
   readonly damaged: ReadonlySet<string>;
   readonly limits: PackLimits;
-  readonly nowMs: number;
+  readonly clock: Pick<CompactionTimes, "getCutoffMs">;
 }
 
 /** The result of `planCompaction`. */
@@ -58,8 +67,10 @@ export interface CompactionPlan {
 /** A compacted log and its part of the manifest. */
 interface CompactedLog extends Compaction {
   readonly state: LogState;
-  /** The extents that have live records. */
-  readonly extents: readonly Extent[];
+  /** The extents that have live records, some of them in groups. */
+  readonly spans: readonly (Extent | ExtentGroup)[];
+  /** The extent of the first live record that is not compacted, if it is packed. */
+  readonly firstNew: Extent | undefined;
   readonly progress: CompactionProgress;
   /** The offset of the first live record that is not compacted. */
   readonly newOffset: number;
@@ -69,8 +80,10 @@ interface CompactedLog extends Compaction {
 
 /** A log that may become a task. */
 interface Candidate {
-  readonly log: CompactedLog;
-  readonly packedBytes: number;
+  readonly task: Omit<CompactionTask, "scope">;
+  /** The highest level of its packs. */
+  readonly level: number;
+  readonly hasExpired: boolean;
   /** Whether its new records must be compacted, however few they are. */
   readonly isDue: boolean;
   readonly isHalfNew: boolean;
@@ -80,11 +93,16 @@ interface Candidate {
 export async function planCompaction(
   input: CompactionInput,
 ): Promise<CompactionPlan> {
-  const { limits, nowMs } = input;
+  const { limits, manifest } = input;
+  const damagedLogIds = await listDamagedLogs(input);
   const candidates: Candidate[] = [];
   let [newBytes, unpackedBytes, wantedIndex] = [0, 0, 0];
   for await (const log of listCompactedLogs(input)) {
-    if (!isReadable(log, input)) continue;
+    const { state: { id: logId, startOffset }, endOffset } = log;
+    const range = { fromOffset: startOffset, endOffset };
+    const isReadable = !damagedLogIds.has(logId) &&
+      (startOffset >= endOffset || manifest.covers(logId, range));
+    if (!isReadable) continue;
     const sizes = measureLog(log, input);
     const cleanBytes = sizes.packedBytes - sizes.newBytes;
     if (
@@ -96,30 +114,27 @@ export async function planCompaction(
     }
     const isHalfNew = sizes.readyBytes > 0 && sizes.readyBytes >= cleanBytes;
     if (isHalfNew) newBytes += sizes.readyBytes;
-    const isDue = log.extents.length > 0 &&
+    const isDue = log.spans.length > 0 &&
       (log.progress.pass !== undefined || isDueForErasure(log, input));
-    if (isDue || isHalfNew || hasExpiredTombstones(log, nowMs)) {
-      candidates.push({
-        log,
-        packedBytes: sizes.packedBytes,
-        isDue,
-        isHalfNew,
-      });
-    }
+    const hasExpired = hasExpiredTombstones(log, input);
+    if (!isDue && !isHalfNew && !hasExpired) continue;
+    const { lagMs, tombstoneAgeMs } = log;
+    const { packedBytes, level } = sizes;
+    const task = { logId, packedBytes, lagMs, tombstoneAgeMs };
+    candidates.push({ task, level, hasExpired, isDue, isHalfNew });
   }
   const isWorthwhile =
     newBytes >= NEW_BYTES_MIN_FRACTION * limits.dedicatedBytes;
   const tasks: CompactionTask[] = [];
   let level = 0;
-  for (const { log, packedBytes, isDue, isHalfNew } of candidates) {
+  for (const { task, hasExpired, isDue, isHalfNew, ...log } of candidates) {
     await input.pause();
     const scope = isDue || (isHalfNew && isWorthwhile)
       ? "records"
       : "tombstones";
-    if (scope === "tombstones" && !hasExpiredTombstones(log, nowMs)) continue;
-    const { state: { id: logId }, lagMs, tombstoneAgeMs } = log;
-    tasks.push({ logId, scope, packedBytes, lagMs, tombstoneAgeMs });
-    for (const { pack } of log.extents) level = Math.max(level, pack.level);
+    if (scope === "tombstones" && !hasExpired) continue;
+    tasks.push({ ...task, scope });
+    level = Math.max(level, log.level);
   }
   if (unpackedBytes < limits.dedicatedBytes) wantedIndex = 0;
   return { tasks, level, wantedIndex, erasureIndex: input.erasure?.index ?? 0 };
@@ -135,9 +150,8 @@ export async function awaitsCompaction(
   const { erasure } = state;
   if (erasure === undefined) return false;
   for await (const log of listCompactedLogs(state)) {
-    if (hasUnerasedRecords(log, erasure) && isReady(log, erasure.timeMs)) {
-      return true;
-    }
+    const wasReady = isReady(log, erasure.timeMs - log.lagMs);
+    if (wasReady && hasUnerasedRecords(log, erasure)) return true;
   }
   return false;
 }
@@ -152,28 +166,35 @@ async function* listCompactedLogs(
     const settings = state && getCompaction(state);
     if (state === undefined || settings === undefined) continue;
     const { startOffset: fromOffset } = state;
-    const endOffset = manifest.getEndOffset(state.id);
-    const progress = manifest.logs.get(state.id)?.compaction ?? NO_PROGRESS;
+    const packed = manifest.logs.get(state.id);
+    const { endOffset = 0, compaction: progress = NO_PROGRESS } = packed ?? {};
+    const newOffset = Math.max(progress.cleanOffset, fromOffset);
     yield {
       lagMs: settings.lagMs,
       tombstoneAgeMs: settings.tombstoneAgeMs,
       state,
-      extents: [...manifest.extentsIn(state.id, { fromOffset, endOffset })],
+      spans: [...manifest.spansIn(state.id, { fromOffset, endOffset })],
+      firstNew: packed?.extents.ceiling({ endOffset: newOffset + 1 }),
       progress,
-      newOffset: Math.max(progress.cleanOffset, fromOffset),
+      newOffset,
       endOffset,
     };
   }
 }
 
-/** Reports whether a job can read all packed records of a log. */
-function isReadable(
-  { state, extents, endOffset }: CompactedLog,
-  { manifest, damaged }: CompactionInput,
-): boolean {
-  const range = { fromOffset: state.startOffset, endOffset };
-  return manifest.findUncovered(state.id, range).length === 0 &&
-    !extents.some(({ pack }) => damaged.has(pack.name));
+/** Returns the logs that have live records in a pack that cannot be read. */
+async function listDamagedLogs(
+  { manifest, logs, damaged, pause }: CompactionInput,
+): Promise<Set<LogId>> {
+  const step = pausePeriodically(pause);
+  const ids = new Set<LogId>();
+  for (const name of damaged) {
+    for (const extent of manifest.extentsOf({ name })) {
+      await step();
+      if (getLiveRange(extent, logs) !== undefined) ids.add(extent.logId);
+    }
+  }
+  return ids;
 }
 
 /** The estimated source sizes of the parts of a log. */
@@ -184,43 +205,51 @@ interface LogSizes {
   /** The new records that are older than the lag. */
   readonly readyBytes: number;
   readonly unpackedBytes: number;
+  /** The highest level of its packs. */
+  readonly level: number;
 }
 
 function measureLog(
   log: CompactedLog,
-  { logs, nowMs }: CompactionInput,
+  { logs, clock }: CompactionInput,
 ): LogSizes {
   const { state, newOffset, lagMs } = log;
-  let [packedBytes, newBytes, readyBytes] = [0, 0, 0];
-  let isBlocked = !isReady(log, nowMs);
-  for (const extent of log.extents) {
-    packedBytes += estimateLiveBytes(extent, logs);
+  const cutoffMs = clock.getCutoffMs(lagMs);
+  let [packedBytes, newBytes, readyBytes, level] = [0, 0, 0, 0];
+  let isBlocked = !isReady(log, cutoffMs);
+  for (const span of log.spans) {
+    packedBytes += estimateLiveBytes(span, logs);
+    level = Math.max(level, "pack" in span ? span.pack.level : span.levelMax);
     // Assume that the new records have no gaps, and arrived at a constant rate.
-    const count = Math.min(extent.count, extent.endOffset - newOffset);
+    const count = Math.min(span.count, span.endOffset - newOffset);
     if (count <= 0) continue;
-    const bytes = extent.sourceBytes * count / extent.count;
+    const bytes = span.sourceBytes * count / span.count;
     newBytes += bytes;
     if (isBlocked) continue;
-    isBlocked = lagMs > 0 && extent.timeMaxMs > nowMs - lagMs;
-    const fromMs = Math.max(extent.timeMinMs, log.progress.nextTimeMs);
-    const spanMs = Math.max(1, extent.timeMaxMs - fromMs);
+    isBlocked = lagMs > 0 && span.timeMaxMs > cutoffMs;
+    const fromMs = Math.max(span.timeMinMs, log.progress.nextTimeMs);
+    const spanMs = Math.max(1, span.timeMaxMs - fromMs);
     readyBytes += isBlocked
-      ? bytes * Math.max(0, nowMs - lagMs - fromMs) / spanMs
+      ? bytes * Math.max(0, cutoffMs - fromMs) / spanMs
       : bytes;
   }
   const unpackedBytes = state.nextOffset > log.endOffset
     ? Math.max(0, state.sizeBytes - packedBytes)
     : 0;
-  return { packedBytes, newBytes, readyBytes, unpackedBytes };
+  return { packedBytes, newBytes, readyBytes, unpackedBytes, level };
 }
 
-/** Reports whether a log has a first new record, and it may be older than the lag. */
-function isReady(log: CompactedLog, nowMs: number): boolean {
-  const { extents, newOffset, lagMs, progress } = log;
-  const extent = extents.find(({ endOffset }) => endOffset > newOffset);
-  if (extent === undefined) return false;
-  const timeMs = Math.max(extent.timeMinMs, progress.nextTimeMs);
-  return lagMs === 0 || timeMs <= nowMs - lagMs;
+/**
+ * Reports whether a log has a first new record, and its lag may not protect it.
+ * The lag protects the records after `cutoffMs`.
+ */
+function isReady(
+  { firstNew, lagMs, progress }: CompactedLog,
+  cutoffMs: number,
+): boolean {
+  if (firstNew === undefined) return false;
+  return lagMs === 0 ||
+    Math.max(firstNew.timeMinMs, progress.nextTimeMs) <= cutoffMs;
 }
 
 /**
@@ -229,11 +258,12 @@ function isReady(log: CompactedLog, nowMs: number): boolean {
  */
 function isDueForErasure(
   log: CompactedLog,
-  { erasure, nowMs }: CompactionInput,
+  { erasure, clock }: CompactionInput,
 ): boolean {
-  return erasure !== undefined && hasUnerasedRecords(log, erasure) &&
-    isReady(log, nowMs) &&
-    (isReady(log, erasure.timeMs) || nowMs >= erasure.timeMs + log.lagMs);
+  if (erasure === undefined || !hasUnerasedRecords(log, erasure)) return false;
+  const cutoffMs = clock.getCutoffMs(log.lagMs);
+  return isReady(log, cutoffMs) &&
+    (isReady(log, erasure.timeMs - log.lagMs) || cutoffMs >= erasure.timeMs);
 }
 
 /** Reports whether a log may have new records that precede an erasure request. */
@@ -245,10 +275,15 @@ function hasUnerasedRecords(
   return newOffset < (isKnown ? progress.erasureOffset : endOffset);
 }
 
-function hasExpiredTombstones(log: CompactedLog, nowMs: number): boolean {
+function hasExpiredTombstones(
+  log: CompactedLog,
+  { clock }: CompactionInput,
+): boolean {
   const { state, progress, tombstoneAgeMs } = log;
+  if (progress.tombstones.length === 0) return false;
+  const cutoffMs = clock.getCutoffMs(tombstoneAgeMs);
   // The last packed record stays, even if it is an expired tombstone.
-  return findExpiredRanges(progress.tombstones, nowMs - tombstoneAgeMs).some(
+  return findExpiredRanges(progress.tombstones, cutoffMs).some(
     ({ fromOffset, endOffset }) =>
       Math.max(fromOffset, state.startOffset) <
         Math.min(endOffset, log.endOffset - 1),

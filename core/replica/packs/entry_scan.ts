@@ -154,7 +154,7 @@ export class EntryScan {
     const { manifest, logs, nowMs } = this.#options;
     const plausible = (timeMs = 0): number => timeMs <= nowMs ? timeMs : 0;
     const previousMs = this.#logTimesMs.get(logId) ?? plausible(
-      manifest.logs.get(logId)?.extents.at(-1)?.timeMinMs ??
+      manifest.logs.get(logId)?.extents.last?.timeMinMs ??
         logs.get(logId)?.createdMs,
     );
     this.#logTimesMs.set(logId, Math.max(previousMs, plausible(appendTimeMs)));

@@ -6,19 +6,30 @@
 import type { Sections } from "../../cluster/sections.ts";
 import { crc32 } from "../../crc32.ts";
 import { isProglogError, type ProglogError } from "../../errors.ts";
-import type { Manifest, Pack } from "../../pack/manifest.ts";
+import { Manifest, type Pack } from "../../pack/manifest.ts";
 import { LOCAL } from "../../pack/names.ts";
 import { damagedPackError } from "../../pack/pack_format.ts";
-import { NO_PAUSE } from "../../pack/run.ts";
-import { measureUsage, type PackUsage } from "../../pack/usage.ts";
+import { NO_PAUSE, type Pause, pausePeriodically } from "../../pack/run.ts";
+import {
+  listByHome,
+  NO_USAGES,
+  type Usages,
+  UsageTracker,
+} from "../../pack/usage_tracker.ts";
 import { sleep } from "../../time.ts";
 import { TimeSlicer } from "../../time_slicer.ts";
+import type { DiskSpace } from "../disk_space.ts";
 import type { Checkpoints } from "../stored/checkpoints.ts";
 import type { ReplicaOptions } from "../types.ts";
 import type { ManifestStore } from "./manifest_store.ts";
 import type { PackStorage } from "./pack_storage.ts";
 import type { PeerFiles } from "./peer_files.ts";
 import type { PackCounters } from "./types.ts";
+
+/** The number of old packs whose files are looked for with each new manifest. */
+const OLD_PACKS_PER_SEARCH = 512;
+/** The number of damaged packs above which further ones are not logged. */
+const DAMAGE_WARNINGS_MAX = 100;
 
 /** The dependencies of `LocalPacks`. */
 export interface LocalPacksParts {
@@ -28,6 +39,7 @@ export interface LocalPacksParts {
   readonly missing: { readonly mayExist: boolean };
   readonly storage: PackStorage;
   readonly peers: PeerFiles;
+  readonly space: DiskSpace;
   readonly checkpoints: Checkpoints;
   readonly counters: PackCounters;
   readonly signal: AbortSignal;
@@ -38,47 +50,67 @@ export interface LocalPacksParts {
 /** Maintains the pack files of a replica. */
 export class LocalPacks {
   readonly #parts: LocalPacksParts;
-  readonly #slicer: TimeSlicer;
-  #usages: readonly PackUsage[] = [];
+  readonly #pause: Pause;
+  readonly #tracker: UsageTracker;
+  #usages = NO_USAGES;
   /** The manifest and the deletions that `#usages` reflects. */
   #measuredKey = "";
+  #measuring: Promise<void> | undefined;
   /** The dead packs whose removal has finished. */
-  #removed: ReadonlySet<string> = new Set();
+  #removed = NO_USAGES.dead;
+  /** The files that the manifest `#compared` may not list. It lists all others. */
+  readonly #maybeUnlisted = new Set<string>();
+  #compared = new Manifest();
+  /** The live packs at the last search for missing files, and where it stopped. */
+  #searched = { live: NO_USAGES.live, nextName: "" };
   #repairing: Promise<void> | undefined;
   #scrubbing: Promise<void> | undefined;
 
   constructor(parts: LocalPacksParts) {
-    this.#parts = parts;
-    this.#slicer = new TimeSlicer(parts.options);
-    parts.storage.onDamage = (pack, cause) => {
+    const { storage, options } = this.#parts = parts;
+    const slicer = new TimeSlicer(options);
+    this.#pause = () => slicer.yieldIfDue();
+    this.#tracker = new UsageTracker(storage.limits);
+    storage.onDamage = (pack, cause) => {
       parts.onChange();
-      if (parts.storage.mayBeDead(pack)) return;
-      parts.options.watcher.warn?.("found a missing or damaged pack", cause, {
+      if (storage.damaged.size > DAMAGE_WARNINGS_MAX) return;
+      if (storage.mayBeDead(pack)) return;
+      options.watcher.warn?.("found a missing or damaged pack", cause, {
         pack: pack.name,
       });
     };
   }
 
-  /** The usage of each pack, as of the last call of `measure`. */
-  get usages(): readonly PackUsage[] {
+  /** The usage of the packs, as of the last call of `measure`. */
+  get usages(): Usages {
     return this.#usages;
   }
 
   /** Measures the usage of the current manifest's packs. */
-  async measure(): Promise<readonly PackUsage[]> {
-    const { manifests, sections: { logs } } = this.#parts;
-    for (;;) {
-      const manifest = manifests.current;
-      if (manifest.packs.size === 0) return this.#usages = [];
-      const { logCount, offsetSum } = logs.deletionMark;
-      const key = `${manifest.name} ${logCount} ${offsetSum}`;
-      if (key === this.#measuredKey) return this.#usages;
-      const pause = () => this.#slicer.yieldIfDue();
-      const usages = await measureUsage(manifest, { starts: logs, pause });
-      if (manifests.current !== manifest) continue;
-      this.#measuredKey = key;
-      return this.#usages = usages;
-    }
+  async measure(): Promise<Usages> {
+    const { manifests } = this.#parts;
+    while (this.#measuring !== undefined) await this.#measuring;
+    const { stored } = manifests;
+    const key = this.#getUsageKey();
+    if (key === this.#measuredKey) return this.#usages;
+    await (this.#measuring = this.#update(key)
+      .finally(() => this.#measuring = undefined));
+    return manifests.stored === stored ? this.#usages : await this.measure();
+  }
+
+  /** Returns a string that changes whenever the usages may. */
+  #getUsageKey(): string {
+    const { manifests: { current }, sections: { logs } } = this.#parts;
+    if (current.packs.size === 0) return "";
+    const { logCount, offsetSum } = logs.deletionMark;
+    return `${current.name} ${logCount} ${offsetSum}`;
+  }
+
+  async #update(key: string): Promise<void> {
+    const { manifests: { current }, sections: { logs: starts } } = this.#parts;
+    const pause = this.#pause;
+    this.#usages = await this.#tracker.update(current, { starts, pause });
+    this.#measuredKey = key;
   }
 
   /** Removes the dead packs from the disk. */
@@ -86,16 +118,21 @@ export class LocalPacks {
     const { sections, checkpoints, storage } = this.#parts;
     // After a skipped command, the state may lack a log that exists.
     if (sections.isSuspended) return;
-    const dead = (await this.measure())
-      .filter(({ pack, extentCount }) => extentCount === 0 && isLocal(pack))
-      .map(({ pack }) => pack);
-    const names = new Set(dead.map(({ name }) => name));
-    if (names.isSubsetOf(this.#removed) || sections.isSuspended) return;
+    const { dead } = await this.measure();
+    const step = pausePeriodically(this.#pause);
+    const names = new Set<string>();
+    const added: string[] = [];
+    for (const usage of listByHome(dead, LOCAL)) {
+      await step();
+      names.add(usage.pack.name);
+      if (!this.#removed.get(usage)) added.push(usage.pack.name);
+    }
+    if (added.length === 0 || sections.isSuspended) return;
     if (!await checkpoints.syncApplied()) return;
     // Reads continue during the removal, and must not report these packs as lost.
     storage.removedDead = names;
-    await this.#remove((name) => names.has(name));
-    this.#removed = names;
+    await this.#remove(added);
+    this.#removed = dead;
   }
 
   /**
@@ -104,32 +141,79 @@ export class LocalPacks {
    * resolves to false, because the manifest that lists their packs may be lost.
    */
   async removeUnlisted(target?: Manifest): Promise<boolean> {
-    const { manifests, missing } = this.#parts;
-    if (missing.mayExist) return false;
-    await this.#remove((name) =>
-      ![manifests.stored.manifest, manifests.staged?.manifest, target]
-        .some((manifest) => manifest?.packs.has(name))
-    );
+    if (this.#parts.missing.mayExist) return false;
+    await this.#collectUnlisted();
+    await this.#remove(this.#takeUnlisted(target));
     return true;
   }
 
-  #remove(isObsolete: (name: string) => boolean): Promise<void> {
-    const { storage, options: { scheduler }, signal } = this.#parts;
-    return storage.files.remove(isObsolete, () => sleep(scheduler, 0, signal));
+  /** Updates `#maybeUnlisted` with the new files and the current manifest. */
+  async #collectUnlisted(): Promise<void> {
+    const { manifests: { stored: { manifest } }, storage } = this.#parts;
+    const step = pausePeriodically(this.#pause);
+    const { packs } = this.#compared.tables;
+    for (const { before, after } of packs.diff(manifest.tables.packs)) {
+      await step();
+      if (after === undefined && isLocal(before!)) {
+        this.#maybeUnlisted.add(before!.name);
+      }
+      if (after !== undefined) this.#maybeUnlisted.delete(after.name);
+    }
+    this.#compared = manifest;
+    for (const name of storage.files.takeNewNames()) {
+      await step();
+      if (!manifest.packs.has(name)) this.#maybeUnlisted.add(name);
+    }
   }
 
-  /** Records the live packs that are not on the disk as damaged. */
-  async findMissing(): Promise<void> {
-    const { storage } = this.#parts;
-    const usages = await this.measure();
-    const present = storage.files.list();
-    for (const { pack, extentCount } of usages) {
-      if (extentCount === 0 || !isLocal(pack) || present.has(pack.name)) {
-        continue;
-      }
-      const error = damagedPackError(pack, "this node does not have it");
-      storage.handleFailure(pack, error);
+  async *#takeUnlisted(target: Manifest | undefined): AsyncGenerator<string> {
+    const { manifests } = this.#parts;
+    const step = pausePeriodically(this.#pause);
+    for (const name of this.#maybeUnlisted) {
+      await step();
+      // A snapshot may be installed during each pause.
+      const isListed = [
+        manifests.stored.manifest,
+        manifests.staged?.manifest,
+        target,
+      ].some((manifest) => manifest?.packs.has(name));
+      if (isListed) continue;
+      yield name;
+      this.#maybeUnlisted.delete(name);
     }
+  }
+
+  #remove(names: Iterable<string> | AsyncIterable<string>): Promise<void> {
+    const { storage, options: { scheduler }, signal } = this.#parts;
+    return storage.files.remove(names, () => sleep(scheduler, 0, signal));
+  }
+
+  /**
+   * Records live packs that are not on the disk as damaged. It looks for all new
+   * packs, and for some old ones in rotation.
+   */
+  async findMissing(): Promise<void> {
+    const { live } = await this.measure();
+    const step = pausePeriodically(this.#pause);
+    for (const { before, after } of this.#searched.live.diff(live)) {
+      await step();
+      if (before === undefined) this.#checkPresent(after!.pack);
+    }
+    const old = listByHome(live, LOCAL, this.#searched.nextName)
+      .take(OLD_PACKS_PER_SEARCH).toArray();
+    for (const { pack } of old) {
+      await step();
+      this.#checkPresent(pack);
+    }
+    const nextName = old[OLD_PACKS_PER_SEARCH - 1]?.pack.name ?? "";
+    this.#searched = { live, nextName };
+  }
+
+  #checkPresent(pack: Pack): void {
+    const { storage } = this.#parts;
+    if (!isLocal(pack) || storage.files.has(pack.name)) return;
+    const error = damagedPackError(pack, "this node does not have it");
+    storage.handleFailure(pack, error);
   }
 
   /** Attempts once to replace each damaged pack. Concurrent calls share a round. */
@@ -140,17 +224,16 @@ export class LocalPacks {
   }
 
   async #repairAll(): Promise<void> {
-    const { storage, onChange, signal } = this.#parts;
-    const live = new Map(
-      (await this.measure()).filter(({ extentCount }) => extentCount > 0)
-        .map(({ pack }) => [pack.name, pack]),
-    );
+    const { storage, manifests, onChange, signal } = this.#parts;
     for (const name of [...storage.damaged]) {
-      const pack = live.get(name);
+      await this.#pause();
+      // Each repair takes time, in which its successor may have been deleted.
+      const { live } = await this.measure();
       if (signal.aborted) return;
-      if (pack !== undefined && !await this.#tryRepair(pack)) continue;
-      storage.damaged.delete(name);
-      storage.reader.cache.clearFailures();
+      const pack = manifests.current.packs.get(name);
+      const isLive = pack !== undefined && live.get({ pack }) !== undefined;
+      if (isLive && !await this.#tryRepair(pack)) continue;
+      storage.clearDamage(name);
       onChange();
     }
   }
@@ -167,11 +250,9 @@ export class LocalPacks {
       if (!isLocal(pack)) return false;
       await peers.copyPack(pack, NO_PAUSE);
       // The pack may have become obsolete during the copy.
-      await this.#remove((name) =>
-        name === pack.name &&
-        (!manifests.stored.manifest.packs.has(name) ||
-          storage.removedDead.has(name))
-      );
+      const isObsolete = !manifests.stored.manifest.packs.has(pack.name) ||
+        storage.removedDead.has(pack.name);
+      if (isObsolete) await this.#remove([pack.name]);
     } catch (error) {
       if (!isProglogError(error)) throw error;
       return false;
@@ -211,12 +292,13 @@ export class LocalPacks {
   }
 
   /**
-   * Starts to scrub the local packs, unless that is disabled or under way. It
-   * reads them slowly, so that damage is found while a peer has an intact copy.
+   * Starts to scrub the parts of the manifest and the local packs, unless that is
+   * disabled or under way. It reads them slowly, so that damage is found while
+   * there is an intact copy.
    */
   scrub(): Promise<void> | undefined {
-    const { scrub } = this.#parts.options;
-    if (scrub === undefined || this.#usages.length === 0) return undefined;
+    const { options: { scrub }, manifests: { current } } = this.#parts;
+    if (scrub === undefined || current.packs.size === 0) return undefined;
     return this.#scrubbing ??= this.#scrubAll(scrub)
       .finally(() => this.#scrubbing = undefined);
   }
@@ -225,13 +307,44 @@ export class LocalPacks {
     { bytesPerSecond, pauseMs }: NonNullable<ReplicaOptions["scrub"]>,
   ): Promise<void> {
     const { storage, options: { scheduler }, signal } = this.#parts;
-    for (const { pack } of this.#usages) {
-      if (!isLocal(pack) || storage.removedDead.has(pack.name)) continue;
+    await this.#scrubParts(bytesPerSecond);
+    for (const { pack } of listByHome(this.#usages.live, LOCAL)) {
+      if (storage.removedDead.has(pack.name)) continue;
       const damage = await this.#verify(pack, bytesPerSecond);
       if (signal.aborted) return;
       if (damage !== undefined) storage.handleFailure(pack, damage);
     }
     await sleep(scheduler, pauseMs, signal);
+  }
+
+  /** Rewrites the damaged parts of the manifest, which this node has in memory. */
+  async #scrubParts(bytesPerSecond: number): Promise<void> {
+    const { manifests, space, options, signal } = this.#parts;
+    for (const part of manifests.stored.parts ?? []) {
+      if (signal.aborted) return;
+      const details = { part: part.name };
+      try {
+        if (await manifests.repairPart(part, space)) {
+          options.watcher.warn?.(
+            "repaired a part of the manifest",
+            undefined,
+            details,
+          );
+        }
+      } catch (error) {
+        if (!isProglogError(error)) throw error;
+        options.watcher.warn?.(
+          "cannot check a part of the manifest",
+          error,
+          details,
+        );
+      }
+      await sleep(
+        options.scheduler,
+        2_000 * part.sizeBytes / bytesPerSecond,
+        signal,
+      );
+    }
   }
 
   /** Resolves when no repair or scrub is running. */

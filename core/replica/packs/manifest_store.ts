@@ -1,29 +1,27 @@
 /**
  * Stores a replica's manifest in the file "manifest". A follower that needs a
  * snapshot first stages the leader's manifest as "manifest.next". The staged
- * manifest takes effect together with the snapshot, even across a crash. Each file
- * holds its manifest twice, because a sole node has no other copy.
+ * manifest takes effect together with the snapshot, even across a crash.
  *
  * Invariants:
  * 1. The manifest covers no entry that this node has not applied.
  * 2. The index of the manifest never decreases.
  */
 import type { Sections } from "../../cluster/sections.ts";
-import { concatBytes, EMPTY_BYTES } from "../../bytes.ts";
-import { readWholeFile, replaceFileDurably } from "../../directories.ts";
+import { EMPTY_BYTES } from "../../bytes.ts";
 import type { Disk } from "../../env.ts";
 import { isProglogError } from "../../errors.ts";
 import type { LogIndex } from "../../ids.ts";
 import { Manifest } from "../../pack/manifest.ts";
+import type { EncodedManifest } from "../../pack/manifest_codec.ts";
+import type { Part } from "../../pack/manifest_part.ts";
 import {
-  decodeManifest,
-  type EncodedManifest,
-} from "../../pack/manifest_codec.ts";
-import { NO_PAUSE } from "../../pack/run.ts";
-import type { DiskSpace } from "../disk_space.ts";
+  MANIFEST_FILE_NAME,
+  ManifestFiles,
+  type MetadataSpace,
+  NO_RESERVE,
+} from "./manifest_files.ts";
 
-/** The name of the manifest's file in the directory of a replica. */
-export const MANIFEST_FILE_NAME = "manifest";
 const STAGED_FILE_NAME = "manifest.next";
 
 const NO_MANIFEST: EncodedManifest = {
@@ -37,17 +35,17 @@ interface ManifestStoreOptions {
   readonly sections: Sections;
 }
 
-type Space = Pick<DiskSpace, "writeMetadata">;
-
 /** The manifest of a replica. */
 export class ManifestStore {
   readonly #options: ManifestStoreOptions;
+  readonly #files: ManifestFiles;
   #stored = NO_MANIFEST;
   #staged: EncodedManifest | undefined;
   #lastChange: Promise<unknown> = Promise.resolve();
 
   private constructor(options: ManifestStoreOptions) {
     this.#options = options;
+    this.#files = new ManifestFiles(options);
   }
 
   /**
@@ -62,11 +60,14 @@ export class ManifestStore {
     const store = new ManifestStore(options);
     store.#stored = await store.#load(MANIFEST_FILE_NAME) ?? NO_MANIFEST;
     // A damaged staged manifest can be fetched again.
-    store.#staged = await store.#load(STAGED_FILE_NAME).catch((error) => {
+    store.#staged = await store.#load(STAGED_FILE_NAME).catch(async (error) => {
       if (!isProglogError(error, "corrupt")) throw error;
+      await store.#files.remove(STAGED_FILE_NAME);
       return undefined;
     });
     await store.promoteStaged(baseIndex);
+    // The parts of a lost manifest stay, in case an operator puts it back.
+    if (store.#stored !== NO_MANIFEST) await store.#files.removeUnlistedParts();
     return store;
   }
 
@@ -107,30 +108,34 @@ export class ManifestStore {
     const firstIndex = manifest.logs.size === 0
       ? logs.firstLiveIndex()
       : logs.firstLiveIndex((id, fromOffset, endOffset) =>
-        manifest.getEndOffset(id) < endOffset ||
-        manifest.findUncovered(id, { fromOffset, endOffset }).length > 0
+        !manifest.covers(id, { fromOffset, endOffset })
       );
     return Math.max(firstIndex, manifest.index + 1);
   }
 
   /** Replaces the manifest, unless this node already has a later one. */
-  replace(next: EncodedManifest, space: Space): Promise<void> {
+  replace(next: EncodedManifest, space: MetadataSpace): Promise<void> {
     return this.#serialize(async () => {
       if (!isLater(next.manifest, this.#stored.manifest)) return;
-      await this.#save(MANIFEST_FILE_NAME, next, space);
+      await this.#files.save(MANIFEST_FILE_NAME, next, space);
       this.#stored = next;
       if ((this.#staged?.manifest.index ?? Infinity) <= next.manifest.index) {
         await this.#removeStaged();
       }
+      await this.#files.removeUnlistedParts();
     });
   }
 
   /** Replaces the staged manifest, or removes it if `next` is undefined. */
-  stage(next: EncodedManifest | undefined, space: Space): Promise<void> {
+  stage(
+    next: EncodedManifest | undefined,
+    space: MetadataSpace,
+  ): Promise<void> {
     return this.#serialize(async () => {
-      if (next === undefined) return await this.#removeStaged();
-      await this.#save(STAGED_FILE_NAME, next, space);
+      if (next === undefined) await this.#removeStaged();
+      else await this.#files.save(STAGED_FILE_NAME, next, space);
       this.#staged = next;
+      await this.#files.removeUnlistedParts();
     });
   }
 
@@ -139,51 +144,39 @@ export class ManifestStore {
    * `baseIndex` includes all entries that it covers.
    */
   promoteStaged(baseIndex: LogIndex): Promise<void> {
-    const { disk, directory } = this.#options;
+    const files = this.#files;
     return this.#serialize(async () => {
       const staged = this.#staged;
       if (staged === undefined || staged.manifest.index > baseIndex) return;
-      if (!isLater(staged.manifest, this.#stored.manifest)) {
-        return await this.#removeStaged();
-      }
-      disk.rename(this.#path(STAGED_FILE_NAME), this.#path(MANIFEST_FILE_NAME));
-      await disk.syncDirectory(directory);
-      this.#stored = staged;
-      this.#staged = undefined;
+      if (isLater(staged.manifest, this.#stored.manifest)) {
+        await files.rename({ from: STAGED_FILE_NAME, to: MANIFEST_FILE_NAME });
+        this.#stored = staged;
+        this.#staged = undefined;
+      } else await this.#removeStaged();
+      await files.removeUnlistedParts();
     });
   }
 
-  async #removeStaged(): Promise<void> {
-    const { disk, directory } = this.#options;
-    if (this.#staged === undefined) return;
-    disk.remove(this.#path(STAGED_FILE_NAME));
-    await disk.syncDirectory(directory);
-    this.#staged = undefined;
+  /** Rewrites the file of a part if it is damaged, and resolves to whether it was. */
+  repairPart(part: Part, space: MetadataSpace): Promise<boolean> {
+    return this.#serialize(() => this.#files.repairPart(part, space));
   }
 
-  #save(name: string, { bytes }: EncodedManifest, space: Space): Promise<void> {
-    const file = toManifestFile(bytes);
-    return space.writeMetadata(
-      file.length,
-      () => replaceFileDurably(this.#options.disk, this.#path(name), file),
-    );
+  async #removeStaged(): Promise<void> {
+    if (this.#staged === undefined) return;
+    await this.#files.remove(STAGED_FILE_NAME);
+    this.#staged = undefined;
   }
 
   async #load(name: string): Promise<EncodedManifest | undefined> {
     const { disk, directory } = this.#options;
-    const source = this.#path(name);
-    const file = readWholeFile(disk, source);
-    if (file === undefined) return undefined;
+    if (!disk.exists(`${directory}/${name}`)) return undefined;
     // A process that was killed may have renamed the file without a sync.
     await disk.syncDirectory(directory);
-    return await decodeManifestFile(file, source);
+    return await this.#files.load(name, this.#stored);
   }
 
-  #path(name: string): string {
-    return `${this.#options.directory}/${name}`;
-  }
-
-  #serialize(change: () => Promise<void>): Promise<void> {
+  #serialize<T>(change: () => Promise<T>): Promise<T> {
     const result = this.#lastChange.then(change);
     this.#lastChange = result.catch(() => undefined);
     return result;
@@ -194,31 +187,10 @@ export class ManifestStore {
 export function createManifestFiles(
   disk: Disk,
   directory: string,
-  { bytes }: EncodedManifest,
+  encoded: EncodedManifest,
 ): Promise<void> {
-  const path = `${directory}/${MANIFEST_FILE_NAME}`;
-  return replaceFileDurably(disk, path, toManifestFile(bytes));
-}
-
-/** Returns the contents of the file for an encoded manifest. */
-function toManifestFile(bytes: Uint8Array): Uint8Array {
-  return concatBytes([bytes, bytes]);
-}
-
-/** Decodes a manifest's file. Rejects with `corrupt` if both copies are damaged. */
-export function decodeManifestFile(
-  file: Uint8Array,
-  source: string,
-): Promise<EncodedManifest> {
-  const decode = async (bytes: Uint8Array): Promise<EncodedManifest> => ({
-    manifest: await decodeManifest(bytes, { source, pause: NO_PAUSE }),
-    bytes,
-  });
-  const half = file.length >>> 1;
-  return decode(file.subarray(0, half)).catch((error) => {
-    if (!isProglogError(error, "corrupt")) throw error;
-    return decode(file.subarray(half));
-  });
+  return new ManifestFiles({ disk, directory })
+    .save(MANIFEST_FILE_NAME, encoded, NO_RESERVE);
 }
 
 /** Reports whether a manifest may replace another one. */

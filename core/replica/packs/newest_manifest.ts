@@ -4,7 +4,8 @@
  * node's own manifest still lists. Such a pack is replaced, not lost.
  */
 import type { Sections } from "../../cluster/sections.ts";
-import type { Manifest, Pack } from "../../pack/manifest.ts";
+import type { Pack } from "../../pack/manifest.ts";
+import type { EncodedManifest } from "../../pack/manifest_codec.ts";
 import { LOCAL } from "../../pack/names.ts";
 import type { StorageReport } from "../../raft/messages.ts";
 import { getElectionTimeoutMs } from "../election_timeout.ts";
@@ -27,8 +28,7 @@ export class NewestManifest {
   readonly #parts: NewestManifestParts;
   /** The manifest in the last report of a leader, and the time of that report. */
   #reported = { name: "", atMs: -Infinity };
-  /** The name and the packs of the manifest that was last fetched. */
-  #fetched = { name: "", packNames: new Set<string>() };
+  #fetched: EncodedManifest | undefined;
 
   constructor(parts: NewestManifestParts) {
     this.#parts = parts;
@@ -42,9 +42,16 @@ export class NewestManifest {
     };
   }
 
-  /** Records the packs of a published manifest that this node has fetched. */
-  recordFetched({ name, packs }: Manifest): void {
-    this.#fetched = { name, packNames: new Set(packs.keys()) };
+  /** The published manifest that was last fetched, until this node has a later one. */
+  get fetched(): EncodedManifest | undefined {
+    const { name } = this.#parts.manifests.stored.manifest;
+    if ((this.#fetched?.manifest.name ?? "") <= name) this.#fetched = undefined;
+    return this.#fetched;
+  }
+
+  /** Records a published manifest that this node has fetched. */
+  recordFetched(manifest: EncodedManifest): void {
+    this.#fetched = manifest;
   }
 
   /**
@@ -57,8 +64,9 @@ export class NewestManifest {
     if (newestName === undefined) return true;
     const { current } = this.#parts.manifests;
     if (current.name >= newestName) return !current.packs.has(name);
-    const fetched = this.#fetched;
-    return fetched.name < newestName || !fetched.packNames.has(name);
+    const fetched = this.fetched?.manifest;
+    return fetched === undefined || fetched.name < newestName ||
+      !fetched.packs.has(name);
   }
 
   /**

@@ -1,6 +1,7 @@
 /**
  * Stores packs as files in the directory "packs" of a replica. A file has its
- * final name only once it is complete and durable.
+ * final name only once it is complete and durable. Listing a large directory blocks
+ * the event loop, so a replica lists it only once.
  */
 import { makeDirectoryDurably } from "../../directories.ts";
 import type { Disk } from "../../env.ts";
@@ -24,6 +25,9 @@ export type SpaceGuard = (bytes: number, write: () => void) => void;
 export class PackFiles {
   readonly #disk: Disk;
   readonly #directory: string;
+  /** The packs that were written or found since `takeNewNames` was last called. */
+  #newNames: string[] = [];
+  #isListed = false;
   /** The paths of the partial files that are being written. */
   readonly #writing = new Set<string>();
   #writeCount = 0;
@@ -39,6 +43,19 @@ export class PackFiles {
   /** Returns the names of the packs on disk. */
   list(): Set<string> {
     return new Set(this.#listFiles(PACK_SUFFIX).filter(isPackName));
+  }
+
+  /**
+   * Returns the packs that have appeared since the last call. The first call
+   * returns all packs, and removes the partial files of an earlier process.
+   */
+  takeNewNames(): string[] {
+    if (!this.#isListed) {
+      this.#removePartialFiles();
+      this.#newNames = [...this.list()];
+      this.#isListed = true;
+    }
+    return this.#newNames.splice(0);
   }
 
   /** Reports whether a pack is on disk. */
@@ -88,6 +105,7 @@ export class PackFiles {
     try {
       await this.#writeFile(path, chunks, guard);
       disk.rename(path, this.#path(name));
+      this.#newNames.push(name);
     } catch (error) {
       if (disk.exists(path)) disk.remove(path);
       throw error;
@@ -128,22 +146,16 @@ export class PackFiles {
   }
 
   /**
-   * Durably removes the packs that `isObsolete` selects, and abandoned partial
-   * files. `pause` runs after each file, because freeing one takes time.
+   * Durably removes packs, if they exist. `pause` runs after each file, because
+   * freeing one takes time, and `names` is read only as needed.
    */
   async remove(
-    isObsolete: (name: string) => boolean,
+    names: Iterable<string> | AsyncIterable<string>,
     pause: () => Promise<void>,
   ): Promise<void> {
     const disk = this.#disk;
-    for (const stem of this.#listFiles(PARTIAL_SUFFIX)) {
-      const path = `${this.#directory}/${stem}${PARTIAL_SUFFIX}`;
-      if (this.#writing.has(path)) continue;
-      disk.remove(path);
-      this.#removedCount += 1;
-    }
-    for (const name of this.list()) {
-      if (!isObsolete(name) || !disk.exists(this.#path(name))) continue;
+    for await (const name of names) {
+      if (!this.has(name)) continue;
       disk.remove(this.#path(name));
       this.#removedCount += 1;
       await pause();
@@ -153,6 +165,15 @@ export class PackFiles {
     if (count <= this.#syncedRemovedCount) return;
     await disk.syncDirectory(this.#directory);
     this.#syncedRemovedCount = Math.max(this.#syncedRemovedCount, count);
+  }
+
+  #removePartialFiles(): void {
+    for (const stem of this.#listFiles(PARTIAL_SUFFIX)) {
+      const path = `${this.#directory}/${stem}${PARTIAL_SUFFIX}`;
+      if (this.#writing.has(path)) continue;
+      this.#disk.remove(path);
+      this.#removedCount += 1;
+    }
   }
 
   /** Returns the names, without the suffix, of the files that have it. */

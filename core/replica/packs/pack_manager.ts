@@ -6,27 +6,37 @@
  */
 import { type Backoff, backoffMs } from "../../backoff.ts";
 import { encodeStorageCommand } from "../../cluster/storage_state.ts";
-import { isProglogError, type ProglogError } from "../../errors.ts";
+import { isProglogError, ProglogError, withOutcome } from "../../errors.ts";
 import { logIndex } from "../../ids.ts";
 import { LOCAL } from "../../pack/names.ts";
 import { damagedPackError } from "../../pack/pack_format.ts";
 import { needsErasure } from "../../pack/planner.ts";
 import type { Pause } from "../../pack/run.ts";
-import type { PackUsage } from "../../pack/usage.ts";
+import { sumTotals } from "../../pack/usage_tracker.ts";
+import { findMember } from "../../raft/configuration.ts";
 import { getElectionTimeoutMs } from "../election_timeout.ts";
-import { rejectedError, stoppingError } from "../errors.ts";
+import { notLeaderError, rejectedError, stoppingError } from "../errors.ts";
 import type { FileRequest, FileResponse } from "../repair/messages.ts";
 import type { SegmentReclaimer } from "../segment_reclaimer.ts";
 import { Adopter } from "./adopter.ts";
 import { CompactedSizes, type CompactedSizesParts } from "./compacted_sizes.ts";
 import { awaitsCompaction } from "./compaction_planner.ts";
 import { ErasureSchedule } from "./erasure.ts";
+import { JobBackoff } from "./job_backoff.ts";
+import { JobRunner } from "./job_runner.ts";
 import { LocalPacks } from "./local_packs.ts";
+import { LossAcceptance } from "./loss_acceptance.ts";
 import { createPause } from "./pacer.ts";
 import { Packer, type PackerParts } from "./packer.ts";
 import { PeerFiles } from "./peer_files.ts";
+import { isManifestDefect } from "./replacement.ts";
 import { assessSegments, NO_BACKLOG } from "./segment_policy.ts";
-import type { PackCounters, PackStatus } from "./types.ts";
+import type {
+  AcceptLossOptions,
+  LostRecords,
+  PackCounters,
+  PackStatus,
+} from "./types.ts";
 
 /** The longest delay before a failed task is repeated, in election timeouts. */
 const RETRY_ELECTION_TIMEOUTS_MAX = 16;
@@ -41,14 +51,22 @@ const FAILURES_BEFORE_WARNING = 4;
 const REPORTED_DAMAGE_MAX = 1_024;
 
 /** The dependencies of `PackManager`. */
-export interface PackManagerParts
-  extends Omit<PackerParts, "adopter" | "peers" | "localPacks" | "counters"> {
+export interface PackManagerParts extends
+  Omit<
+    PackerParts,
+    "adopter" | "peers" | "localPacks" | "counters" | "runner" | "backoff"
+  > {
   readonly reclaimer: SegmentReclaimer;
   readonly reader: CompactedSizesParts["reader"];
   readonly repair: { run(): Promise<void> };
   readonly installer: { readonly isResetting: boolean };
   readonly onChange: () => void;
   readonly onFailure: (cause: unknown) => void;
+}
+
+/** A call of `acceptLoss` that is waiting for its turn, or running. */
+interface LossRequest extends PromiseWithResolvers<LostRecords[]> {
+  readonly options: AcceptLossOptions;
 }
 
 /** The background tasks for the packs of a replica. */
@@ -65,9 +83,11 @@ export class PackManager {
   readonly #peers: PeerFiles;
   readonly #localPacks: LocalPacks;
   readonly #adopter: Adopter;
+  readonly #jobParts: PackerParts;
   readonly #packer: Packer;
   readonly #erasure: ErasureSchedule;
   readonly #sizes: CompactedSizes;
+  #lossRequest: LossRequest | undefined;
   #backlog = NO_BACKLOG;
   #running: Promise<void> | undefined;
   #isRunRequested = false;
@@ -91,7 +111,10 @@ export class PackManager {
     const parts = { ...managerParts, peers, counters: this.#counters, signal };
     const localPacks = this.#localPacks = new LocalPacks(parts);
     const adopter = this.#adopter = new Adopter({ ...parts, localPacks });
-    this.#packer = new Packer({ ...parts, localPacks, adopter });
+    const backoff = new JobBackoff(parts.options);
+    const runnerParts = { ...parts, localPacks, adopter, backoff };
+    this.#jobParts = { ...runnerParts, runner: new JobRunner(runnerParts) };
+    this.#packer = new Packer(this.#jobParts);
     this.#erasure = new ErasureSchedule(parts);
     this.#sizes = new CompactedSizes(parts);
     parts.reports.getPackProgress = () => ({
@@ -110,8 +133,11 @@ export class PackManager {
     this.#localPacks.repair().catch(onFailure);
     this.#isRunRequested = true;
     if (this.#cancelTimer !== undefined) return;
-    this.#running ??= this.#run().catch(onFailure)
-      .finally(() => this.#running = undefined);
+    this.#running ??= this.#run().catch(onFailure).finally(() => {
+      this.#running = undefined;
+      // A retry or a request may have become due while the run was ending.
+      if (this.#isRunRequested && this.#cancelTimer === undefined) this.poll();
+    });
   }
 
   /**
@@ -150,19 +176,27 @@ export class PackManager {
       if (!isProglogError(error)) throw error;
       this.#handleError(error);
     }
+    await this.#jobParts.runner.cleanUp();
   }
 
   /** Runs the most important task, and resolves to whether there was one. */
   async #step(): Promise<boolean> {
     const { featureGate, reports, manifests } = this.#parts;
+    // The request must be answered even if the other tasks keep failing.
+    await this.#serveLossRequest();
     await this.#refresh();
     const pause = this.#createPause();
     await pause();
     try {
       if (await this.#adopter.run(pause)) return true;
     } catch (error) {
+      if (!isProglogError(error)) throw error;
+      if (!this.#parts.loop.isCurrentLeader) throw this.#addRemedy(error);
       // A leader can replace a manifest that it cannot get.
-      if (!isProglogError(error) || !this.#packer.mayRun) throw error;
+      if (!this.#packer.mayRun) {
+        await this.#packer.replace(error, pause);
+        return true;
+      }
     }
     if (!this.#packer.mayRun) return false;
     await this.#sizes.correct(pause);
@@ -188,6 +222,53 @@ export class PackManager {
       }
       throw error;
     }
+  }
+
+  /** Adds the way out to the error of a follower that cannot adopt a manifest. */
+  #addRemedy(cause: ProglogError): ProglogError {
+    const { missing, sections, loop, options: { nodeId } } = this.#parts;
+    const member = findMember(loop.raft.configuration, nodeId);
+    const canReplace = isManifestDefect(cause) && member?.role === "voter" &&
+      !missing.mayExist && !sections.isSuspended;
+    if (!canReplace) return cause;
+    return new ProglogError(
+      cause.code,
+      `${cause.message}. This node keeps its records; if the error persists, run "proglog transfer-leader --to ${member.name}" to let it replace the manifest`,
+      { details: cause.details, cause },
+    );
+  }
+
+  /** Serves the waiting call of `acceptLoss`, if there is one. */
+  async #serveLossRequest(): Promise<void> {
+    const request = this.#lossRequest;
+    if (request === undefined) return;
+    const pause = this.#createPause();
+    try {
+      this.#checkMayAcceptLoss();
+      const task = new LossAcceptance(this.#jobParts, request.options, pause);
+      const lost = await task.run();
+      await this.#localPacks.repair();
+      await this.#localPacks.measure();
+      request.resolve(lost);
+    } catch (error) {
+      if (!isProglogError(error)) throw error;
+      request.reject(error);
+      this.#hasUnlistedPacks = true;
+    } finally {
+      this.#lossRequest = undefined;
+    }
+  }
+
+  #checkMayAcceptLoss(): void {
+    const { leadership, manifests, sections: { storage } } = this.#parts;
+    if (leadership.role !== "leader") throw notLeaderError(leadership.leaderId);
+    const isCurrent = manifests.current.name === storage.published.name;
+    if (isCurrent && this.#packer.mayRun) return;
+    throw new ProglogError(
+      "unavailable",
+      "Cannot accept a loss: the leader lacks records or the latest manifest",
+      { outcome: "not_done" },
+    );
   }
 
   /** Frees what the manifest has made obsolete, and assesses what remains. */
@@ -224,14 +305,16 @@ export class PackManager {
   async #refreshErasure(): Promise<void> {
     const { reclaimer, sections } = this.#parts;
     const { index } = sections.storage.erasure;
+    // An operator who has removed the cause of a failure must not wait for a retry.
+    if (index !== this.#seenErasureIndex) this.#jobParts.backoff.clear();
     this.#seenErasureIndex = index;
     await this.#erasure.refresh();
     if (index <= this.#erasedIndex) return;
     if (this.#erasure.needsSeal) await reclaimer.sealActiveSegment();
     await reclaimer.dropDeadSegments();
-    const usages = await this.#localPacks.measure();
+    const oldest = (await this.#localPacks.measure()).unerased.first;
     const isComplete = this.#erasure.wantedIndex === 0 &&
-      !usages.some((usage) => needsErasure(usage, index));
+      (oldest === undefined || !needsErasure(oldest, index));
     if (!isComplete) return;
     const state = this.#packer.getCompactionState(this.#createPause());
     if (await awaitsCompaction(state)) return;
@@ -285,9 +368,8 @@ export class PackManager {
       maxMs: timeoutCount * timeoutMs,
       jitterFraction: 0,
     };
-    this.#schedulePoll(
-      backoffMs(this.#failureCount - 1, options.random, backoff),
-    );
+    const delayMs = backoffMs(this.#failureCount - 1, options.random, backoff);
+    this.#schedulePoll(this.#lossRequest ? backoff.initialMs : delayMs);
   }
 
   /** Reports whether appends or reads may fail until a failed task succeeds. */
@@ -334,9 +416,27 @@ export class PackManager {
 
   /** Cancels the backoff of a failed task, and starts the tasks that are due. */
   retryNow(): void {
+    this.#jobParts.backoff.clear();
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
     this.poll();
+  }
+
+  /** Accepts the loss of records after the running task. See `Replica.acceptLoss`. */
+  async acceptLoss(options: AcceptLossOptions): Promise<LostRecords[]> {
+    if (this.#stopping.signal.aborted) throw stoppingError();
+    this.#checkMayAcceptLoss();
+    if (this.#parts.options.packs === undefined) return [];
+    if (this.#lossRequest !== undefined) {
+      throw new ProglogError(
+        "conflict",
+        "Cannot accept a loss: another such request is in progress",
+      );
+    }
+    const request = { ...Promise.withResolvers<LostRecords[]>(), options };
+    this.#lossRequest = request;
+    this.retryNow();
+    return await request.promise;
   }
 
   /** Attempts once to replace each missing or damaged pack. */
@@ -359,11 +459,10 @@ export class PackManager {
   get status(): PackStatus {
     const { manifests, sections, storage, log, reports } = this.#parts;
     const { name, index } = manifests.stored.manifest;
-    const live = this.#localPacks.usages.filter((usage) =>
-      usage.extentCount > 0
-    );
+    const { usages } = this.#localPacks;
+    const { count, sourceBytes } = sumTotals(usages);
     const sumBytes = (isIncluded: (home: string) => boolean): number =>
-      sum(live, ({ pack }) => isIncluded(pack.home) ? pack.sizeBytes : 0);
+      sumTotals(usages, isIncluded).sizeBytes;
     const isErased = this.#isErased &&
       reports.followers().every(([, { packs }]) =>
         sections.storage.erasure.index === 0 ||
@@ -373,15 +472,15 @@ export class PackManager {
       manifestName: name,
       manifestIndex: index,
       isCurrent: name >= sections.storage.published.name,
-      packCount: live.length,
+      packCount: count,
       localBytes: sumBytes((home) => home === LOCAL),
       archivedBytes: sumBytes((home) => home !== LOCAL),
-      sourceBytes: sum(live, ({ pack }) => pack.sourceBytes),
+      sourceBytes,
       unmovedBytes: sumBytes((home) => home !== storage.home),
       segmentBytes: log.sizeBytes,
       backlogBytes: this.#backlog.backlogBytes,
       damagedPacks: [...storage.damaged],
-      runningJob: this.#packer.runningJob,
+      runningJob: this.#jobParts.runner.runningJob,
       lastError: this.#lastError,
       erasureDeadlineMs: this.#erasure.getDeadlineMs(isErased),
       isErased,
@@ -392,6 +491,7 @@ export class PackManager {
   /** Abandons the running task, and aborts all requests. */
   cancel(): void {
     this.#stopping.abort();
+    this.#lossRequest?.reject(withOutcome(stoppingError(), "unknown"));
     this.#cancelTimer?.();
     this.#peers.stop();
     this.#parts.storage.close();
@@ -402,11 +502,4 @@ export class PackManager {
     await this.#running;
     await this.#localPacks.waitUntilIdle();
   }
-}
-
-function sum(
-  usages: readonly PackUsage[],
-  getValue: (usage: PackUsage) => number,
-): number {
-  return usages.reduce((total, usage) => total + getValue(usage), 0);
 }

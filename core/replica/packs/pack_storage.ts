@@ -16,23 +16,19 @@ import {
   type PackLimits,
 } from "../../pack/limits.ts";
 import type { Pack } from "../../pack/manifest.ts";
-import { type Home, LOCAL, packKey } from "../../pack/names.ts";
-import { type Compression, damagedPackError } from "../../pack/pack_format.ts";
+import { type Home, LOCAL } from "../../pack/names.ts";
+import type { Compression } from "../../pack/pack_format.ts";
 import { PackReader } from "../../pack/pack_reader.ts";
 import type { Pause } from "../../pack/run.ts";
 import type { DiskSpace } from "../disk_space.ts";
 import { stoppingError } from "../errors.ts";
 import type { ReplicaOptions } from "../types.ts";
+import { ArchiveReads, isUnreadableError } from "./archive_reads.ts";
 import type { ManifestStore } from "./manifest_store.ts";
 import type { NewestManifest } from "./newest_manifest.ts";
 import { PackFiles } from "./pack_files.ts";
 import { withRetries } from "./retrying_read.ts";
 
-/**
- * The time after a failure of the archive during which `read` fails at once.
- * Otherwise a scan of many logs would wait for a timeout for each of them.
- */
-const FAIL_FAST_MS = 1_000;
 /** The size of a job's own cache, in packs. */
 const JOB_CACHE_PACKS = 1;
 
@@ -58,8 +54,8 @@ export class PackStorage {
   readonly reader: PackReader;
   readonly limits: PackLimits;
   readonly compression: Compression;
-  /** The names of the live packs that are known to be missing or damaged. */
-  readonly damaged = new Set<string>();
+  /** The names of the live packs that are missing, damaged or unreadable. */
+  readonly damaged: ReadonlySet<string>;
   /**
    * The listed packs that were removed, or are being removed, because all their
    * records are deleted.
@@ -73,22 +69,25 @@ export class PackStorage {
   /** Called when a pack is added to `damaged`. */
   onDamage: (pack: Pack, cause: ProglogError) => void = () => {};
   readonly #parts: PackStorageParts;
+  readonly #damaged = new Set<string>();
+  /** The packs in `damaged` that belong on this node's disk. */
+  readonly #damagedLocal = new Set<string>();
   #archive:
     | { readonly address: ArchiveAddress; readonly store: ObjectStore }
     | undefined;
-  #archiveFailure:
-    | { readonly error: ProglogError; readonly atMs: number }
-    | undefined;
+  readonly #archiveReads: ArchiveReads;
   readonly #closing = new AbortController();
 
   constructor(parts: PackStorageParts) {
-    const { packs } = parts.options;
+    const { packs, clock } = parts.options;
     this.#parts = parts;
+    this.damaged = this.#damaged;
     this.files = new PackFiles(parts.options);
+    this.#archiveReads = new ArchiveReads({ clock, storage: this });
     this.limits = packs?.limits ?? PACK_LIMITS;
     this.compression = packs?.compression ?? NO_COMPRESSION;
     this.reader = this.#createReader(
-      (pack, range) => this.#readForConsumer(pack, range),
+      this.#toSource((pack, range) => this.#readForConsumer(pack, range)),
       packs?.cacheBytes ?? PACK_CACHE_DEFAULT_BYTES,
     );
   }
@@ -100,20 +99,35 @@ export class PackStorage {
   createReader(pause: Pause): PackReader {
     const { clock, scheduler, random } = this.#parts.options;
     // The failed reads of consumers must not use up the attempts of a task.
-    const read = withRetries(
-      (pack, range) => this.#readOnce(pack, range),
+    const readArchive = withRetries(
+      (pack, range) => this.#archiveReads.readOnce(pack, range),
       { clock, scheduler, random, pause, signal: this.#closing.signal },
     );
-    return this.#createReader(read, JOB_CACHE_PACKS * this.limits.packBytes);
+    const read: PackSource["read"] = (pack, range) =>
+      pack.home === LOCAL
+        ? this.files.read(pack.name, range)
+        : readArchive(pack, range)
+          .catch((error) =>
+            this.#archiveReads.diagnose(error, { pack, range })
+          );
+    return this.createReaderOf(this.#toSource(read));
   }
 
-  #createReader(read: PackSource["read"], bytesMax: number): PackReader {
-    const { compression } = this;
-    const { clock } = this.#parts.options;
-    const source: PackSource = {
+  /** Returns a reader for one task that reads from any source, such as a peer. */
+  createReaderOf(source: PackSource): PackReader {
+    return this.#createReader(source, JOB_CACHE_PACKS * this.limits.packBytes);
+  }
+
+  #toSource(read: PackSource["read"]): PackSource {
+    return {
       read,
       handleFailure: (pack, error) => this.handleFailure(pack, error),
     };
+  }
+
+  #createReader(source: PackSource, bytesMax: number): PackReader {
+    const { compression } = this;
+    const { clock } = this.#parts.options;
     return new PackReader(
       new PackBlockCache({ source, compression, clock, bytesMax }),
     );
@@ -154,42 +168,10 @@ export class PackStorage {
   }
 
   /** Reads a range of a pack. Rejects with `corrupt` or `unavailable`. */
-  async read(pack: Pack, range: ByteRange): Promise<Uint8Array> {
-    if (pack.home === LOCAL) return await this.files.read(pack.name, range);
-    const { clock } = this.#parts.options;
-    const failure = this.#archiveFailure;
-    if (failure && clock.monotonicMs() - failure.atMs < FAIL_FAST_MS) {
-      throw failure.error;
-    }
-    try {
-      return await this.#readOnce(pack, range);
-    } catch (error) {
-      if (isProglogError(error, "unavailable")) {
-        this.#archiveFailure = { error, atMs: clock.monotonicMs() };
-      }
-      throw error;
-    }
-  }
-
-  /** Reads like `read`, even if another read of the archive has just failed. */
-  async #readOnce(pack: Pack, range: ByteRange): Promise<Uint8Array> {
-    if (pack.home === LOCAL) return await this.files.read(pack.name, range);
-    try {
-      const bytes = await this.getArchive().get(packKey(pack), range);
-      if (bytes.length === range.length) return bytes;
-      throw new ProglogError("corrupt", "its object is too short");
-    } catch (cause) {
-      if (!isProglogError(cause)) throw cause;
-      if (cause.code === "not_found" || cause.code === "corrupt") {
-        throw damagedPackError(pack, cause.message, cause);
-      }
-      // The reader's own permissions and arguments are not at fault.
-      throw new ProglogError("unavailable", cause.message, {
-        outcome: "not_done",
-        details: { kind: "archive" },
-        cause,
-      });
-    }
+  read(pack: Pack, range: ByteRange): Promise<Uint8Array> {
+    return pack.home === LOCAL
+      ? this.files.read(pack.name, range)
+      : this.#archiveReads.read(pack, range);
   }
 
   /**
@@ -218,12 +200,20 @@ export class PackStorage {
    */
   handleFailure(pack: Pack, error: unknown): void {
     const isListed = this.#parts.manifests.current.packs.has(pack.name);
-    if (!isListed || !isProglogError(error, "corrupt")) return;
-    if (this.removedDead.has(pack.name)) return;
+    if (!isProglogError(error, "corrupt") && !isUnreadableError(error)) return;
+    if (!isListed || this.removedDead.has(pack.name)) return;
     if (this.#parts.newestManifest.mayOmit(pack)) return;
     if (this.damaged.has(pack.name) || this.#closing.signal.aborted) return;
-    this.damaged.add(pack.name);
+    this.#damaged.add(pack.name);
+    if (pack.home === LOCAL) this.#damagedLocal.add(pack.name);
     this.onDamage(pack, error);
+  }
+
+  /** Forgets the damage of a pack that is intact again, or no longer needed. */
+  clearDamage(name: string): void {
+    this.#damaged.delete(name);
+    this.#damagedLocal.delete(name);
+    this.reader.cache.clearFailures();
   }
 
   /**
@@ -240,18 +230,17 @@ export class PackStorage {
 
   /** Whether a live pack that belongs on this node's disk is missing or damaged. */
   get lacksLocalPacks(): boolean {
-    if (this.damaged.size === 0) return false;
+    if (this.#damagedLocal.size === 0) return false;
     const { packs } = this.#parts.manifests.current;
-    return this.damaged.values().some((name) =>
-      packs.get(name)?.home === LOCAL
-    );
+    return this.#damagedLocal.values().some((name) => packs.has(name));
   }
 
-  /** Stores a new pack durably. */
-  async write(pack: Pack, bytes: Uint8Array, pause: Pause): Promise<void> {
-    if (pack.home !== LOCAL) {
-      return await this.getArchive().put(packKey(pack), bytes);
-    }
+  /** Stores a new pack on this node's disk, and pauses between its chunks. */
+  async writeBytes(
+    name: string,
+    bytes: Uint8Array,
+    pause: Pause,
+  ): Promise<void> {
     const { chunkBytes } = this.limits;
     async function* split(): AsyncGenerator<Uint8Array> {
       for (let position = 0; position < bytes.length; position += chunkBytes) {
@@ -259,7 +248,7 @@ export class PackStorage {
         await pause();
       }
     }
-    await this.writeLocal(pack.name, split());
+    await this.writeLocal(name, split());
   }
 
   /** Stores a pack on this node's disk, using the reserve if necessary. */

@@ -1,48 +1,27 @@
 /**
- * Runs the leader's jobs. A job writes new packs from old entries and old packs,
- * and then a manifest. The leader checks the result like any other node,
- * publishes the manifest with a command, and adopts it.
- *
- * Invariants:
- * 1. Packs and manifest are durable before the manifest is published.
- * 2. A job publishes only in the term in which it began.
- * 3. Once a manifest is in the archive, every job builds on the last published
- *    one, because the packs of earlier manifests may be deleted.
+ * Chooses the leader's next job, which job_runner.ts carries out. Once a manifest
+ * is in the archive, every job builds on the last published one, because the packs
+ * of earlier manifests may be deleted. replacement.ts has the only exception.
  */
-import {
-  getCompaction,
-  isCompacted,
-} from "../../cluster/compaction_settings.ts";
+import { getCompaction } from "../../cluster/compaction_settings.ts";
 import { FEATURES } from "../../cluster/feature_levels.ts";
-import { encodeStorageCommand } from "../../cluster/storage_state.ts";
 import { ProglogError } from "../../errors.ts";
-import { logIndex } from "../../ids.ts";
-import { BufferPool } from "../../pack/buffer_pool.ts";
 import { compactLogs } from "../../pack/compaction/compactor.ts";
-import {
-  applyManifestChange,
-  type Extent,
-  type Manifest,
-  type ManifestChange,
-} from "../../pack/manifest.ts";
-import { encodeManifest } from "../../pack/manifest_codec.ts";
-import { LOCAL, manifestKey, NameSequence } from "../../pack/names.ts";
-import { PackWriter } from "../../pack/pack_writer.ts";
+import { LOCAL } from "../../pack/names.ts";
 import { planRewrite } from "../../pack/planner.ts";
-import { type RewriteContext, rewritePacks } from "../../pack/rewrite.ts";
+import { rewritePacks } from "../../pack/rewrite.ts";
 import type { Pause } from "../../pack/run.ts";
-import { RunSorter } from "../../pack/run_sorter.ts";
-import { notLeaderError, rejectedError } from "../errors.ts";
-import type { FeatureGate } from "../feature_gate.ts";
-import type { ReplicaLoop } from "../loop/replica_loop.ts";
-import type { MissingRecords } from "../missing_records.ts";
-import type { Adopter, AdopterParts } from "./adopter.ts";
+import {
+  CompactionClock,
+  type CompactionClockParts,
+} from "./compaction_clock.ts";
 import {
   type CompactionPlan,
   type CompactionState,
   planCompaction,
 } from "./compaction_planner.ts";
-import { EntryScan } from "./entry_scan.ts";
+import type { Job, JobRunner, JobRunnerParts } from "./job_runner.ts";
+import { isManifestDefect, planReplacement } from "./replacement.ts";
 import { takeOldest } from "./segment_policy.ts";
 import type { JobReason } from "./types.ts";
 
@@ -62,33 +41,15 @@ const JOB_SPACE_FRACTION = 1 / 4;
 const ARCHIVE_JOB_FRACTION_MIN = 1 / 32;
 
 /** The dependencies of `Packer`. */
-export interface PackerParts extends AdopterParts {
-  readonly loop: ReplicaLoop;
-  readonly missing: MissingRecords;
-  readonly featureGate: FeatureGate;
-  readonly adopter: Adopter;
-  readonly archive: { confirmOwnership(): Promise<void> };
+export interface PackerParts extends JobRunnerParts {
+  readonly runner: JobRunner;
+  readonly expiryClock: CompactionClockParts["expiryClock"];
 }
 
-/** The work of one job. */
-interface Job {
-  readonly reason: JobReason;
-  /** The last entry to pack, if entries are to be packed. */
-  readonly toIndex?: number;
-  /** The level of the new packs. Defaults to 0. */
-  readonly level?: number;
-  /** Rewrites old packs, and resolves to what that changes in the manifest. */
-  readonly rewrite?: (
-    context: RewriteContext,
-  ) => Promise<Pick<ManifestChange, "removed" | "compactions">>;
-}
-
-/** Plans and runs jobs while this node is the leader. */
+/** Plans and starts jobs while this node is the leader. */
 export class Packer {
   readonly #parts: PackerParts;
-  readonly #buffers = new BufferPool();
-  #names: NameSequence | undefined;
-  #runningJob: JobReason | undefined;
+  readonly #clock: CompactionClock;
   #lastJob: JobReason | undefined;
   /** The reason for the last job that rewrote packs. */
   #lastRewrite: JobReason | undefined;
@@ -97,24 +58,16 @@ export class Packer {
 
   constructor(parts: PackerParts) {
     this.#parts = parts;
+    this.#clock = new CompactionClock(parts);
   }
 
-  /** The reason for the running job, if any. */
-  get runningJob(): JobReason | undefined {
-    return this.#runningJob;
-  }
-
-  /**
-   * Whether this node may start a job: it is the leader, knows which records
-   * are live, has all of them, and has a manifest that a job may build on.
-   */
+  /** Whether this node may start a job, and has a manifest that it may build on. */
   get mayRun(): boolean {
-    const { loop, sections, missing, manifests, storage } = this.#parts;
-    const { published, archive } = sections.storage;
+    const { runner, sections, manifests, storage } = this.#parts;
+    const { published } = sections.storage;
     const isOwnArchive = published.home !== LOCAL &&
       published.home === storage.prefix;
-    return loop.isCurrentLeader && !sections.isSuspended && !missing.mayExist &&
-      (archive === undefined || storage.prefix !== "") &&
+    return runner.isAble &&
       (!isOwnArchive || manifests.current.name === published.name);
   }
 
@@ -124,18 +77,41 @@ export class Packer {
    */
   async run(wantedIndex: number, pause: Pause): Promise<boolean> {
     if (!this.mayRun || this.#isWaitingForFollowers) return false;
-    const job = await this.#plan(wantedIndex, pause);
+    const job = this.#selectJob(await this.#plan(wantedIndex, pause));
     if (job === undefined) return false;
     await this.#parts.featureGate.require(FEATURES.packs);
     if (!this.mayRun) return false;
-    this.#runningJob = this.#lastJob = job.reason;
-    if (job.rewrite !== undefined) this.#lastRewrite = job.reason;
-    try {
-      await this.#execute(job, pause);
-    } finally {
-      this.#runningJob = undefined;
-    }
+    await this.#start(job, pause);
     return true;
+  }
+
+  /**
+   * Replaces the archived manifest, whose adoption has failed with `cause`. Rejects
+   * with `cause` unless the manifest is at fault and this node may replace it.
+   */
+  async replace(cause: ProglogError, pause: Pause): Promise<void> {
+    if (!this.#parts.runner.isAble || !isManifestDefect(cause)) throw cause;
+    const job = await planReplacement(this.#parts, { cause, pause });
+    await this.#start(this.#selectJob([job])!, pause);
+  }
+
+  /** Returns the first job that need not wait. Throws if all have to. */
+  #selectJob(jobs: readonly Job[]): Job | undefined {
+    const isSpaceShort = this.#isSpaceShort;
+    const errors = jobs.map(({ reason }) =>
+      this.#parts.backoff.findError(reason, { isSpaceShort })
+    );
+    const job = jobs[errors.indexOf(undefined)];
+    if (job === undefined && errors[0] !== undefined) throw errors[0];
+    return job;
+  }
+
+  async #start(job: Job, pause: Pause): Promise<void> {
+    const { runner, manifests: { current }, options: { clock } } = this.#parts;
+    this.#lastJob = job.reason;
+    if (job.rewrite !== undefined) this.#lastRewrite = job.reason;
+    await runner.run(job, pause);
+    this.#previous = { name: current.name, replacedAtMs: clock.monotonicMs() };
   }
 
   /**
@@ -158,42 +134,57 @@ export class Packer {
     });
   }
 
-  /** Returns the next job. Packing and rewriting take turns if both are due. */
-  async #plan(wantedIndex: number, pause: Pause): Promise<Job | undefined> {
-    const { manifests: { current }, sections, localPacks } = this.#parts;
-    const usages = await localPacks.measure();
-    if (current.name !== sections.storage.published.name) {
-      return { reason: "manifest" };
-    }
-    const hasDeadPacks = usages.some(({ extentCount }) => extentCount === 0) ||
-      current !== this.#parts.manifests.stored.manifest;
-    const cleanup = hasDeadPacks ? { reason: "manifest" } as const : undefined;
+  /** Returns the jobs that are due, in the order of their turns. */
+  async #plan(wantedIndex: number, pause: Pause): Promise<Job[]> {
+    const { manifests, sections, localPacks, storage, runner } = this.#parts;
+    const { current, stored } = manifests;
+    const { dead } = await localPacks.measure();
+    const manifest: Job = { reason: "manifest" };
+    if (current.name !== sections.storage.published.name) return [manifest];
+    const cleanup = dead.size > 0 || current !== stored.manifest
+      ? [manifest]
+      : [];
     if (this.#isWaitingForMajority) {
-      return this.#parts.storage.home === LOCAL ? cleanup : undefined;
+      return storage.home === LOCAL ? cleanup : [];
     }
+    const jobs = await this.#planPacksAndRewrites(wantedIndex, pause);
+    // Any job drops the dead packs, but only if it succeeds. In a full archive,
+    // dropping them is what makes room for the others.
+    const isCleanupFirst = runner.hasFailed && this.#lastJob !== "manifest";
+    return isCleanupFirst ? [...cleanup, ...jobs] : [...jobs, ...cleanup];
+  }
+
+  /** Returns the jobs that write packs. Packing and rewriting take turns. */
+  async #planPacksAndRewrites(
+    wantedIndex: number,
+    pause: Pause,
+  ): Promise<Job[]> {
+    const { storage, log } = this.#parts;
+    this.#clock.update();
     const compaction = await planCompaction({
       ...this.getCompactionState(pause),
-      damaged: this.#parts.storage.damaged,
-      limits: this.#parts.storage.limits,
-      nowMs: this.#parts.options.clock.wallMs(),
+      damaged: storage.damaged,
+      limits: storage.limits,
+      clock: this.#clock,
     });
     // Packing the active segment would free nothing, and be due again at once.
-    const sealedIndex = Math.min(
-      compaction.wantedIndex,
-      this.#parts.log.activeIndex - 1,
-    );
+    const sealedIndex = Math.min(compaction.wantedIndex, log.activeIndex - 1);
     const pack = this.#planPacking(Math.max(wantedIndex, sealedIndex));
-    if (pack !== undefined && this.#lastJob !== "pack") return pack;
-    // Compaction and the other rewrites also take turns.
-    const [compact, rewrite] = [this.#toJob(compaction), this.#planRewrite()];
-    const next = this.#lastRewrite === "compact"
-      ? rewrite ?? compact
-      : compact ?? rewrite;
+    const compact = this.#toJob(compaction);
+    const rewrite = await this.#planRewrite(pause);
     // A merge frees no disk space, so it must not delay a job that does.
-    const shouldDeferMerge = next?.reason === "merge" && pack !== undefined &&
-      this.#parts.storage.home !== LOCAL && this.#isSpaceShort;
-    if (shouldDeferMerge) return compact ?? pack;
-    return next ?? pack ?? cleanup;
+    const shouldDeferMerge = rewrite?.reason === "merge" &&
+      pack !== undefined && storage.home !== LOCAL && this.#isSpaceShort;
+    // Compaction and the other rewrites also take turns.
+    const rewrites = shouldDeferMerge
+      ? [compact]
+      : this.#lastRewrite === "compact"
+      ? [rewrite, compact]
+      : [compact, rewrite];
+    return (this.#lastJob === "pack"
+      ? [...rewrites, pack]
+      : [pack, ...rewrites])
+      .filter((job) => job !== undefined);
   }
 
   /**
@@ -235,17 +226,17 @@ export class Packer {
     return toIndex > index ? { reason: "pack", toIndex } : undefined;
   }
 
-  #planRewrite(): Job | undefined {
+  async #planRewrite(pause: Pause): Promise<Job | undefined> {
     const { storage, sections, reports, localPacks } = this.#parts;
-    const plan = planRewrite({
-      usages: localPacks.usages.filter(({ pack }) =>
-        !storage.damaged.has(pack.name)
-      ),
+    const plan = await planRewrite({
+      usages: await localPacks.measure(),
+      damaged: storage.damaged,
       home: storage.home,
       erasureIndex: sections.storage.erasure.index,
       isLowOnSpace: storage.home === LOCAL && reports.isLowOnSpace,
       jobBytes: this.#jobBytes,
       limits: storage.limits,
+      pause,
     });
     return plan && {
       reason: plan.reason,
@@ -268,13 +259,13 @@ export class Packer {
   /** Returns the job that carries out a plan, or undefined if no log is due. */
   #toJob({ tasks, level, erasureIndex }: CompactionPlan): Job | undefined {
     if (tasks.length === 0) return undefined;
-    const { sections: { logs }, options: { clock } } = this.#parts;
+    const { logs } = this.#parts.sections;
     const rewrite: Job["rewrite"] = async (context) => {
       const result = await compactLogs({
         tasks,
         erasureIndex,
         jobBytes: this.#jobBytes,
-        getTimeMs: () => clock.wallMs(),
+        clock: this.#clock,
       }, context);
       for (const { logId, lagMs, tombstoneAgeMs } of tasks) {
         await context.pause();
@@ -304,118 +295,5 @@ export class Packer {
       storage.home === LOCAL ? 0 : ARCHIVE_JOB_FRACTION_MIN * log.sizeBytes,
     );
     return Math.min(storage.limits.jobBytes, bytes);
-  }
-
-  async #execute(job: Job, pauseTask: Pause): Promise<void> {
-    const { storage, adopter, localPacks, leadership, sections } = this.#parts;
-    const { manifests, counters, options: { random, clock } } = this.#parts;
-    if (this.#names?.term !== leadership.term) {
-      this.#names = new NameSequence(leadership.term, random);
-    }
-    const names = this.#names;
-    const checkLeadership = (): void => {
-      if (this.mayRun && leadership.term === names.term) return;
-      throw notLeaderError(leadership.leaderId);
-    };
-    const pause: Pause = () => {
-      checkLeadership();
-      return pauseTask();
-    };
-    const { current } = manifests;
-    // A new leader that lacks the published manifest replaces it with its own.
-    const home = current.name === sections.storage.published.name
-      ? storage.home
-      : this.#homeOfReplacement;
-    await localPacks.removeUnlisted();
-    if (home !== LOCAL) await this.#parts.archive.confirmOwnership();
-    const manifest = await this.#build(job, { names, home, pause });
-    const bytes = await encodeManifest(manifest, pause);
-    await adopter.check(manifest, pause);
-    const reference = { name: manifest.name, index: manifest.index, home };
-    if (home !== LOCAL) {
-      await storage.getArchive().put(manifestKey(reference), bytes);
-      // A share may have been unmounted, or the prefix lost, during the job.
-      await this.#parts.archive.confirmOwnership();
-    }
-    checkLeadership();
-    const result = await this.#parts.featureGate.execute(
-      encodeStorageCommand({ kind: "publish", manifest: reference }),
-    );
-    if (!result.ok) throw rejectedError(result);
-    await adopter.commit({ manifest, bytes });
-    this.#previous = { name: current.name, replacedAtMs: clock.monotonicMs() };
-    counters.jobs.set(job.reason, (counters.jobs.get(job.reason) ?? 0) + 1);
-  }
-
-  /** The home of a manifest that replaces one which this node could not adopt. */
-  get #homeOfReplacement(): string {
-    const { sections, storage } = this.#parts;
-    return sections.storage.published.home === LOCAL ? LOCAL : storage.home;
-  }
-
-  /** Writes the packs of a job, and returns the manifest that lists them. */
-  async #build(
-    job: Job,
-    { names, home, pause }: {
-      readonly names: NameSequence;
-      readonly home: string;
-      readonly pause: Pause;
-    },
-  ): Promise<Manifest> {
-    const { storage, manifests, sections, pendingEntries, log } = this.#parts;
-    const { logs, storage: { published, resetIndex } } = sections;
-    const { current: manifest } = manifests;
-    const { level = 0 } = job;
-    const writtenAtIndex = pendingEntries.applied.index;
-    const writer = new PackWriter({
-      compression: storage.compression,
-      limits: storage.limits,
-      buffers: this.#buffers,
-      needsKeyTable: (logId) => {
-        const settings = logs.settings(logId);
-        return settings !== undefined && isCompacted(settings);
-      },
-      nextIdentity: () => ({ name: names.next(), home, level, writtenAtIndex }),
-      store: async (pack, bytes) => {
-        await storage.write(pack, bytes, pause);
-        this.#parts.counters.writtenBytes += bytes.length;
-      },
-      pause,
-    });
-    // Other nodes may have dropped the entries that the published manifest covers.
-    const index = logIndex(
-      Math.max(job.toIndex ?? 0, manifest.index, published.index, resetIndex),
-    );
-    const scan = new EntryScan({
-      log,
-      logs,
-      manifest,
-      fromIndex: manifests.findFirstUnpackedIndex(),
-      toIndex: index,
-      onDamage: "fail",
-      isRestored: sections.restored.backup !== "",
-      nowMs: this.#parts.options.clock.wallMs(),
-      pause,
-    });
-    if (index > manifest.index) {
-      const { sortBytes } = storage.limits;
-      const sorter = new RunSorter(writer, sortBytes, this.#buffers);
-      for await (const runs of scan) await sorter.add(runs);
-      await sorter.finish();
-    }
-    const reader = storage.createReader(pause);
-    const context = { manifest, starts: logs, reader, writer, pause };
-    const rewritten = await job.rewrite?.(context) ??
-      { removed: new Set<Extent>() };
-    const added = await writer.finish();
-    const { reliableTimeMs } = scan;
-    const change = {
-      name: names.next(),
-      index,
-      reliableTimeMs,
-      ...rewritten,
-      added,
-    };
-    return await applyManifestChange(manifest, change, context);
   }
 }

@@ -1,12 +1,15 @@
 /**
- * Copies packs and manifests between the nodes of a group, in chunks. The
+ * Copies packs, manifests and their parts between the nodes of a group, in chunks. The
  * messages are those of repair/messages.ts, and may be lost.
  */
 import { concatBytes, EMPTY_BYTES } from "../../bytes.ts";
 import { crc32 } from "../../crc32.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
+import type { ByteRange } from "../../object_store.ts";
+import type { PackSource } from "../../pack/block_cache.ts";
 import type { Pack } from "../../pack/manifest.ts";
 import { isPackName } from "../../pack/names.ts";
+import { damagedPackError } from "../../pack/pack_format.ts";
 import type { Pause } from "../../pack/run.ts";
 import type { NodeId } from "../../raft/configuration.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
@@ -41,6 +44,7 @@ export interface PeerFilesParts {
 }
 
 const DEAD = "has deleted all its records";
+const NOT_FOUND = "does not have it";
 
 /** Requests files from peers, and serves their requests. */
 export class PeerFiles {
@@ -56,7 +60,7 @@ export class PeerFiles {
     this.#requests = new ChunkRequests(parts.options);
   }
 
-  /** Fetches an encoded manifest. Rejects with `unavailable` if no peer has it. */
+  /** Fetches a manifest or a part. Rejects with `unavailable` if no peer has it. */
   fetchManifest(name: string): Promise<Uint8Array> {
     const length = this.#parts.storage.limits.chunkBytes;
     return this.#tryPeers({ type: "manifest", name }, async (peer) => {
@@ -85,6 +89,45 @@ export class PeerFiles {
           this.#streamPack(peer, pack, pause),
         ),
     );
+  }
+
+  /**
+   * Returns a source of packs for each other member. A read rejects with `corrupt`
+   * only if the peer responds that it lacks the bytes.
+   */
+  listPackSources(): PackSource[] {
+    const { configuration, id } = this.#parts.loop.raft.status;
+    return configuration.members.filter((member) => member.id !== id)
+      .map((member) => ({
+        read: (pack, range) =>
+          this.#readRange(member.id, pack, range).catch((cause) => {
+            if (!(cause instanceof PeerError)) throw cause;
+            const problem = `${member.name} ${cause.message}`;
+            if (cause.message === NOT_FOUND) {
+              throw damagedPackError(pack, problem);
+            }
+            throw new ProglogError(
+              "unavailable",
+              `Cannot check every copy of pack ${pack.name}: ${problem}`,
+            );
+          }),
+      }));
+  }
+
+  async #readRange(
+    peer: NodeId,
+    { name }: Pack,
+    range: ByteRange,
+  ): Promise<Uint8Array> {
+    const { chunkBytes } = this.#parts.storage.limits;
+    const end = range.position + range.length;
+    const chunks: Uint8Array[] = [];
+    await this.#probe(peer, name);
+    for (let { position } = range; position < end; position += chunkBytes) {
+      const length = Math.min(chunkBytes, end - position);
+      chunks.push(await this.#fetch(peer, { name, position, length }));
+    }
+    return concatBytes(chunks);
   }
 
   async *#streamPack(
@@ -170,7 +213,7 @@ export class PeerFiles {
     const response = await this.#requests.request(peer, chunk, shouldWait);
     if (response === undefined) throw new PeerError("does not respond");
     if (response.state === "found") return response.bytes;
-    throw new PeerError(response.state === "dead" ? DEAD : "does not have it");
+    throw new PeerError(response.state === "dead" ? DEAD : NOT_FOUND);
   }
 
   /** Handles a request or response from a peer. */
@@ -207,9 +250,10 @@ export class PeerFiles {
     const { manifests: { stored }, storage } = this.#parts;
     const { name, position, length } = chunk;
     if (!isPackName(name) || length > CHUNK_BYTES_MAX) return undefined;
-    if (name === stored.manifest.name) {
-      return stored.bytes.subarray(position, position + length);
-    }
+    const { bytes } = name === stored.manifest.name
+      ? stored
+      : stored.parts?.find((part) => part.name === name) ?? {};
+    if (bytes !== undefined) return bytes.subarray(position, position + length);
     try {
       return await storage.files.read(name, chunk);
     } catch (error) {

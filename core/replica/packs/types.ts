@@ -1,8 +1,10 @@
 /** The options and the status of a replica's packs. */
 import type { ProglogError } from "../../errors.ts";
+import type { LogId } from "../../ids.ts";
 import type { ArchiveAddress, ObjectStore } from "../../object_store.ts";
 import type { PackLimits } from "../../pack/limits.ts";
 import type { Compression } from "../../pack/pack_format.ts";
+import type { LostRange } from "../../pack/salvage.ts";
 
 /** The options for writing and reading packs. */
 export interface PackOptions {
@@ -35,8 +37,24 @@ export type JobReason =
   | "compact"
   /** Small packs are merged. */
   | "merge"
-  /** Only the manifest is written. */
+  /** Damaged packs are rewritten because an operator has accepted a loss. */
+  | "salvage"
+  /** Only the manifest is written, or one that cannot be adopted is replaced. */
   | "manifest";
+
+/** The options of `Replica.acceptLoss`. */
+export interface AcceptLossOptions {
+  /** Whether the lost records are only listed. */
+  readonly dryRun: boolean;
+  /** The only log whose loss is accepted. By default, that of all logs is. */
+  readonly logId?: LogId | undefined;
+}
+
+/** A range of records that no node can read. */
+export interface LostRecords extends LostRange {
+  /** The name of their log. */
+  readonly log: string;
+}
 
 /** The totals of a replica's work on packs since it was opened. */
 export interface PackCounters {
@@ -74,7 +92,7 @@ export interface PackStatus {
   readonly segmentBytes: number;
   /** The size of the segments that are due to be packed. */
   readonly backlogBytes: number;
-  /** The names of the packs that are missing or damaged. */
+  /** The names of the packs that are missing, damaged or unreadable. */
   readonly damagedPacks: readonly string[];
   /** The reason for the job that is running on this node, if any. */
   readonly runningJob: JobReason | undefined;

@@ -38,6 +38,8 @@ export class ArchiveWorld {
   /** The values that the default log has acknowledged, by offset. */
   readonly values: string[] = [];
   ids: string[] = [];
+  /** The sizes of packs on the nodes that are opened from now on. */
+  limits = PACK_OPTIONS.limits!;
   /** The fsync policy of the nodes that are opened from now on. */
   fsync: FsyncPolicy = { kind: "always" };
 
@@ -73,6 +75,7 @@ export class ArchiveWorld {
       packs: {
         ...PACK_OPTIONS,
         localBytes: 6_000,
+        limits: this.limits,
         openArchive: () => this.bucket.open(id),
         getClusterId: () => clusterId,
       },

@@ -14,7 +14,6 @@ import {
 import { planRewrite } from "../../../core/pack/planner.ts";
 import { rewritePacks } from "../../../core/pack/rewrite.ts";
 import { NO_PAUSE } from "../../../core/pack/run.ts";
-import { measureUsage } from "../../../core/pack/usage.ts";
 import { fc } from "../../support/property.ts";
 import { createRun, LIMITS, PackFixture } from "./support/pack_fixture.ts";
 
@@ -59,12 +58,14 @@ async function readAll(
 async function rewriteAll(fixture: PackFixture, erasureIndex: number) {
   const { starts } = fixture;
   for (let round = 0; round < 1_000; round++) {
-    const usages = await measureUsage(fixture.manifest, {
+    const usages = await fixture.usage.update(fixture.manifest, {
       starts,
       pause: NO_PAUSE,
     });
-    const plan = planRewrite({
+    const plan = await planRewrite({
       usages,
+      damaged: new Set(),
+      pause: NO_PAUSE,
       home: "",
       erasureIndex,
       isLowOnSpace: false,
@@ -248,7 +249,7 @@ Deno.test("many tiny logs share a pack, and merging bounds their extents", async
     await rewriteAll(fixture, 0);
   }
   // 21 jobs are 16 + 4 + 1.
-  assert.equal(fixture.manifest.logs.get(LOG)!.extents.length, 3);
+  assert.equal(fixture.manifest.logs.get(LOG)!.extents.size, 3);
 });
 
 const TIME_CASES = {

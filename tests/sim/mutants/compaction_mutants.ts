@@ -15,6 +15,7 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
     file: "core/replica/packs/packer.ts",
     find: "const result = await compactLogs({",
     replace: `const { log, sections } = this.#parts;
+      const { EntryScan } = await import("./entry_scan.ts");
       const unpacked = await Array.fromAsync(new EntryScan({
         ...context, log, logs: sections.logs, onDamage: "fail", nowMs: 0,
         fromIndex: context.manifest.index + 1,
@@ -39,8 +40,8 @@ export const COMPACTION_MUTANTS: readonly Mutant[] = [
   }),
   mutant("drop_tombstones_before_their_age", PACK_TEST, {
     file: "core/pack/compaction/compactor.ts",
-    find: "job.getTimeMs() - task.tombstoneAgeMs",
-    replace: "job.getTimeMs()",
+    find: "job.clock.getCutoffMs(task.tombstoneAgeMs)",
+    replace: "job.clock.getCutoffMs(0)",
   }),
   mutant("compact_records_within_the_lag", PACK_TEST, {
     file: "core/pack/compaction/compactor.ts",

@@ -3,6 +3,7 @@ import type { Edit, Mutant, SeedKiller, TestKiller } from "./mutant.ts";
 
 const ADOPTER = "core/replica/packs/adopter.ts";
 const PACKER = "core/replica/packs/packer.ts";
+const RUNNER = "core/replica/packs/job_runner.ts";
 const READER = "core/replica/reader.ts";
 
 const LOCAL: SeedKiller = {
@@ -18,8 +19,8 @@ const ADOPTION: TestKiller = {
 };
 
 const SKIP_LEADER_CHECK: Edit = {
-  file: PACKER,
-  find: "await adopter.check(manifest, pause);",
+  file: RUNNER,
+  find: "await adopter.check(encoded.manifest, pause);",
   replace: "",
 };
 const SKIP_FOLLOWER_CHECK: Edit = {
@@ -56,19 +57,19 @@ export const PACK_MUTANTS: readonly Mutant[] = [
   {
     name: "manifest_is_published_before_its_packs_are_stored",
     edits: [{
-      file: PACKER,
-      find: "await storage.write(pack, bytes, pause);",
-      replace: "storage.write(pack, bytes, pause).catch(() => {});",
+      file: RUNNER,
+      find: "else await this.#output.put(packKey(pack), bytes);",
+      replace: "else this.#output.put(packKey(pack), bytes).catch(() => {});",
     }, SKIP_LEADER_CHECK],
     killers: [ARCHIVE],
   },
   {
     name: "leader_builds_on_an_unpublished_manifest",
     edits: [{
-      file: PACKER,
-      find: "const reference = {",
-      replace:
-        "await adopter.commit({ manifest, bytes });\n    const reference = {",
+      file: RUNNER,
+      find: "await adopter.check(encoded.manifest, pause);",
+      replace: `await adopter.check(encoded.manifest, pause);
+    await adopter.commit(encoded);`,
     }],
     killers: [ARCHIVE],
   },
@@ -85,7 +86,7 @@ export const PACK_MUTANTS: readonly Mutant[] = [
     name: "manifest_is_adopted_before_its_packs_are_copied",
     edits: [{
       file: ADOPTER,
-      find: "      await this.#copyPacks(manifest, deadNames, pause);\n",
+      find: "      await this.#copyPacks(manifest, starts, pause);\n",
       replace: "      return await this.commit(next);\n",
     }],
     killers: [LOCAL],
@@ -121,7 +122,7 @@ export const PACK_MUTANTS: readonly Mutant[] = [
     name: "time_search_skips_packs",
     edits: [{
       file: READER,
-      find: "      this.#manifest.extentsIn(logId, range),\n",
+      find: "      this.#manifest.spansIn(logId, range),\n",
       replace: "      [],\n",
     }],
     killers: [LOCAL],
@@ -148,7 +149,7 @@ export const PACK_MUTANTS: readonly Mutant[] = [
   {
     name: "leader_omits_a_record_from_its_packs",
     edits: [{
-      file: PACKER,
+      file: RUNNER,
       find: "await sorter.add(runs);",
       replace: "await sorter.add(runs.slice(1));",
     }, SKIP_LEADER_CHECK],

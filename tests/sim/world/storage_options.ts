@@ -47,6 +47,8 @@ export interface StorageOptions {
 /** Generates the storage settings for a seed. `mode` replaces the drawn mode. */
 export function drawStorage(seed: number, mode?: StorageMode): StorageOptions {
   const random = new SeededRandom(seed ^ 0x9ac5);
+  // A second generator, so that adding a setting does not change the others.
+  const laterRandom = new SeededRandom(seed ^ 0x51e7);
   const drawnMode = random.pick(STORAGE_MODES);
   const hasArchive = (mode ?? drawnMode) === "archive";
   const blockBytes = random.pick([200, 600, 1_500]);
@@ -61,6 +63,7 @@ export function drawStorage(seed: number, mode?: StorageMode): StorageOptions {
       sortBytes: random.pick([1_000, 20_000]),
       jobBytes: random.pick([4_000, 100_000]),
       chunkBytes: random.pick([1_000, 8_000]),
+      partBytes: laterRandom.pick([40, 40, 150, 64_000]),
     },
     localBytes: random.pick([1_000, 4_000, 16_000, 1_000_000]),
     cacheBytes: random.pick([4_000, 64_000]),

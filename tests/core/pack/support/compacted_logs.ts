@@ -8,14 +8,12 @@ import { PackBlockCache } from "../../../../core/pack/block_cache.ts";
 import { compactLogs } from "../../../../core/pack/compaction/compactor.ts";
 import { checkCoverage } from "../../../../core/pack/coverage.ts";
 import { hashKey } from "../../../../core/pack/key_table.ts";
-import {
-  applyManifestChange,
-  Manifest,
-} from "../../../../core/pack/manifest.ts";
+import { Manifest } from "../../../../core/pack/manifest.ts";
 import {
   decodeManifest,
   encodeManifest,
 } from "../../../../core/pack/manifest_codec.ts";
+import { applyManifestChange } from "../../../../core/pack/manifest_editor.ts";
 import { NameSequence } from "../../../../core/pack/names.ts";
 import { PackReader } from "../../../../core/pack/pack_reader.ts";
 import { PackWriter } from "../../../../core/pack/pack_writer.ts";
@@ -38,6 +36,7 @@ export const LIMITS = {
   sortBytes: 256,
   jobBytes: 600,
   chunkBytes: 500,
+  partBytes: 200,
 };
 
 /** A codec that stores every block plain. */
@@ -107,6 +106,11 @@ export class CompactedLogs {
   readonly settings;
   readonly limits;
   readonly #names = new NameSequence(term(1), new SeededRandom(1));
+
+  readonly clock = {
+    getCutoffMs: (ageMs) => this.nowMs - ageMs,
+    getStampMs: () => this.nowMs,
+  };
 
   readonly logs = {
     startOffset: (id) => this.startOffsets.get(id) ?? 0,
@@ -242,8 +246,8 @@ export class CompactedLogs {
 
   /** The input of the planner. */
   get state(): CompactionInput {
-    const { manifest, logs, erasure, damaged, limits, nowMs } = this;
-    const state = { manifest, logs, erasure, damaged, limits, nowMs };
+    const { manifest, logs, erasure, damaged, limits, clock } = this;
+    const state = { manifest, logs, erasure, damaged, limits, clock };
     return { ...state, pause: NO_PAUSE } as unknown as CompactionInput;
   }
 
@@ -254,7 +258,7 @@ export class CompactedLogs {
     const options = {
       ...plan,
       jobBytes: this.limits.jobBytes,
-      getTimeMs: () => this.nowMs,
+      clock: this.clock,
     };
     this.manifest = await this.build((context) =>
       compactLogs(options, context)

@@ -4,16 +4,14 @@ import { type LogId, logIndex, term } from "../../../../core/ids.ts";
 import { encodeRecords } from "../../../../core/log/record.ts";
 import { PackBlockCache } from "../../../../core/pack/block_cache.ts";
 import type { PackLimits } from "../../../../core/pack/limits.ts";
-import {
-  applyManifestChange,
-  type Extent,
-  Manifest,
-} from "../../../../core/pack/manifest.ts";
+import { type Extent, Manifest } from "../../../../core/pack/manifest.ts";
+import { applyManifestChange } from "../../../../core/pack/manifest_editor.ts";
 import { NameSequence } from "../../../../core/pack/names.ts";
 import { PackReader } from "../../../../core/pack/pack_reader.ts";
 import { PackWriter } from "../../../../core/pack/pack_writer.ts";
 import { NO_PAUSE, type Run } from "../../../../core/pack/run.ts";
 import { RunSorter } from "../../../../core/pack/run_sorter.ts";
+import { UsageTracker } from "../../../../core/pack/usage_tracker.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
 import { SYNC_COMPRESSION } from "../../../support/sync_compression.ts";
 
@@ -24,6 +22,7 @@ export const LIMITS: PackLimits = {
   sortBytes: 4_000,
   jobBytes: 20_000,
   chunkBytes: 500,
+  partBytes: 200,
 };
 
 /** Returns a run of text values. */
@@ -57,6 +56,7 @@ export class PackFixture {
       this.startOffsets.has(id) ? this.startOffsets.get(id) : 0,
   };
   manifest = new Manifest();
+  readonly usage: UsageTracker;
   readCount = 0;
   nowMs = 0;
   readonly #names = new NameSequence(term(1), new SeededRandom(1));
@@ -64,6 +64,7 @@ export class PackFixture {
 
   constructor(limits = LIMITS) {
     this.#limits = limits;
+    this.usage = new UsageTracker(limits);
   }
 
   createReader(bytesMax = 100_000): PackReader {

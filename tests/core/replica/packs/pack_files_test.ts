@@ -12,8 +12,11 @@ Deno.test("remove() is durable if a concurrent call deleted the pack", async () 
   const files = new PackFiles({ disk, directory: "/data" });
   assert.equal(files.list().size, 1);
   // The first call deletes the file and then pauses forever.
-  files.remove(() => true, () => new Promise(() => {}));
-  await files.remove(() => true, () => Promise.resolve());
+  const names = files.list();
+  const paused = Promise.withResolvers<void>();
+  files.remove(names, () => new Promise(() => paused.resolve()));
+  await paused.promise;
+  await files.remove(names, () => Promise.resolve());
   disk.crash({ nextU32: () => 0 });
   assert.equal(files.list().size, 0);
 });

@@ -59,6 +59,7 @@ export const PACK_OPTIONS: PackOptions = {
     sortBytes: 16_000,
     jobBytes: 64_000,
     chunkBytes: 2_000,
+    partBytes: 64_000,
   },
 };
 

@@ -1,0 +1,133 @@
+/**
+ * Reads packs from the archive, and tells an outage from the failure of one object.
+ * The error of a read cannot: a store may deny or fail one object just as it would
+ * all. So after a failure, a probe asks for a key that does not exist. If the store
+ * responds, it is up, and only that pack is affected.
+ */
+import type { Clock } from "../../env.ts";
+import { isProglogError, ProglogError } from "../../errors.ts";
+import type { ByteRange, ObjectStore } from "../../object_store.ts";
+import type { Pack } from "../../pack/manifest.ts";
+import { packKey } from "../../pack/names.ts";
+import { damagedPackError } from "../../pack/pack_format.ts";
+
+/**
+ * The time after a failed probe during which `read` fails at once. Otherwise a scan
+ * of many logs would wait for a timeout for each of them.
+ */
+const FAIL_FAST_MS = 1_000;
+/** The name that a probe asks for. It is not a valid name of a pack. */
+const PROBE_NAME = "probe";
+
+/** The dependencies of `ArchiveReads`. */
+export interface ArchiveReadsParts {
+  readonly clock: Clock;
+  readonly storage: { readonly prefix: string; getArchive(): ObjectStore };
+}
+
+/** A replica's reads of archived packs. */
+export class ArchiveReads {
+  readonly #parts: ArchiveReadsParts;
+  /** The last error of an outage, until a request succeeds. */
+  #outage: { readonly error: ProglogError; readonly atMs: number } | undefined;
+  #probing: Promise<boolean> | undefined;
+
+  constructor(parts: ArchiveReadsParts) {
+    this.#parts = parts;
+  }
+
+  /**
+   * Reads a range of a pack. Rejects with `corrupt` if it is missing or short, and
+   * otherwise with `unavailable`; `isUnreadableError` tells the two causes apart.
+   */
+  async read(pack: Pack, range: ByteRange): Promise<Uint8Array> {
+    const outage = this.#outage;
+    const nowMs = this.#parts.clock.monotonicMs();
+    if (outage && nowMs - outage.atMs < FAIL_FAST_MS) throw outage.error;
+    // While an outage lasts, the read and the probe wait for the same timeout.
+    const probe = outage && this.#probe();
+    try {
+      return await this.readOnce(pack, range);
+    } catch (error) {
+      return await this.diagnose(error, { pack, range, probe });
+    }
+  }
+
+  /** Sends one request, even during an outage. Its error is not diagnosed. */
+  async readOnce(pack: Pack, range: ByteRange): Promise<Uint8Array> {
+    try {
+      const store = this.#parts.storage.getArchive();
+      const bytes = await store.get(packKey(pack), range);
+      this.#outage = undefined;
+      if (bytes.length === range.length) return bytes;
+      throw new ProglogError("corrupt", "its object is too short");
+    } catch (cause) {
+      if (!isProglogError(cause)) throw cause;
+      if (cause.code === "not_found" || cause.code === "corrupt") {
+        throw damagedPackError(pack, cause.message, cause);
+      }
+      // The reader's own permissions and arguments are not at fault.
+      throw new ProglogError("unavailable", cause.message, {
+        outcome: "not_done",
+        details: { kind: "archive" },
+        cause,
+      });
+    }
+  }
+
+  /**
+   * Handles the error of `readOnce`. If the archive is up, it repeats the read, and
+   * a second failure is blamed on the pack.
+   */
+  async diagnose(
+    error: unknown,
+    { pack, range, probe }: {
+      readonly pack: Pack;
+      readonly range: ByteRange;
+      readonly probe?: Promise<boolean> | undefined;
+    },
+  ): Promise<Uint8Array> {
+    if (!isArchiveError(error)) throw error;
+    if (!await (probe ?? this.#probe())) {
+      this.#outage = { error, atMs: this.#parts.clock.monotonicMs() };
+      throw error;
+    }
+    this.#outage = undefined;
+    return await this.readOnce(pack, range).catch((cause) => {
+      if (!isArchiveError(cause)) throw cause;
+      throw new ProglogError("unavailable", cause.message, {
+        outcome: "not_done",
+        details: { ...cause.details, pack: pack.name },
+        cause,
+      });
+    });
+  }
+
+  /** Resolves to whether the archive responds. Concurrent calls share a request. */
+  #probe(): Promise<boolean> {
+    return this.#probing ??= this.#sendProbe()
+      .finally(() => this.#probing = undefined);
+  }
+
+  async #sendProbe(): Promise<boolean> {
+    const { storage } = this.#parts;
+    try {
+      const key = packKey({ home: storage.prefix, name: PROBE_NAME });
+      await storage.getArchive().get(key, { position: 0, length: 1 });
+      return true;
+    } catch (error) {
+      if (!isProglogError(error)) throw error;
+      return error.code === "not_found";
+    }
+  }
+}
+
+/** Reports whether an error says that the archive is up, but fails to read a pack. */
+export function isUnreadableError(error: unknown): error is ProglogError {
+  return isArchiveError(error) && "pack" in error.details;
+}
+
+function isArchiveError(error: unknown): error is ProglogError {
+  return isProglogError(error, "unavailable") &&
+    error.details["kind"] === "archive";
+}

@@ -1,0 +1,327 @@
+/**
+ * Runs one job of the leader. A job writes new packs from old entries and old
+ * packs, and then a manifest. The leader checks the result like any other node,
+ * publishes the manifest with a command, and adopts it.
+ *
+ * Invariants:
+ * 1. Packs, parts and manifest are durable before the manifest is published.
+ * 2. A job publishes only in the term, and under the prefix, in which it began.
+ * 3. The output of a job is deleted only if its manifest cannot be published.
+ */
+import { writeManifest } from "../../archive/manifests.ts";
+import { isCompacted } from "../../cluster/compaction_settings.ts";
+import { FEATURES } from "../../cluster/feature_levels.ts";
+import { encodeStorageCommand } from "../../cluster/storage_state.ts";
+import { isProglogError, ProglogError } from "../../errors.ts";
+import { logIndex } from "../../ids.ts";
+import { BufferPool } from "../../pack/buffer_pool.ts";
+import type { Extent, Manifest } from "../../pack/manifest.ts";
+import {
+  type EncodedManifest,
+  encodeManifest,
+} from "../../pack/manifest_codec.ts";
+import {
+  applyManifestChange,
+  type ManifestChange,
+} from "../../pack/manifest_editor.ts";
+import { splitManifest } from "../../pack/manifest_splitter.ts";
+import {
+  type Home,
+  LOCAL,
+  NameSequence,
+  packKey,
+  partKey,
+} from "../../pack/names.ts";
+import { PackWriter } from "../../pack/pack_writer.ts";
+import type { RewriteContext } from "../../pack/rewrite.ts";
+import type { Pause } from "../../pack/run.ts";
+import { RunSorter } from "../../pack/run_sorter.ts";
+import { notLeaderError, rejectedError } from "../errors.ts";
+import type { FeatureGate } from "../feature_gate.ts";
+import type { ReplicaLoop } from "../loop/replica_loop.ts";
+import type { MissingRecords } from "../missing_records.ts";
+import type { Adopter, AdopterParts } from "./adopter.ts";
+import { EntryScan } from "./entry_scan.ts";
+import type { JobBackoff } from "./job_backoff.ts";
+import { JobOutput } from "./job_output.ts";
+import type { JobReason } from "./types.ts";
+
+/** The size from which a manifest is split, as a number of parts. */
+const WHOLE_MANIFEST_PARTS_MAX = 4;
+
+/** The dependencies of `JobRunner`. */
+export interface JobRunnerParts extends AdopterParts {
+  readonly loop: ReplicaLoop;
+  readonly missing: MissingRecords;
+  readonly featureGate: FeatureGate;
+  readonly adopter: Adopter;
+  readonly backoff: JobBackoff;
+  readonly archive: { confirmOwnership(prefix: string): Promise<void> };
+}
+
+/** The work of one job. */
+export interface Job {
+  readonly reason: JobReason;
+  /** The last entry to pack, if entries are to be packed. */
+  readonly toIndex?: number;
+  /** The level of the new packs. Defaults to 0. */
+  readonly level?: number;
+  /** Rewrites old packs, and resolves to what that changes in the manifest. */
+  readonly rewrite?: (
+    context: RewriteContext & { readonly names: NameSequence },
+  ) => Promise<Pick<ManifestChange, "removed" | "compactions">>;
+}
+
+/** The settings of one attempt at a job. */
+interface Attempt {
+  readonly names: NameSequence;
+  /** The home of the new packs and of the manifest. */
+  readonly home: Home;
+  /** The published manifest, unless this node could not adopt it. */
+  readonly base: EncodedManifest | undefined;
+  /** Pauses, and throws if the job can no longer be published. */
+  readonly pause: Pause;
+}
+
+/** Runs the jobs of a replica, one at a time. */
+export class JobRunner {
+  readonly #parts: JobRunnerParts;
+  readonly #buffers = new BufferPool();
+  readonly #output: JobOutput;
+  #names: NameSequence | undefined;
+  #runningJob: JobReason | undefined;
+  #lastError: ProglogError | undefined;
+
+  constructor(parts: JobRunnerParts) {
+    this.#parts = parts;
+    this.#output = new JobOutput(parts.storage);
+  }
+
+  /** The reason for the running job, if any. */
+  get runningJob(): JobReason | undefined {
+    return this.#runningJob;
+  }
+
+  /** Whether the last job has failed. */
+  get hasFailed(): boolean {
+    return this.#lastError !== undefined;
+  }
+
+  /** Whether this node is the leader, knows which records are live, and has them. */
+  get isAble(): boolean {
+    const { loop, sections, missing, storage } = this.#parts;
+    return loop.isCurrentLeader && !sections.isSuspended && !missing.mayExist &&
+      (sections.storage.archive === undefined || storage.prefix !== "");
+  }
+
+  /** Runs a job, and resolves when this node has adopted its manifest. */
+  async run(job: Job, pause: Pause): Promise<void> {
+    const { counters, backoff, storage } = this.#parts;
+    await this.#output.checkRoom(this.#lastError);
+    this.#runningJob = job.reason;
+    try {
+      await this.#execute(job, this.#createAttempt(pause));
+      this.#lastError = undefined;
+      backoff.recordSuccess(job.reason);
+      counters.jobs.set(job.reason, (counters.jobs.get(job.reason) ?? 0) + 1);
+    } catch (error) {
+      if (!isProglogError(error)) throw error;
+      this.#lastError = error;
+      // The next job avoids a pack that this one has found to be damaged.
+      const willRecur = error.code !== "not_leader" &&
+        !storage.damaged.has(`${error.details["pack"]}`);
+      if (this.#output.hasUploaded && willRecur) {
+        backoff.recordFailure(job.reason, error);
+      }
+      this.#output.abandon();
+      throw error;
+    } finally {
+      this.#runningJob = undefined;
+    }
+  }
+
+  /** Attempts to delete the output of failed jobs. No job may be running. */
+  async cleanUp(): Promise<void> {
+    await this.#output.deleteAbandoned();
+  }
+
+  #createAttempt(pauseTask: Pause): Attempt {
+    const { storage, leadership, sections, manifests, options } = this.#parts;
+    if (this.#names?.term !== leadership.term) {
+      this.#names = new NameSequence(leadership.term, options.random);
+    }
+    const names = this.#names;
+    const { published } = sections.storage;
+    const { stored } = manifests;
+    const base = stored.manifest.name === published.name ? stored : undefined;
+    // A replacement of a local manifest is local too, even if there is an archive.
+    const home = base === undefined && published.home === LOCAL
+      ? LOCAL
+      : storage.home;
+    const pause: Pause = () => {
+      if (!this.isAble || leadership.term !== names.term) {
+        throw notLeaderError(leadership.leaderId);
+      }
+      const isOutdated = sections.storage.published.name !== published.name ||
+        (home !== LOCAL && home !== storage.prefix);
+      if (!isOutdated) return pauseTask();
+      throw new ProglogError(
+        "conflict",
+        "Cannot finish the job: the cluster's manifest or prefix has changed",
+      );
+    };
+    return { names, home, base, pause };
+  }
+
+  async #execute(job: Job, attempt: Attempt): Promise<void> {
+    const { adopter, localPacks, archive } = this.#parts;
+    const { home, pause } = attempt;
+    await localPacks.removeUnlisted();
+    if (home !== LOCAL) await archive.confirmOwnership(home);
+    const encoded = await this.#encode(
+      await this.#build(job, attempt),
+      attempt,
+    );
+    await adopter.check(encoded.manifest, pause);
+    if (home !== LOCAL) {
+      await this.#upload(encoded, attempt);
+      // A share may have been unmounted, or the prefix lost, during the job.
+      await archive.confirmOwnership(home);
+    }
+    await this.#publish(encoded.manifest, attempt);
+    await adopter.commit(encoded);
+  }
+
+  /** Writes the packs of a job, and returns the manifest that lists them. */
+  async #build(job: Job, attempt: Attempt): Promise<Manifest> {
+    const { storage, manifests, sections, log } = this.#parts;
+    const { logs, storage: { published, resetIndex } } = sections;
+    const { names, pause } = attempt;
+    const { current: manifest } = manifests;
+    const writer = this.#createWriter(job, attempt);
+    // Other nodes may have dropped the entries that the published manifest covers.
+    const index = logIndex(
+      Math.max(job.toIndex ?? 0, manifest.index, published.index, resetIndex),
+    );
+    const scan = new EntryScan({
+      log,
+      logs,
+      manifest,
+      fromIndex: manifests.findFirstUnpackedIndex(),
+      toIndex: index,
+      onDamage: "fail",
+      isRestored: sections.restored.backup !== "",
+      nowMs: this.#parts.options.clock.wallMs(),
+      pause,
+    });
+    if (index > manifest.index) {
+      const { sortBytes } = storage.limits;
+      const sorter = new RunSorter(writer, sortBytes, this.#buffers);
+      for await (const runs of scan) await sorter.add(runs);
+      await sorter.finish();
+    }
+    const reader = storage.createReader(pause);
+    const context = { manifest, starts: logs, reader, writer, names, pause };
+    const { removed = new Set<Extent>(), compactions } =
+      await job.rewrite?.(context) ?? {};
+    const added = await writer.finish();
+    const { reliableTimeMs } = scan;
+    const header = { name: names.next(), index, reliableTimeMs };
+    const change = { ...header, removed, added, compactions };
+    return await applyManifestChange(manifest, change, context);
+  }
+
+  #createWriter({ level = 0 }: Job, attempt: Attempt): PackWriter {
+    const { storage, sections: { logs }, pendingEntries } = this.#parts;
+    const { names, home, pause } = attempt;
+    const writtenAtIndex = pendingEntries.applied.index;
+    return new PackWriter({
+      compression: storage.compression,
+      limits: storage.limits,
+      buffers: this.#buffers,
+      needsKeyTable: (logId) => {
+        const settings = logs.settings(logId);
+        return settings !== undefined && isCompacted(settings);
+      },
+      nextIdentity: () => ({ name: names.next(), home, level, writtenAtIndex }),
+      store: async (pack, bytes) => {
+        if (home === LOCAL) await storage.writeBytes(pack.name, bytes, pause);
+        else await this.#output.put(packKey(pack), bytes);
+        this.#parts.counters.writtenBytes += bytes.length;
+      },
+      pause,
+    });
+  }
+
+  async #encode(
+    manifest: Manifest,
+    { names, base, pause }: Attempt,
+  ): Promise<EncodedManifest> {
+    const { partBytes } = this.#parts.storage.limits;
+    return await this.#shouldSplit()
+      ? await splitManifest(manifest, { base, names, partBytes, pause })
+      : { manifest, bytes: await encodeManifest(manifest, pause) };
+  }
+
+  /**
+   * Resolves to whether the next manifest has parts. A small manifest needs none,
+   * so it does not raise the feature level and prevent a downgrade.
+   */
+  async #shouldSplit(): Promise<boolean> {
+    const { manifests: { stored }, storage, featureGate } = this.#parts;
+    if (stored.parts !== undefined) return true;
+    const bytesMax = WHOLE_MANIFEST_PARTS_MAX * storage.limits.partBytes;
+    try {
+      const isLarge = stored.bytes.length > bytesMax;
+      if (isLarge) await featureGate.require(FEATURES.manifestParts);
+      return isLarge;
+    } catch (error) {
+      // Version 1 is slower, and holds any manifest.
+      if (!isProglogError(error)) throw error;
+      return false;
+    }
+  }
+
+  /** Uploads a manifest, and those of its parts that the prefix lacks. */
+  async #upload(
+    encoded: EncodedManifest,
+    { home, base, pause }: Attempt,
+  ): Promise<void> {
+    const { storage, sections } = this.#parts;
+    const oldKeys = new Set(
+      base?.parts?.map(({ name }) => partKey({ home, name })),
+    );
+    const put = async (key: string, bytes: Uint8Array): Promise<void> => {
+      await pause();
+      // A restore point may need an old part, so a failed job must leave it.
+      if (oldKeys.has(key)) await storage.getArchive().put(key, bytes);
+      else await this.#output.put(key, bytes);
+    };
+    const hasOldParts = sections.storage.published.home === home;
+    await writeManifest(
+      { store: { put }, clusterId: home },
+      encoded,
+      (key) => hasOldParts && oldKeys.has(key),
+    );
+  }
+
+  async #publish(
+    { name, index }: Manifest,
+    { home, pause }: Attempt,
+  ): Promise<void> {
+    // The last check must be in the same turn of the event loop as the proposal.
+    for (let wait = pause(); wait !== undefined; wait = pause()) await wait;
+    const result = await this.#parts.featureGate.execute(
+      encodeStorageCommand({
+        kind: "publish",
+        manifest: { name, index, home },
+      }),
+    ).catch((error) => {
+      const isRejected = isProglogError(error) && error.outcome === "not_done";
+      if (!isRejected) this.#output.keep();
+      throw error;
+    });
+    if (!result.ok) throw rejectedError(result);
+    this.#output.keep();
+  }
+}

@@ -1,0 +1,114 @@
+/**
+ * Plans the replacement of an archived manifest that the leader cannot adopt, such
+ * as one whose new packs are lost. The leader still has the records, so it packs
+ * them again and builds on its own, older manifest.
+ *
+ * A sweep may be deleting the packs that only the older manifest lists, and the
+ * replacement must not depend on those. There are two safe cases:
+ *
+ * 1. The published manifest can be read. The replacement keeps only the packs that
+ *    it lists too, and copies the others.
+ * 2. A majority of the voters has no later manifest than the leader, and the
+ *    leader's packs exist. A sweep waits for a majority, so none has started.
+ */
+import { isProglogError, ProglogError } from "../../errors.ts";
+import { isSamePack, type Manifest, type Pack } from "../../pack/manifest.ts";
+import { isArchived } from "../../pack/names.ts";
+import { rewritePacks } from "../../pack/rewrite.ts";
+import { type Pause, pausePeriodically } from "../../pack/run.ts";
+import { voterIds } from "../../raft/configuration.ts";
+import { majority } from "../../raft/quorum.ts";
+import { isUnreadableError } from "./archive_reads.ts";
+import type { Job, JobRunnerParts } from "./job_runner.ts";
+import { findMissingObjects } from "./pack_listing.ts";
+
+/** The dependencies of `planReplacement`. */
+export type ReplacementParts = Pick<
+  JobRunnerParts,
+  | "options"
+  | "loop"
+  | "sections"
+  | "manifests"
+  | "newestManifest"
+  | "storage"
+  | "localPacks"
+  | "reports"
+>;
+
+/**
+ * Reports whether an adoption has failed because of the manifest or its packs,
+ * rather than because of an outage or of this node's disk.
+ */
+export function isManifestDefect(error: unknown): error is ProglogError {
+  return isProglogError(error, "corrupt") ||
+    isProglogError(error, "not_found") || isUnreadableError(error);
+}
+
+/**
+ * Returns the job that replaces the published manifest, whose adoption has failed
+ * with `cause`. Rejects with an error that names the way out if that is not safe.
+ */
+export async function planReplacement(
+  parts: ReplacementParts,
+  { cause, pause }: { readonly cause: ProglogError; readonly pause: Pause },
+): Promise<Job> {
+  const { manifests: { current }, newestManifest: { fetched } } = parts;
+  if (fetched?.manifest.name === parts.sections.storage.published.name) {
+    const packs = await listDroppedPacks(current, fetched.manifest, pause);
+    return {
+      reason: "manifest",
+      rewrite: async (context) => ({
+        removed: await rewritePacks(packs, context),
+      }),
+    };
+  }
+  if (!isNewestOnMajority(parts)) {
+    throw notReplaceableError(cause, "most voters may have a later one");
+  }
+  const usages = await parts.localPacks.measure();
+  const [missing] = await findMissingObjects(usages, { ...parts, pause });
+  if (missing === undefined) return { reason: "manifest" };
+  throw notReplaceableError(cause, `its own pack ${missing.name} is missing`);
+}
+
+/** Returns the archived packs of a manifest that a later one does not list. */
+async function listDroppedPacks(
+  { tables: own }: Manifest,
+  { tables: published }: Manifest,
+  pause: Pause,
+): Promise<Set<Pack>> {
+  const step = pausePeriodically(pause);
+  const packs = new Set<Pack>();
+  for (const { before, after } of own.packs.diff(published.packs)) {
+    await step();
+    if (before === undefined || !isArchived(before)) continue;
+    if (after === undefined || !isSamePack(before, after)) packs.add(before);
+  }
+  return packs;
+}
+
+/** Reports whether a majority of the voters has no later manifest than this node. */
+function isNewestOnMajority(
+  { options, loop, manifests: { current }, reports }: ReplacementParts,
+): boolean {
+  // A follower that lacks records may have lost a later manifest.
+  const ids = new Set(
+    reports.followers().filter(([, { packs, hasMissingRecords }]) =>
+      (packs?.manifestName ?? "") <= current.name && !hasMissingRecords
+    ).map(([id]) => id),
+  ).add(options.nodeId);
+  const voters = voterIds(loop.raft.configuration);
+  return voters.filter((id) => ids.has(id)).length >= majority(voters.length);
+}
+
+/** Returns the error of a leader that can neither adopt nor replace a manifest. */
+function notReplaceableError(
+  cause: ProglogError,
+  reason: string,
+): ProglogError {
+  return new ProglogError(
+    cause.code,
+    `${cause.message}. This leader cannot replace the manifest: ${reason}; run "proglog transfer-leader" to let another node try`,
+    { details: cause.details, cause },
+  );
+}

@@ -1,0 +1,119 @@
+/** Tests that no jump of the clock makes compaction delete a record early. */
+import assert from "node:assert/strict";
+import { COMPACTION_LABELS } from "../../../../core/cluster/compaction_settings.ts";
+import { whenWarm } from "../../../../core/cold_read.ts";
+import { offset } from "../../../../core/ids.ts";
+import { DAY_MS } from "../../../../core/time.ts";
+import { CLUSTER } from "../../archive/archive_world.ts";
+import { encodePairs } from "../../pack/support/compacted_logs.ts";
+import { createLog } from "../support/replica_world.ts";
+import { createCluster, packAll, requestErasure } from "./pack_world.ts";
+
+const AGE_MS = 100_000;
+
+/** Returns a sole node with a compacted log, and a clock that a test can move. */
+async function createNode(label: string) {
+  const cluster = await createCluster(["a"]);
+  const { time, world } = cluster;
+  const clock = {
+    aheadMs: 0,
+    wallMs: () => time.wallMs() + clock.aheadMs,
+    monotonicMs: () => time.monotonicMs(),
+  };
+  const restart = async () => {
+    await world.stop("a");
+    return await cluster.open("a", CLUSTER, { clock });
+  };
+  const labels = new Map([[COMPACTION_LABELS.mode, "on"], [
+    label,
+    `${AGE_MS}`,
+  ]]);
+  const id = await time.settled(createLog(await restart(), "log", { labels }));
+  const getLog = () => world.node("a").replica.log(id);
+  const append = (...pairs) =>
+    time.settled(
+      getLog().propose({ records: encodePairs(pairs), count: pairs.length }),
+    );
+  const hasRecord = async (at: number) => {
+    const request = {
+      offset: offset(at),
+      endOffset: offset(at + 1),
+      bytesMax: 1,
+      headroomBytes: 0,
+    };
+    return (await time.settled(whenWarm(() => getLog().read(request))))
+      ?.count === 1;
+  };
+  /** Checks that a record stays for most of the age, and is gone soon after it. */
+  const checkLifetime = async (at: number) => {
+    await time.run(0.7 * AGE_MS);
+    assert.ok(await hasRecord(at), "The record was deleted early");
+    await time.run(0.6 * AGE_MS);
+    assert.ok(!await hasRecord(at), "The record was not deleted");
+  };
+  return { cluster, clock, restart, append, hasRecord, checkLifetime };
+}
+
+Deno.test("a tombstone outlasts a jump ahead", async () => {
+  const { cluster, clock, append, checkLifetime } = await createNode(
+    COMPACTION_LABELS.tombstoneAgeMs,
+  );
+  await using _ = cluster;
+  await append(["a", null], ["b", "1"]);
+  await packAll(cluster);
+  clock.aheadMs = 2 * DAY_MS;
+  await cluster.time.run(10_000);
+  clock.aheadMs = 0;
+  await checkLifetime(0);
+});
+
+Deno.test("the lag protects a superseded record during a jump ahead", async () => {
+  const { cluster, clock, append, checkLifetime } = await createNode(
+    COMPACTION_LABELS.lagMs,
+  );
+  await using _ = cluster;
+  await append(["a", "1"], ["a", "2"]);
+  await packAll(cluster);
+  clock.aheadMs = 2 * DAY_MS;
+  await cluster.time.run(10_000);
+  clock.aheadMs = 0;
+  await checkLifetime(0);
+});
+
+for (const when of ["while it runs", "before it starts"]) {
+  Deno.test(`a tombstone does not age if the leader's clock falls behind ${when}`, async () => {
+    const { cluster, clock, restart, append, hasRecord } = await createNode(
+      COMPACTION_LABELS.tombstoneAgeMs,
+    );
+    await using _ = cluster;
+    await append(["a", null], ["b", "1"]);
+    if (when === "while it runs") await cluster.time.run(2 * AGE_MS);
+    clock.aheadMs = -2 * DAY_MS;
+    if (when === "before it starts") await restart();
+    await packAll(cluster);
+    // The next leader has no reason to doubt its clock.
+    clock.aheadMs = 0;
+    await append(["b", "2"]);
+    await restart();
+    await cluster.time.run(0.7 * AGE_MS);
+    assert.ok(await hasRecord(0));
+    await cluster.time.run(0.6 * AGE_MS);
+    assert.ok(!await hasRecord(0));
+  });
+}
+
+Deno.test("a tombstone that was compacted during a jump ahead expires with the next one", async () => {
+  const { cluster, clock, restart, append, hasRecord, checkLifetime } =
+    await createNode(COMPACTION_LABELS.tombstoneAgeMs);
+  await using _ = cluster;
+  await append(["a", null], ["b", "1"]);
+  clock.aheadMs = 3_650 * DAY_MS;
+  await requestErasure(cluster);
+  await cluster.time.run(5_000);
+  clock.aheadMs = 0;
+  await restart();
+  await append(["c", null], ["d", "1"]);
+  await packAll(cluster);
+  await checkLifetime(2);
+  assert.ok(!await hasRecord(0));
+});

@@ -33,6 +33,10 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "Check the archive with `proglog storage`; appends and recent records do not depend on it",
   archive_probe:
     "Nothing was changed. Check the address, and the credentials or the mount on these nodes",
+  key_lost: "`proglog consume` still prints the older records",
+  records_lost:
+    "Read on from that offset with --offset, or move a cursor there with `proglog cursors reset`",
+  backup_lost: "`proglog copy` can save the records before the lost ones",
   restore_cluster: "Select one with --cluster ID; the newest is listed last",
   restore_directory: "Use an empty directory",
   restore_incomplete: "Run the same `proglog restore` command again",

@@ -52,7 +52,11 @@ import {
 import { Progress } from "../../terminal/progress.ts";
 import { formatTable } from "../../text/table.ts";
 import { formatLocalSeconds } from "../../text/times.ts";
-import { formatRecordCount, parseSizeBytes } from "../../text/units.ts";
+import {
+  formatRecordCount,
+  type Parsed,
+  parseSizeBytes,
+} from "../../text/units.ts";
 
 /** Creates the `proglog backup` command. */
 export function backupCommand(): AnyCommand {
@@ -96,12 +100,26 @@ function declareTakeCommand() {
       )),
     )
     .addOption(
+      commandLineOnly(listOption(
+        "--start <log=offset>",
+        "leave out the records of a log before an offset, such as lost ones",
+        parseStart,
+      )),
+    )
+    .addOption(
       valueOption(
         "--rate <size>",
         "maximum bytes of records per second (default: no limit)",
         parseSizeBytes,
       ),
     );
+}
+
+function parseStart(text: string): Parsed<readonly [string, number]> {
+  const [, name, offset] = /^(.+)=(\d{1,15})$/.exec(text) ?? [];
+  return name === undefined
+    ? { ok: false, message: "expected LOG=OFFSET, such as orders=1000" }
+    : { ok: true, value: [name, Number(offset)] };
 }
 
 /** The file name that stands for stdin or stdout. */
@@ -113,7 +131,7 @@ async function runBackup(
   cmd: TakeCommand,
 ): Promise<void> {
   const options = readClientOptions(cmd);
-  const { log: patterns = ["*"], rate = Infinity, force } = cmd.opts();
+  const { log: patterns = ["*"], start, rate = Infinity, force } = cmd.opts();
   if (path === STDIO_PATH && isTerminal("stdout")) {
     cmd.error(
       "cannot write a backup to a terminal: redirect it to a file or a pipe",
@@ -131,6 +149,7 @@ async function runBackup(
       const backupOptions: BackupOptions = {
         client,
         patterns,
+        startOffsets: new Map(start),
         throttle: new Throttle(throttleOptions),
         nowMs: clock.wallMs(),
         onBegin: (count) => progress = new Progress("records", count),

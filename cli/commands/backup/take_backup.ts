@@ -19,6 +19,7 @@ import { concatBytes } from "../../../core/bytes.ts";
 import type { Disk } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
+import { findLostRange } from "../../../core/pack/lost_records.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import type { ClusterState } from "../../../net/client/backups.ts";
 import { VERSION } from "../../../net/version.ts";
@@ -33,6 +34,8 @@ export interface BackupOptions {
   readonly client: ProglogClient;
   /** Selects logs by name; `*` matches any text. Each pattern must match a log. */
   readonly patterns: readonly string[];
+  /** The first offset to back up, by log name. By default, a log is complete. */
+  readonly startOffsets?: ReadonlyMap<string, number>;
   readonly throttle: Throttle;
   readonly nowMs: number;
   /**
@@ -117,7 +120,8 @@ export async function writeBackup(
   const { client, nowMs: createdMs } = options;
   const state = await client.backups.readState(SUPPORTED_LEVEL);
   const { clusterId, index } = state;
-  const { sections, logs } = selectState(state, options.patterns);
+  const { sections, logs: selected } = selectState(state, options.patterns);
+  const logs = applyStartOffsets(selected, options.startOffsets ?? new Map());
   const backupId = `${clusterId}-${index}-${createdMs}`;
   const head = { backupId, clusterId, index, createdMs, version: VERSION };
   await writer.writeBlock("head", encodeHead(head));
@@ -129,7 +133,7 @@ export async function writeBackup(
     );
   }
   const { expiredCount, ...counts } = await writeRecords(options, writer, logs)
-    .catch(explainEnabledCompaction);
+    .catch(explainLostRecords).catch(explainEnabledCompaction);
   const totals = { logCount: logs.length, ...counts };
   await writer.writeBlock("end", encodeEnd(totals));
   return {
@@ -190,6 +194,27 @@ function selectLogs(
   return logs.filter((log) => selected.has(log));
 }
 
+/** Returns the logs without the records before the given offsets. */
+function applyStartOffsets(
+  logs: readonly LogState[],
+  startOffsets: ReadonlyMap<string, number>,
+): LogState[] {
+  for (const [name, offset] of startOffsets) {
+    const log = logs.find((log) => log.name === name);
+    if (log !== undefined && offset <= log.nextOffset) continue;
+    throw new ProglogError(
+      "invalid_argument",
+      `Cannot start the backup of log "${name}" at offset ${offset}: ${
+        log ? `the log ends at ${log.nextOffset}` : "the backup has no such log"
+      }`,
+    );
+  }
+  return logs.map((log) => ({
+    ...log,
+    startOffset: Math.max(log.startOffset, startOffsets.get(log.name) ?? 0),
+  }));
+}
+
 async function writeRecords(
   { client, throttle, onBegin, onRecords }: BackupOptions,
   writer: BackupWriter,
@@ -220,6 +245,20 @@ async function writeRecords(
   }
   await writer.flush();
   return { recordCount, recordBytes, expiredCount };
+}
+
+/** Rethrows an error of `writeRecords`, and names the way past lost records. */
+function explainLostRecords(error: unknown): never {
+  const range = findLostRange(error);
+  if (range === undefined || !isProglogError(error)) throw error;
+  const { log } = error.details;
+  throw new ProglogError(
+    "corrupt",
+    `Cannot complete the backup: offsets ${range.fromOffset} to ${
+      range.endOffset - 1
+    } of log "${log}" are lost; add --start ${log}=${range.endOffset} to leave out the records up to there`,
+    { details: { kind: "backup_lost" }, cause: error },
+  );
 }
 
 /**

@@ -21,6 +21,7 @@ import type { LogId } from "../../../core/ids.ts";
 import { decodeLetterHead } from "../../../core/log/dead_letter.ts";
 import { decodeRecord } from "../../../core/log/record_walk.ts";
 import { DEFAULT_LOG } from "../../../core/names.ts";
+import { readUnlessLost } from "../../../core/pack/lost_records.ts";
 import { executeCommand, readSingleRecord } from "../replica.ts";
 import type { Caller } from "../types.ts";
 import type { Group } from "../group.ts";
@@ -152,9 +153,10 @@ export function startsWithDeadLetter(
   { name }: LogState,
 ): boolean | Cold {
   const log = group.log(name);
-  const batch = log && readSingleRecord(log, log.lowestOffset);
+  const batch = log &&
+    readUnlessLost(() => readSingleRecord(log, log.lowestOffset));
   if (isCold(batch)) return batch;
-  if (batch === undefined) return false;
+  if (batch === undefined || "endOffset" in batch) return false;
   const record = decodeRecord(batch.buffer, batch.recordsStart);
   return decodeLetterHead(record) !== undefined;
 }

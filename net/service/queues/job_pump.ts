@@ -18,6 +18,8 @@ import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { offset as toOffset } from "../../../core/ids.ts";
 import { QUEUE_WAITING_JOBS_MAX } from "../../../core/limits.ts";
+import { findLostRange } from "../../../core/pack/lost_records.ts";
+import type { OffsetRange } from "../../../core/pack/run.ts";
 import { sleep } from "../../../core/time.ts";
 import { waitForRead } from "../cold_reads.ts";
 import { readSingleRecord, type ServedLog } from "../replica.ts";
@@ -75,10 +77,15 @@ export class JobPump {
   #reportedDeletedOffset = 0;
   /** The lowest offset of the log in the previous turn. */
   #lastLowestOffset = 0;
+  /** The lost jobs for which no outcome has been written yet. */
+  readonly #lostRanges: OffsetRange[] = [];
 
   constructor(options: JobPumpOptions) {
     this.#options = options;
-    this.#scanner = new JobScanner(options);
+    this.#scanner = new JobScanner({
+      ...options,
+      onLost: (range) => this.#lostRanges.push(range),
+    });
     this.#takeoverEndOffset = options.state.workers.size > 0
       ? options.log.nextOffset
       : 0;
@@ -166,6 +173,7 @@ export class JobPump {
       this.#hasUnreadableRecord = result === "unreadable";
       if (this.#hasUnreadableRecord) break;
     }
+    if (waitMs === 0) this.#reportLost();
     hasMoreWork ||= this.#needsScan && !this.#hasUnreadableRecord &&
       this.#coldRead === undefined;
     this.#scheduleNextTurn(hasMoreWork ? 0 : waitMs || SLEEP_MAX_MS);
@@ -208,6 +216,10 @@ export class JobPump {
         this.#postpone(next);
         continue;
       }
+      if (batch === "lost") {
+        this.#dropLost(next);
+        continue;
+      }
       const { worker } = next;
       const job = this.#toAssignedJob(next, batch);
       bytes += job.record.length;
@@ -246,11 +258,12 @@ export class JobPump {
    * Reads a job's record. Returns undefined if it is damaged or missing here.
    * While the archive fails, the read stays cold, which keeps the jobs in order.
    */
-  #read(offset: number): RecordBatch | undefined | Cold {
+  #read(offset: number): RecordBatch | "lost" | undefined | Cold {
     try {
       return readSingleRecord(this.#options.log, offset);
     } catch (error) {
       if (!isUnreadable(error)) throw error;
+      if (findLostRange(error) !== undefined) return "lost";
       const { scheduler, signal } = this.#options;
       return isArchiveFailure(error)
         ? { cold: sleep(scheduler, READ_RETRY_MS, signal) }
@@ -280,6 +293,25 @@ export class JobPump {
       attempts,
       dueMs: clock.wallMs() + READ_RETRY_MS,
     });
+  }
+
+  /** Drops a job whose loss was accepted after it had been scanned. */
+  #dropLost({ offset }: JobStatus): void {
+    this.#options.dispatcher.finish(offset);
+    this.#lostRanges.push({ fromOffset: offset, endOffset: offset + 1 });
+  }
+
+  /** Commits that the lost jobs will never run. They count as deleted. */
+  #reportLost(): void {
+    const { leases, writer } = this.#options;
+    if (this.#lostRanges.length === 0 || !leases.hasHadWorker) return;
+    writer.write(
+      this.#lostRanges.splice(0).map(({ fromOffset: offset, endOffset }) => ({
+        kind: "deleted",
+        offset,
+        count: endOffset - offset,
+      })),
+    );
   }
 
   /**

@@ -10,6 +10,8 @@ import { isProglogError } from "../../../core/errors.ts";
 import { offset as toOffset } from "../../../core/ids.ts";
 import { parseNotBefore } from "../../../core/log/job_headers.ts";
 import { RecordCursor } from "../../../core/log/record_walk.ts";
+import { findLostRange } from "../../../core/pack/lost_records.ts";
+import type { OffsetRange } from "../../../core/pack/run.ts";
 import type { RecordBatch } from "../types.ts";
 import type { ServedLog } from "../replica.ts";
 
@@ -35,6 +37,8 @@ export interface JobScannerOptions {
   readonly log: ServedLog;
   readonly state: QueueState;
   readonly dispatcher: JobDispatcher;
+  /** Called for jobs that the scan skips because their loss has been accepted. */
+  readonly onLost: (range: OffsetRange) => void;
 }
 
 /** Tracks how far the log of one queue has been read. */
@@ -66,7 +70,12 @@ export class JobScanner {
     const batch = this.#read(this.nextOffset);
     if (isCold(batch)) return batch;
     if (batch === undefined) return "unreadable";
-    const { state, dispatcher } = this.#options;
+    const { state, dispatcher, onLost } = this.#options;
+    if ("endOffset" in batch) {
+      this.#nextOffset = batch.endOffset;
+      onLost(batch);
+      return "read";
+    }
     const { buffer, recordsStart } = batch;
     const cursor = new RecordCursor(buffer, {
       from: recordsStart,
@@ -84,7 +93,8 @@ export class JobScanner {
     return "read";
   }
 
-  #read(from: number): RecordBatch | undefined | Cold {
+  /** Returns the next records, the range if they are lost, or undefined if they are unreadable. */
+  #read(from: number): RecordBatch | OffsetRange | undefined | Cold {
     const { log } = this.#options;
     try {
       return log.read({
@@ -97,7 +107,7 @@ export class JobScanner {
       });
     } catch (error) {
       if (!isUnreadable(error)) throw error;
-      return undefined;
+      return findLostRange(error);
     }
   }
 }

@@ -9,6 +9,7 @@ import {
   decodeRecord,
   RecordCursor,
 } from "../../../core/log/record_walk.ts";
+import { readUnlessLost } from "../../../core/pack/lost_records.ts";
 import type { TimeSlicer } from "../../../core/time_slicer.ts";
 import { type ReadContext, waitForRead } from "../cold_reads.ts";
 import { readSingleRecord, type ServedLog } from "../replica.ts";
@@ -37,13 +38,14 @@ export interface ScanRange {
   readonly skip?: OffsetRuns | undefined;
 }
 
-/** Returns one record, undefined if the log does not have it, or `Cold`. */
+/** Returns one record, undefined if it is lost or not in the log, or `Cold`. */
 export function readRecord(
   log: ServedLog,
   offset: number,
 ): ScannedRecord | undefined | Cold {
-  const batch = readSingleRecord(log, offset);
+  const batch = readUnlessLost(() => readSingleRecord(log, offset));
   if (batch === undefined || isCold(batch)) return batch;
+  if ("endOffset" in batch) return undefined;
   const { buffer, recordsStart, appendTimeMs } = batch;
   const record = decodeRecord(buffer, recordsStart);
   const sizeBytes = buffer.length - recordsStart;
@@ -52,7 +54,8 @@ export function readRecord(
 
 /**
  * Yields the records of a range in order, and pauses between reads. Records
- * that are deleted during the scan are skipped. Throws like `ServedLog.read`.
+ * that are lost, or deleted during the scan, are skipped. Throws like
+ * `ServedLog.read`.
  */
 export async function* scanRecords(
   log: ServedLog,
@@ -63,19 +66,25 @@ export async function* scanRecords(
     offset = Math.max(offset, log.lowestOffset);
     offset = skip?.nextOpenOffset(offset) ?? offset;
     if (offset >= end) return;
-    const batch = log.read({
-      offset: toOffset(offset),
-      endOffset: toOffset(end),
-      bytesMax: READ_BYTES,
-      headroomBytes: 0,
-      appendTimes: "all",
-    });
+    const batch = readUnlessLost(() =>
+      log.read({
+        offset: toOffset(offset),
+        endOffset: toOffset(end),
+        bytesMax: READ_BYTES,
+        headroomBytes: 0,
+        appendTimes: "all",
+      })
+    );
     if (isCold(batch)) {
       await waitForRead(batch, signal, deadlineMs);
       recheck?.();
       continue;
     }
     if (batch === undefined) return;
+    if ("endOffset" in batch) {
+      offset = batch.endOffset;
+      continue;
+    }
     const { buffer, recordsStart } = batch;
     const range = { from: recordsStart, end: buffer.length };
     const cursor = new RecordCursor(buffer, range);

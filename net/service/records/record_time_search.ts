@@ -6,6 +6,7 @@
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, type LogId, offset } from "../../../core/ids.ts";
+import { readUnlessLost } from "../../../core/pack/lost_records.ts";
 import { offsetAfter, recordOffset } from "../../../core/log/batch_offsets.ts";
 import { NO_TIMESTAMP_FLAG } from "../../../core/log/record.ts";
 import { RecordCursor } from "../../../core/log/record_walk.ts";
@@ -207,15 +208,21 @@ class RecordTimeSearch {
     if (from >= range.endOffset) {
       return { range: emptyRange(range), match: undefined };
     }
-    const batch = this.#log.read({
-      offset: offset(from),
-      endOffset: offset(range.endOffset),
-      bytesMax: READ_BYTES,
-      headroomBytes: 0,
-      appendTimes: "all",
-      gaps: "span",
-    });
+    const batch = readUnlessLost(() =>
+      this.#log.read({
+        offset: offset(from),
+        endOffset: offset(range.endOffset),
+        bytesMax: READ_BYTES,
+        headroomBytes: 0,
+        appendTimes: "all",
+        gaps: "span",
+      })
+    );
     if (isCold(batch)) return batch;
+    if (batch !== undefined && "endOffset" in batch) {
+      const endOffset = Math.min(batch.endOffset, range.endOffset);
+      return { range: emptyRange({ ...range, endOffset }), match: undefined };
+    }
     if (batch !== undefined) return scanRecords(batch, { from, timeMs });
     throw new ProglogError(
       "unavailable",

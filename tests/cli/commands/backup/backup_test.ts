@@ -43,6 +43,23 @@ Deno.test("the backup and restore commands", async (t) => {
     assert.deepEqual(await cluster.values("y"), ["a1", "a2"]);
   });
 
+  await t.step("--start leaves out the first records of one log", async () => {
+    await cluster.run(["backup", path("rest"), "--start", "a=1"]);
+    await cluster.run(["restore", path("rest"), "--log", "a=rest,b=all"]);
+    assert.deepEqual(await cluster.values("rest"), ["a2"]);
+    assert.deepEqual(await cluster.values("all"), ["b1"]);
+    for (
+      const [start, message] of [
+        ["a=3", /the log ends at 2/],
+        ["typo=0", /the backup has no such log/],
+        ["a", /expected LOG=OFFSET/],
+      ] as const
+    ) {
+      const args = ["backup", path("none"), "--start", start];
+      assert.match((await cluster.run(args)).err, message);
+    }
+  });
+
   await t.step("two logs cannot be restored under one name", async () => {
     const { err } = await cluster.run(["restore", file, "--log", "a=z,b=z"]);
     assert.match(err, /two logs under the same name "z"/);

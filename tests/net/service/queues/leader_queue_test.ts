@@ -6,6 +6,7 @@ import { ProglogError } from "../../../../core/errors.ts";
 import { DEFAULT_LOG_ID, offset as offsetOf } from "../../../../core/ids.ts";
 import { QUEUE_WAITING_JOBS_MAX } from "../../../../core/limits.ts";
 import { encodeRecords } from "../../../../core/log/record.ts";
+import { lostRecordsError } from "../../../../core/pack/lost_records.ts";
 import { toGroupReplica } from "../../../../net/agent/group_part.ts";
 import { LeaderQueues } from "../../../../net/service/queues/leader_queues.ts";
 import { computeQueueStats } from "../../../../net/service/queues/queue_stats.ts";
@@ -504,4 +505,32 @@ testQueue(
     assert.deepEqual(formatJobs(worker), ["0/1", "1/1"]);
   },
   { isByKey: true },
+);
+
+testQueue(
+  "lost jobs are counted as deleted, whether or not they were scanned before",
+  async (fixture) => {
+    await fixture.add(3);
+    const worker = await fixture.join("w");
+    await fixture.add(7);
+    const read = fixture.log.read.bind(fixture.log);
+    const lost = [{ fromOffset: 1, endOffset: 2 }, {
+      fromOffset: 3,
+      endOffset: 9,
+    }];
+    fixture.log.read = (request) => {
+      const range = lost.find(({ endOffset }) => endOffset > request.offset);
+      if (range === undefined) return read(request);
+      if (request.offset >= range.fromOffset) {
+        throw lostRecordsError("default", range);
+      }
+      return read({ ...request, endOffset: range.fromOffset });
+    };
+    for (let n = 0; n < 3; n++) {
+      await fixture.settle("w", worker.jobs.slice(n), "done");
+    }
+    assert.deepEqual(formatJobs(worker), ["0/1", "2/1", "9/1"]);
+    const { deleted, open } = fixture.stats;
+    assert.deepEqual([fixture.state.finished.floor, deleted, open], [10, 7, 0]);
+  },
 );

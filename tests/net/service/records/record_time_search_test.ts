@@ -4,6 +4,7 @@ import { COMPACTION_LABELS } from "../../../../core/cluster/compaction_settings.
 import { encodeStorageCommand } from "../../../../core/cluster/storage_state.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import { encodeRecords } from "../../../../core/log/record.ts";
+import { lostRecordsError } from "../../../../core/pack/lost_records.ts";
 import { toGroupReplica } from "../../../../net/agent/group_part.ts";
 import {
   RecordTimeIndex,
@@ -261,4 +262,14 @@ Deno.test("RecordTimeIndex merges ranges, and RecordTimeIndexes evicts logs", ()
     0,
     4000,
   ]);
+});
+
+Deno.test("findByRecordTime() searches the records after a lost range", async () => {
+  const { log, search } = setUp(12);
+  log.beforeRead = (from) => {
+    if (from < 3 || from >= 7) return;
+    throw lostRecordsError("log", { fromOffset: from, endOffset: 7 });
+  };
+  assert.deepEqual(await search({ timeMs: 5 }), { offset: 7, timeMs: 8 });
+  assert.deepEqual(await search("max"), { offset: 11, timeMs: 12 });
 });

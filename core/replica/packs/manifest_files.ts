@@ -67,7 +67,7 @@ export class ManifestFiles {
     const source = this.#path(fileName);
     const file = readWholeFile(this.#disk, source);
     if (file === undefined) return undefined;
-    const readPart = (part: PartReference) => this.#readPart(part, source);
+    const readPart = (part: PartReference) => this.#readPart(part);
     const options = { source, readPart, base, pause: NO_PAUSE };
     const encoded = await useIntactCopy(
       file,
@@ -140,7 +140,10 @@ export class ManifestFiles {
     return true;
   }
 
-  async #writeParts(parts: readonly Part[], space: MetadataSpace) {
+  async #writeParts(
+    parts: readonly Part[],
+    space: MetadataSpace,
+  ): Promise<void> {
     // A file that no manifest lists may be damaged, or not durable.
     const present = new Set(this.#listPartFiles());
     const needed = parts.filter(({ name }) =>
@@ -164,21 +167,20 @@ export class ManifestFiles {
     );
   }
 
-  async #readPart(part: PartReference, manifestPath: string) {
+  async #readPart(part: PartReference): Promise<Uint8Array> {
     const path = this.#partPath(part.name);
-    const source = `${path}, which is a part of ${manifestPath}`;
     const file = readWholeFile(this.#disk, path);
     if (file === undefined) {
       throw new ProglogError(
         "corrupt",
-        `Cannot read ${source}: it is missing`,
+        `Cannot read ${path}: the manifest lists it, and it is missing`,
         {
           details: { file: path, position: 0 },
         },
       );
     }
     return await useIntactCopy(file, (bytes) => {
-      checkPart(part, bytes, source);
+      checkPart(part, bytes, path);
       return bytes.slice();
     });
   }

@@ -278,7 +278,7 @@ function findTargets({ disk }: ReplicaNode): Target[] {
       targets.push({ kind: "index", path, ranges: entireFile });
     } else if (path === `${DIRECTORY}/base`) {
       targets.push({ kind: "base", path, ranges: entireFile });
-    } else if (path === `${DIRECTORY}/manifest`) {
+    } else if (path === `${DIRECTORY}/manifest` || path.includes("/parts/")) {
       targets.push({ kind: "manifest", path, ranges: entireFile });
     } else if (path === `${DIRECTORY}/state`) {
       const ranges = [0, 4096].map((at) => ({ from: at, to: at + SLOT_BYTES }));

@@ -26,6 +26,7 @@ export interface NodeProblem {
     | "failed_check"
     | "damaged_log"
     | "at_risk"
+    | "discarded"
     | "late_erasure"
     | "feature_level"
     | "packing"
@@ -87,6 +88,16 @@ function describeFailedCheck(name: string): NodeProblem {
 
 function* checkLogs({ logs }: Status): Iterable<NodeProblem> {
   for (const log of logs) {
+    if (log.discarded !== undefined) {
+      yield {
+        kind: "discarded",
+        summary: `saved ${
+          describeDiscarded(log.discarded)
+        } that the cluster lost`,
+        detail:
+          "they may have been acknowledged, but a leader was elected without them",
+      };
+    }
     if (log.damage.length > 0) {
       yield {
         kind: "damaged_log",
@@ -101,6 +112,17 @@ function* checkLogs({ logs }: Status): Iterable<NodeProblem> {
       };
     }
   }
+}
+
+/** Describes the amount of discarded entries, such as "3 records in 1 entry". */
+export function describeDiscarded(
+  discarded: NonNullable<Status["logs"][number]["discarded"]>,
+): string {
+  const records = Number(discarded.recordCount);
+  const entries = Number(discarded.entryCount);
+  return `${records} ${records === 1 ? "record" : "records"} in ${entries} ${
+    entries === 1 ? "entry" : "entries"
+  }`;
 }
 
 /**

@@ -97,6 +97,13 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "Repair the file, or delete it to append the followed file again from its beginning",
   foreign_file:
     "Move that file to another directory, and try again: the log is not damaged",
+  discarded_file:
+    "Keep the file: only the records before the damage were printed",
+  diverged: "`proglog log dump` prints the entries of a data directory",
+  overruled_commit:
+    "Start the agent again: it saves its entries, rejoins, and reports them in `proglog health`. If it stops again, move the data directory away and start with an empty one and --join; `proglog log dump` prints the old entries",
+  unsaved_entries:
+    "Copy and delete earlier saved entries with `proglog log discarded`, or move the data directory away and start with an empty one and --join; `proglog log dump` prints the old entries",
   directory: "Specify a file, or pass several with `cat FILE... |`",
   gossip_key:
     "Create it with `proglog certs init` or copy it from another node; --gossip-key-file none disables gossip encryption",

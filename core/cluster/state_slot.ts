@@ -12,10 +12,12 @@
  *  280  1  flags: 1 = acknowledged entries may have been lost,
  *                 2 = entries are acknowledged before they are synced
  *  288  8  saved commit index, 0 for none
+ *  296     forced elections (core/raft/forced_elections_codec.ts)
  *  512  1  length of the ID voted for, 0 for none, then the ID in UTF-8
  *
  * Numbers are big-endian. The layout is permanent. Versions before 0.4.0 ignore
  * the saved commit index and write 0, so it does not need a new format version.
+ * Versions before 0.6.0 treat the forced elections in the same way.
  */
 import {
   allocateWindow,
@@ -25,10 +27,15 @@ import {
   writeText,
   writeU64,
 } from "../bytes.ts";
+import { ByteReader, ByteWriter } from "../byte_codec.ts";
 import { crc32 } from "../crc32.ts";
 import { detectOtherVersion } from "../format_version.ts";
 import { term } from "../ids.ts";
 import type { NodeId } from "../raft/configuration.ts";
+import {
+  readForcedElections,
+  writeForcedElections,
+} from "../raft/forced_elections_codec.ts";
 import type { HardState } from "../raft/ready.ts";
 
 /** Size of a slot. */
@@ -43,6 +50,7 @@ const HINT_MAGIC = 0x706c6801;
 const NODE_ID_OFFSET = 24;
 const FLAGS_OFFSET = 280;
 const COMMIT_INDEX_OFFSET = 288;
+const FORCED_ELECTIONS_OFFSET = 296;
 const VOTE_OFFSET = 512;
 
 /**
@@ -86,6 +94,9 @@ export function encodeSlot(slot: Slot): Uint8Array {
     (slot.isUnsynced ? FLAG_UNSYNCED : 0);
   view.setUint8(FLAGS_OFFSET, flags);
   writeU64(view, COMMIT_INDEX_OFFSET, slot.commitIndex);
+  const elections = new ByteWriter();
+  writeForcedElections(elections, slot.forcedElections);
+  bytes.set(elections.finish(), FORCED_ELECTIONS_OFFSET);
   writeText(window, VOTE_OFFSET, slot.votedFor ?? "");
   view.setUint32(4, crc32(bytes.subarray(8)));
   return bytes;
@@ -100,6 +111,7 @@ export function decodeSlot(window: ByteWindow): Slot | undefined {
   if (magic !== SLOT_MAGIC && magic !== SLOT_MAGIC_V1) return undefined;
   if (view.getUint32(4) !== crc32(bytes.subarray(8))) return undefined;
   const votedFor = readText(window, VOTE_OFFSET);
+  const elections = bytes.subarray(FORCED_ELECTIONS_OFFSET, VOTE_OFFSET);
   return {
     generation: readU64(view, 8),
     term: term(readU64(view, 16)),
@@ -110,6 +122,7 @@ export function decodeSlot(window: ByteWindow): Slot | undefined {
       : "doubtful",
     isUnsynced: (view.getUint8(FLAGS_OFFSET) & FLAG_UNSYNCED) !== 0,
     commitIndex: readU64(view, COMMIT_INDEX_OFFSET),
+    ...readForcedElections(new ByteReader(elections, "a state slot"), Infinity),
   };
 }
 

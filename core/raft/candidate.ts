@@ -5,6 +5,7 @@
  */
 import { tallyVotes } from "./election.ts";
 import { stepFollower } from "./follower.ts";
+import { addForcedElections } from "./forced_elections.ts";
 import { isFromLeader, type Message, type VoteResponse } from "./messages.ts";
 import { becomeFollower, type CandidateRole, type RaftState } from "./state.ts";
 
@@ -23,6 +24,10 @@ export function stepCandidate(
     message.kind === "vote_response" && role.kind === "candidate"
   ) {
     role.votes.set(message.from, message.vote);
+    if (message.vote === "doubtful" || message.isDoubtExpired) {
+      role.doubtfulVoters.add(message.from);
+    }
+    addForcedElections(state, message.forcedElections);
     tallyVotes(state);
   } else if (
     message.kind === "pre_vote_response" && role.kind === "pre_candidate"

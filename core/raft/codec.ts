@@ -16,15 +16,17 @@
  *   packs     manifestIndex u64 | stagedIndex u64 | wantedIndex u64 |
  *             erasedIndex u64 | flags u8 (1 adopting, 2 on majority,
  *             4 archive failing, 8 archive ok, 16 has syncIndex,
- *             32 defers syncs) | manifestName text | syncIndex u64
- *   The trailing notify, storage and packs fields are optional.
+ *             32 defers syncs, 64 has forced, 128 is a placeholder) |
+ *             manifestName text | syncIndex u64 | forced
+ *   forced    see forced_elections_codec.ts
+ *   The trailing notify, storage, packs, expired and forced fields are optional.
  *   Terms, indexes, rounds and positions are at most 2^48.
  *
  *    1 pre_vote_request    lastIndex u64 | lastTerm u64
  *    2 pre_vote_response   vote
  *    3 vote_request        lastIndex u64 | lastTerm u64 |
  *                          cause u8 (0 timeout, 1 transfer)
- *    4 vote_response       vote
+ *    4 vote_response       vote | expired u8 (1 if `isDoubtExpired`) | forced
  *    5 append              prevIndex u64 | prevTerm u64 | commitIndex u64 |
  *                          raw entries
  *    6 append_accepted     matchIndex u64 | notify
@@ -47,6 +49,10 @@ import {
   readConfiguration,
   writeConfiguration,
 } from "./configuration_codec.ts";
+import {
+  readForcedElections,
+  writeForcedElections,
+} from "./forced_elections_codec.ts";
 import type {
   Append,
   AppendAccepted,
@@ -60,6 +66,7 @@ import type {
   Snapshot,
   StorageReport,
   Vote,
+  VoteResponse,
 } from "./messages.ts";
 
 const VERSION = 3;
@@ -167,8 +174,12 @@ function writeBody(writer: ByteWriter, message: Outgoing): void {
       if (message.kind === "pre_vote_request") return;
       return writer.u8(message.cause === "transfer" ? 1 : 0);
     case "pre_vote_response":
-    case "vote_response":
       return writer.u8(VOTES.indexOf(message.vote));
+    case "vote_response":
+      writer.u8(VOTES.indexOf(message.vote));
+      // Versions before 0.6.0 ignore these bytes.
+      writer.u8(message.isDoubtExpired ? 1 : 0);
+      return writeForcedElections(writer, message.forcedElections);
     case "append":
       writer.u64(message.prevIndex);
       writer.u64(message.prevTerm);
@@ -242,18 +253,42 @@ const ARCHIVE_ACCESS = [undefined, "failing", "ok"] as const;
 /** The minimum encoded size of a pack report. */
 const PACK_REPORT_BYTES_MIN = 34;
 
+const FLAG_HAS_FORCED_ELECTIONS = 64;
+const FLAG_PLACEHOLDER = 128;
 /**
- * Writes the optional storage report. Versions before 0.3.0 ignore these bytes.
+ * The reports that stand in for missing ones before a list of forced elections.
+ * They make versions before 0.6.0 do nothing.
+ */
+const PLACEHOLDER_STORAGE: StorageReport = {
+  space: "ok",
+  hasMissingRecords: false,
+  baseIndex: logIndex(0),
+};
+const PLACEHOLDER_PACKS: PackReport = {
+  manifestName: "",
+  manifestIndex: logIndex(0),
+  stagedIndex: logIndex(0),
+  wantedIndex: logIndex(0),
+  erasedIndex: logIndex(0),
+  isAdopting: false,
+  isOnMajority: false,
+};
+
+/**
+ * Writes the optional storage report, which versions before 0.3.0 ignore, and
+ * the forced elections, which versions before 0.6.0 ignore.
  */
 function writeStorageReport(
   writer: ByteWriter,
-  { storage }: Heartbeat | HeartbeatResponse,
+  message: Pick<Heartbeat, "storage" | "forcedElections">,
 ): void {
+  const { forcedElections } = message;
+  const storage = message.storage ?? (forcedElections && PLACEHOLDER_STORAGE);
   if (storage === undefined) return;
   writer.u8(SPACE_STATES.indexOf(storage.space));
   writer.u8(storage.hasMissingRecords ? 1 : 0);
   writer.u64(storage.baseIndex);
-  const { packs } = storage;
+  const packs = storage.packs ?? (forcedElections && PLACEHOLDER_PACKS);
   if (packs === undefined) return;
   writer.u64(packs.manifestIndex);
   writer.u64(packs.stagedIndex);
@@ -262,10 +297,13 @@ function writeStorageReport(
   writer.u8(
     (packs.isAdopting ? 1 : 0) | (packs.isOnMajority ? 2 : 0) |
       (ARCHIVE_ACCESS.indexOf(packs.archiveAccess) << 2) |
-      (packs.sync ? 16 : 0) | (packs.sync?.isDeferred ? 32 : 0),
+      (packs.sync ? 16 : 0) | (packs.sync?.isDeferred ? 32 : 0) |
+      (forcedElections ? FLAG_HAS_FORCED_ELECTIONS : 0) |
+      (storage.packs ? 0 : FLAG_PLACEHOLDER),
   );
   writer.text(packs.manifestName);
   if (packs.sync) writer.u64(packs.sync.index);
+  if (forcedElections) writeForcedElections(writer, forcedElections);
 }
 
 /**
@@ -300,10 +338,9 @@ function readBody(reader: ByteReader, bodyContext: BodyContext): Message {
       return { kind, ...envelope, ...lastEntry, cause };
     }
     case "pre_vote_response":
-    case "vote_response": {
-      const vote = readEnum(reader, VOTES);
-      return { kind, ...envelope, vote };
-    }
+      return { kind, ...envelope, vote: readEnum(reader, VOTES) };
+    case "vote_response":
+      return readVoteResponse(reader, envelope);
     case "append":
       return readAppend(reader, bodyContext);
     case "append_accepted": {
@@ -336,7 +373,7 @@ function readBody(reader: ByteReader, bodyContext: BodyContext): Message {
       const rest = reader.rest();
       const optionalFields = {
         ...readCommitPreference(rest),
-        ...readStorageReport(rest.subarray(1)),
+        ...readStorageReport(rest.subarray(1), envelope),
       };
       return { kind, ...envelope, ...fields, ...optionalFields };
     }
@@ -359,6 +396,20 @@ function readBody(reader: ByteReader, bodyContext: BodyContext): Message {
   }
 }
 
+function readVoteResponse(
+  reader: ByteReader,
+  envelope: Envelope,
+): VoteResponse {
+  const vote = readEnum(reader, VOTES);
+  const response = { kind: "vote_response" as const, ...envelope, vote };
+  if (reader.isAtEnd) return response;
+  return {
+    ...response,
+    ...(reader.u8() === 1 && { isDoubtExpired: true }),
+    ...readForcedElections(reader, envelope.term),
+  };
+}
+
 function readHeartbeat(reader: ByteReader, envelope: Envelope): Heartbeat {
   const commitIndex = readIndex(reader);
   const matchIndex = readIndex(reader);
@@ -369,7 +420,7 @@ function readHeartbeat(reader: ByteReader, envelope: Envelope): Heartbeat {
   }
   const round = readCounter(reader);
   const fields = { commitIndex, matchIndex, matchTerm, lastIndex, round };
-  const storage = readStorageReport(reader.rest());
+  const storage = readStorageReport(reader.rest(), envelope);
   return { kind: "heartbeat", ...envelope, ...fields, ...storage };
 }
 
@@ -434,20 +485,31 @@ function readCommitPreference(
   return bytes[0] === 1 ? { commitNews: "later" } : {};
 }
 
-/** Reads the optional storage report at the start of `bytes`. */
-function readStorageReport(bytes: Uint8Array): Pick<Heartbeat, "storage"> {
+/** Reads the optional storage report and forced elections at the start of `bytes`. */
+function readStorageReport(
+  bytes: Uint8Array,
+  envelope: Envelope,
+): Pick<Heartbeat, "storage" | "forcedElections"> {
   if (bytes.length < STORAGE_REPORT_BYTES) return {};
   const reader = new ByteReader(bytes, "a storage report");
   const space = readEnum(reader, SPACE_STATES);
   const hasMissingRecords = reader.u8() !== 0;
   const baseIndex = readIndex(reader);
   const storage = { space, hasMissingRecords, baseIndex };
-  return bytes.length < STORAGE_REPORT_BYTES + PACK_REPORT_BYTES_MIN
-    ? { storage }
-    : { storage: { ...storage, packs: readPackReport(reader) } };
+  if (bytes.length < STORAGE_REPORT_BYTES + PACK_REPORT_BYTES_MIN) {
+    return { storage };
+  }
+  const { packs, flags } = readPackReport(reader);
+  return {
+    storage: flags & FLAG_PLACEHOLDER ? storage : { ...storage, packs },
+    ...(flags & FLAG_HAS_FORCED_ELECTIONS &&
+      readForcedElections(reader, envelope.term)),
+  };
 }
 
-function readPackReport(reader: ByteReader): PackReport {
+function readPackReport(
+  reader: ByteReader,
+): { readonly packs: PackReport; readonly flags: number } {
   const indexes = {
     manifestIndex: readIndex(reader),
     stagedIndex: readIndex(reader),
@@ -460,7 +522,7 @@ function readPackReport(reader: ByteReader): PackReport {
   const sync = (flags & 16) === 0
     ? undefined
     : { index: readIndex(reader), isDeferred: (flags & 32) !== 0 };
-  return {
+  const packs = {
     ...indexes,
     ...(archiveAccess && { archiveAccess }),
     isAdopting: (flags & 1) !== 0,
@@ -468,6 +530,7 @@ function readPackReport(reader: ByteReader): PackReport {
     manifestName,
     ...(sync && { sync }),
   };
+  return { packs, flags };
 }
 
 function readLastIndexAndTerm(

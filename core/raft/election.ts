@@ -5,6 +5,7 @@
  */
 import { term } from "../ids.ts";
 import { type NodeId, voterIds } from "./configuration.ts";
+import { getForcedElections, recordIfForced } from "./forced_elections.ts";
 import { startLeading } from "./leadership.ts";
 import { getSupportingVote } from "./lost_entries.ts";
 import type { PreVoteRequest, VoteRequest } from "./messages.ts";
@@ -190,6 +191,7 @@ export function countOwnVote(state: RaftState): void {
     return;
   }
   role.votes.set(state.id, getSupportingVote(state));
+  if (state.integrity === "doubtful") role.doubtfulVoters.add(state.id);
   tallyVotes(state);
 }
 
@@ -207,6 +209,7 @@ export function tallyVotes(state: RaftState): void {
   } else if (role.kind === "pre_candidate") {
     campaign(state, "timeout");
   } else {
+    recordIfForced(state, role);
     startLeading(state);
   }
 }
@@ -249,10 +252,14 @@ export function handleVoteRequest(
     setHardState(state, { term: state.term, votedFor: request.from });
     resetElectionTimer(state);
   }
+  const vote = isGranted ? getSupportingVote(state) : "refused";
+  const isDoubtExpired = vote === "granted" && state.integrity === "doubtful";
   sendAfterPersist(state, {
     ...createEnvelope(state, request.from),
     kind: "vote_response",
-    vote: isGranted ? getSupportingVote(state) : "refused",
+    vote,
+    ...(isDoubtExpired && { isDoubtExpired }),
+    ...getForcedElections(state),
   });
 }
 

@@ -47,6 +47,7 @@ export class EntryLog {
   readonly #view: LogView;
   #reset: Reset | undefined;
   #truncateFrom: LogIndex | undefined;
+  #saveFrom: LogIndex | undefined;
   /** The entries that have not been handed to the runtime. */
   #tail: PersistEntry[] = [];
   /**
@@ -185,6 +186,16 @@ export class EntryLog {
       this.#view.mayEndAt?.({ index: last, term: lastTerm }) !== false;
   }
 
+  /**
+   * Asks the runtime to save the entries at and after `index` before the next
+   * truncation or reset. Entries that it has not written were never acknowledged
+   * by this node, and are not saved.
+   */
+  saveFrom(index: LogIndex): void {
+    if (this.#reset !== undefined || index > this.#writtenIndex) return;
+    this.#saveFrom = logIndex(Math.min(index, this.#saveFrom ?? index));
+  }
+
   /** Removes the entries at and after `index`. */
   truncateFrom(index: LogIndex): void {
     assert(
@@ -279,6 +290,8 @@ export class EntryLog {
     const isEmpty = hardState === undefined && reset === undefined &&
       truncateFrom === undefined && entries.length === 0;
     if (isEmpty) return undefined;
+    const saveFrom = this.#saveFrom;
+    this.#saveFrom = undefined;
     this.#reset = undefined;
     this.#truncateFrom = undefined;
     this.#tail = [];
@@ -288,7 +301,8 @@ export class EntryLog {
       lastIndex: this.#lastIndex,
     });
     if (hardState !== undefined) this.#hardStateReadyNumber = readyNumber;
-    return { hardState, reset, truncateFrom, entries };
+    const persist = { hardState, reset, truncateFrom, entries };
+    return saveFrom === undefined ? persist : { ...persist, saveFrom };
   }
 
   /** Marks the writes of every `Ready` up to `readyNumber` as durable. */

@@ -8,6 +8,7 @@ import { assert } from "../assert.ts";
 import { commitTo, confirmLocalRead } from "./commit.ts";
 import { getCommitPreference } from "./commit_notification.ts";
 import { campaign, mayCampaign } from "./election.ts";
+import { addForcedElections, findOverruled } from "./forced_elections.ts";
 import { adoptConfiguration, rollBackConfiguration } from "./leadership.ts";
 import {
   checkCaughtUp,
@@ -96,6 +97,7 @@ function receiveHeartbeat(
   role: FollowerRole,
   heartbeat: Heartbeat,
 ): void {
+  addForcedElections(state, heartbeat.forcedElections);
   const hasAcknowledgedEntries = verifyAcknowledged(state, heartbeat);
   if (hasAcknowledgedEntries) {
     const { commitIndex } = heartbeat;
@@ -225,6 +227,7 @@ function truncateFrom(state: RaftState, from: LogIndex): void {
     from > state.commitIndex,
     `Cannot truncate from ${from}: ${state.commitIndex} is committed`,
   );
+  if (findOverruled(state, from) !== undefined) state.entries.saveFrom(from);
   state.entries.truncateFrom(from);
   emit(state, { kind: "truncated", from });
   rollBackConfiguration(state, from);

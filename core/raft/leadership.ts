@@ -24,8 +24,8 @@ import {
  */
 export function startLeading(state: RaftState): void {
   const role = becomeLeader(state);
-  // The election proved that no voter has a more complete log, so this node has
-  // lost no committed entries.
+  // The log of a leader is complete by definition: either no voter has a more
+  // complete one, or the election was forced and has been recorded.
   setIntegrity(state, "whole");
   syncProgress(state, role);
   appendInternal(state, role, { kind: "noop" });

@@ -10,10 +10,12 @@
  * "whole". Its vote, even for itself, counts only in a unanimous election, so
  * that every surviving copy of an entry is considered. The state ends when the
  * node has caught up with the log that the leader had at their first contact.
- * Its votes also count normally after `doubtMaxMs` without a leader.
+ * Its votes also count normally after `doubtMaxMs` without a leader, at the risk
+ * that forced_elections.ts describes.
  */
 import { ProglogError } from "../errors.ts";
 import { type LogIndex, logIndex, type Term, term } from "../ids.ts";
+import { isOverruled } from "./forced_elections.ts";
 import type { Heartbeat, Vote } from "./messages.ts";
 import { emit, type RaftState, setIntegrity } from "./state.ts";
 
@@ -69,8 +71,8 @@ export function getSupportingVote(state: RaftState): Exclude<Vote, "refused"> {
 
 /**
  * Checks that the leader's entry matches the local entry, if that is committed.
- * A mismatch means that the replicas have diverged permanently, so this throws
- * `corrupt`, which stops the node. Uncommitted and compacted entries are not
+ * A mismatch means that the replicas have diverged, so this throws `corrupt`,
+ * which stops the node: it cannot undo entries that it has applied. Uncommitted and compacted entries are not
  * compared.
  */
 export function checkCommittedEntry(
@@ -84,16 +86,25 @@ export function checkCommittedEntry(
   if (remote.index > state.commitIndex) return;
   const localTerm = state.entries.termAt(remote.index);
   if (localTerm === undefined || localTerm === remote.term) return;
+  const { commitIndex, entries, forcedElections } = state;
+  const committed = {
+    index: commitIndex,
+    term: entries.termAt(commitIndex) ?? localTerm,
+  };
+  const isExplained = isOverruled(committed, forcedElections);
   throw new ProglogError(
     "corrupt",
     `Cannot follow ${remote.from}: the logs have diverged; entry ${remote.index} has term ${remote.term} on the leader, but is committed with term ${localTerm} on this node. ` +
-      "Keep both data directories, decide whose records are right, and start the other nodes again with an empty directory",
+      (isExplained
+        ? "The other nodes lost it, and elected a leader without this node"
+        : "Keep both data directories, decide whose records are right, and start the other nodes again with an empty directory"),
     {
       details: {
         index: remote.index,
         term: remote.term,
         ours: localTerm,
         leader: remote.from,
+        kind: isExplained ? "overruled_commit" : "diverged",
       },
     },
   );

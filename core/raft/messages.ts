@@ -53,6 +53,22 @@ export type Vote = "granted" | "refused" | "doubtful";
 export interface VoteResponse extends Envelope {
   readonly kind: "pre_vote_response" | "vote_response";
   readonly vote: Vote;
+  /**
+   * Set if the vote is "granted" only because the voter's doubt has timed out.
+   * A pre-vote response has neither this field nor the next.
+   */
+  readonly isDoubtExpired?: true;
+  /** The forced elections that the voter knows, if any. */
+  readonly forcedElections?: readonly ForcedElection[];
+}
+
+/**
+ * An election that may have lost committed entries (see forced_elections.ts).
+ */
+export interface ForcedElection {
+  readonly term: Term;
+  /** The last entry that the winner had. */
+  readonly last: LogPoint;
 }
 
 /** An entry received from the leader: its metadata and its raw log bytes. */
@@ -196,6 +212,8 @@ export interface SyncReport {
 export interface Heartbeat extends Envelope {
   readonly kind: "heartbeat";
   readonly storage?: StorageReport;
+  /** The forced elections, if any, until the receiver has responded in this term. */
+  readonly forcedElections?: readonly ForcedElection[];
   /** The leader's commit index, capped at `matchIndex`. */
   readonly commitIndex: LogIndex;
   /**

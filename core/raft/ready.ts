@@ -17,7 +17,7 @@
  */
 import type { LogIndex, LogPoint, Term } from "../ids.ts";
 import type { Configuration, NodeId } from "./configuration.ts";
-import type { Outgoing, ReceivedEntry } from "./messages.ts";
+import type { ForcedElection, Outgoing, ReceivedEntry } from "./messages.ts";
 
 /**
  * Whether the log holds every entry that this node has acknowledged ("whole"),
@@ -38,6 +38,8 @@ export interface HardState {
    * entries. The field name is fixed by the released API.
    */
   readonly memory: LogIntegrity;
+  /** The latest elections that may have lost committed entries, if any. */
+  readonly forcedElections?: readonly ForcedElection[];
 }
 
 /**
@@ -82,6 +84,12 @@ export interface Reset {
  */
 export interface Persist<P extends Proposal = Proposal> {
   readonly hardState: HardState | undefined;
+  /**
+   * Set if the reset or truncation discards entries that may have been committed.
+   * The runtime should first save a copy of its entries from this index on. The
+   * index may be that of the log's start point, whose entry is already gone.
+   */
+  readonly saveFrom?: LogIndex;
   readonly reset: Reset | undefined;
   /** The index of the first entry to remove, if the log must be truncated. */
   readonly truncateFrom: LogIndex | undefined;
@@ -139,7 +147,12 @@ export type RaftEvent =
     readonly acknowledged: LogIndex;
     readonly lastIndex: LogIndex;
   }
-  /** This node has recovered its lost entries and votes normally again. */
+  /**
+   * This node was elected with doubtful votes while members were absent. It may
+   * lack committed entries that they have.
+   */
+  | { readonly kind: "election_forced"; readonly absent: readonly NodeId[] }
+  /** This node has caught up with the leader and votes normally again. */
   | { readonly kind: "caught_up"; readonly index: LogIndex }
   /**
    * A follower lost acknowledged entries, and this leader is replicating them

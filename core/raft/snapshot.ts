@@ -5,6 +5,7 @@
  */
 import { crc32 } from "../crc32.ts";
 import type { LogIndex } from "../ids.ts";
+import { findOverruled } from "./forced_elections.ts";
 import type { Snapshot } from "./messages.ts";
 import { checkCommittedEntry } from "./lost_entries.ts";
 import {
@@ -107,6 +108,8 @@ function installSnapshot(
   incoming: IncomingSnapshot,
 ): void {
   const { start, configuration } = snapshot;
+  const overruledIndex = findOverruled(state, state.entries.start.index);
+  if (overruledIndex !== undefined) state.entries.saveFrom(overruledIndex);
   state.entries.resetTo({ start, configuration, state: incoming.chunks });
   state.configurations.reset({ index: start.index, configuration });
   state.commitIndex = start.index;

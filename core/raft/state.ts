@@ -16,7 +16,7 @@ import {
   type NodeId,
 } from "./configuration.ts";
 import type { EntryLog } from "./entry_log.ts";
-import type { Envelope, Outgoing, Vote } from "./messages.ts";
+import type { Envelope, ForcedElection, Outgoing, Vote } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 import type { LogIntegrity, RaftEvent, ReadState } from "./ready.ts";
 
@@ -44,6 +44,8 @@ export interface IncomingSnapshot {
 export interface CandidateRole {
   readonly kind: "pre_candidate" | "candidate";
   readonly votes: Map<NodeId, Vote>;
+  /** The supporters that may have lost entries, even if their votes count. */
+  readonly doubtfulVoters: Set<NodeId>;
 }
 
 /** The state specific to a leader. */
@@ -142,6 +144,8 @@ export interface RaftState {
    * lost entries must catch up to this index. See lost_entries.ts.
    */
   catchUpTarget: { readonly term: Term; readonly index: LogIndex } | undefined;
+  /** The latest forced elections, by term. See forced_elections.ts. */
+  forcedElections: readonly ForcedElection[];
   /** Whether the hard state has changed since the last `Ready`. */
   isHardStateDirty: boolean;
   /**
@@ -360,7 +364,11 @@ export function becomeCandidate(
   state: RaftState,
   kind: CandidateRole["kind"],
 ): CandidateRole {
-  const role: CandidateRole = { kind, votes: new Map() };
+  const role: CandidateRole = {
+    kind,
+    votes: new Map(),
+    doubtfulVoters: new Set(),
+  };
   changeRole(state, role);
   setLeader(state, undefined);
   resetCandidacyTimer(state);

@@ -7,7 +7,8 @@
  * is divided into shares so that one kind of write cannot starve a more
  * important one:
  *
- * 1. Packs, which take the live records of old segments, must leave two shares.
+ * 1. Packs, which take the live records of old segments, and saved copies of
+ *    discarded entries must leave two shares.
  * 2. Other entries, such as trims, must leave one share.
  * 3. The metadata needed to drop segments may use all of it.
  */
@@ -15,7 +16,9 @@ import { type Backoff, backoffMs } from "../backoff.ts";
 import { isProglogError, type ProglogError } from "../errors.ts";
 import type { Log } from "../log/log.ts";
 import type { Reserve } from "../reserve.ts";
+import { sleep } from "../time.ts";
 import { getElectionTimeoutMs } from "./election_timeout.ts";
+import { stoppingError } from "./errors.ts";
 import type { ReplicaOptions } from "./types.ts";
 
 const MIB = 1024 * 1024;
@@ -50,6 +53,9 @@ const RESUME_BACKOFF: Backoff = {
  * after writes resume.
  */
 const BACKOFF_RESET_MS = 60_000;
+
+/** The interval between the attempts of `retryWhileFull`. */
+const RETRY_INTERVAL_MS = 1_000;
 
 /** An empty reserve, used if none is configured. */
 const NO_RESERVE: Omit<Reserve, "reclaim"> = {
@@ -93,6 +99,8 @@ export class DiskSpace {
   #fullError: ProglogError | undefined;
   #cancelCheck: (() => void) | undefined;
   #isStopped = false;
+  /** Aborted when `retryWhileFull` must no longer wait. */
+  readonly #retries = new AbortController();
   #isFailureLogged = false;
   /**
    * Whether the file system has confirmed the lack of space. If a quota caused
@@ -156,7 +164,7 @@ export class DiskSpace {
   }
 
   /**
-   * Runs a write to a pack, and retries it with space from the reserve if the
+   * Runs a write to a pack or of discarded entries, and retries it with space from the reserve if the
    * disk is full.
    */
   writePack(bytes: number, write: () => void): void {
@@ -179,6 +187,28 @@ export class DiskSpace {
       this.#borrow(error, { bytes, keptBytes: 0 });
       return await write();
     }
+  }
+
+  /**
+   * Repeats an operation without which the replica cannot proceed until the disk
+   * has space for it. Rejects with `unavailable` after `cancelRetries`.
+   */
+  async retryWhileFull(operation: () => Promise<void>): Promise<void> {
+    const { signal } = this.#retries;
+    while (true) {
+      try {
+        return await operation();
+      } catch (error) {
+        if (!isProglogError(error, "disk_full")) throw error;
+      }
+      await sleep(this.#parts.options.scheduler, RETRY_INTERVAL_MS, signal);
+      if (signal.aborted) throw stoppingError();
+    }
+  }
+
+  /** Makes `retryWhileFull` stop waiting, because the replica is stopping. */
+  cancelRetries(): void {
+    this.#retries.abort();
   }
 
   /**

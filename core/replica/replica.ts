@@ -49,6 +49,7 @@ import {
 import { Repair } from "./repair/repair.ts";
 import { Retention } from "./retention.ts";
 import { Checkpoints } from "./stored/checkpoints.ts";
+import type { DiscardedSummary } from "./stored/discarded_entries.ts";
 import { ReplicaLog } from "./replica_log.ts";
 import {
   type RaftCall,
@@ -109,7 +110,6 @@ export class Replica {
   readonly #reclaimer: SegmentReclaimer;
   readonly #packs: PackManager;
   readonly #archive: ArchiveManager;
-  readonly #installer: SnapshotInstaller;
   readonly #worker: ReadyWorker;
   readonly #loop: ReplicaLoop;
   readonly #reader: ReplicaReader;
@@ -169,12 +169,7 @@ export class Replica {
     const onChange = () => this.#handleStorageChange();
     const commonParts = { ...recovered, options, loop, onChange, onFailure };
     const space = this.#space = new DiskSpace(commonParts);
-    const installer = new SnapshotInstaller({
-      ...options,
-      ...commonParts,
-      space,
-    });
-    this.#installer = installer;
+    const installer = new SnapshotInstaller({ ...commonParts, space });
     const missing = new MissingRecords({ ...commonParts, installer });
     this.#missingRecords = missing;
     const packParts = createPackParts({ ...commonParts, space, missing });
@@ -308,6 +303,11 @@ export class Replica {
       this.#fence.error ?? this.#reports.fullError ??
         this.#options.appendGate?.error,
     );
+  }
+
+  /** The amount of entries that were saved after forced elections, if any. */
+  get discarded(): DiscardedSummary | undefined {
+    return this.#recovered.discarded.summarize();
   }
 
   /** The manifest from which this node reads packs. */
@@ -654,7 +654,7 @@ export class Replica {
   async #stop(): Promise<void> {
     const hasFailed = this.#fence.failure !== undefined;
     const error = this.#fence.fail(stoppingError());
-    this.#installer.stop();
+    this.#space.cancelRetries();
     const flushing = hasFailed ? undefined : this.#archive.flush();
     if (flushing !== undefined) await flushing;
     this.#archive.cancel();

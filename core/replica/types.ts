@@ -166,6 +166,11 @@ export interface ReplicaOptions extends ReplicaEnvironment, SectionOptions {
   readonly packs?: PackOptions;
   /** The number of entry bytes between checkpoints. Defaults to 64 MiB. */
   readonly checkpointBytes?: number;
+  /**
+   * The limit on the entries that are saved after forced elections. Defaults to
+   * 256 MiB.
+   */
+  readonly discardedBytesMax?: number;
   /** The interval between retention checks. Defaults to 5 s. */
   readonly retentionIntervalMs?: number;
 }

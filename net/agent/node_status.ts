@@ -59,6 +59,7 @@ export async function getNodeStatus(
     logs: replicas.map((replica, index) => ({
       name: DEFAULT_LOG,
       ...replica.stats,
+      discarded: replica.discarded,
       oldestRecordMs: oldestTimesMs[index] ?? 0,
       ledForMs: groups.leaderTenureMs,
     })),

@@ -123,6 +123,15 @@ export class RaftEventLogger {
             last_index: event.lastIndex,
           },
         );
+      case "election_forced":
+        return logger.warn(
+          "elected with the votes of nodes that may have lost entries: acknowledged records may be missing, which the absent nodes report when they return",
+          {
+            absent: event.absent.map((id) => this.#getMemberName(id)).join(
+              ", ",
+            ),
+          },
+        );
       case "caught_up":
         return logger.info("this node has caught up and votes normally again", {
           index: event.index,

@@ -3,6 +3,7 @@
  * remedy.
  */
 import { describeUnsupportedLevel } from "../../../core/cluster/feature_levels.ts";
+import { RAFT_CONFIG_DEFAULT } from "../../../core/raft/config.ts";
 import { majority } from "../../../core/raft/quorum.ts";
 import { formatDuration } from "../../../core/units.ts";
 import { checkNodeStatus } from "../../shared/node_problems.ts";
@@ -66,7 +67,21 @@ function checkLeadership(snapshot: ClusterSnapshot): Finding[] {
     node: "",
     problem: `no leader: ${formatQuorum(snapshot)}`,
     remedy: "Start the unreachable agents, and fix the problems listed below",
-  }];
+  }, ...checkDoubt(snapshot)];
+}
+
+/** Explains why a majority of the voters may not suffice to elect a leader. */
+function checkDoubt({ nodes }: ClusterSnapshot): Finding[] {
+  const waitTime = formatDuration(RAFT_CONFIG_DEFAULT.doubtMaxMs);
+  return nodes.filter(({ role, status }) =>
+    role !== "learner" && status?.logs.some(({ raft }) => raft?.isDoubtful)
+  ).map(({ name }) => ({
+    severity: "care",
+    node: name,
+    problem:
+      `may have lost acknowledged records, so it waits up to ${waitTime} for all voters to take part in the election`,
+    remedy: "Start the unreachable agents now: they may have the only copy",
+  }));
 }
 
 /**

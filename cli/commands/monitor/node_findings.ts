@@ -20,7 +20,7 @@ export function toFindings(
 
 function getRemedy(
   kind: NodeProblem["kind"],
-  { nodeName, storage }: GetStatusResponse,
+  { nodeName, storage, dataDirectory }: GetStatusResponse,
 ): string {
   switch (kind) {
     case "certificate":
@@ -37,6 +37,10 @@ function getRemedy(
       return `See them with \`proglog status ${nodeName}\`; the node repairs them from other nodes that have the entries`;
     case "at_risk":
       return "Let it finish its repair before you restart it";
+    case "discarded":
+      return `On its machine, print them with \`proglog log discarded ${
+        quoteForShell(dataDirectory)
+      }\` and produce again those that you need; then add --delete to dismiss this report`;
     case "late_erasure":
       return "Run `proglog storage pack`, which shows what blocks the erasure";
     case "feature_level":
@@ -54,4 +58,9 @@ function getRemedy(
     default:
       return unreachable(kind);
   }
+}
+
+/** Quotes a path if a shell would not take it as one literal word. */
+function quoteForShell(path: string): string {
+  return /^[\w./-]+$/.test(path) ? path : `'${path.replaceAll("'", "'\\''")}'`;
 }

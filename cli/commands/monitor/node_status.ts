@@ -8,6 +8,7 @@ import type {
   ReplicaStatus,
 } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { formatFeatureLevel } from "../../shared/feature_level_text.ts";
+import { describeDiscarded } from "../../shared/node_problems.ts";
 import { formatFaultTolerance } from "../../text/units.ts";
 
 /** Returns lines that describe a node, its logs and its Raft state. */
@@ -62,6 +63,13 @@ function formatLogLines(log: LogStatus): string[] {
   }
   for (const damage of log.damage) lines.push(formatDamage(damage));
   if (log.atRisk !== "") lines.push(`          at risk: ${log.atRisk}`);
+  if (log.discarded !== undefined) {
+    lines.push(
+      `          saved ${
+        describeDiscarded(log.discarded)
+      } that the cluster lost`,
+    );
+  }
   return log.raft === undefined
     ? lines
     : [...lines, ...formatRaftLines(log.raft)];

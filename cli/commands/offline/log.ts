@@ -2,12 +2,10 @@
  * `proglog log`: verifies, repairs, dumps and upgrades the data files of a
  * stopped agent.
  */
-import { isSystemName } from "../../../core/system_files.ts";
 import { listNames } from "../../../net/os/files.ts";
 import type { AnyCommand, OptionsOf } from "../../options/commander.ts";
 import { basename, dirname, join, resolve } from "node:path";
 import { ProglogError } from "../../../core/errors.ts";
-import { FORMAT_1_LOG_DIRECTORY } from "../../../core/node/node_file.ts";
 import { defineCommand } from "../../options/options.ts";
 import {
   printEscaped,
@@ -31,6 +29,8 @@ import {
   verifyPackFiles,
 } from "../../../core/node/inspect_packs.ts";
 import { Progress } from "../../terminal/progress.ts";
+import { findLogDirectories } from "./log_directories.ts";
+import { discardedCommand } from "./log_discarded.ts";
 
 /** Creates the `proglog log` command. */
 export function logCommand(): AnyCommand {
@@ -44,6 +44,7 @@ export function logCommand(): AnyCommand {
     .addCommand(verifyCommand())
     .addCommand(repairCommand())
     .addCommand(dumpCommand())
+    .addCommand(discardedCommand())
     .addCommand(upgradeCommand());
 }
 
@@ -139,28 +140,6 @@ function dumpCommand(): AnyCommand {
         await dumpLog(log, write);
       }
     });
-}
-
-/**
- * Returns the segment directories under `directory`: DIR/groups/NAME/log,
- * DIR/log, or DIR itself.
- */
-function findLogDirectories(directory: string): string[] {
-  const groups = join(directory, "groups");
-  const names = listNames(groups)?.filter((name) =>
-    !isSystemName(name) && listNames(join(groups, name)) !== undefined
-  );
-  if (names !== undefined) {
-    return names.map((name) => join(groups, name, "log"));
-  }
-  // Also try the directory of the legacy data format 1, so that the command
-  // fails with a hint to run `log upgrade`.
-  const legacy = join(directory, FORMAT_1_LOG_DIRECTORY, "log");
-  const current = join(directory, "log");
-  return [
-    [legacy, current].find((path) => listNames(path) !== undefined) ??
-      directory,
-  ];
 }
 
 /** A function that prints one line. `line` does not include the line break. */

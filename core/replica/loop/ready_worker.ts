@@ -149,6 +149,15 @@ export class ReadyWorker {
   }
 
   /**
+   * Saves a copy of the entries at and after `index`, which are about to be
+   * discarded. Raft must not be called until the promise resolves.
+   */
+  saveFrom(index: LogIndex): Promise<void> {
+    const { recovered: { discarded }, space } = this.#parts;
+    return space.retryWhileFull(() => discarded.save(index, space));
+  }
+
+  /**
    * Installs a snapshot from the leader. Raft must not be called until the
    * promise resolves.
    */

@@ -265,7 +265,8 @@ export class ReplicaLoop {
     while (!this.#isStopped) {
       const ready = this.#raft.ready({ hasMoreToCome });
       if (ready === undefined) return;
-      const { reset, truncateFrom } = ready.persist ?? {};
+      const { saveFrom, reset, truncateFrom } = ready.persist ?? {};
+      if (saveFrom !== undefined) await worker.saveFrom(saveFrom);
       if (reset !== undefined) await worker.installSnapshot(this.#raft, reset);
       if (truncateFrom !== undefined) await worker.truncateFrom(truncateFrom);
       worker.processReady(this.#raft, ready);

@@ -7,8 +7,6 @@
 import { assert } from "../../assert.ts";
 import { concatBytes } from "../../bytes.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
-import type { Scheduler } from "../../env.ts";
-import { isProglogError } from "../../errors.ts";
 import type { Log } from "../../log/log.ts";
 import { SEGMENT_HEADER_BYTES } from "../../log/segment_header.ts";
 import type { Reset } from "../../raft/ready.ts";
@@ -16,11 +14,7 @@ import type { ManifestStore } from "../packs/manifest_store.ts";
 import type { PendingEntries } from "../stored/pending_entries.ts";
 import type { SnapshotStore } from "../stored/snapshot_store.ts";
 import type { DiskSpace } from "../disk_space.ts";
-import { stoppingError } from "../errors.ts";
 import type { ReplicaLogView } from "../stored/log_view.ts";
-
-/** The interval between attempts while the disk is full. */
-const RETRY_INTERVAL_MS = 1_000;
 
 /** The dependencies of `SnapshotInstaller`. */
 export interface SnapshotInstallerParts {
@@ -29,7 +23,6 @@ export interface SnapshotInstallerParts {
   readonly pendingEntries: PendingEntries;
   readonly snapshots: SnapshotStore;
   readonly manifests: ManifestStore;
-  readonly scheduler: Scheduler;
   readonly space: DiskSpace;
 }
 
@@ -37,9 +30,6 @@ export interface SnapshotInstallerParts {
 export class SnapshotInstaller {
   readonly #parts: SnapshotInstallerParts;
   #isResetting = false;
-  #isStopped = false;
-  /** Ends the current retry delay early. */
-  #cancelRetryDelay: (() => void) | undefined;
 
   constructor(parts: SnapshotInstallerParts) {
     this.#parts = parts;
@@ -54,17 +44,8 @@ export class SnapshotInstaller {
   }
 
   /**
-   * Stops waiting for disk space. If the snapshot was already saved, the next
-   * startup completes the installation.
-   */
-  stop(): void {
-    this.#isStopped = true;
-    this.#cancelRetryDelay?.();
-  }
-
-  /**
    * Installs a snapshot. Rejects with `unavailable` if stopped while waiting
-   * for space.
+   * for space. If the snapshot was saved by then, the next startup completes it.
    */
   async install(reset: Reset): Promise<void> {
     const { log, view, pendingEntries, snapshots, space } = this.#parts;
@@ -81,38 +62,16 @@ export class SnapshotInstaller {
       sections: concatBytes(reset.state),
     };
     this.#isResetting = true;
-    await this.#retryWhileFull(() => snapshots.reset(state, space));
-    await this.#retryWhileFull(() =>
+    await space.retryWhileFull(() => snapshots.reset(state, space));
+    await space.retryWhileFull(() =>
       this.#parts.manifests.promoteStaged(index)
     );
-    await this.#retryWhileFull(() =>
+    await space.retryWhileFull(() =>
       space.writeMetadata(SEGMENT_HEADER_BYTES, () => log.resetTo(reset.start))
     );
     view.setBase(state);
     view.clearCache();
     pendingEntries.reset(state);
     this.#isResetting = false;
-  }
-
-  async #retryWhileFull(operation: () => Promise<void>): Promise<void> {
-    while (true) {
-      try {
-        return await operation();
-      } catch (error) {
-        if (!isProglogError(error, "disk_full")) throw error;
-      }
-      if (!this.#isStopped) await this.#waitBeforeRetry();
-      if (this.#isStopped) throw stoppingError();
-    }
-  }
-
-  #waitBeforeRetry(): Promise<void> {
-    return new Promise((resolve) => {
-      const cancel = this.#parts.scheduler.after(RETRY_INTERVAL_MS, resolve);
-      this.#cancelRetryDelay = () => {
-        cancel();
-        resolve();
-      };
-    });
   }
 }

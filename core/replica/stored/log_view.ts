@@ -235,7 +235,7 @@ const READ_BYTES_MAX = 8 * 1024 * 1024;
  * Returns the result of `read`, or undefined if the data is corrupt or
  * unreadable.
  */
-function tryRead<T>(read: () => T): T | undefined {
+export function tryRead<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch (error) {

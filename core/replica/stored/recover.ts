@@ -15,6 +15,7 @@ import { Log } from "../../log/log.ts";
 import type { RecoveryReport } from "../../log/recovery.ts";
 import type { TornTail } from "../../log/torn_tail.ts";
 import type { NodeId } from "../../raft/configuration.ts";
+import { isOverruled } from "../../raft/forced_elections.ts";
 import type { HardState } from "../../raft/ready.ts";
 import { ManifestStore } from "../packs/manifest_store.ts";
 import type { ReplicaOptions } from "../types.ts";
@@ -25,8 +26,9 @@ import {
 } from "./applied_state_file.ts";
 import { PendingEntries } from "./pending_entries.ts";
 import type { Checkpoints } from "./checkpoints.ts";
+import { DiscardedEntries } from "./discarded_entries.ts";
 import { toPendingEntry } from "./entries.ts";
-import { ReplicaLogView } from "./log_view.ts";
+import { ReplicaLogView, tryRead } from "./log_view.ts";
 import { readEntries } from "./replay.ts";
 import { SnapshotStore } from "./snapshot_store.ts";
 import { StateFile, type StoredState } from "./state_file.ts";
@@ -45,6 +47,7 @@ export interface Recovered {
   readonly snapshots: SnapshotStore;
   /** The manifest of the packs that hold the live records before the log. */
   readonly manifests: ManifestStore;
+  readonly discarded: DiscardedEntries;
   readonly pendingEntries: PendingEntries;
   /** The replicated state, as of the last applied entry. */
   readonly sections: Sections;
@@ -80,8 +83,11 @@ export async function recover(options: ReplicaOptions): Promise<Recovered> {
   });
   try {
     // Read the state again, because a torn tail may have changed it.
-    const stored = StateFile.read(disk, directory) ??
-      await createState(options, log);
+    const stored = await withdrawOverruledHint(
+      options,
+      log,
+      StateFile.read(disk, directory) ?? await createState(options, log),
+    );
     const base = await openBase(options, log);
     if (log.lastIndex === 0) throwIfLogRequired(options);
     const replayed = replayLog(options, { log, base, stored });
@@ -89,6 +95,7 @@ export async function recover(options: ReplicaOptions): Promise<Recovered> {
       { disk, directory, sections: replayed.sections },
       base.lastIncluded.index,
     );
+    const discarded = new DiscardedEntries({ options, log, ...replayed });
     const stateFile = await StateFile.open(disk, { directory, fsync });
     const { nodeId } = stored;
     const hardState = reconcileHardState(stored.hardState, log);
@@ -98,6 +105,7 @@ export async function recover(options: ReplicaOptions): Promise<Recovered> {
       log,
       stateFile,
       manifests,
+      discarded,
       view: new ReplicaLogView(log, base, replayed.pendingEntries),
       snapshots: new SnapshotStore({
         ...options,
@@ -131,6 +139,31 @@ async function recordTornTail(
 }
 
 /**
+ * Durably lowers the commit hint if a forced election has overruled its entry.
+ * The node stopped when it learned of that, because it had applied the entry. It
+ * now leaves the entry unapplied, so that it can save and truncate it.
+ */
+async function withdrawOverruledHint(
+  { disk, directory, fsync }: ReplicaOptions,
+  log: Log,
+  stored: StoredState,
+): Promise<StoredState> {
+  const { commitHint: index, savedCommitIndex, hardState } = stored;
+  if (hardState.forcedElections === undefined) return stored;
+  const term = tryRead(() => log.termAt(index));
+  if (term === undefined) return stored;
+  if (!isOverruled({ index, term }, hardState.forcedElections)) return stored;
+  const stateFile = await StateFile.open(disk, { directory, fsync });
+  try {
+    stateFile.writeCommitHint(savedCommitIndex);
+    await stateFile.sync();
+  } finally {
+    stateFile.close();
+  }
+  return { ...stored, commitHint: savedCommitIndex };
+}
+
+/**
  * Creates the state file of a new replica. Throws if a log exists, because a
  * node that lost its vote could vote twice in a term.
  */
@@ -152,7 +185,8 @@ async function createState(
     votedFor: undefined,
     memory: "whole",
   };
-  return { nodeId, hardState, commitHint: logIndex(0) };
+  const none = logIndex(0);
+  return { nodeId, hardState, commitHint: none, savedCommitIndex: none };
 }
 
 /**
@@ -204,23 +238,26 @@ async function openBase(
   );
 }
 
+/** The files from which the replicated state is recovered. */
+interface FoundFiles {
+  readonly log: Log;
+  readonly base: AppliedState;
+  readonly stored: StoredState;
+}
+
 /**
  * Replays the log after the checkpoint, skipping damaged ranges, and applies
  * the entries known to be committed.
  */
 function replayLog(
   options: ReplicaOptions,
-  found: {
-    readonly log: Log;
-    readonly base: AppliedState;
-    readonly stored: StoredState;
-  },
+  found: FoundFiles,
 ): Pick<
   Recovered,
   "pendingEntries" | "sections" | "unreplayed" | "replayedFrom"
 > {
   const { log, base, stored: { commitHint } } = found;
-  const replayedFrom = loadCheckpoint(options, log, base) ?? base;
+  const replayedFrom = loadCheckpoint(options, found) ?? base;
   const sections = new Sections(options);
   const pendingEntries = new PendingEntries(replayedFrom, sections);
   const from = logIndex(pendingEntries.applied.index + 1);
@@ -244,20 +281,22 @@ function replayLog(
 }
 
 /**
- * Returns the checkpoint, or undefined if it is missing, damaged or outside the
- * log. An unusable checkpoint is deleted.
+ * Returns the checkpoint, or undefined if it is missing, damaged, outside the
+ * log or overruled. An unusable checkpoint is deleted.
  */
 function loadCheckpoint(
   { disk, directory }: ReplicaOptions,
-  log: Log,
-  base: AppliedState,
+  { log, base, stored: { hardState } }: FoundFiles,
 ): AppliedState | undefined {
   const file = { directory, name: CHECKPOINT_FILE_NAME };
   try {
     const state = loadState(disk, file);
     if (state === undefined) return undefined;
     const { index } = state.lastIncluded;
-    if (index >= base.lastIncluded.index && index <= log.lastIndex) {
+    const isInLog = index >= base.lastIncluded.index && index <= log.lastIndex;
+    if (
+      isInLog && !isOverruled(state.lastIncluded, hardState.forcedElections)
+    ) {
       return state;
     }
   } catch (error) {

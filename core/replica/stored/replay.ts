@@ -58,7 +58,7 @@ function visit(result: EntryRange | DamagedRange, visitor: EntryVisitor): void {
  * Reads consecutive intact entries, or returns the damaged range at the start
  * index.
  */
-function readEntriesOrDamage(
+export function readEntriesOrDamage(
   log: Log,
   request: { readonly from: LogIndex; readonly countMax: number },
 ): EntryRange | DamagedRange {

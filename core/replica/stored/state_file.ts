@@ -53,6 +53,11 @@ export interface StoredState {
    * An index known to be committed and durable on this node, or 0 if unknown.
    */
   readonly commitHint: LogIndex;
+  /**
+   * The part of `commitHint` that is saved in the slots. Data that these entries
+   * made obsolete may have been removed.
+   */
+  readonly savedCommitIndex: LogIndex;
 }
 
 /** A state file that is open for writing. */
@@ -95,10 +100,13 @@ export class StateFile {
       const commitHint = logIndex(
         Math.max(slot.commitIndex, readCommitHint(file)),
       );
-      const { nodeId, term, votedFor } = slot;
-      checkTerm(path, term);
-      const memory = getLogIntegrity(slot);
-      return { nodeId, hardState: { term, votedFor, memory }, commitHint };
+      checkTerm(path, slot.term);
+      return {
+        nodeId: slot.nodeId,
+        hardState: toHardState({ ...slot, memory: getLogIntegrity(slot) }),
+        commitHint,
+        savedCommitIndex: logIndex(slot.commitIndex),
+      };
     } finally {
       file.close();
     }
@@ -197,10 +205,10 @@ export class StateFile {
    * would let a crash tear both slots.
    */
   async #write(
-    { term, votedFor, memory }: HardState,
+    hardState: HardState,
     positions: readonly number[],
   ): Promise<void> {
-    this.#hardState = { term, votedFor, memory };
+    this.#hardState = toHardState(hardState);
     const start = () => this.#writeSlots(positions);
     const write = this.#pendingWrite?.then(start, (error) => {
       // After any other failure, one slot may be torn.
@@ -245,6 +253,18 @@ export class StateFile {
   close(): void {
     this.#file.close();
   }
+}
+
+/** Returns the hard state without the other fields of a slot. */
+function toHardState(
+  { term, votedFor, memory, forcedElections }: HardState,
+): HardState {
+  return {
+    term,
+    votedFor,
+    memory,
+    ...(forcedElections && { forcedElections }),
+  };
 }
 
 /**

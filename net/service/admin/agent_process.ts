@@ -15,6 +15,7 @@ import type {
   ObjectStore,
 } from "../../../core/object_store.ts";
 import type { StorageStatus } from "../../rpc/gen/proglog/v1/storage_pb.ts";
+import type { DiscardedEntries } from "../../rpc/gen/proglog/v1/admin_pb.ts";
 import type { Fields } from "../../rpc/types.ts";
 
 /** The process that runs a node. Tests may leave out the optional parts. */
@@ -88,6 +89,8 @@ export interface LogStatus {
    * damaged entries. Empty if there is none.
    */
   readonly atRisk: string;
+  /** The amount of entries that were saved after forced elections, if any. */
+  readonly discarded?: Fields<DiscardedEntries> | undefined;
   /** The append time of the oldest record. 0 if it is unknown. */
   readonly oldestRecordMs: number;
   /** How long this node has known the current leader. 0 without a leader. */

@@ -185,10 +185,59 @@ Deno.test("heartbeats and their responses carry a storage report after the field
   }));
 });
 
+Deno.test("heartbeats and vote responses carry forced elections", () => {
+  const envelope = { group: "l", from: "a", to: "b", term: term(9) };
+  const [index, none] = [logIndex(7), logIndex(0)];
+  const forcedElections = [3, 9].map((number) => ({
+    term: term(number),
+    last: { index, term: term(2) },
+  }));
+  const heartbeat = {
+    ...envelope,
+    kind: "heartbeat",
+    commitIndex: none,
+    matchIndex: none,
+    matchTerm: term(0),
+    lastIndex: index,
+    round: 1,
+    storage: { space: "low", baseIndex: index, hasMissingRecords: false },
+    forcedElections,
+  } as const;
+  const packs = {
+    manifestName: "name",
+    manifestIndex: index,
+    stagedIndex: none,
+    wantedIndex: none,
+    erasedIndex: none,
+    isAdopting: false,
+    isOnMajority: true,
+    sync: { index, isDeferred: true },
+  };
+  const vote = { ...envelope, kind: "vote_response", vote: "granted" } as const;
+  const rows: Outgoing[] = [
+    heartbeat,
+    { ...heartbeat, storage: { ...heartbeat.storage, packs } },
+    { ...vote, isDoubtExpired: true, forcedElections },
+  ];
+  for (const message of rows) {
+    assert.deepEqual(decode(encodeMessage(message)), message);
+    const early = encodeMessage({ ...message, term: term(8) });
+    assert.throws(() => decode(early), /in a future term/);
+  }
+  const tooMany = new Array(9).fill(forcedElections[0]);
+  const bytes = encodeMessage({ ...vote, forcedElections: tooMany });
+  assert.throws(() => decode(bytes), /too many forced elections/);
+});
+
 Deno.test("decodeMessage() throws corrupt for every truncated message", () => {
   fc.assert(fc.property(plain, (message) => {
     const bytes = concatBytes(encodeMessage(message));
     for (let length = 0; length < bytes.length; length++) {
+      // Versions before 0.6.0 end a vote response here.
+      if (message.kind === "vote_response" && length === bytes.length - 2) {
+        assert.deepEqual(decode([bytes.subarray(0, length)]), message);
+        continue;
+      }
       assert.throws(
         () => decodeMessage(bytes.subarray(0, length), parse),
         (error) => isProglogError(error, "corrupt"),

@@ -97,6 +97,8 @@ export function renderEvent(event: RaftEvent): string {
       return `has caught up to ${event.index}`;
     case "follower_forgot":
       return `learns that ${event.id} has ${event.lastIndex} of ${event.acknowledged}`;
+    case "election_forced":
+      return `is elected without ${event.absent.join(" ")} despite doubt`;
     case "message_ignored":
       return `ignores a message from ${event.from}: ${event.reason}`;
     default:

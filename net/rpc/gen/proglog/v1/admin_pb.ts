@@ -11,7 +11,7 @@ import { file_proglog_v1_storage } from "./storage_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
 
 export const file_proglog_v1_admin: GenFile = /*@__PURE__*/
-  fileDesc("ChZwcm9nbG9nL3YxL2FkbWluLnByb3RvEgpwcm9nbG9nLnYxIhIKEEdldFN0YXR1c1JlcXVlc3Qi/wMKEUdldFN0YXR1c1Jlc3BvbnNlEhEKCW5vZGVfbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgJEhEKCXVwdGltZV9tcxgDIAEoBBINCgVmc3luYxgEIAEoCRIjCgRsb2dzGAUgAygLMhUucHJvZ2xvZy52MS5Mb2dTdGF0dXMSCwoDdGxzGAYgASgIEhQKDG1lbW9yeV9ieXRlcxgHIAEoBBIWCg5kYXRhX2RpcmVjdG9yeRgIIAEoCRIXCg9kaXNrX2ZyZWVfYnl0ZXMYCSABKAQSDwoHbm9kZV9pZBgKIAEoCRISCgpjbHVzdGVyX2lkGAsgASgJEi4KDWZhaWxlZF9jaGVja3MYDCADKAsyFy5wcm9nbG9nLnYxLkZhaWxlZENoZWNrEhsKE2NlcnRpZmljYXRlX2VuZHNfbXMYDSABKAQSHAoPcmV0ZW50aW9uX2J5dGVzGA4gASgESACIAQESGQoMcmV0ZW50aW9uX21zGA8gASgESAGIAQESLwoNZmVhdHVyZV9sZXZlbBgQIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsEioKB3N0b3JhZ2UYESABKAsyGS5wcm9nbG9nLnYxLlN0b3JhZ2VTdGF0dXNCEgoQX3JldGVudGlvbl9ieXRlc0IPCg1fcmV0ZW50aW9uX21zInQKDEZlYXR1cmVMZXZlbBINCgVsZXZlbBgBIAEoDRITCgttaW5fdmVyc2lvbhgCIAEoCRIUCgxwaW5uZWRfbGV2ZWwYAyABKA0SFwoPc3VwcG9ydGVkX2xldmVsGAQgASgNEhEKCXBpbm5lZF9ieRgFIAMoCSIsCgtGYWlsZWRDaGVjaxIMCgRuYW1lGAEgASgJEg8KB3Byb2JsZW0YAiABKAki6wIKCUxvZ1N0YXR1cxIMCgRuYW1lGAEgASgJEhUKDWxvd2VzdF9vZmZzZXQYAiABKAQSEwoLbmV4dF9vZmZzZXQYAyABKAQSEgoKbGFzdF9pbmRleBgEIAEoBBIRCglsYXN0X3Rlcm0YBSABKAQSFQoNc2VnbWVudF9jb3VudBgGIAEoBBISCgpzaXplX2J5dGVzGAcgASgEEhYKDmFwcGVuZF9ibG9ja2VkGAggASgJEiQKBHJhZnQYCSABKAsyFi5wcm9nbG9nLnYxLlJhZnRTdGF0dXMSKgoGZGFtYWdlGAogAygLMhoucHJvZ2xvZy52MS5EYW1hZ2VkRW50cmllcxIPCgdhdF9yaXNrGAsgASgJEhgKEG9sZGVzdF9yZWNvcmRfbXMYDCABKAQSEgoKbGVkX2Zvcl9tcxgNIAEoBBIpCghtZWFzdXJlcxgOIAEoCzIXLnByb2dsb2cudjEuTG9nTWVhc3VyZXMioAEKC0xvZ01lYXN1cmVzEhgKEHByb3Bvc2VkX3JlY29yZHMYASABKAQSFQoNd3JpdHRlbl9ieXRlcxgCIAEoBBISCgpyZWFkX2J5dGVzGAMgASgEEiYKB2NvbW1pdHMYBCABKAsyFS5wcm9nbG9nLnYxLkR1cmF0aW9ucxIkCgVzeW5jcxgFIAEoCzIVLnByb2dsb2cudjEuRHVyYXRpb25zIi4KCUR1cmF0aW9ucxIRCglib3VuZHNfbXMYASADKAESDgoGY291bnRzGAIgAygEImkKDkRhbWFnZWRFbnRyaWVzEgwKBGZpbGUYASABKAkSEAoIcG9zaXRpb24YAiABKAQSEwoLZmlyc3RfaW5kZXgYAyABKAQSEgoKbGFzdF9pbmRleBgEIAEoBBIOCgZyZWFzb24YBSABKAkiiAIKClJhZnRTdGF0dXMSDAoEcm9sZRgBIAEoCRIMCgR0ZXJtGAIgASgEEhEKCWxlYWRlcl9pZBgDIAEoCRITCgtsZWFkZXJfbmFtZRgEIAEoCRIWCg5sZWFkZXJfYWRkcmVzcxgFIAEoCRIUCgxjb21taXRfaW5kZXgYBiABKAQSFQoNYXBwbGllZF9pbmRleBgHIAEoBBIrCghyZXBsaWNhcxgIIAMoCzIZLnByb2dsb2cudjEuUmVwbGljYVN0YXR1cxIRCglpc19sZWFkZXIYCSABKAgSHAoUZmF1bHRfdG9sZXJhbmNlX2xlZnQYCiABKBESEwoLaXNfZG91YnRmdWwYCyABKAgi8QEKDVJlcGxpY2FTdGF0dXMSCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRIPCgdhZGRyZXNzGAMgASgJEgwKBHJvbGUYBCABKAkSEQoJaXNfbGVhZGVyGAUgASgIEg0KBXN0YXRlGAYgASgJEhMKC21hdGNoX2luZGV4GAcgASgEEhMKC2xhZ19yZWNvcmRzGAggASgEEg4KBmxhZ19tcxgJIAEoBBIRCglzaWxlbnRfbXMYCiABKAQSEgoKYmxvY2tlZF9ieRgLIAEoCRIQCghpc19oZWFyZBgMIAEoCBISCgpsb3N0X2luZGV4GA0gASgEInIKC1RyaW1SZXF1ZXN0EgsKA2xvZxgBIAEoCRIVCg1iZWZvcmVfb2Zmc2V0GAIgASgEEg8KB2RyeV9ydW4YAyABKAgSGwoOYmVmb3JlX3RpbWVfbXMYBCABKARIAIgBAUIRCg9fYmVmb3JlX3RpbWVfbXMiXAoMVHJpbVJlc3BvbnNlEhUKDWxvd2VzdF9vZmZzZXQYASABKAQSFQoNcmVtb3ZlZF9ieXRlcxgCIAEoBBIeCgRwbGFuGAMgASgLMhAucHJvZ2xvZy52MS5QbGFuIhAKDk1lbWJlcnNSZXF1ZXN0IjYKD01lbWJlcnNSZXNwb25zZRIjCgdtZW1iZXJzGAEgAygLMhIucHJvZ2xvZy52MS5NZW1iZXIiogEKBk1lbWJlchIMCgRuYW1lGAEgASgJEg8KB2FkZHJlc3MYAiABKAkSDgoGc3RhdHVzGAMgASgJEioKBHRhZ3MYBCADKAsyHC5wcm9nbG9nLnYxLk1lbWJlci5UYWdzRW50cnkSEAoIc2luY2VfbXMYBSABKAQaKwoJVGFnc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiMAoVVHJhbnNmZXJMZWFkZXJSZXF1ZXN0EgsKA2xvZxgBIAEoCRIKCgJ0bxgCIAEoCSJAChZUcmFuc2ZlckxlYWRlclJlc3BvbnNlEhEKCWxlYWRlcl9pZBgBIAEoCRITCgtsZWFkZXJfbmFtZRgCIAEoCSJBChFSZW1vdmVOb2RlUmVxdWVzdBIMCgRub2RlGAEgASgJEg8KB2RyeV9ydW4YAiABKAgSDQoFZm9yY2UYAyABKAgiWAoSUmVtb3ZlTm9kZVJlc3BvbnNlEg8KB25vZGVfaWQYASABKAkSEQoJbm9kZV9uYW1lGAIgASgJEh4KBHBsYW4YAyABKAsyEC5wcm9nbG9nLnYxLlBsYW4iMAoMTGVhdmVSZXF1ZXN0Eg8KB25vZGVfaWQYASABKAkSDwoHZHJ5X3J1bhgCIAEoCCIvCg1MZWF2ZVJlc3BvbnNlEh4KBHBsYW4YASABKAsyEC5wcm9nbG9nLnYxLlBsYW4iLAoMRHJhaW5SZXF1ZXN0EgsKA2VuZBgBIAEoCBIPCgdkcnlfcnVuGAIgASgIIlcKDURyYWluUmVzcG9uc2USEQoJbm9kZV9uYW1lGAEgASgJEhMKC2xlYWRzX3N0aWxsGAIgASgIEh4KBHBsYW4YAyABKAsyEC5wcm9nbG9nLnYxLlBsYW4iTAoQR29zc2lwS2V5UmVxdWVzdBIrCglvcGVyYXRpb24YASABKA4yGC5wcm9nbG9nLnYxLktleU9wZXJhdGlvbhILCgNrZXkYAiABKAkicwoRR29zc2lwS2V5UmVzcG9uc2USIAoEa2V5cxgBIAMoCzISLnByb2dsb2cudjEuS2V5VXNlEigKCGZhaWx1cmVzGAIgAygLMhYucHJvZ2xvZy52MS5LZXlGYWlsdXJlEhIKCm5vZGVfY291bnQYAyABKA0iRQoGS2V5VXNlEgsKA2tleRgBIAEoCRIXCg9pbnN0YWxsZWRfY291bnQYAiABKA0SFQoNcHJpbWFyeV9jb3VudBgDIAEoDSIrCgpLZXlGYWlsdXJlEgwKBG5vZGUYASABKAkSDwoHbWVzc2FnZRgCIAEoCSISChBHZXRFdmVudHNSZXF1ZXN0IkYKEUdldEV2ZW50c1Jlc3BvbnNlEg4KBm5vd19tcxgBIAEoBBIhCgZldmVudHMYAiADKAsyES5wcm9nbG9nLnYxLkV2ZW50IjkKBUV2ZW50Eg8KB3RpbWVfbXMYASABKAQSDwoHbWVzc2FnZRgCIAEoCRIOCgZmaWVsZHMYAyABKAkiEQoPR2V0UmF0ZXNSZXF1ZXN0IjsKEEdldFJhdGVzUmVzcG9uc2USJwoHc2FtcGxlcxgBIAMoCzIWLnByb2dsb2cudjEuUmF0ZVNhbXBsZSLPAQoKUmF0ZVNhbXBsZRIPCgd0aW1lX21zGAEgASgEEhMKC2ludGVydmFsX21zGAIgASgNEhgKEHByb3Bvc2VkX3JlY29yZHMYAyABKAQSFQoNd3JpdHRlbl9ieXRlcxgEIAEoBBISCgpyZWFkX2J5dGVzGAUgASgEEhUKDWNvbW1pdF9wNTBfbXMYBiABKAESFQoNY29tbWl0X3A5OV9tcxgHIAEoARITCgtzeW5jX3A1MF9tcxgIIAEoARITCgtzeW5jX3A5OV9tcxgJIAEoASIjChJTZXRMb2dMZXZlbFJlcXVlc3QSDQoFbGV2ZWwYASABKAkiJAoTU2V0TG9nTGV2ZWxSZXNwb25zZRINCgVsZXZlbBgBIAEoCSI2ChZQaW5GZWF0dXJlTGV2ZWxSZXF1ZXN0EhIKBWxldmVsGAEgASgNSACIAQFCCAoGX2xldmVsIkoKF1BpbkZlYXR1cmVMZXZlbFJlc3BvbnNlEi8KDWZlYXR1cmVfbGV2ZWwYASABKAsyGC5wcm9nbG9nLnYxLkZlYXR1cmVMZXZlbCIaChhVbnBpbkZlYXR1cmVMZXZlbFJlcXVlc3QiTAoZVW5waW5GZWF0dXJlTGV2ZWxSZXNwb25zZRIvCg1mZWF0dXJlX2xldmVsGAEgASgLMhgucHJvZ2xvZy52MS5GZWF0dXJlTGV2ZWwiSQoYUmFpc2VGZWF0dXJlTGV2ZWxSZXF1ZXN0EhIKBWxldmVsGAEgASgNSACIAQESDwoHZHJ5X3J1bhgCIAEoCEIICgZfbGV2ZWwiZAoZUmFpc2VGZWF0dXJlTGV2ZWxSZXNwb25zZRIvCg1mZWF0dXJlX2xldmVsGAEgASgLMhgucHJvZ2xvZy52MS5GZWF0dXJlTGV2ZWwSFgoOcHJldmlvdXNfbGV2ZWwYAiABKA0qcgoMS2V5T3BlcmF0aW9uEhYKEktFWV9PUEVSQVRJT05fTElTVBAAEhkKFUtFWV9PUEVSQVRJT05fSU5TVEFMTBABEhUKEUtFWV9PUEVSQVRJT05fVVNFEAISGAoUS0VZX09QRVJBVElPTl9SRU1PVkUQAzK9CAoFQWRtaW4SSAoJR2V0U3RhdHVzEhwucHJvZ2xvZy52MS5HZXRTdGF0dXNSZXF1ZXN0Gh0ucHJvZ2xvZy52MS5HZXRTdGF0dXNSZXNwb25zZRI5CgRUcmltEhcucHJvZ2xvZy52MS5UcmltUmVxdWVzdBoYLnByb2dsb2cudjEuVHJpbVJlc3BvbnNlEkIKB01lbWJlcnMSGi5wcm9nbG9nLnYxLk1lbWJlcnNSZXF1ZXN0GhsucHJvZ2xvZy52MS5NZW1iZXJzUmVzcG9uc2USVwoOVHJhbnNmZXJMZWFkZXISIS5wcm9nbG9nLnYxLlRyYW5zZmVyTGVhZGVyUmVxdWVzdBoiLnByb2dsb2cudjEuVHJhbnNmZXJMZWFkZXJSZXNwb25zZRJLCgpSZW1vdmVOb2RlEh0ucHJvZ2xvZy52MS5SZW1vdmVOb2RlUmVxdWVzdBoeLnByb2dsb2cudjEuUmVtb3ZlTm9kZVJlc3BvbnNlEjwKBUxlYXZlEhgucHJvZ2xvZy52MS5MZWF2ZVJlcXVlc3QaGS5wcm9nbG9nLnYxLkxlYXZlUmVzcG9uc2USPAoFRHJhaW4SGC5wcm9nbG9nLnYxLkRyYWluUmVxdWVzdBoZLnByb2dsb2cudjEuRHJhaW5SZXNwb25zZRJICglHb3NzaXBLZXkSHC5wcm9nbG9nLnYxLkdvc3NpcEtleVJlcXVlc3QaHS5wcm9nbG9nLnYxLkdvc3NpcEtleVJlc3BvbnNlEkgKCUdldEV2ZW50cxIcLnByb2dsb2cudjEuR2V0RXZlbnRzUmVxdWVzdBodLnByb2dsb2cudjEuR2V0RXZlbnRzUmVzcG9uc2USRQoIR2V0UmF0ZXMSGy5wcm9nbG9nLnYxLkdldFJhdGVzUmVxdWVzdBocLnByb2dsb2cudjEuR2V0UmF0ZXNSZXNwb25zZRJOCgtTZXRMb2dMZXZlbBIeLnByb2dsb2cudjEuU2V0TG9nTGV2ZWxSZXF1ZXN0Gh8ucHJvZ2xvZy52MS5TZXRMb2dMZXZlbFJlc3BvbnNlEloKD1BpbkZlYXR1cmVMZXZlbBIiLnByb2dsb2cudjEuUGluRmVhdHVyZUxldmVsUmVxdWVzdBojLnByb2dsb2cudjEuUGluRmVhdHVyZUxldmVsUmVzcG9uc2USYAoRVW5waW5GZWF0dXJlTGV2ZWwSJC5wcm9nbG9nLnYxLlVucGluRmVhdHVyZUxldmVsUmVxdWVzdBolLnByb2dsb2cudjEuVW5waW5GZWF0dXJlTGV2ZWxSZXNwb25zZRJgChFSYWlzZUZlYXR1cmVMZXZlbBIkLnByb2dsb2cudjEuUmFpc2VGZWF0dXJlTGV2ZWxSZXF1ZXN0GiUucHJvZ2xvZy52MS5SYWlzZUZlYXR1cmVMZXZlbFJlc3BvbnNlQh5aHHByb2dsb2cvcHJvZ2xvZy92MTtwcm9nbG9ndjFiBnByb3RvMw", [file_proglog_v1_plan, file_proglog_v1_storage]);
+  fileDesc("ChZwcm9nbG9nL3YxL2FkbWluLnByb3RvEgpwcm9nbG9nLnYxIhIKEEdldFN0YXR1c1JlcXVlc3Qi/wMKEUdldFN0YXR1c1Jlc3BvbnNlEhEKCW5vZGVfbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgJEhEKCXVwdGltZV9tcxgDIAEoBBINCgVmc3luYxgEIAEoCRIjCgRsb2dzGAUgAygLMhUucHJvZ2xvZy52MS5Mb2dTdGF0dXMSCwoDdGxzGAYgASgIEhQKDG1lbW9yeV9ieXRlcxgHIAEoBBIWCg5kYXRhX2RpcmVjdG9yeRgIIAEoCRIXCg9kaXNrX2ZyZWVfYnl0ZXMYCSABKAQSDwoHbm9kZV9pZBgKIAEoCRISCgpjbHVzdGVyX2lkGAsgASgJEi4KDWZhaWxlZF9jaGVja3MYDCADKAsyFy5wcm9nbG9nLnYxLkZhaWxlZENoZWNrEhsKE2NlcnRpZmljYXRlX2VuZHNfbXMYDSABKAQSHAoPcmV0ZW50aW9uX2J5dGVzGA4gASgESACIAQESGQoMcmV0ZW50aW9uX21zGA8gASgESAGIAQESLwoNZmVhdHVyZV9sZXZlbBgQIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsEioKB3N0b3JhZ2UYESABKAsyGS5wcm9nbG9nLnYxLlN0b3JhZ2VTdGF0dXNCEgoQX3JldGVudGlvbl9ieXRlc0IPCg1fcmV0ZW50aW9uX21zInQKDEZlYXR1cmVMZXZlbBINCgVsZXZlbBgBIAEoDRITCgttaW5fdmVyc2lvbhgCIAEoCRIUCgxwaW5uZWRfbGV2ZWwYAyABKA0SFwoPc3VwcG9ydGVkX2xldmVsGAQgASgNEhEKCXBpbm5lZF9ieRgFIAMoCSIsCgtGYWlsZWRDaGVjaxIMCgRuYW1lGAEgASgJEg8KB3Byb2JsZW0YAiABKAkinAMKCUxvZ1N0YXR1cxIMCgRuYW1lGAEgASgJEhUKDWxvd2VzdF9vZmZzZXQYAiABKAQSEwoLbmV4dF9vZmZzZXQYAyABKAQSEgoKbGFzdF9pbmRleBgEIAEoBBIRCglsYXN0X3Rlcm0YBSABKAQSFQoNc2VnbWVudF9jb3VudBgGIAEoBBISCgpzaXplX2J5dGVzGAcgASgEEhYKDmFwcGVuZF9ibG9ja2VkGAggASgJEiQKBHJhZnQYCSABKAsyFi5wcm9nbG9nLnYxLlJhZnRTdGF0dXMSKgoGZGFtYWdlGAogAygLMhoucHJvZ2xvZy52MS5EYW1hZ2VkRW50cmllcxIPCgdhdF9yaXNrGAsgASgJEhgKEG9sZGVzdF9yZWNvcmRfbXMYDCABKAQSEgoKbGVkX2Zvcl9tcxgNIAEoBBIpCghtZWFzdXJlcxgOIAEoCzIXLnByb2dsb2cudjEuTG9nTWVhc3VyZXMSLwoJZGlzY2FyZGVkGA8gASgLMhwucHJvZ2xvZy52MS5EaXNjYXJkZWRFbnRyaWVzIj0KEERpc2NhcmRlZEVudHJpZXMSEwoLZW50cnlfY291bnQYASABKAQSFAoMcmVjb3JkX2NvdW50GAIgASgEIqABCgtMb2dNZWFzdXJlcxIYChBwcm9wb3NlZF9yZWNvcmRzGAEgASgEEhUKDXdyaXR0ZW5fYnl0ZXMYAiABKAQSEgoKcmVhZF9ieXRlcxgDIAEoBBImCgdjb21taXRzGAQgASgLMhUucHJvZ2xvZy52MS5EdXJhdGlvbnMSJAoFc3luY3MYBSABKAsyFS5wcm9nbG9nLnYxLkR1cmF0aW9ucyIuCglEdXJhdGlvbnMSEQoJYm91bmRzX21zGAEgAygBEg4KBmNvdW50cxgCIAMoBCJpCg5EYW1hZ2VkRW50cmllcxIMCgRmaWxlGAEgASgJEhAKCHBvc2l0aW9uGAIgASgEEhMKC2ZpcnN0X2luZGV4GAMgASgEEhIKCmxhc3RfaW5kZXgYBCABKAQSDgoGcmVhc29uGAUgASgJIogCCgpSYWZ0U3RhdHVzEgwKBHJvbGUYASABKAkSDAoEdGVybRgCIAEoBBIRCglsZWFkZXJfaWQYAyABKAkSEwoLbGVhZGVyX25hbWUYBCABKAkSFgoObGVhZGVyX2FkZHJlc3MYBSABKAkSFAoMY29tbWl0X2luZGV4GAYgASgEEhUKDWFwcGxpZWRfaW5kZXgYByABKAQSKwoIcmVwbGljYXMYCCADKAsyGS5wcm9nbG9nLnYxLlJlcGxpY2FTdGF0dXMSEQoJaXNfbGVhZGVyGAkgASgIEhwKFGZhdWx0X3RvbGVyYW5jZV9sZWZ0GAogASgREhMKC2lzX2RvdWJ0ZnVsGAsgASgIIvEBCg1SZXBsaWNhU3RhdHVzEgoKAmlkGAEgASgJEgwKBG5hbWUYAiABKAkSDwoHYWRkcmVzcxgDIAEoCRIMCgRyb2xlGAQgASgJEhEKCWlzX2xlYWRlchgFIAEoCBINCgVzdGF0ZRgGIAEoCRITCgttYXRjaF9pbmRleBgHIAEoBBITCgtsYWdfcmVjb3JkcxgIIAEoBBIOCgZsYWdfbXMYCSABKAQSEQoJc2lsZW50X21zGAogASgEEhIKCmJsb2NrZWRfYnkYCyABKAkSEAoIaXNfaGVhcmQYDCABKAgSEgoKbG9zdF9pbmRleBgNIAEoBCJyCgtUcmltUmVxdWVzdBILCgNsb2cYASABKAkSFQoNYmVmb3JlX29mZnNldBgCIAEoBBIPCgdkcnlfcnVuGAMgASgIEhsKDmJlZm9yZV90aW1lX21zGAQgASgESACIAQFCEQoPX2JlZm9yZV90aW1lX21zIlwKDFRyaW1SZXNwb25zZRIVCg1sb3dlc3Rfb2Zmc2V0GAEgASgEEhUKDXJlbW92ZWRfYnl0ZXMYAiABKAQSHgoEcGxhbhgDIAEoCzIQLnByb2dsb2cudjEuUGxhbiIQCg5NZW1iZXJzUmVxdWVzdCI2Cg9NZW1iZXJzUmVzcG9uc2USIwoHbWVtYmVycxgBIAMoCzISLnByb2dsb2cudjEuTWVtYmVyIqIBCgZNZW1iZXISDAoEbmFtZRgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEg4KBnN0YXR1cxgDIAEoCRIqCgR0YWdzGAQgAygLMhwucHJvZ2xvZy52MS5NZW1iZXIuVGFnc0VudHJ5EhAKCHNpbmNlX21zGAUgASgEGisKCVRhZ3NFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIjAKFVRyYW5zZmVyTGVhZGVyUmVxdWVzdBILCgNsb2cYASABKAkSCgoCdG8YAiABKAkiQAoWVHJhbnNmZXJMZWFkZXJSZXNwb25zZRIRCglsZWFkZXJfaWQYASABKAkSEwoLbGVhZGVyX25hbWUYAiABKAkiQQoRUmVtb3ZlTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCRIPCgdkcnlfcnVuGAIgASgIEg0KBWZvcmNlGAMgASgIIlgKElJlbW92ZU5vZGVSZXNwb25zZRIPCgdub2RlX2lkGAEgASgJEhEKCW5vZGVfbmFtZRgCIAEoCRIeCgRwbGFuGAMgASgLMhAucHJvZ2xvZy52MS5QbGFuIjAKDExlYXZlUmVxdWVzdBIPCgdub2RlX2lkGAEgASgJEg8KB2RyeV9ydW4YAiABKAgiLwoNTGVhdmVSZXNwb25zZRIeCgRwbGFuGAEgASgLMhAucHJvZ2xvZy52MS5QbGFuIiwKDERyYWluUmVxdWVzdBILCgNlbmQYASABKAgSDwoHZHJ5X3J1bhgCIAEoCCJXCg1EcmFpblJlc3BvbnNlEhEKCW5vZGVfbmFtZRgBIAEoCRITCgtsZWFkc19zdGlsbBgCIAEoCBIeCgRwbGFuGAMgASgLMhAucHJvZ2xvZy52MS5QbGFuIkwKEEdvc3NpcEtleVJlcXVlc3QSKwoJb3BlcmF0aW9uGAEgASgOMhgucHJvZ2xvZy52MS5LZXlPcGVyYXRpb24SCwoDa2V5GAIgASgJInMKEUdvc3NpcEtleVJlc3BvbnNlEiAKBGtleXMYASADKAsyEi5wcm9nbG9nLnYxLktleVVzZRIoCghmYWlsdXJlcxgCIAMoCzIWLnByb2dsb2cudjEuS2V5RmFpbHVyZRISCgpub2RlX2NvdW50GAMgASgNIkUKBktleVVzZRILCgNrZXkYASABKAkSFwoPaW5zdGFsbGVkX2NvdW50GAIgASgNEhUKDXByaW1hcnlfY291bnQYAyABKA0iKwoKS2V5RmFpbHVyZRIMCgRub2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAkiEgoQR2V0RXZlbnRzUmVxdWVzdCJGChFHZXRFdmVudHNSZXNwb25zZRIOCgZub3dfbXMYASABKAQSIQoGZXZlbnRzGAIgAygLMhEucHJvZ2xvZy52MS5FdmVudCI5CgVFdmVudBIPCgd0aW1lX21zGAEgASgEEg8KB21lc3NhZ2UYAiABKAkSDgoGZmllbGRzGAMgASgJIhEKD0dldFJhdGVzUmVxdWVzdCI7ChBHZXRSYXRlc1Jlc3BvbnNlEicKB3NhbXBsZXMYASADKAsyFi5wcm9nbG9nLnYxLlJhdGVTYW1wbGUizwEKClJhdGVTYW1wbGUSDwoHdGltZV9tcxgBIAEoBBITCgtpbnRlcnZhbF9tcxgCIAEoDRIYChBwcm9wb3NlZF9yZWNvcmRzGAMgASgEEhUKDXdyaXR0ZW5fYnl0ZXMYBCABKAQSEgoKcmVhZF9ieXRlcxgFIAEoBBIVCg1jb21taXRfcDUwX21zGAYgASgBEhUKDWNvbW1pdF9wOTlfbXMYByABKAESEwoLc3luY19wNTBfbXMYCCABKAESEwoLc3luY19wOTlfbXMYCSABKAEiIwoSU2V0TG9nTGV2ZWxSZXF1ZXN0Eg0KBWxldmVsGAEgASgJIiQKE1NldExvZ0xldmVsUmVzcG9uc2USDQoFbGV2ZWwYASABKAkiNgoWUGluRmVhdHVyZUxldmVsUmVxdWVzdBISCgVsZXZlbBgBIAEoDUgAiAEBQggKBl9sZXZlbCJKChdQaW5GZWF0dXJlTGV2ZWxSZXNwb25zZRIvCg1mZWF0dXJlX2xldmVsGAEgASgLMhgucHJvZ2xvZy52MS5GZWF0dXJlTGV2ZWwiGgoYVW5waW5GZWF0dXJlTGV2ZWxSZXF1ZXN0IkwKGVVucGluRmVhdHVyZUxldmVsUmVzcG9uc2USLwoNZmVhdHVyZV9sZXZlbBgBIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsIkkKGFJhaXNlRmVhdHVyZUxldmVsUmVxdWVzdBISCgVsZXZlbBgBIAEoDUgAiAEBEg8KB2RyeV9ydW4YAiABKAhCCAoGX2xldmVsImQKGVJhaXNlRmVhdHVyZUxldmVsUmVzcG9uc2USLwoNZmVhdHVyZV9sZXZlbBgBIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsEhYKDnByZXZpb3VzX2xldmVsGAIgASgNKnIKDEtleU9wZXJhdGlvbhIWChJLRVlfT1BFUkFUSU9OX0xJU1QQABIZChVLRVlfT1BFUkFUSU9OX0lOU1RBTEwQARIVChFLRVlfT1BFUkFUSU9OX1VTRRACEhgKFEtFWV9PUEVSQVRJT05fUkVNT1ZFEAMyvQgKBUFkbWluEkgKCUdldFN0YXR1cxIcLnByb2dsb2cudjEuR2V0U3RhdHVzUmVxdWVzdBodLnByb2dsb2cudjEuR2V0U3RhdHVzUmVzcG9uc2USOQoEVHJpbRIXLnByb2dsb2cudjEuVHJpbVJlcXVlc3QaGC5wcm9nbG9nLnYxLlRyaW1SZXNwb25zZRJCCgdNZW1iZXJzEhoucHJvZ2xvZy52MS5NZW1iZXJzUmVxdWVzdBobLnByb2dsb2cudjEuTWVtYmVyc1Jlc3BvbnNlElcKDlRyYW5zZmVyTGVhZGVyEiEucHJvZ2xvZy52MS5UcmFuc2ZlckxlYWRlclJlcXVlc3QaIi5wcm9nbG9nLnYxLlRyYW5zZmVyTGVhZGVyUmVzcG9uc2USSwoKUmVtb3ZlTm9kZRIdLnByb2dsb2cudjEuUmVtb3ZlTm9kZVJlcXVlc3QaHi5wcm9nbG9nLnYxLlJlbW92ZU5vZGVSZXNwb25zZRI8CgVMZWF2ZRIYLnByb2dsb2cudjEuTGVhdmVSZXF1ZXN0GhkucHJvZ2xvZy52MS5MZWF2ZVJlc3BvbnNlEjwKBURyYWluEhgucHJvZ2xvZy52MS5EcmFpblJlcXVlc3QaGS5wcm9nbG9nLnYxLkRyYWluUmVzcG9uc2USSAoJR29zc2lwS2V5EhwucHJvZ2xvZy52MS5Hb3NzaXBLZXlSZXF1ZXN0Gh0ucHJvZ2xvZy52MS5Hb3NzaXBLZXlSZXNwb25zZRJICglHZXRFdmVudHMSHC5wcm9nbG9nLnYxLkdldEV2ZW50c1JlcXVlc3QaHS5wcm9nbG9nLnYxLkdldEV2ZW50c1Jlc3BvbnNlEkUKCEdldFJhdGVzEhsucHJvZ2xvZy52MS5HZXRSYXRlc1JlcXVlc3QaHC5wcm9nbG9nLnYxLkdldFJhdGVzUmVzcG9uc2USTgoLU2V0TG9nTGV2ZWwSHi5wcm9nbG9nLnYxLlNldExvZ0xldmVsUmVxdWVzdBofLnByb2dsb2cudjEuU2V0TG9nTGV2ZWxSZXNwb25zZRJaCg9QaW5GZWF0dXJlTGV2ZWwSIi5wcm9nbG9nLnYxLlBpbkZlYXR1cmVMZXZlbFJlcXVlc3QaIy5wcm9nbG9nLnYxLlBpbkZlYXR1cmVMZXZlbFJlc3BvbnNlEmAKEVVucGluRmVhdHVyZUxldmVsEiQucHJvZ2xvZy52MS5VbnBpbkZlYXR1cmVMZXZlbFJlcXVlc3QaJS5wcm9nbG9nLnYxLlVucGluRmVhdHVyZUxldmVsUmVzcG9uc2USYAoRUmFpc2VGZWF0dXJlTGV2ZWwSJC5wcm9nbG9nLnYxLlJhaXNlRmVhdHVyZUxldmVsUmVxdWVzdBolLnByb2dsb2cudjEuUmFpc2VGZWF0dXJlTGV2ZWxSZXNwb25zZUIeWhxwcm9nbG9nL3Byb2dsb2cvdjE7cHJvZ2xvZ3YxYgZwcm90bzM", [file_proglog_v1_plan, file_proglog_v1_storage]);
 
 export type GetStatusRequest = Message<"proglog.v1.GetStatusRequest"> & {
 };
@@ -106,10 +106,24 @@ export type LogStatus = Message<"proglog.v1.LogStatus"> & {
   /** How long this node has known the current leader; 0 without a leader. */
   ledForMs: bigint;
   measures?: LogMeasures | undefined;
+  /** Absent if there are none, and before version 0.6.0. */
+  discarded?: DiscardedEntries | undefined;
 };
 
 export const LogStatusSchema: GenMessage<LogStatus> = /*@__PURE__*/
   messageDesc(file_proglog_v1_admin, 4);
+
+/**
+ * Entries that may have been acknowledged, but that the cluster lost in an election without
+ * this node. The node keeps a copy until an operator deletes it.
+ */
+export type DiscardedEntries = Message<"proglog.v1.DiscardedEntries"> & {
+  entryCount: bigint;
+  recordCount: bigint;
+};
+
+export const DiscardedEntriesSchema: GenMessage<DiscardedEntries> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_admin, 5);
 
 /** Counters since the start of the node: sample twice to compute rates. */
 export type LogMeasures = Message<"proglog.v1.LogMeasures"> & {
@@ -125,7 +139,7 @@ export type LogMeasures = Message<"proglog.v1.LogMeasures"> & {
 };
 
 export const LogMeasuresSchema: GenMessage<LogMeasures> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 5);
+  messageDesc(file_proglog_v1_admin, 6);
 
 /** A histogram of durations. */
 export type Durations = Message<"proglog.v1.Durations"> & {
@@ -136,7 +150,7 @@ export type Durations = Message<"proglog.v1.Durations"> & {
 };
 
 export const DurationsSchema: GenMessage<Durations> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 6);
+  messageDesc(file_proglog_v1_admin, 7);
 
 /** Entries that cannot be read. */
 export type DamagedEntries = Message<"proglog.v1.DamagedEntries"> & {
@@ -149,7 +163,7 @@ export type DamagedEntries = Message<"proglog.v1.DamagedEntries"> & {
 };
 
 export const DamagedEntriesSchema: GenMessage<DamagedEntries> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 7);
+  messageDesc(file_proglog_v1_admin, 8);
 
 /** The Raft group of a log, as the responding node sees it. */
 export type RaftStatus = Message<"proglog.v1.RaftStatus"> & {
@@ -169,14 +183,14 @@ export type RaftStatus = Message<"proglog.v1.RaftStatus"> & {
   /** How many more voters can fail before writes stop; negative if writes have stopped. */
   faultToleranceLeft: number;
   /**
-   * Whether the node may lack entries that it acknowledged, after a power loss. Its vote
-   * then counts only together with those of all other voters.
+   * Whether the node may lack entries that it acknowledged, after a power loss or damage.
+   * Its vote then counts only together with those of all other voters.
    */
   isDoubtful: boolean;
 };
 
 export const RaftStatusSchema: GenMessage<RaftStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 8);
+  messageDesc(file_proglog_v1_admin, 9);
 
 /** A member of a Raft group. */
 export type ReplicaStatus = Message<"proglog.v1.ReplicaStatus"> & {
@@ -207,7 +221,7 @@ export type ReplicaStatus = Message<"proglog.v1.ReplicaStatus"> & {
 };
 
 export const ReplicaStatusSchema: GenMessage<ReplicaStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 9);
+  messageDesc(file_proglog_v1_admin, 10);
 
 export type TrimRequest = Message<"proglog.v1.TrimRequest"> & {
   log: string;
@@ -226,7 +240,7 @@ export type TrimRequest = Message<"proglog.v1.TrimRequest"> & {
 };
 
 export const TrimRequestSchema: GenMessage<TrimRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 10);
+  messageDesc(file_proglog_v1_admin, 11);
 
 /** The log after the call. */
 export type TrimResponse = Message<"proglog.v1.TrimResponse"> & {
@@ -237,13 +251,13 @@ export type TrimResponse = Message<"proglog.v1.TrimResponse"> & {
 };
 
 export const TrimResponseSchema: GenMessage<TrimResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 11);
+  messageDesc(file_proglog_v1_admin, 12);
 
 export type MembersRequest = Message<"proglog.v1.MembersRequest"> & {
 };
 
 export const MembersRequestSchema: GenMessage<MembersRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 12);
+  messageDesc(file_proglog_v1_admin, 13);
 
 /** All nodes known by gossip. */
 export type MembersResponse = Message<"proglog.v1.MembersResponse"> & {
@@ -251,7 +265,7 @@ export type MembersResponse = Message<"proglog.v1.MembersResponse"> & {
 };
 
 export const MembersResponseSchema: GenMessage<MembersResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 13);
+  messageDesc(file_proglog_v1_admin, 14);
 
 /** A node known by gossip. */
 export type Member = Message<"proglog.v1.Member"> & {
@@ -266,7 +280,7 @@ export type Member = Message<"proglog.v1.Member"> & {
 };
 
 export const MemberSchema: GenMessage<Member> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 14);
+  messageDesc(file_proglog_v1_admin, 15);
 
 export type TransferLeaderRequest = Message<"proglog.v1.TransferLeaderRequest"> & {
   log: string;
@@ -275,7 +289,7 @@ export type TransferLeaderRequest = Message<"proglog.v1.TransferLeaderRequest"> 
 };
 
 export const TransferLeaderRequestSchema: GenMessage<TransferLeaderRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 15);
+  messageDesc(file_proglog_v1_admin, 16);
 
 /** The new leader. */
 export type TransferLeaderResponse = Message<"proglog.v1.TransferLeaderResponse"> & {
@@ -284,7 +298,7 @@ export type TransferLeaderResponse = Message<"proglog.v1.TransferLeaderResponse"
 };
 
 export const TransferLeaderResponseSchema: GenMessage<TransferLeaderResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 16);
+  messageDesc(file_proglog_v1_admin, 17);
 
 export type RemoveNodeRequest = Message<"proglog.v1.RemoveNodeRequest"> & {
   /** Name or id. */
@@ -296,7 +310,7 @@ export type RemoveNodeRequest = Message<"proglog.v1.RemoveNodeRequest"> & {
 };
 
 export const RemoveNodeRequestSchema: GenMessage<RemoveNodeRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 17);
+  messageDesc(file_proglog_v1_admin, 18);
 
 /** The removed node. */
 export type RemoveNodeResponse = Message<"proglog.v1.RemoveNodeResponse"> & {
@@ -306,7 +320,7 @@ export type RemoveNodeResponse = Message<"proglog.v1.RemoveNodeResponse"> & {
 };
 
 export const RemoveNodeResponseSchema: GenMessage<RemoveNodeResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 18);
+  messageDesc(file_proglog_v1_admin, 19);
 
 export type LeaveRequest = Message<"proglog.v1.LeaveRequest"> & {
   /** ID of the receiving agent: another agent rejects the call. */
@@ -316,14 +330,14 @@ export type LeaveRequest = Message<"proglog.v1.LeaveRequest"> & {
 };
 
 export const LeaveRequestSchema: GenMessage<LeaveRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 19);
+  messageDesc(file_proglog_v1_admin, 20);
 
 export type LeaveResponse = Message<"proglog.v1.LeaveResponse"> & {
   plan?: Plan | undefined;
 };
 
 export const LeaveResponseSchema: GenMessage<LeaveResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 20);
+  messageDesc(file_proglog_v1_admin, 21);
 
 export type DrainRequest = Message<"proglog.v1.DrainRequest"> & {
   /** Ends the drain. */
@@ -333,7 +347,7 @@ export type DrainRequest = Message<"proglog.v1.DrainRequest"> & {
 };
 
 export const DrainRequestSchema: GenMessage<DrainRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 21);
+  messageDesc(file_proglog_v1_admin, 22);
 
 export type DrainResponse = Message<"proglog.v1.DrainResponse"> & {
   nodeName: string;
@@ -344,7 +358,7 @@ export type DrainResponse = Message<"proglog.v1.DrainResponse"> & {
 };
 
 export const DrainResponseSchema: GenMessage<DrainResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 22);
+  messageDesc(file_proglog_v1_admin, 23);
 
 export type GossipKeyRequest = Message<"proglog.v1.GossipKeyRequest"> & {
   operation: KeyOperation;
@@ -353,7 +367,7 @@ export type GossipKeyRequest = Message<"proglog.v1.GossipKeyRequest"> & {
 };
 
 export const GossipKeyRequestSchema: GenMessage<GossipKeyRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 23);
+  messageDesc(file_proglog_v1_admin, 24);
 
 /** The responses of the nodes. */
 export type GossipKeyResponse = Message<"proglog.v1.GossipKeyResponse"> & {
@@ -365,7 +379,7 @@ export type GossipKeyResponse = Message<"proglog.v1.GossipKeyResponse"> & {
 };
 
 export const GossipKeyResponseSchema: GenMessage<GossipKeyResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 24);
+  messageDesc(file_proglog_v1_admin, 25);
 
 /** A key, and how many nodes have it. */
 export type KeyUse = Message<"proglog.v1.KeyUse"> & {
@@ -376,7 +390,7 @@ export type KeyUse = Message<"proglog.v1.KeyUse"> & {
 };
 
 export const KeyUseSchema: GenMessage<KeyUse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 25);
+  messageDesc(file_proglog_v1_admin, 26);
 
 /** A node that failed. */
 export type KeyFailure = Message<"proglog.v1.KeyFailure"> & {
@@ -385,13 +399,13 @@ export type KeyFailure = Message<"proglog.v1.KeyFailure"> & {
 };
 
 export const KeyFailureSchema: GenMessage<KeyFailure> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 26);
+  messageDesc(file_proglog_v1_admin, 27);
 
 export type GetEventsRequest = Message<"proglog.v1.GetEventsRequest"> & {
 };
 
 export const GetEventsRequestSchema: GenMessage<GetEventsRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 27);
+  messageDesc(file_proglog_v1_admin, 28);
 
 /** The recent log lines of level "info" or higher, oldest first. */
 export type GetEventsResponse = Message<"proglog.v1.GetEventsResponse"> & {
@@ -401,7 +415,7 @@ export type GetEventsResponse = Message<"proglog.v1.GetEventsResponse"> & {
 };
 
 export const GetEventsResponseSchema: GenMessage<GetEventsResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 28);
+  messageDesc(file_proglog_v1_admin, 29);
 
 /** A log line. */
 export type Event = Message<"proglog.v1.Event"> & {
@@ -412,13 +426,13 @@ export type Event = Message<"proglog.v1.Event"> & {
 };
 
 export const EventSchema: GenMessage<Event> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 29);
+  messageDesc(file_proglog_v1_admin, 30);
 
 export type GetRatesRequest = Message<"proglog.v1.GetRatesRequest"> & {
 };
 
 export const GetRatesRequestSchema: GenMessage<GetRatesRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 30);
+  messageDesc(file_proglog_v1_admin, 31);
 
 /** One sample per ten seconds, oldest first. */
 export type GetRatesResponse = Message<"proglog.v1.GetRatesResponse"> & {
@@ -426,7 +440,7 @@ export type GetRatesResponse = Message<"proglog.v1.GetRatesResponse"> & {
 };
 
 export const GetRatesResponseSchema: GenMessage<GetRatesResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 31);
+  messageDesc(file_proglog_v1_admin, 32);
 
 /** The activity of a node in an interval. */
 export type RateSample = Message<"proglog.v1.RateSample"> & {
@@ -446,7 +460,7 @@ export type RateSample = Message<"proglog.v1.RateSample"> & {
 };
 
 export const RateSampleSchema: GenMessage<RateSample> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 32);
+  messageDesc(file_proglog_v1_admin, 33);
 
 export type SetLogLevelRequest = Message<"proglog.v1.SetLogLevelRequest"> & {
   /** "debug", "info", "warn", "error" or "silent"; empty changes nothing. */
@@ -454,7 +468,7 @@ export type SetLogLevelRequest = Message<"proglog.v1.SetLogLevelRequest"> & {
 };
 
 export const SetLogLevelRequestSchema: GenMessage<SetLogLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 33);
+  messageDesc(file_proglog_v1_admin, 34);
 
 /** The level in effect. */
 export type SetLogLevelResponse = Message<"proglog.v1.SetLogLevelResponse"> & {
@@ -462,7 +476,7 @@ export type SetLogLevelResponse = Message<"proglog.v1.SetLogLevelResponse"> & {
 };
 
 export const SetLogLevelResponseSchema: GenMessage<SetLogLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 34);
+  messageDesc(file_proglog_v1_admin, 35);
 
 export type PinFeatureLevelRequest = Message<"proglog.v1.PinFeatureLevelRequest"> & {
   /**
@@ -473,27 +487,27 @@ export type PinFeatureLevelRequest = Message<"proglog.v1.PinFeatureLevelRequest"
 };
 
 export const PinFeatureLevelRequestSchema: GenMessage<PinFeatureLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 35);
+  messageDesc(file_proglog_v1_admin, 36);
 
 export type PinFeatureLevelResponse = Message<"proglog.v1.PinFeatureLevelResponse"> & {
   featureLevel?: FeatureLevel | undefined;
 };
 
 export const PinFeatureLevelResponseSchema: GenMessage<PinFeatureLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 36);
+  messageDesc(file_proglog_v1_admin, 37);
 
 export type UnpinFeatureLevelRequest = Message<"proglog.v1.UnpinFeatureLevelRequest"> & {
 };
 
 export const UnpinFeatureLevelRequestSchema: GenMessage<UnpinFeatureLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 37);
+  messageDesc(file_proglog_v1_admin, 38);
 
 export type UnpinFeatureLevelResponse = Message<"proglog.v1.UnpinFeatureLevelResponse"> & {
   featureLevel?: FeatureLevel | undefined;
 };
 
 export const UnpinFeatureLevelResponseSchema: GenMessage<UnpinFeatureLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 38);
+  messageDesc(file_proglog_v1_admin, 39);
 
 export type RaiseFeatureLevelRequest = Message<"proglog.v1.RaiseFeatureLevelRequest"> & {
   /**
@@ -505,7 +519,7 @@ export type RaiseFeatureLevelRequest = Message<"proglog.v1.RaiseFeatureLevelRequ
 };
 
 export const RaiseFeatureLevelRequestSchema: GenMessage<RaiseFeatureLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 39);
+  messageDesc(file_proglog_v1_admin, 40);
 
 export type RaiseFeatureLevelResponse = Message<"proglog.v1.RaiseFeatureLevelResponse"> & {
   /** After a dry run, it has the level that the cluster would reach. */
@@ -514,7 +528,7 @@ export type RaiseFeatureLevelResponse = Message<"proglog.v1.RaiseFeatureLevelRes
 };
 
 export const RaiseFeatureLevelResponseSchema: GenMessage<RaiseFeatureLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 40);
+  messageDesc(file_proglog_v1_admin, 41);
 
 /** An operation on a gossip key, on all nodes. */
 export enum KeyOperation {

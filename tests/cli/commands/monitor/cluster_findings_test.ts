@@ -1,0 +1,31 @@
+/** Tests the findings about nodes that have lost or saved entries. */
+import assert from "node:assert/strict";
+import { findProblems } from "../../../../cli/commands/monitor/cluster_findings.ts";
+import { GetStatusResponseSchema } from "../../../../net/rpc/gen/proglog/v1/admin_pb.ts";
+import { create } from "../../../../net/rpc/protobuf.ts";
+
+function findInNode(log: object, leader: string | undefined) {
+  const status = create(GetStatusResponseSchema, {
+    dataDirectory: "/srv/my data",
+    diskFreeBytes: 10n ** 12n,
+    logs: [log],
+  });
+  const nodes = [{ name: "n1", role: "voter", status }];
+  return findProblems({ nodes, leader } as never, 0)
+    .filter(({ node }) => node === "n1");
+}
+
+Deno.test("findProblems() reports discarded entries with the command that prints them", () => {
+  assert.deepEqual(findInNode({}, "n1"), []);
+  const discarded = { entryCount: 1n, recordCount: 2n };
+  const [finding] = findInNode({ discarded }, "n1");
+  assert.match(finding!.problem, /^saved 2 records in 1 entry/);
+  assert.match(finding!.remedy, /`proglog log discarded '\/srv\/my data'`/);
+  assert.match(finding!.remedy, /--delete/);
+});
+
+Deno.test("findProblems() reports a doubtful node only while there is no leader", () => {
+  const log = { raft: { isDoubtful: true } };
+  assert.deepEqual(findInNode(log, "n2"), []);
+  assert.match(findInNode(log, undefined)[0]!.problem, /waits up to 30 s/);
+});

@@ -12,6 +12,7 @@ import { IDENTITY_MUTANTS } from "./identity_mutants.ts";
 import { KEY_MUTANTS } from "./key_mutants.ts";
 import { LOG_MUTANTS } from "./log_mutants.ts";
 import { LOST_ENTRIES_MUTANTS } from "./lost_entries_mutants.ts";
+import { TORN_TAIL_MUTANTS } from "./torn_tail_mutants.ts";
 import { MEMBERSHIP_MUTANTS } from "./membership_mutants.ts";
 import type { Mutant } from "./mutant.ts";
 import { MANY_LOGS_MUTANTS } from "./many_logs_mutants.ts";
@@ -28,6 +29,7 @@ import { STREAM_MUTANTS } from "./stream_mutants.ts";
 export const MUTANTS: readonly Mutant[] = [
   ...RAFT_MUTANTS,
   ...LOST_ENTRIES_MUTANTS,
+  ...TORN_TAIL_MUTANTS,
   ...REPLICA_MUTANTS,
   ...LOG_MUTANTS,
   ...REPAIR_MUTANTS,

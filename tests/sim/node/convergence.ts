@@ -30,7 +30,7 @@ export function findConvergenceProblem(
 
 /**
  * Like `findConvergenceProblem`, but the work on packs must have finished too.
- * That does not apply if a departed member prevents it from starting.
+ * Exemption: a departed member keeps the feature level from rising to packs.
  */
 export function findPackingProblem(
   world: NodeWorld,
@@ -78,7 +78,7 @@ function findMembershipProblem(
   const status = leader.replica?.status();
   if (status === undefined) return "the leader is gone";
   const { members } = status.configuration;
-  // A node that left permanently stays a voter if too few others remain.
+  // Exemption: a node that left permanently stays a voter if too few remain.
   const departed = new Set(
     [...world.nodes.values()].filter(({ name }) => world.departed.has(name))
       .map(({ lastNodeId }) => lastNodeId),

@@ -235,7 +235,9 @@ export async function readOnce(machine: ClientMachine): Promise<void> {
     return machine.checkFailure(`read_${consistency}`, sinceMs, error);
   }
   world.countEvent(`client_read_${consistency}`);
-  if (end !== undefined && end < floor) {
+  // An empty result is right only if the known records may have been trimmed.
+  if (end === undefined) return machine.checkStartOffset(floor);
+  if (end < floor) {
     fail(
       `Stale read: ${name} read up to offset ${end}, expected at least ${floor}`,
     );

@@ -13,6 +13,7 @@ import type { SimNode } from "./sim_node.ts";
 
 /**
  * How long a leader may take to notice a failure: Raft's timeout plus a margin.
+ * Exemption: a node counts as up for that long.
  */
 const DETECTION_DELAY_MS = 4_000;
 
@@ -52,7 +53,8 @@ export class MembershipChecker {
   checkProposal(node: SimNode): void {
     this.#sample();
     const status = node.replica?.status();
-    // A leader that has just resumed acts on what it knew before its pause.
+    // Exemption: a leader that has just resumed acts on what it knew before its
+    // pause.
     if (status === undefined || this.#wasPaused(node)) return;
     const voters = voterIds(status.configuration);
     const up = voters.filter((id) => this.#wasUp(id));

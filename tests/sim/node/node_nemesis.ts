@@ -1,7 +1,7 @@
 /**
  * The nemesis of the node simulator. It injects crashes, pauses, partitions,
  * blackouts, leaves, address changes, and damaged, wiped and cloned disks, and it adds
- * new machines. Permanent losses are limited so that a majority always keeps
+ * new machines. Exemption: permanent losses are limited so that a majority always keeps
  * its data.
  */
 import { voterIds } from "../../../core/raft/configuration.ts";

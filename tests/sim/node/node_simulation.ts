@@ -11,7 +11,7 @@ import { Trace } from "../world/trace.ts";
 import { ClientWorkloads } from "./client_workloads.ts";
 import { DiskNemesis } from "./disk_nemesis.ts";
 import { NodeNemesis } from "./node_nemesis.ts";
-import { NAME_IN_USE, NodeWorld } from "./node_world.ts";
+import { NAME_IN_USE, NodeWorld, TORN_TAIL } from "./node_world.ts";
 import { drawOptions, type NodeSimOptions } from "./options.ts";
 import { DATA_DIRECTORY, type SimNode } from "./sim_node.ts";
 import {
@@ -132,10 +132,10 @@ async function run(world: NodeWorld, options: NodeSimOptions) {
  * Returns the time within which all live nodes must be serving, given the
  * faults that occurred.
  *
- * The membership of a wiped node is reserved for a grace period. A clone fences
- * its original. Gossip reserves a dead node's name for 30 s against a node at
- * another address. A node that may have lost entries waits equally long for
- * absent voters.
+ * Exemption: the membership of a wiped node is reserved for a grace period. A
+ * clone fences its original. Gossip reserves a dead node's name for 30 s against
+ * a node at another address. A node that may have lost entries waits equally long
+ * for voters that have departed.
  */
 function servingMaxMs(world: NodeWorld, options: NodeSimOptions): number {
   const { coverage } = world;
@@ -145,7 +145,8 @@ function servingMaxMs(world: NodeWorld, options: NodeSimOptions): number {
   }
   // A node that lost its log may not have been replaced yet.
   const isSlow = coverage.has("wipe") || coverage.has("log_loss") ||
-    options.fsync.kind !== "always";
+    (world.departed.size > 0 &&
+      (options.fsync.kind !== "always" || coverage.has(TORN_TAIL)));
   return isSlow ? options.replacedMaxMs : options.servingMaxMs;
 }
 

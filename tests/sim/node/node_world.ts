@@ -42,9 +42,14 @@ const GOSSIP_KEY = new URL("gossip.key", import.meta.url).pathname;
 export const NAME_IN_USE =
   "another node uses this node's name: give one of them another --node-name";
 
+/** The message that a node logs when a torn tail makes it doubtful. */
+export const TORN_TAIL =
+  "truncating a torn tail: acknowledged records may be lost unless another node has them";
+
 /** The log messages that are counted for coverage. */
 const COUNTED_MESSAGES: ReadonlySet<string> = new Set([
   NAME_IN_USE,
+  TORN_TAIL,
   "changing the members",
   "bootstrapped a cluster",
   "joined a cluster",

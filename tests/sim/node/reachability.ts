@@ -109,8 +109,8 @@ export class ReachabilityTracker {
   }
 
   #isHealthy(node: SimNode): boolean {
-    // A node that may have lost entries cannot vote until it has heard from a
-    // leader.
+    // Exemption: a request may fail if its majority needs a node with a disk
+    // fault, or a doubtful one, whose vote does not count yet.
     return this.#world.isReachable(node) && node.diskFault === undefined &&
       node.replica?.status().memory === "whole" &&
       this.#isLinkOpen(this.#client, node.name);

@@ -305,6 +305,7 @@ export class QueueSim {
       .filter((offset) => !ended.has(offset));
     assert.deepEqual(lost, [], "jobs are lost");
     for (const offset of letters) {
+      // A job's first loss uses no attempt (see core/cluster/job_dispatcher.ts).
       const countedLosses = Math.max(0, (this.#losses.get(offset) ?? 0) - 1);
       const used = (this.#failures.get(offset) ?? 0) + countedLosses;
       assert.ok(

@@ -88,9 +88,9 @@ export class Checker {
    */
   #checkDurableBeforeSend(node: MemoryNode, message: Message): void {
     const { hardState, start, entries } = node.log.durable;
-    // A later durable term supersedes the promises of earlier terms.
+    // Exemption: a later durable term supersedes the promises of earlier terms.
     if ((hardState?.term ?? 0) > message.term) return;
-    if (message.kind === "vote_response" && message.vote === "granted") {
+    if (message.kind === "vote_response" && message.vote !== "refused") {
       const isDurable = hardState?.term === message.term &&
         hardState.votedFor === message.to;
       if (!isDurable) {
@@ -108,7 +108,7 @@ export class Checker {
 
   /** Checks that a node votes only once per term, even across restarts. */
   #checkVote(message: Message): void {
-    if (message.kind !== "vote_response" || message.vote !== "granted") return;
+    if (message.kind !== "vote_response" || message.vote === "refused") return;
     const key = `${message.from} in term ${message.term}`;
     const earlier = this.#votes.get(key) ?? message.to;
     this.#votes.set(key, earlier);
@@ -139,6 +139,7 @@ export class Checker {
   #checkWrites(node: MemoryNode, ready: NodeReady): void {
     for (const { index, term } of ready.persist?.entries ?? []) {
       const entry = node.log.entryAt(index);
+      // The disk was full, so this entry and the later ones were not written.
       if (entry === undefined) return;
       const previous = index - 1 === node.log.start.index
         ? node.log.start.term
@@ -158,8 +159,8 @@ export class Checker {
     for (const message of [...ready.sendNow, ...ready.sendAfterPersist]) {
       if (message.kind !== "pre_vote_response") continue;
       const { term } = node.raft.status;
-      // A later input in the same Ready may have raised the term after the
-      // grant.
+      // Exemption: a later input in the same Ready may have raised the term after
+      // the grant.
       if (ready.persist?.hardState !== undefined) continue;
       if (message.vote === "granted" && message.term <= term) {
         fail(`Pre-vote: ${node.id} in term ${term} granted ${message.term}`);
@@ -277,7 +278,9 @@ class ReadChecker {
 
   checkResult(nodeId: string, read: ReadState): void {
     const floor = this.#floors.get(read.context);
-    if (floor === undefined) return;
+    if (floor === undefined) {
+      return fail(`Reads: ${nodeId} completed a read that never began`);
+    }
     if (!read.ok) return;
     this.completedCount++;
     if (read.index < floor) {

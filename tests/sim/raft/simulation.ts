@@ -196,8 +196,9 @@ const LEADERLESS_TIMEOUTS_MAX = 4;
 
 /**
  * Checks periodically that a healthy, connected majority elects a leader in
- * bounded time, whatever happens to the other nodes. The check applies only to
- * runs with a reliable network and a fixed membership.
+ * bounded time, whatever happens to the other nodes. Exemption: the check applies
+ * only to runs with a reliable network and a fixed membership, because lost votes
+ * and changing majorities allow no bound.
  */
 function watchLiveness(cluster: Cluster, options: SimOptions): void {
   if (!canCheckLiveness(options)) return;

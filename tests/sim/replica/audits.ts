@@ -30,6 +30,7 @@ interface NodeState extends Pick<ReplicaNode, "incarnation" | "snapshotCount"> {
    * installed. The audit then saw the state that the snapshot replaces.
    */
   readonly isSnapshotPending: boolean;
+  readonly isImpaired: boolean;
 }
 
 /** Runs the audits of one log, at most one at a time on each node. */
@@ -55,6 +56,7 @@ export class LogAuditor {
     if (log === undefined || !this.#cluster.isReachable(node)) return;
     if (this.#running.get(id) === incarnation) return;
     this.#running.set(id, incarnation);
+    this.#cluster.checkRecovery(node);
     const state = getNodeState(node);
     const isAbandoned = () =>
       node.incarnation !== incarnation || !this.#cluster.isSafetyPhase;
@@ -73,6 +75,7 @@ export class LogAuditor {
     if (isProglogError(error, "not_found")) return;
     if (!isProglogError(error, "unavailable")) throw error;
     this.#cluster.countEvent("read_unavailable");
+    // Exemption: reads of archived packs fail while the archive is unreachable.
     const isFromArchive = error.details["kind"] === "archive" ||
       this.#cluster.isExpectedPackError(node, error);
     if (isFromArchive || !this.#mustBeComplete(node)) return;
@@ -82,10 +85,10 @@ export class LogAuditor {
   }
 
   /**
-   * Reports whether a node must still have the records that it once served. A
-   * snapshot may leave it without some until it has applied later trims, also
-   * after a restart. So may a disk fault, if the node then takes over the base of
-   * another node.
+   * Reports whether a node must still have the records that it once served.
+   * Exemption: a snapshot may leave it without some until it has applied later
+   * trims, also after a restart. So may a disk fault, if the node then takes over
+   * the base of another node, until it has recovered and served them again.
    */
   #mustBeComplete(node: ReplicaNode): boolean {
     const last = this.#completeOn.get(node.id);
@@ -93,16 +96,17 @@ export class LogAuditor {
     const hasSameSnapshot = last?.snapshotCount === node.snapshotCount &&
       !last.isSnapshotPending;
     return (isSameProcess && node.hasDroppedOnItsOwn) ||
-      (hasSameSnapshot && !node.hasHadDiskFault &&
+      (hasSameSnapshot && !last.isImpaired && !node.isImpaired &&
         (isSameProcess || node.snapshotCount === 0));
   }
 }
 
 function getNodeState(node: ReplicaNode): NodeState {
-  const { incarnation, snapshotCount, snapshotIndex, replica } = node;
+  const { incarnation, snapshotCount, snapshotIndex, isImpaired, replica } =
+    node;
   const { appliedIndex = 0 } = replica?.status() ?? {};
   const isSnapshotPending = snapshotIndex > appliedIndex;
-  return { incarnation, snapshotCount, isSnapshotPending };
+  return { incarnation, snapshotCount, isSnapshotPending, isImpaired };
 }
 
 /** Returns an audit that checks every record of a log against its history. */
@@ -125,9 +129,9 @@ export function createHistoryAudit(
         history.recordRead(record, id);
       },
     });
-    // A full node may have adopted a manifest without applying its trims.
+    // Exemption: a full node may have adopted a manifest without applying its trims.
     await whenWarm(() =>
-      isAbandoned() || node.hasHadDiskFault || checkTimeSearch(log, node)
+      isAbandoned() || node.isImpaired || checkTimeSearch(log, node)
     );
   };
 }

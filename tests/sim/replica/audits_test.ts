@@ -18,11 +18,13 @@ function createNodeWithSnapshot() {
     snapshotCount: 1,
     snapshotIndex: SNAPSHOT_INDEX,
     hasDroppedOnItsOwn: false,
+    isImpaired: false,
     replica: { findLog: () => ({}), status: () => status },
   };
   const cluster = {
     isSafetyPhase: true,
     isReachable: () => true,
+    checkRecovery: () => {},
     isExpectedPackError: () => false,
     countEvent: () => {},
     reportViolation: ({ message }: Error) => violations.push(message),
@@ -68,4 +70,18 @@ Deno.test("LogAuditor reports records that a node dropped on its own after a sna
   assert.deepEqual(violations, [
     "Deletion: c dropped records of default: no record",
   ]);
+});
+
+Deno.test("LogAuditor excuses a node with a disk fault only until it has recovered and served all records", async () => {
+  const { node, status, audit, violations } = createNodeWithSnapshot();
+  status.appliedIndex = SNAPSHOT_INDEX;
+  node.isImpaired = true;
+  await audit("complete");
+  await audit("unavailable");
+  node.isImpaired = false;
+  await audit("unavailable");
+  assert.deepEqual(violations, []);
+  await audit("complete");
+  await audit("unavailable");
+  assert.equal(violations.length, 1);
 });

@@ -1,7 +1,7 @@
 /**
  * The bit rot fault: flips bits and makes sectors unreadable on the disk of one
- * initial voter, both while it is down and while it runs. Only one node is
- * affected per run, so a majority keeps its data.
+ * initial voter, both while it is down and while it runs. Exemption: only one
+ * node is affected per run, so that a majority keeps its data.
  *
  * Any entry may be corrupted, including the last ones, which recovery truncates.
  * Entries must be repaired or replicated again by the end of the liveness phase.
@@ -21,8 +21,8 @@ import type { ReplicaCluster } from "./replica_cluster.ts";
 import { DIRECTORY, type ReplicaNode } from "./replica_node.ts";
 
 const DOWN_MS = 50;
-/** The share of the runs with bit rot that damage only the last entries. */
-const TAIL_ONLY_CHANCE = 0.4;
+/** Mean interval between faults in the data loss mode "damaged_tail". */
+const TAIL_DAMAGE_EVERY_MS = 250;
 /** The size of each of the two copies in the state file. */
 const SLOT_BYTES = 1024;
 
@@ -34,18 +34,21 @@ interface Target {
 }
 
 /**
- * Schedules corruption at a mean interval of `everyMs`. Infinity disables it.
+ * Schedules corruption at a mean interval of `everyMs`. With Infinity, only the
+ * last entries are damaged, if that is the run's data loss mode.
  */
 export function scheduleBitRot(cluster: ReplicaCluster, everyMs: number): void {
-  if (!Number.isFinite(everyMs)) return;
+  const isTailOnly = cluster.localFaults.dataLoss === "damaged_tail";
+  if (!Number.isFinite(everyMs) && !isTailOnly) return;
   const bitRot = new BitRot(cluster);
   cluster.onCorrupt = (node, error) => bitRot.replaceIfCorrupt(node, error);
   cluster.expectedReadErrors.push((node, error) =>
     bitRot.isInjected(node, error)
   );
-  cluster.every(everyMs / 2, () => bitRot.damageLastEntries());
-  // The other faults soon get the victim replaced, so some runs have none.
-  if (cluster.random.chance(TAIL_ONLY_CHANCE)) return;
+  cluster.every(
+    isTailOnly ? TAIL_DAMAGE_EVERY_MS : everyMs,
+    () => bitRot.damageLastEntries(),
+  );
   cluster.every(everyMs, () => bitRot.corruptWhileDown());
   cluster.every(everyMs / 2, () => bitRot.corruptWhileRunning());
   cluster.every(everyMs / 2, () => bitRot.damagePack());
@@ -107,7 +110,7 @@ class BitRot {
       );
     }
     host.crash();
-    node.hasHadDiskFault = true;
+    node.hasDamagedFiles = true;
     cluster.dropMessagesTo(node);
     const targets = findTargets(node);
     if (targets.length > 0) {
@@ -162,8 +165,9 @@ class BitRot {
     const last = node.disk.paths().findLast((path) =>
       path.endsWith(".segment")
     );
-    // Choose a segment that the other nodes still have, or it could not be
-    // repaired.
+    // Exemption: a segment that the other nodes have dropped cannot be repaired,
+    // and the scrubber does not search the active one. `corruptWhileDown` does
+    // damage both.
     const firstSegments = [...this.#cluster.nodes.values()].flatMap((other) =>
       other === node ? [] : findFirstSegment(other)
     );
@@ -173,7 +177,7 @@ class BitRot {
     if (old.length === 0) return;
     this.#cluster.hasBitRot = true;
     this.#cluster.countEvent("rot");
-    node.hasHadDiskFault = true;
+    node.hasDamagedFiles = true;
     const target = this.#random.pick(old);
     if (this.#faultKinds.chance(0.5)) this.#flipBits(node, target);
     else this.#breakSector(node, target);
@@ -194,7 +198,7 @@ class BitRot {
       "truncate",
       "remove",
     ]);
-    node.hasHadDiskFault = true;
+    node.hasDamagedFiles = true;
     this.#cluster.recordEvent(`pack_${fault}`, `${path} on ${node.id}`);
     if (fault === "remove" || content.length === 0) disk.remove(path);
     else if (fault === "flip") {
@@ -224,7 +228,8 @@ class BitRot {
    * whether it did so.
    */
   replaceIfCorrupt(node: ReplicaNode, error: unknown): boolean {
-    // Recovery rewrites the entries that it cannot prove durable.
+    // Exemption: recovery fails on a bad sector, because it rewrites the entries
+    // that it cannot prove durable.
     const isUnreadable = isProglogError(error, "disk_failed") &&
       node.id === this.#victim && error.message.endsWith("unreadable sector");
     if (node.replica !== undefined) return false;

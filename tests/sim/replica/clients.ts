@@ -122,8 +122,8 @@ export class Clients {
   #observe(node: ServedNode): void {
     const { history } = this.#cluster;
     if (!this.#cluster.isReachable(node)) return;
-    // After data loss, other nodes may hold records that the voters lost, and
-    // will discard them.
+    // Exemption: after data loss, other nodes may hold records that the voters
+    // lost, and will discard them.
     if (history.hasLostData && !isIntactVoter(node)) return;
     const { lowestOffset = 0, nextOffset: end = 0 } = node.replica ?? {};
     history.deletions.checkStart(lowestOffset, { end, node: node.id });
@@ -251,6 +251,7 @@ export class Clients {
     this.#cluster.countEvent(`refused_${error.code}`);
     const others = this.#oneShotCount -
       (producer?.others ?? this.#oneShotCount);
+    // Exemption: the producer table is bounded, and a blackout rolls it back.
     const isEvicted = others >= EVICTION_PRODUCERS_MIN ||
       this.#cluster.history.hasLostData;
     if (error.code === "out_of_order" && isEvicted) {

@@ -4,7 +4,7 @@
  *
  * - A record never changes its offset.
  * - The newest record of a key is never lost.
- * - A key is absent only if a tombstone may be its newest record.
+ * - A key is absent only if a tombstone may be its newest record, and has expired.
  */
 import { COMPACTION_LABELS } from "../../../core/cluster/compaction_settings.ts";
 import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
@@ -33,6 +33,7 @@ interface Write {
   readonly key: string;
   /** The value, or undefined for a tombstone. */
   readonly value: string | undefined;
+  readonly sentMs: number;
   /** The offset, once the record has been acknowledged or read. */
   offset?: number;
   isRejected?: boolean;
@@ -92,7 +93,7 @@ export class CompactedLog {
     const key = KEYS[random.below(1 + random.below(KEYS.length))]!;
     const isTombstone = random.chance(TOMBSTONE_CHANCE);
     const value = isTombstone ? undefined : `${NAME}:${id}`;
-    const write: Write = { id, key, value };
+    const write: Write = { id, key, value, sentMs: this.#cluster.events.nowMs };
     this.#writes.push(write);
     const records = encodeRecords([{
       key: utf8.encode(key),
@@ -161,7 +162,8 @@ export class CompactedLog {
 
   /**
    * Scans the log. Resolves to false if it could not check the newest records,
-   * because the scan may have overlapped a compaction.
+   * because the scan may have overlapped a compaction. Exemption: such a scan is
+   * no snapshot. The final check repeats it.
    */
   async #checkScan(
     log: AuditedLog,
@@ -216,8 +218,10 @@ export class CompactedLog {
       );
     }
     if (found !== undefined || floor === -1) return;
-    const mayBeDeleted = writes.some(({ value, offset = Infinity }) =>
-      value === undefined && offset >= floor
+    const { nowMs, clockErrorMs } = this.#cluster.limits;
+    const expiredMs = nowMs() + clockErrorMs() - this.#tombstoneAgeMs;
+    const mayBeDeleted = writes.some(({ value, sentMs, offset = Infinity }) =>
+      value === undefined && offset >= floor && sentMs <= expiredMs
     );
     if (mayBeDeleted) return this.#cluster.countEvent("tombstone_removed");
     fail(`Compaction: ${node} has lost key ${key} at offset ${floor}`);

@@ -37,7 +37,7 @@ export function scheduleLocalDeletions(
     if (node.replica?.stats.gap !== undefined) return;
     const { commitIndex = 0 } = node.replica?.status() ?? {};
     host.kill();
-    node.hasHadDiskFault = true;
+    node.hasDamagedFiles = true;
     const deleting = deleteLocally(node.disk, {
       directory: DIRECTORY,
       commitIndex,

@@ -1,7 +1,10 @@
 /**
  * The fault in which a follower's disk is replaced with an older copy. The node
- * loses votes and entries, and detects this from the first heartbeat. Other
- * faults are suspended until then. After that, no data may be lost.
+ * loses votes and entries, and detects this from the first heartbeat. After
+ * that, no data may be lost.
+ *
+ * Exemption: other faults are suspended until then. An older copy is a valid
+ * disk, so only the leader to which the node acknowledged the entries can tell.
  */
 import type { MemoryDisk } from "../../support/memory_disk.ts";
 import type { SeededRandom } from "../world/random.ts";

@@ -2,9 +2,9 @@
  * Power losses under an fsync policy other than "always".
  *
  * If one node loses power while all others have what they acknowledged, no
- * record may be lost. If all lose power at once, the records of the last sync
- * interval may be lost, or any records under "never". The lost records must be
- * a suffix of the log, and all nodes must agree on it. See "What an
+ * record may be lost. Exemption: if all lose power at once, the records of the
+ * last sync interval may be lost, or any records under "never". The lost records
+ * must be a suffix of the log, and all nodes must agree on it. See "What an
  * acknowledgement promises" in docs/cluster.md.
  */
 import { isProglogError } from "../../../core/errors.ts";
@@ -27,6 +27,8 @@ const CLOCK_MARGIN = 1.2;
 const SYNCS_IN_A_ROW = 4;
 /** With fewer voters, one node may hold the only copy of a record. */
 const SAFE_VOTERS_MIN = 3;
+/** The kinds of errors with which a node stops if its log has diverged. */
+const DIVERGENCE_KINDS = ["diverged", "overruled_commit", "unsaved_entries"];
 
 /** Schedules power losses if the run's data loss mode calls for them. */
 export function schedulePowerLosses(
@@ -49,6 +51,8 @@ class PowerNemesis {
    * Whether a power loss is scheduled. Only one node may lose power at a time.
    */
   #isLossPending = false;
+  /** The learners that were restarted because their log had diverged. */
+  readonly #restartedIds = new Set<string>();
 
   constructor(
     cluster: ReplicaCluster,
@@ -127,17 +131,22 @@ class PowerNemesis {
   /**
    * Replaces a learner whose log has diverged, and reports whether it did so. A
    * learner may have kept records that all voters lost. It then stops with an
-   * error that tells the operator to replace it.
+   * error that tells the operator to restart it or, failing that, to replace it.
    */
   #replaceDiverged({ id }: ReplicaNode, cause: unknown): boolean {
     const cluster = this.#cluster;
-    const hasDiverged = isProglogError(cause, "corrupt") &&
-      cause.details["leader"] !== undefined;
+    const kind = isProglogError(cause, "corrupt") && cause.details["kind"];
+    const hasDiverged = DIVERGENCE_KINDS.includes(String(kind));
     const leader = [...cluster.nodes.values()]
       .find(({ replica }) => replica?.isLeader);
     if (!hasDiverged || leader?.replica === undefined) return false;
     const { configuration } = leader.replica.status();
     if (voterIds(configuration).includes(id)) return false;
+    if (kind === "overruled_commit" && !this.#restartedIds.has(id)) {
+      this.#restartedIds.add(id);
+      cluster.events.after(0, () => this.#cutPower(id));
+      return true;
+    }
     cluster.countEvent("other_log");
     cluster.events.after(1, () => {
       replace(cluster, { id, newId: cluster.wipe(id) });

@@ -18,6 +18,8 @@ export interface CheckedNode {
   readonly id: string;
   readonly disk: MemoryDisk;
   readonly replica: Replica | undefined;
+  /** Whether a fault has damaged or removed durable data. */
+  readonly hasDamagedFiles?: boolean;
 }
 
 /**
@@ -72,7 +74,8 @@ export function findPackProblem(
     "has segments that are due to be packed": status.backlogBytes > 0,
     "has packs that are not in the archive": status.unmovedBytes > 0,
     "is running a job": status.runningJob !== undefined,
-    // Without a manifest, a node keeps its files in case it is to be sent one.
+    // Exemption: without a manifest, a node keeps its files in case it is to be
+    // sent one.
     "has other pack files than its manifest lists":
       status.manifestName !== "" && fileBytes !== status.localBytes,
   };
@@ -85,24 +88,28 @@ export function findPackProblem(
  * replicated state.
  */
 export async function checkReplicas(
-  nodes: readonly { readonly id: string; readonly disk: MemoryDisk }[],
+  nodes: readonly Omit<CheckedNode, "replica">[],
   directory: string,
 ): Promise<void> {
   const entries = new Map<number, string>();
   const states = new Map<string, string>();
-  const opened = await Promise.all(nodes.map(async ({ id, disk }) => {
-    const copy = disk.clone();
-    const { log } = await Log.open({
-      disk: copy,
-      directory: `${directory}/log`,
-      random: new SeededRandom(1),
-    });
-    return { id, copy, log };
-  }));
+  const opened = await Promise.all(
+    nodes.map(async ({ id, disk, hasDamagedFiles }) => {
+      const copy = disk.clone();
+      const { log } = await Log.open({
+        disk: copy,
+        directory: `${directory}/log`,
+        random: new SeededRandom(1),
+      });
+      return { id, copy, log, hasDamagedFiles };
+    }),
+  );
   const sharedFrom = Math.max(...opened.map(({ log }) => log.firstIndex));
-  for (const { id, copy, log } of opened) {
-    // Corrupt entries that the other nodes have dropped are never repaired.
-    const from = isDamagedBefore(sharedFrom, log) ? sharedFrom : log.firstIndex;
+  for (const { id, copy, log, hasDamagedFiles } of opened) {
+    // Exemption: corrupt entries that the other nodes have dropped are never
+    // repaired.
+    const isExcused = hasDamagedFiles && isDamagedBefore(sharedFrom, log);
+    const from = isExcused ? sharedFrom : log.firstIndex;
     for (const [index, entry] of rawEntries(log, from)) {
       const bytes = entry.toString();
       const known = entries.get(index) ?? bytes;

@@ -21,7 +21,7 @@ import { ElectionChecker } from "../world/election_checker.ts";
 import { fail, Violation } from "../world/fail.ts";
 import { Network } from "../world/network.ts";
 import { createVersionedSend } from "../world/newer_version.ts";
-import type { SimOptions } from "../world/options.ts";
+import { SIM_RAFT_CONFIG, type SimOptions } from "../world/options.ts";
 import type { Trace } from "../world/trace.ts";
 import type { ModelLimits } from "../world/deletion_model.ts";
 import { CLOCK_JUMP_MAX_MS, type LocalFaults } from "../world/local_faults.ts";
@@ -41,6 +41,7 @@ interface Packet {
 export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
   readonly network: Network<Packet>;
   readonly archive: SimArchive;
+  readonly localFaults: LocalFaults;
   readonly commands = new Commands((error) => this.reportViolation(error));
   /** The retention limits of all nodes. */
   readonly limits: ModelLimits;
@@ -70,18 +71,18 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
    */
   areFaultsSuspended = false;
   /**
-   * Whether an old entry is corrupt on some node. Trims then stop, so that the
-   * others keep their copies.
+   * Whether an old entry is corrupt on some node. Exemption: trims then stop, so
+   * that the others keep the copies from which it must be repaired.
    */
   hasBitRot = false;
   readonly #elections = new ElectionChecker();
   readonly #snapshots = new SnapshotChecker();
   readonly #coldReads: ColdReads;
   readonly #options: SimOptions;
-  readonly #localFaults: LocalFaults;
   readonly #storage: StorageOptions;
   /** The last report of the manifest on each disk. */
   readonly #manifests = new WeakMap<MemoryDisk, PackReport>();
+  #hasHadLearner = false;
   /** The time of the last call of `dropMessagesTo`, by node ID. */
   readonly #droppedAtMs = new Map<string, number>();
 
@@ -102,7 +103,7 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
       evictEveryMs: 50,
       observer: this,
     });
-    this.#localFaults = setup.localFaults;
+    this.localFaults = setup.localFaults;
     this.limits = {
       bytesMax: setup.localFaults.retention.bytesMax ?? Infinity,
       ageMaxMs: setup.localFaults.retention.ageMaxMs ?? Infinity,
@@ -136,10 +137,17 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
    * rounding.
    */
   get #clockErrorMs(): number {
-    const hasJumps = this.#localFaults.clockJumpEveryMs < Infinity;
+    const hasJumps = this.localFaults.clockJumpEveryMs < Infinity;
     const driftMs = this.#options.clockSkew * this.events.nowMs;
     return 2 * (driftMs + (hasJumps ? CLOCK_JUMP_MAX_MS : 0) + 1) +
       1.1 * this.suspendedMs;
+  }
+
+  /** Whether a voter may be replaced, for which a doubtful node waits in vain. */
+  get #mayLoseVoter(): boolean {
+    const { wipeAtMs, bitRotEveryMs } = this.#options;
+    return wipeAtMs < Infinity || bitRotEveryMs < Infinity ||
+      this.localFaults.dataLoss === "damaged_tail";
   }
 
   get isUpgraded(): boolean {
@@ -164,6 +172,8 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
       this.countEvent(`stepped_down_${event.reason}`);
     }
     this.check(() => this.#elections.event(node.id, event));
+    this.#hasHadLearner ||= event.kind === "configuration_changed" &&
+      event.configuration.members.some(({ role }) => role === "learner");
     if (event.kind === "reset") {
       this.#snapshots.recordReset(node, event.start.index);
     }
@@ -179,7 +189,7 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
         this.#checkManifest(node, message.storage?.packs)
       );
     }
-    if (message.kind !== "vote_response" || message.vote !== "granted") return;
+    if (message.kind !== "vote_response" || message.vote === "refused") return;
     const { to, term } = message;
     this.onVote?.(node);
     this.check(() => this.history.recordVote({ by: node.id, term, for: to }));
@@ -206,11 +216,33 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
     }
   }
 
-  /** Reports whether an injected fault explains why a node cannot read a pack. */
+  /** Ends the exemptions of a node that has recovered from a disk fault. */
+  checkRecovery(node: ReplicaNode): void {
+    const statuses = [...this.nodes.values()].map((it) => it.replica?.status());
+    // A node that is down may have committed more than the others know.
+    if (statuses.includes(undefined)) return;
+    node.checkRecovery(Math.max(...statuses.map((it) => it!.commitIndex)));
+  }
+
+  /**
+   * Fails unless a member can have been absent from an election that doubtful
+   * votes decided: a learner, or a voter after the doubt has expired.
+   */
+  onEntriesSaved({ id }: ReplicaNode): void {
+    const doubtMinMs = SIM_RAFT_CONFIG.doubtMaxMs /
+      (1 + this.#options.clockSkew);
+    if (this.#hasHadLearner || this.events.nowMs >= doubtMinMs) return;
+    this.reportViolation(new Violation(`False alarm: ${id} saved entries`));
+  }
+
+  /**
+   * Reports whether a node may fail to read a pack. Exemption: an injected fault
+   * or a deletion explains it.
+   */
   isExpectedPackError(node: ReplicaNode, cause: unknown): boolean {
     const pack = isProglogError(cause) ? cause.details["pack"] : undefined;
     if (pack === undefined) return false;
-    return node.hasHadDiskFault || this.#mayLackDeadPack(node, String(pack)) ||
+    return node.isImpaired || this.#mayLackDeadPack(node, String(pack)) ||
       this.archive.mayLackPack(node, String(pack));
   }
 
@@ -310,12 +342,12 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
       checkpointBytes: random.pick([400, 4_000, 100_000]),
       syncMaxMs,
       watcher: this,
-      fsync: this.#localFaults.fsync,
-      retention: this.#localFaults.retention,
-      hasWideProducerLimits: this.#localFaults.pipelineDepth > 0 ||
-        this.#localFaults.clockJumpEveryMs < Infinity,
+      fsync: this.localFaults.fsync,
+      retention: this.localFaults.retention,
+      hasWideProducerLimits: this.localFaults.pipelineDepth > 0 ||
+        this.localFaults.clockJumpEveryMs < Infinity || this.#mayLoseVoter,
       section: this.commands.section,
-      reserveBytes: this.#localFaults.reserveBytes,
+      reserveBytes: this.localFaults.reserveBytes,
     });
     node.disk.allowsPadding = this.#options.seed % 2 === 0;
     this.nodes.set(id, node);

@@ -70,6 +70,7 @@ export const DIRECTORY = `${DATA_DIRECTORY}/groups/0`;
 export const CLUSTER_ID = "cluster";
 const REOPEN_MS = 100;
 const PACK_DAMAGE_WARNING = "found a missing or damaged pack";
+const SAVED_WARNING = "saved entries";
 /** Limits so low that one-shot producers evict each other. */
 const SIM_PRODUCER_LIMITS = {
   ageMaxMs: 8_000,
@@ -97,6 +98,8 @@ export interface NodeObserver {
   onCorruptRead(node: ReplicaNode, cause: unknown): void;
   /** Called when a replica reports that a pack is missing or damaged. */
   onPackDamage(node: ReplicaNode, cause: unknown): void;
+  /** Called when a replica has saved entries before discarding them. */
+  onEntriesSaved(node: ReplicaNode): void;
   /** Whether all nodes report that they support packs. */
   readonly isUpgraded: boolean;
   /** Returns the options for the packs of the process on `machine`. */
@@ -137,8 +140,15 @@ export class ReplicaNode {
   snapshotCount = 0;
   /** The highest index of a snapshot message that this process has received. */
   snapshotIndex = 0;
-  /** Whether the disk has been full, has failed, or has lost durable data. */
+  /** Whether a fault has damaged or removed durable data. */
+  hasDamagedFiles = false;
+  /**
+   * Whether the disk has been full or has failed. It is cleared when the node has
+   * recovered, until it restarts.
+   */
   hasHadDiskFault = false;
+  /** Whether `hasHadDiskFault` was ever cleared. */
+  #hasRecovered = false;
   /**
    * The highest base index that another node has advertised or sent in a
    * snapshot.
@@ -157,8 +167,8 @@ export class ReplicaNode {
     readonly fsync: FsyncPolicy;
     readonly retention: ReplicaOptions["retention"];
     /**
-     * Whether to use the higher producer limits, as pipelining and clock jumps
-     * require.
+     * Whether to use the higher producer limits, as pipelining, clock jumps and
+     * long elections require.
      */
     readonly hasWideProducerLimits: boolean;
     readonly section: SectionDefinition;
@@ -192,6 +202,8 @@ export class ReplicaNode {
   boot(machine: Machine): Process {
     this.incarnation += 1;
     this.snapshotIndex = 0;
+    // A torn commit hint can undo the trims with which the node recovered.
+    this.hasHadDiskFault ||= this.#hasRecovered;
     const { incarnation } = this;
     this.disk.beforeSync = createSyncDelay(machine, {
       maxMs: () => this.syncMaxMs,
@@ -238,10 +250,35 @@ export class ReplicaNode {
     return firstIndex - 1 > this.#offeredBase;
   }
 
+  /**
+   * Whether an injected fault may keep the node from serving live records. A
+   * node with a full or failing disk may free what the leader has freed before it
+   * has applied the trims.
+   */
+  get isImpaired(): boolean {
+    return this.hasDamagedFiles || this.hasHadDiskFault;
+  }
+
+  /**
+   * Clears `hasHadDiskFault` if the disk works again and the node has applied
+   * `commitIndex`, the highest of any node.
+   */
+  checkRecovery(commitIndex: number): void {
+    const { capacityBytes, failOperation, operationCount } = this.disk;
+    const willFail = operationCount < failOperation && failOperation < Infinity;
+    if (!this.hasHadDiskFault || capacityBytes < Infinity || willFail) return;
+    const { replica } = this;
+    if (replica === undefined || replica.stats.appendBlocked !== "") return;
+    if (replica.status().appliedIndex < commitIndex) return;
+    this.hasHadDiskFault = false;
+    this.#hasRecovered = true;
+    this.watcher.countEvent("disk_fault_recovered");
+  }
+
   /** Replaces the disk with an older copy. The node must be down. */
   restoreDisk(disk: MemoryDisk): void {
     this.disk = disk;
-    this.hasHadDiskFault = true;
+    this.hasDamagedFiles = true;
     this.#readTo = 0;
   }
 
@@ -405,6 +442,7 @@ export class ReplicaNode {
           this.watcher.countEvent(text.replaceAll(" ", "_"));
           const damage = fields?.["damage"] ?? "";
           this.watcher.addTrace(`${this.id} ${text} ${damage} ${cause ?? ""}`);
+          if (text.startsWith(SAVED_WARNING)) this.watcher.onEntriesSaved(this);
           if (text === PACK_DAMAGE_WARNING) {
             this.watcher.onPackDamage(this, cause);
           }

@@ -20,8 +20,8 @@ const CLIENT_READ_BYTES = 1_000;
 const STACK_FRAMES_MAX = 60;
 
 /**
- * The functions that may block on cold data. They match the list in
- * ARCHITECTURE.md.
+ * The functions that may block on cold data. Exemption: they are rare, and match
+ * the list in ARCHITECTURE.md.
  */
 const BLOCKING_READERS = new RegExp([
   // Opening a replica, or the empty log after a snapshot.

@@ -144,6 +144,7 @@ export class DeletionModel {
   /** Returns the first offset whose record was sent too recently to have expired. */
   #startByAge(end: number): number {
     const { ageMaxMs, nowMs, clockErrorMs } = this.#limits;
+    // Exemption: a leader cannot know its clock's error, so it may delete early.
     const expiredMs = nowMs() + clockErrorMs() - ageMaxMs;
     if (expiredMs < 0) return 0;
     let start = this.#permittedStart;

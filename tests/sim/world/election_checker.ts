@@ -3,8 +3,9 @@
  *
  * A node must not campaign in a term that already had a leader when its
  * pre-vote began: a majority knew that term, so every majority contains a node
- * that rejects the pre-vote. The invariant holds only while the membership is
- * fixed, because majorities that are several changes apart need not intersect.
+ * that rejects the pre-vote. Exemption: the invariant holds only while the
+ * membership is fixed, because majorities that are several changes apart need not
+ * intersect.
  */
 import type { RaftEvent, RoleName } from "../../../core/raft/ready.ts";
 import { fail } from "./fail.ts";

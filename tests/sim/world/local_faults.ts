@@ -14,6 +14,7 @@ import { SeededRandom } from "./random.ts";
  * - "none": they lose nothing.
  * - "unsynced_on_one": one node at a time loses power, and its unsynced writes.
  * - "unsynced_on_all": all nodes lose power at once.
+ * - "damaged_tail": the last entries of one node are damaged while it is down.
  * - "older_copy": a disk is replaced with an older copy of itself.
  * - "deleted_locally": one node drops old segments, as version 0.2.0 did.
  */
@@ -21,6 +22,7 @@ export type DataLoss =
   | "none"
   | "unsynced_on_one"
   | "unsynced_on_all"
+  | "damaged_tail"
   | "older_copy"
   | "deleted_locally";
 
@@ -90,7 +92,8 @@ export function drawRun(
 
 function drawDataLoss(options: SimOptions): DataLoss {
   const random = new SeededRandom(options.seed ^ 0x33);
-  if (!hasIntactDisks(options) || random.chance(0.55)) return "none";
+  if (!hasIntactDisks(options)) return "none";
+  if (random.chance(0.55)) return random.chance(0.25) ? "damaged_tail" : "none";
   return random.pick<DataLoss>([
     "unsynced_on_one",
     "unsynced_on_all",
@@ -106,8 +109,8 @@ function hasIntactDisks(options: SimOptions): boolean {
 }
 
 /**
- * Disables or reduces the faults that, combined with `dataLoss`, would
- * legitimately violate an invariant.
+ * Disables or reduces the faults that conflict with `dataLoss`. Exemption: their
+ * combination exceeds what the cluster promises to survive.
  */
 function removeConflictingFaults(
   drawn: SimOptions,
@@ -129,6 +132,13 @@ function removeConflictingFaults(
         pauseEveryMs: Infinity,
         suspendEveryMs: Infinity,
         slowDiskEveryMs: Infinity,
+      };
+    case "damaged_tail":
+      // A majority without the damaged node must remain.
+      return {
+        ...options,
+        voterCount: Math.max(3, options.voterCount),
+        changeEveryMs: Infinity,
       };
     case "older_copy":
       // A restored node has also forgotten its votes, which is unsafe until it

@@ -103,9 +103,9 @@ export class StorageOperator {
         replica.sections.storage.erasure.index >= erasure.index;
       if (!isComplete) continue;
       erasure.checkedIds.add(id);
-      const files = disk.paths().map((path) =>
-        [path, disk.contentOf(path)] as const
-      );
+      // Exemption: only an operator removes saved copies of discarded entries.
+      const files = disk.paths().filter((path) => !path.includes("/discarded/"))
+        .map((path) => [path, disk.contentOf(path)] as const);
       checkErased(files, { values: erasure.values, place: id });
       if (erasure.values.size > 0) this.#world.countEvent("erasure_checked");
     }

@@ -105,6 +105,7 @@ export type { GetServersResponse, Server } from "../rpc/gen/log/v1/log_pb.ts";
 export { KeyOperation } from "../rpc/gen/proglog/v1/admin_pb.ts";
 export type {
   DamagedEntries,
+  DiscardedEntries,
   Durations,
   Event,
   FailedCheck,

@@ -521,6 +521,7 @@ export type RaiseFeatureLevelRequest = Message<"proglog.v1.RaiseFeatureLevelRequ
 export const RaiseFeatureLevelRequestSchema: GenMessage<RaiseFeatureLevelRequest> = /*@__PURE__*/
   messageDesc(file_proglog_v1_admin, 40);
 
+/** The feature level after the call. */
 export type RaiseFeatureLevelResponse = Message<"proglog.v1.RaiseFeatureLevelResponse"> & {
   /** After a dry run, it has the level that the cluster would reach. */
   featureLevel?: FeatureLevel | undefined;

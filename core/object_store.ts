@@ -4,6 +4,11 @@
  * and the simulators pass one that injects faults.
  */
 
+import { isProglogError } from "./errors.ts";
+
+/** The `details.kind` of the error of a write to a store that has no space left. */
+export const STORE_FULL = "archive_full";
+
 /** The location of an archive. It is replicated, so it holds no credentials. */
 export interface ArchiveAddress {
   /** `s3://BUCKET/PREFIX` or `file:///PATH`. */
@@ -19,6 +24,15 @@ export interface ByteRange {
   readonly position: number;
   /** The number of bytes, at least 1. */
   readonly length: number;
+}
+
+/** The options of `ObjectStore.put`. */
+export interface PutOptions {
+  /**
+   * Whether the write must fail with `already_exists` if the object exists. Some
+   * stores ignore the condition, and some reject every write that has it.
+   */
+  readonly ifAbsent?: boolean;
 }
 
 /** One page of a listing, sorted by key. */
@@ -42,14 +56,15 @@ export interface ObjectPage {
  * - `permission_denied`: the credentials are missing, wrong or insufficient.
  * - `invalid_argument`: the address is wrong, such as an unknown bucket.
  * - `corrupt`: the object ends before the requested range.
- * - `unavailable`: any other failure. A write may still take effect later.
+ * - `unavailable`: any other failure. A write may still take effect later. If the
+ *   store is full, `isStoreFull` accepts the error.
  */
 export interface ObjectStore {
   /**
    * Writes an object atomically, and resolves when it is durable. Repeating a
    * write with the same key and bytes is safe.
    */
-  put(key: string, bytes: Uint8Array): Promise<void>;
+  put(key: string, bytes: Uint8Array, options?: PutOptions): Promise<void>;
   /** Reads an entire object, or exactly the bytes of `range`. */
   get(key: string, range?: ByteRange): Promise<Uint8Array>;
   /**
@@ -74,4 +89,9 @@ export async function* listObjects(
     yield* page.objects;
     token = page.nextToken;
   } while (token !== undefined);
+}
+
+/** Reports whether a write failed because the store has no space left. */
+export function isStoreFull(error: unknown): boolean {
+  return isProglogError(error) && error.details["kind"] === STORE_FULL;
 }

@@ -8,7 +8,12 @@ import { randomUUID } from "node:crypto";
 import * as fs from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
-import type { ByteRange, ObjectPage } from "../../core/object_store.ts";
+import {
+  type ByteRange,
+  type ObjectPage,
+  type PutOptions,
+  STORE_FULL,
+} from "../../core/object_store.ts";
 import { appendInBackground } from "../os/background_write.ts";
 import { getSystemCode } from "../os/system_error.ts";
 import { isValidKey } from "./address.ts";
@@ -61,7 +66,7 @@ export class DirectoryStore implements StoreBackend {
     this.#context = context;
   }
 
-  put(key: string, bytes: Uint8Array): Promise<void> {
+  put(key: string, bytes: Uint8Array, options?: PutOptions): Promise<void> {
     return this.#run(async (deadline) => {
       const path = join(this.#root, key);
       const directories = await this.#makeParents(key);
@@ -69,7 +74,10 @@ export class DirectoryStore implements StoreBackend {
       try {
         await writeSynced(temporary, bytes, deadline);
         deadline.signal.throwIfAborted();
-        await fs.rename(temporary, path);
+        await (options?.ifAbsent ? renameExclusively : fs.rename)(
+          temporary,
+          path,
+        );
       } catch (error) {
         // If this fails too, a later listing removes the file.
         await fs.unlink(temporary).catch(() => undefined);
@@ -261,6 +269,15 @@ async function writeSynced(
   }
 }
 
+/** Renames a file, and rejects with `already_exists` if the new name is taken. */
+async function renameExclusively(from: string, to: string): Promise<void> {
+  await fs.link(from, to).catch((error) => {
+    if (getSystemCode(error) !== "EEXIST") throw error;
+    throw new ProglogError("already_exists", "the object exists");
+  });
+  await fs.unlink(from);
+}
+
 async function readRange(
   file: fs.FileHandle,
   { position, length }: ByteRange,
@@ -319,8 +336,10 @@ function toStoreError(error: unknown): ProglogError {
   if (isProglogError(error)) return error;
   const code = getSystemCode(error);
   const isDenied = ["EACCES", "EPERM", "EROFS"].includes(code);
+  const isFull = ["ENOSPC", "EDQUOT"].includes(code);
   return new ProglogError(
     isDenied ? "permission_denied" : "unavailable",
     SYSTEM_ERROR_REASONS[code] ?? `the system reports ${code || error}`,
+    { details: isFull ? { kind: STORE_FULL } : {} },
   );
 }

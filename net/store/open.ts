@@ -11,6 +11,7 @@ import type {
   ByteRange,
   ObjectPage,
   ObjectStore,
+  PutOptions,
 } from "../../core/object_store.ts";
 import { createClock, createScheduler } from "../os/clock.ts";
 import { createRandom } from "../os/random.ts";
@@ -96,8 +97,12 @@ class LazyObjectStore implements MeteredObjectStore {
     };
   }
 
-  async put(key: string, bytes: Uint8Array): Promise<void> {
-    await this.#run("put", key, (backend) => backend.put(key, bytes));
+  async put(
+    key: string,
+    bytes: Uint8Array,
+    options?: PutOptions,
+  ): Promise<void> {
+    await this.#run("put", key, (backend) => backend.put(key, bytes, options));
     this.stats.put.bytes += bytes.length;
   }
 
@@ -150,7 +155,9 @@ class LazyObjectStore implements MeteredObjectStore {
       }
       return await request(backend);
     } catch (error) {
-      if (!isProglogError(error, "not_found")) stats.failures += 1;
+      const isExpected = isProglogError(error, "not_found") ||
+        isProglogError(error, "already_exists");
+      if (!isExpected) stats.failures += 1;
       if (!isProglogError(error)) throw error;
       const archive = this.#address.url;
       throw new ProglogError(

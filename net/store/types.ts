@@ -11,7 +11,7 @@ export interface OperationStats {
   requests: number;
   /** The number of additional attempts within those calls. */
   retries: number;
-  /** The number of calls that failed, except with `not_found`. */
+  /** The number of calls that failed, except with `not_found` or `already_exists`. */
   failures: number;
   /** The number of object bytes that successful calls transferred. */
   bytes: number;

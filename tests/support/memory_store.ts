@@ -3,11 +3,17 @@
  * `MemoryBucket` holds the objects, and each node opens its own `MemoryStore`.
  */
 import type { Random, Scheduler } from "../../core/env.ts";
-import { type ErrorCode, ProglogError } from "../../core/errors.ts";
-import type {
-  ByteRange,
-  ObjectPage,
-  ObjectStore,
+import {
+  type ErrorCode,
+  isProglogError,
+  ProglogError,
+} from "../../core/errors.ts";
+import {
+  type ByteRange,
+  type ObjectPage,
+  type ObjectStore,
+  type PutOptions,
+  STORE_FULL,
 } from "../../core/object_store.ts";
 
 /** A request to a bucket. For "list", `key` is the prefix. */
@@ -74,6 +80,10 @@ export class MemoryBucket {
   readonly unreachableFrom = new Set<string>();
   /** Whether no client can reach the bucket. */
   isDown = false;
+  /** Whether a write with `ifAbsent` fails if the object exists. */
+  honoursConditions = true;
+  /** Maximum total size of the objects. */
+  capacityBytes = Infinity;
   /** Chooses the fault of a request. If it returns none, `faults` apply. */
   inject: (request: StoreRequest) => StoreFault | undefined = () => undefined;
   /** Called just before a request takes effect. `bytes` is set for a put. */
@@ -96,6 +106,27 @@ export class MemoryBucket {
   keys(prefix = ""): string[] {
     return [...this.objects.keys()].filter((key) => key.startsWith(prefix))
       .sort();
+  }
+
+  /** The total size of the objects. */
+  get sizeBytes(): number {
+    return this.objects.values().reduce((sum, { length }) => sum + length, 0);
+  }
+
+  /** Returns the error of a write that the bucket must refuse, if any. */
+  checkPut(key: string, bytes: Uint8Array, options?: PutOptions) {
+    if (options?.ifAbsent && this.honoursConditions && this.objects.has(key)) {
+      return new ProglogError("already_exists", `Cannot put ${key}: it exists`);
+    }
+    if (this.capacityBytes === Infinity) return undefined;
+    if (this.sizeBytes + bytes.length < this.capacityBytes) return undefined;
+    return new ProglogError(
+      "unavailable",
+      `Cannot put ${key}: the store is full`,
+      {
+        details: { kind: STORE_FULL },
+      },
+    );
   }
 
   /** Returns the fault of a request, if it has one. */
@@ -148,9 +179,9 @@ export class MemoryStore implements ObjectStore {
     this.#client = client;
   }
 
-  put(key: string, bytes: Uint8Array): Promise<void> {
+  put(key: string, bytes: Uint8Array, options?: PutOptions): Promise<void> {
     const copy = new Uint8Array(bytes);
-    return this.#send({ operation: "put", key, bytes: copy }, () => {
+    return this.#send({ operation: "put", key, bytes: copy, options }, () => {
       this.#bucket.objects.set(key, copy);
     });
   }
@@ -197,7 +228,10 @@ export class MemoryStore implements ObjectStore {
   }
 
   #send<T>(
-    { bytes, ...call }: Omit<StoreRequest, "client"> & { bytes?: Uint8Array },
+    { bytes, options, ...call }: Omit<StoreRequest, "client"> & {
+      bytes?: Uint8Array;
+      options?: PutOptions | undefined;
+    },
     apply: () => T,
   ): Promise<T> {
     const bucket = this.#bucket;
@@ -210,6 +244,8 @@ export class MemoryStore implements ObjectStore {
     if (this.#isClosed) return Promise.reject(createError());
     bucket.requests[call.operation] += 1;
     const takeEffect = (): T => {
+      const refusal = bytes && bucket.checkPut(call.key, bytes, options);
+      if (refusal !== undefined) throw refusal;
       bucket.onEffect(request, bytes);
       return apply();
     };
@@ -236,7 +272,16 @@ export class MemoryStore implements ObjectStore {
     if (fault?.kind === "fail") throw createError(fault.code);
     if (fault?.kind === "late") {
       const isWrite = ["put", "delete"].includes(request.operation);
-      if (isWrite) bucket.scheduler.after(fault.afterMs, takeEffect);
+      const takeEffectUnlessRefused = (): void => {
+        try {
+          takeEffect();
+        } catch (error) {
+          if (!isProglogError(error)) throw error;
+        }
+      };
+      if (isWrite) {
+        bucket.scheduler.after(fault.afterMs, takeEffectUnlessRefused);
+      }
       throw createError();
     }
     const result = takeEffect();

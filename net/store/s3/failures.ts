@@ -1,5 +1,6 @@
 /** Translates the error responses of S3 into errors that name their cause. */
 import { type ErrorCode, ProglogError } from "../../../core/errors.ts";
+import { STORE_FULL } from "../../../core/object_store.ts";
 import type { StoreOperation } from "../types.ts";
 import type { Credentials } from "./credential_sources.ts";
 import type { HttpResponse } from "./http_client.ts";
@@ -20,6 +21,12 @@ const TRANSIENT_CODES: readonly string[] = [
   "IncompleteBody",
   "OperationAborted",
   "RequestTimeout",
+];
+/** The errors with which MinIO and Ceph report a full disk or an exhausted quota. */
+const FULL_CODES: readonly string[] = [
+  "QuotaExceeded",
+  "XMinioAdminBucketQuotaExceeded",
+  "XMinioStorageFull",
 ];
 const TOKEN_CODES: readonly string[] = [
   "ExpiredToken",
@@ -68,15 +75,16 @@ export function toFailure(
     findText(xml, "Region") ?? headers["x-amz-bucket-region"]?.toString(),
   );
   const dateMs = Date.parse(headers.date ?? "");
-  const [errorCode, reason] = explain(
-    { status, code, region, dateMs },
-    request,
-  );
+  const isFull = status === 507 || FULL_CODES.includes(code);
+  const [errorCode, reason] = isFull
+    ? ["unavailable", "the store is full"] as const
+    : explain({ status, code, region, dateMs }, request);
   const summary = [`HTTP ${status}`, code, findText(xml, "Message")]
     .filter(Boolean).join(", ");
   const error = new ProglogError(errorCode, `${reason} (${clean(summary)})`, {
-    details: { status },
+    details: { status, ...(isFull && { kind: STORE_FULL }) },
   });
+  if (isFull) return { error, remedy: "none" };
   if (isTransient(status) || TRANSIENT_CODES.includes(code)) {
     return { error, remedy: "retry" };
   }
@@ -153,6 +161,7 @@ function explainStatus(
       "the server sent a redirect, which is not followed; check the endpoint and the region",
     ];
   }
+  if (status === 412) return ["already_exists", "the object exists"];
   if (status === 413) {
     return [
       "unavailable",

@@ -7,7 +7,11 @@ import { createHash } from "node:crypto";
 import { setImmediate } from "node:timers/promises";
 import { type Backoff, backoffMs } from "../../../core/backoff.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import type { ByteRange, ObjectPage } from "../../../core/object_store.ts";
+import type {
+  ByteRange,
+  ObjectPage,
+  PutOptions,
+} from "../../../core/object_store.ts";
 import { isValidKey, isValidRegion } from "../address.ts";
 import { sleep } from "../deadline.ts";
 import { PAGE_OBJECTS_MAX, READ_BYTES_MAX, SLICE_BYTES } from "../limits.ts";
@@ -68,7 +72,11 @@ export class S3Store implements StoreBackend {
     this.#signer = new Signer(region);
   }
 
-  async put(key: string, bytes: Uint8Array): Promise<void> {
+  async put(
+    key: string,
+    bytes: Uint8Array,
+    options?: PutOptions,
+  ): Promise<void> {
     const { headers } = await this.#send("put", {
       method: "PUT",
       url: this.#getObjectUrl(key),
@@ -76,6 +84,7 @@ export class S3Store implements StoreBackend {
         "content-type": "application/octet-stream",
         // Some servers ignore the newer checksums, but all verify this one.
         "content-md5": await computeMd5(bytes, this.#context.signal),
+        ...(options?.ifAbsent && { "if-none-match": "*" }),
       },
       body: bytes,
     });

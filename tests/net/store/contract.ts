@@ -31,6 +31,24 @@ const CASES: Record<string, (store: MeteredObjectStore) => Promise<void>> = {
       nextToken: undefined,
     });
   },
+  async "put() with ifAbsent lets exactly one of several writers create an object"(
+    store,
+  ) {
+    const results = await Promise.allSettled(
+      [1, 2, 3].map((size) =>
+        store.put("a/b", patternBytes(size), { ifAbsent: true })
+      ),
+    );
+    const winner = results.findIndex(({ status }) => status === "fulfilled");
+    assert.deepEqual(
+      results.flatMap((result) => "reason" in result ? result.reason.code : []),
+      ["already_exists", "already_exists"],
+    );
+    assert.deepEqual((await store.list("")).objects, [
+      { key: "a/b", sizeBytes: winner + 1 },
+    ]);
+    assert.equal(store.stats.put.failures, 0);
+  },
   async "get() returns exactly a range, or fails with corrupt"(store) {
     const bytes = patternBytes(100);
     await store.put("a", bytes);

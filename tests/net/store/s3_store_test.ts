@@ -72,6 +72,9 @@ Deno.test("S3Store.get() names the cause of a failure and bounds its retries", a
   const cases = [
     [respondError(503, "SlowDown"), "unavailable", /throttling/, 4],
     [respondError(403, "AccessDenied"), "permission_denied", /s3:GetObject/, 1],
+    [respondError(412, "PreconditionFailed"), "already_exists", /exists/, 1],
+    [respondError(507, "XMinioStorageFull"), "unavailable", /is full/, 1],
+    [respondError(403, "QuotaExceeded"), "unavailable", /is full/, 1],
     [respondError(404, "NoSuchKey"), "not_found", /does not exist/, 1],
     [respondError(404, "NoSuchBucket"), "invalid_argument", /bucket/, 1],
     [respond(404, "no route"), "unavailable", /not from an S3 API/, 1],

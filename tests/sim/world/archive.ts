@@ -99,7 +99,7 @@ export class SimArchive {
         response.then(settle, settle);
       });
     return {
-      put: (key, bytes) => deliver(store.put(key, bytes)),
+      put: (key, bytes, options) => deliver(store.put(key, bytes, options)),
       get: (key, range) => deliver(store.get(key, range)),
       list: (prefix, token) => deliver(store.list(prefix, token)),
       delete: (key) => deliver(store.delete(key)),

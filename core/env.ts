@@ -103,6 +103,12 @@ export interface Disk {
    * this method is absent, the result is assumed to be false.
    */
   overwritesInPlace?(path: string): boolean;
+  /**
+   * Returns the time at which the file system created a file or directory, or
+   * undefined if it does not record one. A copy has its own time, unless it is a
+   * copy of the entire device.
+   */
+  createdMs?(path: string): number | undefined;
 }
 
 /** A disk on which space can be reserved. */

@@ -9,6 +9,9 @@ import { isProglogError } from "./errors.ts";
 /** The `details.kind` of the error of a write to a store that has no space left. */
 export const STORE_FULL = "archive_full";
 
+/** Maximum number of deletions in flight. */
+const DELETES_IN_FLIGHT_MAX = 8;
+
 /** The location of an archive. It is replicated, so it holds no credentials. */
 export interface ArchiveAddress {
   /** `s3://BUCKET/PREFIX` or `file:///PATH`. */
@@ -94,4 +97,34 @@ export async function* listObjects(
 /** Reports whether a write failed because the store has no space left. */
 export function isStoreFull(error: unknown): boolean {
   return isProglogError(error) && error.details["kind"] === STORE_FULL;
+}
+
+/**
+ * Deletes objects, a few at a time. It takes each key just before its deletion.
+ * `beforeBatch` may throw to stop it.
+ */
+export async function deleteObjects(
+  store: Pick<ObjectStore, "delete">,
+  keys: Iterable<string>,
+  { beforeBatch, onDeleted }: {
+    readonly beforeBatch: () => Promise<void> | undefined;
+    readonly onDeleted?: () => void;
+  },
+): Promise<void> {
+  const remaining = keys[Symbol.iterator]();
+  for (let isDone = false; !isDone;) {
+    await beforeBatch();
+    const batch: string[] = [];
+    while (!isDone && batch.length < DELETES_IN_FLIGHT_MAX) {
+      const next = remaining.next();
+      if (next.done) isDone = true;
+      else batch.push(next.value);
+    }
+    await Promise.all(batch.map((key) => store.delete(key).then(onDeleted)));
+  }
+}
+
+/** Reports whether two addresses are equal. */
+export function isSameAddress(a: ArchiveAddress, b: ArchiveAddress): boolean {
+  return a.url === b.url && a.endpoint === b.endpoint && a.region === b.region;
 }

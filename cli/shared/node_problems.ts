@@ -183,7 +183,9 @@ function* checkBackup(
   if (backup.error !== "") {
     yield {
       kind: "archive",
-      summary: `cannot use the archive${lagMs > 0 ? `, and ${lagNote}` : ""}`,
+      summary: backup.problem === "archive_held"
+        ? "keeps expired objects in the archive"
+        : `cannot use the archive${lagMs > 0 ? `, and ${lagNote}` : ""}`,
       detail: backup.error,
     };
   } else if (lagMs > Number(settings?.backupIntervalMs) + BACKUP_GRACE_MS) {

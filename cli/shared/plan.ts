@@ -104,17 +104,32 @@ export async function confirmPlan(
   fetchPlan: (client: ProglogClient) => Promise<ConfirmablePlan>,
   prompter: Prompter = TERMINAL_PROMPTER,
 ): Promise<void> {
+  await confirmChange(command, async (client) => {
+    const plan = await fetchPlan(client);
+    // No prompt is needed if the server will reject the change, or if nothing is
+    // lost.
+    if (plan.refusal !== undefined || !needsConfirmation(plan)) return [];
+    const change = `${plan.change[0]?.toUpperCase()}${plan.change.slice(1)}`;
+    return [...formatPlan(plan), `${change}?`];
+  }, prompter);
+}
+
+/**
+ * Prompts like `confirmPlan`, for a change that has no plan. `fetchLines` resolves to
+ * its description, which ends with a question, or to no lines if it needs no prompt.
+ */
+export async function confirmChange(
+  command: CommandWith<ClientValues & PlanValues>,
+  fetchLines: (client: ProglogClient) => Promise<readonly string[]>,
+  prompter: Prompter = TERMINAL_PROMPTER,
+): Promise<void> {
   const options = readClientOptions(command);
   const shouldPrompt = readMode(command) === "do" &&
     !options.json && !command.opts().yes && prompter.isInteractive;
   if (!shouldPrompt) return;
-  const plan = await withClient(options, fetchPlan);
-  // No prompt is needed if the server will reject the change, or if nothing is
-  // lost.
-  if (plan.refusal !== undefined || !needsConfirmation(plan)) return;
-  const change = `${plan.change[0]?.toUpperCase()}${plan.change.slice(1)}`;
-  const lines = [...formatPlan(plan), `${change}? [y/N] `].map(escapeInvisible);
-  const reply = await prompter.prompt(lines.join("\n"));
+  const lines = (await withClient(options, fetchLines)).map(escapeInvisible);
+  if (lines.length === 0) return;
+  const reply = await prompter.prompt(`${lines.join("\n")} [y/N] `);
   if (/^y(es)?$/i.test(reply?.trim() ?? "")) return;
   throw new ProglogError("cancelled", "Nothing was changed", {
     details: { kind: "not_confirmed" },

@@ -4,6 +4,7 @@
  * then by the error code alone.
  */
 import type { ProglogError } from "../../core/errors.ts";
+import { ARCHIVE_REMEDIES } from "../shared/archive_remedies.ts";
 
 /**
  * Returns the hint for an error: an imperative sentence without a final period.
@@ -31,12 +32,14 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "Or advertise a name that is in the certificate, with --advertise-addr NAME:PORT",
   archive:
     "Check the archive with `proglog storage`; appends and recent records do not depend on it",
+  ...ARCHIVE_REMEDIES,
   archive_probe:
     "Nothing was changed. Check the address, and the credentials or the mount on these nodes",
   key_lost: "`proglog consume` still prints the older records",
   records_lost:
     "Read on from that offset with --offset, or move a cursor there with `proglog cursors reset`",
   backup_lost: "`proglog copy` can save the records before the lost ones",
+  restore_ambiguous: "Select one of these entries with --to-entry",
   restore_cluster: "Select one with --cluster ID; the newest is listed last",
   restore_directory: "Use an empty directory",
   restore_incomplete: "Run the same `proglog restore` command again",

@@ -1,21 +1,24 @@
 /**
- * Lists the backup of a cluster, and derives from the keys alone what can be
- * restored. A chain is a restore point and the tail objects that continue it
- * without a hole.
+ * Lists the restore points and tail objects of a cluster, and derives the chains
+ * that they form. A chain is a restore point and the tail objects that continue it
+ * without a hole. survey.ts adds the checks of manifests and packs.
  */
+import { binarySearch } from "../binary_search.ts";
 import { isClusterId } from "../cluster/node_identity.ts";
 import { formatIsoTime } from "../iso_time.ts";
+import { ENTRY_HEADER_BYTES } from "../log/entry.ts";
+import { CLOCK_SKEW_MAX_MS } from "../log/time_search.ts";
 import { listObjects, type ObjectStore } from "../object_store.ts";
-import { isPackName } from "../pack/names.ts";
 import {
-  getObjectName,
   type ListedObject,
+  parseReceipt,
   parseRestorePoint,
   parseTail,
   type RestorePoint,
   type Tail,
 } from "./objects.ts";
 
+/** The folders whose objects show that a cluster has written to a prefix. */
 const FOLDERS = ["bases", "tail", "manifests", "packs"];
 
 /** The part of an object store that reads. */
@@ -24,7 +27,16 @@ export type ArchiveReader = Pick<ObjectStore, "get" | "list">;
 /** The backup of one cluster. */
 export interface ClusterArchive {
   readonly store: ArchiveReader;
+  /** The prefix of the cluster, which is its ID unless it has forked. */
   readonly clusterId: string;
+}
+
+/** The restore points and tail objects in a store, whether or not they are intact. */
+export interface BackupListing {
+  readonly points: readonly RestorePoint[];
+  readonly tails: readonly Tail[];
+  /** The objects that have a receipt, by key, with the size that was written. */
+  readonly receipts: ReadonlyMap<string, Tail | RestorePoint>;
 }
 
 /** The entries and times to which the chains of a run of tail objects restore. */
@@ -36,7 +48,7 @@ export interface RestorableRange {
   readonly toMs: number;
 }
 
-/** The restore points and tail objects of one cluster. */
+/** The usable restore points and tail objects of one cluster. */
 export class Catalog {
   /** The restore points, oldest first. */
   readonly points: readonly RestorePoint[];
@@ -44,8 +56,14 @@ export class Catalog {
   readonly tails: readonly Tail[];
   /** The tail objects whose entries are all in one of `tails`. */
   readonly redundantTails: readonly Tail[];
+  /** The last entry that is known to have been backed up, or 0. It may be lost. */
+  readonly lastIndex: number;
 
-  constructor(points: readonly RestorePoint[], tails: readonly Tail[]) {
+  constructor(
+    points: readonly RestorePoint[],
+    tails: readonly Tail[],
+    knownIndex = 0,
+  ) {
     const needed: Tail[] = [];
     const redundant: Tail[] = [];
     const sorted = tails.toSorted((a, b) =>
@@ -58,60 +76,42 @@ export class Catalog {
     this.points = points.toSorted((a, b) => a.key < b.key ? -1 : 1);
     this.tails = needed;
     this.redundantTails = redundant;
+    this.lastIndex = Math.max(
+      knownIndex,
+      this.points.at(-1)?.validIndex ?? 0,
+      needed.at(-1)?.lastIndex ?? 0,
+    );
   }
 
   /** Lists a cluster's backup. Rejects if any page of the listing fails. */
-  static async load({ store, clusterId }: ClusterArchive): Promise<Catalog> {
-    // The tail objects of a restore point are written before it.
-    const points = await listFolder(store, `${clusterId}/bases/`);
-    const tails = await listFolder(store, `${clusterId}/tail/`);
-    return new Catalog(
-      points.flatMap((object) => parseRestorePoint(object) ?? []),
-      tails.flatMap((object) => parseTail(object) ?? []),
-    );
+  static async load(archive: ClusterArchive): Promise<Catalog> {
+    return Catalog.fromListing(await listBackup(archive));
   }
 
-  /**
-   * Lists a cluster's backup without the restore points that lack their manifest
-   * and that no restore needs, because an earlier one covers their times. Such a
-   * point appears if its upload takes effect after a sweep. The newest point is
-   * always included, because no sweep deletes its manifest.
-   */
-  static async loadNeeded(archive: ClusterArchive): Promise<Catalog> {
-    const catalog = await Catalog.load(archive);
-    const manifests = await listNamed(archive, "manifests");
-    const isIntact = (point: RestorePoint) => hasManifest(point, manifests);
-    const unneeded = new Set(
-      catalog.getRanges().flatMap(({ points }) => {
-        const first = points.findIndex(isIntact);
-        return first === -1 ? [] : points.slice(first);
-      }).filter((point) => !isIntact(point) && point !== catalog.points.at(-1)),
-    );
+  /** Returns the catalog of the objects that do not have a wrong size. */
+  static fromListing(listing: BackupListing): Catalog {
+    const { points, tails, receipts } = listing;
+    const isIntact = (object: Tail | RestorePoint): boolean =>
+      findSizeProblem(object, listing) === undefined;
+    let knownIndex = 0;
+    for (const objects of [points, tails, receipts.values()]) {
+      for (const object of objects) {
+        const index = "lastIndex" in object
+          ? object.lastIndex
+          : object.validIndex;
+        knownIndex = Math.max(knownIndex, index);
+      }
+    }
     return new Catalog(
-      catalog.points.filter((point) => !unneeded.has(point)),
-      [...catalog.tails, ...catalog.redundantTails],
-    );
-  }
-
-  /** The last entry that is known to have been committed, or 0. */
-  get lastIndex(): number {
-    return Math.max(
-      this.points.at(-1)?.validIndex ?? 0,
-      this.tails.at(-1)?.lastIndex ?? 0,
+      points.filter(isIntact),
+      tails.filter(isIntact),
+      knownIndex,
     );
   }
 
   /** Returns the tail objects that continue from an entry without a hole. */
   getTailsAfter(index: number): Tail[] {
-    const chain: Tail[] = [];
-    let lastIndex = index;
-    for (const tail of this.tails) {
-      if (tail.lastIndex <= lastIndex) continue;
-      if (tail.firstIndex > lastIndex + 1) break;
-      chain.push(tail);
-      lastIndex = tail.lastIndex;
-    }
-    return chain;
+    return [...this.#walk(index)];
   }
 
   /** Returns the last entry that follows `index` without a hole, or `index`. */
@@ -119,72 +119,136 @@ export class Catalog {
     return this.getTailsAfter(index).at(-1)?.lastIndex ?? index;
   }
 
-  /** Returns the ranges that can be restored, oldest first. */
-  getRanges(): RestorableRange[] {
-    const ranges: (RestorableRange & { points: RestorePoint[] })[] = [];
+  /** Reports whether the tail objects hold all entries of another one. */
+  covers({ firstIndex, lastIndex }: Tail): boolean {
+    return this.#walk(firstIndex - 1).some((tail) =>
+      tail.lastIndex >= lastIndex
+    );
+  }
+
+  *#walk(index: number): Generator<Tail> {
+    const { tails } = this;
+    const first = binarySearch(tails, ({ lastIndex }) => lastIndex > index);
+    for (let n = first, lastIndex = index; n < tails.length; n++) {
+      const tail = tails[n]!;
+      if (tail.firstIndex > lastIndex + 1) return;
+      yield tail;
+      lastIndex = tail.lastIndex;
+    }
+  }
+
+  /**
+   * Returns the ranges that can be restored, oldest first. Their times ignore those
+   * of objects that are in the future at `nowMs`.
+   */
+  getRanges(nowMs: number): RestorableRange[] {
+    const chains: {
+      points: RestorePoint[];
+      tails: Tail[];
+      lastIndex: number;
+    }[] = [];
     for (const point of this.points) {
-      const previous = ranges.at(-1);
+      const previous = chains.at(-1);
       const continuesPrevious = previous !== undefined &&
         point.endIndex >= previous.points[0]!.endIndex &&
         point.validIndex <= previous.lastIndex;
       if (continuesPrevious) {
         previous.points.push(point);
-        Object.assign(previous, {
-          toMs: Math.max(previous.toMs, point.timeMs),
-        });
         continue;
       }
-      const lastTail = this.getTailsAfter(point.endIndex).at(-1);
-      const lastIndex = lastTail?.lastIndex ?? point.endIndex;
+      const tails = this.getTailsAfter(point.endIndex);
+      const lastIndex = tails.at(-1)?.lastIndex ?? point.endIndex;
       if (lastIndex < point.validIndex) continue;
-      const toMs = Math.max(point.timeMs, lastTail?.timeMs ?? 0);
-      ranges.push({ points: [point], lastIndex, fromMs: point.timeMs, toMs });
+      chains.push({ points: [point], tails, lastIndex });
     }
-    return ranges;
+    const isDated = ({ timeMs }: Tail | RestorePoint) =>
+      !isInFuture(timeMs, nowMs);
+    return chains.map(({ points, tails, lastIndex }) => {
+      const toMs = Math.max(
+        points.findLast(isDated)?.timeMs ?? 0,
+        tails.findLast(isDated)?.timeMs ?? 0,
+      ) || nowMs;
+      const fromMs = Math.min(points.find(isDated)?.timeMs ?? toMs, toMs);
+      return { points, lastIndex, fromMs, toMs };
+    });
   }
 
-  /** Returns a catalog without an object. Copies of its entries take its place. */
-  without(key: string): Catalog {
-    const isKept = (object: ListedObject): boolean => object.key !== key;
+  /** Returns a catalog without some objects. Copies of their entries take their place. */
+  without(keys: { has(key: string): boolean }): Catalog {
+    const isKept = ({ key }: ListedObject): boolean => !keys.has(key);
     return new Catalog(
       this.points.filter(isKept),
       [...this.tails, ...this.redundantTails].filter(isKept),
+      this.lastIndex,
     );
   }
 }
 
-/** Reports whether a restore point needs no manifest, or has one in a listing. */
-export function hasManifest(
-  { manifestName }: RestorePoint,
-  manifests: ReadonlyMap<string, number>,
-): boolean {
-  return manifestName === "" || manifests.has(manifestName);
+/** Reports whether a timestamp is so far ahead that its clock must have been wrong. */
+export function isInFuture(timeMs: number, nowMs: number): boolean {
+  return timeMs > nowMs + CLOCK_SKEW_MAX_MS;
 }
 
-/** Returns the sizes of a cluster's packs or manifests, by name. */
-export async function listNamed(
-  { store, clusterId }: ClusterArchive,
-  folder: "packs" | "manifests",
-): Promise<Map<string, number>> {
-  const objects = await listFolder(store, `${clusterId}/${folder}/`);
-  return new Map(
-    objects.map(({ key, sizeBytes }) =>
-      [getObjectName(key), sizeBytes] as const
-    )
-      .filter(([name]) => isPackName(name)),
-  );
+/** Lists a cluster's backup, in the reverse order in which it is written. */
+export async function listBackup(
+  archive: ClusterArchive,
+): Promise<BackupListing> {
+  const receipts = await listFolder(archive, "receipts", parseReceipt);
+  const points = await listRestorePoints(archive);
+  const tails = await listFolder(archive, "tail", parseTail);
+  return {
+    points,
+    tails,
+    receipts: new Map(receipts.map((object) => [object.key, object])),
+  };
 }
 
-/** Returns the IDs of the clusters in an archive, oldest first. */
-export async function listClusters(store: ArchiveReader): Promise<string[]> {
-  const ids = new Set<string>();
-  for await (const { key } of listObjects(store, "")) {
-    const [id = "", folder = "", ...rest] = key.split("/");
-    if (isClusterId(id) && FOLDERS.includes(folder) && rest.length === 1) {
-      ids.add(id);
-    }
+/** Lists a cluster's restore points, oldest first. */
+export function listRestorePoints(
+  archive: ClusterArchive,
+): Promise<RestorePoint[]> {
+  return listFolder(archive, "bases", parseRestorePoint);
+}
+
+/** Describes what is wrong with the size of a listed object, if anything is. */
+export function findSizeProblem(
+  object: Tail | RestorePoint,
+  { receipts }: BackupListing,
+): string | undefined {
+  const { key, sizeBytes } = object;
+  const writtenBytes = receipts.get(key)?.sizeBytes ?? sizeBytes;
+  if (sizeBytes !== writtenBytes) {
+    return `it has ${sizeBytes} bytes instead of ${writtenBytes}`;
   }
-  return [...ids].sort();
+  const bytesMin = "lastIndex" in object
+    ? (object.lastIndex - object.firstIndex + 1) * ENTRY_HEADER_BYTES
+    : 1;
+  return sizeBytes < bytesMin ? `it has only ${sizeBytes} bytes` : undefined;
+}
+
+/** Returns the prefixes of the clusters in an archive, oldest first. */
+export async function listClusters(store: ArchiveReader): Promise<string[]> {
+  const prefixes = new Set<string>();
+  for await (const { prefix, folder } of listFolders(store)) {
+    if (isClusterId(prefix) && FOLDERS.includes(folder)) prefixes.add(prefix);
+  }
+  return [...prefixes].sort();
+}
+
+/** Reports whether any cluster has a restore point in an archive. */
+export async function hasRestorePoints(store: ArchiveReader): Promise<boolean> {
+  for await (const { folder } of listFolders(store)) {
+    if (folder === "bases") return true;
+  }
+  return false;
+}
+
+/** Yields the prefix and the folder of each object in an archive. */
+async function* listFolders(store: ArchiveReader) {
+  for await (const { key } of listObjects(store, "")) {
+    const [prefix = "", folder = "", ...rest] = key.split("/");
+    if (rest.length === 1) yield { prefix, folder };
+  }
 }
 
 /** Describes the times that can be restored, as a clause of an error message. */
@@ -196,9 +260,16 @@ export function describeRanges(ranges: readonly RestorableRange[]): string {
   return `any time ${spans.join(" or ")} can be restored`;
 }
 
-function listFolder(
-  store: ArchiveReader,
-  prefix: string,
-): Promise<ListedObject[]> {
-  return Array.fromAsync(listObjects(store, prefix));
+/** Lists and parses the objects in a folder. It omits foreign objects. */
+async function listFolder<T>(
+  { store, clusterId }: ClusterArchive,
+  folder: string,
+  parse: (object: ListedObject) => T | undefined,
+): Promise<T[]> {
+  const objects: T[] = [];
+  for await (const listed of listObjects(store, `${clusterId}/${folder}/`)) {
+    const object = parse(listed);
+    if (object !== undefined) objects.push(object);
+  }
+  return objects;
 }

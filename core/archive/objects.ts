@@ -1,36 +1,50 @@
 /**
  * Defines the objects of the continuous backup. The formats are permanent.
  *
- *   CLUSTER_ID/tail/FIRST-LAST-TIME                committed entries, as in a segment
- *   CLUSTER_ID/bases/VALID-BASE-END-TIME-MANIFEST  a restore point
+ *   PREFIX/tail/FIRST-LAST-TIME                committed entries, as in a segment
+ *   PREFIX/bases/VALID-BASE-END-TIME-MANIFEST  a restore point
+ *   PREFIX/receipts/NAME-SIZE                  the receipt of one of those; empty
  *
  *   restore point   magic "plr", version 1 | snapshot size u32 | snapshot |
  *                   entries BASE + 1 to END
  *
  * The numbers in a key have 14 hexadecimal digits, so keys sort by index.
  * MANIFEST is a name or "none". The snapshot and each entry have a checksum.
+ *
+ * A receipt is written after its object, and deleted before it. A listing
+ * therefore shows whether an object is missing or short. Version 0.5.0 writes no
+ * receipts, and ignores them.
  */
+import { assert } from "../assert.ts";
 import { allocateWindow, byteWindow, concatBytes } from "../bytes.ts";
 import {
   type AppliedState,
   decodeState,
   encodeState,
 } from "../cluster/applied_state.ts";
-import { ProglogError } from "../errors.ts";
+import { isProglogError, ProglogError } from "../errors.ts";
 import {
   detectOtherVersion,
   unsupportedVersionError,
 } from "../format_version.ts";
-import { decodeEntries, type Entry } from "../log/entry.ts";
+import {
+  checkEntry,
+  decodeEntries,
+  type Entry,
+  peekEntryLength,
+} from "../log/entry.ts";
 import { isPackName } from "../pack/names.ts";
 
 const MAGIC = 0x706c7201;
 const HEADER_BYTES = 8;
+/** The position of the checksum in an entry (core/log/entry.ts). */
+const ENTRY_CHECKSUM_AT = 4;
 const NUMBER_DIGITS = 14;
 const NO_MANIFEST = "none";
 const TAIL_NAME = /^([0-9a-f]{14})-([0-9a-f]{14})-([0-9a-f]{14})$/;
 const POINT_NAME =
   /^([0-9a-f]{14})-([0-9a-f]{14})-([0-9a-f]{14})-([0-9a-f]{14})-(.+)$/;
+const RECEIPT_NAME = /^(.+)-([0-9a-f]{14})$/;
 
 /** An object in a listing. */
 export interface ListedObject {
@@ -42,6 +56,17 @@ export interface ListedObject {
 export interface IndexRange {
   readonly firstIndex: number;
   readonly lastIndex: number;
+}
+
+/**
+ * The identity of an entry. Two copies of a cluster reuse indexes and terms, so
+ * only the checksum tells their entries apart.
+ */
+export interface EntryIdentity {
+  readonly index: number;
+  readonly term: number;
+  /** The checksum of the entry, or 0 if only a snapshot of it remains. */
+  readonly checksum: number;
 }
 
 /** A tail object, which holds consecutive committed entries. */
@@ -98,7 +123,33 @@ export function restorePointKey(
   return `${clusterId}/bases/${numbers}-${manifestName || NO_MANIFEST}`;
 }
 
-/** Returns the part of a key after the cluster ID and the folder. */
+/** Returns the key of the receipt of a tail object or a restore point. */
+export function receiptKey({ key, sizeBytes }: ListedObject): string {
+  const name = `${getObjectName(key)}-${joinNumbers([sizeBytes])}`;
+  return `${getPrefix(key)}/receipts/${name}`;
+}
+
+/**
+ * Parses the key of a receipt, and returns the object as it was written. Returns
+ * undefined for a foreign object.
+ */
+export function parseReceipt(
+  { key }: ListedObject,
+): Tail | RestorePoint | undefined {
+  const [, name, size = ""] = RECEIPT_NAME.exec(getObjectName(key)) ?? [];
+  const inFolder = (folder: string): ListedObject => ({
+    key: `${getPrefix(key)}/${folder}/${name}`,
+    sizeBytes: parseNumber(size),
+  });
+  return parseTail(inFolder("tail")) ?? parseRestorePoint(inFolder("bases"));
+}
+
+/** Returns the prefix of the cluster that wrote an object. */
+export function getPrefix(key: string): string {
+  return key.slice(0, key.indexOf("/"));
+}
+
+/** Returns the part of a key after the prefix and the folder. */
 export function getObjectName(key: string): string {
   return key.split("/").slice(2).join("/");
 }
@@ -181,18 +232,45 @@ export function decodeTail(
   );
 }
 
+/** Returns the identity and the append time of the last of some intact entries. */
+export function describeLastEntry(
+  entries: Uint8Array,
+): EntryIdentity & { readonly timeMs: number } {
+  const window = byteWindow(entries);
+  for (let position = 0;;) {
+    const length = peekEntryLength(window, position, entries.length);
+    assert(typeof length === "number", "An entry has an invalid length");
+    if (position + length < entries.length) {
+      position += length;
+      continue;
+    }
+    const check = checkEntry(window, position, entries.length);
+    assert(check.ok, "An entry is damaged");
+    const { index, term, appendTimeMs: timeMs } = check.header;
+    const checksum = window.view.getUint32(position + ENTRY_CHECKSUM_AT);
+    return { index, term, checksum, timeMs };
+  }
+}
+
+/** Reports whether an error means that an object is missing or damaged. */
+export function isObjectError(error: unknown): error is ProglogError {
+  return isProglogError(error, "not_found") || isProglogError(error, "corrupt");
+}
+
 function damagedObjectError(key: string, problem: string): ProglogError {
   return new ProglogError("corrupt", `Cannot read ${key}: ${problem}`, {
     details: { key },
   });
 }
 
-function joinNumbers(numbers: readonly number[]): string {
+/** Formats the numbers of a key. */
+export function joinNumbers(numbers: readonly number[]): string {
   return numbers.map((value) =>
     Math.max(0, Math.floor(value)).toString(16).padStart(NUMBER_DIGITS, "0")
   ).join("-");
 }
 
-function parseNumber(digits: string): number {
+/** Parses a number of a key. */
+export function parseNumber(digits: string): number {
   return Number.parseInt(digits, 16);
 }

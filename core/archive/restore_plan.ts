@@ -1,133 +1,189 @@
 /**
- * Chooses the restore point and the tail objects for a restore, and reads them.
- * It never reads a pack.
+ * Chooses the restore point and the tail objects for a restore, and where in their
+ * entries it stops. It performs no I/O.
+ *
+ * The times in an archive are those of the leaders' wall clocks, which may have
+ * jumped. A restore to a time therefore fails rather than guesses if the entries
+ * up to that time are not consecutive.
  */
-import { isProglogError, ProglogError } from "../errors.ts";
+import { ProglogError } from "../errors.ts";
 import { formatIsoTime } from "../iso_time.ts";
 import type { Entry } from "../log/entry.ts";
-import type { Pack } from "../pack/manifest.ts";
-import type { Home } from "../pack/names.ts";
-import {
-  type ArchiveReader,
-  type Catalog,
-  describeRanges,
-  listNamed,
-} from "./catalog.ts";
-import { decodeTail, type RestorePoint, type Tail } from "./objects.ts";
-
-/** The limits on the tail objects that are downloaded ahead. */
-const PREFETCH_MAX = { count: 16, bytes: 32 * 1024 * 1024 };
+import { CLOCK_SKEW_MAX_MS } from "../log/time_search.ts";
+import { type Catalog, isInFuture } from "./catalog.ts";
+import type { RestorePoint, Tail } from "./objects.ts";
 
 /** The state to which a cluster is to be restored. */
-export interface RestoreTarget {
-  /** The last entry that is known to have been committed. */
-  readonly lastIndex: number;
-  /** The time after which entries are left out, or undefined to restore all. */
-  readonly toMs: number | undefined;
+export type RestoreTarget =
+  | { readonly kind: "latest" }
+  | { readonly kind: "entry"; readonly index: number }
+  | TimeTarget;
+
+/** The state at a time. */
+interface TimeTarget {
+  readonly kind: "time";
+  readonly toMs: number;
+  /** The current time. Later timestamps are wrong, and say nothing about order. */
+  readonly nowMs: number;
 }
 
 /** The objects from which a cluster is restored. */
 export interface RestorePlan {
   readonly point: RestorePoint;
+  /**
+   * The tail objects that continue the point, followed by later ones whose times
+   * may contradict a target time.
+   */
   readonly tails: readonly Tail[];
 }
 
 /** Returns the plan that reaches a target with the fewest entries, if there is one. */
 export function planRestore(
   catalog: Catalog,
-  { lastIndex, toMs = Infinity }: RestoreTarget,
+  target: RestoreTarget,
 ): RestorePlan | undefined {
-  const point = catalog.getRanges()
-    .filter((range) => range.lastIndex >= lastIndex || range.toMs >= toMs)
+  if (target.kind === "time") return planToTime(catalog, target);
+  const index = target.kind === "entry" ? target.index : catalog.lastIndex;
+  const point = catalog.getRanges(Infinity)
+    .filter(({ lastIndex }) => lastIndex >= index)
     .flatMap(({ points }) => points)
-    .findLast(({ timeMs }) => timeMs <= toMs);
-  return point && { point, tails: catalog.getTailsAfter(point.endIndex) };
+    .findLast(({ validIndex }) => validIndex <= index);
+  if (point === undefined) return undefined;
+  const tails = catalog.getTailsAfter(point.endIndex);
+  return {
+    point,
+    tails: tails.filter(({ firstIndex }) => firstIndex <= index),
+  };
+}
+
+function planToTime(
+  catalog: Catalog,
+  target: TimeTarget,
+): RestorePlan | undefined {
+  const { toMs, nowMs } = target;
+  const isLate = ({ timeMs }: Tail | RestorePoint) =>
+    classify(timeMs, target, 0) === "late";
+  const lateIndex = catalog.tails.find(isLate)?.lastIndex ?? Infinity;
+  const earlyPoints = new Set<RestorePoint>();
+  let latestMs = 0;
+  for (const point of catalog.points) {
+    // An early time after a late object is from a clock that was behind.
+    if (isLate(point) || point.validIndex >= lateIndex) break;
+    if (classify(point.timeMs, target, latestMs) !== "early") continue;
+    earlyPoints.add(point);
+    latestMs = Math.max(latestMs, point.timeMs);
+  }
+  const point = catalog.getRanges(Math.max(nowMs, toMs))
+    .filter((range) =>
+      range.lastIndex >= catalog.lastIndex || range.toMs >= toMs
+    )
+    .flatMap(({ points }) => points)
+    .findLast((point) => earlyPoints.has(point));
+  if (point === undefined) return undefined;
+  const tails = catalog.getTailsAfter(point.endIndex).filter((tail, n, all) => {
+    const previousMs = all[n - 1]?.timeMs ?? -Infinity;
+    const mayHoldEarlyEntries = Math.min(tail.timeMs, previousMs) <= toMs ||
+      tail.timeMs < previousMs - CLOCK_SKEW_MAX_MS;
+    return tail.lastIndex <= lateIndex || mayHoldEarlyEntries;
+  });
+  return { point, tails };
+}
+
+/** Selects the entries of a plan that belong to its target. */
+export class RestoreCut {
+  readonly #target: RestoreTarget;
+  readonly #validIndex: number;
+  /** The last entry that has been selected. */
+  #lastIndex: number;
+  /** The last entry that is known to precede the target time. */
+  #earlyIndex: number;
+  /** A later entry at which the state at the target time may end instead. */
+  #alternativeIndex: number | undefined;
+  #isStopped = false;
+  #timeMs: number;
+
+  constructor({ point }: RestorePlan, target: RestoreTarget) {
+    this.#target = target;
+    this.#validIndex = this.#earlyIndex = point.validIndex;
+    this.#lastIndex = point.baseIndex;
+    this.#timeMs = point.timeMs;
+  }
+
+  /** Returns the next entries to restore. Each call must pass the plan's next object. */
+  select(entries: readonly Entry[]): Entry[] {
+    return entries.filter((entry) => {
+      if (entry.index <= this.#lastIndex || !this.#includes(entry)) {
+        return false;
+      }
+      this.#lastIndex = entry.index;
+      return true;
+    });
+  }
+
+  /**
+   * Returns the last restored entry, and the time up to which the cluster is known
+   * to be restored. Throws `conflict` if a clock has made the target ambiguous.
+   */
+  finish(): { readonly lastIndex: number; readonly timeMs: number } {
+    const [target, other] = [this.#target, this.#alternativeIndex];
+    if (target.kind !== "time" || other === undefined) {
+      return { lastIndex: this.#lastIndex, timeMs: this.#timeMs };
+    }
+    throw new ProglogError(
+      "conflict",
+      `Cannot restore ${
+        describeTarget(target)
+      }: the cluster's clock jumped, so that state may end at entry ${this.#earlyIndex} or as late as entry ${other}`,
+      { details: { kind: "restore_ambiguous" } },
+    );
+  }
+
+  #includes({ index, appendTimeMs, isCarried }: Entry): boolean {
+    const target = this.#target;
+    // These entries were not appended at the time that they carry.
+    const hasTime = index > this.#validIndex && !isCarried && appendTimeMs > 0;
+    if (target.kind !== "time") {
+      if (target.kind === "entry" && index > target.index) return false;
+      if (hasTime) this.#timeMs = appendTimeMs;
+      return true;
+    }
+    const position = hasTime
+      ? classify(appendTimeMs, target, this.#timeMs)
+      : undefined;
+    this.#isStopped ||= position === "late";
+    if (this.#isStopped) {
+      const isClearlyEarly = hasTime &&
+        appendTimeMs <= target.toMs - CLOCK_SKEW_MAX_MS;
+      if (isClearlyEarly) this.#alternativeIndex = index;
+      return false;
+    }
+    if (position === "unknown") this.#alternativeIndex = index;
+    if (position !== "early") return true;
+    this.#earlyIndex = index;
+    this.#alternativeIndex = undefined;
+    this.#timeMs = Math.max(this.#timeMs, appendTimeMs);
+    return true;
+  }
+}
+
+/** Describes a target, as the object of "Cannot restore". */
+export function describeTarget(target: RestoreTarget): string {
+  if (target.kind === "latest") return "the latest state";
+  return target.kind === "entry"
+    ? `the state at entry ${target.index}`
+    : `the state at ${formatIsoTime(target.toMs)}`;
 }
 
 /**
- * Returns the error for a target that has no plan. `damage` is the error of an
- * object that was removed from the catalog, if any.
+ * Places a timestamp before or after a target. It is "unknown" if it is in the
+ * future, or long before `previousMs`, the latest early time that precedes it.
  */
-export function notRestorableError(
-  catalog: Catalog,
-  { toMs }: RestoreTarget,
-  damage: ProglogError | undefined,
-): ProglogError {
-  const ranges = catalog.getRanges();
-  const previous = ranges.findLast(({ fromMs }) =>
-    fromMs <= (toMs ?? Infinity)
-  );
-  const reason = damage?.message.replace(/^Cannot/, "cannot") ??
-    (catalog.points.length === 0
-      ? "the archive has no restore point"
-      : previous !== undefined
-      ? `the archive lacks entry ${previous.lastIndex + 1}`
-      : ranges.length > 0
-      ? "the archive does not reach back that far"
-      : "the archive lacks the entries of its restore points");
-  const target = toMs === undefined
-    ? "the latest state"
-    : `the state at ${formatIsoTime(toMs)}`;
-  const kind = damage?.details["kind"] ??
-    (ranges.length > 0 ? "restore_time" : "restore_nothing");
-  return new ProglogError(
-    damage !== undefined || previous !== undefined ? "corrupt" : "not_found",
-    `Cannot restore ${target}: ${reason}; ${describeRanges(ranges)}`,
-    { details: { kind, restorableToMs: previous?.toMs ?? 0 }, cause: damage },
-  );
-}
-
-/** Reports whether an error means that an object is missing or damaged. */
-export function isObjectError(error: unknown): error is ProglogError {
-  return isProglogError(error, "not_found") || isProglogError(error, "corrupt");
-}
-
-/** The sizes of the packs in an archive. Each cluster's prefix is listed once. */
-export class PackListing {
-  readonly #store: ArchiveReader;
-  readonly #sizesByHome = new Map<Home, ReadonlyMap<string, number>>();
-
-  constructor(store: ArchiveReader) {
-    this.#store = store;
-  }
-
-  /** Resolves to the size of a pack's object, or undefined if it is missing. */
-  async getSize({ home, name }: Pack): Promise<number | undefined> {
-    const archive = { store: this.#store, clusterId: home };
-    const sizes = this.#sizesByHome.get(home) ??
-      await listNamed(archive, "packs");
-    this.#sizesByHome.set(home, sizes);
-    return sizes.get(name);
-  }
-}
-
-/** A downloaded tail object, or the error of its download. */
-export type TailDownload =
-  & { readonly tail: Tail }
-  & ({ readonly entries: Entry[] } | { readonly error: unknown });
-
-/** Downloads and decodes tail objects in order, with several requests in flight. */
-export async function* downloadTails(
-  store: ArchiveReader,
-  tails: readonly Tail[],
-): AsyncGenerator<TailDownload> {
-  const inFlight: Promise<TailDownload>[] = [];
-  let inFlightBytes = 0;
-  for (const tail of tails) {
-    while (
-      inFlight.length >= PREFETCH_MAX.count ||
-      inFlightBytes >= PREFETCH_MAX.bytes
-    ) {
-      const download = await inFlight.shift()!;
-      inFlightBytes -= download.tail.sizeBytes;
-      yield download;
-    }
-    inFlightBytes += tail.sizeBytes;
-    inFlight.push(
-      store.get(tail.key)
-        .then((bytes) => ({ tail, entries: decodeTail(tail, bytes) }))
-        .catch((error) => ({ tail, error })),
-    );
-  }
-  for (const download of inFlight) yield await download;
+function classify(
+  timeMs: number,
+  { toMs, nowMs }: TimeTarget,
+  previousMs: number,
+): "early" | "late" | "unknown" {
+  if (timeMs < previousMs - CLOCK_SKEW_MAX_MS) return "unknown";
+  if (timeMs <= toMs) return "early";
+  return isInFuture(timeMs, Math.max(nowMs, toMs)) ? "unknown" : "late";
 }

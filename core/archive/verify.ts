@@ -3,9 +3,7 @@
  * run while the cluster uploads and deletes objects.
  */
 import { crc32 } from "../crc32.ts";
-import { ProglogError } from "../errors.ts";
 import { getLiveRange, type Manifest, type Pack } from "../pack/manifest.ts";
-import { LOCAL, manifestKey, packKey } from "../pack/names.ts";
 import {
   damagedPackError,
   decodePackIndex,
@@ -13,15 +11,11 @@ import {
   getIndexRange,
 } from "../pack/pack_format.ts";
 import { NO_PAUSE, type Pause } from "../pack/run.ts";
-import { Catalog, describeRanges } from "./catalog.ts";
-import {
-  decodeRestorePoint,
-  decodeTail,
-  type ListedObject,
-  type RestorePoint,
-} from "./objects.ts";
-import { readManifest } from "./manifests.ts";
-import { isObjectError, PackListing } from "./restore_plan.ts";
+import { describeRanges } from "./catalog.ts";
+import { readManifest, type Reference } from "./manifests.ts";
+import { getObjectName, isObjectError, type ListedObject } from "./objects.ts";
+import { planRestore } from "./restore_plan.ts";
+import { type Defect, readObject, type Survey, Surveyor } from "./survey.ts";
 import type {
   ArchiveProblem,
   ArchiveReport,
@@ -29,28 +23,19 @@ import type {
   VerifyArchiveOptions,
 } from "./types.ts";
 
-/** A problem, and the name of the latest manifest that needs the object. */
-interface Finding {
-  readonly problem: ArchiveProblem;
-  readonly manifestName?: string;
-}
+/** Maximum number of packs whose lost records are looked up. */
+const LOST_PACKS_MAX = 100;
 
 /** An object and the check that rejects if it is missing or damaged. */
 interface ObjectCheck extends ListedObject {
-  readonly run: () => Promise<unknown>;
-  readonly pack?: ListedPack;
-}
-
-/** A pack and the name of the latest manifest that lists it. */
-interface ListedPack {
-  readonly pack: Pack;
-  readonly manifestName: string;
+  readonly run: () => Promise<void>;
 }
 
 /**
- * Checks that the restore chain is complete and that every listed pack exists
- * with its size. With `deep`, it also reads every object. It rejects if the
- * archive cannot be accessed, because that says nothing about the objects.
+ * Checks that the latest state can be restored, and that every object that a
+ * restore or a read needs exists with its size. With `deep`, it also reads every
+ * object. It rejects if the archive cannot be accessed, because that says nothing
+ * about the objects.
  */
 export function verifyArchive(
   options: VerifyArchiveOptions,
@@ -61,127 +46,91 @@ export function verifyArchive(
 class Verification {
   readonly #options: VerifyArchiveOptions;
   readonly #pause: Pause;
-  readonly #listing: PackListing;
-  readonly #packs = new Map<string, ListedPack>();
-  readonly #findings: Finding[] = [];
-  /** The last manifest that was read to find lost ranges. */
+  readonly #surveyor: Surveyor;
+  /** The last manifest that was read to find a pack. */
   #lastManifest: Manifest | undefined;
 
   constructor(options: VerifyArchiveOptions) {
     this.#options = options;
     this.#pause = options.pause ?? NO_PAUSE;
-    this.#listing = new PackListing(options.store);
+    this.#surveyor = new Surveyor(options.clusterId);
   }
 
   async run(): Promise<ArchiveReport> {
-    const catalog = await Catalog.loadNeeded(this.#options);
-    await this.#collectPacks(catalog.points);
-    const checks = this.#createChecks(catalog);
-    await this.#runChecks(checks);
-    // A sweep may have deleted objects since the first listing.
-    let latest = await Catalog.loadNeeded(this.#options);
-    const problems = this.#selectProblems(latest);
-    const chainProblem = findChainProblem(latest, this.#options.clusterId);
-    for (const { key } of problems) latest = latest.without(key);
-    const ranges = latest.getRanges();
+    const { deep, nowMs } = this.#options;
+    let survey = await this.#survey();
+    const checks = await this.#createChecks(survey);
+    const packCount = checks.length - survey.chains.points.length -
+      survey.chains.tails.length;
+    if (deep) await this.#runChecks(checks);
+    // The cluster may have replaced or swept an object since the first listing.
+    if (deep || !isIntact(survey)) survey = await this.#survey();
+    const range = survey.restorable.getRanges(nowMs).at(-1);
     return {
-      problems: chainProblem ? [chainProblem, ...problems] : problems,
-      restorePointCount: catalog.points.length,
-      tailCount: catalog.tails.length,
-      packCount: this.#packs.size,
+      problems: await this.#describeProblems(survey),
+      restorePointCount: survey.chains.points.length,
+      tailCount: survey.chains.tails.length,
+      packCount,
       sizeBytes: sumSizes(checks),
-      restorableIndex: ranges.at(-1)?.lastIndex ?? 0,
-      restorableFromMs: ranges[0]?.fromMs,
-      restorableToMs: ranges.at(-1)?.toMs,
+      restorableIndex: range?.lastIndex ?? 0,
+      restorableFromMs: range?.fromMs,
+      restorableToMs: range?.toMs,
     };
   }
 
-  /** Collects the archived packs of all restore points and of the running node. */
-  async #collectPacks(points: readonly RestorePoint[]): Promise<void> {
-    const { clusterId: home, current } = this.#options;
-    const add = ({ name: manifestName, packs }: Manifest): void => {
-      for (const pack of packs.values()) {
-        if (pack.home === LOCAL) continue;
-        const listed = this.#packs.get(pack.name);
-        if (listed !== undefined && listed.manifestName > manifestName) {
-          continue;
-        }
-        this.#packs.set(pack.name, { pack, manifestName });
-      }
-    };
-    for (const name of new Set(points.map((point) => point.manifestName))) {
-      if (name === "") continue;
-      await this.#pause();
-      try {
-        add((await readManifest(this.#options, name, this.#pause)).manifest);
-      } catch (error) {
-        const problem = toProblem(manifestKey({ home, name }), error);
-        this.#findings.push({ problem, manifestName: name });
-      }
-    }
-    if (current !== undefined) add(current.manifest);
-  }
-
-  #createChecks({ points, tails }: Catalog): ObjectCheck[] {
-    const { store, deep } = this.#options;
-    const checkBytes = (
-      { key, sizeBytes }: ListedObject,
-      decode: (bytes: Uint8Array) => unknown,
-    ): ObjectCheck => ({
-      key,
-      sizeBytes,
-      run: async () => deep && decode(await store.get(key)),
+  #survey(): Promise<Survey> {
+    const { store, getCurrent } = this.#options;
+    const current = getCurrent?.();
+    return this.#surveyor.run({
+      store,
+      current,
+      pause: this.#pause,
+      readsUnreceipted: true,
     });
-    return [
-      ...points.map((point) =>
-        checkBytes(point, (bytes) => decodeRestorePoint(point, bytes))
-      ),
-      ...tails.map((tail) =>
-        checkBytes(tail, (bytes) => decodeTail(tail, bytes))
-      ),
-      ...this.#packs.values().map((listed) => ({
-        key: packKey(listed.pack),
-        sizeBytes: listed.pack.sizeBytes,
-        run: () => this.#checkPack(listed.pack),
-        pack: listed,
-      })),
-    ];
+  }
+
+  /** Returns a check for each object that holds records. */
+  async #createChecks({ chains }: Survey): Promise<ObjectCheck[]> {
+    const { store } = this.#options;
+    const checks: ObjectCheck[] = [...chains.points, ...chains.tails]
+      .map((object) => ({ ...object, run: () => readObject(store, object) }));
+    const byManifest = new Map<string, ObjectCheck[]>();
+    for (const reference of this.#surveyor.references.values()) {
+      await this.#pause();
+      const { key, kind, sizeBytes, lastManifest } = reference;
+      if (kind !== "pack") continue;
+      if (!byManifest.has(lastManifest)) byManifest.set(lastManifest, []);
+      byManifest.get(lastManifest)!.push({
+        key,
+        sizeBytes,
+        run: () => this.#checkPack(reference),
+      });
+    }
+    // In this order, each manifest is read once.
+    return checks.concat(...byManifest.values());
   }
 
   async #runChecks(checks: readonly ObjectCheck[]): Promise<void> {
     const total = { totalObjects: checks.length, totalBytes: sumSizes(checks) };
     let doneBytes = 0;
-    for (const [n, { key, sizeBytes, run, pack }] of checks.entries()) {
+    for (const [n, { key, sizeBytes, run }] of checks.entries()) {
       await this.#pause();
-      try {
-        await run();
-      } catch (error) {
-        const problem = toProblem(key, error);
-        this.#findings.push(
-          pack === undefined ? { problem } : {
-            problem: { ...problem, lost: await this.#findLost(pack) },
-            manifestName: pack.manifestName,
-          },
-        );
-      }
+      await run().catch((error) => {
+        if (!isObjectError(error)) throw error;
+        // The next survey sees for itself whether an object is still missing.
+        if (error.code === "corrupt") this.#surveyor.markDamaged(key, error);
+      });
       doneBytes += sizeBytes;
       this.#options.onProgress?.({ ...total, doneObjects: n + 1, doneBytes });
     }
   }
 
-  async #checkPack(pack: Pack): Promise<void> {
-    const { store, deep, compression } = this.#options;
-    const sizeBytes = await this.#listing.getSize(pack);
-    if (sizeBytes === undefined) {
-      const message = `Cannot read ${packKey(pack)}: it does not exist`;
-      throw new ProglogError("not_found", message);
-    }
-    if (sizeBytes !== pack.sizeBytes) {
-      const problem = `it has ${sizeBytes} bytes instead of ${pack.sizeBytes}`;
-      throw damagedPackError(pack, problem);
-    }
-    if (!deep) return;
-    const bytes = await store.get(packKey(pack));
+  async #checkPack({ key, lastManifest }: Reference): Promise<void> {
+    const { store, compression } = this.#options;
+    const manifest = await this.#loadManifest(lastManifest);
+    const pack: Pack | undefined = manifest?.packs.get(getObjectName(key));
+    if (pack === undefined) return;
+    const bytes = await store.get(key);
     if (crc32(bytes) !== pack.checksum) {
       throw damagedPackError(pack, "its checksum does not match");
     }
@@ -195,20 +144,60 @@ class Verification {
     }
   }
 
+  async #describeProblems(survey: Survey): Promise<ArchiveProblem[]> {
+    const problems = this.#findChainProblems(survey);
+    let packCount = 0;
+    for (const defect of survey.defects) {
+      const { kind, key, message } = defect;
+      const isLookedUp = defect.role === "pack" &&
+        ++packCount <= LOST_PACKS_MAX;
+      problems.push({
+        kind,
+        key,
+        message,
+        lost: isLookedUp ? await this.#findLost(defect) : [],
+      });
+    }
+    return problems;
+  }
+
+  /** Returns the problem of entries that the latest state lacks, unless a defect explains it. */
+  #findChainProblems(
+    { chains, restorable, defects }: Survey,
+  ): ArchiveProblem[] {
+    const { clusterId, nowMs } = this.#options;
+    if (defects.some(({ role }) => role === "tail" || role === "point")) {
+      return [];
+    }
+    if (planRestore(chains, { kind: "latest" }) !== undefined) return [];
+    const newest = chains.points.at(-1);
+    const message = newest === undefined
+      ? "The archive has no restore point yet"
+      : `The archive lacks entry ${chains.findEnd(newest.endIndex) + 1}; ${
+        describeRanges(restorable.getRanges(nowMs))
+      }`;
+    const key = `${clusterId}/${newest === undefined ? "bases" : "tail"}/`;
+    return [{ kind: "incomplete", key, message, lost: [] }];
+  }
+
   /**
    * Returns the records in a pack. There are none if the running node has since
    * deleted or rewritten them, because only earlier states then need the pack.
    */
-  async #findLost({ pack, manifestName }: ListedPack): Promise<LostRange[]> {
-    const { current } = this.#options;
-    const manifest = current !== undefined &&
-        current.manifest.name >= manifestName
-      ? current.manifest
-      : await this.#loadManifest(manifestName);
+  async #findLost(defect: Defect): Promise<LostRange[]> {
+    if (defect.role !== "pack") return [];
+    const current = this.#options.getCurrent?.();
+    const { key, lastManifest } = defect;
+    const manifest =
+      current !== undefined && current.stored.manifest.name >= lastManifest
+        ? current.stored.manifest
+        : await this.#loadManifest(lastManifest);
+    const packName = getObjectName(key);
     const lost: LostRange[] = [];
     for (const [logId, { extents }] of manifest?.logs ?? []) {
+      await this.#pause();
       for (const extent of extents) {
-        if (extent.pack.name !== pack.name) continue;
+        if (extent.pack.name !== packName) continue;
         const range = current ? getLiveRange(extent, current.starts) : extent;
         if (range === undefined) continue;
         const { fromOffset, endOffset } = range;
@@ -221,6 +210,8 @@ class Verification {
   /** Resolves to a manifest, or to undefined if a sweep has deleted it. */
   async #loadManifest(name: string): Promise<Manifest | undefined> {
     if (this.#lastManifest?.name === name) return this.#lastManifest;
+    const current = this.#options.getCurrent?.().stored.manifest;
+    if (current?.name === name) return this.#lastManifest = current;
     try {
       const { manifest } = await readManifest(this.#options, name, this.#pause);
       return this.#lastManifest = manifest;
@@ -229,54 +220,11 @@ class Verification {
       return undefined;
     }
   }
-
-  /** Returns the problems of the objects that a later listing still needs. */
-  #selectProblems({ points, tails }: Catalog): ArchiveProblem[] {
-    const keys = new Set([...points, ...tails].map(({ key }) => key));
-    const names = new Set(points.map(({ manifestName }) => manifestName));
-    // A manifest that no restore point names is protected until one follows it.
-    const newestName = points.at(-1)?.manifestName ?? "";
-    return this.#findings.filter(({ problem, manifestName: name }) =>
-      name === undefined
-        ? keys.has(problem.key)
-        : names.has(name) || name > newestName
-    ).map(({ problem }) => problem);
-  }
 }
 
-/** Returns the problem that prevents a restore of the latest state, if any. */
-function findChainProblem(
-  catalog: Catalog,
-  clusterId: string,
-): ArchiveProblem | undefined {
-  const ranges = catalog.getRanges();
-  const newest = catalog.points.at(-1);
-  if (newest === undefined) {
-    const message = "The archive has no restore point yet";
-    return {
-      kind: "incomplete",
-      key: `${clusterId}/bases/`,
-      message,
-      lost: [],
-    };
-  }
-  if (ranges.some(({ lastIndex }) => lastIndex >= catalog.lastIndex)) return;
-  const missingIndex = catalog.findEnd(newest.endIndex) + 1;
-  return {
-    kind: "incomplete",
-    key: `${clusterId}/tail/`,
-    message: `The archive lacks entry ${missingIndex}; ${
-      describeRanges(ranges)
-    }`,
-    lost: [],
-  };
-}
-
-/** Converts the error of a missing or damaged object, and rethrows any other. */
-function toProblem(key: string, error: unknown): ArchiveProblem {
-  if (!isObjectError(error)) throw error;
-  const kind = error.code === "not_found" ? "missing" : "damaged";
-  return { kind, key, message: error.message, lost: [] };
+function isIntact({ defects, restorable }: Survey): boolean {
+  return defects.length === 0 &&
+    planRestore(restorable, { kind: "latest" }) !== undefined;
 }
 
 function sumSizes(objects: readonly ListedObject[]): number {

@@ -1,27 +1,25 @@
 /**
- * Builds the data directory of a new single-node cluster from an archive. It only
- * reads the archive. The new cluster reads the old packs until it has copied them
- * to its own prefix.
+ * Builds the data directory of a new single-node cluster from an archive, which it
+ * only reads. Either it copies the packs to the new cluster's archive, or the new
+ * cluster reads the old packs until it has copied them to its own prefix.
  *
  * The identity file has a temporary name until all other files are durable. An
  * agent therefore refuses an incomplete directory, and a repeated restore
  * recognizes it and starts again.
  */
-import { Catalog, type ClusterArchive } from "../archive/catalog.ts";
-import { readManifest } from "../archive/manifests.ts";
-import { decodeRestorePoint, decodeTail } from "../archive/objects.ts";
+import { copyPacks } from "../archive/copy_packs.ts";
+import { createPrefix } from "../archive/owner_objects.ts";
 import {
-  downloadTails,
-  isObjectError,
-  notRestorableError,
-  PackListing,
-  planRestore,
-  type RestorePlan,
-} from "../archive/restore_plan.ts";
-import type { ArchiveProgress } from "../archive/types.ts";
+  readRestore,
+  type RestoreRead,
+  type RestoreReadOptions,
+  type RestoreSink,
+} from "../archive/restore_reader.ts";
+import { byteWindow } from "../bytes.ts";
 import type { AppliedState } from "../cluster/applied_state.ts";
 import { encodeCommand } from "../cluster/command_codec.ts";
 import {
+  decodeNodeIdentity,
   encodeNodeIdentity,
   generateClusterId,
   generateNodeId,
@@ -29,15 +27,24 @@ import {
 } from "../cluster/node_identity.ts";
 import type { Sections } from "../cluster/sections.ts";
 import { encodeStorageCommand } from "../cluster/storage_state.ts";
-import { makeDirectoryDurably, replaceFileDurably } from "../directories.ts";
+import {
+  makeDirectoryDurably,
+  readWholeFile,
+  replaceFileDurably,
+} from "../directories.ts";
 import type { Disk } from "../env.ts";
 import { ProglogError } from "../errors.ts";
-import { logIndex, term } from "../ids.ts";
+import { logIndex, type LogPoint, term } from "../ids.ts";
 import type { Entry } from "../log/entry.ts";
 import { Log } from "../log/log.ts";
-import type { ArchiveAddress } from "../object_store.ts";
-import type { EncodedManifest } from "../pack/manifest_codec.ts";
-import { packKey } from "../pack/names.ts";
+import type { ArchiveAddress, ObjectStore } from "../object_store.ts";
+import { Manifest } from "../pack/manifest.ts";
+import {
+  type EncodedManifest,
+  encodeManifest,
+} from "../pack/manifest_codec.ts";
+import { renameManifest } from "../pack/manifest_rename.ts";
+import { isArchived, NameSequence } from "../pack/names.ts";
 import { NO_PAUSE } from "../pack/run.ts";
 import { makeConfiguration } from "../raft/configuration.ts";
 import { encodeConfiguration } from "../raft/configuration_codec.ts";
@@ -57,24 +64,18 @@ import { NODE_FILE_NAME, RESTORING_FILE_NAME } from "./node_file.ts";
 
 /** The name of the only member until its agent starts and corrects it. */
 const PLACEHOLDER_NAME = "restored";
-/** Maximum number of times that the archive is listed again after a failed plan. */
-const RELISTS_MAX = 3;
 
 /** The options of `restoreFromArchive`. */
-export interface ArchiveRestoreOptions extends ClusterArchive {
-  /** The address of `store`, which becomes the archive of the new cluster. */
+export interface ArchiveRestoreOptions
+  extends Omit<RestoreReadOptions, "nowMs"> {
+  /** The address of the new cluster's archive: that of `destination`, or of `store`. */
   readonly address: ArchiveAddress;
+  /** The store to which the packs are copied, so that the source is not needed again. */
+  readonly destination?: ObjectStore | undefined;
   /** The data directory. It must be empty, or hold an interrupted restore. */
   readonly directory: string;
-  /** The time after which entries are left out. By default, all are restored. */
-  readonly toMs?: number | undefined;
-  /** Whether to restore even if packs are missing. Reading their records fails. */
-  readonly allowMissingPacks?: boolean | undefined;
   /** Options of the replica that differ from those of an agent, for simulators. */
   readonly replica?: Partial<ReplicaOptions>;
-  readonly onProgress?: (progress: ArchiveProgress) => void;
-  /** Called for a missing or damaged object, before others are tried instead. */
-  readonly onDamage?: (error: ProglogError) => void;
 }
 
 /** The identity and the state of a restored cluster. */
@@ -86,6 +87,8 @@ export interface ArchiveRestoreResult extends NodeIdentity {
   readonly sections: Sections;
   /** The size of the packs that remain under the prefixes of earlier clusters. */
   readonly packBytes: number;
+  /** The size of the packs that are in the destination. */
+  readonly copiedPackBytes: number;
 }
 
 /**
@@ -112,195 +115,119 @@ export async function restoreFromArchive(
   }
 }
 
-/** A missing or damaged object, without which another plan may succeed. */
-interface Damage {
-  readonly key: string;
-  readonly error: ProglogError;
-}
-
-class ArchiveRestore {
+/** Writes the entries that `readRestore` reads to a new data directory. */
+class ArchiveRestore implements RestoreSink {
   readonly #options: ArchiveRestoreOptions;
   readonly #replica: ReplicaOptions;
   readonly #identity: NodeIdentity;
-  #packs: PackListing;
-  /** The latest append time of the restored entries. */
-  #timeMs = 0;
+  /** The log of the current attempt. */
+  #log: Log | undefined;
 
   constructor(env: ReplicaEnvironment, options: ArchiveRestoreOptions) {
-    const { random, clock } = env;
-    const nodeId = options.replica?.nodeId ?? generateNodeId(random);
-    const clusterId = generateClusterId(random, clock.wallMs());
+    const { disk, random, clock } = env;
     this.#options = options;
+    // With the same ID, a repeated restore keeps the packs that it has copied.
+    const clusterId = readClusterId(disk, this.#path(RESTORING_FILE_NAME)) ??
+      generateClusterId(random, clock.wallMs());
+    const nodeId = options.replica?.nodeId ?? generateNodeId(random);
     this.#identity = { nodeId, clusterId };
     this.#replica = {
       ...offlineReplicaOptions(env, { nodeId, directory: options.directory }),
       ...options.replica,
       directory: groupZeroDirectory(options.directory),
     };
-    this.#packs = new PackListing(options.store);
   }
 
   async run(): Promise<ArchiveRestoreResult> {
-    const { toMs, onDamage } = this.#options;
-    let catalog = await Catalog.loadNeeded(this.#options);
-    const target = { lastIndex: catalog.lastIndex, toMs };
-    const damages: Damage[] = [];
-    for (;;) {
-      const plan = planRestore(catalog, target);
-      if (plan === undefined) {
-        throw notRestorableError(catalog, target, damages[0]?.error);
-      }
-      const result = await this.#tryPlan(plan);
-      if (!("error" in result)) return result;
-      onDamage?.(result.error);
-      // If the old cluster is running, it may have replaced the object.
-      if (damages.push(result) > RELISTS_MAX) {
-        catalog = catalog.without(result.key);
-        continue;
-      }
-      catalog = await Catalog.loadNeeded(this.#options);
-      for (const { key } of damages) catalog = catalog.without(key);
-      this.#packs = new PackListing(this.#options.store);
+    const nowMs = this.#replica.clock.wallMs();
+    let read: RestoreRead;
+    let end: LogPoint;
+    try {
+      read = await readRestore({ ...this.#options, nowMs }, this);
+      this.#appendTakeover(this.#log!, read.timeMs);
+      end = this.#log!.endPoint;
+    } finally {
+      await this.#closeLog();
     }
+    const { manifest, lastIndex, timeMs } = read;
+    const sections = await this.#commit(end, manifest);
+    const sizeBytes = (manifest?.manifest.packs.values() ?? [].values())
+      .reduce((sum, pack) => sum + (isArchived(pack) ? pack.sizeBytes : 0), 0);
+    const isCopied = this.#options.destination !== undefined;
+    return {
+      ...this.#identity,
+      lastIndex,
+      timeMs,
+      sections,
+      packBytes: isCopied ? 0 : sizeBytes,
+      copiedPackBytes: isCopied ? sizeBytes : 0,
+    };
   }
 
-  async #tryPlan(plan: RestorePlan): Promise<ArchiveRestoreResult | Damage> {
-    const { disk, directory, random, config } = this.#replica;
-    const { point } = plan;
-    const start = await this.#readStart(plan).catch((error) => {
-      if (!isObjectError(error)) throw error;
-      return { key: point.key, error };
-    });
-    if ("error" in start) return start;
-    await this.#createFiles(start);
+  async start(state: AppliedState): Promise<void> {
+    const { disk, directory, nodeId, random, config } = this.#replica;
+    const { destination } = this.#options;
+    await this.#closeLog();
+    const identity = encodeNodeIdentity(this.#identity);
+    await replaceFileDurably(disk, this.#path(RESTORING_FILE_NAME), identity);
+    if (destination !== undefined) {
+      await createPrefix(destination, this.#identity.clusterId);
+    }
+    await makeDirectoryDurably(disk, directory);
+    await removeFiles(disk, directory);
+    await StateFile.create(disk, { directory, nodeId });
+    const hasBase = state.lastIncluded.index > 0;
+    if (hasBase) {
+      const file = { directory, name: BASE_FILE_NAME };
+      await saveState(disk, file, { ...state, reason: "trimmed" });
+    }
     const { log } = await Log.open({
       disk,
       directory: `${directory}/log`,
       random,
       config,
     });
-    let lastIndex: number;
-    try {
-      if (point.baseIndex > 0) await log.resetTo(start.state.lastIncluded);
-      const damage = await this.#appendEntries(log, plan, start.entries);
-      if (damage !== undefined) return damage;
-      lastIndex = log.lastIndex;
-      this.#appendTakeover(log);
-    } finally {
-      await log.close();
-    }
-    const sections = await this.#commit(log.lastIndex);
-    const packs = start.manifest?.manifest.packs.values() ?? [];
-    return {
-      ...this.#identity,
-      lastIndex,
-      timeMs: this.#timeMs,
-      sections,
-      packBytes: [...packs].reduce((sum, pack) => sum + pack.sizeBytes, 0),
-    };
+    this.#log = log;
+    if (hasBase) await log.resetTo(state.lastIncluded);
   }
 
-  /** Reads the restore point and its manifest, and checks that the packs exist. */
-  async #readStart({ point }: RestorePlan) {
-    const { key, baseIndex, endIndex, manifestName } = point;
-    const bytes = await this.#options.store.get(key);
-    const { state, entries } = decodeRestorePoint(point, bytes);
-    const manifest = manifestName === ""
-      ? undefined
-      : await readManifest(this.#options, manifestName, NO_PAUSE);
-    if (manifest !== undefined && !this.#options.allowMissingPacks) {
-      await this.#checkPacks(manifest);
-    }
-    const range = { key, firstIndex: baseIndex + 1, lastIndex: endIndex };
-    return { state, manifest, entries: decodeTail(range, entries) };
+  async append(entries: readonly Entry[]): Promise<void> {
+    if (entries.length === 0) return;
+    appendAll(this.#log!, entries);
+    await this.#log!.sync();
   }
 
-  async #checkPacks({ manifest }: EncodedManifest): Promise<void> {
-    const keys: string[] = [];
-    for (const pack of manifest.packs.values()) {
-      const sizeBytes = await this.#packs.getSize(pack);
-      if (sizeBytes !== pack.sizeBytes) keys.push(packKey(pack));
-    }
-    if (keys.length === 0) return;
-    throw new ProglogError(
-      "corrupt",
-      `Cannot read ${keys.length} of ${manifest.packs.size} packs, such as ${
-        keys[0]
-      }: missing or truncated`,
-      { details: { kind: "restore_packs" } },
-    );
+  async finish(
+    { manifest }: EncodedManifest,
+  ): Promise<ProglogError | undefined> {
+    const { store, destination, allowMissingPacks = false, onProgress } =
+      this.#options;
+    return destination && await copyPacks(manifest, {
+      source: store,
+      destination,
+      prefix: this.#identity.clusterId,
+      allowMissingPacks,
+      onProgress: (progress) => onProgress?.(progress),
+    });
   }
 
-  /** Replaces the files of any earlier attempt with all files except the log. */
-  async #createFiles({ state, manifest }: {
-    readonly state: AppliedState;
-    readonly manifest: EncodedManifest | undefined;
-  }): Promise<void> {
-    const { disk, directory, nodeId } = this.#replica;
-    const identity = encodeNodeIdentity(this.#identity);
-    await replaceFileDurably(disk, this.#path(RESTORING_FILE_NAME), identity);
-    await makeDirectoryDurably(disk, directory);
-    await removeFiles(disk, directory);
-    await StateFile.create(disk, { directory, nodeId });
-    if (state.lastIncluded.index > 0) {
-      const file = { directory, name: BASE_FILE_NAME };
-      await saveState(disk, file, { ...state, reason: "trimmed" });
-    }
-    if (manifest === undefined) return;
-    await createManifestFiles(disk, directory, manifest);
-  }
-
-  /** Appends the entries of a plan, up to the requested time. */
-  async #appendEntries(
-    log: Log,
-    { point, tails }: RestorePlan,
-    pointEntries: readonly Entry[],
-  ): Promise<Damage | undefined> {
-    const { store, toMs = Infinity, onProgress } = this.#options;
-    this.#timeMs = point.timeMs;
-    /** Appends the entries that are new, and reports whether to continue. */
-    const append = (entries: readonly Entry[]): boolean => {
-      const late = entries.findIndex(({ index, appendTimeMs }) =>
-        index > point.validIndex && appendTimeMs > toMs
-      );
-      const wanted = entries.slice(0, late === -1 ? undefined : late)
-        .filter(({ index }) => index > log.lastIndex);
-      appendAll(log, wanted);
-      for (const { appendTimeMs } of wanted) {
-        this.#timeMs = Math.max(this.#timeMs, appendTimeMs);
-      }
-      return late === -1;
-    };
-    append(pointEntries);
-    const totalBytes = tails.reduce((sum, tail) => sum + tail.sizeBytes, 0);
-    const total = { totalObjects: tails.length, totalBytes };
-    let [doneObjects, doneBytes] = [0, 0];
-    for await (const download of downloadTails(store, tails)) {
-      const { key, sizeBytes } = download.tail;
-      if ("error" in download) {
-        if (!isObjectError(download.error)) throw download.error;
-        return { key, error: download.error };
-      }
-      if (!append(download.entries)) break;
-      await log.sync();
-      doneObjects += 1;
-      doneBytes += sizeBytes;
-      onProgress?.({ ...total, doneObjects, doneBytes });
-    }
-    return undefined;
+  async #closeLog(): Promise<void> {
+    const log = this.#log;
+    this.#log = undefined;
+    await log?.close();
   }
 
   /**
    * Appends entries in a new term that make this node the only member, and point
-   * the cluster to the archive as it was reached now.
+   * the cluster to its archive.
    */
-  #appendTakeover(log: Log): void {
+  #appendTakeover(log: Log, appendTimeMs: number): void {
     const { address } = this.#options;
     const { nodeId: id } = this.#identity;
     const member = { id, name: PLACEHOLDER_NAME, address: "" };
     const configuration = makeConfiguration([{ ...member, role: "voter" }]);
     const command = encodeStorageCommand({ kind: "relocate", address });
-    const common = { term: term(log.lastTerm + 1), appendTimeMs: this.#timeMs };
+    const common = { term: term(log.lastTerm + 1), appendTimeMs };
     log.append({
       ...common,
       index: logIndex(log.lastIndex + 1),
@@ -318,11 +245,14 @@ class ArchiveRestore {
    * Marks all entries as committed, applies them as an agent would, and gives the
    * identity file its name. Resolves to the restored state.
    */
-  async #commit(lastIndex: number): Promise<Sections> {
+  async #commit(
+    end: LogPoint,
+    manifest: EncodedManifest | undefined,
+  ): Promise<Sections> {
     const { disk, directory, fsync } = this.#replica;
     const hintFile = await StateFile.open(disk, { directory, fsync });
     try {
-      hintFile.writeCommitHint(logIndex(lastIndex));
+      hintFile.writeCommitHint(end.index);
       await hintFile.markCleanShutdown();
       await hintFile.sync();
     } finally {
@@ -339,14 +269,47 @@ class ArchiveRestore {
       stateFile.close();
       await log.close();
     }
+    if (sections.storage.published.name !== "") {
+      await this.#writeManifest(end, manifest);
+    }
     disk.rename(this.#path(RESTORING_FILE_NAME), this.#path(NODE_FILE_NAME));
     await disk.syncDirectory(this.#options.directory);
     return sections;
   }
 
+  /**
+   * Writes the manifest of the restore point under a name of the new term. The node
+   * then adopts none that the restored entries publish, whose packs the old cluster
+   * may delete, and replaces them with its own.
+   */
+  async #writeManifest(
+    end: LogPoint,
+    stored: EncodedManifest | undefined,
+  ): Promise<void> {
+    const { disk, directory, random } = this.#replica;
+    const names = new NameSequence(end.term, random);
+    const home = this.#options.destination && this.#identity.clusterId;
+    const renamed = stored === undefined
+      ? await createEmptyManifest(names.next())
+      : await renameManifest(stored, { names, home, pause: NO_PAUSE });
+    await createManifestFiles(disk, directory, renamed);
+  }
+
   #path(name: string): string {
     return `${this.#options.directory}/${name}`;
   }
+}
+
+async function createEmptyManifest(name: string): Promise<EncodedManifest> {
+  const manifest = new Manifest({ name });
+  return { manifest, bytes: await encodeManifest(manifest, NO_PAUSE) };
+}
+
+/** Returns the cluster ID in an identity file, unless it is missing or damaged. */
+function readClusterId(disk: Disk, path: string): string | undefined {
+  const bytes = readWholeFile(disk, path);
+  const decoded = bytes && decodeNodeIdentity(byteWindow(bytes));
+  return decoded?.ok ? decoded.identity.clusterId : undefined;
 }
 
 /** Appends entries in batches, because a call takes a limited number of arguments. */

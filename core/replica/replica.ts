@@ -19,7 +19,8 @@ import type { ConfigurationChange, NodeId } from "../raft/configuration.ts";
 import type { Message, StorageReport } from "../raft/messages.ts";
 import type { RepairMessage } from "./repair/messages.ts";
 import { notLeaderError, replicaFailedError, stoppingError } from "./errors.ts";
-import { ArchiveManager } from "./archive/archive_manager.ts";
+import type { ArchiveManager } from "./archive/archive_manager.ts";
+import type { Ownership } from "./archive/ownership.ts";
 import { bootstrap } from "./bootstrap.ts";
 import { ExpiryClock } from "./expiry_clock.ts";
 import { FeatureGate } from "./feature_gate.ts";
@@ -29,17 +30,12 @@ import { createRaft } from "./loop/create_raft.ts";
 import { ReplicaLoop } from "./loop/replica_loop.ts";
 import type { ScannedBatch } from "./latest_by_key.ts";
 import { NodeMemory } from "./node_memory.ts";
-import {
-  NewestManifest,
-  type NewestManifestParts,
-} from "./packs/newest_manifest.ts";
-import { PackManager } from "./packs/pack_manager.ts";
-import { PackStorage, type PackStorageParts } from "./packs/pack_storage.ts";
 import type {
   AcceptLossOptions,
   LostRecords,
   PackStatus,
 } from "./packs/types.ts";
+import type { PackManager } from "./packs/pack_manager.ts";
 import { PendingRequests } from "./pending_requests.ts";
 import {
   type CommitListener,
@@ -75,7 +71,8 @@ import { DiskSpace } from "./disk_space.ts";
 import { LeaderPreference } from "./leader_preference.ts";
 import { MissingRecords } from "./missing_records.ts";
 import { SegmentReclaimer } from "./segment_reclaimer.ts";
-import { StorageReports, type StorageReportsParts } from "./storage_reports.ts";
+import { createPackParts, createStorageTasks } from "./storage_parts.ts";
+import type { StorageReports } from "./storage_reports.ts";
 import type { PendingEntries } from "./stored/pending_entries.ts";
 
 /**
@@ -97,6 +94,11 @@ export class Replica {
   readonly featureGate: FeatureGate;
   /** The clock for every decision to delete or expire something. */
   readonly expiryClock: ExpiryClock;
+  /** Enables the archive, and resolves conflicts with copies of the cluster. */
+  readonly archiveOwnership: Pick<
+    Ownership,
+    "enable" | "fork" | "claim" | "resetBackup"
+  >;
   readonly #options: ReplicaOptions;
   readonly #recovered: Recovered;
   readonly #fence = new Fence();
@@ -202,19 +204,17 @@ export class Replica {
     });
     loop.addTurnListener(() => featureGate.poll());
     const reclaimer = this.#reclaimer = new SegmentReclaimer(taskParts);
-    const archive = this.#archive = new ArchiveManager({
-      ...parts,
-      confirmLeadership: (signal) => this.readBarrier("leader", signal),
-    });
-    this.#packs = new PackManager({
+    const tasks = createStorageTasks({
       ...taskParts,
       featureGate,
       reclaimer,
       reader,
-      archive,
+      catchUp: (signal) => this.readBarrier("linearizable", signal),
+      confirmLeadership: (signal) => this.readBarrier("leader", signal),
     });
-    loop.addTurnListener(() => this.#packs.pollIfChanged());
-    loop.addTurnListener(() => archive.poll());
+    this.archiveOwnership = tasks.ownership;
+    this.#packs = tasks.packs;
+    this.#archive = tasks.archive;
     const retention = new Retention({ ...taskParts, reader, reclaimer });
     this.#retention = retention;
     const worker = new ReadyWorker({ ...parts, requests, reader, retention });
@@ -339,6 +339,10 @@ export class Replica {
   get archiveStatus(): ArchiveStatus {
     return this.#archive.status;
   }
+
+  /** Checks the cluster's archive. See `ArchiveManager.verify`. */
+  readonly verifyArchive: ArchiveManager["verify"] = (options) =>
+    this.#archive.verify(options);
 
   /** Whether this node is the leader. */
   get isLeader(): boolean {
@@ -772,23 +776,4 @@ function proposeChange(
         }),
     })
   );
-}
-
-/** Creates the access to a replica's packs, and the reports that describe them. */
-function createPackParts(
-  parts:
-    & NewestManifestParts
-    & Omit<
-      PackStorageParts & StorageReportsParts,
-      "newestManifest" | "storage"
-    >,
-): {
-  newestManifest: NewestManifest;
-  storage: PackStorage;
-  reports: StorageReports;
-} {
-  const newestManifest = new NewestManifest(parts);
-  const storage = new PackStorage({ ...parts, newestManifest });
-  const reports = new StorageReports({ ...parts, storage, newestManifest });
-  return { newestManifest, storage, reports };
 }

@@ -62,6 +62,12 @@ export interface SegmentReclaimerParts {
 export class SegmentReclaimer {
   /** Called when the size of the log or the free space may have changed. */
   onMaintained: () => void = () => {};
+  /**
+   * Gives the backup a short time to upload the entries up to an index before they are
+   * dropped. It returns undefined if there is no need to wait.
+   */
+  awaitBackup: (getIndex: () => number) => Promise<void> | undefined = () =>
+    undefined;
   readonly #parts: SegmentReclaimerParts;
   /** The total number of bytes written at which disk space is next checked. */
   #nextCheckAtBytes = 0;
@@ -246,9 +252,14 @@ export class SegmentReclaimer {
    * the number of bytes freed. `getFirstIndexToKeep` supplies the index when
    * the operation runs.
    */
-  #dropBefore(getFirstIndexToKeep: () => LogIndex): Promise<number> {
-    const { snapshots, pendingEntries, repair, manifests, space } = this.#parts;
-    return this.#serialize(async () => {
+  async #dropBefore(getFirstIndexToKeep: () => LogIndex): Promise<number> {
+    const { snapshots, pendingEntries, repair, manifests, space, reports } =
+      this.#parts;
+    const uploading = reports.isLowOnSpace
+      ? undefined
+      : this.awaitBackup(() => getFirstIndexToKeep() - 1);
+    if (uploading !== undefined) await uploading;
+    return await this.#serialize(async () => {
       const index = logIndex(getFirstIndexToKeep() - 1);
       if (index <= snapshots.current.lastIncluded.index) {
         return await this.#removeLeftoverSegments();

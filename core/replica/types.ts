@@ -173,6 +173,8 @@ export interface ReplicaOptions extends ReplicaEnvironment, SectionOptions {
   readonly discardedBytesMax?: number;
   /** The interval between retention checks. Defaults to 5 s. */
   readonly retentionIntervalMs?: number;
+  /** The interval at which a leader checks who owns the archive. Defaults to 5 s. */
+  readonly ownerCheckIntervalMs?: number;
 }
 
 /** The leadership state of the group, as last reported by Raft. */

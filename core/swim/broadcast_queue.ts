@@ -4,6 +4,7 @@
  * messages first, then the longest, then the newest. A new message replaces a
  * queued one with the same key.
  */
+import { binarySearch } from "../binary_search.ts";
 import { BROADCASTS_MAX } from "./swim_limits.ts";
 
 interface Broadcast {
@@ -142,21 +143,4 @@ function findFirstFitting(
   limitBytes: number,
 ): number {
   return binarySearch(tier, (other) => other.bytes.length <= limitBytes);
-}
-
-/**
- * Returns the first index at which `predicate` is true, by binary search. It
- * must also be true at all later indexes.
- */
-function binarySearch(
-  tier: readonly Broadcast[],
-  predicate: (broadcast: Broadcast) => boolean,
-): number {
-  let [low, high] = [0, tier.length];
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    if (predicate(tier[middle]!)) high = middle;
-    else low = middle + 1;
-  }
-  return low;
 }

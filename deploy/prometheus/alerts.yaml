@@ -252,6 +252,15 @@ groups:
           summary: "The backup of {{ $labels.job }} is {{ $value | humanizeDuration }} behind"
           description: "A restore would lack the newest records. `proglog storage` shows the cause."
 
+      - alert: ProglogArchiveNeedsOperator
+        expr: proglog_archive_problem > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The archive of {{ $labels.job }} has the problem {{ $labels.problem }}"
+          description: "It does not end by itself. `proglog health` shows the cause and the command that resolves it."
+
       - alert: ProglogArchiveFailing
         expr: sum by (job, instance) (increase(proglog_archive_request_failures_total[5m])) > 0
         for: 10m

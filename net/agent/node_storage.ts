@@ -1,11 +1,19 @@
 /** Exposes the packs and the archive of a replica to the service layer. */
-import type { ArchiveReport, ArchiveStatus } from "../../core/archive/types.ts";
-import { verifyArchive } from "../../core/archive/verify.ts";
+import {
+  type Hold,
+  probeConditionalWrites,
+} from "../../core/archive/owner_objects.ts";
+import {
+  type ArchiveReport,
+  type ArchiveStatus,
+  getArchiveProblem,
+} from "../../core/archive/types.ts";
 import type { StorageState } from "../../core/cluster/storage_state.ts";
 import { ProglogError } from "../../core/errors.ts";
 import type { ArchiveAddress, ObjectStore } from "../../core/object_store.ts";
 import type { PackStatus } from "../../core/replica/packs/types.ts";
 import type { Replica } from "../../core/replica/replica.ts";
+import { createRandom } from "../os/random.ts";
 import type * as api from "../rpc/gen/proglog/v1/storage_pb.ts";
 import type { Fields } from "../rpc/types.ts";
 import type { NodeStorage } from "../service/admin/agent_process.ts";
@@ -14,6 +22,8 @@ import type { ArchiveAccess } from "./archive_access.ts";
 
 /** Maximum number of damaged packs that a status names. */
 const DAMAGED_NAMES_MAX = 10;
+/** Maximum number of holds in a response. */
+const HOLDS_MAX = 100;
 
 /** The service layer's view of a replica's storage. */
 export class ReplicaStorage implements NodeStorage {
@@ -39,6 +49,40 @@ export class ReplicaStorage implements NodeStorage {
     return this.#replica.sections.storage;
   }
 
+  get prefix(): string {
+    return this.state.getPrefix(this.#identity.clusterId);
+  }
+
+  enable(address: ArchiveAddress): Promise<void> {
+    return this.#replica.archiveOwnership.enable(address);
+  }
+
+  probeConditionalWrites(store: ObjectStore): Promise<boolean> {
+    return probeConditionalWrites(store, {
+      prefix: this.prefix,
+      random: createRandom(),
+    });
+  }
+
+  fork(): Promise<Fields<api.ForkArchiveResponse>> {
+    return this.#replica.archiveOwnership.fork();
+  }
+
+  async claim(
+    options: { readonly dryRun: boolean },
+  ): Promise<Fields<api.ClaimArchiveResponse>> {
+    const { prefix, released } = await this.#replica.archiveOwnership.claim(
+      options,
+    );
+    return { prefix, released: describeHolds(released, prefix) };
+  }
+
+  resetBackup(
+    options: { readonly dryRun: boolean },
+  ): Promise<Fields<api.ResetBackupResponse>> {
+    return this.#replica.archiveOwnership.resetBackup(options);
+  }
+
   openForProbe(
     address: ArchiveAddress,
     onWarning: (message: string) => void,
@@ -54,13 +98,11 @@ export class ReplicaStorage implements NodeStorage {
     signal.addEventListener("abort", close);
     this.#isVerifying = true;
     try {
-      const { manifest, sections: { logs } } = this.#replica;
-      return await verifyArchive({
+      const { compression } = this.#archives.packOptions;
+      return await this.#replica.verifyArchive({
         ...options,
         store,
-        clusterId: this.#identity.clusterId,
-        compression: this.#archives.packOptions.compression,
-        current: { manifest, starts: logs },
+        compression,
       });
     } finally {
       this.#isVerifying = false;
@@ -92,8 +134,11 @@ export function getStorageStatus(replica: Replica): Fields<api.StorageStatus> {
   const { archive, settings, erasure } = replica.sections.storage;
   const { lastError, counters, damagedPacks, localBytes, ...status } =
     replica.packStatus;
+  const { archiveStatus } = replica;
   return {
     ...status,
+    prefix: archive && archiveStatus.prefix,
+    unmovedBytes: Math.max(status.unmovedBytes, archiveStatus.borrowedBytes),
     archive,
     settings,
     localPackBytes: localBytes,
@@ -104,7 +149,7 @@ export function getStorageStatus(replica: Replica): Fields<api.StorageStatus> {
     erasureIndex: erasure.index,
     erasureDeadlineMs: Math.ceil(status.erasureDeadlineMs ?? 0),
     writtenBytes: counters.writtenBytes + counters.copiedBytes,
-    backup: describeBackup(replica.archiveStatus),
+    backup: describeBackup(archiveStatus),
   };
 }
 
@@ -112,8 +157,24 @@ function describeBackup(
   status: ArchiveStatus,
 ): Fields<api.BackupStatus> | undefined {
   if (!status.isActive) return undefined;
-  const error = status.lastError?.message;
-  return { ...status, lagMs: Math.round(status.lagMs), error };
+  const { lagMs, lastError, holds, prefix } = status;
+  return {
+    ...status,
+    lagMs: Math.round(lagMs),
+    error: lastError?.message,
+    problem: getArchiveProblem(lastError),
+    holds: describeHolds(holds, prefix),
+  };
+}
+
+function describeHolds(
+  holds: readonly Hold[],
+  prefix: string,
+): Fields<api.ArchiveHold>[] {
+  return holds.slice(0, HOLDS_MAX).map(({ holder, timeMs }) => ({
+    holder: holder === prefix ? "" : holder,
+    sinceMs: timeMs,
+  }));
 }
 
 /** Reports whether packing has failed because of the cluster's feature level. */

@@ -38,12 +38,17 @@ export type {
 } from "./logs.ts";
 export { Storage } from "./storage.ts";
 export type {
+  ArchiveChangeOptions,
+  ArchiveHold,
   ArchiveOptions,
   ArchiveProblem,
   ArchiveProgress,
   ArchiveReport,
+  ClaimedArchive,
   EnabledArchive,
+  ForkedArchive,
   LostRange,
+  ResetBackup,
   StorageChanges,
   StorageSettings,
   VerifyOptions,

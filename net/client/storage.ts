@@ -45,6 +45,44 @@ export interface EnabledArchive {
   readonly warnings: readonly string[];
 }
 
+/** The result of {@link Storage.fork}. */
+export interface ForkedArchive {
+  /** The folder of the cluster in the archive. */
+  readonly prefix: string;
+  /** The folder that the cluster has left, or "" if it already owned its folder. */
+  readonly previousPrefix: string;
+}
+
+/** The request of another cluster that this one keep the packs that it still reads. */
+export interface ArchiveHold {
+  /** The prefix of that cluster, or "" if it is a copy of this one. */
+  readonly holder: string;
+  /** The time at which the hold was placed, in milliseconds since 1970. */
+  readonly sinceMs: number;
+}
+
+/** The options of the calls that can cost records or their backup. */
+export interface ArchiveChangeOptions {
+  /** Whether to return what would happen, without changing anything. */
+  readonly dryRun?: boolean | undefined;
+}
+
+/** The result of {@link Storage.claim}. */
+export interface ClaimedArchive {
+  /** The folder of the cluster in the archive. */
+  readonly prefix: string;
+  /** The holds that were removed. */
+  readonly released: readonly ArchiveHold[];
+}
+
+/** The result of {@link Storage.resetBackup}. */
+export interface ResetBackup {
+  /** The number of objects that were deleted. */
+  readonly objectCount: number;
+  /** Their total size. */
+  readonly sizeBytes: number;
+}
+
 /** The storage settings of a cluster. */
 export interface StorageSettings {
   /** The interval at which new entries are uploaded to the archive. */
@@ -86,7 +124,10 @@ export interface LostRange {
 
 /** A defect in an archive. */
 export interface ArchiveProblem {
-  /** "missing", "damaged", or "incomplete" if the backup has a gap. */
+  /**
+   * "missing", "damaged", "incomplete" if the backup has a gap, or "foreign" if the
+   * cluster does not own its prefix.
+   */
   readonly kind: string;
   /** The key of the object, or the prefix that lacks one. */
   readonly key: string;
@@ -112,7 +153,7 @@ export interface ArchiveReport {
   readonly tailCount: number;
   /** The total size of the checked objects. */
   readonly sizeBytes: number;
-  /** The earliest time that can be restored, or 0 if there is none. */
+  /** The time from which every later time can be restored, or 0 if there is none. */
   readonly restorableFromMs: number;
   /** The latest time that can be restored, or 0 if there is none. */
   readonly restorableToMs: number;
@@ -130,6 +171,10 @@ const VERIFY_CHECKS = {
   deep: optional(flag),
   onProgress: optional(callback<(progress: ArchiveProgress) => void>()),
 } satisfies Checks<VerifyOptions>;
+
+const ARCHIVE_CHANGE_CHECKS = { dryRun: optional(flag) } satisfies Checks<
+  ArchiveChangeOptions
+>;
 
 const ARCHIVE_CHECKS = {
   url: text,
@@ -179,6 +224,64 @@ export class Storage {
       { archive: { url, endpoint, region } },
     );
     return { ...archive!, nodes, warnings };
+  }
+
+  /**
+   * Continues under a new prefix if another cluster may own the current one, and
+   * otherwise changes nothing. The packs are copied in the background. It raises the
+   * feature level to 6.
+   *
+   * @throws {ProglogError} `conflict` if the store shows no trace of the cluster.
+   */
+  async fork(): Promise<ForkedArchive> {
+    const { prefix, previousPrefix } = await this.#callLeader(
+      Service.method.forkArchive,
+      {},
+    );
+    return { prefix, previousPrefix };
+  }
+
+  /**
+   * Declares that no other cluster uses this cluster's prefix. The backup continues
+   * in it, and the packs that other clusters hold may be deleted.
+   *
+   * @throws {ProglogError} `conflict` if the prefix holds another history.
+   */
+  async claim(options: ArchiveChangeOptions = {}): Promise<ClaimedArchive> {
+    const { dryRun = false } = readOptions(options, ARCHIVE_CHANGE_CHECKS, {
+      call: "storage.claim()",
+      isDestructive: true,
+    });
+    const { prefix, released } = await this.#callLeader(
+      Service.method.claimArchive,
+      { dryRun },
+    );
+    return {
+      prefix,
+      released: released.map(({ holder, sinceMs }) => ({
+        holder,
+        sinceMs: Number(sinceMs),
+      })),
+    };
+  }
+
+  /**
+   * Deletes the restore points and the entries in the archive, but no packs, to free a
+   * full store. Nothing can be restored until the leader has uploaded the current
+   * state again.
+   *
+   * @throws {ProglogError} `conflict` if the cluster does not own its prefix.
+   */
+  async resetBackup(options: ArchiveChangeOptions = {}): Promise<ResetBackup> {
+    const { dryRun = false } = readOptions(options, ARCHIVE_CHANGE_CHECKS, {
+      call: "storage.resetBackup()",
+      isDestructive: true,
+    });
+    const { objectCount, sizeBytes } = await this.#callLeader(
+      Service.method.resetBackup,
+      { dryRun },
+    );
+    return { objectCount: Number(objectCount), sizeBytes: Number(sizeBytes) };
   }
 
   /**

@@ -131,6 +131,9 @@ function storageMethods(binder: Binder, { storage }: Service): MethodEntry[] {
     binder.unary(method.configure, storage.configure),
     binder.unary(method.erase, storage.erase),
     binder.stream(method.verify, storage.verify),
+    binder.unary(method.forkArchive, storage.forkArchive),
+    binder.unary(method.claimArchive, storage.claimArchive),
+    binder.unary(method.resetBackup, storage.resetBackup),
   ];
 }
 

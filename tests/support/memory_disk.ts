@@ -45,6 +45,8 @@ export class MemoryDisk implements AllocatingDisk {
   copiesOnWrite = false;
   /** Whether the disk reports in-place overwrites, so that logs are padded. */
   allowsPadding = false;
+  /** The creation time of all files. A change makes them look like copies. */
+  filesCreatedMs = 1;
   /** The operation that brings `operationCount` to this value fails. */
   failOperation = Infinity;
   /** Total number of bytes read from files. */
@@ -184,6 +186,10 @@ export class MemoryDisk implements AllocatingDisk {
     return this.capacityBytes - this.#usedBytes();
   }
 
+  createdMs(_path: string): number {
+    return this.filesCreatedMs;
+  }
+
   overwritesInPlace(_path: string): boolean {
     return this.allowsPadding && !this.copiesOnWrite;
   }
@@ -264,6 +270,7 @@ export class MemoryDisk implements AllocatingDisk {
   clone(): MemoryDisk {
     const copy = new MemoryDisk();
     copy.allowsPadding = this.allowsPadding;
+    copy.filesCreatedMs = this.filesCreatedMs;
     for (const directory of this.#directories) {
       copy.#directories.add(directory);
       copy.#durableDirectories.add(directory);

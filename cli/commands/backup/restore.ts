@@ -44,7 +44,7 @@ import {
 import { Progress } from "../../terminal/progress.ts";
 import { parseTime } from "../../text/times.ts";
 import type { Parsed } from "../../text/units.ts";
-import { formatRecordCount } from "../../text/units.ts";
+import { formatRecordCount, parseWholeNumber } from "../../text/units.ts";
 
 const ARCHIVE_HEADING = "Options for an archive:";
 
@@ -63,7 +63,8 @@ function declareRestoreCommand() {
       "proglog restore monday.backup --addr new1:8400 --dry-run",
       "proglog restore monday.backup --addr new1:8400",
       "proglog restore monday.backup --log orders,payments=payments-monday",
-      "proglog restore s3://my-bucket/proglog --data-dir /var/lib/proglog",
+      "proglog restore s3://my-bucket/proglog --data-dir /var/lib/proglog/data",
+      "proglog restore s3://my-bucket/proglog --archive s3://drills/monday --data-dir drill",
       "proglog restore file:///mnt/shared/proglog --data-dir restored --to 2h",
     ],
   }).argument(
@@ -94,9 +95,32 @@ function declareRestoreCommand() {
       "restore the state at this time, such as 2h (ago) or 2026-01-31T08:30:00Z (default: the latest)",
       (text) => parseTime(text, Date.now()),
     ))
+    .addOption(
+      archiveOption(
+        "--to-entry <index>",
+        "restore the state at this entry, if a clock jump makes --to ambiguous",
+        (text) =>
+          parseWholeNumber(text, { min: 1, max: Number.MAX_SAFE_INTEGER }),
+      ).conflicts("to"),
+    )
+    .addOption(archiveOption(
+      "--archive <url>",
+      "copy the packs to this archive, which the new cluster then uses; the source is only read",
+      parseText,
+    ))
+    .addOption(archiveOption(
+      "--archive-endpoint <url>",
+      "URL of the S3-compatible server of --archive (default: that of --endpoint)",
+      parseText,
+    ))
+    .addOption(archiveOption(
+      "--archive-region <name>",
+      "region of the bucket of --archive (default: that of --region)",
+      parseText,
+    ))
     .addOption(archiveOption(
       "--cluster <id>",
-      "cluster to restore, if the archive holds several",
+      "prefix of the cluster to restore, if the archive holds several",
       parseText,
     ))
     .addOption(archiveOption(
@@ -171,6 +195,13 @@ async function restoreUrl(url: string, cmd: RestoreCommand): Promise<void> {
   if (dataDir === undefined && !dryRun) {
     cmd.error("Restoring from an archive requires --data-dir");
   }
+  const { archive, archiveEndpoint, archiveRegion } = options;
+  if (
+    archive === undefined && (archiveEndpoint ?? archiveRegion) !== undefined
+  ) {
+    cmd.error("--archive-endpoint and --archive-region require --archive");
+  }
+  const isBucket = archive?.startsWith("s3:");
   const { restoreArchive } = await import("./restore_archive.ts");
   await restoreArchive({
     url,
@@ -179,6 +210,12 @@ async function restoreUrl(url: string, cmd: RestoreCommand): Promise<void> {
     directory: dryRun ? undefined : dataDir,
     clusterId: cluster,
     toMs: to,
+    toIndex: options.toEntry,
+    destination: archive === undefined ? undefined : {
+      url: archive,
+      endpoint: archiveEndpoint ?? (isBucket ? options.endpoint : undefined),
+      region: archiveRegion ?? (isBucket ? options.region : undefined),
+    },
     allowMissingPacks: options.allowMissingPacks ?? false,
     json: options.json,
   });

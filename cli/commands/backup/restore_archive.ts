@@ -5,20 +5,22 @@
 import { resolve } from "node:path";
 import {
   type ArchiveReader,
-  Catalog,
   describeRanges,
   listClusters,
 } from "../../../core/archive/catalog.ts";
+import type { RestoreTarget } from "../../../core/archive/restore_plan.ts";
 import {
-  notRestorableError,
-  planRestore,
-} from "../../../core/archive/restore_plan.ts";
+  readRestore,
+  type RestoreReadOptions,
+} from "../../../core/archive/restore_reader.ts";
+import { Surveyor } from "../../../core/archive/survey.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import {
   type ArchiveRestoreOptions,
   type ArchiveRestoreResult,
   restoreFromArchive,
 } from "../../../core/node/restore_from_archive.ts";
+import { NO_PAUSE } from "../../../core/pack/run.ts";
 import { formatSize } from "../../../core/units.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import { createDisk } from "../../../net/os/disk.ts";
@@ -38,6 +40,9 @@ export interface ArchiveRestoreArguments extends ArchiveAddressInput {
   readonly directory: string | undefined;
   readonly clusterId: string | undefined;
   readonly toMs: number | undefined;
+  readonly toIndex: number | undefined;
+  /** The archive of the new cluster, if it is not the source. */
+  readonly destination: ArchiveAddressInput | undefined;
   readonly allowMissingPacks: boolean;
   readonly json: boolean;
 }
@@ -46,26 +51,51 @@ export interface ArchiveRestoreArguments extends ArchiveAddressInput {
 export async function restoreArchive(
   args: ArchiveRestoreArguments,
 ): Promise<void> {
-  const { directory, toMs, allowMissingPacks, json } = args;
-  const address = parseArchiveAddress(args);
-  const store = openObjectStore(address, { getEnv });
+  const { directory, allowMissingPacks, json } = args;
+  const source = parseArchiveAddress(args);
+  const address = args.destination && parseArchiveAddress(args.destination);
+  const store = openObjectStore(source, { getEnv });
+  const destination = address && openObjectStore(address, { getEnv });
   try {
-    const clusterId = await chooseCluster(store, { ...args, url: address.url });
-    if (directory === undefined) return await printPlan(store, clusterId, args);
-    const options = {
+    const clusterId = await chooseCluster(store, { ...args, url: source.url });
+    const common = {
       store,
-      address,
       clusterId,
-      directory: resolve(directory),
-      toMs,
+      target: getTarget(args),
       allowMissingPacks,
     };
-    const result = await restoreWithProgress(options);
+    if (directory === undefined) {
+      await destination?.list(`${clusterId}/owner/`);
+      return await printPlan({ ...common, nowMs: Date.now() }, args);
+    }
+    const options = {
+      ...common,
+      address: address ?? source,
+      destination,
+      directory: resolve(directory),
+    };
+    const env = {
+      disk: createDisk(),
+      clock: createClock(),
+      scheduler: createScheduler(),
+      random: createRandom(),
+    };
+    const result = await withProgress((callbacks) =>
+      restoreFromArchive(env, { ...options, ...callbacks })
+    );
     if (json) printJson(resultToJson(options, result));
     else for (const line of formatResult(options, result)) printEscaped(line);
   } finally {
     store.close();
+    destination?.close();
   }
+}
+
+function getTarget({ toMs, toIndex }: ArchiveRestoreArguments): RestoreTarget {
+  if (toIndex !== undefined) return { kind: "entry", index: toIndex };
+  return toMs === undefined
+    ? { kind: "latest" }
+    : { kind: "time", toMs, nowMs: Date.now() };
 }
 
 /** Returns the selected cluster, or the only one. Otherwise it lists them and throws. */
@@ -85,8 +115,13 @@ async function chooseCluster(
     );
   }
   for (const id of ids) {
-    const catalog = await Catalog.load({ store, clusterId: id });
-    printNotice(`cluster ${id}: ${describeRanges(catalog.getRanges())}`);
+    const { restorable } = await new Surveyor(id).run({
+      store,
+      pause: NO_PAUSE,
+    });
+    printNotice(
+      `cluster ${id}: ${describeRanges(restorable.getRanges(Date.now()))}`,
+    );
   }
   throw new ProglogError(
     clusterId === undefined ? "invalid_argument" : "not_found",
@@ -97,16 +132,16 @@ async function chooseCluster(
   );
 }
 
+/** Reads everything that the restore would, except for packs, and prints the plan. */
 async function printPlan(
-  store: ArchiveReader,
-  clusterId: string,
-  { toMs, json }: ArchiveRestoreArguments,
+  options: RestoreReadOptions,
+  { json }: ArchiveRestoreArguments,
 ): Promise<void> {
-  const catalog = await Catalog.load({ store, clusterId });
-  const target = { lastIndex: catalog.lastIndex, toMs };
-  const plan = planRestore(catalog, target);
-  if (plan === undefined) throw notRestorableError(catalog, target, undefined);
-  const ranges = catalog.getRanges();
+  const { clusterId, nowMs } = options;
+  const { plan, survey, lastIndex, timeMs } = await withProgress((callbacks) =>
+    readRestore({ ...options, ...callbacks })
+  );
+  const ranges = survey.restorable.getRanges(nowMs);
   const bytes = [plan.point, ...plan.tails]
     .reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
   if (json) {
@@ -114,6 +149,8 @@ async function printPlan(
       restored: false,
       source_cluster_id: clusterId,
       download_bytes_max: bytes,
+      index: lastIndex,
+      time_ms: timeMs,
       ranges: ranges.map(({ fromMs, toMs }) => ({
         from_ms: fromMs,
         to_ms: toMs,
@@ -122,21 +159,20 @@ async function printPlan(
   }
   printEscaped(`cluster ${clusterId}: ${describeRanges(ranges)}`);
   printEscaped(
-    `the restore would download at most ${
+    `the restore would end at ${
+      new Date(timeMs).toISOString()
+    } (entry ${lastIndex}), and download at most ${
       formatSize(bytes)
-    }; nothing was changed`,
+    } besides any packs; nothing was changed`,
   );
 }
 
-async function restoreWithProgress(
-  options: ArchiveRestoreOptions,
-): Promise<ArchiveRestoreResult> {
-  const env = {
-    disk: createDisk(),
-    clock: createClock(),
-    scheduler: createScheduler(),
-    random: createRandom(),
-  };
+/** Runs a restore or a dry run with callbacks that show its progress. */
+async function withProgress<T>(
+  run: (
+    callbacks: Required<Pick<RestoreReadOptions, "onProgress" | "onDamage">>,
+  ) => Promise<T>,
+): Promise<T> {
   let progress: Progress | undefined;
   let shownBytes = 0;
   const stopProgress = (): void => {
@@ -144,9 +180,10 @@ async function restoreWithProgress(
     [progress, shownBytes] = [undefined, 0];
   };
   try {
-    return await restoreFromArchive(env, {
-      ...options,
-      onProgress: ({ doneBytes, totalBytes }) => {
+    return await run({
+      onProgress: ({ doneObjects, doneBytes, totalBytes }) => {
+        // The packs follow the entries, with a total of their own.
+        if (doneObjects === 1) stopProgress();
         progress ??= new Progress("objects", { inputBytes: totalBytes });
         progress.add(1, doneBytes - shownBytes);
         progress.addInputBytes(doneBytes - shownBytes);
@@ -163,14 +200,21 @@ async function restoreWithProgress(
 }
 
 function* formatResult(
-  { clusterId: sourceId, directory }: ArchiveRestoreOptions,
-  { clusterId, lastIndex, timeMs, sections, packBytes }: ArchiveRestoreResult,
+  { clusterId: sourceId, directory, address, destination }:
+    ArchiveRestoreOptions,
+  result: ArchiveRestoreResult,
 ): Generator<string> {
+  const { clusterId, lastIndex, timeMs, sections, packBytes } = result;
   const time = new Date(timeMs).toISOString();
   yield `restored cluster ${sourceId} as of ${time} (entry ${lastIndex})`;
   yield `logs: ${sections.logs.size}, cursors and queues: ${sections.cursors.size}`;
   yield `${directory} is now the single-node cluster ${clusterId}`;
   yield `start its agent with --data-dir ${directory}, then start the others with empty data directories and --join`;
+  if (destination !== undefined) {
+    yield `its archive is ${address.url}, which has all ${
+      formatSize(result.copiedPackBytes)
+    } of its packs`;
+  }
   if (packBytes === 0) return;
   yield `keep the old cluster's objects until \`proglog storage\` shows that ${
     formatSize(packBytes)
@@ -192,5 +236,6 @@ function resultToJson(
     logs: result.sections.logs.size,
     cursors: result.sections.cursors.size,
     pack_bytes: result.packBytes,
+    copied_pack_bytes: result.copiedPackBytes,
   };
 }

@@ -1,6 +1,7 @@
 /** Turns the problems of a node into findings, which add a remedy. */
 import { unreachable } from "../../../core/assert.ts";
 import type { GetStatusResponse } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
+import { findArchiveRemedy } from "../../shared/archive_remedies.ts";
 import type { NodeProblem } from "../../shared/node_problems.ts";
 import type { Finding } from "./finding.ts";
 
@@ -52,7 +53,8 @@ function getRemedy(
         ? "It copies packs from nodes that have them. If every node lacks one, accept the loss with `proglog trim`"
         : "Run `proglog storage verify` to list the affected records, then restore the objects or accept the loss with `proglog trim`";
     case "archive":
-      return "The backup resumes automatically when the cause is fixed";
+      return findArchiveRemedy(storage?.backup?.problem) ??
+        "The backup resumes automatically when the cause is fixed";
     case "late_backup":
       return "Check the archive and the network to it; a restore would lack the newest records";
     default:

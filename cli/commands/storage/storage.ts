@@ -1,7 +1,7 @@
 /** `proglog storage`: shows and manages packs, the archive and erasure. */
 import { ProglogError } from "../../../core/errors.ts";
 import { parseArchiveAddress } from "../../../net/store/address.ts";
-import { type AnyCommand, optionSource } from "../../options/commander.ts";
+import type { AnyCommand } from "../../options/commander.ts";
 import {
   addClientOptions,
   commandLineOnly,
@@ -18,12 +18,12 @@ import {
   toPlainJson,
 } from "../../terminal/output.ts";
 import { type Parsed, parseDurationMs } from "../../text/units.ts";
+import { withArchiveTimeout } from "./archive_timeout.ts";
+import { claimCommand, forkCommand } from "./ownership.ts";
 import { packCommand } from "./pack.ts";
+import { resetBackupCommand } from "./reset_backup.ts";
 import { formatSettings, statusCommand } from "./storage_status.ts";
 import { verifyCommand } from "./verify.ts";
-
-/** The default timeout of `enable`, which must outlast the store's retries. */
-const ENABLE_TIMEOUT_MS = 60_000;
 
 /** Creates the `proglog storage` command. */
 export function storageCommand(): AnyCommand {
@@ -36,7 +36,9 @@ export function storageCommand(): AnyCommand {
     ],
   }).addCommand(statusCommand(), { isDefault: true })
     .addCommand(enableCommand()).addCommand(setCommand())
-    .addCommand(packCommand()).addCommand(verifyCommand());
+    .addCommand(packCommand()).addCommand(verifyCommand()).addCommand(
+      forkCommand(),
+    ).addCommand(claimCommand()).addCommand(resetBackupCommand());
 }
 
 function enableCommand(): AnyCommand {
@@ -68,12 +70,9 @@ function enableCommand(): AnyCommand {
       const { archive: url, endpoint, region } = cmd.opts();
       // Validate first, so that a URL with credentials is never sent.
       const address = parseArchiveAddress({ url, endpoint, region });
-      const options = readClientOptions(cmd);
-      const timeoutMs = optionSource(cmd, "timeout") === "default"
-        ? ENABLE_TIMEOUT_MS
-        : options.timeoutMs;
+      const options = withArchiveTimeout(cmd, readClientOptions(cmd));
       const enabled = await withClient(
-        { ...options, timeoutMs },
+        options,
         (client) => client.storage.enable(address),
       );
       if (options.json) return printJson(enabled);

@@ -87,19 +87,38 @@ function formatSummary(storage: StorageStatus, nowMs: number): string[] {
     `archive   ${formatArchive(storage)}`,
     ...(storage.archive ? [`backup    ${formatBackup(storage)}`] : []),
     `packs     ${formatPacks(storage)}`,
+    ...(storage.backup?.holds ?? []).map((hold) =>
+      `held      for ${formatHold(hold)}`
+    ),
     `erasure   ${formatErasure(storage, nowMs)}`,
     `settings  ${formatSettings(storage.settings ?? {})}`,
   ];
 }
 
-function formatArchive({ archive }: StorageStatus): string {
+function formatArchive({ archive, prefix }: StorageStatus): string {
   if (archive === undefined) return "none: every node keeps all packs";
   const { url, endpoint, region } = archive;
-  return `${url}${endpoint && ` at ${endpoint}`}${region && ` in ${region}`}`;
+  return `${url}${endpoint && ` at ${endpoint}`}${region && ` in ${region}`}${
+    prefix && `, prefix ${prefix}`
+  }`;
+}
+
+/** Formats the hold of another cluster. */
+export function formatHold(
+  { holder, sinceMs }: {
+    readonly holder: string;
+    readonly sinceMs: Milliseconds;
+  },
+): string {
+  const name = holder === "" ? "a copy of this cluster" : `cluster ${holder}`;
+  return `${name}, since ${formatLocalSeconds(Number(sinceMs))}`;
 }
 
 function formatBackup({ backup }: StorageStatus): string {
   if (backup === undefined) return "unknown without a leader";
+  if (backup.problem !== "" && backup.restorableToMs === 0n) {
+    return "nothing can be restored";
+  }
   const lag = backup.pendingEntries === 0n
     ? "up to date"
     : `${formatDuration(Number(backup.lagMs))} behind`;

@@ -2,20 +2,30 @@
  * Runs the continuous backup while this node is the leader of a cluster that has
  * an archive.
  */
-import type { ArchiveCounters, ArchiveStatus } from "../../archive/types.ts";
+import type {
+  ArchiveCounters,
+  ArchiveReport,
+  ArchiveStatus,
+  VerifyArchiveOptions,
+} from "../../archive/types.ts";
+import { verifyArchive } from "../../archive/verify.ts";
 import { SECOND_MS } from "../../time.ts";
-import { ArchiveHandover } from "./handover.ts";
+import type { SegmentReclaimer } from "../segment_reclaimer.ts";
+import { ArchiveHandover, type HandoverParts } from "./handover.ts";
 import { LeaderTasks, type LeaderTasksParts } from "./leader_tasks.ts";
-import { QuorumSync } from "./quorum_sync.ts";
+import type { Ownership, OwnerTerm } from "./ownership.ts";
 
-/** Maximum time for which a stopping leader uploads its last entries. */
+/** Maximum wait for an upload before a leader stops or drops a segment. */
 const FLUSH_TIMEOUT_MS = 2 * SECOND_MS;
 
 /** The dependencies of `ArchiveManager`. */
-export interface ArchiveManagerParts
-  extends Omit<LeaderTasksParts, "counters" | "quorumSync"> {
-  readonly onFailure: (cause: unknown) => void;
-}
+export type ArchiveManagerParts =
+  & HandoverParts
+  & Omit<LeaderTasksParts, keyof OwnerTerm | "counters" | "quorumSync">
+  & {
+    readonly ownership: Ownership;
+    readonly reclaimer: Pick<SegmentReclaimer, "awaitBackup">;
+  };
 
 /** The background tasks of a replica for the archive. */
 export class ArchiveManager {
@@ -29,7 +39,6 @@ export class ArchiveManager {
     failures: 0,
   };
   readonly #handover: ArchiveHandover;
-  readonly #quorumSync: QuorumSync;
   #tasks: LeaderTasks | undefined;
   /** The tasks that have not ended, including those of earlier terms. */
   readonly #running = new Set<Promise<void>>();
@@ -38,9 +47,8 @@ export class ArchiveManager {
   constructor(parts: ArchiveManagerParts) {
     this.#parts = parts;
     this.#handover = new ArchiveHandover(parts);
-    this.#quorumSync = new QuorumSync(parts);
-    parts.reports.getSyncReport = () =>
-      parts.sections.storage.archive && this.#quorumSync.report;
+    parts.reclaimer.awaitBackup = (getIndex) =>
+      this.#tasks?.flushBeforeDrop(getIndex, FLUSH_TIMEOUT_MS);
   }
 
   /**
@@ -48,46 +56,79 @@ export class ArchiveManager {
    * iteration of the event loop.
    */
   poll(): void {
-    const { loop, sections, storage, onFailure } = this.#parts;
+    const { sections, ownership, onFailure } = this.#parts;
     if (sections.storage.archive === undefined || this.#isStopped) return;
-    if (this.#tasks?.isCurrent === false) {
-      this.#tasks.stop();
-      this.#tasks = undefined;
-    }
+    const owner = ownership.poll();
+    if (this.#tasks?.isCurrent === false) this.#tasks = undefined;
     this.#handover.poll(this.#tasks?.failure);
-    this.#quorumSync.poll();
+    ownership.quorumSync.poll();
     if (this.#tasks !== undefined) return this.#tasks.pollIfUrgent();
-    if (!loop.isCurrentLeader || storage.prefix === "") return;
+    if (owner === undefined) return;
     this.#tasks = new LeaderTasks({
       ...this.#parts,
+      ...owner,
       counters: this.#counters,
-      quorumSync: this.#quorumSync,
+      quorumSync: ownership.quorumSync,
     });
     const running = this.#tasks.run().catch(onFailure)
       .finally(() => this.#running.delete(running));
     this.#running.add(running);
   }
 
-  /**
-   * Resolves when this node has confirmed, as the leader, that its cluster owns
-   * its prefix in the archive. Only then may it write or delete objects there.
-   */
-  confirmOwnership(): Promise<void> {
-    return Promise.resolve();
-  }
-
   /** The state of the backup on this node. It performs no I/O. */
   get status(): ArchiveStatus {
     return this.#tasks?.isCurrent ? this.#tasks.status : {
       isActive: false,
+      prefix: this.#parts.storage.prefix,
       backedUpIndex: 0,
       pendingEntries: 0,
       lagMs: 0,
       restorePointCount: 0,
       restorableFromMs: undefined,
       restorableToMs: undefined,
+      borrowedBytes: 0,
+      holds: [],
       lastError: undefined,
       counters: this.#counters,
+    };
+  }
+
+  /** Checks that the archive is this cluster's, and has every object that it needs. */
+  async verify(
+    options: Omit<VerifyArchiveOptions, "clusterId" | "nowMs" | "getCurrent">,
+  ): Promise<ArchiveReport> {
+    const {
+      ownership,
+      storage,
+      manifests,
+      sections,
+      loop,
+      options: { clock },
+    } = this.#parts;
+    const { prefix } = storage;
+    const denial = await ownership.findDenial();
+    const report = await verifyArchive({
+      ...options,
+      clusterId: prefix,
+      nowMs: clock.wallMs(),
+      getCurrent: () => ({
+        stored: manifests.stored,
+        starts: sections.logs,
+        isNewest: loop.isCurrentLeader &&
+          manifests.stored.manifest.name >= sections.storage.published.name,
+      }),
+    });
+    if (denial === undefined) return report;
+    const { message } = denial;
+    return {
+      ...report,
+      problems: [
+        { kind: "foreign", key: `${prefix}/`, message, lost: [] },
+        ...report.problems,
+      ],
+      restorableIndex: 0,
+      restorableFromMs: undefined,
+      restorableToMs: undefined,
     };
   }
 
@@ -96,19 +137,22 @@ export class ArchiveManager {
    * Returns undefined on other nodes.
    */
   flush(): Promise<void> | undefined {
-    return this.#tasks?.flush(FLUSH_TIMEOUT_MS);
+    return this.#tasks?.flush(
+      this.#parts.pendingEntries.applied.index,
+      FLUSH_TIMEOUT_MS,
+    );
   }
 
   /** Stops the tasks. Their requests end when the store is closed. */
   cancel(): void {
     this.#isStopped = true;
-    this.#tasks?.stop();
+    this.#parts.ownership.cancel();
   }
 
   /** Resolves when no task is running. Call `cancel` first. */
   async waitUntilIdle(): Promise<void> {
     await Promise.all(this.#running);
     await this.#handover.waitUntilIdle();
-    await this.#quorumSync.waitUntilIdle();
+    await this.#parts.ownership.waitUntilIdle();
   }
 }

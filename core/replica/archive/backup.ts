@@ -9,33 +9,44 @@
  * 2. Its manifest is the last published one, and lists no local packs.
  * 3. Its `baseIndex` and `endIndex` are not below those of any listed restore
  *    point, because a sweep may be deleting the entries before them.
- * 4. An entry is uploaded only after it is durable on a majority of the voters.
+ * 4. An entry is uploaded only after the claim has advanced past it, and so after
+ *    it is durable on a majority of the voters.
+ * 5. No chain crosses the floor of the claim.
  */
 import { Catalog } from "../../archive/catalog.ts";
 import { writeManifest } from "../../archive/manifests.ts";
 import {
   encodeRestorePoint,
+  type IndexRange,
+  type ListedObject,
+  receiptKey,
   type RestorePoint,
   restorePointKey,
   type Tail,
   tailKey,
 } from "../../archive/objects.ts";
 import type { ArchiveCounters } from "../../archive/types.ts";
-import type { LogIndex } from "../../ids.ts";
+import { EMPTY_BYTES } from "../../bytes.ts";
+import type { Sections } from "../../cluster/sections.ts";
+import type { Log } from "../../log/log.ts";
+import { isStoreFull } from "../../object_store.ts";
 import type { EncodedManifest } from "../../pack/manifest_codec.ts";
 import { LOCAL } from "../../pack/names.ts";
 import type { MissingRecords } from "../missing_records.ts";
 import type { ManifestStore } from "../packs/manifest_store.ts";
+import type { PackManager } from "../packs/pack_manager.ts";
 import type { PackStorage } from "../packs/pack_storage.ts";
 import type { PendingEntries } from "../stored/pending_entries.ts";
 import type { SnapshotStore } from "../stored/snapshot_store.ts";
 import type { ReplicaOptions } from "../types.ts";
+import type { Claim } from "./claim.ts";
 import {
   advanceSnapshot,
   type EncodedEntries,
   type EntrySource,
   readCommitted,
 } from "./entry_source.ts";
+import type { ArchiveTerm } from "./term.ts";
 
 /** The number of small tail objects that are merged into one. */
 const MERGE_COUNT = 32;
@@ -46,19 +57,38 @@ const MERGE_COUNT = 32;
 const POINT_COST_FACTOR = 4;
 
 /** The dependencies of `Backup`. */
-export interface BackupParts extends EntrySource {
+export interface BackupParts {
+  readonly term: ArchiveTerm;
+  readonly claim: Claim;
+  readonly log: Log;
+  readonly sections: Sections;
   readonly options: ReplicaOptions;
   readonly snapshots: SnapshotStore;
   readonly pendingEntries: PendingEntries;
   readonly manifests: ManifestStore;
   readonly storage: PackStorage;
+  readonly packs: Pick<PackManager, "lastError">;
   readonly missing: MissingRecords;
   readonly counters: ArchiveCounters;
-  /**
-   * Syncs the log up to a committed entry on this node and on a majority of the
-   * voters. Resolves to whether it succeeded.
-   */
-  readonly syncOnMajority: (index: LogIndex) => Promise<boolean>;
+}
+
+/** The entries that the backup believes the archive to hold without a hole. */
+export interface Chain {
+  /** The entry after which they start. A restore point leads up to them. */
+  readonly fromIndex: number;
+  readonly lastIndex: number;
+  /** The time of the last object. */
+  readonly toMs: number;
+}
+
+/** The defects that an inspection has found. */
+export interface Repair {
+  /** The tail objects that are to be uploaded again. */
+  readonly tails: readonly IndexRange[];
+  /** Whether the manifest of the anchor is missing or damaged. */
+  readonly lacksManifest: boolean;
+  /** The objects that must not be relied on, although they may be listed. */
+  readonly damagedKeys: ReadonlySet<string>;
 }
 
 /** A restore point that has not been uploaded yet. */
@@ -66,35 +96,56 @@ interface Draft {
   readonly point: RestorePoint;
   readonly bytes: Uint8Array;
   readonly stored: EncodedManifest;
+  /** Whether the job that published the manifest wrote it under this prefix. */
+  readonly isManifestUploaded: boolean;
 }
 
 /** The backup of one leader's term. */
 export class Backup {
+  /** The chain of the newest restore point, if it is complete. */
+  chain: Chain | undefined;
+  /** A counter that grows with each restore point and each completed repair. */
+  revision = 0;
+  /** The number of restore points that this leader has written. */
+  pointCount = 0;
+  /** Whether each new manifest gets a restore point, whatever that costs. */
+  wantsPointPerManifest = false;
+  /** Whether the last round failed because the store is full. */
+  isStoreFull = false;
   readonly #parts: BackupParts;
+  readonly #source: EntrySource;
   /** The known objects, except for the tail objects before the last restore point. */
   #catalog = new Catalog([], []);
   #needsListing = true;
-  #anchor: RestorePoint | undefined;
-  /** The monotonic time at which the anchor was written. */
-  #anchorAtMs = 0;
-  #bytesSinceAnchor = 0;
-  /** The last entry that can be restored, or 0. */
-  backedUpIndex = 0;
-  /** The earliest and the latest time that can be restored. */
-  restorable: { readonly fromMs: number; readonly toMs: number } | undefined;
+  /** The last restore point that this leader has written, and the monotonic time of that. */
+  #written: { readonly point: RestorePoint; readonly atMs: number } | undefined;
+  #bytesSinceWritten = 0;
+  #repair: Repair | undefined;
 
   constructor(parts: BackupParts) {
+    const { log, sections, term } = parts;
     this.#parts = parts;
+    this.#source = {
+      log,
+      sections,
+      checkLeadership: term.check,
+      pause: term.pause,
+    };
   }
 
-  /** The last restore point that this leader has written, if any. */
+  /** The newest known restore point, if its chain is complete. */
   get anchor(): RestorePoint | undefined {
-    return this.#anchor;
+    return this.chain && this.#catalog.points.at(-1);
   }
 
-  /** The number of restore points in the archive. */
-  get restorePointCount(): number {
-    return this.#catalog.points.length;
+  /** The last entry of the chain, or 0. */
+  get backedUpIndex(): number {
+    return this.chain?.lastIndex ?? 0;
+  }
+
+  /** Whether a repair is waiting for the next round. */
+  get needsRepair(): boolean {
+    return this.#repair !== undefined;
   }
 
   /** The size at which a tail object is complete. */
@@ -102,52 +153,66 @@ export class Backup {
     return this.#parts.storage.limits.packBytes / 2;
   }
 
-  /** Makes the next round list the archive again. */
-  forgetListing(): void {
+  /** Makes the next round list the archive again, and replace defective objects. */
+  repair(repair: Repair): void {
+    this.#repair = repair;
     this.#needsListing = true;
-  }
-
-  /** Makes the next round write a restore point, with its manifest. */
-  forgetAnchor(): void {
-    this.#anchor = undefined;
   }
 
   /**
    * Uploads the applied entries, and a restore point if one is needed, is cheap,
    * or has been outdated for `pointAgeMaxMs`. Resolves to whether all entries
-   * that were applied at the start can be restored.
+   * that were applied at the start are in the chain.
    */
   async run(pointAgeMaxMs: number): Promise<boolean> {
-    const { pendingEntries, syncOnMajority } = this.#parts;
-    if (this.#needsListing) await this.#list();
+    try {
+      const isComplete = await this.#run(pointAgeMaxMs, this.#repair);
+      this.isStoreFull = false;
+      return isComplete;
+    } catch (error) {
+      this.isStoreFull ||= isStoreFull(error);
+      throw error;
+    }
+  }
+
+  async #run(
+    pointAgeMaxMs: number,
+    repair: Repair | undefined,
+  ): Promise<boolean> {
+    const { pendingEntries, claim, packs } = this.#parts;
+    if (this.#needsListing) await this.#list(repair);
     const draft = this.#isPointDue(pointAgeMaxMs)
       ? await this.#draftPoint()
       : undefined;
     const point = draft?.point ?? this.#catalog.points.at(-1);
-    if (point === undefined) return false;
+    if (point === undefined || point.endIndex < claim.floorIndex) return false;
     const lastIndex = pendingEntries.applied.index;
-    if (!await syncOnMajority(lastIndex)) return false;
+    if (!draft && !repair && this.backedUpIndex >= lastIndex) return true;
+    // Packs need less space than the entries with which a new chain would fill it.
+    const isNewChain = point.endIndex > this.backedUpIndex ||
+      this.chain === undefined;
+    if (isNewChain && isStoreFull(packs.lastError)) throw packs.lastError;
+    if (!await claim.advance()) return false;
     if (!await this.#uploadTails(point.endIndex, lastIndex)) return false;
-    if (draft !== undefined) await this.#uploadPoint(draft);
+    if (draft !== undefined) await this.#uploadPoint(draft, repair);
+    if (repair !== undefined) await this.#finishRepair(repair, point);
     await this.#mergeTails();
     return this.backedUpIndex >= lastIndex;
   }
 
-  async #list(): Promise<void> {
-    const { storage } = this.#parts;
-    this.#needsListing = false;
-    const { prefix: clusterId } = storage;
-    try {
-      const store = storage.getArchive();
-      const catalog = await Catalog.load({ store, clusterId });
-      this.restorable = catalog.getRanges().at(0);
-      this.#setCatalog(catalog.points, catalog.tails);
-    } catch (error) {
-      this.#needsListing = true;
-      throw error;
+  async #list(repair: Repair | undefined): Promise<void> {
+    const { term, claim } = this.#parts;
+    await claim.check();
+    const listed = await Catalog.load(term.archive);
+    const { points, tails } = listed.without(repair?.damagedKeys ?? new Set());
+    this.#needsListing = this.#repair !== repair;
+    this.chain = undefined;
+    this.#setCatalog(points, tails);
+    if (
+      repair?.lacksManifest || points.at(-1)?.key !== this.#written?.point.key
+    ) {
+      this.#written = undefined;
     }
-    const isListed = this.#catalog.points.at(-1)?.key === this.#anchor?.key;
-    if (!isListed) this.#anchor = undefined;
   }
 
   #setCatalog(points: readonly RestorePoint[], tails: readonly Tail[]): void {
@@ -159,33 +224,36 @@ export class Backup {
     );
     const lastTail = catalog.getTailsAfter(endIndex).at(-1);
     const lastIndex = lastTail?.lastIndex ?? endIndex;
-    const isComplete = newest !== undefined && lastIndex >= newest.validIndex;
-    this.backedUpIndex = isComplete ? lastIndex : 0;
-    if (!isComplete) return;
-    this.restorable = {
-      fromMs: this.restorable?.fromMs ?? newest.timeMs,
-      toMs: Math.max(newest.timeMs, lastTail?.timeMs ?? 0),
-    };
+    const previous = this.chain;
+    this.chain = newest === undefined || lastIndex < newest.validIndex
+      ? undefined
+      : {
+        fromIndex: previous && endIndex <= previous.lastIndex
+          ? previous.fromIndex
+          : endIndex,
+        lastIndex,
+        toMs: Math.max(newest.timeMs, lastTail?.timeMs ?? 0),
+      };
   }
 
   #isPointDue(ageMaxMs: number): boolean {
-    const { snapshots, manifests, log, options: { clock } } = this.#parts;
-    const anchor = this.#anchor;
-    if (anchor === undefined) return true;
-    const hasHole = this.#catalog.findEnd(anchor.endIndex) + 1 < log.firstIndex;
-    if (hasHole) return true;
+    const { snapshots, manifests, log, term, claim } = this.#parts;
+    if (this.#written === undefined) return true;
+    const { point, atMs } = this.#written;
+    const hasHole = this.#catalog.findEnd(point.endIndex) + 1 < log.firstIndex;
+    if (hasHole || point.endIndex < claim.floorIndex) return true;
     const { manifest, bytes } = manifests.stored;
     const { lastIncluded, sections } = snapshots.current;
-    const isOutdated = lastIncluded.index > anchor.baseIndex ||
-      manifest.name !== anchor.manifestName;
-    if (!isOutdated) return false;
+    const hasNewManifest = manifest.name !== point.manifestName;
+    if (hasNewManifest && this.wantsPointPerManifest) return true;
+    if (!hasNewManifest && lastIncluded.index <= point.baseIndex) return false;
     const costBytes = sections.length + bytes.length;
     // Packing can catch up long after the last append, and then shortens a
     // restore although no entry has been uploaded.
-    const savedBytes = this.#sumTailBytes(anchor.endIndex, lastIncluded.index);
-    const benefitBytes = Math.max(this.#bytesSinceAnchor, savedBytes);
+    const savedBytes = this.#sumTailBytes(point.endIndex, lastIncluded.index);
+    const benefitBytes = Math.max(this.#bytesSinceWritten, savedBytes);
     return benefitBytes >= POINT_COST_FACTOR * costBytes ||
-      clock.monotonicMs() - this.#anchorAtMs >= ageMaxMs;
+      term.nowMs - atMs >= ageMaxMs;
   }
 
   /** Returns the size of the tail objects after `endIndex` and up to `lastIndex`. */
@@ -211,15 +279,17 @@ export class Backup {
   /** Resolves to a restore point for the current state, if one can be made. */
   async #draftPoint(): Promise<Draft | undefined> {
     const parts = this.#parts;
-    parts.checkLeadership();
+    parts.term.check();
     const { points, tails } = this.#catalog;
     const validIndex = parts.pendingEntries.applied.index;
     // Later objects are from a leader that has replaced this one.
     if (!this.#mayDraftPoint || this.#catalog.lastIndex > validIndex) return;
     const timeMs = Math.floor(parts.options.clock.wallMs());
     const { stored } = parts.manifests;
+    const isManifestUploaded =
+      parts.sections.storage.published.home === parts.term.prefix;
     const base = parts.snapshots.current;
-    let baseIndex: number = base.lastIncluded.index;
+    let baseIndex = Math.max(base.lastIncluded.index, parts.claim.floorIndex);
     let endIndex = baseIndex;
     for (const point of points) {
       baseIndex = Math.max(baseIndex, point.baseIndex);
@@ -228,8 +298,9 @@ export class Backup {
     for (const { firstIndex, lastIndex } of tails) {
       if (firstIndex <= baseIndex) endIndex = Math.max(endIndex, lastIndex);
     }
-    const state = await advanceSnapshot(parts, base, baseIndex);
-    const entries = await readCommitted(parts, {
+    if (baseIndex > validIndex) return undefined;
+    const state = await advanceSnapshot(this.#source, base, baseIndex);
+    const entries = await readCommitted(this.#source, {
       firstIndex: baseIndex + 1,
       lastIndex: endIndex,
       bytesMax: Infinity,
@@ -238,32 +309,47 @@ export class Backup {
     const bytes = encodeRestorePoint({ state, entries: entries.bytes });
     const manifestName = stored.manifest.name;
     const fields = { validIndex, baseIndex, endIndex, timeMs, manifestName };
-    const key = restorePointKey(parts.storage.prefix, fields);
+    const key = restorePointKey(parts.term.prefix, fields);
     const point = { ...fields, key, sizeBytes: bytes.length };
-    return { point, bytes, stored };
+    return { point, bytes, stored, isManifestUploaded };
   }
 
-  async #uploadPoint({ point, bytes, stored }: Draft): Promise<void> {
-    const { storage, counters, options: { clock } } = this.#parts;
-    const { manifestName: name } = point;
-    // The published manifest may be local, or under another cluster's prefix.
-    if (name !== "" && name !== this.#anchor?.manifestName) {
-      const store = { put: this.#put.bind(this) };
+  async #uploadPoint(
+    { point, bytes, stored, isManifestUploaded }: Draft,
+    repair: Repair | undefined,
+  ): Promise<void> {
+    const { term, counters } = this.#parts;
+    const isStored = isManifestUploaded ||
+      [this.#written?.point.manifestName, ""].includes(point.manifestName);
+    if (point.manifestName !== "" && (!isStored || repair?.lacksManifest)) {
       await writeManifest(
-        { store, clusterId: storage.prefix },
+        { store: term.store, clusterId: term.prefix },
         stored,
         () => false,
       );
     }
     // The write may take effect even if it fails, so its indexes must be known.
     this.#needsListing = true;
-    await this.#put(point.key, bytes);
-    this.#needsListing = false;
+    await this.#put(point, bytes);
+    this.#needsListing = this.#repair !== repair;
     counters.restorePoints += 1;
-    this.#anchor = point;
-    this.#anchorAtMs = clock.monotonicMs();
-    this.#bytesSinceAnchor = 0;
-    this.#setCatalog([...this.#catalog.points, point], this.#catalog.tails);
+    this.pointCount += 1;
+    this.revision += 1;
+    this.#written = { point, atMs: term.nowMs };
+    this.#bytesSinceWritten = 0;
+    this.#setCatalog([point], this.#catalog.tails);
+  }
+
+  /** Uploads again the tail objects that only restore points before `point` need. */
+  async #finishRepair(repair: Repair, point: RestorePoint): Promise<void> {
+    for (const { firstIndex, lastIndex } of repair.tails) {
+      if (firstIndex > point.endIndex) continue;
+      const range = { firstIndex, lastIndex, bytesMax: Infinity };
+      const entries = await readCommitted(this.#source, range);
+      if (entries !== undefined) await this.#uploadTail(entries);
+    }
+    if (this.#repair === repair) this.#repair = undefined;
+    this.revision += 1;
   }
 
   /**
@@ -279,7 +365,7 @@ export class Backup {
       const segmentEnd = log.segmentStats().find((segment) =>
         segment.lastIndex >= firstIndex
       )?.lastIndex;
-      const entries = await readCommitted(this.#parts, {
+      const entries = await readCommitted(this.#source, {
         firstIndex,
         lastIndex: Math.min(lastIndex, segmentEnd ?? Infinity),
         bytesMax: this.tailBytes,
@@ -287,7 +373,7 @@ export class Backup {
       if (entries === undefined) return false;
       await this.#uploadTail(entries);
       uploadedIndex = entries.lastIndex;
-      this.#bytesSinceAnchor += entries.bytes.length;
+      this.#bytesSinceWritten += entries.bytes.length;
     }
   }
 
@@ -296,12 +382,13 @@ export class Backup {
    * writes does not accumulate objects. A sweep deletes the small ones.
    */
   async #mergeTails(): Promise<void> {
-    const { log } = this.#parts;
-    const tails = this.#catalog.getTailsAfter(log.firstIndex - 1)
-      .filter(({ firstIndex }) => firstIndex >= log.firstIndex);
+    const { log, claim } = this.#parts;
+    const fromIndex = Math.max(log.firstIndex, claim.floorIndex + 1);
+    const tails = this.#catalog.getTailsAfter(fromIndex - 1)
+      .filter(({ firstIndex }) => firstIndex >= fromIndex);
     const run = findMergeableRun(tails, this.tailBytes);
     if (run === undefined) return;
-    const entries = await readCommitted(this.#parts, {
+    const entries = await readCommitted(this.#source, {
       firstIndex: run[0]!.firstIndex,
       lastIndex: Math.min(
         run.at(-1)!.lastIndex,
@@ -315,18 +402,19 @@ export class Backup {
   }
 
   async #uploadTail({ bytes, ...fields }: EncodedEntries): Promise<void> {
-    const key = tailKey(this.#parts.storage.prefix, fields);
-    await this.#put(key, bytes);
-    this.#parts.counters.tails += 1;
+    const key = tailKey(this.#parts.term.prefix, fields);
     const tail = { ...fields, key, sizeBytes: bytes.length };
+    await this.#put(tail, bytes);
+    this.#parts.counters.tails += 1;
     this.#setCatalog(this.#catalog.points, [...this.#catalog.tails, tail]);
   }
 
-  async #put(key: string, bytes: Uint8Array): Promise<void> {
-    const { storage, counters, checkLeadership } = this.#parts;
-    checkLeadership();
-    await storage.getArchive().put(key, bytes);
+  /** Uploads an object, and then its receipt. */
+  async #put(object: ListedObject, bytes: Uint8Array): Promise<void> {
+    const { term, counters } = this.#parts;
+    await term.store.put(object.key, bytes);
     counters.uploadedBytes += bytes.length;
+    await term.store.put(receiptKey(object), EMPTY_BYTES);
   }
 }
 

@@ -2,14 +2,12 @@
  * Reads committed entries from the local log for the backup. The backup does not
  * pin segments, so any read may find that its entries have been dropped.
  */
-import type { IndexRange } from "../../archive/objects.ts";
-import { assert } from "../../assert.ts";
-import { byteWindow, concatBytes } from "../../bytes.ts";
+import { describeLastEntry, type IndexRange } from "../../archive/objects.ts";
+import { concatBytes } from "../../bytes.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { isCold } from "../../cold_read.ts";
 import { logIndex } from "../../ids.ts";
-import { checkEntry, peekEntryLength } from "../../log/entry.ts";
 import type { Log } from "../../log/log.ts";
 import { damagedRangeError } from "../../log/log_errors.ts";
 import type { Pause } from "../../pack/run.ts";
@@ -41,7 +39,7 @@ export interface EncodedEntries extends IndexRange {
  * Resolves to undefined if an entry has been dropped.
  */
 export async function readCommitted(
-  { log, checkLeadership, pause }: EntrySource,
+  { log, checkLeadership, pause }: Omit<EntrySource, "sections">,
   range: IndexRange & { readonly bytesMax: number },
 ): Promise<EncodedEntries | undefined> {
   const { firstIndex, bytesMax } = range;
@@ -66,7 +64,9 @@ export async function readCommitted(
     sizeBytes += read.bytes.length;
     lastIndex = read.lastIndex;
   }
-  const timeMs = chunks.length === 0 ? 0 : getLastAppendTimeMs(chunks.at(-1)!);
+  const timeMs = chunks.length === 0
+    ? 0
+    : describeLastEntry(chunks.at(-1)!).timeMs;
   return { firstIndex, lastIndex, timeMs, bytes: concatBytes(chunks) };
 }
 
@@ -97,19 +97,4 @@ export async function advanceSnapshot(
     configurations: replay.configurations.slice(-1),
     sections: replay.sections.encode(),
   };
-}
-
-function getLastAppendTimeMs(entries: Uint8Array): number {
-  const window = byteWindow(entries);
-  for (let position = 0;;) {
-    const length = peekEntryLength(window, position, entries.length);
-    assert(typeof length === "number", "The log returned an invalid entry");
-    if (position + length < entries.length) {
-      position += length;
-      continue;
-    }
-    const check = checkEntry(window, position, entries.length);
-    assert(check.ok, "The log returned an invalid entry");
-    return check.header.appendTimeMs;
-  }
 }

@@ -11,6 +11,7 @@ import type { ReplicaLoop } from "../loop/replica_loop.ts";
 import type { PackStorage } from "../packs/pack_storage.ts";
 import type { StorageReports } from "../storage_reports.ts";
 import type { ReplicaOptions } from "../types.ts";
+import type { Ownership } from "./ownership.ts";
 
 /** The time for which the backup must fail before leadership is transferred. */
 const TRANSFER_AFTER_MS = MINUTE_MS;
@@ -30,6 +31,7 @@ export interface HandoverParts {
   readonly loop: ReplicaLoop;
   readonly reports: StorageReports;
   readonly storage: PackStorage;
+  readonly ownership: Pick<Ownership, "couldLead">;
   readonly onFailure: (cause: unknown) => void;
 }
 
@@ -114,17 +116,18 @@ export class ArchiveHandover {
       .finally(() => this.#probing = undefined);
   }
 
-  /** Writes, lists and deletes a small object, and reports the result. */
+  /** Checks the owner, writes and deletes a small object, and reports the result. */
   async #probe(): Promise<void> {
-    const { storage, reports, options: { nodeId } } = this.#parts;
+    const { storage, ownership, reports, options: { nodeId } } = this.#parts;
     if (storage.prefix === "") return;
     const key = `${storage.prefix}/probes/${nodeId}`;
     try {
-      const store = storage.getArchive();
-      await store.put(key, Uint8Array.of(0));
-      await store.list(key);
-      await store.delete(key);
-      reports.archiveAccess = "ok";
+      const couldLead = await ownership.couldLead();
+      if (couldLead) {
+        await storage.getArchive().put(key, Uint8Array.of(0));
+        await storage.getArchive().delete(key);
+      }
+      reports.archiveAccess = couldLead ? "ok" : undefined;
     } catch (error) {
       if (!isProglogError(error)) throw error;
       reports.archiveAccess = undefined;

@@ -1,21 +1,18 @@
 /**
- * Schedules the backup and the sweeps of one leader's term. They run beside each
- * other and beside the packer, and nothing else waits for them.
+ * Schedules the ownership checks, the backup and the inspections of one leader's
+ * term. They run beside each other and beside the packer, and nothing else waits for
+ * them.
  */
-import { Sweeper } from "../../archive/sweep.ts";
 import type { ArchiveStatus } from "../../archive/types.ts";
 import { backoffMs } from "../../backoff.ts";
 import { isProglogError, type ProglogError } from "../../errors.ts";
-import type { LogIndex, Term } from "../../ids.ts";
-import { HOUR_MS, SECOND_MS, sleep } from "../../time.ts";
+import { SECOND_MS, sleep } from "../../time.ts";
 import { getElectionTimeoutMs } from "../election_timeout.ts";
-import { notLeaderError } from "../errors.ts";
-import type { ReplicaLoop } from "../loop/replica_loop.ts";
-import { createPause } from "../packs/pacer.ts";
-import type { StorageReports } from "../storage_reports.ts";
 import { Backup, type BackupParts } from "./backup.ts";
 import type { FailurePeriod } from "./handover.ts";
-import type { QuorumSync } from "./quorum_sync.ts";
+import { Inspector, type InspectorParts } from "./inspector.ts";
+import { getOwnerErrorKind } from "./owner_errors.ts";
+import { Sweeper, type SweeperParts } from "./sweeper.ts";
 
 /** Maximum time before a task notices a change of the settings. */
 const POLL_INTERVAL_MAX_MS = SECOND_MS;
@@ -23,24 +20,21 @@ const POLL_INTERVAL_MAX_MS = SECOND_MS;
 const RETRY_ELECTION_TIMEOUTS_MAX = 16;
 /** The number of consecutive failures at which one is logged. */
 const FAILURES_BEFORE_WARNING = 4;
-/** The number of sweeps during the time for which the archive keeps history. */
-const SWEEPS_PER_KEEP_TIME = 24;
-/** The number of sweeps during the time within which records are erased. */
-const SWEEPS_PER_ERASURE = 8;
-/** The longest wait for the followers to sync their logs, in election timeouts. */
-const SYNC_ELECTION_TIMEOUTS_MAX = 8;
-/** The number of checks per election timeout during that wait. */
-const SYNC_POLLS_PER_ELECTION_TIMEOUT = 20;
+
+/** The warning that is logged for each task, in the order of their importance. */
+const WARNINGS = {
+  backup: "cannot back up to the archive",
+  owner: "cannot check who owns the archive",
+  inspection: "cannot delete expired objects from the archive",
+} as const;
+
+type Task = keyof typeof WARNINGS;
 
 /** The dependencies of `LeaderTasks`. */
-export interface LeaderTasksParts
-  extends Omit<BackupParts, "pause" | "checkLeadership" | "syncOnMajority"> {
-  readonly loop: ReplicaLoop;
-  readonly reports: StorageReports;
-  readonly quorumSync: QuorumSync;
-  /** Resolves when a quorum has confirmed that this node is the leader. */
-  readonly confirmLeadership: (signal: AbortSignal) => Promise<void>;
-}
+export type LeaderTasksParts =
+  & BackupParts
+  & Omit<SweeperParts, "backup">
+  & Omit<InspectorParts, "backup" | "sweeper">;
 
 /** The consecutive failures of a task. */
 interface Failures extends FailurePeriod {
@@ -50,60 +44,43 @@ interface Failures extends FailurePeriod {
 
 /** The work on the archive during one term. */
 export class LeaderTasks {
-  readonly term: Term;
-  readonly #parts: LeaderTasksParts & BackupParts;
-  readonly #stopping = new AbortController();
+  readonly #parts: LeaderTasksParts;
   readonly #backup: Backup;
   readonly #sweeper: Sweeper;
-  readonly #failures = new Map<"backup" | "sweep", Failures>();
+  readonly #inspector: Inspector;
+  readonly #failures = new Map<Task, Failures>();
   /** Ends the backup's wait for its next round. */
   #waiting: AbortController | undefined;
   /** The state at the start of the last complete round of the backup. */
-  #lastRound = { atMs: -Infinity, appliedBytes: 0 };
-  #isFlushing = false;
-  /** The last monotonic time at which all applied entries were backed up. */
+  #lastRound = { atMs: -Infinity, appliedBytes: 0, index: 0 };
+  /** The last entry for whose upload a caller of `flush` has waited. */
+  #wantedIndex = 0;
+  /** Whether such a wait has timed out since the last complete round. */
+  #isTooSlow = false;
+  /** The last monotonic time at which all applied entries could be restored. */
   #caughtUpAtMs: number;
-  #sweptAtMs = -Infinity;
 
   constructor(parts: LeaderTasksParts) {
-    const { options, loop, storage, pendingEntries } = parts;
-    this.term = loop.leadership.term;
-    const checkLeadership = (): void => {
-      if (!this.isCurrent) throw notLeaderError(loop.leadership.leaderId);
-    };
-    const pause = createPause({
-      ...options,
-      getAppendedBytes: () => pendingEntries.appliedBytes,
-      // The backup must keep up with appends, so it only yields.
-      getUrgency: () => 1,
-      check: checkLeadership,
-    });
-    const syncOnMajority = (index: LogIndex) => this.#syncOnMajority(index);
-    this.#parts = { ...parts, checkLeadership, pause, syncOnMajority };
-    this.#backup = new Backup(this.#parts);
-    this.#sweeper = new Sweeper(storage.prefix, this.term);
-    this.#caughtUpAtMs = this.#nowMs;
+    this.#parts = parts;
+    const backup = this.#backup = new Backup(parts);
+    const sweeper = this.#sweeper = new Sweeper({ ...parts, backup });
+    this.#inspector = new Inspector({ ...parts, backup, sweeper });
+    this.#caughtUpAtMs = parts.term.nowMs;
+    parts.term.signal.addEventListener("abort", () => this.#waiting?.abort());
   }
 
-  /** Whether the tasks have not been stopped, and this node still leads the term. */
+  /** Whether the term of the tasks has not ended. */
   get isCurrent(): boolean {
-    const { role, term } = this.#parts.loop.leadership;
-    return role === "leader" && term === this.term &&
-      !this.#stopping.signal.aborted;
+    return this.#parts.term.isCurrent;
   }
 
-  /** Runs the tasks until the term ends or `stop` is called. */
+  /** Runs the tasks until the term ends. */
   async run(): Promise<void> {
     await Promise.all([
       this.#repeat("backup", () => this.#backUpWhenDue()),
-      this.#repeat("sweep", () => this.#sweepWhenDue()),
+      this.#repeat("owner", () => this.#checkOwner()),
+      this.#repeat("inspection", () => this.#inspectWhenDue()),
     ]);
-  }
-
-  /** Ends the tasks after their requests in flight. */
-  stop(): void {
-    this.#stopping.abort();
-    this.#waiting?.abort();
   }
 
   /** Starts a round of the backup early if necessary. It is cheap. */
@@ -111,51 +88,77 @@ export class LeaderTasks {
     if (this.#waiting !== undefined && this.#isUrgent) this.#waiting.abort();
   }
 
-  /** Uploads the remaining entries, and gives up after `timeoutMs` or a failure. */
-  async flush(timeoutMs: number): Promise<void> {
-    const { scheduler } = this.#parts.options;
-    const deadlineMs = this.#nowMs + timeoutMs;
-    this.#isFlushing = true;
+  /** Uploads the entries up to an index, and gives up after `timeoutMs` or a failure. */
+  async flush(index: number, timeoutMs: number): Promise<void> {
+    const { term } = this.#parts;
+    const deadlineMs = term.nowMs + timeoutMs;
+    this.#wantedIndex = Math.max(this.#wantedIndex, index);
     this.pollIfUrgent();
     while (
-      this.isCurrent && this.#pendingEntries > 0 &&
-      !this.#failures.has("backup") && this.#nowMs < deadlineMs
-    ) await sleep(scheduler, timeoutMs / 100);
+      this.isCurrent && index > this.#backup.backedUpIndex &&
+      !this.#failures.has("backup")
+    ) {
+      if (term.nowMs >= deadlineMs) {
+        this.#isTooSlow = true;
+        return;
+      }
+      await term.sleep(timeoutMs / 100);
+    }
   }
 
-  /** The period for which the backup has been failing, if it is. */
+  /**
+   * Flushes the entries that are about to be dropped, which would leave a hole in the
+   * chain. It returns undefined if they are uploaded, or if the backup cannot keep up.
+   */
+  flushBeforeDrop(
+    getIndex: () => number,
+    timeoutMs: number,
+  ): Promise<void> | undefined {
+    const { backedUpIndex } = this.#backup;
+    const isIdle = backedUpIndex >= this.#parts.pendingEntries.applied.index;
+    if (isIdle || backedUpIndex === 0 || this.#isTooSlow) return undefined;
+    const index = getIndex();
+    return index > backedUpIndex ? this.flush(index, timeoutMs) : undefined;
+  }
+
+  /** The period for which this node has been unable to use the archive, if it is. */
   get failure(): FailurePeriod | undefined {
-    return this.#failures.get("backup");
+    return this.#failures.get("backup") ?? this.#failures.get("owner");
   }
 
   /** The state of the backup. It performs no I/O. */
   get status(): ArchiveStatus {
-    const { backedUpIndex, restorePointCount, restorable } = this.#backup;
-    const pendingEntries = this.#pendingEntries;
-    const failures = this.#failures.get("backup") ??
-      this.#failures.get("sweep");
+    const { term, claim, counters, pendingEntries: { applied } } = this.#parts;
+    const inspector = this.#inspector;
+    // The objects of another history restore nothing of this one.
+    const restorable = claim.denial ? undefined : inspector.restorable;
+    const backedUpIndex = restorable?.lastIndex ?? 0;
+    const pendingEntries = Math.max(0, applied.index - backedUpIndex);
+    this.#noteProgress();
+    const getError = (task: Task) => this.#failures.get(task)?.lastError;
     return {
       isActive: true,
+      prefix: term.prefix,
       backedUpIndex,
       pendingEntries,
-      lagMs: pendingEntries === 0 ? 0 : this.#nowMs - this.#caughtUpAtMs,
-      restorePointCount,
+      lagMs: pendingEntries === 0 ? 0 : term.nowMs - this.#caughtUpAtMs,
+      restorePointCount: inspector.restorePointCount,
       restorableFromMs: restorable?.fromMs,
       restorableToMs: restorable?.toMs,
-      lastError: failures?.lastError,
-      counters: this.#parts.counters,
+      borrowedBytes: inspector.borrowedBytes,
+      holds: claim.denial ? [] : claim.holds,
+      lastError: claim.denial ?? getError("backup") ?? getError("owner") ??
+        inspector.damage ?? getError("inspection") ?? this.#sweeper.heldError,
+      counters,
     };
   }
 
   /** Repeats a task, with exponential backoff after failures. */
-  async #repeat(
-    task: "backup" | "sweep",
-    step: () => Promise<void>,
-  ): Promise<void> {
-    const { options, counters } = this.#parts;
+  async #repeat(task: Task, step: () => Promise<void>): Promise<void> {
+    const { term, options, counters } = this.#parts;
     const timeoutMs = getElectionTimeoutMs(options);
     while (this.isCurrent) {
-      const startMs = this.#nowMs;
+      const startMs = term.nowMs;
       try {
         await step();
       } catch (lastError) {
@@ -169,30 +172,36 @@ export class LeaderTasks {
           lastError,
         });
         counters.failures += 1;
-        if (count + 1 === FAILURES_BEFORE_WARNING) this.#warn(task, lastError);
-        await this.#sleep(backoffMs(count, options.random, {
+        // The claim has logged its denial already.
+        if (
+          count + 1 === FAILURES_BEFORE_WARNING && !getOwnerErrorKind(lastError)
+        ) {
+          options.watcher.warn?.(WARNINGS[task], lastError);
+        }
+        const maxMs = RETRY_ELECTION_TIMEOUTS_MAX * timeoutMs;
+        await term.sleep(backoffMs(count, options.random, {
           initialMs: timeoutMs / 4,
-          maxMs: RETRY_ELECTION_TIMEOUTS_MAX * timeoutMs,
+          // A hold must be in place before the grace period of another leader ends.
+          maxMs: task === "owner"
+            ? Math.min(maxMs, term.checkIntervalMs)
+            : maxMs,
           jitterFraction: 0,
         }));
       }
     }
   }
 
-  #warn(task: "backup" | "sweep", error: ProglogError): void {
-    const { watcher } = this.#parts.options;
-    if (task === "backup") {
-      watcher.warn?.("cannot back up to the archive", error);
-    } else {watcher.warn?.(
-        "cannot delete expired objects from the archive",
-        error,
-      );}
+  async #checkOwner(): Promise<void> {
+    const { term, claim } = this.#parts;
+    await claim.maintain();
+    this.#failures.delete("owner");
+    await term.sleep(term.checkIntervalMs);
   }
 
   async #backUpWhenDue(): Promise<void> {
-    const { pendingEntries, sections, options } = this.#parts;
-    const atMs = this.#nowMs;
-    if (this.#pendingEntries === 0) this.#caughtUpAtMs = atMs;
+    const { term, pendingEntries, sections, options } = this.#parts;
+    const atMs = term.nowMs;
+    this.#noteProgress();
     const dueMs = this.#lastRound.atMs +
       sections.storage.settings.backupIntervalMs;
     if (atMs < dueMs && !this.#isUrgent) {
@@ -202,106 +211,46 @@ export class LeaderTasks {
       this.#waiting = undefined;
       return;
     }
-    const { appliedBytes } = pendingEntries;
-    const isComplete = await this.#backup.run(this.#sweepIntervalMs);
+    const { appliedBytes, applied: { index } } = pendingEntries;
+    const isComplete = await this.#backup.run(this.#sweeper.intervalMs);
     this.#failures.delete("backup");
-    if (isComplete) {
-      this.#lastRound = { atMs, appliedBytes };
-      this.#caughtUpAtMs = Math.max(this.#caughtUpAtMs, atMs);
-    } else {
-      // A restore point is needed, and may be waiting for the packer.
-      await this.#sleep(getElectionTimeoutMs(options) / 4);
-    }
+    // A restore point is needed, and may be waiting for the packer.
+    if (!isComplete) return await term.sleep(getElectionTimeoutMs(options) / 4);
+    this.#lastRound = { atMs, appliedBytes, index };
+    this.#isTooSlow = false;
   }
 
-  async #syncOnMajority(index: LogIndex): Promise<boolean> {
-    const { log, quorumSync, options, checkLeadership } = this.#parts;
-    const timeoutMs = getElectionTimeoutMs(options);
-    checkLeadership();
-    quorumSync.request(index);
-    if (log.durableIndex < index) await log.sync();
-    if (log.durableIndex < index) return false;
-    const deadlineMs = this.#nowMs + SYNC_ELECTION_TIMEOUTS_MAX * timeoutMs;
-    while (!quorumSync.isDurable(index)) {
-      if (this.#nowMs >= deadlineMs) return false;
-      await this.#sleep(timeoutMs / SYNC_POLLS_PER_ELECTION_TIMEOUT);
-      checkLeadership();
-    }
-    return true;
+  /** Advances the time from which the lag is counted. */
+  #noteProgress(): void {
+    const { term, claim, pendingEntries } = this.#parts;
+    const { lastIndex = 0 } = this.#inspector.restorable ?? {};
+    if (claim.denial !== undefined || lastIndex < this.#lastRound.index) return;
+    const atMs = lastIndex >= pendingEntries.applied.index
+      ? term.nowMs
+      : this.#lastRound.atMs;
+    this.#caughtUpAtMs = Math.max(this.#caughtUpAtMs, atMs);
   }
 
-  /** Whether entries should be uploaded now, before their segment is dropped. */
+  /** Whether a round should start now, such as before a segment is dropped. */
   get #isUrgent(): boolean {
     const { pendingEntries: { applied, appliedBytes }, log } = this.#parts;
-    const { backedUpIndex, tailBytes } = this.#backup;
+    const { backedUpIndex, tailBytes, needsRepair } = this.#backup;
+    if (needsRepair) return true;
     if (applied.index <= backedUpIndex) return false;
-    return this.#isFlushing || backedUpIndex + 1 < log.activeIndex ||
+    return this.#wantedIndex > backedUpIndex ||
+      backedUpIndex + 1 < log.activeIndex ||
       appliedBytes - this.#lastRound.appliedBytes >= tailBytes;
   }
 
-  async #sweepWhenDue(): Promise<void> {
-    const { storage, sections, reports, counters, options, pause } =
-      this.#parts;
-    const { anchor } = this.#backup;
-    const { archiveKeepMs, backupIntervalMs } = sections.storage.settings;
-    // Followers read the old packs until they have checked the new manifest.
-    const isAdopted = reports.hasMajorityAdopted(anchor?.manifestName ?? "");
-    const isDue = this.#nowMs - this.#sweptAtMs >= this.#sweepIntervalMs;
-    if (anchor === undefined || !isAdopted || !isDue) {
-      return await this.#sleep(
-        Math.min(backupIntervalMs, POLL_INTERVAL_MAX_MS),
-      );
+  async #inspectWhenDue(): Promise<void> {
+    const { term, sections, options } = this.#parts;
+    if (this.#inspector.isDue) {
+      await this.#inspector.run();
+      this.#failures.delete("inspection");
     }
-    // Every later leader now finds the anchor in its first listing.
-    await this.#parts.confirmLeadership(this.#stopping.signal);
-    this.#parts.checkLeadership();
-    try {
-      await this.#sweeper.run({
-        store: storage.getArchive(),
-        anchor,
-        keepFromMs: options.clock.wallMs() - archiveKeepMs,
-        pause,
-        onDeleted: () => counters.deletedObjects += 1,
-      });
-    } catch (error) {
-      if (!isProglogError(error, "corrupt")) throw error;
-      // The backup replaces what it can, and the next sweep is not early.
-      this.#backup.forgetAnchor();
-      this.#backup.forgetListing();
-      this.#sweptAtMs = this.#nowMs;
-      this.#warn("sweep", error);
-      throw error;
-    }
-    this.#backup.forgetListing();
-    this.#sweptAtMs = this.#nowMs;
-    this.#failures.delete("sweep");
-    counters.sweeps += 1;
-  }
-
-  /** The time between sweeps, by which the deletion of an object may be late. */
-  get #sweepIntervalMs(): number {
-    const { backupIntervalMs, archiveKeepMs, eraseWithinMs } =
-      this.#parts.sections.storage.settings;
-    return Math.max(
-      backupIntervalMs,
-      Math.min(
-        HOUR_MS,
-        archiveKeepMs / SWEEPS_PER_KEEP_TIME,
-        eraseWithinMs / SWEEPS_PER_ERASURE,
-      ),
+    const { backupIntervalMs } = sections.storage.settings;
+    await term.sleep(
+      Math.min(backupIntervalMs, getElectionTimeoutMs(options) / 4),
     );
-  }
-
-  get #pendingEntries(): number {
-    const { index } = this.#parts.pendingEntries.applied;
-    return Math.max(0, index - this.#backup.backedUpIndex);
-  }
-
-  get #nowMs(): number {
-    return this.#parts.options.clock.monotonicMs();
-  }
-
-  #sleep(delayMs: number): Promise<void> {
-    return sleep(this.#parts.options.scheduler, delayMs, this.#stopping.signal);
   }
 }

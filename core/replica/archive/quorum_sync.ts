@@ -13,10 +13,17 @@ import type { Log } from "../../log/log.ts";
 import { voterIds } from "../../raft/configuration.ts";
 import type { SyncReport } from "../../raft/messages.ts";
 import { majority } from "../../raft/quorum.ts";
+import { getElectionTimeoutMs } from "../election_timeout.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
 import type { StorageReports } from "../storage_reports.ts";
 import type { PendingEntries } from "../stored/pending_entries.ts";
 import type { ReplicaOptions } from "../types.ts";
+import type { ArchiveTerm } from "./term.ts";
+
+/** The longest wait for the followers to sync their logs, in election timeouts. */
+const SYNC_ELECTION_TIMEOUTS_MAX = 8;
+/** The number of checks per election timeout during that wait. */
+const SYNC_POLLS_PER_ELECTION_TIMEOUT = 20;
 
 /** The dependencies of `QuorumSync`. */
 export interface QuorumSyncParts {
@@ -54,13 +61,28 @@ export class QuorumSync {
       : undefined;
   }
 
-  /** Asks the followers to sync their logs up to a committed entry. */
-  request(index: LogIndex): void {
-    this.#requestedIndex = index;
+  /**
+   * Syncs the log up to a committed entry on this leader and on a majority of the
+   * voters. Resolves to whether it succeeded in time.
+   */
+  async sync(index: LogIndex, term: ArchiveTerm): Promise<boolean> {
+    const { log, options } = this.#parts;
+    const timeoutMs = getElectionTimeoutMs(options);
+    term.check();
+    if (index > this.#requestedIndex) this.#requestedIndex = index;
+    if (log.durableIndex < index) await log.sync();
+    if (log.durableIndex < index) return false;
+    const deadlineMs = term.nowMs + SYNC_ELECTION_TIMEOUTS_MAX * timeoutMs;
+    while (!this.#isDurable(index)) {
+      if (term.nowMs >= deadlineMs) return false;
+      await term.sleep(timeoutMs / SYNC_POLLS_PER_ELECTION_TIMEOUT);
+      term.check();
+    }
+    return true;
   }
 
   /** Reports whether a committed entry is durable on a majority of the voters. */
-  isDurable(index: LogIndex): boolean {
+  #isDurable(index: LogIndex): boolean {
     if (!this.#isNeeded) return true;
     const { reports, loop, options } = this.#parts;
     const holders = new Set(

@@ -455,6 +455,11 @@ export class PackManager {
       this.#backlog.backlogBytes > 0 && this.#lastError === undefined;
   }
 
+  /** The error of the last attempt, unless a later one has succeeded. */
+  get lastError(): ProglogError | undefined {
+    return this.#lastError;
+  }
+
   /** The state of the packs on this node. It performs no I/O. */
   get status(): PackStatus {
     const { manifests, sections, storage, log, reports } = this.#parts;

@@ -4,10 +4,11 @@
  */
 import type { Sections } from "../../cluster/sections.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
-import type {
-  ArchiveAddress,
-  ByteRange,
-  ObjectStore,
+import {
+  type ArchiveAddress,
+  type ByteRange,
+  isSameAddress,
+  type ObjectStore,
 } from "../../object_store.ts";
 import { PackBlockCache, type PackSource } from "../../pack/block_cache.ts";
 import {
@@ -266,8 +267,4 @@ export class PackStorage {
     this.#closing.abort();
     this.#archive?.store.close();
   }
-}
-
-function isSameAddress(a: ArchiveAddress, b: ArchiveAddress): boolean {
-  return a.url === b.url && a.endpoint === b.endpoint && a.region === b.region;
 }

@@ -1,5 +1,9 @@
 /** Metrics of packs, erasure and the archive. Reading them performs no I/O. */
-import type { ArchiveStatus } from "../../../core/archive/types.ts";
+import {
+  ARCHIVE_PROBLEMS,
+  type ArchiveStatus,
+  getArchiveProblem,
+} from "../../../core/archive/types.ts";
 import type { Clock } from "../../../core/env.ts";
 import type { PackStatus } from "../../../core/replica/packs/types.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
@@ -112,9 +116,30 @@ type BackupStatus = ArchiveStatus & { readonly intervalMs: number };
 const BACKUP_METRICS: readonly StatusMetric<BackupStatus>[] = [
   {
     name: "proglog_backup_lag_seconds",
-    help: "Age of the oldest entry that this leader has not backed up, or 0.",
+    help: "Age of the oldest entry that the archive cannot restore, or 0.",
     type: "gauge",
     read: ({ lagMs }) => lagMs / 1_000,
+  },
+  {
+    name: "proglog_backup_restorable_timestamp_seconds",
+    help:
+      "Start and end of the newest period that the archive can restore, or 0.",
+    type: "gauge",
+    read: ({ restorableFromMs = 0, restorableToMs = 0 }) => [
+      { labels: { bound: "from" }, value: restorableFromMs / 1_000 },
+      { labels: { bound: "to" }, value: restorableToMs / 1_000 },
+    ],
+  },
+  {
+    name: "proglog_archive_problem",
+    help:
+      "1 on the leader while the archive has a problem that needs an operator.",
+    type: "gauge",
+    read: ({ lastError }) =>
+      ARCHIVE_PROBLEMS.map((problem) => ({
+        labels: { problem },
+        value: problem === getArchiveProblem(lastError) ? 1 : 0,
+      })),
   },
   {
     name: "proglog_backup_interval_seconds",

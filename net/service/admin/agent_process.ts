@@ -14,8 +14,13 @@ import type {
   ArchiveAddress,
   ObjectStore,
 } from "../../../core/object_store.ts";
-import type { StorageStatus } from "../../rpc/gen/proglog/v1/storage_pb.ts";
 import type { DiscardedEntries } from "../../rpc/gen/proglog/v1/admin_pb.ts";
+import type {
+  ClaimArchiveResponse,
+  ForkArchiveResponse,
+  ResetBackupResponse,
+  StorageStatus,
+} from "../../rpc/gen/proglog/v1/storage_pb.ts";
 import type { Fields } from "../../rpc/types.ts";
 
 /** The process that runs a node. Tests may leave out the optional parts. */
@@ -33,6 +38,22 @@ export interface AgentProcess {
 /** A node's access to the storage state and to archives. */
 export interface NodeStorage {
   readonly state: StorageState;
+  /** The folder of the cluster in the archive. */
+  readonly prefix: string;
+  /** Makes an address that of the cluster's archive. It runs on the leader. */
+  enable(address: ArchiveAddress): Promise<void>;
+  /** Reports whether a store honours conditional writes. */
+  probeConditionalWrites(store: ObjectStore): Promise<boolean>;
+  /** Continues under a new prefix if another cluster may own this one. */
+  fork(): Promise<Fields<ForkArchiveResponse>>;
+  /** Declares that no other cluster uses the prefix. */
+  claim(
+    options: { readonly dryRun: boolean },
+  ): Promise<Fields<ClaimArchiveResponse>>;
+  /** Deletes the restore points and the entries in the archive. */
+  resetBackup(
+    options: { readonly dryRun: boolean },
+  ): Promise<Fields<ResetBackupResponse>>;
   /** Returns the normalized form of an address. Throws `invalid_argument`. */
   parseAddress(address: ArchiveAddress): ArchiveAddress;
   /** Opens a store whose requests fail quickly. The caller must close it. */

@@ -75,3 +75,12 @@ async function readProbe(target: ProbeTarget, probeId: string): Promise<void> {
 function getProbeKey({ clusterId }: ProbeTarget, probeId: string): string {
   return `${clusterId}/probes/${probeId}`;
 }
+
+/** Keeps a client from taking the store's denial for a lack of its own permission. */
+export function rethrowStoreError(cause: unknown): never {
+  if (!isProglogError(cause) || !("archive" in cause.details)) throw cause;
+  throw new ProglogError("unavailable", cause.message, {
+    details: { kind: "archive" },
+    cause,
+  });
+}

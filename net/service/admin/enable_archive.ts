@@ -3,7 +3,6 @@
  * every member must first prove that it can use it.
  */
 import { FEATURES } from "../../../core/cluster/feature_levels.ts";
-import { encodeStorageCommand } from "../../../core/cluster/storage_state.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG } from "../../../core/names.ts";
 import type { ArchiveAddress } from "../../../core/object_store.ts";
@@ -11,16 +10,18 @@ import { LOCAL, manifestKey } from "../../../core/pack/names.ts";
 import * as api from "../../rpc/gen/proglog/v1/storage_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
 import { ANY_LOG, type Node } from "../node.ts";
-import { executeCommand } from "../replica.ts";
 import type { Call } from "../types.ts";
 import type { NodeStorage } from "./agent_process.ts";
 import {
   type ProbeTarget,
   readLeaderProbe,
+  rethrowStoreError,
   withProbe,
 } from "./archive_probe.ts";
 
 const NO_ADDRESS: ArchiveAddress = { url: "", endpoint: "", region: "" };
+const UNCONDITIONAL_WARNING =
+  "The store does not honour conditional writes. The archive is safe, but if a copy of this cluster starts, both may stop their backups until `proglog storage fork` is run on each";
 
 /** The node that handles a storage request, and the request's call. */
 export interface StorageContext {
@@ -51,9 +52,7 @@ export async function enableArchive(
   }
   const members = node.raftStatus(DEFAULT_LOG)?.configuration.members ?? [];
   const warnings = await probeCluster(context, archive, members);
-  const { replica } = node.groupFor(ANY_LOG);
-  const command = encodeStorageCommand({ kind: "archive", address: archive });
-  await executeCommand(replica, command);
+  await storage.enable(archive).catch(rethrowStoreError);
   return { archive, nodes: members.map(({ name }) => name).sort(), warnings };
 }
 
@@ -99,6 +98,7 @@ async function probeCluster(
   const followers = members.filter(({ id }) => id !== nodeId);
   const problems: string[] = [];
   let warnings: string[] = [];
+  let isConditional = false;
   try {
     warnings = await withArchive(
       context,
@@ -106,6 +106,9 @@ async function probeCluster(
       (target) =>
         withProbe(target, async (probeId) => {
           await checkSameObjects(context.storage, target);
+          isConditional = await context.storage.probeConditionalWrites(
+            target.store,
+          );
           const results = await Promise.all(
             followers.map((member) =>
               probeMember(context, member, { archive, probeId })
@@ -119,7 +122,9 @@ async function probeCluster(
     const name = members.find(({ id }) => id === nodeId)?.name ?? nodeId;
     problems.unshift(`${name}: ${error.message}`);
   }
-  if (problems.length === 0) return warnings;
+  if (problems.length === 0) {
+    return isConditional ? warnings : [...warnings, UNCONDITIONAL_WARNING];
+  }
   throw probeError(`Cannot enable the archive: ${problems.join("; ")}`);
 }
 
@@ -166,7 +171,7 @@ async function probeMember(
 
 /** Opens an archive for the duration of `use`, and returns the store's warnings. */
 async function withArchive(
-  { node: { clusterId }, storage, call: { signal } }: StorageContext,
+  { storage, call: { signal } }: StorageContext,
   address: ArchiveAddress,
   use: (target: ProbeTarget) => Promise<void>,
 ): Promise<string[]> {
@@ -175,7 +180,7 @@ async function withArchive(
   const close = () => store.close();
   signal.addEventListener("abort", close);
   try {
-    await use({ store, clusterId });
+    await use({ store, clusterId: storage.prefix });
     return [...warnings];
   } finally {
     signal.removeEventListener("abort", close);

@@ -25,6 +25,7 @@ import {
   probeArchive,
   type StorageContext,
 } from "./enable_archive.ts";
+import { rethrowStoreError } from "./archive_probe.ts";
 import { verifyArchive } from "./verify_archive.ts";
 
 /** The permitted values of each setting, and their description in errors. */
@@ -45,6 +46,15 @@ export interface StorageOperations {
     api.ProbeArchiveResponse
   >;
   readonly configure: ApiOperation<api.ConfigureRequest, api.ConfigureResponse>;
+  readonly forkArchive: ApiOperation<unknown, api.ForkArchiveResponse>;
+  readonly claimArchive: ApiOperation<
+    api.ClaimArchiveRequest,
+    api.ClaimArchiveResponse
+  >;
+  readonly resetBackup: ApiOperation<
+    api.ResetBackupRequest,
+    api.ResetBackupResponse
+  >;
   readonly erase: ApiOperation<unknown, api.EraseResponse>;
   readonly verify: StreamOperation<
     Plain<api.VerifyRequest>,
@@ -83,6 +93,25 @@ export function storageOperations(
       (call, request: Plain<api.ProbeArchiveRequest>) =>
         probeArchive(getContext(call), request),
     ),
+    forkArchive: dispatcher.onLeader({
+      ...change,
+      method: method.forkArchive,
+      execute: () => requireStorage(agent).fork().catch(rethrowStoreError),
+    }),
+    claimArchive: dispatcher.onLeader({
+      ...change,
+      method: method.claimArchive,
+      isAudited: ({ dryRun }) => !dryRun,
+      execute: (_group, _call, request: Plain<api.ClaimArchiveRequest>) =>
+        requireStorage(agent).claim(request).catch(rethrowStoreError),
+    }),
+    resetBackup: dispatcher.onLeader({
+      ...change,
+      method: method.resetBackup,
+      isAudited: ({ dryRun }) => !dryRun,
+      execute: (_group, _call, request: Plain<api.ResetBackupRequest>) =>
+        requireStorage(agent).resetBackup(request).catch(rethrowStoreError),
+    }),
     configure: dispatcher.onLeader({
       ...change,
       method: method.configure,

@@ -1,12 +1,12 @@
 /** Verifies the archive on the receiving node, and streams the progress. */
 import type { ArchiveProblem } from "../../../core/archive/types.ts";
 import type { Logs } from "../../../core/cluster/logs.ts";
-import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type * as api from "../../rpc/gen/proglog/v1/storage_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
 import { ANY_LOG } from "../node.ts";
 import { waitForCapacity } from "../records/fetch_stream.ts";
 import type { Sink } from "../types.ts";
+import { rethrowStoreError } from "./archive_probe.ts";
 import type { StorageContext } from "./enable_archive.ts";
 
 const PROGRESS_INTERVAL_MS = 200;
@@ -52,13 +52,4 @@ function describeProblem(
   const lost = problem.lost.slice(0, RANGES_PER_PROBLEM_MAX)
     .map((range) => ({ ...range, log: logs.get(range.logId)?.name }));
   return { ...problem, lost, lostRangeCount: problem.lost.length };
-}
-
-/** Keeps a client from taking the store's denial for a lack of its own permission. */
-function rethrowStoreError(cause: unknown): never {
-  if (!isProglogError(cause) || !("archive" in cause.details)) throw cause;
-  throw new ProglogError("unavailable", cause.message, {
-    details: { kind: "archive" },
-    cause,
-  });
 }

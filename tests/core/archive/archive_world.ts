@@ -1,6 +1,7 @@
 /** A test cluster whose nodes share an in-memory archive. */
 import assert from "node:assert/strict";
 import { Catalog } from "../../../core/archive/catalog.ts";
+import { readRestore } from "../../../core/archive/restore_reader.ts";
 import { verifyArchive } from "../../../core/archive/verify.ts";
 import {
   encodeStorageCommand,
@@ -25,6 +26,8 @@ import {
 export const ADDRESS = { url: "s3://bucket/prefix", endpoint: "", region: "" };
 /** The ID of the first cluster. */
 export const CLUSTER = "first";
+/** The interval at which leaders check who owns the archive. */
+export const CHECK_INTERVAL_MS = 200;
 
 export class ArchiveWorld {
   readonly world = new ReplicaWorld({ segmentBytesMax: 2_000 });
@@ -37,6 +40,10 @@ export class ArchiveWorld {
   });
   /** The values that the default log has acknowledged, by offset. */
   readonly values: string[] = [];
+  /** The amount by which the wall clocks of all nodes are ahead. */
+  clockAheadMs = 0;
+  /** The stores of the nodes that do not use `bucket`, by node. */
+  readonly otherBuckets = new Map<string, MemoryBucket>();
   ids: string[] = [];
   /** The sizes of packs on the nodes that are opened from now on. */
   limits = PACK_OPTIONS.limits!;
@@ -64,11 +71,17 @@ export class ArchiveWorld {
   async enable(settings: Partial<StorageSettings> = {}) {
     const change = { backupIntervalMs: 100, ...settings };
     await this.execute({ kind: "configure", change });
-    await this.execute({ kind: "archive", address: ADDRESS });
+    const { replica } = await this.leader();
+    await this.time.settled(replica.archiveOwnership.enable(ADDRESS));
   }
 
   open(id: string, clusterId = CLUSTER, overrides = {}) {
     return this.world.open(id, {
+      ownerCheckIntervalMs: CHECK_INTERVAL_MS,
+      clock: {
+        wallMs: () => this.time.wallMs() + this.clockAheadMs,
+        monotonicMs: () => this.time.monotonicMs(),
+      },
       ...overrides,
       directory: "/data/groups/0",
       fsync: this.fsync,
@@ -76,18 +89,58 @@ export class ArchiveWorld {
         ...PACK_OPTIONS,
         localBytes: 6_000,
         limits: this.limits,
-        openArchive: () => this.bucket.open(id),
+        openArchive: () => (this.otherBuckets.get(id) ?? this.bucket).open(id),
         getClusterId: () => clusterId,
       },
     });
+  }
+
+  /**
+   * Gives the node `copyId` a copy of the disk of a single-node cluster. A copy of
+   * the files has new creation times, and a copy of the device does not.
+   */
+  copyDisk(id: string, copyId: string, kind: "files" | "device") {
+    const disk = this.world.node(id).disk.clone();
+    if (kind === "files") disk.filesCreatedMs += 1;
+    this.world.node(copyId).disk = disk;
+  }
+
+  /** Starts a copy of the node "a", and returns it once it leads. */
+  async openCopy(copyId: string): Promise<WorldNode> {
+    await this.time.run(5);
+    await this.open(copyId, CLUSTER, { nodeId: "a" });
+    return await this.world.leader([copyId]);
+  }
+
+  /** Runs until the backup of a node reports a problem of this kind. */
+  async untilProblem({ replica }: WorldNode, kind: string | undefined) {
+    await this.time.until(() => {
+      const { isActive, lastError, pendingEntries } = replica.archiveStatus;
+      return kind === undefined
+        ? isActive && lastError === undefined && pendingEntries === 0
+        : lastError?.details["kind"] === kind;
+    }, 30_000).catch(() =>
+      assert.fail(
+        `Expected the problem ${kind}, found ${replica.archiveStatus.lastError}`,
+      )
+    );
+  }
+
+  /** Returns the keys of a cluster's holds and of its other objects. */
+  listPrefix(prefix = CLUSTER) {
+    const keys = this.bucket.keys(`${prefix}/`);
+    return {
+      holds: keys.filter((key) => key.includes("/owner/hold-")),
+      objects: keys.filter((key) => !key.includes("/owner/hold-")),
+    };
   }
 
   leader(): Promise<WorldNode> {
     return this.world.leader(this.ids);
   }
 
-  async execute(command: StorageCommand) {
-    const { replica } = await this.leader();
+  async execute(command: StorageCommand, node?: WorldNode) {
+    const { replica } = node ?? await this.leader();
     const result = await this.time.settled(
       replica.execute(encodeStorageCommand(command)),
     );
@@ -105,12 +158,13 @@ export class ArchiveWorld {
   }
 
   /** Runs until the leader has backed up all entries and moved all packs. */
-  async backUp(): Promise<WorldNode> {
-    const leader = await this.leader();
+  async backUp(node?: WorldNode): Promise<WorldNode> {
+    const leader = node ?? await this.leader();
     await this.time.until(() => {
       const { archiveStatus, packStatus } = leader.replica;
       return archiveStatus.isActive && archiveStatus.pendingEntries === 0 &&
-        packStatus.unmovedBytes === 0 && packStatus.backlogBytes === 0 &&
+        archiveStatus.borrowedBytes === 0 && packStatus.unmovedBytes === 0 &&
+        packStatus.backlogBytes === 0 &&
         packStatus.runningJob === undefined;
     }, 30_000);
     return leader;
@@ -128,13 +182,31 @@ export class ArchiveWorld {
     return this.time.settled(Catalog.load({ store, clusterId }));
   }
 
-  verify(options = {}) {
-    return this.time.settled(verifyArchive({
+  /** The options of a deep check of `bucket`. */
+  get verifyOptions() {
+    return {
       store: this.bucket.open(),
-      clusterId: CLUSTER,
       compression: SYNC_COMPRESSION,
       deep: true,
+    };
+  }
+
+  verify(options = {}) {
+    return this.time.settled(verifyArchive({
+      ...this.verifyOptions,
+      clusterId: CLUSTER,
+      nowMs: this.time.wallMs(),
       ...options,
+    }));
+  }
+
+  /** Checks that the latest state can be restored, as `restore --dry-run` does. */
+  dryRun() {
+    return this.time.settled(readRestore({
+      store: this.bucket.open(),
+      clusterId: CLUSTER,
+      target: { kind: "latest" },
+      nowMs: this.time.wallMs(),
     }));
   }
 
@@ -149,6 +221,7 @@ export class ArchiveWorld {
       store: this.bucket.open("restore"),
       clusterId: CLUSTER,
       address: ADDRESS,
+      target: { kind: "latest" },
       directory: "/data",
       replica: { nodeId },
       ...options,
@@ -158,6 +231,13 @@ export class ArchiveWorld {
   /** Runs `startRestore` to its end. */
   restoreOn(...args: Parameters<ArchiveWorld["startRestore"]>) {
     return this.time.settled(this.startRestore(...args));
+  }
+
+  /** Returns the options that restore the state at a time. */
+  to(toMs: number) {
+    return {
+      target: { kind: "time", toMs, nowMs: this.time.wallMs() },
+    } as const;
   }
 
   /** Restores a new node and starts it. */

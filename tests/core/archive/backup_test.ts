@@ -22,7 +22,7 @@ Deno.test("a new leader uploads the entries that the old one did not", async () 
   await cluster.produce(2);
   await cluster.backUp();
   cluster.destroy();
-  assert.equal((await cluster.catalog()).getRanges().length, 1);
+  assert.equal((await cluster.catalog()).getRanges(Infinity).length, 1);
   assert.deepEqual(await cluster.readRestored(), cluster.values);
 });
 
@@ -39,7 +39,7 @@ Deno.test("a new restore point follows segments that were dropped during an outa
   cluster.bucket.isDown = false;
   await cluster.backUp();
   assert.equal(replica.archiveStatus.lastError, undefined);
-  assert.equal((await cluster.catalog()).getRanges().length, 2);
+  assert.equal((await cluster.catalog()).getRanges(Infinity).length, 2);
   assert.deepEqual((await cluster.verify()).problems, []);
   assert.deepEqual(await cluster.readRestored(), cluster.values.slice(20));
 });
@@ -101,15 +101,29 @@ Deno.test("small tail objects are merged", async () => {
   assert.deepEqual((await cluster.verify()).problems, []);
 });
 
-Deno.test("the backup starts again after its objects were deleted", async () => {
+Deno.test("an erasure of an idle cluster leaves no hole in the backup", async () => {
   await using cluster = await ArchiveWorld.create(["a"], {
-    archiveKeepMs: 2_400,
+    backupIntervalMs: 10_000,
   });
+  cluster.bucket.faults.delayMaxMs = 30;
   await cluster.produce(5);
-  await cluster.backUp();
-  cluster.bucket.objects.clear();
-  await cluster.time.run(1_000);
-  assert.deepEqual(await cluster.readRestored(), cluster.values);
+  for (let n = 0; n < 3; n++) {
+    await cluster.execute({ kind: "erase" });
+    await cluster.time.run(30_000);
+  }
+  assert.equal((await cluster.catalog()).getRanges(Infinity).length, 1);
+});
+
+Deno.test("a slow archive delays the freeing of segments only briefly", async () => {
+  await using cluster = await ArchiveWorld.create(["a"]);
+  const { replica } = await cluster.backUp();
+  cluster.bucket.inject = () => ({ kind: "delay", ms: 60_000 });
+  for (const maxMs of [2_100, 100]) {
+    await cluster.produce(20);
+    assert.ok(
+      await cluster.time.settled(replica.trim(replica.nextOffset), maxMs) > 0,
+    );
+  }
 });
 
 Deno.test("leadership moves only if another voter can use the archive", async () => {

@@ -61,11 +61,11 @@ Deno.test("restoreFromArchive() restores the state at any time, before a trim to
   cluster.destroy();
   for (const [n, toMs] of times.entries()) {
     const expected = cluster.values.slice(0, 20 * (n + 1));
-    assert.deepEqual(await cluster.readRestored({ toMs }), expected);
+    assert.deepEqual(await cluster.readRestored(cluster.to(toMs)), expected);
   }
   assert.deepEqual(await cluster.readRestored(), cluster.values.slice(75));
   await assert.rejects(
-    cluster.readRestored({ toMs: 1 }),
+    cluster.readRestored(cluster.to(1)),
     /does not reach back that far; any time from/,
   );
 });
@@ -73,9 +73,9 @@ Deno.test("restoreFromArchive() restores the state at any time, before a trim to
 Deno.test("a restored cluster can be restored again before its packs have moved", async () => {
   await using cluster = await createLostCluster(80);
   const { bucket } = cluster;
-  const oldKeys = bucket.keys();
+  const oldKeys = cluster.listPrefix().objects;
   bucket.inject = ({ operation, key }) =>
-    operation === "put" && key.includes("/packs/")
+    operation === "get" && key.startsWith(`${CLUSTER}/packs/`)
       ? { kind: "fail" }
       : undefined;
   const { replica, clusterId } = await cluster.restore("x");
@@ -92,7 +92,7 @@ Deno.test("a restored cluster can be restored again before its packs have moved"
   await cluster.backUp();
   await cluster.time.run(1_500);
   cluster.destroy();
-  assert.deepEqual(bucket.keys(`${CLUSTER}/`), oldKeys);
+  assert.deepEqual(cluster.listPrefix().objects, oldKeys);
   for (const key of [...oldKeys, ...bucket.keys(clusterId)]) {
     bucket.objects.delete(key);
   }
@@ -119,7 +119,7 @@ for (const fault of ["missing", "damaged", "truncated"]) {
       objects.set(key, bytes.slice(0, bytes.length / 2));
     }
     const { problems } = await cluster.verify();
-    const kind = fault === "missing" ? "incomplete" : "damaged";
+    const kind = fault === "missing" ? "missing" : "damaged";
     assert.deepEqual(problems.map((problem) => problem.kind), [kind]);
     const error: ProglogError = await cluster.readRestored().then(
       () => assert.fail("the restore succeeded"),
@@ -127,7 +127,7 @@ for (const fault of ["missing", "damaged", "truncated"]) {
     );
     assert.match(error.message, /latest state: .*; any time from .* to /);
     const toMs = Number(error.details["restorableToMs"]);
-    const values = await cluster.readRestored({ toMs });
+    const values = await cluster.readRestored(cluster.to(toMs));
     assert.deepEqual(values, cluster.values.slice(0, 2));
   });
 }
@@ -152,12 +152,17 @@ Deno.test("a lost pack is reported by offset, and stops a restore by default", a
   cluster.bucket.objects.get(key)![10]! ^= 1;
   assert.deepEqual((await cluster.verify({ deep: false })).problems, []);
   assert.equal((await cluster.verify()).problems[0]?.kind, "damaged");
+  cluster.bucket.objects.set(key, cluster.bucket.objects.get(key)!.slice(1));
+  await assert.rejects(cluster.readRestored(), /bytes instead of/);
   cluster.bucket.objects.delete(key);
   const [problem] = (await cluster.verify({ deep: false })).problems;
   assert.deepEqual([problem?.kind, problem?.key], ["missing", key]);
   const [{ logId, fromOffset, endOffset } = assert.fail()] = problem!.lost;
   assert.deepEqual([logId, fromOffset], [DEFAULT_LOG_ID, 0]);
-  await assert.rejects(cluster.readRestored(), /cannot read 1 of \d+ packs/);
+  await assert.rejects(
+    cluster.readRestored(),
+    /cannot read first\/packs\/.*does not exist/,
+  );
   const { replica } = await cluster.restore("x", { allowMissingPacks: true });
   assert.deepEqual(
     await cluster.world.readValues(replica, offset(endOffset)),

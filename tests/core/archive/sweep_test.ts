@@ -45,7 +45,7 @@ Deno.test("a sweep keeps the history of the last archiveKeepMs", async () => {
   assert.ok(replica.archiveStatus.counters.deletedObjects > 0);
   cluster.destroy();
   assert.deepEqual((await cluster.verify()).problems, []);
-  const values = await cluster.readRestored({ toMs });
+  const values = await cluster.readRestored(cluster.to(toMs));
   assert.deepEqual(values, cluster.values.slice(0, 80));
 });
 
@@ -60,17 +60,10 @@ Deno.test("a restore point that arrives after its manifest was swept is skipped 
   const late = points.find(({ manifestName }, n) =>
     manifestName !== "" && n > 0 && n < points.length - 1
   )!;
-  const restoreOptions = { toMs: late.timeMs, onDamage: assert.fail };
+  const restoreOptions = { ...cluster.to(late.timeMs), onDamage: assert.fail };
   const expected = await cluster.readRestored(restoreOptions);
-  const latePoints = new Map(
-    points.filter(({ manifestName }) => manifestName === late.manifestName)
-      .map(({ key }) => [key, bucket.objects.get(key)!]),
-  );
-  for (const key of latePoints.keys()) bucket.objects.delete(key);
-  const manifestKey = `${CLUSTER}/manifests/${late.manifestName}`;
-  await time.until(() => !bucket.objects.has(manifestKey));
   await cluster.world.stop("a");
-  for (const [key, bytes] of latePoints) bucket.objects.set(key, bytes);
+  bucket.objects.delete(`${CLUSTER}/manifests/${late.manifestName}`);
   assert.deepEqual((await cluster.verify()).problems, []);
   assert.deepEqual(await cluster.readRestored(restoreOptions), expected);
   await cluster.open("a");
@@ -104,10 +97,11 @@ Deno.test("a sweep deletes nothing if a page of a listing fails", async () => {
       : undefined;
   await cluster.produce(60);
   const { replica } = await cluster.backUp();
-  assert.equal(bucket.requests.delete, 0);
+  const { counters } = replica.archiveStatus;
+  assert.equal(counters.deletedObjects, 0);
   assert.equal(replica.archiveStatus.lastError?.code, "unavailable");
   bucket.inject = () => undefined;
-  await cluster.time.until(() => bucket.requests.delete > 0);
+  await cluster.time.until(() => counters.deletedObjects > 0);
 });
 
 Deno.test("a sweep waits until a majority has adopted the manifest", async () => {

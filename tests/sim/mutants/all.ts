@@ -16,6 +16,7 @@ import { TORN_TAIL_MUTANTS } from "./torn_tail_mutants.ts";
 import { MEMBERSHIP_MUTANTS } from "./membership_mutants.ts";
 import type { Mutant } from "./mutant.ts";
 import { MANY_LOGS_MUTANTS } from "./many_logs_mutants.ts";
+import { OWNERSHIP_MUTANTS } from "./ownership_mutants.ts";
 import { PACK_MUTANTS } from "./pack_mutants.ts";
 import { QUEUE_MUTANTS } from "./queue_mutants.ts";
 import { RAFT_MUTANTS } from "./raft_mutants.ts";
@@ -46,6 +47,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...GAP_MUTANTS,
   ...PACK_MUTANTS,
   ...ARCHIVE_MUTANTS,
+  ...OWNERSHIP_MUTANTS,
   ...QUEUE_MUTANTS,
   ...COLD_WAIT_MUTANTS,
   ...STREAM_MUTANTS,

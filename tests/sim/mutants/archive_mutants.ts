@@ -5,6 +5,18 @@ const BACKUP: TestKiller = {
   kind: "test",
   file: "tests/core/archive/backup_test.ts",
 };
+const CLOCK: TestKiller = {
+  kind: "test",
+  file: "tests/core/archive/clock_test.ts",
+};
+const INDEPENDENCE: TestKiller = {
+  kind: "test",
+  file: "tests/core/archive/independence_test.ts",
+};
+const INSPECTION: TestKiller = {
+  kind: "test",
+  file: "tests/core/archive/inspection_test.ts",
+};
 const RESTORE: TestKiller = {
   kind: "test",
   file: "tests/core/archive/restore_test.ts",
@@ -16,13 +28,11 @@ const SWEEP: TestKiller = {
 
 export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   {
-    name: "sweep_precedes_the_commit_of_its_manifest",
+    name: "sweep_deletes_referenced_objects",
     edits: [{
       file: "core/archive/sweep.ts",
-      find: "    const kept = selectKeptPoints(catalog, manifests, options);",
-      replace: `    const kept = selectKeptPoints(catalog, manifests, options);
-    const manifestName = [...manifests.keys()].at(-1) ?? "";
-    for (const point of [anchor, ...kept]) Object.assign(point, { manifestName });`,
+      find: "lastManifest >= oldestName;",
+      replace: 'lastManifest >= oldestName && key === "";',
     }],
     killers: [SWEEP],
   },
@@ -30,8 +40,8 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     name: "sweep_keeps_a_restore_point_without_its_manifest",
     edits: [{
       file: "core/archive/sweep.ts",
-      find: "point.key >= anchor.key || hasManifest(point, manifests)",
-      replace: 'point.key !== "" || hasManifest(point, manifests)',
+      find: "point.key >= anchor.key || isComplete(point)",
+      replace: 'point.key !== "" || isComplete(point)',
     }],
     killers: [SWEEP],
   },
@@ -39,26 +49,108 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     name: "sweep_has_no_bound",
     edits: [{
       file: "core/archive/sweep.ts",
-      find: "name < anchor.manifestName ||",
-      replace: "name !== anchor.manifestName ||",
+      find: "name >= publishedName && getNameTerm(name) >= term",
+      replace: "name === publishedName && getNameTerm(name) >= term",
     }],
     killers: [SWEEP],
   },
   {
     name: "sweep_precedes_the_adoption_by_a_majority",
     edits: [{
-      file: "core/replica/archive/leader_tasks.ts",
-      find: " || !isAdopted",
+      file: "core/replica/archive/sweeper.ts",
+      find: " &&\n      reports.hasMajorityAdopted(anchor.manifestName)",
       replace: "",
     }],
     killers: [SWEEP],
   },
   {
+    name: "sweep_ignores_that_the_anchor_lacks_entries",
+    edits: [{
+      file: "core/archive/sweep.ts",
+      find: "if (lastIndex < anchor.validIndex)",
+      replace: "if (lastIndex < 0)",
+    }],
+    killers: [INSPECTION],
+  },
+  {
+    name: "sweep_ignores_that_the_anchor_lacks_its_manifest",
+    edits: [{
+      file: "core/archive/sweep.ts",
+      find: "if (!isComplete(anchor))",
+      replace: 'if (anchor.key === "")',
+    }],
+    killers: [INSPECTION],
+  },
+  {
+    name: "sweep_stops_at_a_lost_pack",
+    edits: [{
+      file: "core/archive/survey.ts",
+      find: 'checked.defects.filter(({ role }) => role === "manifest")',
+      replace: "checked.defects",
+    }],
+    killers: [INSPECTION],
+  },
+  {
+    name: "sweep_deletes_manifests_between_restore_points",
+    edits: [{
+      file: "core/archive/sweep.ts",
+      find: "name < oldestName || name > publishedName",
+      replace: "name !== publishedName",
+    }],
+    killers: [INDEPENDENCE],
+  },
+  {
+    name: "sweep_trusts_the_wall_clock",
+    edits: [{
+      file: "core/replica/archive/sweeper.ts",
+      find: "expiryClock.nowMs(keepMs)",
+      replace: 'this.#parts["options"].clock.wallMs()',
+    }],
+    killers: [CLOCK],
+  },
+  {
+    name: "sweep_trusts_a_restore_point_from_a_clock_that_was_behind",
+    edits: [{
+      file: "core/archive/sweep.ts",
+      find: "Math.max(latestMs, timeMs)",
+      replace: "timeMs",
+    }],
+    killers: [CLOCK],
+  },
+  {
+    name: "full_store_keeps_dead_packs",
+    edits: [{
+      file: "core/replica/archive/sweeper.ts",
+      find: "wasFull && claim.isSettled",
+      replace: "wasFull && !claim.isSettled",
+    }],
+    killers: [INSPECTION],
+  },
+  {
+    name: "full_store_loses_dead_packs_early",
+    edits: [{
+      file: "core/replica/archive/sweeper.ts",
+      find: "sinceMs <= latestMs",
+      replace: "sinceMs <= term.nowMs",
+    }],
+    killers: [INSPECTION],
+  },
+  {
+    name: "full_store_needs_a_head_to_sweep",
+    edits: [{
+      file: "core/replica/archive/sweeper.ts",
+      find: "(this.#isFull && !claim.isClaimed)",
+      replace: "false",
+    }],
+    killers: [INSPECTION],
+  },
+  {
     name: "archive_listing_reads_one_page",
     edits: [{
       file: "core/archive/catalog.ts",
-      find: "Array.fromAsync(listObjects(store, prefix))",
-      replace: "store.list(prefix).then(({ objects }) => [...objects])",
+      find: "const listed of listObjects(store, `${clusterId}/${folder}/`)",
+      replace:
+        "const listed of (await store.list(`${clusterId}/${folder}/`)).objects",
     }],
     killers: [RESTORE],
   },
@@ -66,11 +158,9 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     name: "new_leader_leaves_a_hole_in_the_tail",
     edits: [{
       file: "core/replica/archive/backup.ts",
-      find: "      this.#setCatalog(catalog.points, catalog.tails);",
-      replace: `      const { index } = this.#parts.pendingEntries.applied;
-      const assumed = catalog.tails.slice(-1)
-        .map((tail) => ({ ...tail, lastIndex: index }));
-      this.#setCatalog(catalog.points, [...catalog.tails, ...assumed]);`,
+      find: "    this.#setCatalog(points, tails);",
+      replace:
+        "    const { index } = this.#parts.pendingEntries.applied;\n    const assumed = tails.slice(-1).map((tail) => ({ ...tail, lastIndex: index }));\n    this.#setCatalog(points, [...tails, ...assumed]);",
     }],
     killers: [BACKUP],
   },
@@ -102,28 +192,121 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     killers: [BACKUP],
   },
   {
+    name: "backup_writes_no_receipts",
+    edits: [{
+      file: "core/replica/archive/backup.ts",
+      find: "    await term.store.put(receiptKey(object), EMPTY_BYTES);\n",
+      replace: "",
+    }],
+    killers: [INSPECTION],
+  },
+  {
+    name: "short_object_counts_as_intact",
+    edits: [{
+      file: "core/archive/catalog.ts",
+      find: "if (sizeBytes !== writtenBytes) {",
+      replace: "if (writtenBytes < 0) {",
+    }],
+    killers: [INSPECTION],
+  },
+  {
+    name: "leader_does_not_upload_lost_objects_again",
+    edits: [{
+      file: "core/replica/archive/inspector.ts",
+      find: "    backup.repair({ tails, lacksManifest, damagedKeys });\n",
+      replace: "",
+    }],
+    killers: [INSPECTION],
+  },
+  {
+    name: "status_ignores_the_survey",
+    edits: [{
+      file: "core/replica/archive/inspector.ts",
+      find: "const restorable = survey.restorable.without",
+      replace: "const restorable = survey.chains.without",
+    }],
+    killers: [INSPECTION],
+  },
+  {
     name: "restored_cluster_sweeps_the_old_prefix",
     edits: [{
-      file: "core/replica/archive/leader_tasks.ts",
-      find: "        onDeleted: () => counters.deletedObjects += 1,\n      });",
-      replace: `        onDeleted: () => counters.deletedObjects += 1,
-      });
-      const store = storage.getArchive();
-      for (const { home } of this.#parts.manifests.current.packs.values()) {
-        const { objects } = await store.list(home + "/bases/");
-        if (home === storage.clusterId) continue;
-        for (const { key } of objects) await store.delete(key);
-      }`,
+      file: "core/replica/archive/holds.ts",
+      find: "      await this.place(source, {",
+      replace:
+        '      const { objects } = await store.list(source + "/bases/");\n      for (const { key } of objects) await store.delete(key);\n      await this.place(source, {',
     }],
     killers: [RESTORE],
+  },
+  {
+    name: "restored_cluster_adopts_the_manifests_of_its_source",
+    edits: [{
+      file: "core/node/restore_from_archive.ts",
+      find: ": await renameManifest(stored, { names, home, pause: NO_PAUSE })",
+      replace: ": stored",
+    }],
+    killers: [INDEPENDENCE],
+  },
+  {
+    name: "restored_cluster_places_no_hold",
+    edits: [{
+      file: "core/replica/archive/inspector.ts",
+      find: "holds.update(survey.sources, noted)",
+      replace: "holds.update(new Map(), noted)",
+    }],
+    killers: [INDEPENDENCE],
+  },
+  {
+    name: "moved_packs_count_before_their_restore_point",
+    edits: [{
+      file: "core/archive/survey.ts",
+      find: "(points.length > 0 ? newestName : currentName)",
+      replace: "currentName",
+    }],
+    killers: [INDEPENDENCE],
   },
   {
     name: "restore_ends_at_a_hole",
     edits: [{
       file: "core/archive/restore_plan.ts",
-      find: "range.lastIndex >= lastIndex ||",
-      replace: "range.lastIndex >= 0 ||",
+      find: ".filter(({ lastIndex }) => lastIndex >= index)",
+      replace: ".filter(({ lastIndex }) => lastIndex >= 0)",
     }],
     killers: [RESTORE],
+  },
+  {
+    name: "restore_accepts_a_truncated_pack",
+    edits: [{
+      file: "core/archive/survey.ts",
+      find: "sizeBytes !== reference.sizeBytes ||",
+      replace: "sizeBytes === undefined ||",
+    }],
+    killers: [RESTORE],
+  },
+  {
+    name: "restore_stops_at_an_entry_from_the_future",
+    edits: [{
+      file: "core/archive/restore_plan.ts",
+      find: '? "unknown" : "late"',
+      replace: '? "late" : "late"',
+    }],
+    killers: [CLOCK],
+  },
+  {
+    name: "restore_ignores_that_a_time_is_ambiguous",
+    edits: [{
+      file: "core/archive/restore_plan.ts",
+      find: "      if (isClearlyEarly) this.#alternativeIndex = index;\n",
+      replace: "",
+    }],
+    killers: [CLOCK],
+  },
+  {
+    name: "restore_trusts_a_clock_that_was_behind",
+    edits: [{
+      file: "core/archive/restore_plan.ts",
+      find: "timeMs < previousMs - CLOCK_SKEW_MAX_MS) return",
+      replace: "previousMs < 0) return",
+    }],
+    killers: [CLOCK],
   },
 ];

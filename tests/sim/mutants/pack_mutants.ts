@@ -172,8 +172,9 @@ export const PACK_MUTANTS: readonly Mutant[] = [
   {
     name: "backup_uploads_entries_that_are_not_durable",
     edits: [{
-      file: "core/replica/archive/backup.ts",
-      find: "    if (!await syncOnMajority(lastIndex)) return false;\n",
+      file: "core/replica/archive/claim.ts",
+      find:
+        "    if (!await quorumSync.sync(logIndex(entry.index), term)) return false;\n",
       replace: "",
     }],
     killers: [{ kind: "test", file: "tests/core/archive/backup_test.ts" }],

@@ -42,6 +42,7 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
   readonly network: Network<Packet>;
   readonly archive: SimArchive;
   readonly localFaults: LocalFaults;
+  readonly ownerCheckIntervalMs = 100;
   readonly commands = new Commands((error) => this.reportViolation(error));
   /** The retention limits of all nodes. */
   readonly limits: ModelLimits;

@@ -102,6 +102,8 @@ export interface NodeObserver {
   onEntriesSaved(node: ReplicaNode): void;
   /** Whether all nodes report that they support packs. */
   readonly isUpgraded: boolean;
+  /** The interval at which the leaders of new processes check who owns the archive. */
+  readonly ownerCheckIntervalMs: number;
   /** Returns the options for the packs of the process on `machine`. */
   getPackOptions(machine: Machine): Omit<PackOptions, "getClusterId">;
   addTrace(text: string): void;
@@ -394,6 +396,7 @@ export class ReplicaNode {
       raft: SIM_RAFT_CONFIG,
       checkpointBytes: this.checkpointBytes,
       retentionIntervalMs: RETENTION_EVERY_MS,
+      ownerCheckIntervalMs: this.watcher.ownerCheckIntervalMs,
       scrub: SCRUB,
       packs: {
         ...this.watcher.getPackOptions(machine),

@@ -32,6 +32,7 @@ import { Pipeline } from "./pipeline.ts";
 import { scheduleLocalDeletions } from "./local_deletion.ts";
 import { scheduleOlderCopies } from "./older_copy.ts";
 import { schedulePowerLosses } from "./power.ts";
+import { Twin } from "./twin.ts";
 import { ReplicaNemesis } from "./replica_nemesis.ts";
 import {
   CLOCK_JUMP_MAX_MS,
@@ -78,7 +79,12 @@ export function drawReplicaRun(
   setup: ReplicaSimSetup,
 ): ReplicaRun {
   const { options, localFaults } = drawRun(seed, setup);
-  const storage = drawStorage(seed, setup.storage);
+  const drawn = drawStorage(seed, setup.storage);
+  // A twin has no checkers that expect damaged disks.
+  const hasIntactDisks = localFaults.dataLoss === "none" &&
+    options.wipeAtMs === Infinity && options.bitRotEveryMs === Infinity &&
+    drawn.packDamageEveryMs === Infinity;
+  const storage = hasIntactDisks ? drawn : { ...drawn, twin: undefined };
   // Only one node may lose data, and the others must remain members.
   const damagesPacks = storage.packDamageEveryMs < Infinity &&
     localFaults.dataLoss === "none" && options.wipeAtMs === Infinity &&
@@ -143,10 +149,21 @@ async function run(cluster: ReplicaCluster, settings: ReplicaRun) {
   const { operator, checkLogs } = startWorkloads(cluster, settings);
   scheduleBitRot(cluster, options.bitRotEveryMs);
   schedulePackDamage(cluster, storage.packDamageEveryMs);
+  const twin = storage.twin &&
+    new Twin(cluster, { ...options, options: storage.twin });
+  twin?.schedule();
   await runUntil(cluster, options.safetyMs);
   cluster.isSafetyPhase = false;
   nemesis.stopFaults();
+  const runner = {
+    runFor: (durationMs: number) =>
+      runUntil(cluster, cluster.events.nowMs + durationMs),
+    runUntilPassed: <T>(check: () => T) => runUntilPassed(cluster, check),
+  };
+  await twin?.unleash(runner);
   await runUntil(cluster, options.safetyMs + options.livenessMs);
+  await twin?.finish("copy", runner);
+  operator.mayClaim = true;
   const converge = () =>
     runUntilPassed(cluster, () => {
       if (!operator.isIdle) fail("Convergence: a storage command is pending");
@@ -161,7 +178,14 @@ async function run(cluster: ReplicaCluster, settings: ReplicaRun) {
       storage.archiveKeepMs < options.livenessMs && storage.mode === "archive"
     ) {
       const { objects } = cluster.archive.bucket;
-      await runUntilPassed(cluster, () => operator.checkArchiveErased(objects));
+      const { prefix } = findLeader(cluster).archiveStatus;
+      await runUntilPassed(
+        cluster,
+        () =>
+          operator.checkArchiveErased(
+            objects.entries().filter(([key]) => key.startsWith(`${prefix}/`)),
+          ),
+      );
     }
   }
   await cluster.runChecks((await converge()).map(checkLogs));
@@ -169,12 +193,14 @@ async function run(cluster: ReplicaCluster, settings: ReplicaRun) {
   checkStarts(members);
   // A power loss on all nodes may have undone the command for the archive.
   const { archive } = findLeader(cluster).sections.storage;
+  const { prefix } = findLeader(cluster).archiveStatus;
   await stopAll(cluster);
   await checkReplicas(members, DIRECTORY);
   if (archive === undefined) return;
   const restored = cluster.replaceAll(RESTORED_ID);
-  await cluster.runChecks([checkArchive(cluster)]);
-  await cluster.runChecks([restoreNode(cluster, restored)]);
+  await twin?.finish("rollback", runner);
+  await cluster.runChecks([checkArchive(cluster, prefix)]);
+  await cluster.runChecks([restoreNode(cluster, restored, prefix)]);
   await runUntilPassed(cluster, () => findLeader(cluster));
   await cluster.runChecks([checkLogs(restored)]);
   await converge();

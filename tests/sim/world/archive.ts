@@ -1,6 +1,7 @@
 /**
- * The object store of a simulated cluster. It injects outages and temporary
- * damage, and checks that no key is ever written with two different contents.
+ * The object store of a simulated cluster. It injects outages, temporary damage
+ * to packs and the loss of other objects. It checks that no key is ever written with
+ * two different contents, that no prefix gets two histories, and that held packs stay.
  */
 import { crc32 } from "../../../core/crc32.ts";
 import type {
@@ -24,6 +25,20 @@ export const ARCHIVE_ADDRESS: ArchiveAddress = {
 /** The ID of the node that is restored from the archive. */
 export const RESTORED_ID = "restored";
 
+/** The start of the names of the machines that run a copy of the cluster. */
+export const TWIN_PREFIX = "twin-";
+
+/** The time without faults within which the owner of a prefix must notice a hold. */
+const HOLD_NOTICE_MAX_MS = 2_000;
+/** The folders whose objects a leader can write again. */
+const REPLACEABLE_FOLDERS = [
+  "tail",
+  "bases",
+  "manifests",
+  "parts",
+  "receipts",
+  "owner",
+];
 const OUTAGE_MAX_MS = 1_200;
 const DAMAGE_MAX_MS = 600;
 
@@ -35,6 +50,15 @@ export class SimArchive {
    * a sweep had deleted their manifest.
    */
   readonly latePoints = new Set<string>();
+  /** The keys of the objects that have been removed or truncated for good. */
+  readonly lostKeys = new Set<string>();
+  /** Whether a copy of the cluster may write to the archive. */
+  mayHaveTwin = false;
+  /** The checksum of each uploaded entry, by prefix and index. */
+  readonly #entryChecksums = new Map<string, number>();
+  /** The time at which each hold was placed, by key. */
+  readonly #holds = new Map<string, number>();
+  #faultsEndedAtMs = Infinity;
   readonly #world: World<WorldNode>;
   readonly #options: StorageOptions;
   readonly #random: SeededRandom;
@@ -59,6 +83,7 @@ export class SimArchive {
       random: this.#random.fork(),
       faults: options.storeFaults,
     });
+    this.bucket.honoursConditions = options.honoursConditions;
     this.bucket.inject = ({ operation, key }) =>
       operation === "get" && this.#hidden.has(key)
         ? { kind: "fail", code: "not_found" }
@@ -69,6 +94,9 @@ export class SimArchive {
       world.countEvent(`store_${operation}_${kind}`);
       if (operation === "get") return;
       world.addTrace(`${client} ${operation} ${key}`);
+      if (name.startsWith("hold-")) return this.#recordHold(key, operation);
+      if (operation === "delete" && kind === "packs") this.#checkNotHeld(key);
+      if (bytes && kind === "tail") this.#checkHistory(key, bytes);
       if (clusterId === this.#frozenId && client === RESTORED_ID) {
         world.reportViolation(
           new Violation(`Restore: the new cluster has changed ${key}`),
@@ -79,8 +107,11 @@ export class SimArchive {
       if (bytes && kind === "bases" && this.#deletedNames.has(manifestName)) {
         this.latePoints.add(key);
       }
-      if (bytes === undefined || kind === "tail" || kind === "bases") return;
+      if (bytes === undefined || ["tail", "bases", "owner"].includes(kind!)) {
+        return;
+      }
       this.#checkWrite(key, bytes);
+      if (client.startsWith(TWIN_PREFIX)) return;
       if (kind === "manifests" && name > this.#lastManifestName) {
         this.#lastManifestName = name;
       }
@@ -118,6 +149,11 @@ export class SimArchive {
     if (mode !== "archive") return;
     this.#world.every(outageEveryMs, () => this.#disconnect(), this.#random);
     this.#world.every(objectDamageEveryMs, () => this.#damage(), this.#random);
+    this.#world.every(
+      this.#options.objectLossEveryMs,
+      () => this.#lose(),
+      this.#random,
+    );
   }
 
   /** Ends all faults. Requests remain slow, and listings keep their page size. */
@@ -128,6 +164,7 @@ export class SimArchive {
       delayMaxMs: Math.min(delayMaxMs, 1),
       pageSize,
     });
+    this.#faultsEndedAtMs = this.#world.events.nowMs;
     bucket.isDown = false;
     bucket.unreachableFrom.clear();
   }
@@ -150,6 +187,61 @@ export class SimArchive {
     this.#world.reportViolation(
       new Violation(`Archive: ${key} was written with two different contents`),
     );
+  }
+
+  /** Checks that a tail object agrees with all earlier ones under its prefix. */
+  #checkHistory(key: string, bytes: Uint8Array): void {
+    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+    // The positions are those of the length, the index and the checksum in docs/files.md.
+    for (let at = 0; at < bytes.length; at += view.getUint32(at + 16)) {
+      const entry = `${key.split("/")[0]} ${view.getBigUint64(at + 24)}`;
+      const checksum = view.getUint32(at + 4);
+      const known = this.#entryChecksums.get(entry) ?? checksum;
+      this.#entryChecksums.set(entry, known);
+      if (known === checksum) continue;
+      this.#world.reportViolation(
+        new Violation(`Archive: ${key} has another history at entry ${entry}`),
+      );
+    }
+  }
+
+  #recordHold(key: string, operation: string): void {
+    if (operation === "delete") this.#holds.delete(key);
+    else this.#holds.set(key, this.#world.events.nowMs);
+  }
+
+  #checkNotHeld(key: string): void {
+    const [prefix, , name = ""] = key.split("/");
+    for (const [hold, placedAtMs] of this.#holds) {
+      const [bound = ""] =
+        /\b[0-9a-f]{12}-[0-9a-f]{8}-[0-9a-f]{8}\b/.exec(hold) ?? [];
+      const noticedAtMs = Math.max(placedAtMs, this.#faultsEndedAtMs) +
+        HOLD_NOTICE_MAX_MS;
+      if (
+        !hold.startsWith(`${prefix}/`) || name > bound ||
+        this.#world.events.nowMs < noticedAtMs
+      ) continue;
+      this.#world.reportViolation(
+        new Violation(`Archive: ${key} was deleted despite ${hold}`),
+      );
+    }
+  }
+
+  /** Removes or truncates one of the newest objects in a folder. */
+  #lose(): void {
+    const { objects } = this.bucket;
+    const folder = this.#random.pick(REPLACEABLE_FOLDERS);
+    const keys = this.bucket.keys().filter((key) =>
+      key.includes(`/${folder}/`) && !/hold-|source-/.test(key)
+    );
+    // Only the heads keep two histories apart.
+    if (keys.length === 0 || (folder === "owner" && this.#options.twin)) return;
+    const key = this.#random.pick(keys.slice(-4));
+    const bytes = objects.get(key)!;
+    this.lostKeys.add(key);
+    this.#world.recordEvent("object_loss", key);
+    if (bytes.length === 0 || this.#random.chance(0.5)) objects.delete(key);
+    else objects.set(key, bytes.slice(0, this.#random.below(bytes.length)));
   }
 
   /** Makes the store unreachable from one machine or from all. */

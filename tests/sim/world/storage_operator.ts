@@ -3,13 +3,15 @@
  * reports that an erasure is complete, none of its files may hold a value whose
  * deletion was acknowledged before the erasure was requested.
  */
+import { getArchiveProblem } from "../../../core/archive/types.ts";
+import { isProglogError } from "../../../core/errors.ts";
 import {
   encodeStorageCommand,
   type StorageCommand,
 } from "../../../core/cluster/storage_state.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import type { MemoryDisk } from "../../support/memory_disk.ts";
-import { ARCHIVE_ADDRESS } from "./archive.ts";
+import { ARCHIVE_ADDRESS, type SimArchive } from "./archive.ts";
 import { fail } from "./fail.ts";
 import { SeededRandom } from "./random.ts";
 import type { StorageOptions } from "./storage_options.ts";
@@ -17,6 +19,7 @@ import type { World, WorldNode } from "./world.ts";
 
 const RETRY_MS = 150;
 const CHECK_EVERY_MS = 100;
+const DECIDE_EVERY_MS = 400;
 
 /**
  * Matches the tag and length of a record's value, if text follows. The codec of
@@ -32,6 +35,9 @@ interface StorageNode extends WorldNode {
   readonly disk: MemoryDisk;
 }
 
+/** A simulated cluster with an archive. */
+type StorageWorld = World<StorageNode> & { readonly archive: SimArchive };
+
 /** An acknowledged request for an erasure. */
 interface Erasure {
   /** An upper bound on the index of the request's entry. */
@@ -43,16 +49,20 @@ interface Erasure {
 
 /** Configures the storage of a simulated cluster, and requests erasures. */
 export class StorageOperator {
-  readonly #world: World<StorageNode>;
+  readonly #world: StorageWorld;
   readonly #options: StorageOptions;
   readonly #random: SeededRandom;
   readonly #getDeletedValues: () => Iterable<string>;
   /** The commands that have not been acknowledged yet. */
   readonly #pending = new Set<StorageCommand>();
   #erasure: Erasure | undefined;
+  /** Whether the cluster's twin is gone, so that its holds may be removed. */
+  mayClaim = false;
+  /** The time at which the operator first saw that the cluster had lost its prefix. */
+  #deniedAtMs: number | undefined;
 
   /** `getDeletedValues` returns the values whose deletion was acknowledged. */
-  constructor(world: World<StorageNode>, setup: {
+  constructor(world: StorageWorld, setup: {
     readonly seed: number;
     readonly options: StorageOptions;
     readonly getDeletedValues: () => Iterable<string>;
@@ -75,6 +85,7 @@ export class StorageOperator {
       const change = { backupIntervalMs, archiveKeepMs };
       this.#submit({ kind: "configure", change }, archiveAtMs);
       this.#submit({ kind: "archive", address: ARCHIVE_ADDRESS }, archiveAtMs);
+      this.#watchArchive();
     }
     if (eraseEveryMs === Infinity) return;
     const erase = () =>
@@ -112,10 +123,49 @@ export class StorageOperator {
   }
 
   /** Fails if an object holds a value that the last erasure covers. */
-  checkArchiveErased(objects: ReadonlyMap<string, Uint8Array>): void {
+  checkArchiveErased(objects: Iterable<readonly [string, Uint8Array]>): void {
     const { values = new Set<string>() } = this.#erasure ?? {};
     checkErased(objects, { values, place: "the archive" });
     if (values.size > 0) this.#world.countEvent("archive_erasure_checked");
+  }
+
+  /** Takes the decision that a leader asks for, if an injected fault explains it. */
+  #watchArchive(): void {
+    const world = this.#world;
+    world.events.after(DECIDE_EVERY_MS, () => this.#watchArchive());
+    for (const node of world.nodes.values()) {
+      const { replica } = node;
+      if (!replica?.isLeader || !world.isReachable(node)) continue;
+      this.#decide(replica).catch((error) => {
+        if (!isProglogError(error)) world.reportViolation(error);
+      });
+    }
+  }
+
+  async #decide(replica: Replica): Promise<void> {
+    const world = this.#world;
+    const { archive, events: { nowMs } } = world;
+    const { lastError, holds } = replica.archiveStatus;
+    const problem = getArchiveProblem(lastError);
+    if (needsFork(replica)) {
+      if (!archive.mayHaveTwin) fail(`Archive: a false alarm: ${lastError}`);
+      if (nowMs - (this.#deniedAtMs ??= nowMs) < this.#options.forkAfterMs) {
+        return;
+      }
+      await replica.archiveOwnership.fork();
+      world.recordEvent("storage_fork", "acknowledged");
+    } else if (
+      problem === "archive_missing" || (this.mayClaim && holds.length > 0)
+    ) {
+      const hasLostHead = archive.lostKeys.values().some((key) =>
+        key.includes("/head-")
+      );
+      if (problem === "archive_missing" && !hasLostHead) {
+        fail(`Archive: a false alarm: ${lastError}`);
+      }
+      await replica.archiveOwnership.claim({ dryRun: false });
+      world.recordEvent("storage_claim", "acknowledged");
+    }
   }
 
   /** Sends a command after `delayMs`, and repeats it until it succeeds. */
@@ -132,14 +182,26 @@ export class StorageOperator {
     const values = new Set(
       command.kind === "erase" ? this.#getDeletedValues() : [],
     );
-    const result = await replica.execute(encodeStorageCommand(command));
-    if (!result.ok) fail(`Storage: ${command.kind} failed: ${result.message}`);
+    if (command.kind === "archive") {
+      await replica.archiveOwnership.enable(command.address);
+    } else {
+      const result = await replica.execute(encodeStorageCommand(command));
+      if (!result.ok) {
+        fail(`Storage: ${command.kind} failed: ${result.message}`);
+      }
+    }
     this.#pending.delete(command);
     this.#world.recordEvent(`storage_${command.kind}`, "acknowledged");
     if (command.kind !== "erase") return;
     const { index } = replica.sections.storage.erasure;
     this.#erasure = { index, values, checkedIds: new Set() };
   }
+}
+
+/** Reports whether a leader says that another cluster may own its prefix. */
+export function needsFork(replica: Replica | undefined): boolean {
+  const problem = getArchiveProblem(replica?.archiveStatus.lastError);
+  return problem === "archive_foreign" || problem === "archive_copy";
 }
 
 /** Fails if one of the files holds one of the values. */

@@ -42,6 +42,24 @@ export interface StorageOptions {
   readonly objectDamageEveryMs: number;
   /** Mean interval between faults in the pack files of one node. */
   readonly packDamageEveryMs: number;
+  /** Mean interval between permanent losses or truncations of objects other than packs. */
+  readonly objectLossEveryMs: number;
+  readonly honoursConditions: boolean;
+  /** The time for which the operator ignores that the cluster has lost its prefix. */
+  readonly forkAfterMs: number;
+  /** The copy of the cluster that the replica simulator starts, if any. */
+  readonly twin: TwinOptions | undefined;
+}
+
+/** The settings of a second cluster that starts from copies of all disks. */
+export interface TwinOptions {
+  /** Whether the files are copied, which a node can detect, or the devices. */
+  readonly kind: "files" | "device";
+  /** The part of the safety phase after which the disks are copied. */
+  readonly copyAtFraction: number;
+  /** The age of the copies at the start, or Infinity to start after the original's end. */
+  readonly startAfterMs: number;
+  readonly role: "idle" | "appends" | "deletes";
 }
 
 /** Generates the storage settings for a seed. `mode` replaces the drawn mode. */
@@ -85,6 +103,19 @@ export function drawStorage(seed: number, mode?: StorageMode): StorageOptions {
     outageEveryMs: random.pick([Infinity, 1_000]),
     objectDamageEveryMs: random.pick([Infinity, Infinity, 500]),
     packDamageEveryMs: random.chance(0.2) ? 200 : Infinity,
+    objectLossEveryMs: random.pick([Infinity, Infinity, 400]),
+    honoursConditions: random.chance(0.7),
+    forkAfterMs: random.pick([0, 1_000, 9_000]),
+    twin: random.chance(0.8) && hasArchive ? drawTwin(random) : undefined,
+  };
+}
+
+function drawTwin(random: SeededRandom): TwinOptions {
+  return {
+    kind: random.pick(["files", "device", "device"] as const),
+    copyAtFraction: random.pick([0.1, 0.3, 0.6]),
+    startAfterMs: random.pick([1, 1, 300, Infinity]),
+    role: random.pick(["idle", "appends", "deletes", "deletes"] as const),
   };
 }
 

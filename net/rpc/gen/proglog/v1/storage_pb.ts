@@ -7,7 +7,7 @@ import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2
 import type { Message } from "@bufbuild/protobuf";
 
 export const file_proglog_v1_storage: GenFile = /*@__PURE__*/
-  fileDesc("Chhwcm9nbG9nL3YxL3N0b3JhZ2UucHJvdG8SCnByb2dsb2cudjEiPwoOQXJjaGl2ZUFkZHJlc3MSCwoDdXJsGAEgASgJEhAKCGVuZHBvaW50GAIgASgJEg4KBnJlZ2lvbhgDIAEoCSKtAQoPU3RvcmFnZVNldHRpbmdzEh8KEmJhY2t1cF9pbnRlcnZhbF9tcxgBIAEoBEgAiAEBEhwKD2FyY2hpdmVfa2VlcF9tcxgCIAEoBEgBiAEBEhwKD2VyYXNlX3dpdGhpbl9tcxgDIAEoBEgCiAEBQhUKE19iYWNrdXBfaW50ZXJ2YWxfbXNCEgoQX2FyY2hpdmVfa2VlcF9tc0ISChBfZXJhc2Vfd2l0aGluX21zIkMKFEVuYWJsZUFyY2hpdmVSZXF1ZXN0EisKB2FyY2hpdmUYASABKAsyGi5wcm9nbG9nLnYxLkFyY2hpdmVBZGRyZXNzImUKFUVuYWJsZUFyY2hpdmVSZXNwb25zZRIrCgdhcmNoaXZlGAEgASgLMhoucHJvZ2xvZy52MS5BcmNoaXZlQWRkcmVzcxINCgVub2RlcxgCIAMoCRIQCgh3YXJuaW5ncxgDIAMoCSJUChNQcm9iZUFyY2hpdmVSZXF1ZXN0EisKB2FyY2hpdmUYASABKAsyGi5wcm9nbG9nLnYxLkFyY2hpdmVBZGRyZXNzEhAKCHByb2JlX2lkGAIgASgJIicKFFByb2JlQXJjaGl2ZVJlc3BvbnNlEg8KB25vZGVfaWQYASABKAkiQQoQQ29uZmlndXJlUmVxdWVzdBItCghzZXR0aW5ncxgBIAEoCzIbLnByb2dsb2cudjEuU3RvcmFnZVNldHRpbmdzIkIKEUNvbmZpZ3VyZVJlc3BvbnNlEi0KCHNldHRpbmdzGAEgASgLMhsucHJvZ2xvZy52MS5TdG9yYWdlU2V0dGluZ3MiDgoMRXJhc2VSZXF1ZXN0IiYKDUVyYXNlUmVzcG9uc2USFQoNZXJhc3VyZV9pbmRleBgBIAEoBCIdCg1WZXJpZnlSZXF1ZXN0EgwKBGRlZXAYASABKAgiagoOVmVyaWZ5UmVzcG9uc2USLQoIcHJvZ3Jlc3MYASABKAsyGy5wcm9nbG9nLnYxLkFyY2hpdmVQcm9ncmVzcxIpCgZyZXBvcnQYAiABKAsyGS5wcm9nbG9nLnYxLkFyY2hpdmVSZXBvcnQiZwoPQXJjaGl2ZVByb2dyZXNzEhQKDGRvbmVfb2JqZWN0cxgBIAEoBBIVCg10b3RhbF9vYmplY3RzGAIgASgEEhIKCmRvbmVfYnl0ZXMYAyABKAQSEwoLdG90YWxfYnl0ZXMYBCABKAQi4wEKDUFyY2hpdmVSZXBvcnQSFQoNcHJvYmxlbV9jb3VudBgBIAEoBBIsCghwcm9ibGVtcxgCIAMoCzIaLnByb2dsb2cudjEuQXJjaGl2ZVByb2JsZW0SEgoKcGFja19jb3VudBgDIAEoBBIbChNyZXN0b3JlX3BvaW50X2NvdW50GAQgASgEEhIKCnRhaWxfY291bnQYBSABKAQSEgoKc2l6ZV9ieXRlcxgGIAEoBBIaChJyZXN0b3JhYmxlX2Zyb21fbXMYByABKAQSGAoQcmVzdG9yYWJsZV90b19tcxgIIAEoBCJ7Cg5BcmNoaXZlUHJvYmxlbRIMCgRraW5kGAEgASgJEgsKA2tleRgCIAEoCRIPCgdtZXNzYWdlGAMgASgJEhgKEGxvc3RfcmFuZ2VfY291bnQYBCABKAQSIwoEbG9zdBgFIAMoCzIVLnByb2dsb2cudjEuTG9zdFJhbmdlIlEKCUxvc3RSYW5nZRILCgNsb2cYASABKAkSDgoGbG9nX2lkGAIgASgEEhMKC2Zyb21fb2Zmc2V0GAMgASgEEhIKCmVuZF9vZmZzZXQYBCABKAQi0wQKDVN0b3JhZ2VTdGF0dXMSKwoHYXJjaGl2ZRgBIAEoCzIaLnByb2dsb2cudjEuQXJjaGl2ZUFkZHJlc3MSLQoIc2V0dGluZ3MYAiABKAsyGy5wcm9nbG9nLnYxLlN0b3JhZ2VTZXR0aW5ncxIVCg1tYW5pZmVzdF9uYW1lGAMgASgJEhYKDm1hbmlmZXN0X2luZGV4GAQgASgEEhIKCmlzX2N1cnJlbnQYBSABKAgSEgoKcGFja19jb3VudBgGIAEoBBIYChBsb2NhbF9wYWNrX2J5dGVzGAcgASgEEhYKDmFyY2hpdmVkX2J5dGVzGAggASgEEhQKDHNvdXJjZV9ieXRlcxgJIAEoBBIVCg11bm1vdmVkX2J5dGVzGAogASgEEhUKDXNlZ21lbnRfYnl0ZXMYCyABKAQSFQoNYmFja2xvZ19ieXRlcxgMIAEoBBIaChJkYW1hZ2VkX3BhY2tfY291bnQYDSABKAQSFQoNZGFtYWdlZF9wYWNrcxgOIAMoCRITCgtydW5uaW5nX2pvYhgPIAEoCRINCgVlcnJvchgQIAEoCRIjChtpc19ibG9ja2VkX2J5X2ZlYXR1cmVfbGV2ZWwYESABKAgSFQoNZXJhc3VyZV9pbmRleBgSIAEoBBIRCglpc19lcmFzZWQYEyABKAgSGwoTZXJhc3VyZV9kZWFkbGluZV9tcxgUIAEoBBIVCg13cml0dGVuX2J5dGVzGBUgASgEEigKBmJhY2t1cBgWIAEoCzIYLnByb2dsb2cudjEuQmFja3VwU3RhdHVzIrIBCgxCYWNrdXBTdGF0dXMSFwoPYmFja2VkX3VwX2luZGV4GAEgASgEEhcKD3BlbmRpbmdfZW50cmllcxgCIAEoBBIOCgZsYWdfbXMYAyABKAQSGwoTcmVzdG9yZV9wb2ludF9jb3VudBgEIAEoBBIaChJyZXN0b3JhYmxlX2Zyb21fbXMYBSABKAQSGAoQcmVzdG9yYWJsZV90b19tcxgGIAEoBBINCgVlcnJvchgHIAEoCTL9AgoHU3RvcmFnZRJUCg1FbmFibGVBcmNoaXZlEiAucHJvZ2xvZy52MS5FbmFibGVBcmNoaXZlUmVxdWVzdBohLnByb2dsb2cudjEuRW5hYmxlQXJjaGl2ZVJlc3BvbnNlElEKDFByb2JlQXJjaGl2ZRIfLnByb2dsb2cudjEuUHJvYmVBcmNoaXZlUmVxdWVzdBogLnByb2dsb2cudjEuUHJvYmVBcmNoaXZlUmVzcG9uc2USSAoJQ29uZmlndXJlEhwucHJvZ2xvZy52MS5Db25maWd1cmVSZXF1ZXN0Gh0ucHJvZ2xvZy52MS5Db25maWd1cmVSZXNwb25zZRI8CgVFcmFzZRIYLnByb2dsb2cudjEuRXJhc2VSZXF1ZXN0GhkucHJvZ2xvZy52MS5FcmFzZVJlc3BvbnNlEkEKBlZlcmlmeRIZLnByb2dsb2cudjEuVmVyaWZ5UmVxdWVzdBoaLnByb2dsb2cudjEuVmVyaWZ5UmVzcG9uc2UwAUIeWhxwcm9nbG9nL3Byb2dsb2cvdjE7cHJvZ2xvZ3YxYgZwcm90bzM");
+  fileDesc("Chhwcm9nbG9nL3YxL3N0b3JhZ2UucHJvdG8SCnByb2dsb2cudjEiPwoOQXJjaGl2ZUFkZHJlc3MSCwoDdXJsGAEgASgJEhAKCGVuZHBvaW50GAIgASgJEg4KBnJlZ2lvbhgDIAEoCSKtAQoPU3RvcmFnZVNldHRpbmdzEh8KEmJhY2t1cF9pbnRlcnZhbF9tcxgBIAEoBEgAiAEBEhwKD2FyY2hpdmVfa2VlcF9tcxgCIAEoBEgBiAEBEhwKD2VyYXNlX3dpdGhpbl9tcxgDIAEoBEgCiAEBQhUKE19iYWNrdXBfaW50ZXJ2YWxfbXNCEgoQX2FyY2hpdmVfa2VlcF9tc0ISChBfZXJhc2Vfd2l0aGluX21zIkMKFEVuYWJsZUFyY2hpdmVSZXF1ZXN0EisKB2FyY2hpdmUYASABKAsyGi5wcm9nbG9nLnYxLkFyY2hpdmVBZGRyZXNzImUKFUVuYWJsZUFyY2hpdmVSZXNwb25zZRIrCgdhcmNoaXZlGAEgASgLMhoucHJvZ2xvZy52MS5BcmNoaXZlQWRkcmVzcxINCgVub2RlcxgCIAMoCRIQCgh3YXJuaW5ncxgDIAMoCSJUChNQcm9iZUFyY2hpdmVSZXF1ZXN0EisKB2FyY2hpdmUYASABKAsyGi5wcm9nbG9nLnYxLkFyY2hpdmVBZGRyZXNzEhAKCHByb2JlX2lkGAIgASgJIicKFFByb2JlQXJjaGl2ZVJlc3BvbnNlEg8KB25vZGVfaWQYASABKAkiQQoQQ29uZmlndXJlUmVxdWVzdBItCghzZXR0aW5ncxgBIAEoCzIbLnByb2dsb2cudjEuU3RvcmFnZVNldHRpbmdzIkIKEUNvbmZpZ3VyZVJlc3BvbnNlEi0KCHNldHRpbmdzGAEgASgLMhsucHJvZ2xvZy52MS5TdG9yYWdlU2V0dGluZ3MiDgoMRXJhc2VSZXF1ZXN0IiYKDUVyYXNlUmVzcG9uc2USFQoNZXJhc3VyZV9pbmRleBgBIAEoBCIUChJGb3JrQXJjaGl2ZVJlcXVlc3QiPgoTRm9ya0FyY2hpdmVSZXNwb25zZRIOCgZwcmVmaXgYASABKAkSFwoPcHJldmlvdXNfcHJlZml4GAIgASgJIiYKE0NsYWltQXJjaGl2ZVJlcXVlc3QSDwoHZHJ5X3J1bhgBIAEoCCJRChRDbGFpbUFyY2hpdmVSZXNwb25zZRIOCgZwcmVmaXgYASABKAkSKQoIcmVsZWFzZWQYAiADKAsyFy5wcm9nbG9nLnYxLkFyY2hpdmVIb2xkIi8KC0FyY2hpdmVIb2xkEg4KBmhvbGRlchgBIAEoCRIQCghzaW5jZV9tcxgCIAEoBCIlChJSZXNldEJhY2t1cFJlcXVlc3QSDwoHZHJ5X3J1bhgBIAEoCCI/ChNSZXNldEJhY2t1cFJlc3BvbnNlEhQKDG9iamVjdF9jb3VudBgBIAEoBBISCgpzaXplX2J5dGVzGAIgASgEIh0KDVZlcmlmeVJlcXVlc3QSDAoEZGVlcBgBIAEoCCJqCg5WZXJpZnlSZXNwb25zZRItCghwcm9ncmVzcxgBIAEoCzIbLnByb2dsb2cudjEuQXJjaGl2ZVByb2dyZXNzEikKBnJlcG9ydBgCIAEoCzIZLnByb2dsb2cudjEuQXJjaGl2ZVJlcG9ydCJnCg9BcmNoaXZlUHJvZ3Jlc3MSFAoMZG9uZV9vYmplY3RzGAEgASgEEhUKDXRvdGFsX29iamVjdHMYAiABKAQSEgoKZG9uZV9ieXRlcxgDIAEoBBITCgt0b3RhbF9ieXRlcxgEIAEoBCLjAQoNQXJjaGl2ZVJlcG9ydBIVCg1wcm9ibGVtX2NvdW50GAEgASgEEiwKCHByb2JsZW1zGAIgAygLMhoucHJvZ2xvZy52MS5BcmNoaXZlUHJvYmxlbRISCgpwYWNrX2NvdW50GAMgASgEEhsKE3Jlc3RvcmVfcG9pbnRfY291bnQYBCABKAQSEgoKdGFpbF9jb3VudBgFIAEoBBISCgpzaXplX2J5dGVzGAYgASgEEhoKEnJlc3RvcmFibGVfZnJvbV9tcxgHIAEoBBIYChByZXN0b3JhYmxlX3RvX21zGAggASgEInsKDkFyY2hpdmVQcm9ibGVtEgwKBGtpbmQYASABKAkSCwoDa2V5GAIgASgJEg8KB21lc3NhZ2UYAyABKAkSGAoQbG9zdF9yYW5nZV9jb3VudBgEIAEoBBIjCgRsb3N0GAUgAygLMhUucHJvZ2xvZy52MS5Mb3N0UmFuZ2UiUQoJTG9zdFJhbmdlEgsKA2xvZxgBIAEoCRIOCgZsb2dfaWQYAiABKAQSEwoLZnJvbV9vZmZzZXQYAyABKAQSEgoKZW5kX29mZnNldBgEIAEoBCLjBAoNU3RvcmFnZVN0YXR1cxIrCgdhcmNoaXZlGAEgASgLMhoucHJvZ2xvZy52MS5BcmNoaXZlQWRkcmVzcxItCghzZXR0aW5ncxgCIAEoCzIbLnByb2dsb2cudjEuU3RvcmFnZVNldHRpbmdzEhUKDW1hbmlmZXN0X25hbWUYAyABKAkSFgoObWFuaWZlc3RfaW5kZXgYBCABKAQSEgoKaXNfY3VycmVudBgFIAEoCBISCgpwYWNrX2NvdW50GAYgASgEEhgKEGxvY2FsX3BhY2tfYnl0ZXMYByABKAQSFgoOYXJjaGl2ZWRfYnl0ZXMYCCABKAQSFAoMc291cmNlX2J5dGVzGAkgASgEEhUKDXVubW92ZWRfYnl0ZXMYCiABKAQSFQoNc2VnbWVudF9ieXRlcxgLIAEoBBIVCg1iYWNrbG9nX2J5dGVzGAwgASgEEhoKEmRhbWFnZWRfcGFja19jb3VudBgNIAEoBBIVCg1kYW1hZ2VkX3BhY2tzGA4gAygJEhMKC3J1bm5pbmdfam9iGA8gASgJEg0KBWVycm9yGBAgASgJEiMKG2lzX2Jsb2NrZWRfYnlfZmVhdHVyZV9sZXZlbBgRIAEoCBIVCg1lcmFzdXJlX2luZGV4GBIgASgEEhEKCWlzX2VyYXNlZBgTIAEoCBIbChNlcmFzdXJlX2RlYWRsaW5lX21zGBQgASgEEhUKDXdyaXR0ZW5fYnl0ZXMYFSABKAQSKAoGYmFja3VwGBYgASgLMhgucHJvZ2xvZy52MS5CYWNrdXBTdGF0dXMSDgoGcHJlZml4GBcgASgJIusBCgxCYWNrdXBTdGF0dXMSFwoPYmFja2VkX3VwX2luZGV4GAEgASgEEhcKD3BlbmRpbmdfZW50cmllcxgCIAEoBBIOCgZsYWdfbXMYAyABKAQSGwoTcmVzdG9yZV9wb2ludF9jb3VudBgEIAEoBBIaChJyZXN0b3JhYmxlX2Zyb21fbXMYBSABKAQSGAoQcmVzdG9yYWJsZV90b19tcxgGIAEoBBINCgVlcnJvchgHIAEoCRIPCgdwcm9ibGVtGAggASgJEiYKBWhvbGRzGAkgAygLMhcucHJvZ2xvZy52MS5BcmNoaXZlSG9sZDLwBAoHU3RvcmFnZRJUCg1FbmFibGVBcmNoaXZlEiAucHJvZ2xvZy52MS5FbmFibGVBcmNoaXZlUmVxdWVzdBohLnByb2dsb2cudjEuRW5hYmxlQXJjaGl2ZVJlc3BvbnNlElEKDFByb2JlQXJjaGl2ZRIfLnByb2dsb2cudjEuUHJvYmVBcmNoaXZlUmVxdWVzdBogLnByb2dsb2cudjEuUHJvYmVBcmNoaXZlUmVzcG9uc2USSAoJQ29uZmlndXJlEhwucHJvZ2xvZy52MS5Db25maWd1cmVSZXF1ZXN0Gh0ucHJvZ2xvZy52MS5Db25maWd1cmVSZXNwb25zZRI8CgVFcmFzZRIYLnByb2dsb2cudjEuRXJhc2VSZXF1ZXN0GhkucHJvZ2xvZy52MS5FcmFzZVJlc3BvbnNlEkEKBlZlcmlmeRIZLnByb2dsb2cudjEuVmVyaWZ5UmVxdWVzdBoaLnByb2dsb2cudjEuVmVyaWZ5UmVzcG9uc2UwARJOCgtGb3JrQXJjaGl2ZRIeLnByb2dsb2cudjEuRm9ya0FyY2hpdmVSZXF1ZXN0Gh8ucHJvZ2xvZy52MS5Gb3JrQXJjaGl2ZVJlc3BvbnNlElEKDENsYWltQXJjaGl2ZRIfLnByb2dsb2cudjEuQ2xhaW1BcmNoaXZlUmVxdWVzdBogLnByb2dsb2cudjEuQ2xhaW1BcmNoaXZlUmVzcG9uc2USTgoLUmVzZXRCYWNrdXASHi5wcm9nbG9nLnYxLlJlc2V0QmFja3VwUmVxdWVzdBofLnByb2dsb2cudjEuUmVzZXRCYWNrdXBSZXNwb25zZUIeWhxwcm9nbG9nL3Byb2dsb2cvdjE7cHJvZ2xvZ3YxYgZwcm90bzM");
 
 /** The location of an archive. Each node reads the credentials from its environment. */
 export type ArchiveAddress = Message<"proglog.v1.ArchiveAddress"> & {
@@ -102,13 +102,75 @@ export type EraseResponse = Message<"proglog.v1.EraseResponse"> & {
 export const EraseResponseSchema: GenMessage<EraseResponse> = /*@__PURE__*/
   messageDesc(file_proglog_v1_storage, 9);
 
+export type ForkArchiveRequest = Message<"proglog.v1.ForkArchiveRequest"> & {
+};
+
+export const ForkArchiveRequestSchema: GenMessage<ForkArchiveRequest> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_storage, 10);
+
+/** The prefix of the cluster after the call. */
+export type ForkArchiveResponse = Message<"proglog.v1.ForkArchiveResponse"> & {
+  prefix: string;
+  /** The prefix that the cluster has left; empty if it already owned its prefix. */
+  previousPrefix: string;
+};
+
+export const ForkArchiveResponseSchema: GenMessage<ForkArchiveResponse> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_storage, 11);
+
+export type ClaimArchiveRequest = Message<"proglog.v1.ClaimArchiveRequest"> & {
+  /** Whether to return the holds that would be removed, without changing anything. */
+  dryRun: boolean;
+};
+
+export const ClaimArchiveRequestSchema: GenMessage<ClaimArchiveRequest> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_storage, 12);
+
+/** The prefix that the cluster now owns. */
+export type ClaimArchiveResponse = Message<"proglog.v1.ClaimArchiveResponse"> & {
+  prefix: string;
+  /** The holds that were removed. */
+  released: ArchiveHold[];
+};
+
+export const ClaimArchiveResponseSchema: GenMessage<ClaimArchiveResponse> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_storage, 13);
+
+/** The request of another cluster that this one keep the packs that it still reads. */
+export type ArchiveHold = Message<"proglog.v1.ArchiveHold"> & {
+  /** The prefix of that cluster; empty if it is a copy of this one and has none of its own. */
+  holder: string;
+  /** When the hold was placed, milliseconds since 1970. */
+  sinceMs: bigint;
+};
+
+export const ArchiveHoldSchema: GenMessage<ArchiveHold> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_storage, 14);
+
+export type ResetBackupRequest = Message<"proglog.v1.ResetBackupRequest"> & {
+  /** Whether to return what would be deleted, without changing anything. */
+  dryRun: boolean;
+};
+
+export const ResetBackupRequestSchema: GenMessage<ResetBackupRequest> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_storage, 15);
+
+/** The objects that were deleted. */
+export type ResetBackupResponse = Message<"proglog.v1.ResetBackupResponse"> & {
+  objectCount: bigint;
+  sizeBytes: bigint;
+};
+
+export const ResetBackupResponseSchema: GenMessage<ResetBackupResponse> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_storage, 16);
+
 export type VerifyRequest = Message<"proglog.v1.VerifyRequest"> & {
   /** Whether to read every object and check its checksums. */
   deep: boolean;
 };
 
 export const VerifyRequestSchema: GenMessage<VerifyRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 10);
+  messageDesc(file_proglog_v1_storage, 17);
 
 /** One field is set. The last response has the report. */
 export type VerifyResponse = Message<"proglog.v1.VerifyResponse"> & {
@@ -117,7 +179,7 @@ export type VerifyResponse = Message<"proglog.v1.VerifyResponse"> & {
 };
 
 export const VerifyResponseSchema: GenMessage<VerifyResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 11);
+  messageDesc(file_proglog_v1_storage, 18);
 
 /** The progress of a check. */
 export type ArchiveProgress = Message<"proglog.v1.ArchiveProgress"> & {
@@ -128,7 +190,7 @@ export type ArchiveProgress = Message<"proglog.v1.ArchiveProgress"> & {
 };
 
 export const ArchiveProgressSchema: GenMessage<ArchiveProgress> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 12);
+  messageDesc(file_proglog_v1_storage, 19);
 
 /** The result of a check. */
 export type ArchiveReport = Message<"proglog.v1.ArchiveReport"> & {
@@ -142,18 +204,24 @@ export type ArchiveReport = Message<"proglog.v1.ArchiveReport"> & {
   tailCount: bigint;
   /** The total size of the checked objects. */
   sizeBytes: bigint;
-  /** The earliest time that can be restored, milliseconds since 1970; 0 if there is none. */
+  /**
+   * The time from which every later time can be restored, milliseconds since 1970; 0 if
+   * there is none.
+   */
   restorableFromMs: bigint;
   /** The latest time that can be restored; 0 if there is none. */
   restorableToMs: bigint;
 };
 
 export const ArchiveReportSchema: GenMessage<ArchiveReport> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 13);
+  messageDesc(file_proglog_v1_storage, 20);
 
 /** A defect in an archive. */
 export type ArchiveProblem = Message<"proglog.v1.ArchiveProblem"> & {
-  /** "missing", "damaged", or "incomplete" if the backup has a gap. */
+  /**
+   * "missing", "damaged", "incomplete" if the backup has a gap, or "foreign" if the cluster
+   * does not own its prefix.
+   */
   kind: string;
   /** The key of the object, or the prefix that lacks one. */
   key: string;
@@ -165,7 +233,7 @@ export type ArchiveProblem = Message<"proglog.v1.ArchiveProblem"> & {
 };
 
 export const ArchiveProblemSchema: GenMessage<ArchiveProblem> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 14);
+  messageDesc(file_proglog_v1_storage, 21);
 
 /** Offsets whose records cannot be read from the archive. */
 export type LostRange = Message<"proglog.v1.LostRange"> & {
@@ -178,7 +246,7 @@ export type LostRange = Message<"proglog.v1.LostRange"> & {
 };
 
 export const LostRangeSchema: GenMessage<LostRange> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 15);
+  messageDesc(file_proglog_v1_storage, 22);
 
 /** The packs and the archive, as the responding node sees them. */
 export type StorageStatus = Message<"proglog.v1.StorageStatus"> & {
@@ -199,7 +267,10 @@ export type StorageStatus = Message<"proglog.v1.StorageStatus"> & {
   archivedBytes: bigint;
   /** The size that the records of all packs had before compression. */
   sourceBytes: bigint;
-  /** The size of the packs that are yet to be moved to this cluster's part of the archive. */
+  /**
+   * The size of the packs that are yet to be moved to this cluster's part of the archive. On
+   * the leader, a pack counts until no restore of the latest state needs it elsewhere.
+   */
   unmovedBytes: bigint;
   /** The size of the node's segments. */
   segmentBytes: bigint;
@@ -228,10 +299,15 @@ export type StorageStatus = Message<"proglog.v1.StorageStatus"> & {
   writtenBytes: bigint;
   /** Only on the leader of a cluster that has an archive. */
   backup?: BackupStatus | undefined;
+  /**
+   * The folder of the cluster in the archive: its ID, unless it has forked. Empty without an
+   * archive.
+   */
+  prefix: string;
 };
 
 export const StorageStatusSchema: GenMessage<StorageStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 16);
+  messageDesc(file_proglog_v1_storage, 23);
 
 /** The continuous backup to the archive. */
 export type BackupStatus = Message<"proglog.v1.BackupStatus"> & {
@@ -242,16 +318,26 @@ export type BackupStatus = Message<"proglog.v1.BackupStatus"> & {
   /** How long the oldest of those entries has been waiting; 0 if there are none. */
   lagMs: bigint;
   restorePointCount: bigint;
-  /** The earliest time that can be restored, milliseconds since 1970; 0 if there is none. */
+  /**
+   * The time from which every later time can be restored, milliseconds since 1970; 0 if
+   * there is none.
+   */
   restorableFromMs: bigint;
   /** The latest time that can be restored; 0 if there is none. */
   restorableToMs: bigint;
-  /** Why the last upload or deletion failed; else empty. */
+  /** Why the archive needs attention; else empty. */
   error: string;
+  /**
+   * The cause of `error` if it needs an operator: "archive_foreign", "archive_copy",
+   * "archive_missing", "archive_damaged", "archive_held" or "archive_full"; else empty.
+   */
+  problem: string;
+  /** The first 100 holds of other clusters. */
+  holds: ArchiveHold[];
 };
 
 export const BackupStatusSchema: GenMessage<BackupStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 17);
+  messageDesc(file_proglog_v1_storage, 24);
 
 export const Storage: GenService<{
   /**
@@ -295,6 +381,33 @@ export const Storage: GenService<{
     methodKind: "server_streaming";
     input: typeof VerifyRequestSchema;
     output: typeof VerifyResponseSchema;
+  },
+  /**
+   * Continues under a new prefix if another cluster may own the current one, and otherwise
+   * changes nothing. The packs are copied in the background. It needs feature level 6.
+   */
+  forkArchive: {
+    methodKind: "unary";
+    input: typeof ForkArchiveRequestSchema;
+    output: typeof ForkArchiveResponseSchema;
+  },
+  /**
+   * Declares that no other cluster uses the prefix: the backup continues in it, and the
+   * holds of other clusters are removed. It fails if the prefix holds another history.
+   */
+  claimArchive: {
+    methodKind: "unary";
+    input: typeof ClaimArchiveRequestSchema;
+    output: typeof ClaimArchiveResponseSchema;
+  },
+  /**
+   * Deletes the restore points and the entries in the archive, but no packs, to free a full
+   * store. Nothing can be restored until the leader has uploaded the current state again.
+   */
+  resetBackup: {
+    methodKind: "unary";
+    input: typeof ResetBackupRequestSchema;
+    output: typeof ResetBackupResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_storage, 0);

@@ -1,0 +1,28 @@
+/** The remedies for the problems of an archive, for findings and for errors. */
+import type { ARCHIVE_PROBLEMS } from "../../core/archive/types.ts";
+
+/** The remedy for each problem: an imperative sentence without a final period. */
+export const ARCHIVE_REMEDIES: Readonly<
+  Record<typeof ARCHIVE_PROBLEMS[number], string>
+> = {
+  archive_foreign:
+    "Continue under a new prefix with `proglog storage fork`. The old prefix keeps the other history, which `proglog restore` can recover",
+  archive_copy:
+    "If the original still exists, continue under a new prefix with `proglog storage fork`; if this cluster replaces it, run `proglog storage claim`",
+  archive_missing:
+    "Mount the share or put the objects back. If they are lost for good, start the backup again with `proglog storage claim`",
+  archive_damaged:
+    "The leader uploads again what it still has. If the problem remains, list the affected records with `proglog storage verify`",
+  archive_held:
+    "Run `proglog storage fork` on a copy, and wait until its packs have moved. If that cluster no longer exists, run `proglog storage claim` on this one",
+  archive_full:
+    "Add space, or delete logs and lower `proglog storage set --archive-keep`. If that frees too little, run `proglog storage reset-backup`",
+};
+
+/** Returns the remedy for a problem in a node's status, if this version knows it. */
+export function findArchiveRemedy(
+  problem: string | undefined,
+): string | undefined {
+  return Object.entries(ARCHIVE_REMEDIES).find(([kind]) => kind === problem)
+    ?.[1];
+}

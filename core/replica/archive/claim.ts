@@ -1,0 +1,379 @@
+/**
+ * Makes sure that only one history writes to a prefix. Copies of a cluster share
+ * its ID and repeat its terms, so Raft does not fence them.
+ *
+ * 1. Before a leader uploads anything, it writes a head that names its last applied
+ *    entry. It does so only if the latest head names an entry of its own history.
+ *    All objects of a prefix are therefore from one history, even late ones.
+ * 2. It reads the latest heads again after its write. Of two histories that race, at
+ *    most one goes on. With conditional writes, exactly one does.
+ * 3. A leader that finds another history writes and deletes nothing more, except
+ *    for a hold on the packs that it needs. It checks periodically, even if idle.
+ * 4. The owner keeps held packs. A new leader deletes nothing during a few check
+ *    intervals, so that the leader of a copy has time to place its hold.
+ */
+import {
+  type BackupListing,
+  Catalog,
+  type ClusterArchive,
+  hasRestorePoints,
+  listBackup,
+} from "../../archive/catalog.ts";
+import {
+  decodeTail,
+  describeLastEntry,
+  isObjectError,
+  type Tail,
+} from "../../archive/objects.ts";
+import {
+  createPrefix,
+  type Head,
+  type Hold,
+  listOwnerObjects,
+  type OwnerObjects,
+  probeConditionalWrites,
+  readLatestHeads,
+  writeHead,
+} from "../../archive/owner_objects.ts";
+import type { Sections } from "../../cluster/sections.ts";
+import { isProglogError, ProglogError } from "../../errors.ts";
+import { logIndex } from "../../ids.ts";
+import {
+  deleteObjects,
+  listObjects,
+  type ObjectStore,
+} from "../../object_store.ts";
+import { manifestKey } from "../../pack/names.ts";
+import { isDamageError } from "../errors.ts";
+import type { ReplicaOptions } from "../types.ts";
+import type { History, Kinship } from "./history.ts";
+import type { Holds } from "./holds.ts";
+import type { Origin } from "./origin.ts";
+import {
+  copyError,
+  foreignError,
+  getOwnerErrorKind,
+  missingError,
+} from "./owner_errors.ts";
+import type { QuorumSync } from "./quorum_sync.ts";
+import type { ArchiveTerm } from "./term.ts";
+
+/** The number of check intervals during which a new leader deletes nothing. */
+const GRACE_INTERVALS = 3;
+/** The number of sequence numbers whose heads are kept, for readers in flight. */
+const HEADS_KEPT = 2;
+/** Maximum number of heads that one advance writes. */
+const WRITE_ATTEMPTS_MAX = 4;
+
+/** The dependencies of `Claim`. */
+export interface ClaimParts {
+  readonly options: ReplicaOptions;
+  readonly sections: Sections;
+  readonly term: ArchiveTerm;
+  readonly history: History;
+  readonly origin: Origin;
+  readonly holds: Holds;
+  readonly quorumSync: QuorumSync;
+}
+
+/** The state of a prefix that has passed a check. */
+interface Checked {
+  readonly objects: OwnerObjects;
+  /** The highest entry that a head names, or 0. */
+  readonly headIndex: number;
+}
+
+/** The right of one leader to write to its cluster's prefix. */
+export class Claim {
+  /** The last entry that must never be uploaded, or 0. See `Head.floorIndex`. */
+  floorIndex = 0;
+  /** The holds of other clusters, as of the last check. */
+  holds: readonly Hold[] = [];
+  /** The reason why the last check denied the claim, if it did. */
+  denial: ProglogError | undefined;
+  readonly #parts: ClaimParts;
+  #lastOperation: Promise<unknown> = Promise.resolve();
+  /** Whether the prefix had a backup before this term; unset until the first check. */
+  #wasInUse: boolean | undefined;
+  /** The last entry that is known to be covered by a head or by `floorIndex`. */
+  #vouchedIndex = 0;
+  /** The tail objects without a receipt that have been compared. */
+  readonly #comparedKeys = new Set<string>();
+  #isConditional: boolean | undefined;
+  /** The monotonic time at which a head first named an entry of this term. */
+  #claimedAtMs: number | undefined;
+  /** Whether an operator has declared that no other cluster uses the prefix. */
+  #isForced = false;
+
+  constructor(parts: ClaimParts) {
+    this.#parts = parts;
+  }
+
+  /** Whether this leader has written a head, and has not been denied since. */
+  get isClaimed(): boolean {
+    return this.#claimedAtMs !== undefined && this.denial === undefined;
+  }
+
+  /** Whether, in addition, the leader of a copy has had time to place its hold. */
+  get isSettled(): boolean {
+    const { term } = this.#parts;
+    const graceMs = this.#wasInUse ? GRACE_INTERVALS * term.checkIntervalMs : 0;
+    return this.isClaimed && term.nowMs - this.#claimedAtMs! >= graceMs;
+  }
+
+  /** Resolves if the prefix holds only this cluster's history. It writes no head. */
+  async check(): Promise<OwnerObjects> {
+    return (await this.#serialize(() => this.#check())).objects;
+  }
+
+  /**
+   * Claims the prefix for all applied entries. Resolves to false if they cannot be
+   * made durable on a majority in time, and rejects if the claim is denied.
+   */
+  advance(): Promise<boolean> {
+    return this.#serialize(() => this.#advance());
+  }
+
+  /**
+   * Advances although the cluster may be a copy, or the archive seems to be missing.
+   * It still rejects if the prefix is known to hold another history.
+   */
+  force(): Promise<boolean> {
+    return this.#serialize(async () => {
+      this.#isForced = true;
+      try {
+        return await this.#advance();
+      } finally {
+        this.#isForced = false;
+      }
+    });
+  }
+
+  /** Rejects if a version that writes no heads has uploaded another history. */
+  checkListing(listing: BackupListing): Promise<void> {
+    return this.#serialize(() => this.#checkListing(listing));
+  }
+
+  /** Checks the prefix, and deletes the owner's objects that have been superseded. */
+  async maintain(): Promise<void> {
+    const { term, holds } = this.#parts;
+    const objects = await this.check();
+    // An idle cluster has nothing else that would renew its claim after a denial.
+    if (!this.isClaimed && !await this.advance()) return;
+    const sequence = objects.heads.at(-1)?.sequence ?? 0;
+    const obsolete = [
+      ...objects.heads.filter((head) => head.sequence <= sequence - HEADS_KEPT),
+      ...await holds.selectMistaken(objects.holds),
+    ];
+    const keys = [...obsolete.map(({ key }) => key), ...objects.probeKeys];
+    await deleteObjects(term.store, keys, { beforeBatch: term.pause });
+  }
+
+  /** Resolves when no operation is running. */
+  async waitUntilIdle(): Promise<void> {
+    await this.#lastOperation;
+  }
+
+  async #advance(): Promise<boolean> {
+    const { term, history, quorumSync, sections, options } = this.#parts;
+    const { prefix, store } = term;
+    const entry = await history.identifyApplied();
+    // A power loss must not remove the entry, or the cluster would look like a copy.
+    if (!await quorumSync.sync(logIndex(entry.index), term)) return false;
+    const { random, clock } = options;
+    let checked = await this.#check();
+    for (let attempt = 0; checked.headIndex < entry.index; attempt++) {
+      // Another attempt is needed only if a replaced leader's write came first.
+      if (attempt === WRITE_ATTEMPTS_MAX) {
+        throw new ProglogError(
+          "unavailable",
+          `Cannot use the archive: it does not list the objects that were just written to ${prefix}/owner/`,
+        );
+      }
+      const isConditional = this.#isConditional ??
+        await probeConditionalWrites(store, { prefix, random });
+      const head: Head = {
+        entry,
+        floorIndex: this.floorIndex,
+        timeMs: Math.max(0, Math.floor(clock.wallMs())),
+        manifestName: sections.storage.published.name,
+      };
+      const sequence = (checked.objects.heads.at(-1)?.sequence ?? 0) + 1;
+      term.check();
+      await writeHead(store, head, { prefix, sequence, isConditional, random });
+      this.#isConditional = isConditional;
+      checked = await this.#check();
+    }
+    this.#claimedAtMs ??= term.nowMs;
+    return true;
+  }
+
+  async #check(): Promise<Checked> {
+    const { term, origin, holds } = this.#parts;
+    const { prefix } = term;
+    await origin.load(prefix);
+    const { objects, heads } = await readOwner(term.archive);
+    if (heads.length === 0) await this.#checkIsPresent();
+    const mistaken = await holds.selectMistaken(objects.holds);
+    this.holds = objects.holds.filter((hold) => !mistaken.includes(hold));
+    const ownHeads: Head[] = [];
+    for (const head of heads) {
+      const kinship = await this.#compare(head);
+      if (kinship === "same") ownHeads.push(head);
+      else this.#acceptUnknown(head.entry.index);
+      this.floorIndex = Math.max(this.floorIndex, head.floorIndex);
+    }
+    const headIndex = Math.max(0, ...heads.map(({ entry }) => entry.index));
+    this.#vouchedIndex = Math.max(this.#vouchedIndex, headIndex);
+    if (this.#wasInUse === undefined || heads.length === 0) {
+      const listing = await listBackup(term.archive);
+      await this.#checkListing(listing);
+      this.#wasInUse ??= headIndex > 0 || listing.points.length > 0;
+    }
+    if (!this.#isForced && origin.isSuspected(prefix, ownHeads)) {
+      throw copyError(prefix);
+    }
+    await origin.clear();
+    term.check();
+    this.denial = undefined;
+    return { objects, headIndex };
+  }
+
+  /** Throws unless a store without a head is the archive, and not an empty stand-in. */
+  async #checkIsPresent(): Promise<void> {
+    const { term: { store, prefix }, sections: { storage: { published } } } =
+      this.#parts;
+    if (this.#isForced) return await createPrefix(store, prefix);
+    const isPresent = published.home === prefix
+      ? await exists(store, manifestKey(published))
+      : await hasRestorePoints(store);
+    if (!isPresent) throw missingError(prefix);
+  }
+
+  /** Compares a head with this node's history. Throws if it is from another one. */
+  async #compare(
+    { entry, manifestName }: Pick<Head, "entry" | "manifestName">,
+  ): Promise<Exclude<Kinship, "different">> {
+    const { term, history, sections } = this.#parts;
+    await history.reaches(entry.index);
+    const kinship = await history.compare(entry).catch((error) => {
+      if (!this.#isForced || !isDamageError(error)) throw error;
+      return "same" as const;
+    });
+    const isForeign = kinship === "different" ||
+      (kinship === "unknown" && manifestName > sections.storage.published.name);
+    if (isForeign) throw foreignError(term.prefix, entry.index);
+    return kinship;
+  }
+
+  /**
+   * Takes over from an entry that this node has dropped, as it may during an outage
+   * of the archive. The history is almost certainly its own, unless a copy of the
+   * cluster is known. Even so, no restore may continue it.
+   */
+  #acceptUnknown(index: number): void {
+    const { prefix } = this.#parts.term;
+    if (index <= this.#vouchedIndex && this.isClaimed) return;
+    if (!this.#isForced && this.holds.some(({ holder }) => holder === prefix)) {
+      throw copyError(prefix);
+    }
+    this.floorIndex = Math.max(this.floorIndex, index + 1);
+  }
+
+  /** Compares the newest objects for which no head vouches, as 0.5.0 writes them. */
+  async #checkListing(listing: BackupListing): Promise<void> {
+    const { term, history } = this.#parts;
+    const { lastIndex, points, tails } = Catalog.fromListing(listing);
+    if (!await history.reaches(lastIndex)) {
+      throw foreignError(term.prefix, lastIndex);
+    }
+    const manifestName = points.at(-1)?.manifestName ?? "";
+    // A copy that still runs 0.5.0 may write entries that the head has passed.
+    const latest = listing.tails.filter(({ key }) => !listing.receipts.has(key))
+      .reduce<Tail | undefined>(
+        (a, b) => a && a.timeMs > b.timeMs ? a : b,
+        undefined,
+      );
+    if (latest !== undefined && !this.#comparedKeys.has(latest.key)) {
+      await this.#compareTail(latest, "");
+      this.#comparedKeys.add(latest.key);
+    }
+    if (lastIndex <= this.#vouchedIndex) return;
+    const last = tails.at(-1);
+    const isOwn = last?.lastIndex === lastIndex &&
+      await this.#compareTail(last, manifestName) === "same";
+    if (!isOwn) this.#acceptUnknown(lastIndex);
+    this.#vouchedIndex = lastIndex;
+  }
+
+  async #compareTail(tail: Tail, manifestName: string): Promise<Kinship> {
+    const bytes = await this.#parts.term.store.get(tail.key).then((bytes) => {
+      decodeTail(tail, bytes);
+      return bytes;
+    }).catch((error) => {
+      if (!isObjectError(error)) throw error;
+    });
+    if (bytes === undefined) return "unknown";
+    return await this.#compare({
+      entry: describeLastEntry(bytes),
+      manifestName,
+    });
+  }
+
+  /** Runs an operation after the earlier ones, and acts on a denial. */
+  #serialize<T>(operation: () => Promise<T>): Promise<T> {
+    const result = this.#lastOperation.then(() => {
+      this.#parts.term.check();
+      return operation().catch(async (error) => {
+        await this.#handleDenial(error);
+        throw error;
+      });
+    });
+    this.#lastOperation = result.catch(() => undefined);
+    return result;
+  }
+
+  async #handleDenial(error: unknown): Promise<void> {
+    const { term, origin, holds, sections, options: { watcher } } = this.#parts;
+    const kind = getOwnerErrorKind(error);
+    if (kind === undefined || !isProglogError(error)) return;
+    if (this.denial === undefined) {
+      watcher.warn?.("stopped using the archive; run `proglog health`", error);
+    }
+    this.denial = error;
+    this.#claimedAtMs = undefined;
+    if (kind === "archive_missing") return;
+    if (kind === "archive_foreign") await origin.suspect(term.prefix);
+    // The denial is the error to report. The next check tries the hold again.
+    await holds.place(term.prefix, {
+      bound: sections.storage.published.name,
+      isTentative: kind === "archive_copy",
+    }).catch(
+      (cause) => {
+        if (!isProglogError(cause)) throw cause;
+      },
+    );
+  }
+}
+
+/** Lists the owner's objects of a prefix, and reads its latest heads. */
+export async function readOwner(
+  archive: ClusterArchive,
+): Promise<
+  { readonly objects: OwnerObjects; readonly heads: readonly Head[] }
+> {
+  for (let attemptsLeft = 2;; attemptsLeft--) {
+    const objects = await listOwnerObjects(archive);
+    try {
+      return { objects, heads: await readLatestHeads(archive.store, objects) };
+    } catch (error) {
+      if (attemptsLeft === 0 || !isProglogError(error, "not_found")) {
+        throw error;
+      }
+    }
+  }
+}
+
+async function exists(store: ObjectStore, key: string): Promise<boolean> {
+  return !(await listObjects(store, key).next()).done;
+}

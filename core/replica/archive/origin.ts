@@ -1,0 +1,139 @@
+/**
+ * Detects that a replica's directory is a copy. While the original is stopped or
+ * idle, its copy has the same history, so the archive alone cannot tell them apart.
+ * The file "origin" records when the directory was created. The layout is permanent.
+ *
+ *   magic "plw", version 1 | crc u32 of the rest | creation time |
+ *   prefix | index | time
+ *
+ * The last three fields are those of a `Suspicion`, with an empty prefix if there
+ * is none. Numbers are varints, and the prefix has a one-byte length.
+ */
+import type { Head } from "../../archive/owner_objects.ts";
+import { readWholeFile, replaceFileDurably } from "../../directories.ts";
+import { openEnvelope, sealEnvelope } from "../../envelope.ts";
+import { isProglogError } from "../../errors.ts";
+import type { Log } from "../../log/log.ts";
+import type { ReplicaOptions } from "../types.ts";
+
+const FILE_NAME = "origin";
+const MAGIC = 0x706c7701;
+
+/** The sign that a node may belong to a second cluster with the same prefix. */
+interface Suspicion {
+  readonly prefix: string;
+  /** The last entry in the log, and the wall-clock time, when it arose. */
+  readonly index: number;
+  readonly timeMs: number;
+}
+
+const NO_SUSPICION: Suspicion = { prefix: "", index: 0, timeMs: 0 };
+
+/** The dependencies of `Origin`. */
+export interface OriginParts {
+  readonly options: ReplicaOptions;
+  readonly log: Pick<Log, "lastIndex">;
+}
+
+/** Tracks whether a node is suspected of belonging to a copy of its cluster. */
+export class Origin {
+  readonly #parts: OriginParts;
+  /** The state of the node when it was opened. */
+  readonly #opened: Omit<Suspicion, "prefix">;
+  #createdMs = 0;
+  #suspicion = NO_SUSPICION;
+  /** Resolves when the last change is in the file. It is unset until `load`. */
+  #saving: Promise<void> | undefined;
+
+  constructor(parts: OriginParts) {
+    this.#parts = parts;
+    this.#opened = this.#now;
+  }
+
+  /** Compares the directory with the file, once. `prefix` is that of the cluster. */
+  load(prefix: string): Promise<void> {
+    if (this.#saving !== undefined) return this.#saving;
+    const { disk, directory } = this.#parts.options;
+    const source = this.#path;
+    const bytes = readWholeFile(disk, source);
+    const reader = bytes && openEnvelope(bytes, { magic: MAGIC, source });
+    const recordedMs = reader?.varint() ?? 0;
+    if (reader !== undefined) {
+      this.#suspicion = {
+        prefix: reader.text(),
+        index: reader.varint(),
+        timeMs: reader.varint(),
+      };
+    }
+    this.#createdMs = disk.createdMs?.(directory) ?? recordedMs;
+    this.#saving = Promise.resolve();
+    if (this.#createdMs === recordedMs) return this.#saving;
+    return this.#save(
+      recordedMs === 0 ? this.#suspicion : { ...this.#opened, prefix },
+    );
+  }
+
+  /** Whether `load` has been called. */
+  get isLoaded(): boolean {
+    return this.#saving !== undefined;
+  }
+
+  /**
+   * Reports whether the node is suspected, unless one of the heads shows that its
+   * own history has owned the prefix since. That is so if only this node has moved.
+   */
+  isSuspected(prefix: string, ownHeads: readonly Head[]): boolean {
+    const suspicion = this.#suspicion;
+    return suspicion.prefix === prefix &&
+      !ownHeads.some(({ entry, timeMs }) =>
+        entry.index > suspicion.index && timeMs >= suspicion.timeMs
+      );
+  }
+
+  /** Records that another history has written to the prefix. */
+  async suspect(prefix: string): Promise<void> {
+    if (this.#suspicion.prefix !== prefix) {
+      await this.#save({ ...this.#now, prefix });
+    }
+  }
+
+  /** Records that the node belongs to the owner of its prefix. */
+  async clear(): Promise<void> {
+    if (this.#suspicion.prefix !== "") await this.#save(NO_SUSPICION);
+  }
+
+  /** Resolves when the file is no longer being written. */
+  async waitUntilIdle(): Promise<void> {
+    await Promise.allSettled([this.#saving]);
+  }
+
+  #save(suspicion: Suspicion): Promise<void> {
+    this.#suspicion = suspicion;
+    const bytes = sealEnvelope(MAGIC, (writer) => {
+      writer.varint(this.#createdMs);
+      writer.text(suspicion.prefix);
+      writer.varint(suspicion.index);
+      writer.varint(suspicion.timeMs);
+    });
+    const write = () =>
+      replaceFileDurably(this.#parts.options.disk, this.#path, bytes);
+    return this.#saving = Promise.resolve(this.#saving).then(write).catch(
+      (error) => {
+        // The next start finds the same difference again.
+        if (!isProglogError(error, "disk_full")) throw error;
+      },
+    );
+  }
+
+  get #now(): Omit<Suspicion, "prefix"> {
+    const { log, options: { clock } } = this.#parts;
+    return {
+      index: log.lastIndex,
+      timeMs: Math.max(0, Math.floor(clock.wallMs())),
+    };
+  }
+
+  get #path(): string {
+    return `${this.#parts.options.directory}/${FILE_NAME}`;
+  }
+}

@@ -1,0 +1,309 @@
+/**
+ * Decides whether a replica may write to its cluster's prefix in the archive, and
+ * carries out the operator's decisions if it may not. claim.ts has the protocol.
+ */
+import {
+  createPrefix,
+  type Hold,
+  sourceKey,
+} from "../../archive/owner_objects.ts";
+import { EMPTY_BYTES } from "../../bytes.ts";
+import { FEATURES } from "../../cluster/feature_levels.ts";
+import { generateClusterId } from "../../cluster/node_identity.ts";
+import {
+  encodeStorageCommand,
+  type StorageCommand,
+} from "../../cluster/storage_state.ts";
+import { isProglogError, ProglogError } from "../../errors.ts";
+import type { Log } from "../../log/log.ts";
+import {
+  type ArchiveAddress,
+  deleteObjects,
+  isSameAddress,
+} from "../../object_store.ts";
+import { notLeaderError, rejectedError, stoppingError } from "../errors.ts";
+import type { FeatureGate } from "../feature_gate.ts";
+import type { StorageReports } from "../storage_reports.ts";
+import { Claim, readOwner } from "./claim.ts";
+import { History } from "./history.ts";
+import { Holds } from "./holds.ts";
+import { Origin } from "./origin.ts";
+import { foreignError, getOwnerErrorKind } from "./owner_errors.ts";
+import { QuorumSync } from "./quorum_sync.ts";
+import { resetBackup, type ResetResult } from "./reset_backup.ts";
+import { ArchiveTerm, type ArchiveTermParts } from "./term.ts";
+
+/** The dependencies of `Ownership`. */
+export interface OwnershipParts extends ArchiveTermParts {
+  readonly log: Log;
+  readonly reports: StorageReports;
+  readonly featureGate: FeatureGate;
+  /** Resolves when this node has applied every entry that was committed before. */
+  readonly catchUp: (signal: AbortSignal) => Promise<void>;
+  readonly onFailure: (cause: unknown) => void;
+}
+
+/** The state of the ownership during one leader's term. */
+export interface OwnerTerm {
+  readonly term: ArchiveTerm;
+  readonly claim: Claim;
+  readonly holds: Holds;
+}
+
+/** The result of `Ownership.fork`. */
+export interface ForkResult {
+  /** The cluster's prefix after the call. */
+  readonly prefix: string;
+  /** The prefix that it has left, or undefined if it already owned its prefix. */
+  readonly previousPrefix: string | undefined;
+}
+
+/** The result of `Ownership.claim`. */
+export interface ClaimResult {
+  readonly prefix: string;
+  /** The holds of other clusters that were removed. */
+  readonly released: readonly Hold[];
+}
+
+/** A replica's part in the ownership of its cluster's prefix. */
+export class Ownership {
+  readonly quorumSync: QuorumSync;
+  readonly #parts: OwnershipParts;
+  readonly #origin: Origin;
+  readonly #history: History;
+  readonly #stopping = new AbortController();
+  #current: OwnerTerm | undefined;
+  /** Resolves when the claims of earlier terms have no running operation. */
+  #ending: Promise<unknown> = Promise.resolve();
+
+  constructor(parts: OwnershipParts) {
+    const { log, pendingEntries, reports, sections } = parts;
+    const { signal } = this.#stopping;
+    this.#parts = parts;
+    this.#origin = new Origin(parts);
+    this.#history = new History({
+      log,
+      pendingEntries,
+      catchUp: () => parts.catchUp(signal),
+      checkIsOpen: () => {
+        if (signal.aborted) throw stoppingError();
+      },
+    });
+    this.quorumSync = new QuorumSync(parts);
+    reports.getSyncReport = () =>
+      sections.storage.archive && this.quorumSync.report;
+  }
+
+  /**
+   * Returns the current term, or undefined unless this node leads a cluster with an
+   * archive. It is cheap enough to run after each iteration of the event loop.
+   */
+  poll(): OwnerTerm | undefined {
+    const { options, sections, loop, storage, onFailure } = this.#parts;
+    if (this.#current?.term.isCurrent) return this.#current;
+    this.#endTerm();
+    if (sections.storage.archive === undefined || storage.prefix === "") {
+      return undefined;
+    }
+    if (this.#stopping.signal.aborted) return undefined;
+    if (!this.#origin.isLoaded) {
+      this.#origin.load(storage.prefix).catch(onFailure);
+    }
+    if (!loop.isCurrentLeader) return undefined;
+    const [history, origin, { quorumSync }] = [
+      this.#history,
+      this.#origin,
+      this,
+    ];
+    const term = new ArchiveTerm(this.#parts);
+    const holds = new Holds({ options, term, history });
+    const claim = new Claim({
+      options,
+      sections,
+      term,
+      history,
+      origin,
+      holds,
+      quorumSync,
+    });
+    return this.#current = { term, claim, holds };
+  }
+
+  /**
+   * Resolves when this node has confirmed, as the leader, that its cluster owns a
+   * prefix. Only then may it write objects there.
+   */
+  async confirmOwnership(prefix: string): Promise<void> {
+    const { term, claim } = this.#requireTerm();
+    if (prefix !== term.prefix) {
+      throw notLeaderError(this.#parts.loop.leadership.leaderId);
+    }
+    if (!await claim.advance()) throw notDurableError();
+  }
+
+  /**
+   * Resolves to the reason why this node's cluster may not use its prefix, if there
+   * is one. A node without a leader can recognize only some of them.
+   */
+  async findDenial(): Promise<ProglogError | undefined> {
+    const claim = this.poll()?.claim;
+    try {
+      await (claim?.check() ?? this.#checkAsFollower());
+    } catch (error) {
+      if (!isProglogError(error)) throw error;
+      if (getOwnerErrorKind(error) !== undefined) return error;
+      if (error.code !== "not_leader" && "archive" in error.details) {
+        throw error;
+      }
+    }
+    return undefined;
+  }
+
+  /** Reports whether this follower would be able to use the prefix as the leader. */
+  async couldLead(): Promise<boolean> {
+    const { prefix } = this.#parts.storage;
+    const { ownHeads, hasHead } = await this.#checkAsFollower();
+    return hasHead && !this.#origin.isSuspected(prefix, ownHeads);
+  }
+
+  async #checkAsFollower() {
+    const { storage } = this.#parts;
+    const { prefix } = storage;
+    const { heads } = await readOwner({
+      store: storage.getArchive(),
+      clusterId: prefix,
+    });
+    const ownHeads = [];
+    for (const head of heads) {
+      await this.#history.reaches(head.entry.index);
+      const kinship = await this.#history.compare(head.entry);
+      if (kinship === "different") throw foreignError(prefix, head.entry.index);
+      if (kinship === "same") ownHeads.push(head);
+    }
+    return { ownHeads, hasHead: heads.length > 0 };
+  }
+
+  /** Makes an address that of the cluster's archive. It runs on the leader. */
+  async enable(address: ArchiveAddress): Promise<void> {
+    const { options: { packs }, sections, storage, featureGate } = this.#parts;
+    await featureGate.require(FEATURES.packs);
+    const { archive } = sections.storage;
+    // At the same address, the mark would make an unmounted share look like the archive.
+    if (
+      packs !== undefined &&
+      (archive === undefined || !isSameAddress(archive, address))
+    ) {
+      const store = packs.openArchive(address);
+      await createPrefix(store, storage.prefix).finally(() => store.close());
+    }
+    await this.#execute({ kind: "archive", address });
+  }
+
+  /**
+   * Continues under a new prefix, if another cluster may own the current one. The
+   * packs move in the background, and are held until they have. It runs on the leader.
+   */
+  async fork(): Promise<ForkResult> {
+    const { options: { packs, random, clock }, featureGate } = this.#parts;
+    const { term, claim } = this.#requireTerm();
+    const isDenied = await claim.check().then(() => false, (error) => {
+      const kind = getOwnerErrorKind(error);
+      if (kind === undefined || kind === "archive_missing") throw error;
+      return true;
+    });
+    if (!isDenied) return { prefix: term.prefix, previousPrefix: undefined };
+    await featureGate.require(FEATURES.archiveFork);
+    const prefix = generateClusterId(random, clock.wallMs());
+    await createPrefix(term.store, prefix);
+    await term.store.put(
+      sourceKey({ prefix, source: term.prefix }),
+      EMPTY_BYTES,
+    );
+    term.check();
+    const clusterId = packs?.getClusterId() ?? "";
+    await this.#execute({ kind: "fork", fork: { clusterId, prefix } });
+    return { prefix, previousPrefix: term.prefix };
+  }
+
+  /**
+   * Declares that no other cluster uses the prefix: continues in it, and removes all
+   * holds. It rejects if the prefix holds another history. It runs on the leader.
+   */
+  async claim({ dryRun }: { readonly dryRun: boolean }): Promise<ClaimResult> {
+    const { term, claim } = this.#requireTerm();
+    if (dryRun) {
+      await claim.check().catch((error) => {
+        const kind = getOwnerErrorKind(error);
+        if (kind === undefined || kind === "archive_foreign") throw error;
+      });
+      return { prefix: term.prefix, released: claim.holds };
+    }
+    if (!await claim.force()) throw notDurableError();
+    const released = claim.holds;
+    await deleteObjects(term.store, released.map(({ key }) => key), {
+      beforeBatch: term.pause,
+    });
+    // The tasks start again without their failures.
+    term.restart();
+    return { prefix: term.prefix, released };
+  }
+
+  /** Deletes the continuous backup, which then starts again. It runs on the leader. */
+  async resetBackup(
+    options: { readonly dryRun: boolean },
+  ): Promise<ResetResult> {
+    return await resetBackup(this.#requireTerm(), options);
+  }
+
+  /** Ends the current term. Its requests end when the store is closed. */
+  cancel(): void {
+    this.#stopping.abort();
+    this.#endTerm();
+  }
+
+  /** Resolves when no operation is running. Call `cancel` first. */
+  async waitUntilIdle(): Promise<void> {
+    await this.#ending;
+    await this.#origin.waitUntilIdle();
+    await this.quorumSync.waitUntilIdle();
+  }
+
+  #endTerm(): void {
+    if (this.#current === undefined) return;
+    const { term, claim } = this.#current;
+    this.#current = undefined;
+    term.stop();
+    this.#ending = this.#ending.then(() => claim.waitUntilIdle());
+  }
+
+  #requireTerm(): OwnerTerm {
+    const { sections, loop } = this.#parts;
+    const current = this.poll();
+    if (current !== undefined) return current;
+    if (!loop.isCurrentLeader || sections.storage.archive !== undefined) {
+      throw notLeaderError(loop.leadership.leaderId);
+    }
+    throw new ProglogError(
+      "not_found",
+      "Cannot use the archive: the cluster has none",
+      {
+        details: { kind: "no_archive" },
+      },
+    );
+  }
+
+  async #execute(command: StorageCommand): Promise<void> {
+    const result = await this.#parts.featureGate.execute(
+      encodeStorageCommand(command),
+    );
+    if (!result.ok) throw rejectedError(result);
+  }
+}
+
+function notDurableError(): ProglogError {
+  return new ProglogError(
+    "unavailable",
+    "Cannot use the archive: a majority of the voters has not synced its log in time",
+    { outcome: "not_done" },
+  );
+}

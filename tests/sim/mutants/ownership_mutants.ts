@@ -1,0 +1,151 @@
+/** Mutants of the rules that keep a second writer out of an archive. */
+import type { Mutant, SeedKiller, TestKiller } from "./mutant.ts";
+
+const OWNERSHIP: TestKiller = {
+  kind: "test",
+  file: "tests/core/archive/ownership_test.ts",
+};
+const SIM: SeedKiller = {
+  kind: "seeds",
+  simulator: "replica",
+  seedsMax: 100,
+  storage: "archive",
+};
+
+export const OWNERSHIP_MUTANTS: readonly Mutant[] = [
+  {
+    name: "leader_ignores_a_foreign_head",
+    edits: [{
+      file: "core/replica/archive/claim.ts",
+      find: "if (isForeign) throw foreignError(term.prefix, entry.index);",
+      replace: 'if (isForeign) return "same";',
+    }],
+    killers: [OWNERSHIP, SIM],
+  },
+  {
+    name: "history_ignores_checksums",
+    edits: [{
+      file: "core/replica/archive/history.ts",
+      find: "own.checksum === entry.checksum ||",
+      replace: "true ||",
+    }],
+    killers: [OWNERSHIP],
+  },
+  {
+    name: "replaced_leader_takes_its_successor_for_a_copy",
+    edits: [{
+      file: "core/replica/archive/history.ts",
+      find: "    if (index > pendingEntries.applied.index) await catchUp();\n",
+      replace: "",
+    }],
+    killers: [OWNERSHIP],
+  },
+  {
+    name: "leader_does_not_read_the_heads_after_its_write",
+    edits: [{
+      file: "core/replica/archive/claim.ts",
+      find: "      checked = await this.#check();",
+      replace: "      checked = { ...checked, headIndex: entry.index };",
+    }],
+    killers: [OWNERSHIP],
+  },
+  {
+    name: "head_replaces_another_without_conditional_writes",
+    edits: [{
+      file: "core/archive/owner_objects.ts",
+      find: "isConditional ? [sequence] : [sequence, drawNumber(random)]",
+      replace: "[sequence]",
+    }],
+    killers: [OWNERSHIP],
+  },
+  {
+    name: "head_is_written_unconditionally",
+    edits: [{
+      file: "core/archive/owner_objects.ts",
+      find: "{ ifAbsent: isConditional }",
+      replace: "{}",
+    }],
+    killers: [OWNERSHIP],
+  },
+  {
+    name: "archive_without_heads_is_not_compared",
+    edits: [{
+      file: "core/replica/archive/claim.ts",
+      find: "      await this.#checkListing(listing);\n",
+      replace: "",
+    }],
+    killers: [OWNERSHIP],
+  },
+  {
+    name: "copied_directory_takes_the_prefix",
+    edits: [{
+      file: "core/replica/archive/origin.ts",
+      find: "recordedMs === 0 ?",
+      replace: "recordedMs >= 0 ?",
+    }],
+    killers: [OWNERSHIP],
+  },
+  {
+    name: "leader_writes_to_an_unmounted_share",
+    edits: [{
+      file: "core/replica/archive/claim.ts",
+      find: "    if (!isPresent) throw missingError(prefix);\n",
+      replace: "",
+    }],
+    killers: [OWNERSHIP],
+  },
+  {
+    name: "job_does_not_confirm_ownership",
+    edits: [{
+      file: "core/replica/archive/ownership.ts",
+      find: "    if (!await claim.advance()) throw notDurableError();\n",
+      replace: "",
+    }],
+    killers: [OWNERSHIP],
+  },
+  {
+    name: "sweep_ignores_holds",
+    edits: [{
+      file: "core/replica/archive/sweeper.ts",
+      find: "return !isHeld;",
+      replace: "return true;",
+    }],
+    killers: [OWNERSHIP],
+  },
+  {
+    name: "sweep_does_not_wait_for_holds",
+    edits: [{
+      file: "core/replica/archive/claim.ts",
+      find: "const GRACE_INTERVALS = 3;",
+      replace: "const GRACE_INTERVALS = 0;",
+    }],
+    killers: [OWNERSHIP],
+  },
+  {
+    name: "owner_removes_the_hold_of_an_idle_copy",
+    edits: [{
+      file: "core/replica/archive/holds.ts",
+      find: "holds.filter(({ isTentative }) => isTentative)",
+      replace: "holds",
+    }],
+    killers: [OWNERSHIP],
+  },
+  {
+    name: "dropped_head_hides_a_known_copy",
+    edits: [{
+      file: "core/replica/archive/claim.ts",
+      find: "this.holds.some(({ holder }) => holder === prefix)",
+      replace: "false",
+    }],
+    killers: [OWNERSHIP],
+  },
+  {
+    name: "dropped_head_hides_a_later_manifest",
+    edits: [{
+      file: "core/replica/archive/claim.ts",
+      find: "manifestName > sections.storage.published.name",
+      replace: "false",
+    }],
+    killers: [OWNERSHIP],
+  },
+];

@@ -148,6 +148,20 @@ function* formatSurvivors(
     ),
   ]);
   yield `records that other nodes acknowledged after entry ${mostUpToDate.lastEntry.index} are missing`;
+  yield* formatArchive(mostUpToDate);
+}
+
+/** Yields the advice to compare a survivor with its cluster's archive, if there is one. */
+function* formatArchive({ clusterId, sections: { storage } }: Survivor) {
+  if (storage.archive === undefined) return;
+  const { url, endpoint, region } = storage.archive;
+  const flags = `${endpoint && ` --endpoint ${endpoint}`}${
+    region && ` --region ${region}`
+  }`;
+  yield "the archive may have later entries, and may no longer have the packs of a node that is behind";
+  yield `restore from it instead if this shows a later entry: proglog restore ${url}${flags} --cluster ${
+    storage.getPrefix(clusterId)
+  } --dry-run`;
 }
 
 function listLogs({ sections: { logs } }: Survivor) {
@@ -155,12 +169,16 @@ function listLogs({ sections: { logs } }: Survivor) {
 }
 
 function* formatResult(
-  { directory }: Survivor,
+  { directory, clusterId: oldId, sections: { storage } }: Survivor,
   { clusterId, backupDirectory }: ForceNewClusterResult,
 ) {
   yield `${directory} is now the single-node cluster ${clusterId}`;
   yield `copies of the changed files: ${backupDirectory}`;
   yield "start its agent as before, then start the others with empty data directories and --join";
+  if (storage.archive === undefined) return;
+  yield `delete ${
+    storage.getPrefix(oldId)
+  }/ in the archive once \`proglog storage\` shows no packs to move; until then it keeps records that the new cluster erases`;
 }
 
 function survivorsToJson(
@@ -168,8 +186,15 @@ function survivorsToJson(
   mostUpToDate: Survivor,
   isMajority: boolean,
 ) {
+  const { storage } = mostUpToDate.sections;
   return {
     cluster_id: mostUpToDate.clusterId,
+    archive: storage.archive
+      ? {
+        ...storage.archive,
+        prefix: storage.getPrefix(mostUpToDate.clusterId),
+      }
+      : null,
     voters: listVoterNames(mostUpToDate.configuration),
     is_majority: isMajority,
     furthest: mostUpToDate.directory,

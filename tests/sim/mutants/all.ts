@@ -15,6 +15,7 @@ import { LOST_ENTRIES_MUTANTS } from "./lost_entries_mutants.ts";
 import { TORN_TAIL_MUTANTS } from "./torn_tail_mutants.ts";
 import { MEMBERSHIP_MUTANTS } from "./membership_mutants.ts";
 import type { Mutant } from "./mutant.ts";
+import { MANIFEST_MUTANTS } from "./manifest_mutants.ts";
 import { MANY_LOGS_MUTANTS } from "./many_logs_mutants.ts";
 import { OWNERSHIP_MUTANTS } from "./ownership_mutants.ts";
 import { PACK_MUTANTS } from "./pack_mutants.ts";
@@ -44,6 +45,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...RESTORE_MUTANTS,
   ...KEY_MUTANTS,
   ...COMPACTION_MUTANTS,
+  ...MANIFEST_MUTANTS,
   ...GAP_MUTANTS,
   ...PACK_MUTANTS,
   ...ARCHIVE_MUTANTS,

@@ -62,6 +62,7 @@ export function schedulePackDamage(
   if (!Number.isFinite(everyMs)) return;
   const bitRot = new BitRot(cluster);
   cluster.every(everyMs, () => bitRot.damagePack());
+  cluster.every(2 * everyMs, () => bitRot.acceptLoss());
 }
 
 class BitRot {
@@ -206,6 +207,24 @@ class BitRot {
     } else if (fault === "sector") {
       disk.breakSector(path, this.#random.below(content.length));
     } else disk.put(path, content.slice(0, this.#random.below(content.length)));
+  }
+
+  /**
+   * Asks to accept the loss of the damaged packs. The other nodes have intact
+   * copies, so nothing may be given up.
+   */
+  acceptLoss(): void {
+    const cluster = this.#cluster;
+    cluster.request(this.#random, async (replica) => {
+      // The faults of the archive hide a pack from all nodes.
+      if (replica.sections.storage.archive !== undefined) return;
+      const hasDamage = replica.packStatus.damagedPacks.length > 0;
+      const [lost] = await replica.acceptLoss({ dryRun: false });
+      if (hasDamage) cluster.countEvent("loss_not_accepted");
+      if (lost !== undefined) {
+        fail(`Packs: the loss of ${lost.pack} was accepted`);
+      }
+    });
   }
 
   /** Makes reads of a sector fail for as long as the file exists. */

@@ -28,6 +28,7 @@ export const ARCHIVE_EVENTS: readonly string[] = [
   "store_delete_packs",
   "store_delete_tail",
   "store_get_packs",
+  "store_get_parts",
   "store_outage",
   "store_put_manifests",
   "twin_device",

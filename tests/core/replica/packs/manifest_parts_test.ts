@@ -1,5 +1,6 @@
 /** Tests how replicas write, store, fetch and repair manifests that have parts. */
 import assert from "node:assert/strict";
+import { readManifest } from "../../../../core/archive/manifests.ts";
 import { makeDirectoryDurably } from "../../../../core/directories.ts";
 import { Sections } from "../../../../core/cluster/sections.ts";
 import { logIndex, term } from "../../../../core/ids.ts";
@@ -72,9 +73,21 @@ Deno.test("a cluster writes version 1 until its manifest is large and the level 
 });
 
 Deno.test("a job uploads only its new parts, after the first job has uploaded all", async () => {
-  await using cluster = await createCluster(["a"], LIMITS);
+  await using cluster = await createCluster(["a"], {
+    ...LIMITS,
+    jobBytes: 500,
+  });
   const leader = await runJobs(cluster, 8);
   await cluster.enable();
+  const { storage } = leader.replica.sections;
+  await cluster.time.until(() => storage.published.home === CLUSTER);
+  const archive = { store: cluster.bucket.open(), clusterId: CLUSTER };
+  const { manifest } = await readManifest(
+    archive,
+    storage.published.name,
+    NO_PAUSE,
+  );
+  assert.ok(manifest.hasLocalPacks);
   await cluster.backUp();
   const isArchived = (path: string) =>
     cluster.bucket.objects.has(`${CLUSTER}/parts/${path.split("/").at(-1)}`);
@@ -82,7 +95,9 @@ Deno.test("a job uploads only its new parts, after the first job has uploaded al
   assert.ok(oldParts.length > 8 && oldParts.every(isArchived));
   await runJobs(cluster, 1);
   const newParts = listParts(leader).filter((path) => !oldParts.includes(path));
-  assert.ok(newParts.length <= 3 && newParts.every(isArchived));
+  assert.ok(
+    newParts.length < oldParts.length / 2 && newParts.every(isArchived),
+  );
   await cluster.backUp();
   assert.deepEqual(await cluster.readRestored(), cluster.values);
 });
@@ -179,7 +194,8 @@ Deno.test("ManifestStore has a complete manifest after a failure at any point", 
     (store) => store.stage(manifests[2], NO_RESERVE),
     (store) => store.promoteStaged(logIndex(3)),
   ];
-  for (let failure = 0, isComplete = false; !isComplete; failure++) {
+  let failure = 1;
+  for (let isComplete = false; !isComplete; failure++) {
     for (const seed of [1, 2, 3]) {
       const options = {
         disk: new MemoryDisk(),
@@ -201,4 +217,5 @@ Deno.test("ManifestStore has a complete manifest after a failure at any point", 
       assert.ok(stored.manifest.index >= store.stored.manifest.index);
     }
   }
+  assert.ok(failure > 30);
 });

@@ -16,6 +16,13 @@ import { damagedPackError } from "../../pack/pack_format.ts";
  * of many logs would wait for a timeout for each of them.
  */
 const FAIL_FAST_MS = 1_000;
+/**
+ * Maximum number of times that a read is repeated before its pack is blamed. In a
+ * store that fails at random, two failures in a row are common.
+ */
+const REPEATS_MAX = 3;
+/** The time after which a read that has been repeated once is not repeated again. */
+const REPEAT_WINDOW_MS = 5_000;
 /** The name that a probe asks for. It is not a valid name of a pack. */
 const PROBE_NAME = "probe";
 
@@ -76,31 +83,34 @@ export class ArchiveReads {
   }
 
   /**
-   * Handles the error of `readOnce`. If the archive is up, it repeats the read, and
-   * a second failure is blamed on the pack.
+   * Handles the error of `readOnce`. It repeats the read while the archive is up,
+   * and blames the pack if the read keeps failing.
    */
   async diagnose(
-    error: unknown,
+    firstError: unknown,
     { pack, range, probe }: {
       readonly pack: Pack;
       readonly range: ByteRange;
       readonly probe?: Promise<boolean> | undefined;
     },
   ): Promise<Uint8Array> {
-    if (!isArchiveError(error)) throw error;
-    if (!await (probe ?? this.#probe())) {
-      this.#outage = { error, atMs: this.#parts.clock.monotonicMs() };
-      throw error;
+    const { clock } = this.#parts;
+    const deadlineMs = clock.monotonicMs() + REPEAT_WINDOW_MS;
+    for (let [error, count] = [firstError, 0];; count++) {
+      if (!isArchiveError(error)) throw error;
+      if (!await (count === 0 && probe ? probe : this.#probe())) {
+        this.#outage = { error, atMs: clock.monotonicMs() };
+        throw error;
+      }
+      this.#outage = undefined;
+      const isLate = count > 0 && clock.monotonicMs() > deadlineMs;
+      if (count === REPEATS_MAX || isLate) throw unreadableError(pack, error);
+      try {
+        return await this.readOnce(pack, range);
+      } catch (nextError) {
+        error = nextError;
+      }
     }
-    this.#outage = undefined;
-    return await this.readOnce(pack, range).catch((cause) => {
-      if (!isArchiveError(cause)) throw cause;
-      throw new ProglogError("unavailable", cause.message, {
-        outcome: "not_done",
-        details: { ...cause.details, pack: pack.name },
-        cause,
-      });
-    });
   }
 
   /** Resolves to whether the archive responds. Concurrent calls share a request. */
@@ -125,6 +135,14 @@ export class ArchiveReads {
 /** Reports whether an error says that the archive is up, but fails to read a pack. */
 export function isUnreadableError(error: unknown): error is ProglogError {
   return isArchiveError(error) && "pack" in error.details;
+}
+
+function unreadableError({ name }: Pack, cause: ProglogError): ProglogError {
+  return new ProglogError("unavailable", cause.message, {
+    outcome: "not_done",
+    details: { ...cause.details, pack: name },
+    cause,
+  });
 }
 
 function isArchiveError(error: unknown): error is ProglogError {

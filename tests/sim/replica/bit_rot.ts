@@ -61,8 +61,10 @@ export function schedulePackDamage(
 ): void {
   if (!Number.isFinite(everyMs)) return;
   const bitRot = new BitRot(cluster);
-  cluster.every(everyMs, () => bitRot.damagePack());
-  cluster.every(2 * everyMs, () => bitRot.acceptLoss());
+  cluster.every(everyMs, () => {
+    bitRot.damagePack();
+    bitRot.acceptLoss();
+  });
 }
 
 class BitRot {
@@ -218,9 +220,11 @@ class BitRot {
     cluster.request(this.#random, async (replica) => {
       // The faults of the archive hide a pack from all nodes.
       if (replica.sections.storage.archive !== undefined) return;
-      const hasDamage = replica.packStatus.damagedPacks.length > 0;
+      const { repairs } = replica.packStatus.counters;
       const [lost] = await replica.acceptLoss({ dryRun: false });
-      if (hasDamage) cluster.countEvent("loss_not_accepted");
+      if (replica.packStatus.counters.repairs > repairs) {
+        cluster.countEvent("loss_repaired_instead");
+      }
       if (lost !== undefined) {
         fail(`Packs: the loss of ${lost.pack} was accepted`);
       }

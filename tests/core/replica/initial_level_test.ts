@@ -12,7 +12,11 @@ import {
   restore,
   useFuture,
 } from "./support/feature_group.ts";
-import { createLog, type WorldNode } from "./support/replica_world.ts";
+import {
+  createLog,
+  encodeValues,
+  type WorldNode,
+} from "./support/replica_world.ts";
 
 function getReportedLevel({ replica }: WorldNode): number {
   return replica.featureGate.status.level;
@@ -117,3 +121,20 @@ Deno.test("a cluster that an older version founded keeps its level when it is us
   assert.equal(getReportedLevel(a), 1);
   await world.stopAll();
 });
+
+for (const first of ["node", "record"]) {
+  Deno.test(`an older node that joins during the first use is either supported or refused (${first} first)`, async () => {
+    const { group, world, a } = await Group.found();
+    await group.open("d", 2);
+    const write = () =>
+      a.replica.propose({ records: encodeValues(["first"]), count: 1 });
+    const writing = first === "record" ? write() : undefined;
+    const adding = addLearner(a, "d");
+    const [outcome] = await group.settled(
+      Promise.all([adding, writing ?? write()]),
+    );
+    await world.time.run(1_000);
+    assert.equal(a.replica.sections.features.level, outcome.ok ? 2 : 3);
+    await world.stopAll();
+  });
+}

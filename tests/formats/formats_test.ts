@@ -17,6 +17,8 @@
  */
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
+import { RELEASES } from "../../scripts/check/released.ts";
+import { getTestReleases } from "../../scripts/check/test_plan.ts";
 import { type AgentProcess, Workspace } from "../e2e/support/process.ts";
 import { listFiles, PACKS } from "../e2e/support/storage.ts";
 import { LINUX, stepWith } from "../support/requirements.ts";
@@ -31,7 +33,7 @@ import { checkKafka } from "./topics.ts";
 
 const ARCHIVES = [...Deno.readDirSync(import.meta.dirname ?? ".")]
   .flatMap(({ name }) => /^(.+)\.tar\.gz$/.exec(name)?.[1] ?? [])
-  .sort();
+  .filter(isSampled).sort();
 
 for (const version of ARCHIVES) {
   Deno.test(`agents open all data that ${version} wrote`, (test) =>
@@ -54,6 +56,19 @@ for (const version of ARCHIVES) {
           : test.step(name, run));
       }
     }));
+}
+
+/**
+ * Reports whether this run includes the release that wrote an archive. The first
+ * format counts as part of the first release.
+ */
+function isSampled(name: string): boolean {
+  const release = name === "6fc65b7"
+    ? RELEASES[0]
+    : RELEASES.find(({ version, commit }) =>
+      version === name || commit.startsWith(name)
+    );
+  return release === undefined || getTestReleases().includes(release.version);
 }
 
 /**

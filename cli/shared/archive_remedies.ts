@@ -12,7 +12,7 @@ export const ARCHIVE_REMEDIES: Readonly<
   archive_missing:
     "Mount the share or put the objects back. If they are lost for good, start the backup again with `proglog storage claim`",
   archive_damaged:
-    "The leader uploads again what it still has. If the problem remains, list the affected records with `proglog storage verify`",
+    "The leader uploads again what it still has. If the problem remains, list the affected records with `proglog storage verify`, then restore the objects or run `proglog storage accept-loss`",
   archive_held:
     "Run `proglog storage fork` on a copy, and wait until its packs have moved. If that cluster no longer exists, run `proglog storage claim` on this one",
   archive_full:

@@ -11,7 +11,11 @@ import {
 import type { StorageState } from "../../core/cluster/storage_state.ts";
 import { ProglogError } from "../../core/errors.ts";
 import type { ArchiveAddress, ObjectStore } from "../../core/object_store.ts";
-import type { PackStatus } from "../../core/replica/packs/types.ts";
+import type {
+  AcceptLossOptions,
+  LostRecords,
+  PackStatus,
+} from "../../core/replica/packs/types.ts";
 import type { Replica } from "../../core/replica/replica.ts";
 import { createRandom } from "../os/random.ts";
 import type * as api from "../rpc/gen/proglog/v1/storage_pb.ts";
@@ -81,6 +85,10 @@ export class ReplicaStorage implements NodeStorage {
     options: { readonly dryRun: boolean },
   ): Promise<Fields<api.ResetBackupResponse>> {
     return this.#replica.archiveOwnership.resetBackup(options);
+  }
+
+  acceptLoss(options: AcceptLossOptions): Promise<LostRecords[]> {
+    return this.#replica.acceptLoss(options);
   }
 
   openForProbe(

@@ -38,6 +38,8 @@ export type {
 } from "./logs.ts";
 export { Storage } from "./storage.ts";
 export type {
+  AcceptedLoss,
+  AcceptLossOptions,
   ArchiveChangeOptions,
   ArchiveHold,
   ArchiveOptions,

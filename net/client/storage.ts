@@ -110,7 +110,7 @@ export interface ArchiveProgress {
   readonly totalBytes: number;
 }
 
-/** Offsets whose records cannot be read from the archive. */
+/** Offsets whose records cannot be read from their pack. */
 export interface LostRange {
   /** The name of the log, or "" if it has been deleted. */
   readonly log: string;
@@ -120,6 +120,20 @@ export interface LostRange {
   readonly fromOffset: number;
   /** The offset after the last lost record. */
   readonly endOffset: number;
+}
+
+/** The options of {@link Storage.acceptLoss}. */
+export interface AcceptLossOptions extends ArchiveChangeOptions {
+  /** The only log whose loss is accepted. Defaults to all logs. */
+  readonly log?: string | undefined;
+}
+
+/** The result of {@link Storage.acceptLoss}. */
+export interface AcceptedLoss {
+  /** The number of offset ranges that are lost. */
+  readonly lostRangeCount: number;
+  /** The first 1,000 of those ranges. */
+  readonly lost: readonly LostRange[];
 }
 
 /** A defect in an archive. */
@@ -175,6 +189,11 @@ const VERIFY_CHECKS = {
 const ARCHIVE_CHANGE_CHECKS = { dryRun: optional(flag) } satisfies Checks<
   ArchiveChangeOptions
 >;
+
+const LOSS_CHECKS = {
+  ...ARCHIVE_CHANGE_CHECKS,
+  log: optional(text),
+} satisfies Checks<AcceptLossOptions>;
 
 const ARCHIVE_CHECKS = {
   url: text,
@@ -282,6 +301,33 @@ export class Storage {
       { dryRun },
     );
     return { objectCount: Number(objectCount), sizeBytes: Number(sizeBytes) };
+  }
+
+  /**
+   * Gives up the records of missing or damaged packs that no node can read. The packs
+   * then no longer block restores, erasure or compaction, but reading those records
+   * still fails. It raises the feature level to 6.
+   *
+   * @throws {ProglogError} `not_found` if the log does not exist, or `unavailable` if
+   *   a node that may have the records cannot be asked.
+   */
+  async acceptLoss(options: AcceptLossOptions = {}): Promise<AcceptedLoss> {
+    const { log, dryRun = false } = readOptions(options, LOSS_CHECKS, {
+      call: "storage.acceptLoss()",
+      isDestructive: true,
+    });
+    // To the agent, an empty name means all logs.
+    if (log === "") {
+      throw new ProglogError(
+        "invalid_argument",
+        "Cannot accept a loss: the name of the log is empty",
+      );
+    }
+    const method = Service.method.acceptLoss;
+    return toPlain(
+      method.output,
+      await this.#callLeader(method, { log: log ?? "", dryRun }),
+    );
   }
 
   /**

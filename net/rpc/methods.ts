@@ -134,6 +134,7 @@ function storageMethods(binder: Binder, { storage }: Service): MethodEntry[] {
     binder.unary(method.forkArchive, storage.forkArchive),
     binder.unary(method.claimArchive, storage.claimArchive),
     binder.unary(method.resetBackup, storage.resetBackup),
+    binder.unary(method.acceptLoss, storage.acceptLoss),
   ];
 }
 

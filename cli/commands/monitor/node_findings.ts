@@ -50,8 +50,8 @@ function getRemedy(
       return "Packing resumes automatically when the cause is fixed; until then the segments grow";
     case "damaged_pack":
       return storage?.archive === undefined
-        ? "It copies packs from nodes that have them. If every node lacks one, accept the loss with `proglog trim`"
-        : "Run `proglog storage verify` to list the affected records, then restore the objects or accept the loss with `proglog trim`";
+        ? "It copies packs from nodes that have them. If every node lacks one, run `proglog storage accept-loss`"
+        : "Run `proglog storage verify` to list the affected records, then restore the objects or run `proglog storage accept-loss`";
     case "archive":
       return findArchiveRemedy(storage?.backup?.problem) ??
         "The backup resumes automatically when the cause is fixed";

@@ -18,6 +18,7 @@ import {
   toPlainJson,
 } from "../../terminal/output.ts";
 import { type Parsed, parseDurationMs } from "../../text/units.ts";
+import { acceptLossCommand } from "./accept_loss.ts";
 import { withArchiveTimeout } from "./archive_timeout.ts";
 import { claimCommand, forkCommand } from "./ownership.ts";
 import { packCommand } from "./pack.ts";
@@ -38,7 +39,9 @@ export function storageCommand(): AnyCommand {
     .addCommand(enableCommand()).addCommand(setCommand())
     .addCommand(packCommand()).addCommand(verifyCommand()).addCommand(
       forkCommand(),
-    ).addCommand(claimCommand()).addCommand(resetBackupCommand());
+    ).addCommand(claimCommand()).addCommand(acceptLossCommand()).addCommand(
+      resetBackupCommand(),
+    );
 }
 
 function enableCommand(): AnyCommand {

@@ -1,6 +1,6 @@
 /** `proglog storage verify`: checks that the archive can restore the cluster. */
 import { formatSize } from "../../../core/units.ts";
-import type { ArchiveReport } from "../../../net/client/mod.ts";
+import type { AcceptedLoss, ArchiveReport } from "../../../net/client/mod.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import {
   addClientOptions,
@@ -68,9 +68,14 @@ function formatReport(report: ArchiveReport): string[] {
 }
 
 function formatProblem(problem: ArchiveReport["problems"][number]): string[] {
-  const { kind, message, lost, lostRangeCount } = problem;
+  return [`${problem.kind}: ${problem.message}`, ...formatLostRanges(problem)];
+}
+
+/** Formats lost offsets as indented lines. */
+export function formatLostRanges(
+  { lost, lostRangeCount }: AcceptedLoss,
+): string[] {
   return [
-    `${kind}: ${message}`,
     ...lost.map(({ log, logId, fromOffset, endOffset }) =>
       `  lost: offsets ${fromOffset} to ${endOffset - 1} of ${
         log === "" ? `the deleted log with ID ${logId}` : `log ${log}`

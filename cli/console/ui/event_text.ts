@@ -174,6 +174,7 @@ const ADMIN_CALLS: Readonly<Record<string, CallDescription>> = {
   "Storage.ForkArchive": ["fork", "forked", () => "the archive"],
   "Storage.ClaimArchive": ["claim", "claimed", () => "the archive"],
   "Storage.ResetBackup": ["reset", "reset", () => "the continuous backup"],
+  "Storage.AcceptLoss": ["accept", "accepted", () => "the loss of records"],
   "Storage.Configure": ["change", "changed", () => "the storage settings"],
   "Storage.Erase": ["request", "requested", () => "an erasure"],
   "Consumers.Reset": ["reset", "reset", describeCursor],

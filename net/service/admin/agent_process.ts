@@ -14,6 +14,10 @@ import type {
   ArchiveAddress,
   ObjectStore,
 } from "../../../core/object_store.ts";
+import type {
+  AcceptLossOptions,
+  LostRecords,
+} from "../../../core/replica/packs/types.ts";
 import type { DiscardedEntries } from "../../rpc/gen/proglog/v1/admin_pb.ts";
 import type {
   ClaimArchiveResponse,
@@ -54,6 +58,8 @@ export interface NodeStorage {
   resetBackup(
     options: { readonly dryRun: boolean },
   ): Promise<Fields<ResetBackupResponse>>;
+  /** Gives up the records of packs that no node can read, and resolves to them. */
+  acceptLoss(options: AcceptLossOptions): Promise<LostRecords[]>;
   /** Returns the normalized form of an address. Throws `invalid_argument`. */
   parseAddress(address: ArchiveAddress): ArchiveAddress;
   /** Opens a store whose requests fail quickly. The caller must close it. */

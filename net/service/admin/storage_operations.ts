@@ -10,12 +10,14 @@ import { ProglogError } from "../../../core/errors.ts";
 import { DAY_MS, SECOND_MS } from "../../../core/time.ts";
 import * as api from "../../rpc/gen/proglog/v1/storage_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
+import { noSuchLogError } from "../barriers.ts";
 import {
   always,
   type ApiOperation,
   type Dispatcher,
   type StreamOperation,
 } from "../dispatcher.ts";
+import type { Group } from "../group.ts";
 import { executeCommand } from "../replica.ts";
 import type { Call } from "../types.ts";
 import { adminOperation, authorizeAdmin } from "./admin_access.ts";
@@ -27,6 +29,9 @@ import {
 } from "./enable_archive.ts";
 import { rethrowStoreError } from "./archive_probe.ts";
 import { verifyArchive } from "./verify_archive.ts";
+
+/** Maximum number of lost ranges in a response. */
+const LOST_RANGES_MAX = 1_000;
 
 /** The permitted values of each setting, and their description in errors. */
 const SETTING_RANGES = [
@@ -54,6 +59,10 @@ export interface StorageOperations {
   readonly resetBackup: ApiOperation<
     api.ResetBackupRequest,
     api.ResetBackupResponse
+  >;
+  readonly acceptLoss: ApiOperation<
+    api.AcceptLossRequest,
+    api.AcceptLossResponse
   >;
   readonly erase: ApiOperation<unknown, api.EraseResponse>;
   readonly verify: StreamOperation<
@@ -112,6 +121,13 @@ export function storageOperations(
       execute: (_group, _call, request: Plain<api.ResetBackupRequest>) =>
         requireStorage(agent).resetBackup(request).catch(rethrowStoreError),
     }),
+    acceptLoss: dispatcher.onLeader({
+      ...change,
+      method: method.acceptLoss,
+      isAudited: ({ dryRun }) => !dryRun,
+      execute: (group, call, request: Plain<api.AcceptLossRequest>) =>
+        acceptLoss(group, getContext(call), request),
+    }),
     configure: dispatcher.onLeader({
       ...change,
       method: method.configure,
@@ -138,6 +154,21 @@ export function storageOperations(
       },
     ),
   };
+}
+
+async function acceptLoss(
+  group: Group,
+  { storage, call }: StorageContext,
+  { log, dryRun }: Plain<api.AcceptLossRequest>,
+): Promise<Fields<api.AcceptLossResponse>> {
+  const logId = log === "" ? undefined : group.replica.logs.findId(log);
+  if (log !== "" && logId === undefined) {
+    throw noSuchLogError(group, log, call.peer);
+  }
+  const lost = await storage.acceptLoss({ logId, dryRun }).catch(
+    rethrowStoreError,
+  );
+  return { lostRangeCount: lost.length, lost: lost.slice(0, LOST_RANGES_MAX) };
 }
 
 /** Returns the settings that a request changes. Throws `invalid_argument`. */

@@ -220,6 +220,39 @@ Deno.test("storage verify finds a damaged pack only with --deep, and names the r
   await assert.rejects(cluster.values("orders"), { code: "corrupt" });
   assert.match((await cluster.run(["health"])).out, /missing or damaged pack/);
   assert.match((await cluster.run(["explain"])).out, /only found a missing/);
+
+  const acceptLoss = (...args: string[]) =>
+    cluster.run(["storage", "accept-loss", ...args]);
+  await cluster.client.produce("d", { log: "orders" });
+  assert.match((await acceptLoss("--log", "order")).err, /no log "order"/);
+  assert.match((await acceptLoss("--log", "")).err, /name of the log is empty/);
+  assert.equal(
+    (await acceptLoss("--log", "default")).out,
+    "no records are lost\n",
+  );
+  assert.match(
+    (await acceptLoss("--dry-run")).out,
+    /^would .*\n {2}lost: offsets 0 to 2 of log orders$/m,
+  );
+  assert.equal((await cluster.run(["health"])).code, 3);
+  await cluster.client.storage.configure({
+    backupIntervalMs: 100,
+    archiveKeepMs: 0,
+  });
+  assert.equal(
+    JSON.parse((await acceptLoss("--json")).out).lost_range_count,
+    1,
+  );
+  await waitFor(async () => (await verify()).code === 0);
+  await waitFor(async () => (await cluster.run(["health"])).code === 0);
+  assert.match(
+    (await cluster.run(["consume", "--log", "orders"])).err,
+    /offset 3/,
+  );
+  assert.equal(
+    (await cluster.run(["consume", "--log", "orders", "--offset", "3"])).out,
+    "d\n",
+  );
 });
 
 Deno.test("health reports a failing archive, and the node stays ready", async () => {

@@ -7,7 +7,7 @@ import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2
 import type { Message } from "@bufbuild/protobuf";
 
 export const file_proglog_v1_storage: GenFile = /*@__PURE__*/
-  fileDesc("Chhwcm9nbG9nL3YxL3N0b3JhZ2UucHJvdG8SCnByb2dsb2cudjEiPwoOQXJjaGl2ZUFkZHJlc3MSCwoDdXJsGAEgASgJEhAKCGVuZHBvaW50GAIgASgJEg4KBnJlZ2lvbhgDIAEoCSKtAQoPU3RvcmFnZVNldHRpbmdzEh8KEmJhY2t1cF9pbnRlcnZhbF9tcxgBIAEoBEgAiAEBEhwKD2FyY2hpdmVfa2VlcF9tcxgCIAEoBEgBiAEBEhwKD2VyYXNlX3dpdGhpbl9tcxgDIAEoBEgCiAEBQhUKE19iYWNrdXBfaW50ZXJ2YWxfbXNCEgoQX2FyY2hpdmVfa2VlcF9tc0ISChBfZXJhc2Vfd2l0aGluX21zIkMKFEVuYWJsZUFyY2hpdmVSZXF1ZXN0EisKB2FyY2hpdmUYASABKAsyGi5wcm9nbG9nLnYxLkFyY2hpdmVBZGRyZXNzImUKFUVuYWJsZUFyY2hpdmVSZXNwb25zZRIrCgdhcmNoaXZlGAEgASgLMhoucHJvZ2xvZy52MS5BcmNoaXZlQWRkcmVzcxINCgVub2RlcxgCIAMoCRIQCgh3YXJuaW5ncxgDIAMoCSJUChNQcm9iZUFyY2hpdmVSZXF1ZXN0EisKB2FyY2hpdmUYASABKAsyGi5wcm9nbG9nLnYxLkFyY2hpdmVBZGRyZXNzEhAKCHByb2JlX2lkGAIgASgJIicKFFByb2JlQXJjaGl2ZVJlc3BvbnNlEg8KB25vZGVfaWQYASABKAkiQQoQQ29uZmlndXJlUmVxdWVzdBItCghzZXR0aW5ncxgBIAEoCzIbLnByb2dsb2cudjEuU3RvcmFnZVNldHRpbmdzIkIKEUNvbmZpZ3VyZVJlc3BvbnNlEi0KCHNldHRpbmdzGAEgASgLMhsucHJvZ2xvZy52MS5TdG9yYWdlU2V0dGluZ3MiDgoMRXJhc2VSZXF1ZXN0IiYKDUVyYXNlUmVzcG9uc2USFQoNZXJhc3VyZV9pbmRleBgBIAEoBCIUChJGb3JrQXJjaGl2ZVJlcXVlc3QiPgoTRm9ya0FyY2hpdmVSZXNwb25zZRIOCgZwcmVmaXgYASABKAkSFwoPcHJldmlvdXNfcHJlZml4GAIgASgJIiYKE0NsYWltQXJjaGl2ZVJlcXVlc3QSDwoHZHJ5X3J1bhgBIAEoCCJRChRDbGFpbUFyY2hpdmVSZXNwb25zZRIOCgZwcmVmaXgYASABKAkSKQoIcmVsZWFzZWQYAiADKAsyFy5wcm9nbG9nLnYxLkFyY2hpdmVIb2xkIi8KC0FyY2hpdmVIb2xkEg4KBmhvbGRlchgBIAEoCRIQCghzaW5jZV9tcxgCIAEoBCIlChJSZXNldEJhY2t1cFJlcXVlc3QSDwoHZHJ5X3J1bhgBIAEoCCI/ChNSZXNldEJhY2t1cFJlc3BvbnNlEhQKDG9iamVjdF9jb3VudBgBIAEoBBISCgpzaXplX2J5dGVzGAIgASgEIh0KDVZlcmlmeVJlcXVlc3QSDAoEZGVlcBgBIAEoCCJqCg5WZXJpZnlSZXNwb25zZRItCghwcm9ncmVzcxgBIAEoCzIbLnByb2dsb2cudjEuQXJjaGl2ZVByb2dyZXNzEikKBnJlcG9ydBgCIAEoCzIZLnByb2dsb2cudjEuQXJjaGl2ZVJlcG9ydCJnCg9BcmNoaXZlUHJvZ3Jlc3MSFAoMZG9uZV9vYmplY3RzGAEgASgEEhUKDXRvdGFsX29iamVjdHMYAiABKAQSEgoKZG9uZV9ieXRlcxgDIAEoBBITCgt0b3RhbF9ieXRlcxgEIAEoBCLjAQoNQXJjaGl2ZVJlcG9ydBIVCg1wcm9ibGVtX2NvdW50GAEgASgEEiwKCHByb2JsZW1zGAIgAygLMhoucHJvZ2xvZy52MS5BcmNoaXZlUHJvYmxlbRISCgpwYWNrX2NvdW50GAMgASgEEhsKE3Jlc3RvcmVfcG9pbnRfY291bnQYBCABKAQSEgoKdGFpbF9jb3VudBgFIAEoBBISCgpzaXplX2J5dGVzGAYgASgEEhoKEnJlc3RvcmFibGVfZnJvbV9tcxgHIAEoBBIYChByZXN0b3JhYmxlX3RvX21zGAggASgEInsKDkFyY2hpdmVQcm9ibGVtEgwKBGtpbmQYASABKAkSCwoDa2V5GAIgASgJEg8KB21lc3NhZ2UYAyABKAkSGAoQbG9zdF9yYW5nZV9jb3VudBgEIAEoBBIjCgRsb3N0GAUgAygLMhUucHJvZ2xvZy52MS5Mb3N0UmFuZ2UiUQoJTG9zdFJhbmdlEgsKA2xvZxgBIAEoCRIOCgZsb2dfaWQYAiABKAQSEwoLZnJvbV9vZmZzZXQYAyABKAQSEgoKZW5kX29mZnNldBgEIAEoBCLjBAoNU3RvcmFnZVN0YXR1cxIrCgdhcmNoaXZlGAEgASgLMhoucHJvZ2xvZy52MS5BcmNoaXZlQWRkcmVzcxItCghzZXR0aW5ncxgCIAEoCzIbLnByb2dsb2cudjEuU3RvcmFnZVNldHRpbmdzEhUKDW1hbmlmZXN0X25hbWUYAyABKAkSFgoObWFuaWZlc3RfaW5kZXgYBCABKAQSEgoKaXNfY3VycmVudBgFIAEoCBISCgpwYWNrX2NvdW50GAYgASgEEhgKEGxvY2FsX3BhY2tfYnl0ZXMYByABKAQSFgoOYXJjaGl2ZWRfYnl0ZXMYCCABKAQSFAoMc291cmNlX2J5dGVzGAkgASgEEhUKDXVubW92ZWRfYnl0ZXMYCiABKAQSFQoNc2VnbWVudF9ieXRlcxgLIAEoBBIVCg1iYWNrbG9nX2J5dGVzGAwgASgEEhoKEmRhbWFnZWRfcGFja19jb3VudBgNIAEoBBIVCg1kYW1hZ2VkX3BhY2tzGA4gAygJEhMKC3J1bm5pbmdfam9iGA8gASgJEg0KBWVycm9yGBAgASgJEiMKG2lzX2Jsb2NrZWRfYnlfZmVhdHVyZV9sZXZlbBgRIAEoCBIVCg1lcmFzdXJlX2luZGV4GBIgASgEEhEKCWlzX2VyYXNlZBgTIAEoCBIbChNlcmFzdXJlX2RlYWRsaW5lX21zGBQgASgEEhUKDXdyaXR0ZW5fYnl0ZXMYFSABKAQSKAoGYmFja3VwGBYgASgLMhgucHJvZ2xvZy52MS5CYWNrdXBTdGF0dXMSDgoGcHJlZml4GBcgASgJIusBCgxCYWNrdXBTdGF0dXMSFwoPYmFja2VkX3VwX2luZGV4GAEgASgEEhcKD3BlbmRpbmdfZW50cmllcxgCIAEoBBIOCgZsYWdfbXMYAyABKAQSGwoTcmVzdG9yZV9wb2ludF9jb3VudBgEIAEoBBIaChJyZXN0b3JhYmxlX2Zyb21fbXMYBSABKAQSGAoQcmVzdG9yYWJsZV90b19tcxgGIAEoBBINCgVlcnJvchgHIAEoCRIPCgdwcm9ibGVtGAggASgJEiYKBWhvbGRzGAkgAygLMhcucHJvZ2xvZy52MS5BcmNoaXZlSG9sZDLwBAoHU3RvcmFnZRJUCg1FbmFibGVBcmNoaXZlEiAucHJvZ2xvZy52MS5FbmFibGVBcmNoaXZlUmVxdWVzdBohLnByb2dsb2cudjEuRW5hYmxlQXJjaGl2ZVJlc3BvbnNlElEKDFByb2JlQXJjaGl2ZRIfLnByb2dsb2cudjEuUHJvYmVBcmNoaXZlUmVxdWVzdBogLnByb2dsb2cudjEuUHJvYmVBcmNoaXZlUmVzcG9uc2USSAoJQ29uZmlndXJlEhwucHJvZ2xvZy52MS5Db25maWd1cmVSZXF1ZXN0Gh0ucHJvZ2xvZy52MS5Db25maWd1cmVSZXNwb25zZRI8CgVFcmFzZRIYLnByb2dsb2cudjEuRXJhc2VSZXF1ZXN0GhkucHJvZ2xvZy52MS5FcmFzZVJlc3BvbnNlEkEKBlZlcmlmeRIZLnByb2dsb2cudjEuVmVyaWZ5UmVxdWVzdBoaLnByb2dsb2cudjEuVmVyaWZ5UmVzcG9uc2UwARJOCgtGb3JrQXJjaGl2ZRIeLnByb2dsb2cudjEuRm9ya0FyY2hpdmVSZXF1ZXN0Gh8ucHJvZ2xvZy52MS5Gb3JrQXJjaGl2ZVJlc3BvbnNlElEKDENsYWltQXJjaGl2ZRIfLnByb2dsb2cudjEuQ2xhaW1BcmNoaXZlUmVxdWVzdBogLnByb2dsb2cudjEuQ2xhaW1BcmNoaXZlUmVzcG9uc2USTgoLUmVzZXRCYWNrdXASHi5wcm9nbG9nLnYxLlJlc2V0QmFja3VwUmVxdWVzdBofLnByb2dsb2cudjEuUmVzZXRCYWNrdXBSZXNwb25zZUIeWhxwcm9nbG9nL3Byb2dsb2cvdjE7cHJvZ2xvZ3YxYgZwcm90bzM");
+  fileDesc("Chhwcm9nbG9nL3YxL3N0b3JhZ2UucHJvdG8SCnByb2dsb2cudjEiPwoOQXJjaGl2ZUFkZHJlc3MSCwoDdXJsGAEgASgJEhAKCGVuZHBvaW50GAIgASgJEg4KBnJlZ2lvbhgDIAEoCSKtAQoPU3RvcmFnZVNldHRpbmdzEh8KEmJhY2t1cF9pbnRlcnZhbF9tcxgBIAEoBEgAiAEBEhwKD2FyY2hpdmVfa2VlcF9tcxgCIAEoBEgBiAEBEhwKD2VyYXNlX3dpdGhpbl9tcxgDIAEoBEgCiAEBQhUKE19iYWNrdXBfaW50ZXJ2YWxfbXNCEgoQX2FyY2hpdmVfa2VlcF9tc0ISChBfZXJhc2Vfd2l0aGluX21zIkMKFEVuYWJsZUFyY2hpdmVSZXF1ZXN0EisKB2FyY2hpdmUYASABKAsyGi5wcm9nbG9nLnYxLkFyY2hpdmVBZGRyZXNzImUKFUVuYWJsZUFyY2hpdmVSZXNwb25zZRIrCgdhcmNoaXZlGAEgASgLMhoucHJvZ2xvZy52MS5BcmNoaXZlQWRkcmVzcxINCgVub2RlcxgCIAMoCRIQCgh3YXJuaW5ncxgDIAMoCSJUChNQcm9iZUFyY2hpdmVSZXF1ZXN0EisKB2FyY2hpdmUYASABKAsyGi5wcm9nbG9nLnYxLkFyY2hpdmVBZGRyZXNzEhAKCHByb2JlX2lkGAIgASgJIicKFFByb2JlQXJjaGl2ZVJlc3BvbnNlEg8KB25vZGVfaWQYASABKAkiQQoQQ29uZmlndXJlUmVxdWVzdBItCghzZXR0aW5ncxgBIAEoCzIbLnByb2dsb2cudjEuU3RvcmFnZVNldHRpbmdzIkIKEUNvbmZpZ3VyZVJlc3BvbnNlEi0KCHNldHRpbmdzGAEgASgLMhsucHJvZ2xvZy52MS5TdG9yYWdlU2V0dGluZ3MiDgoMRXJhc2VSZXF1ZXN0IiYKDUVyYXNlUmVzcG9uc2USFQoNZXJhc3VyZV9pbmRleBgBIAEoBCIUChJGb3JrQXJjaGl2ZVJlcXVlc3QiPgoTRm9ya0FyY2hpdmVSZXNwb25zZRIOCgZwcmVmaXgYASABKAkSFwoPcHJldmlvdXNfcHJlZml4GAIgASgJIiYKE0NsYWltQXJjaGl2ZVJlcXVlc3QSDwoHZHJ5X3J1bhgBIAEoCCJRChRDbGFpbUFyY2hpdmVSZXNwb25zZRIOCgZwcmVmaXgYASABKAkSKQoIcmVsZWFzZWQYAiADKAsyFy5wcm9nbG9nLnYxLkFyY2hpdmVIb2xkIi8KC0FyY2hpdmVIb2xkEg4KBmhvbGRlchgBIAEoCRIQCghzaW5jZV9tcxgCIAEoBCIlChJSZXNldEJhY2t1cFJlcXVlc3QSDwoHZHJ5X3J1bhgBIAEoCCI/ChNSZXNldEJhY2t1cFJlc3BvbnNlEhQKDG9iamVjdF9jb3VudBgBIAEoBBISCgpzaXplX2J5dGVzGAIgASgEIjEKEUFjY2VwdExvc3NSZXF1ZXN0EgsKA2xvZxgBIAEoCRIPCgdkcnlfcnVuGAIgASgIIlMKEkFjY2VwdExvc3NSZXNwb25zZRIYChBsb3N0X3JhbmdlX2NvdW50GAEgASgEEiMKBGxvc3QYAiADKAsyFS5wcm9nbG9nLnYxLkxvc3RSYW5nZSIdCg1WZXJpZnlSZXF1ZXN0EgwKBGRlZXAYASABKAgiagoOVmVyaWZ5UmVzcG9uc2USLQoIcHJvZ3Jlc3MYASABKAsyGy5wcm9nbG9nLnYxLkFyY2hpdmVQcm9ncmVzcxIpCgZyZXBvcnQYAiABKAsyGS5wcm9nbG9nLnYxLkFyY2hpdmVSZXBvcnQiZwoPQXJjaGl2ZVByb2dyZXNzEhQKDGRvbmVfb2JqZWN0cxgBIAEoBBIVCg10b3RhbF9vYmplY3RzGAIgASgEEhIKCmRvbmVfYnl0ZXMYAyABKAQSEwoLdG90YWxfYnl0ZXMYBCABKAQi4wEKDUFyY2hpdmVSZXBvcnQSFQoNcHJvYmxlbV9jb3VudBgBIAEoBBIsCghwcm9ibGVtcxgCIAMoCzIaLnByb2dsb2cudjEuQXJjaGl2ZVByb2JsZW0SEgoKcGFja19jb3VudBgDIAEoBBIbChNyZXN0b3JlX3BvaW50X2NvdW50GAQgASgEEhIKCnRhaWxfY291bnQYBSABKAQSEgoKc2l6ZV9ieXRlcxgGIAEoBBIaChJyZXN0b3JhYmxlX2Zyb21fbXMYByABKAQSGAoQcmVzdG9yYWJsZV90b19tcxgIIAEoBCJ7Cg5BcmNoaXZlUHJvYmxlbRIMCgRraW5kGAEgASgJEgsKA2tleRgCIAEoCRIPCgdtZXNzYWdlGAMgASgJEhgKEGxvc3RfcmFuZ2VfY291bnQYBCABKAQSIwoEbG9zdBgFIAMoCzIVLnByb2dsb2cudjEuTG9zdFJhbmdlIlEKCUxvc3RSYW5nZRILCgNsb2cYASABKAkSDgoGbG9nX2lkGAIgASgEEhMKC2Zyb21fb2Zmc2V0GAMgASgEEhIKCmVuZF9vZmZzZXQYBCABKAQi4wQKDVN0b3JhZ2VTdGF0dXMSKwoHYXJjaGl2ZRgBIAEoCzIaLnByb2dsb2cudjEuQXJjaGl2ZUFkZHJlc3MSLQoIc2V0dGluZ3MYAiABKAsyGy5wcm9nbG9nLnYxLlN0b3JhZ2VTZXR0aW5ncxIVCg1tYW5pZmVzdF9uYW1lGAMgASgJEhYKDm1hbmlmZXN0X2luZGV4GAQgASgEEhIKCmlzX2N1cnJlbnQYBSABKAgSEgoKcGFja19jb3VudBgGIAEoBBIYChBsb2NhbF9wYWNrX2J5dGVzGAcgASgEEhYKDmFyY2hpdmVkX2J5dGVzGAggASgEEhQKDHNvdXJjZV9ieXRlcxgJIAEoBBIVCg11bm1vdmVkX2J5dGVzGAogASgEEhUKDXNlZ21lbnRfYnl0ZXMYCyABKAQSFQoNYmFja2xvZ19ieXRlcxgMIAEoBBIaChJkYW1hZ2VkX3BhY2tfY291bnQYDSABKAQSFQoNZGFtYWdlZF9wYWNrcxgOIAMoCRITCgtydW5uaW5nX2pvYhgPIAEoCRINCgVlcnJvchgQIAEoCRIjChtpc19ibG9ja2VkX2J5X2ZlYXR1cmVfbGV2ZWwYESABKAgSFQoNZXJhc3VyZV9pbmRleBgSIAEoBBIRCglpc19lcmFzZWQYEyABKAgSGwoTZXJhc3VyZV9kZWFkbGluZV9tcxgUIAEoBBIVCg13cml0dGVuX2J5dGVzGBUgASgEEigKBmJhY2t1cBgWIAEoCzIYLnByb2dsb2cudjEuQmFja3VwU3RhdHVzEg4KBnByZWZpeBgXIAEoCSLrAQoMQmFja3VwU3RhdHVzEhcKD2JhY2tlZF91cF9pbmRleBgBIAEoBBIXCg9wZW5kaW5nX2VudHJpZXMYAiABKAQSDgoGbGFnX21zGAMgASgEEhsKE3Jlc3RvcmVfcG9pbnRfY291bnQYBCABKAQSGgoScmVzdG9yYWJsZV9mcm9tX21zGAUgASgEEhgKEHJlc3RvcmFibGVfdG9fbXMYBiABKAQSDQoFZXJyb3IYByABKAkSDwoHcHJvYmxlbRgIIAEoCRImCgVob2xkcxgJIAMoCzIXLnByb2dsb2cudjEuQXJjaGl2ZUhvbGQyvQUKB1N0b3JhZ2USVAoNRW5hYmxlQXJjaGl2ZRIgLnByb2dsb2cudjEuRW5hYmxlQXJjaGl2ZVJlcXVlc3QaIS5wcm9nbG9nLnYxLkVuYWJsZUFyY2hpdmVSZXNwb25zZRJRCgxQcm9iZUFyY2hpdmUSHy5wcm9nbG9nLnYxLlByb2JlQXJjaGl2ZVJlcXVlc3QaIC5wcm9nbG9nLnYxLlByb2JlQXJjaGl2ZVJlc3BvbnNlEkgKCUNvbmZpZ3VyZRIcLnByb2dsb2cudjEuQ29uZmlndXJlUmVxdWVzdBodLnByb2dsb2cudjEuQ29uZmlndXJlUmVzcG9uc2USPAoFRXJhc2USGC5wcm9nbG9nLnYxLkVyYXNlUmVxdWVzdBoZLnByb2dsb2cudjEuRXJhc2VSZXNwb25zZRJBCgZWZXJpZnkSGS5wcm9nbG9nLnYxLlZlcmlmeVJlcXVlc3QaGi5wcm9nbG9nLnYxLlZlcmlmeVJlc3BvbnNlMAESTgoLRm9ya0FyY2hpdmUSHi5wcm9nbG9nLnYxLkZvcmtBcmNoaXZlUmVxdWVzdBofLnByb2dsb2cudjEuRm9ya0FyY2hpdmVSZXNwb25zZRJRCgxDbGFpbUFyY2hpdmUSHy5wcm9nbG9nLnYxLkNsYWltQXJjaGl2ZVJlcXVlc3QaIC5wcm9nbG9nLnYxLkNsYWltQXJjaGl2ZVJlc3BvbnNlEk4KC1Jlc2V0QmFja3VwEh4ucHJvZ2xvZy52MS5SZXNldEJhY2t1cFJlcXVlc3QaHy5wcm9nbG9nLnYxLlJlc2V0QmFja3VwUmVzcG9uc2USSwoKQWNjZXB0TG9zcxIdLnByb2dsb2cudjEuQWNjZXB0TG9zc1JlcXVlc3QaHi5wcm9nbG9nLnYxLkFjY2VwdExvc3NSZXNwb25zZUIeWhxwcm9nbG9nL3Byb2dsb2cvdjE7cHJvZ2xvZ3YxYgZwcm90bzM");
 
 /** The location of an archive. Each node reads the credentials from its environment. */
 export type ArchiveAddress = Message<"proglog.v1.ArchiveAddress"> & {
@@ -164,13 +164,34 @@ export type ResetBackupResponse = Message<"proglog.v1.ResetBackupResponse"> & {
 export const ResetBackupResponseSchema: GenMessage<ResetBackupResponse> = /*@__PURE__*/
   messageDesc(file_proglog_v1_storage, 16);
 
+export type AcceptLossRequest = Message<"proglog.v1.AcceptLossRequest"> & {
+  /** The only log whose loss is accepted; empty for all logs. */
+  log: string;
+  /** Whether to return the lost records, without changing anything. */
+  dryRun: boolean;
+};
+
+export const AcceptLossRequestSchema: GenMessage<AcceptLossRequest> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_storage, 17);
+
+/** The records whose loss was accepted. */
+export type AcceptLossResponse = Message<"proglog.v1.AcceptLossResponse"> & {
+  /** The number of offset ranges. */
+  lostRangeCount: bigint;
+  /** The first 1,000 of those ranges. */
+  lost: LostRange[];
+};
+
+export const AcceptLossResponseSchema: GenMessage<AcceptLossResponse> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_storage, 18);
+
 export type VerifyRequest = Message<"proglog.v1.VerifyRequest"> & {
   /** Whether to read every object and check its checksums. */
   deep: boolean;
 };
 
 export const VerifyRequestSchema: GenMessage<VerifyRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 17);
+  messageDesc(file_proglog_v1_storage, 19);
 
 /** One field is set. The last response has the report. */
 export type VerifyResponse = Message<"proglog.v1.VerifyResponse"> & {
@@ -179,7 +200,7 @@ export type VerifyResponse = Message<"proglog.v1.VerifyResponse"> & {
 };
 
 export const VerifyResponseSchema: GenMessage<VerifyResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 18);
+  messageDesc(file_proglog_v1_storage, 20);
 
 /** The progress of a check. */
 export type ArchiveProgress = Message<"proglog.v1.ArchiveProgress"> & {
@@ -190,7 +211,7 @@ export type ArchiveProgress = Message<"proglog.v1.ArchiveProgress"> & {
 };
 
 export const ArchiveProgressSchema: GenMessage<ArchiveProgress> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 19);
+  messageDesc(file_proglog_v1_storage, 21);
 
 /** The result of a check. */
 export type ArchiveReport = Message<"proglog.v1.ArchiveReport"> & {
@@ -214,7 +235,7 @@ export type ArchiveReport = Message<"proglog.v1.ArchiveReport"> & {
 };
 
 export const ArchiveReportSchema: GenMessage<ArchiveReport> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 20);
+  messageDesc(file_proglog_v1_storage, 22);
 
 /** A defect in an archive. */
 export type ArchiveProblem = Message<"proglog.v1.ArchiveProblem"> & {
@@ -233,9 +254,9 @@ export type ArchiveProblem = Message<"proglog.v1.ArchiveProblem"> & {
 };
 
 export const ArchiveProblemSchema: GenMessage<ArchiveProblem> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 21);
+  messageDesc(file_proglog_v1_storage, 23);
 
-/** Offsets whose records cannot be read from the archive. */
+/** Offsets whose records cannot be read from their pack. */
 export type LostRange = Message<"proglog.v1.LostRange"> & {
   /** The name of the log; empty if it has been deleted. */
   log: string;
@@ -246,7 +267,7 @@ export type LostRange = Message<"proglog.v1.LostRange"> & {
 };
 
 export const LostRangeSchema: GenMessage<LostRange> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 22);
+  messageDesc(file_proglog_v1_storage, 24);
 
 /** The packs and the archive, as the responding node sees them. */
 export type StorageStatus = Message<"proglog.v1.StorageStatus"> & {
@@ -307,7 +328,7 @@ export type StorageStatus = Message<"proglog.v1.StorageStatus"> & {
 };
 
 export const StorageStatusSchema: GenMessage<StorageStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 23);
+  messageDesc(file_proglog_v1_storage, 25);
 
 /** The continuous backup to the archive. */
 export type BackupStatus = Message<"proglog.v1.BackupStatus"> & {
@@ -337,7 +358,7 @@ export type BackupStatus = Message<"proglog.v1.BackupStatus"> & {
 };
 
 export const BackupStatusSchema: GenMessage<BackupStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_storage, 24);
+  messageDesc(file_proglog_v1_storage, 26);
 
 export const Storage: GenService<{
   /**
@@ -408,6 +429,16 @@ export const Storage: GenService<{
     methodKind: "unary";
     input: typeof ResetBackupRequestSchema;
     output: typeof ResetBackupResponseSchema;
+  },
+  /**
+   * Gives up the records of missing or damaged packs that no node can read. The packs then
+   * no longer block restores, erasure or compaction; reading those records still fails. It
+   * needs feature level 6.
+   */
+  acceptLoss: {
+    methodKind: "unary";
+    input: typeof AcceptLossRequestSchema;
+    output: typeof AcceptLossResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_storage, 0);

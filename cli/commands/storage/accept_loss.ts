@@ -1,0 +1,70 @@
+/** `proglog storage accept-loss`: stops reporting packs that are lost for good. */
+import type { AcceptedLoss } from "../../../net/client/mod.ts";
+import type { AnyCommand } from "../../options/commander.ts";
+import {
+  addClientOptions,
+  commandLineOnly,
+  defineCommand,
+  readClientOptions,
+  valueOption,
+} from "../../options/options.ts";
+import { withClient } from "../../shared/connection.ts";
+import { addPlanOptions, confirmChange } from "../../shared/plan.ts";
+import { printEscaped, printJson, toPlainJson } from "../../terminal/output.ts";
+import type { Parsed } from "../../text/units.ts";
+import { withArchiveTimeout } from "./archive_timeout.ts";
+import { formatLostRanges } from "./verify.ts";
+
+/** Creates the `proglog storage accept-loss` command. */
+export function acceptLossCommand(): AnyCommand {
+  const command = defineCommand("accept-loss", {
+    summary:
+      "give up the records of missing or damaged packs, and keep all others",
+    examples: [
+      "proglog storage accept-loss --dry-run",
+      "proglog storage accept-loss --log orders",
+    ],
+  });
+  const parse = (value: string): Parsed<string> => ({ ok: true, value });
+  return addPlanOptions(addClientOptions(command))
+    .addOption(
+      commandLineOnly(
+        valueOption(
+          "--log <name>",
+          "accept only the loss in this log (default: all logs)",
+          parse,
+        ),
+      ),
+    )
+    .action(async (_, cmd) => {
+      const options = withArchiveTimeout(cmd, readClientOptions(cmd));
+      const { dryRun, log } = cmd.opts();
+      await confirmChange(cmd, async (client) => {
+        const loss = await client.storage.acceptLoss({ log, dryRun: true });
+        return loss.lostRangeCount === 0
+          ? []
+          : [...formatLostRanges(loss), "Give up these records for good?"];
+      });
+      const loss = await withClient(
+        options,
+        (client) => client.storage.acceptLoss({ log, dryRun }),
+      );
+      if (options.json) {
+        return printJson(toPlainJson({ ...loss, done: !dryRun }));
+      }
+      for (const line of formatLoss(loss, { dryRun })) printEscaped(line);
+    });
+}
+
+function formatLoss(
+  loss: AcceptedLoss,
+  { dryRun }: { readonly dryRun: boolean },
+): string[] {
+  if (loss.lostRangeCount === 0) return ["no records are lost"];
+  return [
+    dryRun
+      ? "would accept the loss of these records:"
+      : "accepted the loss of these records; reading them still fails:",
+    ...formatLostRanges(loss),
+  ];
+}

@@ -31,7 +31,6 @@ import type { Sections } from "../../cluster/sections.ts";
 import type { Log } from "../../log/log.ts";
 import { isStoreFull } from "../../object_store.ts";
 import type { EncodedManifest } from "../../pack/manifest_codec.ts";
-import { LOCAL } from "../../pack/names.ts";
 import type { MissingRecords } from "../missing_records.ts";
 import type { ManifestStore } from "../packs/manifest_store.ts";
 import type { PackManager } from "../packs/pack_manager.ts";
@@ -273,7 +272,7 @@ export class Backup {
     return !missing.mayExist && !sections.isSuspended &&
       current === stored.manifest &&
       current.name === sections.storage.published.name &&
-      current.packs.values().every(({ home }) => home !== LOCAL);
+      !current.hasLocalPacks;
   }
 
   /** Resolves to a restore point for the current state, if one can be made. */

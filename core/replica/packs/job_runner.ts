@@ -66,6 +66,8 @@ export interface Job {
   readonly toIndex?: number;
   /** The level of the new packs. Defaults to 0. */
   readonly level?: number;
+  /** Whether the output is local even if there is an archive. */
+  readonly isLocal?: boolean;
   /** Rewrites old packs, and resolves to what that changes in the manifest. */
   readonly rewrite?: (
     context: RewriteContext & { readonly names: NameSequence },
@@ -120,7 +122,7 @@ export class JobRunner {
     await this.#output.checkRoom(this.#lastError);
     this.#runningJob = job.reason;
     try {
-      await this.#execute(job, this.#createAttempt(pause));
+      await this.#execute(job, this.#createAttempt(job, pause));
       this.#lastError = undefined;
       backoff.recordSuccess(job.reason);
       counters.jobs.set(job.reason, (counters.jobs.get(job.reason) ?? 0) + 1);
@@ -145,7 +147,7 @@ export class JobRunner {
     await this.#output.deleteAbandoned();
   }
 
-  #createAttempt(pauseTask: Pause): Attempt {
+  #createAttempt(job: Job, pauseTask: Pause): Attempt {
     const { storage, leadership, sections, manifests, options } = this.#parts;
     if (this.#names?.term !== leadership.term) {
       this.#names = new NameSequence(leadership.term, options.random);
@@ -155,9 +157,9 @@ export class JobRunner {
     const { stored } = manifests;
     const base = stored.manifest.name === published.name ? stored : undefined;
     // A replacement of a local manifest is local too, even if there is an archive.
-    const home = base === undefined && published.home === LOCAL
-      ? LOCAL
-      : storage.home;
+    const isLocal = job.isLocal ||
+      (base === undefined && published.home === LOCAL);
+    const home = isLocal ? LOCAL : storage.home;
     const pause: Pause = () => {
       if (!this.isAble || leadership.term !== names.term) {
         throw notLeaderError(leadership.leaderId);

@@ -145,7 +145,7 @@ export class Packer {
       ? [manifest]
       : [];
     if (this.#isWaitingForMajority) {
-      return storage.home === LOCAL ? cleanup : [];
+      return [...this.#planRefill(), ...storage.home === LOCAL ? cleanup : []];
     }
     const jobs = await this.#planPacksAndRewrites(wantedIndex, pause);
     // Any job drops the dead packs, but only if it succeeds. In a full archive,
@@ -200,6 +200,22 @@ export class Packer {
     const mayRunAhead = storage.home === LOCAL && !this.#isSpaceShort;
     const name = mayRunAhead ? this.#previous.name : current.name;
     return name !== "" && !reports.hasMajorityAdopted(name);
+  }
+
+  /**
+   * Returns the job that packs the records which up-to-date followers lack, if there
+   * are any. Those followers count toward no majority until then, so the job must
+   * not wait for one. It is local, because the first archived manifest has to wait.
+   */
+  #planRefill(): Job[] {
+    const { reports, manifests: { current } } = this.#parts;
+    const indexes = reports.followers()
+      .filter(([, { packs, hasMissingRecords }]) =>
+        hasMissingRecords && packs?.manifestName === current.name
+      )
+      .map(([, { baseIndex }]) => baseIndex);
+    const job = this.#planPacking(Math.max(0, ...indexes));
+    return job === undefined ? [] : [{ ...job, isLocal: true }];
   }
 
   /** Whether this node or a follower is short of disk space. */

@@ -6,7 +6,6 @@ import {
   FEATURES,
   SUPPORTED_LEVEL,
 } from "../../../core/cluster/feature_levels.ts";
-import { encodeStorageCommand } from "../../../core/cluster/storage_state.ts";
 import type { Disk } from "../../../core/env.ts";
 import { type LogId, offset, term } from "../../../core/ids.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
@@ -145,7 +144,7 @@ export class BenchNode {
     const { root, shape } = this.#settings;
     await replica.featureGate.require(FEATURES.manifestParts);
     const address = { url: `file://${root}/archive`, endpoint: "", region: "" };
-    await replica.execute(encodeStorageCommand({ kind: "archive", address }));
+    await replica.archiveOwnership.enable(address);
     const fill = async (n: number) => {
       const isSmall = n >= shape.largeLogCount;
       const labels = new Map(
@@ -279,9 +278,9 @@ export class BenchNode {
   #wrapStore(store: ObjectStore): ObjectStore {
     const [put, list] = [store.put.bind(store), store.list.bind(store)];
     const packCount = countSyntheticPacks(this.#settings.shape);
-    store.put = (key, bytes) => {
+    store.put = (key, bytes, options) => {
       this.#count("archiveBytesMax", key, bytes.length);
-      return put(key, bytes);
+      return put(key, bytes, options);
     };
     store.list = async (prefix, token = "0") => {
       const from = Number(token);

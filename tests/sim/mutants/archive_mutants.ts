@@ -186,8 +186,8 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     name: "restore_point_lists_local_packs",
     edits: [{
       file: "core/replica/archive/backup.ts",
-      find: "home !== LOCAL)",
-      replace: "home !== undefined)",
+      find: "!current.hasLocalPacks",
+      replace: "true",
     }],
     killers: [BACKUP],
   },

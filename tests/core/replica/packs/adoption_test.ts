@@ -225,3 +225,31 @@ Deno.test("a follower adopts the manifest soon after a long outage of the archiv
   assert.equal(replica.packStatus.isCurrent, true);
   assert.deepEqual(await world.readValues(replica), cluster.values);
 });
+
+Deno.test("a leader packs the records that a majority lacks, instead of waiting for that majority", async () => {
+  const world = await ReplicaWorld.create(IDS, { segmentBytesMax: 2_000 });
+  const leader = await world.leader();
+  for (let n = 0; n < 2; n++) {
+    await produceValues(world, leader);
+    await packAll(world, leader);
+  }
+  await produceValues(world, leader);
+  await world.time.run(5_000);
+  const followers = world.getFollowers(leader);
+  // The leader must not hear that one follower lacks records before both do.
+  world.filter = (message) => {
+    if (message.kind === "heartbeat_response") delete message.storage;
+    return true;
+  };
+  for (const { id } of followers) await world.dropOldSegments(id);
+  world.filter = () => true;
+  await world.time.run(20_000);
+  for (const { replica } of followers) {
+    assert.deepEqual(await world.readValues(replica), [
+      ...VALUES,
+      ...VALUES,
+      ...VALUES,
+    ]);
+  }
+  await world.stopAll();
+});

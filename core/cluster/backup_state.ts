@@ -26,6 +26,7 @@ import {
   FEATURES,
   getLevelVersion,
   type LevelVersion,
+  SUPPORTED_LEVEL,
 } from "./feature_levels.ts";
 import { encodeLevel, FEATURE_LEVEL } from "./feature_state.ts";
 import type { SectionTag } from "./replicated_state.ts";
@@ -94,13 +95,17 @@ export function reduceToBackup(
 }
 
 /**
- * Decodes the state in a backup file of any version. Throws `corrupt`, or
- * `invalid_argument` if it needs a later version.
+ * Decodes the state in a backup file of any version. An attachment that has only
+ * the sections of later versions is kept for the cluster that restores it. Throws
+ * `corrupt`, or `invalid_argument` if the state needs a later version.
  */
 export function decodeBackupState(state: Uint8Array): Sections {
   const sections = new Sections({});
-  completeUploadedState(sections, state);
-  if (sections.restored.attachment.length > 0) {
+  const attachment = findAttachment(state);
+  if (attachment === undefined || attachment.level >= SUPPORTED_LEVEL) {
+    sections.reset(state);
+  } else {
+    completeUploadedState(sections, state);
     sections.restored.attach(NO_BYTES);
   }
   reduceToBackup(sections, () => true);
@@ -117,21 +122,18 @@ export function completeUploadedState(
   sections: Sections,
   upload: Uint8Array,
 ): Uint8Array {
-  const { attachment } = decodeRestoreSection(
-    splitSections(upload, (tag) => tag <= RESTORE),
-  );
-  if (attachment.length === 0) {
+  const attachment = findAttachment(upload);
+  if (attachment === undefined) {
     sections.reset(upload);
     return NO_BYTES;
   }
-  const reader = new ByteReader(attachment, "the attachment of a backup");
-  const level = reader.varint();
+  const { level } = attachment;
   const known = joinSections(
     splitSections(upload, (tag) => isKnown(tag, level)),
   );
   sections.reset(known);
   const attached = sections.createEmpty();
-  attached.reset(reader.rest());
+  attached.reset(attachment.state);
   reduceToBackup(attached, createSelection({ selected: sections, attached }));
   const later = [...splitSections(attached.encode())]
     .filter(([tag]) => !isKnown(tag, level) && tag !== FEATURE_LEVEL);
@@ -139,6 +141,17 @@ export function completeUploadedState(
   sections.reset(state);
   sections.features.raiseTo(findContentLevel(sections));
   return state.subarray(upload.length);
+}
+
+/** Returns the attachment of an encoded state and the level of its client, if any. */
+function findAttachment(
+  state: Uint8Array,
+): { readonly level: number; readonly state: Uint8Array } | undefined {
+  const leading = splitSections(state, (tag) => tag <= RESTORE);
+  const { attachment } = decodeRestoreSection(leading);
+  if (attachment.length === 0) return undefined;
+  const reader = new ByteReader(attachment, "the attachment of a backup");
+  return { level: reader.varint(), state: reader.rest() };
 }
 
 /** Returns a function that reports whether the client has selected a log. */

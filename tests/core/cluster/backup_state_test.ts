@@ -232,7 +232,7 @@ Deno.test("encodeStateForClient() gives a client of level 5 its own sections and
   assert.equal(sections.restored.attachment.length, 0);
 });
 
-Deno.test("encodeStateForClient() attaches the section of a future level, which this version refuses to drop", () => {
+Deno.test("a client passes on the section of a future level, and a cluster refuses to drop it", () => {
   const { sections } = ClusterState.withAllSections();
   const future = joinSections([[200, Uint8Array.of(1)]]);
   const state = encodeStateForClient(concatBytes([sections.encode(), future]), {
@@ -242,9 +242,12 @@ Deno.test("encodeStateForClient() attaches the section of a future level, which 
   const client = new Sections({});
   client.reset(state);
   reduceToBackup(client, () => true);
-  assert.deepEqual(client.restored.attachment.subarray(-future.length), future);
+  const restoring = decodeBackupState(client.encode());
+  assert.deepEqual(summarize(restoring), SELECTIONS[0][1]);
+  const { attachment } = restoring.restored;
+  assert.deepEqual(attachment.subarray(-future.length), future);
   assert.throws(
-    () => decodeBackupState(client.encode()),
+    () => completeUploadedState(new Sections({}), restoring.encode()),
     /unknown section 200/,
   );
 });

@@ -254,7 +254,8 @@ class BitRot {
     // Exemption: recovery fails on a bad sector, because it rewrites the entries
     // that it cannot prove durable.
     const isUnreadable = isProglogError(error, "disk_failed") &&
-      node.id === this.#victim && error.message.endsWith("unreadable sector");
+      node.id === this.#victim && error.message.endsWith("unreadable sector") &&
+      error.stack?.includes("rewriteInPlace");
     if (node.replica !== undefined) return false;
     if (!isUnreadable && !this.isInjected(node, error)) return false;
     const cluster = this.#cluster;

@@ -346,7 +346,8 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
       fsync: this.localFaults.fsync,
       retention: this.localFaults.retention,
       hasWideProducerLimits: this.localFaults.pipelineDepth > 0 ||
-        this.localFaults.clockJumpEveryMs < Infinity || this.#mayLoseVoter,
+        this.localFaults.clockJumpEveryMs < Infinity,
+      mayLoseVoter: this.#mayLoseVoter,
       section: this.commands.section,
       reserveBytes: this.localFaults.reserveBytes,
     });

@@ -127,7 +127,7 @@ export class ReplicaNode {
   readonly watcher: NodeObserver;
   readonly fsync: FsyncPolicy;
   readonly retention: ReplicaOptions["retention"];
-  readonly hasWideProducerLimits: boolean;
+  readonly #producerLimits: typeof SIM_PRODUCER_LIMITS;
   readonly section: SectionDefinition;
   readonly reserveBytes: number;
   syncMaxMs: number;
@@ -169,10 +169,12 @@ export class ReplicaNode {
     readonly fsync: FsyncPolicy;
     readonly retention: ReplicaOptions["retention"];
     /**
-     * Whether to use the higher producer limits, as pipelining, clock jumps and
-     * long elections require.
+     * Whether to use the higher producer limits, as pipelining and clock jumps
+     * require.
      */
     readonly hasWideProducerLimits: boolean;
+    /** Whether producers must outlast an election that waits for a lost voter. */
+    readonly mayLoseVoter: boolean;
     readonly section: SectionDefinition;
     readonly reserveBytes: number;
   }) {
@@ -185,7 +187,10 @@ export class ReplicaNode {
     this.watcher = options.watcher;
     this.fsync = options.fsync;
     this.retention = options.retention;
-    this.hasWideProducerLimits = options.hasWideProducerLimits;
+    const { ageMaxMs } = WIDE_PRODUCER_LIMITS;
+    this.#producerLimits = options.hasWideProducerLimits
+      ? WIDE_PRODUCER_LIMITS
+      : { ...SIM_PRODUCER_LIMITS, ...(options.mayLoseVoter && { ageMaxMs }) };
     this.section = options.section;
     this.reserveBytes = options.reserveBytes;
   }
@@ -194,9 +199,7 @@ export class ReplicaNode {
   get sectionOptions(): SectionOptions {
     return {
       sections: [this.section],
-      producerLimits: this.hasWideProducerLimits
-        ? WIDE_PRODUCER_LIMITS
-        : SIM_PRODUCER_LIMITS,
+      producerLimits: this.#producerLimits,
     };
   }
 

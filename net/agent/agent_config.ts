@@ -7,6 +7,7 @@ import type { AclFiles } from "../auth/authorizer_reload.ts";
 import type { CertificateFiles } from "../auth/certificate_files.ts";
 import type { LimitRule } from "../service/limits/limit_rules.ts";
 import type { FsyncPolicy } from "../../core/replica/fsync.ts";
+import type { StoreSettings } from "../store/types.ts";
 import type { LogFormat, LogLevel } from "../telemetry/logger.ts";
 
 /**
@@ -149,6 +150,8 @@ export interface AgentOptions {
   readonly localBytes?: number | undefined;
   /** The size of the cache of decompressed blocks of packs. */
   readonly packCacheBytes?: number | undefined;
+  /** The settings with which this agent accesses the archive. */
+  readonly storeSettings?: StoreSettings;
   /**
    * The rate at which sealed segments are read to detect corruption. Zero
    * disables scrubbing.

@@ -4,11 +4,13 @@ import type { PackOptions } from "../../core/replica/packs/types.ts";
 import { getEnv } from "../os/process.ts";
 import { compress, decompress } from "../os/zstd.ts";
 import { createObjectStoreStats, openObjectStore } from "../store/open.ts";
+import type { StoreSettings } from "../store/types.ts";
 import type { Logger } from "../telemetry/logger.ts";
 
 /**
- * The time after which a stalled request of a probe fails. It is short, so that
- * the operator receives the cause before the call's deadline.
+ * The time after which a stalled request of a probe fails, unless the settings
+ * have a timeout. It is short, so that the operator receives the cause before
+ * the call's deadline.
  */
 const PROBE_STALL_TIMEOUT_MS = 3_000;
 
@@ -22,14 +24,17 @@ export class ArchiveAccess {
     openArchive: (address) => this.open(address),
   };
   readonly #logger: Pick<Logger, "warn">;
+  readonly #settings: StoreSettings;
 
-  constructor(logger: Pick<Logger, "warn">) {
+  constructor(logger: Pick<Logger, "warn">, settings: StoreSettings = {}) {
     this.#logger = logger;
+    this.#settings = settings;
   }
 
   /** Opens the cluster's archive. */
   open(address: ArchiveAddress): ObjectStore {
     return openObjectStore(address, {
+      ...this.#settings,
       getEnv,
       stats: this.stats,
       onWarning: (warning) =>
@@ -43,9 +48,10 @@ export class ArchiveAccess {
     onWarning: (message: string) => void,
   ): ObjectStore {
     return openObjectStore(address, {
+      ...this.#settings,
       getEnv,
       onWarning,
-      stallTimeoutMs: PROBE_STALL_TIMEOUT_MS,
+      stallTimeoutMs: this.#settings.stallTimeoutMs ?? PROBE_STALL_TIMEOUT_MS,
     });
   }
 }

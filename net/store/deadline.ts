@@ -7,6 +7,13 @@ import type { StoreContext } from "./types.ts";
  * rate, so that a server that trickles bytes cannot hold a request forever.
  */
 const PROGRESS_BYTES_MIN = 64 * 1024;
+/**
+ * The part of an upload that may be in the send buffer of a socket, where its
+ * progress is invisible. It is the default limit of Linux.
+ */
+const BUFFERED_BYTES_MAX = 4 * 1024 * 1024;
+/** The buffered bytes for which a deadline allows one more stall timeout. */
+const BUFFERED_BYTES_PER_TIMEOUT = 1024 * 1024;
 
 /** The deadline of a running task. */
 export interface Deadline {
@@ -14,6 +21,8 @@ export interface Deadline {
   readonly signal: AbortSignal;
   /** Records transferred bytes, which extend the deadline. */
   addProgress(bytes: number): void;
+  /** Records bytes that a socket has accepted, and may still have to send. */
+  addBuffered(bytes: number): void;
   /** Restarts the stall timeout after a completed step. */
   extend(): void;
 }
@@ -37,29 +46,42 @@ export async function withDeadline<T>(
     controller.abort(error);
   };
   const onClose = (): void => abort(signal.reason);
-  const onStall = (): void => {
-    const reason = `timed out after waiting ${
-      stallTimeoutMs / 1000
-    } s for ${peer}`;
-    abort(new ProglogError("unavailable", reason));
-  };
-  let cancelTimer = scheduler.after(stallTimeoutMs, onStall);
+  const startTimer = (timeoutMs: number): () => void =>
+    scheduler.after(timeoutMs, () => {
+      const seconds = Math.round(timeoutMs / 100) / 10;
+      const reason = `timed out after waiting ${seconds} s for ${peer}`;
+      abort(new ProglogError("unavailable", reason));
+    });
+  let cancelTimer = startTimer(stallTimeoutMs);
   let progressBytes = 0;
+  let bufferedBytes = 0;
   let isFinished = false;
-  const extend = (): void => {
+  const restartTimer = (): void => {
     if (isFinished) return;
     progressBytes = 0;
     cancelTimer();
-    cancelTimer = scheduler.after(stallTimeoutMs, onStall);
+    const extraTimeouts = bufferedBytes / BUFFERED_BYTES_PER_TIMEOUT;
+    cancelTimer = startTimer(Math.round(stallTimeoutMs * (1 + extraTimeouts)));
   };
   const addProgress = (bytes: number): void => {
     progressBytes += bytes;
-    if (progressBytes >= PROGRESS_BYTES_MIN) extend();
+    if (progressBytes >= PROGRESS_BYTES_MIN) restartTimer();
+  };
+  const deadline: Deadline = {
+    signal: controller.signal,
+    addProgress,
+    addBuffered(bytes: number): void {
+      bufferedBytes = Math.min(bufferedBytes + bytes, BUFFERED_BYTES_MAX);
+      addProgress(bytes);
+    },
+    extend(): void {
+      bufferedBytes = 0;
+      restartTimer();
+    },
   };
   signal.addEventListener("abort", onClose);
   try {
-    task({ signal: controller.signal, addProgress, extend })
-      .then(result.resolve, result.reject);
+    task(deadline).then(result.resolve, result.reject);
     return await result.promise;
   } finally {
     isFinished = true;

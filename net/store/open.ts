@@ -22,6 +22,7 @@ import type {
   StoreBackend,
   StoreContext,
   StoreOperation,
+  StoreSettings,
 } from "./types.ts";
 
 const STALL_TIMEOUT_DEFAULT_MS = 10_000;
@@ -34,15 +35,13 @@ const VERBS: Readonly<Record<StoreOperation, string>> = {
 };
 
 /** The options of `openObjectStore`. */
-export interface ObjectStoreOptions {
+export interface ObjectStoreOptions extends StoreSettings {
   /** Returns an environment variable. Credentials come from `AWS_*`. */
   readonly getEnv: (name: string) => string | undefined;
   /** Called for a problem that fails no request, such as a versioned bucket. */
   readonly onWarning?: (message: string) => void;
   /** The counters to add to. Several stores may share them. */
   readonly stats?: ObjectStoreStats;
-  /** The time after which a stalled attempt fails. Defaults to 10 seconds. */
-  readonly stallTimeoutMs?: number;
   readonly clock?: Clock;
   readonly scheduler?: Scheduler;
   readonly random?: Random;
@@ -86,7 +85,7 @@ class LazyObjectStore implements MeteredObjectStore {
     this.stats = options.stats ?? createObjectStoreStats();
     this.#address = address;
     this.#context = {
-      getEnv: options.getEnv,
+      ...options,
       onWarning: options.onWarning ?? (() => undefined),
       clock: options.clock ?? createClock(),
       scheduler: options.scheduler ?? createScheduler(),

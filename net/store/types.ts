@@ -27,8 +27,27 @@ export type ObjectStoreStats = Readonly<Record<StoreOperation, OperationStats>>;
  */
 export type StoreBackend = Omit<ObjectStore, "close">;
 
+/** The server-side encryption that uploads request. */
+export interface S3Encryption {
+  readonly algorithm: "AES256" | "aws:kms" | "aws:kms:dsse";
+  /** The ID, alias or ARN of the KMS key. Defaults to the key that AWS manages. */
+  readonly kmsKey?: string;
+}
+
+/** The settings with which one process accesses archives. They are not replicated. */
+export interface StoreSettings {
+  /** The time after which a stalled attempt fails. Defaults to 10 seconds. */
+  readonly stallTimeoutMs?: number | undefined;
+  /** Whether the credentials for S3 are those of the EC2 instance's role. */
+  readonly usesInstanceRole?: boolean | undefined;
+  /** If undefined, the bucket's default encryption applies. */
+  readonly encryption?: S3Encryption | undefined;
+  /** Replaces the fixed address of the credential agent of ECS. */
+  readonly ecsAgentOrigin?: string | undefined;
+}
+
 /** The dependencies and settings of a `StoreBackend`. */
-export interface StoreContext {
+export interface StoreContext extends StoreSettings {
   readonly getEnv: (name: string) => string | undefined;
   readonly onWarning: (message: string) => void;
   readonly clock: Clock;

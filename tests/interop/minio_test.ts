@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { openObjectStore } from "../../net/store/open.ts";
 import { checkContract, patternBytes } from "../net/store/contract.ts";
-import { MINIO, startMinio } from "../support/minio.ts";
+import { KMS_KEY, MINIO, startMinio } from "../support/minio.ts";
 import { testWith } from "../support/requirements.ts";
 
 testWith(MINIO, "S3Store works with MinIO", async (context) => {
@@ -58,6 +58,28 @@ testWith(MINIO, "S3Store works with MinIO", async (context) => {
       await assert.rejects(store.get("a"), { code, message });
       await assert.rejects(store.list(""), { code, message });
       await assert.rejects(store.delete("a"), { code, message });
+    }
+  });
+
+  await context.step("put() requests server-side encryption", async () => {
+    using reader = open({});
+    for (
+      const encryption of [
+        { algorithm: "AES256" },
+        { algorithm: "aws:kms", kmsKey: KMS_KEY },
+      ]
+    ) {
+      using writer = open({ options: { encryption } });
+      await writer.put("secret", patternBytes(100));
+      assert.deepEqual(await reader.get("secret"), patternBytes(100));
+      const { headers } = await minio.request(
+        "HEAD",
+        `/${minio.bucket}/p/secret`,
+      );
+      assert.equal(
+        headers.get("x-amz-server-side-encryption"),
+        encryption.algorithm,
+      );
     }
   });
 

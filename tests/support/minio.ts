@@ -14,6 +14,9 @@ const CREDENTIALS = {
   secretAccessKey: "proglog-test-secret",
 };
 
+/** The name of the key with which the server can encrypt objects. */
+export const KMS_KEY = "proglog-test-key";
+
 const PROGRAM = [...(Deno.env.get("PATH") ?? "").split(":"), "/opt/minio/bin"]
   .map((directory) => join(directory, "minio")).find(existsSync);
 
@@ -58,6 +61,7 @@ export async function startMinio(
       MINIO_ROOT_USER: CREDENTIALS.accessKeyId,
       MINIO_ROOT_PASSWORD: CREDENTIALS.secretAccessKey,
       MINIO_SITE_REGION: region,
+      MINIO_KMS_SECRET_KEY: `${KMS_KEY}:${btoa("k".repeat(32))}`,
       MINIO_BROWSER: "off",
       MINIO_UPDATE: "off",
       MINIO_CALLHOME_ENABLE: "off",

@@ -38,6 +38,10 @@ import {
   agentRetentionOptions,
   limitOptions,
 } from "../../options/limit_options.ts";
+import {
+  readStoreSettings,
+  storeOptions,
+} from "../../options/store_options.ts";
 import { listOption, valueOption } from "../../options/options.ts";
 import {
   type Parsed,
@@ -73,7 +77,8 @@ export function addAgentOptions(
   const withMembership = addOptions(withKafka, membershipOptions());
   const withSecurity = addOptions(withMembership, securityOptions(env));
   const withStorage = addOptions(withSecurity, storageOptions());
-  const withLimits = addOptions(withStorage, limitOptions());
+  const withStore = addOptions(withStorage, storeOptions());
+  const withLimits = addOptions(withStore, limitOptions());
   return addOptions(withLimits, observabilityOptions());
 }
 
@@ -487,6 +492,7 @@ export function readAgentOptions(command: AgentCommand): AgentOptions {
     retentionAgeMs: agentRetentionLimit(values.retentionAge),
     localBytes: values.localBytes,
     packCacheBytes: values.packCache,
+    storeSettings: readStoreSettings(command, values),
     scrubBytesPerSecond: values.scrubRate,
     autoCreate: values.autoCreate,
     corsOrigins: values.corsOrigin,

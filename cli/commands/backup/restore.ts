@@ -4,6 +4,7 @@
  * running cluster. restore_archive.ts handles `proglog restore URL`.
  */
 import {
+  addOptions,
   type AnyCommand,
   type CommandWith,
   Option,
@@ -35,6 +36,10 @@ import {
   readClientOptions,
   valueOption,
 } from "../../options/options.ts";
+import {
+  readStoreSettings,
+  storeOptions,
+} from "../../options/store_options.ts";
 import {
   printEscaped,
   printJson,
@@ -71,7 +76,7 @@ function declareRestoreCommand() {
     "<file>",
     "a file written by `proglog backup` (- is standard input), or the URL of an archive",
   );
-  return addClientOptions(command)
+  const withArchive = addClientOptions(command)
     .addOption(
       commandLineOnly(
         listOption(
@@ -137,6 +142,9 @@ function declareRestoreCommand() {
       "--allow-missing-packs",
       "restore even if packs are lost; reading their records then fails",
     ).helpGroup(ARCHIVE_HEADING)));
+  const store = storeOptions();
+  for (const option of store.options) option.helpGroup(ARCHIVE_HEADING);
+  return addOptions(withArchive, store);
 }
 
 function archiveOption<Flags extends string, T>(
@@ -168,7 +176,7 @@ async function restore(
   if (isArchiveRestore(cmd)) return await restoreUrl(file, cmd);
   const archiveFlag = cmd.options.find((option) =>
     option.helpGroupHeading === ARCHIVE_HEADING &&
-    cmd.getOptionValue(option.attributeName()) !== undefined
+    cmd.getOptionValueSource(option.attributeName()) === "cli"
   )?.long;
   if (archiveFlag !== undefined) {
     cmd.error(
@@ -217,6 +225,7 @@ async function restoreUrl(url: string, cmd: RestoreCommand): Promise<void> {
       region: archiveRegion ?? (isBucket ? options.region : undefined),
     },
     allowMissingPacks: options.allowMissingPacks ?? false,
+    settings: readStoreSettings(cmd, options),
     json: options.json,
   });
 }

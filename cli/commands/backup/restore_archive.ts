@@ -31,6 +31,7 @@ import {
   parseArchiveAddress,
 } from "../../../net/store/address.ts";
 import { openObjectStore } from "../../../net/store/open.ts";
+import type { StoreSettings } from "../../../net/store/types.ts";
 import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import { Progress } from "../../terminal/progress.ts";
 
@@ -44,6 +45,7 @@ export interface ArchiveRestoreArguments extends ArchiveAddressInput {
   /** The archive of the new cluster, if it is not the source. */
   readonly destination: ArchiveAddressInput | undefined;
   readonly allowMissingPacks: boolean;
+  readonly settings: StoreSettings;
   readonly json: boolean;
 }
 
@@ -54,8 +56,9 @@ export async function restoreArchive(
   const { directory, allowMissingPacks, json } = args;
   const source = parseArchiveAddress(args);
   const address = args.destination && parseArchiveAddress(args.destination);
-  const store = openObjectStore(source, { getEnv });
-  const destination = address && openObjectStore(address, { getEnv });
+  const storeOptions = { ...args.settings, getEnv };
+  const store = openObjectStore(source, storeOptions);
+  const destination = address && openObjectStore(address, storeOptions);
   try {
     const clusterId = await chooseCluster(store, { ...args, url: source.url });
     const common = {

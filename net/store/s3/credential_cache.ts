@@ -1,7 +1,7 @@
 /** Caches credentials, and refreshes temporary ones before they expire. */
 import { isProglogError } from "../../../core/errors.ts";
 import type { StoreContext } from "../types.ts";
-import type { Credentials } from "./credential_sources.ts";
+import type { Credentials } from "./credentials.ts";
 
 /** A refresh starts this long before expiry, or at half of a shorter lifetime. */
 const REFRESH_MARGIN_MS = 600_000;

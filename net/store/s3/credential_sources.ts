@@ -1,15 +1,38 @@
 /**
  * Obtains AWS credentials from static keys, from a web identity token (IRSA),
- * or from a container credential service (EKS Pod Identity), in that order of
- * precedence. Instance metadata is never queried.
+ * or from a container credential service (EKS Pod Identity or ECS), in that
+ * order of precedence. Instance metadata is queried only if the settings select
+ * it, and is then the only source.
  */
 import { ProglogError } from "../../../core/errors.ts";
 import { isLoopback } from "../../auth/loopback.ts";
+import { isValidRegion } from "../address.ts";
 import type { StoreContext } from "../types.ts";
-import { getAwsHost, readFileSetting, readSetting } from "./environment.ts";
-import type { HttpClient } from "./http_client.ts";
+import {
+  askCredentialService,
+  checkPrintable,
+  type Credentials,
+  type CredentialSource,
+  deniedError,
+  isTransient,
+  parseTemporaryCredentials,
+  readUrl,
+  requireSetting,
+  toTemporaryCredentials,
+} from "./credentials.ts";
+import {
+  findRegionSetting,
+  getAwsHost,
+  readFileSetting,
+  readSetting,
+} from "./environment.ts";
+import { fetchInstanceCredentials } from "./instance_credentials.ts";
 import { findText, sanitize } from "./response_text.ts";
 
+const FULL_URI = "AWS_CONTAINER_CREDENTIALS_FULL_URI";
+const RELATIVE_URI = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI";
+/** The credential agent of ECS, to which `RELATIVE_URI` is relative. */
+const ECS_AGENT_ORIGIN = "http://169.254.170.2";
 /** The hosts of the EKS and ECS credential agents, which do not use TLS. */
 const CONTAINER_AGENT_HOSTS: readonly string[] = [
   "169.254.170.23",
@@ -21,25 +44,6 @@ const TRANSIENT_STS_CODES: readonly string[] = [
   "IDPCommunicationError",
   "Throttling",
 ];
-/** Matches text that is safe in an HTTP header. */
-const PRINTABLE_ASCII = /^[\x20-\x7e]+$/;
-
-/** The credentials with which requests are signed. */
-export interface Credentials {
-  readonly accessKeyId: string;
-  readonly secretAccessKey: string;
-  readonly sessionToken: string | undefined;
-  /** The wall-clock time of expiry, or Infinity for static keys. */
-  readonly expiresAtMs: number;
-}
-
-/** The dependencies of `fetchCredentials`. */
-export interface CredentialSource {
-  readonly context: StoreContext;
-  readonly http: HttpClient;
-  /** The region of the archive, for STS if the environment names none. */
-  readonly region: string;
-}
 
 /**
  * Returns new credentials from the first source that is configured. Token files
@@ -50,6 +54,7 @@ export async function fetchCredentials(
   source: CredentialSource,
 ): Promise<Credentials> {
   const { context } = source;
+  if (context.usesInstanceRole) return await fetchInstanceCredentials(source);
   const isSet = (name: string): boolean =>
     readSetting(context, name) !== undefined;
   if (isSet("AWS_ACCESS_KEY_ID") || isSet("AWS_SECRET_ACCESS_KEY")) {
@@ -58,11 +63,11 @@ export async function fetchCredentials(
   if (isSet("AWS_WEB_IDENTITY_TOKEN_FILE")) {
     return await assumeRoleWithWebIdentity(source);
   }
-  if (isSet("AWS_CONTAINER_CREDENTIALS_FULL_URI")) {
+  if (isSet(FULL_URI) || isSet(RELATIVE_URI)) {
     return await fetchContainerCredentials(source);
   }
   throw deniedError(
-    "no credentials were found; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use IRSA or EKS Pod Identity",
+    "no credentials were found; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, use IRSA, EKS Pod Identity or an ECS task role, or pass --s3-credentials ec2",
   );
 }
 
@@ -122,34 +127,43 @@ async function assumeRoleWithWebIdentity(
   });
 }
 
+/**
+ * Returns the URL of STS. It is in the region where this process runs, because
+ * a private network reaches no other, wherever the bucket is.
+ */
 function getStsUrl({ context, region }: CredentialSource): URL {
   const name = "AWS_ENDPOINT_URL_STS";
   if (readSetting(context, name) !== undefined) return readUrl(context, name);
-  return new URL(`https://${getAwsHost("sts", region)}`);
+  const local = findRegionSetting(context)?.value ?? "";
+  const host = getAwsHost("sts", isValidRegion(local) ? local : region);
+  return new URL(`https://${host}`);
 }
 
 async function fetchContainerCredentials(
   { context, http }: CredentialSource,
 ): Promise<Credentials> {
-  const url = readUrl(context, "AWS_CONTAINER_CREDENTIALS_FULL_URI");
-  if (!isTrustedContainerUrl(url)) {
-    throw deniedError(
-      `AWS_CONTAINER_CREDENTIALS_FULL_URI must use https://, a loopback address or the address of the Pod Identity agent, not ${url.origin}`,
-    );
-  }
+  const url = getContainerUrl(context);
   const token = await readContainerToken(context);
   const headers = token === undefined ? {} : { authorization: token };
-  const { status, body } = await http.send({ method: "GET", url, headers });
-  const text = new TextDecoder().decode(body);
-  if (status !== 200) {
-    throw new ProglogError(
-      isTransient(status) ? "unavailable" : "permission_denied",
-      `the credential service at ${url.origin} issued no credentials (HTTP ${status}: ${
-        (status >= 400 && sanitize(text, [token])) || "no message"
-      })`,
-    );
+  const request = { method: "GET", url, headers } as const;
+  const json = await askCredentialService(http, request, token);
+  return parseTemporaryCredentials(url, json);
+}
+
+function getContainerUrl(context: StoreContext): URL {
+  if (readSetting(context, FULL_URI) === undefined) {
+    const path = requireSetting(context, RELATIVE_URI);
+    // Any other first character could change the host.
+    if (!path.startsWith("/")) {
+      throw deniedError(`${RELATIVE_URI} must start with "/"`);
+    }
+    return new URL((context.ecsAgentOrigin ?? ECS_AGENT_ORIGIN) + path);
   }
-  return toTemporaryCredentials(url, parseJsonObject(text));
+  const url = readUrl(context, FULL_URI);
+  if (isTrustedContainerUrl(url)) return url;
+  throw deniedError(
+    `${FULL_URI} must use https://, a loopback address or the address of the Pod Identity agent, not ${url.origin}`,
+  );
 }
 
 async function readContainerToken(
@@ -175,63 +189,4 @@ async function readToken(context: StoreContext, name: string): Promise<string> {
   if (token === "") throw deniedError(`${path} (${name}) is empty`);
   checkPrintable(token, { name: `${path} (${name})` });
   return token;
-}
-
-/** Returns the fields of a JSON object, or no fields if `text` is not one. */
-function parseJsonObject(text: string): Record<string, unknown> {
-  try {
-    return { ...JSON.parse(text) };
-  } catch {
-    // The parser's message quotes the text, which may contain a secret.
-    return {};
-  }
-}
-
-function toTemporaryCredentials(
-  url: URL,
-  fields: Readonly<Record<string, unknown>>,
-): Credentials {
-  const invalidField = (name: string): ProglogError =>
-    new ProglogError(
-      "unavailable",
-      `the credentials from ${url.origin} have no valid ${name}`,
-    );
-  const read = (name: string): string => {
-    const value = fields[name];
-    if (typeof value === "string" && PRINTABLE_ASCII.test(value)) return value;
-    throw invalidField(name);
-  };
-  const credentials = {
-    accessKeyId: read("AccessKeyId"),
-    secretAccessKey: read("SecretAccessKey"),
-    sessionToken: read("Token"),
-    expiresAtMs: Date.parse(read("Expiration")),
-  };
-  if (Number.isNaN(credentials.expiresAtMs)) throw invalidField("Expiration");
-  return credentials;
-}
-
-function requireSetting(context: StoreContext, name: string): string {
-  const value = readSetting(context, name);
-  if (value !== undefined) return value;
-  throw deniedError(`the credentials are incomplete: ${name} is not set`);
-}
-
-function readUrl(context: StoreContext, name: string): URL {
-  const url = URL.parse(requireSetting(context, name));
-  if (url !== null && /^https?:$/.test(url.protocol)) return url;
-  throw deniedError(`${name} is not an http:// or https:// URL`);
-}
-
-function checkPrintable(value: string, { name }: { name: string }): void {
-  if (PRINTABLE_ASCII.test(value)) return;
-  throw deniedError(`${name} must be one line of printable ASCII characters`);
-}
-
-function isTransient(status: number): boolean {
-  return status >= 500 || status === 429 || status === 408;
-}
-
-function deniedError(reason: string): ProglogError {
-  return new ProglogError("permission_denied", reason);
 }

@@ -37,6 +37,17 @@ export function readSetting(
   return getEnv(name)?.trim() || undefined;
 }
 
+/** Returns the variable that names the region of this process, if one is set. */
+export function findRegionSetting(
+  context: StoreContext,
+): { readonly name: string; readonly value: string } | undefined {
+  for (const name of ["AWS_REGION", "AWS_DEFAULT_REGION"]) {
+    const value = readSetting(context, name);
+    if (value !== undefined) return { name, value };
+  }
+  return undefined;
+}
+
 /** Returns the text of a file, without surrounding whitespace. */
 export function readFileSetting(
   context: StoreContext,

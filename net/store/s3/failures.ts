@@ -2,16 +2,19 @@
 import { type ErrorCode, ProglogError } from "../../../core/errors.ts";
 import { STORE_FULL } from "../../../core/object_store.ts";
 import type { StoreOperation } from "../types.ts";
-import type { Credentials } from "./credential_sources.ts";
+import type { Credentials } from "./credentials.ts";
 import type { HttpResponse } from "./http_client.ts";
 import { findText, sanitize } from "./response_text.ts";
 
-const IAM_ACTIONS: Readonly<Record<StoreOperation, string>> = {
-  put: "s3:PutObject",
+/** The possible causes of AccessDenied, which does not tell them apart. */
+const DENIAL_REASONS: Readonly<Record<StoreOperation, string>> = {
+  put:
+    "the credentials lack the permission s3:PutObject or kms:GenerateDataKey, or the bucket policy requires --s3-encryption",
   // Without s3:ListBucket, Amazon S3 reports a missing object as AccessDenied.
-  get: "s3:GetObject or s3:ListBucket",
-  list: "s3:ListBucket",
-  delete: "s3:DeleteObject",
+  get:
+    "the credentials lack the permission s3:GetObject, s3:ListBucket or kms:Decrypt",
+  list: "the credentials lack the permission s3:ListBucket",
+  delete: "the credentials lack the permission s3:DeleteObject",
 };
 
 /** The errors with a 4xx status that a retry may resolve. */
@@ -172,10 +175,7 @@ function explainStatus(
     return ["corrupt", "the object ends before the requested range"];
   }
   if (code === "AccessDenied") {
-    return [
-      "permission_denied",
-      `the credentials lack the permission ${IAM_ACTIONS[operation]}`,
-    ];
+    return ["permission_denied", DENIAL_REASONS[operation]];
   }
   if (status === 401 || status === 403) {
     return ["permission_denied", "the server denied access"];

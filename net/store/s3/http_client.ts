@@ -151,6 +151,7 @@ async function exchange(
         writeBody(request, body ?? new Uint8Array(), deadline);
       },
     );
+    deadline.extend();
     const status = response.statusCode ?? 0;
     const bytesMax = (status < 300 ? responseBytesMax : undefined) ??
       MESSAGE_BYTES_MAX;
@@ -176,7 +177,7 @@ function writeBody(
   }
   request.write(remaining.subarray(0, TURN_BYTES), (error) => {
     if (error) return;
-    deadline.addProgress(TURN_BYTES);
+    deadline.addBuffered(TURN_BYTES);
     // A write that the kernel accepts at once does not yield to the event loop.
     setImmediate(() => {
       if (request.destroyed) return;

@@ -15,10 +15,15 @@ import type {
 import { isValidKey, isValidRegion } from "../address.ts";
 import { sleep } from "../deadline.ts";
 import { PAGE_OBJECTS_MAX, READ_BYTES_MAX, SLICE_BYTES } from "../limits.ts";
-import type { StoreBackend, StoreContext, StoreOperation } from "../types.ts";
+import type {
+  S3Encryption,
+  StoreBackend,
+  StoreContext,
+  StoreOperation,
+} from "../types.ts";
 import { CredentialCache } from "./credential_cache.ts";
 import { fetchCredentials } from "./credential_sources.ts";
-import { getAwsHost, readSetting } from "./environment.ts";
+import { findRegionSetting, getAwsHost } from "./environment.ts";
 import { type Failure, toFailure } from "./failures.ts";
 import {
   HttpClient,
@@ -84,6 +89,7 @@ export class S3Store implements StoreBackend {
         "content-type": "application/octet-stream",
         // Some servers ignore the newer checksums, but all verify this one.
         "content-md5": await computeMd5(bytes, this.#context.signal),
+        ...getEncryptionHeaders(this.#context.encryption),
         ...(options?.ifAbsent && { "if-none-match": "*" }),
       },
       body: bytes,
@@ -228,16 +234,24 @@ export function getBucketUrl({ bucket, endpoint, region }: S3Location): string {
 }
 
 function readRegion(context: StoreContext): string {
-  for (const name of ["AWS_REGION", "AWS_DEFAULT_REGION"]) {
-    const region = readSetting(context, name);
-    if (region === undefined) continue;
-    if (isValidRegion(region)) return region;
-    throw new ProglogError(
-      "invalid_argument",
-      `Invalid ${name}: expected a name such as eu-west-1`,
-    );
-  }
-  return REGION_DEFAULT;
+  const setting = findRegionSetting(context);
+  if (setting === undefined) return REGION_DEFAULT;
+  if (isValidRegion(setting.value)) return setting.value;
+  throw new ProglogError(
+    "invalid_argument",
+    `Invalid ${setting.name}: expected a name such as eu-west-1`,
+  );
+}
+
+function getEncryptionHeaders(
+  encryption: S3Encryption | undefined,
+): Record<string, string> {
+  if (encryption === undefined) return {};
+  const { algorithm, kmsKey } = encryption;
+  return {
+    "x-amz-server-side-encryption": algorithm,
+    ...(kmsKey && { "x-amz-server-side-encryption-aws-kms-key-id": kmsKey }),
+  };
 }
 
 /** Percent-encodes everything except the unreserved characters of RFC 3986. */

@@ -1,6 +1,6 @@
 /** Signs S3 requests with Signature Version 4. Only this file imports aws4fetch. */
 import { AwsV4Signer } from "aws4fetch";
-import type { Credentials } from "./credential_sources.ts";
+import type { Credentials } from "./credentials.ts";
 import type { HttpRequest } from "./http_client.ts";
 
 /** A key is derived for each secret and day, so old ones must be evicted. */

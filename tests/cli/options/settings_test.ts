@@ -164,6 +164,27 @@ Deno.test("readAgentOptions() rejects unsafe or unusable Kafka settings", () => 
   }
 });
 
+Deno.test("readAgentOptions() selects KMS for a key, and rejects unusable settings of the archive", () => {
+  const { storeSettings } = parseValidOptions({
+    args: ["--s3-kms-key", "alias/logs"],
+  });
+  assert.deepEqual(storeSettings, {
+    usesInstanceRole: false,
+    encryption: { algorithm: "aws:kms", kmsKey: "alias/logs" },
+    stallTimeoutMs: undefined,
+  });
+  const rows: [string[], RegExp][] = [
+    [["--s3-kms-key", "k", "--s3-encryption", "AES256"], /does not apply/],
+    [["--s3-kms-key", "a b"], /Invalid KMS key/],
+    [["--s3-encryption", "kms"], /AES256, aws:kms, aws:kms:dsse/],
+    [["--s3-credentials", "imds"], /environment, ec2/],
+    [["--archive-timeout", "0"], /use 1s to 1h/],
+  ];
+  for (const [args, message] of rows) {
+    assert.match(String(parseAgentOptions({ args })), message);
+  }
+});
+
 Deno.test("applySettings() reads every agent option from the environment and from a file", () => {
   const command = addAgentOptions(new Command("agent"));
   const values: Record<string, string> = {
@@ -193,6 +214,9 @@ Deno.test("applySettings() reads every agent option from the environment and fro
     "scrub-rate": "2MiB",
     "local-bytes": "64MiB",
     "pack-cache": "16MiB",
+    "s3-credentials": "ec2",
+    "s3-encryption": "AES256",
+    "archive-timeout": "1m",
     "message-bytes-max": "1MiB",
     "record-bytes-max": "1MiB",
     "trace-percent": "1",

@@ -1,6 +1,10 @@
 import assert from "node:assert/strict";
 import { setTimeout } from "node:timers/promises";
-import { isTrustedContainerUrl } from "../../../net/store/s3/credential_sources.ts";
+import {
+  fetchCredentials,
+  isTrustedContainerUrl,
+} from "../../../net/store/s3/credential_sources.ts";
+import { getMetadataUrl } from "../../../net/store/s3/instance_credentials.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
 import {
   type Handler,
@@ -13,6 +17,15 @@ import {
 } from "./mock_server.ts";
 
 const MINUTE_MS = 60_000;
+
+function formatJson(id: number, expiration = "2100-01-01T00:00:00Z") {
+  return JSON.stringify({
+    AccessKeyId: `id${id}`,
+    SecretAccessKey: "secret",
+    Token: `session${id}`,
+    Expiration: expiration,
+  });
+}
 
 /** The two flows that exchange a token for temporary credentials. */
 const FLOWS = {
@@ -40,13 +53,7 @@ const FLOWS = {
       AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE: path,
     }),
     readToken: ({ headers }: ReceivedRequest) => headers.authorization,
-    format: (id: number, expiration: string) =>
-      JSON.stringify({
-        AccessKeyId: `id${id}`,
-        SecretAccessKey: "secret",
-        Token: `session${id}`,
-        Expiration: expiration,
-      }),
+    format: formatJson,
   },
 };
 
@@ -164,6 +171,7 @@ Deno.test("S3Store rejects missing or malformed credentials without a request", 
       /printable ASCII characters$/,
     ],
     [FLOWS.IRSA.env(s3.url, "/missing/token"), /token .* does not exist$/],
+    [{ AWS_CONTAINER_CREDENTIALS_RELATIVE_URI: "v2" }, /start with "\/"$/],
   ] as const;
   for (const [env, message] of cases) {
     using store = openMockStore(s3.url, env);
@@ -195,4 +203,121 @@ Deno.test("isTrustedContainerUrl() requires TLS for a remote host", () => {
   assert.equal(isTrusted("https://issuer.test/v1"), true);
   assert.equal(isTrusted("http://issuer.test/v1"), false);
   assert.equal(isTrusted("http://127.0.0.1.issuer.test/v1"), false);
+});
+
+Deno.test("fetchCredentials() asks STS in the region of the process, not of the bucket", async () => {
+  const path = Deno.makeTempFileSync();
+  using _ = { [Symbol.dispose]: () => Deno.removeSync(path) };
+  Deno.writeTextFileSync(path, "token");
+  const rows = [
+    [{ AWS_REGION: "eu-north-1", AWS_DEFAULT_REGION: "x" }, "eu-north-1"],
+    [{ AWS_DEFAULT_REGION: "eu-north-1" }, "eu-north-1"],
+    [{ AWS_REGION: "not a region" }, "us-west-2"],
+    [{}, "us-west-2"],
+  ] as const;
+  for (const [variables, region] of rows) {
+    const env = { ...FLOWS.IRSA.env("", path), ...variables };
+    const context = {
+      getEnv: (name: string) => env[name],
+      scheduler: new VirtualTime(),
+      stallTimeoutMs: 1000,
+      signal: new AbortController().signal,
+    };
+    const http = { send: ({ url }) => Promise.reject(new Error(url.origin)) };
+    await assert.rejects(
+      fetchCredentials({ context, http, region: "us-west-2" }),
+      { message: `https://sts.${region}.amazonaws.com` },
+    );
+  }
+});
+
+Deno.test("S3Store uses the task role of ECS, and refreshes it", async () => {
+  await using s3 = await startMock();
+  await using agent = await startMock();
+  const clock = new VirtualTime();
+  const expiration = new Date(clock.wallMs() + 60 * MINUTE_MS).toISOString();
+  agent.script(
+    respond(200, formatJson(1, expiration)),
+    respond(200, formatJson(2)),
+  );
+  const env = { AWS_CONTAINER_CREDENTIALS_RELATIVE_URI: "/v2/credentials/a" };
+  using store = openMockStore(s3.url, env, {
+    clock,
+    ecsAgentOrigin: agent.url,
+  });
+  await store.get("a");
+  clock.advance(60 * MINUTE_MS);
+  await store.get("a");
+  assert.deepEqual(
+    s3.requests.map(({ headers }) => headers["x-amz-security-token"]),
+    ["session1", "session2"],
+  );
+  assert.equal(agent.requests[0]?.url.pathname, "/v2/credentials/a");
+});
+
+Deno.test("S3Store uses the role of an EC2 instance only if it is selected", async () => {
+  await using s3 = await startMock();
+  await using metadata = await startMock();
+  metadata.script(
+    respond(200, "imds-token"),
+    respond(200, "my-role\n"),
+    respond(200, formatJson(1)),
+  );
+  const env = { AWS_EC2_METADATA_SERVICE_ENDPOINT: metadata.url };
+  using unselected = openMockStore(s3.url, env);
+  await assert.rejects(unselected.get("a"), {
+    message: /no credentials were found.*--s3-credentials ec2$/,
+  });
+  assert.equal(metadata.requests.length, 0);
+
+  using selected = openMockStore(s3.url, { ...env, ...STATIC_KEYS }, {
+    usesInstanceRole: true,
+  });
+  await selected.get("a");
+  assert.equal(s3.requests[0]?.headers["x-amz-security-token"], "session1");
+  const roles = "/latest/meta-data/iam/security-credentials/";
+  assert.deepEqual(
+    metadata.requests.map(({ method, url, headers }) => [
+      `${method} ${url.pathname}`,
+      headers["x-aws-ec2-metadata-token"],
+      headers["x-aws-ec2-metadata-token-ttl-seconds"],
+    ]),
+    [
+      ["PUT /latest/api/token", undefined, "300"],
+      [`GET ${roles}`, "imds-token", undefined],
+      [`GET ${roles}my-role`, "imds-token", undefined],
+    ],
+  );
+});
+
+Deno.test("S3Store names the reason why an EC2 instance has no credentials", async () => {
+  await using s3 = await startMock();
+  await using metadata = await startMock();
+  const env = { AWS_EC2_METADATA_SERVICE_ENDPOINT: metadata.url };
+  const token = respond(200, "imds-token");
+  const rows: [Handler[], RegExp][] = [
+    [[token, respond(404)], /this EC2 instance has no IAM role$/],
+    [[respond(403, "Forbidden")], /no credentials \(HTTP 403: Forbidden\)$/],
+    [[token, respond(401, "imds-token")], /HTTP 401: \[redacted\]/],
+    [[(response) => void response.destroy()], /hop limit of 2$/],
+  ];
+  for (const [handlers, message] of rows) {
+    metadata.script(...handlers);
+    using store = openMockStore(s3.url, env, { usesInstanceRole: true });
+    await assert.rejects(store.get("a"), { message });
+  }
+  assert.equal(s3.requests.length, 0);
+});
+
+Deno.test("getMetadataUrl() follows the variables of the AWS SDKs", () => {
+  const getOrigin = (env: Record<string, string>) =>
+    getMetadataUrl({ getEnv: (name: string) => env[name] }).origin;
+  assert.equal(getOrigin({}), "http://169.254.169.254");
+  assert.equal(
+    getOrigin({ AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE: "IPv6" }),
+    "http://[fd00:ec2::254]",
+  );
+  assert.throws(() => getOrigin({ AWS_EC2_METADATA_DISABLED: "True" }), {
+    message: /AWS_EC2_METADATA_DISABLED forbids/,
+  });
 });

@@ -15,6 +15,7 @@ export const STATIC_KEYS = {
 
 /** A request that the server has received completely. */
 export interface ReceivedRequest {
+  readonly method: string | undefined;
   readonly url: URL;
   readonly headers: http.IncomingHttpHeaders;
   readonly body: string;
@@ -45,8 +46,13 @@ export async function startMock(tls?: https.ServerOptions) {
     let body = "";
     request.on("data", (chunk: Uint8Array) => body += chunk);
     request.on("end", () => {
-      const { headers } = request;
-      const received = { url: new URL(url + request.url), headers, body };
+      const { method, headers } = request;
+      const received = {
+        method,
+        url: new URL(url + request.url),
+        headers,
+        body,
+      };
       requests.push(received);
       const handler = handlers.length > 1 ? handlers.shift() : handlers[0];
       handler?.(response, received);
@@ -79,7 +85,10 @@ export function openMockStore(
 ) {
   const address = { url: "s3://bucket/root", endpoint, region: "" };
   const store = openObjectStore(address, {
-    getEnv: (name) => env[name],
+    // No test may reach the real address of a metadata service.
+    getEnv: (name) =>
+      ({ AWS_EC2_METADATA_SERVICE_ENDPOINT: endpoint, ...env })[name],
+    ecsAgentOrigin: endpoint,
     scheduler: {
       after(delayMs, callback) {
         const isBackoff = delayMs <= 1000;

@@ -155,6 +155,50 @@ Deno.test("S3Store.get() times out on a stalled body", async () => {
   assert.equal(time.timerCount, 0);
 });
 
+Deno.test("S3Store.put() waits for an upload that is still in the send buffer", async () => {
+  await using s3 = await startMock();
+  const time = new VirtualTime();
+  using store = openMockStore(s3.url, STATIC_KEYS, {
+    clock: time,
+    scheduler: time,
+  });
+  const respondAfter = (delayMs: number): Handler => (response) => {
+    time.advance(delayMs);
+    response.writeHead(200, { etag: "e" }).end();
+  };
+  const body = new Uint8Array(6 * 1024 * 1024);
+  // A link of 1 Mbit/s takes 34 seconds for a full buffer.
+  s3.script(respondAfter(34_000));
+  await store.put("a", body);
+  s3.script(respondAfter(50_000));
+  await assert.rejects(store.put("a", body), { message: /waiting 50 s/ });
+});
+
+Deno.test("S3Store.put() signs its request for server-side encryption", async () => {
+  await using s3 = await startMock();
+  s3.script(respond(200, "", { etag: "e" }));
+  const encryption = { algorithm: "aws:kms", kmsKey: "alias/logs" } as const;
+  using encrypting = openMockStore(s3.url, STATIC_KEYS, { encryption });
+  using plain = openMockStore(s3.url);
+  await encrypting.put("a", ABC);
+  // Amazon S3 rejects a read that has these headers.
+  await encrypting.get("a");
+  await plain.put("a", ABC);
+  const name = "x-amz-server-side-encryption";
+  assert.deepEqual(
+    s3.requests.map(({ headers }) => [
+      headers[name],
+      headers[`${name}-aws-kms-key-id`],
+      headers.authorization?.includes(`${name};${name}-aws-kms-key-id`),
+    ]),
+    [
+      ["aws:kms", "alias/logs", true],
+      [undefined, undefined, false],
+      [undefined, undefined, false],
+    ],
+  );
+});
+
 Deno.test("S3Store.close() ends a request that is in flight", async () => {
   await using s3 = await startMock();
   using store = openMockStore(s3.url);

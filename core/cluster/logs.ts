@@ -265,14 +265,14 @@ export class Logs implements ReplicatedState {
     const table = this.#table;
     const { firstIndex, startOffset, nextOffset } = table;
     let lowestIndex = Infinity;
-    for (const row of table.rows()) {
-      if (this.#isEmpty(row) || firstIndex[row]! >= lowestIndex) continue;
+    table.forEachRow((row) => {
+      if (this.#isEmpty(row) || firstIndex[row]! >= lowestIndex) return;
       if (
         isIncluded?.(table.id(row), startOffset[row]!, nextOffset[row]!) ?? true
       ) {
         lowestIndex = firstIndex[row]!;
       }
-    }
+    });
     return lowestIndex;
   }
 
@@ -280,12 +280,16 @@ export class Logs implements ReplicatedState {
   get deletionMark(): DeletionMark {
     const table = this.#table;
     let offsetSum = 0;
-    for (const row of table.rows()) {
-      const settings = table.settings(row);
-      const isCompacted = settings.labels.size > 0 && mayHaveGaps(settings);
+    let [settings, isCompacted] = [DEFAULT_LOG_SETTINGS, false];
+    table.forEachRow((row) => {
+      // Neighbors usually share their settings.
+      if (settings !== table.settings(row)) {
+        settings = table.settings(row);
+        isCompacted = mayHaveGaps(settings);
+      }
       offsetSum += table.startOffset[row]! +
         (isCompacted ? table.nextOffset[row]! : 0);
-    }
+    });
     return {
       logCount: this.#nextId - 1 - table.size,
       offsetSum: offsetSum % 2 ** 52,
@@ -299,12 +303,13 @@ export class Logs implements ReplicatedState {
   estimateBytesFrom(getOffset: (id: LogId) => number): number {
     const table = this.#table;
     let bytes = 0;
-    for (const row of table.rows()) {
-      if (this.#isEmpty(row)) continue;
-      const [start, next] = [table.startOffset[row]!, table.nextOffset[row]!];
+    table.forEachRow((row) => {
+      if (this.#isEmpty(row)) return;
+      const start = table.startOffset[row]!;
+      const next = table.nextOffset[row]!;
       const count = next - Math.max(start, getOffset(table.id(row)));
       bytes += table.sizeBytes[row]! * Math.max(0, count) / (next - start);
-    }
+    });
     return bytes;
   }
 
@@ -339,8 +344,15 @@ export class Logs implements ReplicatedState {
     const table = this.#table;
     const row = table.findRow(id);
     if (row === undefined) return undefined;
+    // Spreading the settings is ten times slower, and burdens the collector.
+    const { retentionBytes, retentionMs, labels, createdBy } = table.settings(
+      row,
+    );
     return {
-      ...table.settings(row),
+      retentionBytes,
+      retentionMs,
+      labels,
+      createdBy,
       id,
       name: table.name(row),
       startOffset: table.startOffset[row]!,

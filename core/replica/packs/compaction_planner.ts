@@ -156,12 +156,14 @@ export async function awaitsCompaction(
   return false;
 }
 
+/** Yields the compacted logs that have new records or tombstones. */
 async function* listCompactedLogs(
   { manifest, logs, pause }: CompactionState,
 ): AsyncGenerator<CompactedLog> {
   const ids = logs.scanNonEmptyLogs(({ settings }) => isCompacted(settings));
+  const step = pausePeriodically(pause);
   for (const id of ids) {
-    await pause();
+    await (id === undefined ? pause() : step());
     const state = id === undefined ? undefined : logs.get(id);
     const settings = state && getCompaction(state);
     if (state === undefined || settings === undefined) continue;
@@ -169,6 +171,9 @@ async function* listCompactedLogs(
     const packed = manifest.logs.get(state.id);
     const { endOffset = 0, compaction: progress = NO_PROGRESS } = packed ?? {};
     const newOffset = Math.max(progress.cleanOffset, fromOffset);
+    const isIdle = newOffset >= state.nextOffset &&
+      progress.pass === undefined && progress.tombstones.length === 0;
+    if (isIdle) continue;
     yield {
       lagMs: settings.lagMs,
       tombstoneAgeMs: settings.tombstoneAgeMs,

@@ -225,13 +225,14 @@ export class LocalPacks {
 
   async #repairAll(): Promise<void> {
     const { storage, manifests, onChange, signal } = this.#parts;
-    for (const name of [...storage.damaged]) {
+    const names = [...storage.damaged];
+    await this.measure();
+    for (const name of names) {
       await this.#pause();
-      // Each repair takes time, in which its successor may have been deleted.
-      const { live } = await this.measure();
       if (signal.aborted) return;
       const pack = manifests.current.packs.get(name);
-      const isLive = pack !== undefined && live.get({ pack }) !== undefined;
+      const isLive = pack !== undefined &&
+        this.#usages.live.get({ pack }) !== undefined;
       if (isLive && !await this.#tryRepair(pack)) continue;
       storage.clearDamage(name);
       onChange();

@@ -278,6 +278,8 @@ export class PackManager {
     if (installer.isResetting || this.#stopping.signal.aborted) {
       throw stoppingError();
     }
+    // Most of these steps make a pass over all logs.
+    const pause = this.#createPause();
     const { name } = manifests.stored.manifest;
     if (name !== this.#settledName) {
       if (missing.mayExist) missing.check();
@@ -285,6 +287,7 @@ export class PackManager {
       // Peers may now offer a base snapshot that makes damaged entries obsolete.
       if (log.damage.ranges.length > 0) repair.run();
       await reclaimer.dropDeadSegments();
+      await pause();
       await this.#localPacks.findMissing();
       this.#settledName = name;
       this.#localPacks.repair().catch(this.#parts.onFailure);
@@ -293,16 +296,20 @@ export class PackManager {
     }
     await this.#localPacks.removeDead();
     this.#localPacks.scrub()?.catch(this.#parts.onFailure);
-    await this.#refreshErasure();
+    await pause();
+    await this.#refreshErasure(pause);
+    await pause();
     this.#backlog = assessSegments(this.#parts);
     // Segments that are dead need no job.
     if (this.#backlog.wantedIndex === 0) return;
+    await pause();
     await reclaimer.dropDeadSegments();
+    await pause();
     this.#backlog = assessSegments(this.#parts);
   }
 
   /** Does this node's part of the last erasure, and notes when it is complete. */
-  async #refreshErasure(): Promise<void> {
+  async #refreshErasure(pause: Pause): Promise<void> {
     const { reclaimer, sections } = this.#parts;
     const { index } = sections.storage.erasure;
     // An operator who has removed the cause of a failure must not wait for a retry.
@@ -316,7 +323,7 @@ export class PackManager {
     const isComplete = this.#erasure.wantedIndex === 0 &&
       (oldest === undefined || !needsErasure(oldest, index));
     if (!isComplete) return;
-    const state = this.#packer.getCompactionState(this.#createPause());
+    const state = this.#packer.getCompactionState(pause);
     if (await awaitsCompaction(state)) return;
     if (await this.#localPacks.removeUnlisted()) this.#erasedIndex = index;
   }

@@ -101,10 +101,9 @@ export class BenchNode {
       nodeId: id,
       config: { segmentBytesMax: bytesMax, segmentAgeMaxMs: Infinity },
       retention: { bytesMax: undefined, ageMaxMs: undefined },
-      retentionIntervalMs: 500,
       fsync: { kind: "always" },
       // Other load on the machine must not cause an election.
-      raft: { electionTimeoutMs: 2_000 },
+      raft: { electionTimeoutMs: 5_000 },
       packs: {
         compression: packOptions.compression,
         openArchive: (address) =>

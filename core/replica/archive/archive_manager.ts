@@ -8,6 +8,7 @@ import type {
   ArchiveStatus,
   VerifyArchiveOptions,
 } from "../../archive/types.ts";
+import { getObjectName } from "../../archive/objects.ts";
 import { verifyArchive } from "../../archive/verify.ts";
 import { SECOND_MS } from "../../time.ts";
 import type { SegmentReclaimer } from "../segment_reclaimer.ts";
@@ -118,6 +119,10 @@ export class ArchiveManager {
           manifests.stored.manifest.name >= sections.storage.published.name,
       }),
     });
+    // No listing shows the damage inside a pack, and `acceptLoss` needs to know it.
+    this.#parts.packs.reportDamage(
+      report.problems.map(({ key }) => getObjectName(key)),
+    );
     if (denial === undefined) return report;
     const { message } = denial;
     return {

@@ -407,8 +407,8 @@ export class PackManager {
   }
 
   /**
-   * Records live packs as damaged, as a failed read would, because a listing of
-   * the archive found them missing or short.
+   * Records live packs as damaged, as a failed read would, because a check of
+   * the archive has found that they are. It ignores other names.
    */
   reportDamage(names: Iterable<string>): void {
     const { manifests: { current }, storage } = this.#parts;
@@ -416,7 +416,7 @@ export class PackManager {
       if (storage.damaged.size >= REPORTED_DAMAGE_MAX) return;
       const pack = current.packs.get(name);
       if (pack === undefined) continue;
-      const problem = "its object is missing or too short";
+      const problem = "its object is missing or damaged";
       storage.handleFailure(pack, damagedPackError(pack, problem));
     }
   }

@@ -4,6 +4,7 @@ import {
   isProglogError,
   outcomeOf,
 } from "../../../core/errors.ts";
+import { findLostRange } from "../../../core/pack/lost_records.ts";
 import {
   KAFKA_ERROR,
   type KafkaErrorCode,
@@ -55,7 +56,10 @@ export function reportError(
 ): ErrorFields {
   if (!isProglogError(error)) throw error;
   call.reject(error);
-  const errorCode = overrides[error.code] ?? DEFAULT_CODES[error.code];
+  // A consumer retries a storage error silently, and lost records never return.
+  const errorCode = findLostRange(error) !== undefined
+    ? KAFKA_ERROR.CORRUPT_MESSAGE
+    : overrides[error.code] ?? DEFAULT_CODES[error.code];
   // NOT_LEADER_OR_FOLLOWER tells a producer that nothing was written.
   const isUncertain = errorCode === KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER &&
     outcomeOf(error) === "unknown" && overrides[error.code] === undefined;

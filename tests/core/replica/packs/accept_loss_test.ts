@@ -164,6 +164,18 @@ Deno.test("acceptLoss() does not take a pack that is unreadable or back for lost
   assert.deepEqual(await readAll(cluster, leader, id), values);
 });
 
+Deno.test("acceptLoss() knows the damage that a deep check of the archive has found", async () => {
+  const { cluster, leader, middle } = await createWithThreePacks("archive", [
+    "a",
+  ]);
+  await using _ = cluster;
+  cluster.bucket.objects.get(middle.key)![10] ^= 1;
+  await cluster.time.settled(
+    leader.replica.verifyArchive({ ...cluster.verifyOptions }),
+  );
+  assert.deepEqual(await acceptLoss(cluster), ["log 30-40"]);
+});
+
 Deno.test("acceptLoss() for one log leaves the other logs of a shared pack alone", async () => {
   await using cluster = await ArchiveWorld.create(["a"]);
   const [one] = [

@@ -205,3 +205,29 @@ Deno.test("an unreadable pack does not delay the erasure of other packs", async 
   cluster.bucket.inject = () => undefined;
   await cluster.time.until(() => replica.packStatus.isErased, 30_000);
 });
+
+Deno.test("a job that fails is not repeated for records that were trimmed meanwhile", async () => {
+  await using cluster = await ArchiveWorld.create(["a"]);
+  const { id } = await addLog(cluster, "log", 30);
+  denyOnPacks(cluster, "get");
+  const leader = await requestErasure(cluster);
+  const { replica } = leader;
+  await cluster.time.until(() => listUnlistedPacks(cluster, leader).length > 0);
+  await cluster.time.settled(replica.trim(offset(30), id));
+  await cluster.time.until(() => replica.packStatus.isErased, 30_000);
+  assert.deepEqual(listUnlistedPacks(cluster, leader), []);
+});
+
+Deno.test("a job that a crash interrupts after its uploads is repeated without new writes", async () => {
+  await using cluster = await ArchiveWorld.create(["a"]);
+  const { world, bucket, time } = cluster;
+  const { id, values } = await addLog(cluster, "log", 30);
+  bucket.inject = ({ key }) =>
+    key.includes("/manifests/") ? { kind: "delay", ms: 1_000 } : undefined;
+  const leader = await requestErasure(cluster);
+  await time.until(() => listUnlistedPacks(cluster, leader).length > 0);
+  world.crash("a");
+  const replica = await cluster.open("a");
+  await time.until(() => replica.packStatus.isErased, 30_000);
+  assert.deepEqual(await world.readValues(replica.log(id)), values);
+});

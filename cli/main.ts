@@ -18,6 +18,7 @@ import {
   Command,
   CommanderError,
   type CommandWith,
+  optionSource,
   setOption,
 } from "./options/commander.ts";
 import { VERSION } from "../net/version.ts";
@@ -137,6 +138,7 @@ async function runCommand(
         return;
       }
       if (isArchiveRestore(command)) return;
+      warnOfOverriddenContext(command);
       await useLocalAgent(command, getEnv);
     });
     program.hook("preAction", (_, command) => beforeAction(command));
@@ -155,6 +157,16 @@ async function runCommand(
     printError(failure.text);
     return failure.exitCode;
   }
+}
+
+/** Warns if PROGLOG_ADDR sends a command to another address than its --context. */
+function warnOfOverriddenContext(command: ClientCommand): void {
+  const isOverridden = optionSource(command, "context") === "cli" &&
+    optionSource(command, "addr") === "env";
+  if (!isOverridden) return;
+  printNotice(
+    `PROGLOG_ADDR overrides the address of the context "${command.opts().context}"`,
+  );
 }
 
 /**

@@ -94,9 +94,9 @@ export function applySettings(
     applySetting(command, { option, setting, env });
   }
   const file = loadConfigFile(command, sources.env);
+  if (file) rejectUnknownKeys(command, { file, knownKeys: sources.knownKeys });
+  const context = readContext(command, { file, env });
   if (file === undefined) return;
-  rejectUnknownKeys(command, { file, knownKeys: sources.knownKeys });
-  const context = readContext(command, file);
   for (const option of options) {
     const setting = readFromFile(option, file, context);
     applySetting(command, { option, setting, env });
@@ -143,7 +143,10 @@ export function hasDefaultConfigFile(env: Environment): boolean {
  */
 function readContext(
   command: ConfigurableCommand,
-  file: ConfigFile,
+  { file, env }: {
+    readonly file: ConfigFile | undefined;
+    readonly env: Environment;
+  },
 ): ConfigValues {
   if (
     !configurableOptions(command).some((option) => option.name() === "context")
@@ -151,7 +154,7 @@ function readContext(
     return new Map();
   }
   try {
-    return selectContext(file, command.opts().context);
+    return selectContext(file, command.opts().context, env);
   } catch (error) {
     if (!isProglogError(error)) throw error;
     return command.error(error.message);

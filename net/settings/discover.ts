@@ -96,11 +96,9 @@ async function readSettings(env: Environment): Promise<SettingLookup> {
     getSingleValue(lookUpVariable("config-file")),
     env,
   );
+  const contextName = getSingleValue(lookUpVariable("context"));
+  const context = selectContext(file, contextName, env);
   if (file === undefined) return lookUpVariable;
-  const context = selectContext(
-    file,
-    getSingleValue(lookUpVariable("context")),
-  );
   return (name) => {
     const value = context.get(name) ?? file.values.get(name) ?? [];
     const values = [value].flat().map(String);

@@ -38,14 +38,24 @@ export function stateDirectory(env: Environment): string {
 
 /**
  * Returns the settings of the context `contextName`, or else of the file's default
- * context, if it has one. Throws `invalid_argument` for an unknown context.
+ * context, if it has one. `file` is undefined if there is no config file. Throws
+ * `invalid_argument` if a named context is not found.
  */
 export function selectContext(
-  file: ConfigFile,
+  file: ConfigFile | undefined,
   contextName: string | undefined,
+  env: Environment,
 ): ConfigValues {
-  const name = contextName ?? file.values.get("context");
+  const name = contextName ?? file?.values.get("context");
   if (name === undefined) return new Map();
+  if (file === undefined) {
+    throw new ProglogError(
+      "invalid_argument",
+      `there is no context "${name}", because the config file ${
+        defaultConfigFile(env)
+      } was not found`,
+    );
+  }
   const context = file.contexts.get(`${name}`);
   if (context !== undefined) return context;
   const knownNames = [...file.contexts.keys()].join(", ") || "none";

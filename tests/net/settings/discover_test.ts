@@ -81,6 +81,10 @@ Deno.test("discoverCluster() agrees with the command line", async (t) => {
       { addrs: ["c:8400"], clusterId: "c1", tls: files("own", "bob") },
     ],
     "an unknown context": [{ ...file, PROGLOG_CONTEXT: "x" }, /no context "x"/],
+    "a context without a config file": [
+      { PROGLOG_CONTEXT: "test" },
+      /no context "test", because the config file .*own\/config.yaml was not/,
+    ],
     "a remote agent without TLS": [
       { PROGLOG_ADDR: "log1", PROGLOG_INSECURE: "1" },
       /for loopback addresses only/,

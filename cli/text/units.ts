@@ -30,11 +30,18 @@ const BYTES_PER_UNIT: Readonly<Record<string, number>> = {
   gib: 2 ** 30,
   tib: 2 ** 40,
   // The suffixes that Kubernetes uses.
+  k: 1e3,
+  m: 1e6,
+  g: 1e9,
+  t: 1e12,
   ki: 2 ** 10,
   mi: 2 ** 20,
   gi: 2 ** 30,
   ti: 2 ** 40,
 };
+
+/** Matches one part of a duration. "M" is no unit, because it could mean months. */
+const DURATION_PART = /(\d+(?:\.\d+)?) ?(ms|m|[shdwSHDW])/g;
 
 /**
  * Parses a duration such as "250ms", "5s", "1h30m", "7d", "2w" or "0", and
@@ -45,12 +52,10 @@ export function parseDurationMs(text: string): Parsed<number> {
     `Invalid duration "${text}": use a unit, as in 250ms, 5s, 1h30m or 7d`,
   );
   if (text === "0") return { ok: true, value: 0 };
-  if (!/^(\d+(\.\d+)?(ms|s|m|h|d|w))+$/.test(text)) return failure;
+  if (text === "" || text.replace(DURATION_PART, "") !== "") return failure;
   let totalMs = 0;
-  for (
-    const [, count, unit] of text.matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h|d|w)/g)
-  ) {
-    totalMs += Number(count) * (MS_PER_UNIT[unit ?? ""] ?? NaN);
+  for (const [, count, unit = ""] of text.matchAll(DURATION_PART)) {
+    totalMs += Number(count) * (MS_PER_UNIT[unit.toLowerCase()] ?? NaN);
   }
   const value = Math.round(totalMs);
   return Number.isSafeInteger(value) ? { ok: true, value } : failure;

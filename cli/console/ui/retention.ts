@@ -1,13 +1,18 @@
 /** The form fields and the dialog for the retention limits of a log. */
 import { useState } from "preact/hooks";
+import {
+  type Parsed,
+  parseDurationMs,
+  parseSizeBytes,
+} from "../../text/units.ts";
 import { ChangeDialog } from "./change_dialog.ts";
 import type { LogInfo } from "./messages.ts";
 import { getInputValue, html } from "./view.ts";
 
-/** The number of bytes in each size unit. */
+/** The units in which a size is shown, with their number of bytes. */
 const SIZE_UNITS = { "": 1, k: 1e3, M: 1e6, G: 1e9, T: 1e12 };
-/** The number of milliseconds in each time unit. */
-const AGE_UNITS = { s: 1e3, m: 6e4, h: 3.6e6, d: 8.64e7 };
+/** The units in which an age is shown, with their number of milliseconds. */
+const AGE_UNITS = { ms: 1, s: 1e3, m: 6e4, h: 3.6e6, d: 8.64e7 };
 
 /** The retention limits as the user typed them. */
 export interface RetentionText {
@@ -24,8 +29,8 @@ export const EMPTY_RETENTION: RetentionText = { size: "", age: "" };
  * undefined if a field is invalid.
  */
 export function parseRetention({ size, age }: RetentionText) {
-  const sizeBytes = parseQuantity(size, SIZE_UNITS);
-  const ageMs = parseQuantity(age, AGE_UNITS);
+  const sizeBytes = parseLimit(size, parseSizeBytes);
+  const ageMs = parseLimit(age, parseDurationMs);
   if (sizeBytes === "invalid" || ageMs === "invalid") return undefined;
   return {
     settings: {
@@ -44,17 +49,17 @@ interface FieldsProps {
 
 /** Renders the size and age inputs. */
 export function RetentionFields({ text, onChange }: FieldsProps) {
-  const renderInput = (name: keyof RetentionText, units: Units) =>
+  const renderInput = (name: keyof RetentionText, parse: Parser) =>
     html`
       <input value=${text[name]} size="8" placeholder="default"
-        aria-invalid=${parseQuantity(text[name], units) === "invalid"}
+        aria-invalid=${parseLimit(text[name], parse) === "invalid"}
         onInput=${(event: Event) =>
           onChange({ ...text, [name]: getInputValue(event) })} />
     `;
   return html`
     <p class="bar">
-      <label>Maximum size ${renderInput("size", SIZE_UNITS)}</label>
-      <label>Maximum age ${renderInput("age", AGE_UNITS)}</label>
+      <label>Maximum size ${renderInput("size", parseSizeBytes)}</label>
+      <label>Maximum age ${renderInput("age", parseDurationMs)}</label>
     </p>
     ${parseRetention(text) === undefined &&
       html`<p class="bad">Enter a size such as 10GB, and an age such as 7d, 12h or 30m</p>`}
@@ -88,25 +93,21 @@ export function RetentionDialog({ log, onClose }: Props) {
 }
 
 type Units = Readonly<Record<string, number>>;
+type Parser = (text: string) => Parsed<number>;
 
 /**
- * Parses a number with a unit. Returns undefined for an empty field, 0 for no
- * limit, and "invalid" if the text cannot be parsed.
+ * Parses a field. Returns undefined if it is empty, 0 for no limit, and "invalid"
+ * if the text cannot be parsed.
  */
-function parseQuantity(
-  text: string,
-  units: Units,
+function parseLimit(
+  input: string,
+  parse: Parser,
 ): number | undefined | "invalid" {
-  if (text.trim() === "") return undefined;
-  if (text.trim() === "none") return 0;
-  const [, digits, unit = ""] = /^(\d+(?:\.\d+)?) ?([a-z]?)$/i
-    .exec(text.trim().replace(/b$/i, "")) ?? [];
-  if (Number(digits) === 0) return 0;
-  const name = unit in units ? unit : unit.toUpperCase();
-  const factor = units[name in units ? name : unit.toLowerCase()];
-  return digits === undefined || factor === undefined
-    ? "invalid"
-    : Math.round(Number(digits) * factor);
+  const text = input.trim();
+  if (text === "") return undefined;
+  if (text === "none") return 0;
+  const parsed = parse(text);
+  return parsed.ok ? parsed.value : "invalid";
 }
 
 function formatQuantity(

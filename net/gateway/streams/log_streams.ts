@@ -3,6 +3,7 @@
  * node can therefore serve a stream, with the caller's permissions.
  * stream_writer.ts implements the appends.
  */
+import { equalBytes } from "../../../core/bytes.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { decodeRecords } from "../../../core/log/record_walk.ts";
 import type {
@@ -30,6 +31,7 @@ import {
   servedContentType,
 } from "../../service/streams/stream_labels.ts";
 import type { FetchResponse, Sink } from "../../service/types.ts";
+import { identifyFirstAppend } from "./first_append.ts";
 import { isRfc3339Time } from "./headers.ts";
 import {
   createRecordReader,
@@ -57,33 +59,77 @@ export class LogStreamStore implements StreamStore {
   }
 
   async create(name: string, settings: StreamSettings, firstAppend: Append) {
-    const isNew = await this.#ensureStream(name, settings);
-    const { messages, closesStream } = firstAppend;
-    if (isNew && (messages.length > 0 || closesStream)) {
-      await this.append(name, firstAppend);
+    const identity = identifyFirstAppend(settings, firstAppend);
+    const { isNew, labels, nextOffset } = await this.#ensureStream(name, {
+      ...toLabels(settings),
+      ...(identity && { [LABELS.firstAppend]: identity }),
+    });
+    if (identity !== undefined && labels[LABELS.firstAppend] === identity) {
+      const from = Number(labels[LABELS.from] ?? 0);
+      await this.#appendFirst(name, firstAppend, { from, nextOffset });
     }
     const stream = await this.find(name, "inspect");
     if (stream === undefined) throw deletedError(name);
     return { kind: isNew ? "created" as const : "exists" as const, stream };
   }
 
-  /**
-   * Creates a stream, or turns an existing log into one. Returns true if it
-   * created a log.
-   */
+  /** Creates a stream with these labels, or turns an existing log into one. */
   async #ensureStream(
     name: string,
-    settings: StreamSettings,
-  ): Promise<boolean> {
-    const labels = toLabels(settings);
-    const log = await this.#describe(name, "inspect");
-    if (log !== undefined) {
-      if (findContentType(log) !== undefined) return false;
-      const startLabel = { [LABELS.from]: `${log.nextOffset}` };
-      await this.#setLabels(log, { ...labels, ...startLabel });
-      return false;
+    labels: Record<string, string>,
+  ): Promise<EnsuredStream> {
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+      const log = await this.#describe(name, "inspect");
+      if (log === undefined) {
+        if (!await this.#createLog(name, labels)) continue;
+        return { isNew: true, labels, nextOffset: 0 };
+      }
+      const { nextOffset, settings } = log;
+      if (findContentType(log) !== undefined) {
+        return { isNew: false, labels: settings?.labels ?? {}, nextOffset };
+      }
+      const adopted = { ...labels, [LABELS.from]: `${nextOffset}` };
+      await this.#setLabels(log, adopted);
+      return { isNew: false, labels: adopted, nextOffset };
     }
-    return await this.#createLog(name, labels);
+    throw contendedError(name);
+  }
+
+  /**
+   * Appends at `from`, the start of a stream, unless an earlier attempt has. Throws
+   * `conflict` if other messages have taken that place.
+   */
+  async #appendFirst(
+    name: string,
+    append: Append,
+    { from, nextOffset }: {
+      readonly from: number;
+      readonly nextOffset: number;
+    },
+  ): Promise<void> {
+    if (nextOffset === from) {
+      const { kind } = await this.append(name, {
+        ...append,
+        expectNextOffset: from,
+      });
+      if (kind === "appended") return;
+      if (kind === "not_found") throw deletedError(name);
+    }
+    const { messages } = append;
+    const stream = await this.find(name, "inspect");
+    // Once the start has been deleted, it cannot be compared.
+    if (stream === undefined || stream.lowestOffset > from) return;
+    const bytesMax = messages.reduce((sum, { length }) => sum + length, 1);
+    const stored = await this.read(name, { from, bytesMax, id: stream.id });
+    const isStored = stream.nextOffset >= from + messages.length &&
+      stored.slice(0, messages.length)
+        .every((message, n) => equalBytes(message, messages[n]!));
+    if (isStored) return;
+    throw new ProglogError(
+      "conflict",
+      `Cannot store the body as the start of "${name}": another request has written to the stream first; append the body with POST`,
+      { outcome: "not_done" },
+    );
   }
 
   async acquire(
@@ -105,11 +151,7 @@ export class LogStreamStore implements StreamStore {
       }
       if (await this.#createLog(name, labels)) return generation;
     }
-    throw new ProglogError(
-      "overloaded",
-      `Cannot create "${name}": other requests keep creating and deleting it`,
-      { outcome: "not_done" },
-    );
+    throw contendedError(name);
   }
 
   /** Creates a log. Returns false if the name is taken. */
@@ -224,6 +266,14 @@ export class LogStreamStore implements StreamStore {
   }
 }
 
+/** A stream as `create` has found or made it. */
+interface EnsuredStream {
+  /** Whether the request has created its log. */
+  readonly isNew: boolean;
+  readonly labels: Readonly<Record<string, string>>;
+  readonly nextOffset: number;
+}
+
 /** The part of the append state that readers need. */
 type ClosingState = Pick<AppendState, "closedAt" | "outcome">;
 
@@ -263,6 +313,14 @@ function toStreamInfo(
     outcome,
     lastWriteMs: Math.max(log.createdMs, log.appendedMs),
   };
+}
+
+function contendedError(name: string): ProglogError {
+  return new ProglogError(
+    "overloaded",
+    `Cannot create "${name}": other requests keep creating and deleting it`,
+    { outcome: "not_done" },
+  );
 }
 
 function deletedError(name: string): ProglogError {

@@ -117,7 +117,10 @@ export interface FollowRange {
 
 /** The streams that one caller can access. */
 export interface StreamStore {
-  /** Creates a stream with its first append, or returns the existing stream. */
+  /**
+   * Creates a stream with its first append, or returns the existing stream. A retry
+   * stores the append if the earlier attempt has not.
+   */
   create(
     name: string,
     settings: StreamSettings,

@@ -22,6 +22,8 @@ export const LABELS = {
   closed: "stream.closed",
   /** The offset at which an existing log became a stream. */
   from: "stream.from",
+  /** A checksum of the request that created the stream, if it had messages or closed it. */
+  firstAppend: "stream.first-append",
   /** This label and the next hold the fields of `StreamOwner`. */
   generation: "stream.generation",
   writerTimeoutMs: "stream.writer-timeout-ms",

@@ -171,6 +171,42 @@ Deno.test("a plain log accepts appends only after it is turned into a stream", (
     assert.deepEqual(await readTexts(streams, "default"), ["x"]);
   }));
 
+Deno.test("create() stores its first append exactly once, however it is retried", () =>
+  withCalls(async (calls) => {
+    const streams = new LogStreamStore(calls, new StreamCache());
+    const full = new ProglogError("disk_full", "The disk is full");
+    const failing = new LogStreamStore(
+      { ...calls, append: () => Promise.reject(full) },
+      new StreamCache(),
+    );
+    const fail = (name: string, append = message("x")) =>
+      assert.rejects(failing.create(name, TEXT, append), full);
+    const retry = (name: string) => streams.create(name, TEXT, message("x"));
+
+    await fail("a");
+    await streams.create("a", TEXT, message("another request"));
+    await Promise.all([retry("a"), retry("a")]);
+    await streams.append("a", message("y"));
+    await retry("a");
+    assert.deepEqual(await readTexts(streams, "a"), ["x", "y"]);
+
+    await Promise.all([retry("racing"), retry("racing")]);
+    assert.deepEqual(await readTexts(streams, "racing"), ["x"]);
+
+    await fail("overtaken");
+    await streams.append("overtaken", message("y"));
+    await assert.rejects(retry("overtaken"), { code: "conflict" });
+
+    const close = { ...NOTHING, closesStream: true };
+    await fail("closed", close);
+    const { stream } = await streams.create("closed", TEXT, close);
+    assert.equal(stream.isClosed, true);
+
+    // A log that becomes a stream gets the append too.
+    await retry("default");
+    assert.deepEqual(await readTexts(streams, "default"), ["x"]);
+  }));
+
 Deno.test("a request does not modify a stream that replaces its target just before the write", (t) =>
   withCalls(async (calls) => {
     const other = new LogStreamStore(calls, new StreamCache());

@@ -37,7 +37,21 @@ const REFRESH_FRACTION = 1 / 16;
 
 type LogUsage = Pick<LogState, "labels" | "createdMs" | "appendedMs">;
 
-/** Reports whether a log has expired. A fixed expiry time overrides the TTL. */
+/** A wall clock without the jumps that would matter for an age limit. */
+export interface GuardedClock {
+  nowMs(ageMaxMs: number): number;
+}
+
+/** Reports whether a log has expired, so that it is hidden and may be deleted. */
+export function hasExpired(log: LogUsage, clock: GuardedClock): boolean {
+  const expiresAtMs = log.labels.get(LIFETIME_LABELS.expiresAtMs);
+  const lifetimeMs = expiresAtMs === undefined
+    ? parseTtlMs(log)
+    : Math.max(0, Number(expiresAtMs) - log.createdMs);
+  return lifetimeMs !== undefined && isExpired(log, clock.nowMs(lifetimeMs));
+}
+
+/** Reports whether a log is expired at a time. A fixed expiry time overrides the TTL. */
 export function isExpired(log: LogUsage, nowMs: number): boolean {
   const expiresAtMs = log.labels.get(LIFETIME_LABELS.expiresAtMs);
   if (expiresAtMs !== undefined) return nowMs >= Number(expiresAtMs);

@@ -7,7 +7,7 @@
  */
 import type { CursorState } from "../cluster/cursors.ts";
 import { encodeLogCommand, type LogCommand } from "../cluster/log_commands.ts";
-import { isExpired } from "../cluster/log_lifetime.ts";
+import { hasExpired } from "../cluster/log_lifetime.ts";
 import { LOGS, type LogState, type LogSummary } from "../cluster/logs.ts";
 import { checkTrim } from "../cluster/plan_records.ts";
 import {
@@ -154,18 +154,21 @@ export class Retention {
     const changedLogs = proposals.limitChanges.watch();
     // Limits may change, on this or another leader, while the start offsets are
     // computed.
-    const isCurrent = (id: LogId) =>
-      this.#knowsLimits && leadership.term === term && !changedLogs.has(id);
+    const isCurrent = (id: LogId) => {
+      // A command that changes a whole topic names only its first log.
+      const firstId = sections.topics.findByLog(id)?.topic.logIds[0] ?? id;
+      return this.#knowsLimits && leadership.term === term &&
+        !changedLogs.has(id) && !changedLogs.has(firstId);
+    };
     if (!sections.isSuspended) await this.#deleteExpiredLogs(isCurrent);
     await this.#trimExpired(await this.#findExpiries(), isCurrent);
   }
 
   /** Deletes the logs whose lifetime has expired. */
   async #deleteExpiredLogs(isCurrent: (id: LogId) => boolean): Promise<void> {
-    const { logs } = this.#parts.sections;
-    const nowMs = this.#parts.expiryClock.nowMs(Infinity);
+    const { sections: { logs }, expiryClock } = this.#parts;
     const expiredLogs = [...logs.labeledLogs()].filter((log) =>
-      isExpired(log, nowMs)
+      hasExpired(log, expiryClock)
     );
     for (const { id } of expiredLogs) {
       if (!isCurrent(id)) continue;

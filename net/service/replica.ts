@@ -7,6 +7,7 @@ import type { ConsumerGroups } from "../../core/cluster/consumer_groups.ts";
 import type { Cursors } from "../../core/cluster/cursors.ts";
 import type { FeatureGate } from "../../core/replica/feature_gate.ts";
 import type { FeatureState } from "../../core/cluster/feature_state.ts";
+import type { GuardedClock } from "../../core/cluster/log_lifetime.ts";
 import type { Logs } from "../../core/cluster/logs.ts";
 import type { Accepted, Proposal } from "../../core/cluster/proposal.ts";
 import type { Queues } from "../../core/cluster/queues.ts";
@@ -177,6 +178,8 @@ export interface GroupReplica {
     FeatureGate,
     "status" | "require" | "raise" | "pin" | "unpin"
   >;
+  /** The clock for every decision that something has expired. */
+  readonly expiryClock: GuardedClock;
   /** Returns a handle to a log. A log that does not exist appears empty. */
   logById(id: LogId): ServedLog;
   /** Calls `listener` after each commit, until the returned function is called. */

@@ -78,6 +78,7 @@ export function fakeGroup(): GroupReplica {
       pin: reject,
       unpin: reject,
     },
+    expiryClock: { nowMs: () => 0 },
     state: () => ({ index: 0, bytes: sections.encode() }),
     logById: () => {
       throw new Error("The fake replica has no logs");

@@ -92,11 +92,12 @@ export async function deleteOffsets(
  * their IDs. It does nothing on a follower. Rejects like `GroupReplica.execute`.
  */
 export async function expireGroups(group: Group): Promise<readonly string[]> {
-  const { replica, consumers: { clock, timeSlicer } } = group;
-  const { consumerGroups } = replica;
+  const { replica, consumers: { timeSlicer } } = group;
+  const { consumerGroups, expiryClock } = replica;
   if (consumerGroups.size === 0 || !replica.isLeader) return [];
   const tenure = await group.tenure.confirm();
-  const idleBeforeMs = Math.max(1, clock.wallMs() - GROUP_RETENTION_MS);
+  const nowMs = Math.floor(expiryClock.nowMs(GROUP_RETENTION_MS));
+  const idleBeforeMs = Math.max(1, nowMs - GROUP_RETENTION_MS);
   const expiredIds: string[] = [];
   const all = [...consumerGroups.values()];
   for (const chunk of toChunks(all, EXPIRED_GROUPS_PER_COMMAND)) {

@@ -10,7 +10,7 @@ import {
   type LogCommand,
 } from "../../../core/cluster/log_commands.ts";
 import {
-  isExpired,
+  hasExpired,
   LIFETIME_LABELS,
   shouldRecordUse,
 } from "../../../core/cluster/log_lifetime.ts";
@@ -26,6 +26,10 @@ import type { Group } from "../group.ts";
 import { parseLogName, parseNewLogName } from "../guard.ts";
 import { type PlanReport, planReport } from "../plan_report.ts";
 import { executeCommand } from "../replica.ts";
+import {
+  findTopicEffect,
+  type TopicEffect,
+} from "../topics/extend_retention.ts";
 import { removeTopic, requireTopic } from "../topics/topic_changes.ts";
 import type { Call } from "../types.ts";
 import {
@@ -36,6 +40,9 @@ import {
 } from "./log_info.ts";
 import { planAlteration, planWholeTopic, withCursors } from "./log_plans.ts";
 import { completeDeadLetterLogRename, renameLog } from "./rename_log.ts";
+
+/** Maximum number of partitions that one request alters concurrently. */
+const EXTENSIONS_IN_FLIGHT_MAX = 256;
 
 /** A request to create a log. */
 export interface CreateLogRequest {
@@ -98,7 +105,7 @@ export async function createLog(
 ): Promise<LogInfo> {
   const name = parseNewLogName(request.name);
   const existing = findByName(group, name);
-  if (existing !== undefined && isExpired(existing, nowMs(group))) {
+  if (existing && hasExpired(existing, group.replica.expiryClock)) {
     await execute(group, { kind: "delete", id: existing.id });
   }
   const result = await execute(group, {
@@ -118,7 +125,7 @@ export async function getLog(
   request: DescribeLogRequest,
 ): Promise<LogInfo> {
   const log = requireLog(group, call, request);
-  const usedMs = nowMs(group);
+  const usedMs = group.consumers.clock.wallMs();
   if (request.use && shouldRecordUse(log, usedMs)) {
     const labels = new Map([[LIFETIME_LABELS.lastUsedAtMs, `${usedMs}`]]);
     await execute(group, { kind: "alter", id: log.id, change: { labels } });
@@ -140,12 +147,31 @@ export async function alterLog(
   };
   checkLabels(log, change);
   checkRules(group, { kind: "alter", id: log.id, change });
-  const plan = await planAlteration(group, call, log, change);
+  const effect = findTopicEffect(group.replica, log.id, change);
+  const logPlan = await planAlteration(group, call, log, change);
+  const plan = { ...logPlan, remarks: [...logPlan.remarks, ...effect.remarks] };
   if (!request.dryRun) {
     throwIfRejected(plan);
     await execute(group, { kind: "alter", id: log.id, change });
+    // Partitions that are added from now on inherit the change.
+    await extendPartitions(group, effect);
   }
   return { ...describeById(group, log.id), plan: planReport(plan, request) };
+}
+
+/** Alters the other partitions of a topic. A repeated request completes a failed one. */
+async function extendPartitions(
+  group: Group,
+  effect: TopicEffect,
+): Promise<void> {
+  let inFlight: Promise<unknown>[] = [];
+  for (const extension of effect.extensions()) {
+    inFlight.push(execute(group, { kind: "alter", ...extension }));
+    if (inFlight.length < EXTENSIONS_IN_FLIGHT_MAX) continue;
+    await Promise.all(inFlight);
+    inFlight = [];
+  }
+  await Promise.all(inFlight);
 }
 
 /** Deletes a log with its cursors and queues. Throws `not_found`. */
@@ -210,7 +236,7 @@ function requireLog(
 ): LogState {
   const name = parseLogName(request.name);
   const log = findByName(group, name);
-  if (log === undefined || isExpired(log, nowMs(group))) {
+  if (log === undefined || hasExpired(log, group.replica.expiryClock)) {
     throw noSuchLogError(group, name, call.peer);
   }
   const { expectLogId } = request;
@@ -267,8 +293,4 @@ function checkLabels(log: LogState, { labels }: LogChange): void {
       { details: { kind: "feature_label" } },
     );
   }
-}
-
-function nowMs(group: Group): number {
-  return group.consumers.clock.wallMs();
 }

@@ -3,6 +3,7 @@ import { ProglogError } from "../../../core/errors.ts";
 import { offset } from "../../../core/ids.ts";
 import type { Group } from "../group.ts";
 import { findByRecordTime } from "../records/record_time_search.ts";
+import { hasDeletePolicy } from "../topics/config_mapping.ts";
 import type { Call } from "../types.ts";
 import {
   confirmState,
@@ -114,10 +115,22 @@ export async function trimPartitions(
   throw new ProglogError("cancelled", "The request was cancelled");
 }
 
-/** Commits a trim, and resolves to the new start of the partition. */
+/**
+ * Commits a trim, and resolves to the new start of the partition. Like Kafka, it
+ * throws if the partition is only compacted, because each of its keys is needed.
+ */
 export async function trimLog(
-  { partition: { log }, beforeOffset }: LogTrim,
+  { replica: { logs, topics } }: Group,
+  { partition: { log, logId }, log: name, beforeOffset }: LogTrim,
 ): Promise<number> {
+  const [found, settings] = [topics.findByLog(logId), logs.settings(logId)];
+  if (found && settings && !hasDeletePolicy(found.topic.configs, settings)) {
+    throw new ProglogError(
+      "conflict",
+      `Cannot delete records of "${name}": its cleanup.policy does not include "delete"`,
+      { outcome: "not_done" },
+    );
+  }
   if (beforeOffset > log.nextOffset) throw outOfRangeError(log, beforeOffset);
   if (beforeOffset > log.lowestOffset) await log.trim(offset(beforeOffset));
   return log.lowestOffset;

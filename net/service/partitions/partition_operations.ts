@@ -63,7 +63,7 @@ export function partitionOperations(
   const getGroup = (): Group => dispatcher.node.groupFor(ANY_LOG);
   const trim = dispatcher.unary(
     { method: Admin.method.trim, isUnlimited: true, isAudited: always },
-    (_call, request: LogTrim) => trimLog(request),
+    (_call, request: LogTrim) => trimLog(getGroup(), request),
   );
   return {
     write: writeOperation(dispatcher),

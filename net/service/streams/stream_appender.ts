@@ -13,7 +13,7 @@
  * further requests are then deferred until the batch completes, so that a busy
  * producer cannot starve it.
  */
-import { isExpired } from "../../../core/cluster/log_lifetime.ts";
+import { hasExpired } from "../../../core/cluster/log_lifetime.ts";
 import type { Scheduler } from "../../../core/env.ts";
 import {
   isProglogError,
@@ -226,10 +226,10 @@ export class StreamAppender {
   }
 
   #describe(name: string): LogInfo | undefined {
-    const { replica: { logs }, consumers: { clock } } = this.#group;
+    const { logs, expiryClock } = this.#group.replica;
     const id = logs.findId(name);
     const log = id === undefined ? undefined : logs.get(id);
-    if (log === undefined || isExpired(log, clock.wallMs())) return undefined;
+    if (log === undefined || hasExpired(log, expiryClock)) return undefined;
     return describeLog(log);
   }
 

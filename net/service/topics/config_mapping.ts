@@ -100,6 +100,45 @@ export function toLogChange(
   };
 }
 
+/**
+ * Returns the change that takes the logs of a topic from one configuration to the
+ * next. A partition may have settings of its own, so the change has only those that
+ * `keys` names, and those that a new policy puts into or out of effect.
+ */
+export function toPartialLogChange(
+  { before, after, keys }: {
+    readonly before: TopicConfigs;
+    readonly after: TopicConfigs;
+    readonly keys: ReadonlySet<string>;
+  },
+  defaults: RetentionLimits,
+): LogChange {
+  const previous = toLogChange(before, defaults);
+  const next = toLogChange(after, defaults);
+  const { compacts, deletes } = parsePolicy(after);
+  const limits = LIMIT_KEYS.filter(([key, field]) =>
+    keys.has(deletes ? key : POLICY) || previous[field] !== next[field]
+  ).map(([, field]) => [field, next[field]]);
+  const namedLabels: readonly string[] = [
+    ...keys.has(POLICY) ? [COMPACTION_LABELS.mode] : [],
+    ...LABEL_KEYS.flatMap(([key, label]) =>
+      compacts && keys.has(key) ? [label] : []
+    ),
+  ];
+  const labels = [...next.labels!].filter(([label, value]) =>
+    namedLabels.includes(label) || previous.labels!.get(label) !== value
+  );
+  return { ...Object.fromEntries(limits), labels: new Map(labels) };
+}
+
+/** Reports whether the cleanup policy of a partition includes `delete`. */
+export function hasDeletePolicy(
+  stored: TopicConfigs,
+  log: LogSettings,
+): boolean {
+  return parsePolicy(readConfigs(stored, log)).deletes;
+}
+
 /** Returns a configuration with changes applied. Throws `invalid_argument`. */
 export function applyConfigChanges(
   current: TopicConfigs,

@@ -4,7 +4,7 @@
  */
 import { FEATURES } from "../../../core/cluster/feature_levels.ts";
 import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
-import { isExpired } from "../../../core/cluster/log_lifetime.ts";
+import { hasExpired } from "../../../core/cluster/log_lifetime.ts";
 import { LOGS } from "../../../core/cluster/logs.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
 import {
@@ -36,6 +36,7 @@ import {
   applyConfigChanges,
   readConfigs,
   toLogChange,
+  toPartialLogChange,
 } from "./config_mapping.ts";
 
 /** The description of a topic. */
@@ -61,7 +62,7 @@ export async function createTopic(
   const info = { name, id: 0, partitionCount };
   const preview = { ...info, configs: Object.fromEntries(configs) };
   const existing = topics.find(name);
-  if (existing !== undefined && hasExpired(group, existing)) {
+  if (existing !== undefined && hasTopicExpired(group, existing)) {
     if (dryRun) return preview;
     await removeTopic(group, existing);
   }
@@ -161,12 +162,16 @@ export async function configureTopic(
   for (let attempt = 1;; attempt++) {
     const topic = requireTopic(group, name);
     const info = describeTopic(group, topic);
-    const current = new Map(replace ? [] : Object.entries(info.configs));
-    const configs = applyConfigChanges(current, changes);
+    const before = new Map(Object.entries(info.configs));
+    const configs = applyConfigChanges(replace ? new Map() : before, changes);
+    const keys = new Set(changes.map(({ key }) => key));
     const command = {
       kind: "configure",
       id: topic.logIds[0]!,
-      change: toLogChange(configs, group.replica.retention),
+      change: toPartialLogChange(
+        { before, after: configs, keys },
+        group.replica.retention,
+      ),
       previousConfigs: topic.configs,
       configs,
     } as const;
@@ -260,12 +265,11 @@ export function requireTopic(group: Group, name: string): Topic {
 /** Returns a topic, or undefined if it is missing or has expired. */
 export function findLiveTopic(group: Group, name: string): Topic | undefined {
   const topic = group.replica.topics.find(name);
-  return topic && hasExpired(group, topic) ? undefined : topic;
+  return topic && hasTopicExpired(group, topic) ? undefined : topic;
 }
 
-function hasExpired({ replica, consumers }: Group, topic: Topic): boolean {
-  const log = replica.logs.get(topic.logIds[0]!)!;
-  return isExpired(log, consumers.clock.wallMs());
+function hasTopicExpired({ replica }: Group, topic: Topic): boolean {
+  return hasExpired(replica.logs.get(topic.logIds[0]!)!, replica.expiryClock);
 }
 
 /** Throws the error with which the state machine would reject a command now. */

@@ -7,6 +7,7 @@ import {
   type LogChange,
 } from "../../../core/cluster/log_commands.ts";
 import { LOGS } from "../../../core/cluster/logs.ts";
+import { encodeTopicCommand } from "../../../core/cluster/topic_commands.ts";
 import { DEFAULT_LOG_ID, type LogId, offset } from "../../../core/ids.ts";
 import { ENTRY_HEADER_BYTES } from "../../../core/log/entry.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
@@ -246,21 +247,18 @@ Deno.test("a clock jump of two hours does not expire records with a one-hour lim
   await end();
 });
 
-Deno.test("a log is deleted when it is unused for its time to live", async () => {
+Deno.test("a log is deleted when it is unused for its time to live, but not by a clock jump", async () => {
   let aheadMs = 0;
   const labels = new Map([["stream.ttl", "60"]]);
-  const { replica, runRetention, append, end } = await makeLog(
-    { labels },
-    {
-      aheadMs: () => aheadMs,
-    },
-  );
+  const { replica, time, append, end } = await makeLog({ labels }, {
+    aheadMs: () => aheadMs,
+  });
   await append();
-  aheadMs = 50_000;
-  await runRetention();
+  aheadMs = 2 * 3_600_000;
+  await time.run(50_000);
   assert.notEqual(replica.sections.logs.findId("a"), undefined);
-  aheadMs = 60_001;
-  await runRetention();
+  aheadMs = 0;
+  await time.run(10_000 + CHECK_INTERVAL_MS);
   assert.equal(replica.sections.logs.findId("a"), undefined);
   await end();
 });
@@ -387,5 +385,36 @@ Deno.test("retention proposes no trim after a change that removes the limit", as
   await world.time.settled(changed);
   await world.time.run(2 * CHECK_INTERVAL_MS);
   assert.equal(replica.log(id).lowestOffset, 0);
+  await world.stopAll();
+});
+
+Deno.test("retention proposes no trim for any partition after a change of its topic", async () => {
+  const world = await ReplicaWorld.create(["a", "b", "c"]);
+  const { replica } = await world.leader();
+  const configs = new Map();
+  await world.time.settled(replica.featureGate.execute(encodeTopicCommand({
+    kind: "create",
+    name: "x",
+    createdBy: "",
+    partitionCount: 2,
+    change: { retentionMs: 1 },
+    configs,
+  })));
+  const [id, second] = replica.sections.topics.find("x")!.logIds;
+  const { records } = KILOBYTE;
+  await world.time.settled(replica.log(second).propose({ records, count: 1 }));
+  world.filter = ({ kind }) => kind !== "append_accepted";
+  const changed = replica.execute(encodeTopicCommand({
+    kind: "configure",
+    id,
+    change: { retentionMs: Infinity },
+    previousConfigs: configs,
+    configs,
+  }));
+  await world.time.run(2 * CHECK_INTERVAL_MS);
+  world.filter = () => true;
+  await world.time.settled(changed);
+  await world.time.run(2 * CHECK_INTERVAL_MS);
+  assert.equal(replica.log(second).lowestOffset, 0);
   await world.stopAll();
 });

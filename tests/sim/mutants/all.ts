@@ -24,6 +24,7 @@ import { RAFT_MUTANTS } from "./raft_mutants.ts";
 import { REPAIR_MUTANTS } from "./repair_mutants.ts";
 import { REPLICA_MUTANTS } from "./replica_mutants.ts";
 import { RESTORE_MUTANTS } from "./restore_mutants.ts";
+import { SCOPE_MUTANTS } from "./scope_mutants.ts";
 import { STORE_MUTANTS } from "./store_mutants.ts";
 import { STREAM_MUTANTS } from "./stream_mutants.ts";
 
@@ -54,5 +55,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...COLD_WAIT_MUTANTS,
   ...STREAM_MUTANTS,
   ...STORE_MUTANTS,
+  ...SCOPE_MUTANTS,
   ...FEATURE_LEVEL_MUTANTS,
 ];

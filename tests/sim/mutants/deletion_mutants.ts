@@ -84,8 +84,8 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
     name: "retention_trims_after_its_limit_was_removed",
     edits: [{
       file: RETENTION,
-      find: "leadership.term === term && !changedLogs.has(id);",
-      replace: "leadership.term === term && changedLogs.size >= 0;",
+      find: "!changedLogs.has(id) && !changedLogs.has(firstId);",
+      replace: "changedLogs.size >= 0;",
     }],
     killers: [test("retention")],
   },

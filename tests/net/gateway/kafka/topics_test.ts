@@ -5,6 +5,8 @@ import {
   DESCRIBE_CLUSTER,
   METADATA,
 } from "../../../../net/protocol/kafka/messages/cluster.ts";
+import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
+import { DELETE_RECORDS } from "../../../../net/protocol/kafka/messages/records.ts";
 import {
   ALTER_CONFIGS,
   CREATE_PARTITIONS,
@@ -263,6 +265,86 @@ Deno.test("the configuration of a topic maps to the settings of its logs", () =>
     assert.equal((await admin.configs("a"))["flush.ms"], undefined);
     await admin.kafka.request(ALTER_CONFIGS, 2, { resources });
     assert.deepEqual(await admin.configs("a"), { "flush.ms": "1" });
+  }));
+
+Deno.test("a change of configuration keeps the other settings of each partition", () =>
+  withBroker({}, async (admin, { client }) => {
+    const { logs } = client();
+    await admin.create("a", { "retention.ms": "3000" });
+    const own = {
+      retentionMs: Infinity,
+      retentionBytes: 5000,
+      compact: true,
+      tombstoneAgeMs: 9,
+    };
+    await logs.alter("a/1", own);
+    await admin.alter("a", ["max.message.bytes", SET, "500000"]);
+    await admin.alter("a", ["delete.retention.ms", SET, "1"]);
+    assert.partialDeepStrictEqual(await logs.describe("a/1"), own);
+
+    // A key that is named applies even if partition 0 already has its value.
+    await admin.alter("a", ["retention.ms", SET, "3000"]);
+    const named = { ...own, retentionMs: 3000 };
+    assert.partialDeepStrictEqual(await logs.describe("a/1"), named);
+    const resources = [{ resourceType: TOPIC, resourceName: "a", configs: [] }];
+    await admin.kafka.request(ALTER_CONFIGS, 2, { resources });
+    const replaced = { ...own, retentionMs: "default" };
+    assert.partialDeepStrictEqual(await logs.describe("a/1"), replaced);
+    await admin.alter("a", ["cleanup.policy", SET, "compact"]);
+    assert.equal((await logs.describe("a/1")).retentionBytes, "default");
+  }));
+
+Deno.test("a change to the first log of a topic raises the limits of all partitions, and lowers only its own", () =>
+  withBroker({}, async (admin, { client }) => {
+    const { logs } = client();
+    const configs = { "retention.ms": "5000", "retention.bytes": "9000" };
+    await admin.create("a", configs, { numPartitions: 300 });
+    await logs.alter("a/1", { retentionMs: Infinity });
+    const limitsOf = async (name: string) => {
+      const { retentionMs, retentionBytes } = await logs.describe(name);
+      return [retentionMs, retentionBytes];
+    };
+    const change = { retentionMs: 60_000, retentionBytes: 1000 };
+    const preview = await logs.alter("a", change, "dry_run");
+    assert.deepEqual(await limitsOf("a/299"), [5000, 9000]);
+    const { plan } = await logs.alter("a", change);
+    assert.deepEqual(plan.remarks, preview.plan.remarks);
+    assert.match(
+      plan.remarks.join("\n"),
+      /applies to 298 more of the 300 partitions of topic a\nonly partition 0 .* gets the new size limit;/,
+    );
+    assert.deepEqual(
+      await Promise.all(["a", "a/1", "a/2", "a/299"].map(limitsOf)),
+      [[60_000, 1000], [Infinity, 9000], [60_000, 9000], [60_000, 9000]],
+    );
+
+    await logs.alter("a/2", { retentionMs: 99_000 });
+    assert.deepEqual(await limitsOf("a/3"), [60_000, 9000]);
+    await admin.create("b", { "cleanup.policy": "compact" });
+    await logs.alter("b", { tombstoneAgeMs: 2e8, compactLagMs: 7 });
+    await logs.alter("b", { compactLagMs: 1 });
+    const stopped = await logs.alter("b", { compact: false });
+    assert.match(`${stopped.plan.remarks}`, /gets the new compaction mode/);
+    assert.partialDeepStrictEqual(await logs.describe("b/1"), {
+      compact: true,
+      tombstoneAgeMs: 2e8,
+      compactLagMs: 7,
+    });
+  }));
+
+Deno.test("DeleteRecords refuses a topic whose policy lacks delete", () =>
+  withBroker({}, async (admin, { client }) => {
+    await admin.create("a", { "cleanup.policy": "compact" });
+    await client().produce([{ key: "k", value: "v" }], { log: "a" });
+    const deleteAll = async () => {
+      const topics = [{ name: "a", partitions: [{ offset: -1 }] }];
+      const response = await admin.kafka.request(DELETE_RECORDS, 2, { topics });
+      const { lowestOffset } = await client().logs.describe("a");
+      return [response.topics[0].partitions[0].errorCode, lowestOffset];
+    };
+    assert.deepEqual(await deleteAll(), [KAFKA_ERROR.POLICY_VIOLATION, 0]);
+    await admin.alter("a", ["cleanup.policy", APPEND, "delete"]);
+    assert.deepEqual(await deleteAll(), [0, 1]);
   }));
 
 Deno.test("concurrent changes to a configuration are all kept", () =>

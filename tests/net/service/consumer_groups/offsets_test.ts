@@ -45,6 +45,8 @@ class Leader {
   readonly sections = new Sections({});
   readonly commands: Command[] = [];
   nowMs = 100 * DAY_MS;
+  /** A jump of the wall clock, which the expiry clock ignores. */
+  jumpMs = 0;
   readonly replica = {
     ...fakeGroup(),
     ...this.sections,
@@ -53,9 +55,10 @@ class Leader {
       require: () => Promise.resolve(),
     },
     execute: (command: Command) => Promise.resolve(this.apply(command)),
+    expiryClock: { nowMs: () => this.nowMs },
   };
   readonly #time = {
-    clock: { wallMs: () => this.nowMs, monotonicMs: () => 0 },
+    clock: { wallMs: () => this.nowMs + this.jumpMs, monotonicMs: () => 0 },
     scheduler: new ManualScheduler(),
   };
   readonly #node = createTestNode("a", {
@@ -169,6 +172,7 @@ Deno.test("expireGroups() deletes only groups that were empty and idle for 7 day
   await leader.save("joined", createGeneration(1, 1));
   leader.nowMs += 7 * DAY_MS - HOUR_MS;
   await leader.commit("repeating", 1);
+  leader.jumpMs = 30 * DAY_MS;
   assert.deepEqual(await expireGroups(leader.group), []);
   leader.nowMs += 2 * HOUR_MS;
   assert.deepEqual(await expireGroups(leader.group), ["idle"]);

@@ -435,3 +435,19 @@ Deno.test("acknowledged appends are stored once and in order despite leader chan
     );
   }
 });
+
+Deno.test("a clock jump neither hides a stream nor lets a creation replace it", async () => {
+  const { cluster, world, time, leader } = await StreamCluster.start();
+  const store = cluster.store(leader.id);
+  const settings = { contentType: "text/plain", ttlSeconds: 3600 };
+  await time.settled(store.create("ttl", settings, texts("x")));
+  const wallMs = time.wallMs.bind(time);
+  time.wallMs = () => wallMs() + 7_200_000;
+  const { kind, stream } = await time.settled(
+    store.create("ttl", settings, texts()),
+  );
+  assert.deepEqual([kind, stream.nextOffset], ["exists", 1]);
+  const appended = summarize(store.append("ttl", texts("y")));
+  assert.equal(await time.settled(appended), "now");
+  await world.stopAll();
+});

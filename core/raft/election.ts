@@ -209,8 +209,7 @@ export function tallyVotes(state: RaftState): void {
   } else if (role.kind === "pre_candidate") {
     campaign(state, "timeout");
   } else {
-    recordIfForced(state, role);
-    startLeading(state);
+    startLeading(state, recordIfForced(state, role));
   }
 }
 

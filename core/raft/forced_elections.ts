@@ -10,15 +10,11 @@
  * it has the runtime save, from entries that were merely not committed.
  */
 import { type LogIndex, logIndex, type LogPoint, term } from "../ids.ts";
+import type { NodeId } from "./configuration.ts";
 import type { ForcedElection, Heartbeat } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 import { majority } from "./quorum.ts";
-import {
-  type CandidateRole,
-  emit,
-  getVoters,
-  type RaftState,
-} from "./state.ts";
+import { type CandidateRole, getVoters, type RaftState } from "./state.ts";
 
 /**
  * The number of forced elections that a node remembers. It is permanent: the
@@ -27,22 +23,26 @@ import {
 export const FORCED_ELECTIONS_MAX = 8;
 
 /**
- * Records the election that this node has just won, if it was forced. Must be
- * called before the node appends an entry in the new term.
+ * Records the election that this node has just won, if it was forced, and then
+ * returns the absent members. Must be called before the node appends an entry in
+ * the new term.
  */
-export function recordIfForced(state: RaftState, role: CandidateRole): void {
+export function recordIfForced(
+  state: RaftState,
+  role: CandidateRole,
+): NodeId[] | undefined {
   const supporters = getVoters(state).filter((id) =>
     (role.votes.get(id) ?? "refused") !== "refused"
   );
   const whole = supporters.filter((id) => !role.doubtfulVoters.has(id));
-  if (whole.length >= majority(getVoters(state).length)) return;
+  if (whole.length >= majority(getVoters(state).length)) return undefined;
   const absent = state.configurations.latest.configuration.members
     .map(({ id }) => id).filter((id) => !supporters.includes(id));
-  if (absent.length === 0) return;
+  if (absent.length === 0) return undefined;
   const { lastIndex, lastTerm } = state.entries;
   const last = { index: lastIndex, term: lastTerm };
   addForcedElections(state, [{ term: state.term, last }]);
-  emit(state, { kind: "election_forced", absent });
+  return absent;
 }
 
 /** Adds the elections that this node did not know to its hard state. */

@@ -3,7 +3,11 @@
  * no-op that starts its term, and configuration changes.
  */
 import { type LogIndex, logIndex } from "../ids.ts";
-import type { Configuration, ConfigurationEntry } from "./configuration.ts";
+import type {
+  Configuration,
+  ConfigurationEntry,
+  NodeId,
+} from "./configuration.ts";
 import { Progress } from "./progress.ts";
 import type { getStepDownReason } from "./ready.ts";
 import {
@@ -20,10 +24,14 @@ import {
 
 /**
  * Makes this node the leader and appends a no-op entry. Committing that entry
- * also commits the entries of earlier terms.
+ * also commits the entries of earlier terms. `forcedWithout` lists the members that
+ * were absent from a forced election.
  */
-export function startLeading(state: RaftState): void {
-  const role = becomeLeader(state);
+export function startLeading(
+  state: RaftState,
+  forcedWithout: readonly NodeId[] | undefined,
+): void {
+  const role = becomeLeader(state, forcedWithout);
   // The log of a leader is complete by definition: either no voter has a more
   // complete one, or the election was forced and has been recorded.
   setIntegrity(state, "whole");

@@ -117,6 +117,11 @@ export type RaftEvent =
     readonly kind: "role_changed";
     readonly role: RoleName;
     readonly term: Term;
+    /**
+     * The members that were absent, if this node was elected with doubtful votes.
+     * It may lack committed entries that they have.
+     */
+    readonly forcedWithout?: readonly NodeId[];
   }
   | { readonly kind: "leader_changed"; readonly leaderId: NodeId | undefined }
   | {
@@ -147,11 +152,6 @@ export type RaftEvent =
     readonly acknowledged: LogIndex;
     readonly lastIndex: LogIndex;
   }
-  /**
-   * This node was elected with doubtful votes while members were absent. It may
-   * lack committed entries that they have.
-   */
-  | { readonly kind: "election_forced"; readonly absent: readonly NodeId[] }
   /** This node has caught up with the leader and votes normally again. */
   | { readonly kind: "caught_up"; readonly index: LogIndex }
   /**

@@ -376,7 +376,10 @@ export function becomeCandidate(
 }
 
 /** Makes this node the leader of the current term. */
-export function becomeLeader(state: RaftState): LeaderRole {
+export function becomeLeader(
+  state: RaftState,
+  forcedWithout: readonly NodeId[] | undefined,
+): LeaderRole {
   const role: LeaderRole = {
     kind: "leader",
     termStartIndex: logIndex(state.entries.lastIndex + 1),
@@ -395,16 +398,25 @@ export function becomeLeader(state: RaftState): LeaderRole {
     resumedAtMs: -Infinity,
     transfer: undefined,
   };
-  changeRole(state, role);
+  changeRole(state, role, forcedWithout);
   setLeader(state, state.id);
   return role;
 }
 
-function changeRole(state: RaftState, role: Role): void {
+function changeRole(
+  state: RaftState,
+  role: Role,
+  forcedWithout?: readonly NodeId[],
+): void {
   const previous = state.role;
   state.role = role;
   if (previous.kind === role.kind && role.kind === "follower") return;
-  emit(state, { kind: "role_changed", role: role.kind, term: state.term });
+  emit(state, {
+    kind: "role_changed",
+    role: role.kind,
+    term: state.term,
+    ...(forcedWithout && { forcedWithout }),
+  });
 }
 
 /** A pending read index request. */

@@ -74,7 +74,9 @@ export class RaftEventLogger {
     }
   }
 
-  #logRoleChange({ role, term }: RaftEvent & { kind: "role_changed" }): void {
+  #logRoleChange(
+    { role, term, forcedWithout }: RaftEvent & { kind: "role_changed" },
+  ): void {
     const isCandidate = role === "pre_candidate" || role === "candidate";
     if (isCandidate && !this.#isCampaigning) {
       this.#isCampaigning = true;
@@ -87,6 +89,11 @@ export class RaftEventLogger {
     }
     const level = role === "leader" ? "info" : "debug";
     this.#logger[level]("role changed", { role, term });
+    if (forcedWithout === undefined) return;
+    this.#logger.warn(
+      "elected with the votes of nodes that may have lost entries: acknowledged records may be missing, which the absent nodes report when they return",
+      { absent: forcedWithout.map((id) => this.#getMemberName(id)).join(", ") },
+    );
   }
 
   #logLeaderChange(leaderId: NodeId | undefined): void {
@@ -121,15 +128,6 @@ export class RaftEventLogger {
             node_id: event.id,
             acknowledged: event.acknowledged,
             last_index: event.lastIndex,
-          },
-        );
-      case "election_forced":
-        return logger.warn(
-          "elected with the votes of nodes that may have lost entries: acknowledged records may be missing, which the absent nodes report when they return",
-          {
-            absent: event.absent.map((id) => this.#getMemberName(id)).join(
-              ", ",
-            ),
           },
         );
       case "caught_up":

@@ -82,8 +82,8 @@ for (const winner of ["damaged", "lagging"] as const) {
       kind !== "pre_vote_request" || from === id;
     await electWithout(world, holders.intact);
     assert.deepEqual(
-      holders[winner].events.filter(({ kind }) => kind === "election_forced"),
-      [{ kind: "election_forced", absent: [holders.intact.id] }],
+      holders[winner].events.flatMap(({ forcedWithout = [] }) => forcedWithout),
+      [holders.intact.id],
     );
     await world.stopAll();
   });
@@ -317,7 +317,9 @@ Deno.test("a node that was only behind during a forced election saves nothing be
   await blackOut(world);
   flipLastEntry(damaged.disk);
   await electWithout(world, lagging);
-  assert(intact.events.some(({ kind }) => kind === "election_forced"));
+  assert(
+    intact.events.some(({ forcedWithout }) => forcedWithout !== undefined),
+  );
   await advanceStart(world);
   await rejoin(world, lagging);
   assert(lagging.events.some(({ kind }) => kind === "reset"));

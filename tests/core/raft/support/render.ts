@@ -72,7 +72,11 @@ function renderCommitPreference(
 export function renderEvent(event: RaftEvent): string {
   switch (event.kind) {
     case "role_changed":
-      return `becomes ${event.role} in term ${event.term}`;
+      return `becomes ${event.role} in term ${event.term}${
+        event.forcedWithout
+          ? ` without ${event.forcedWithout.join(" ")} despite doubt`
+          : ""
+      }`;
     case "leader_changed":
       return event.leaderId === undefined
         ? "knows no leader"
@@ -97,8 +101,6 @@ export function renderEvent(event: RaftEvent): string {
       return `has caught up to ${event.index}`;
     case "follower_forgot":
       return `learns that ${event.id} has ${event.lastIndex} of ${event.acknowledged}`;
-    case "election_forced":
-      return `is elected without ${event.absent.join(" ")} despite doubt`;
     case "message_ignored":
       return `ignores a message from ${event.from}: ${event.reason}`;
     default:

@@ -133,6 +133,14 @@ groups:
           summary: "{{ $labels.instance }} lacks live records"
           description: "It fetches them if the leader has them. `proglog health` names the log and the offsets."
 
+      - alert: ProglogEntriesDiscarded
+        expr: proglog_disk_discarded_entries > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} saved entries that the cluster lost"
+          description: "They may have been acknowledged. `proglog health` shows how to print them."
+
       - alert: ProglogHighNumberOfFailedCalls
         expr: |
           sum by (job, instance, grpc_service, grpc_method) (rate(grpc_server_handled_total{grpc_service="log.v1.Log", grpc_code=~"Unknown|Unavailable|Internal|DataLoss"}[5m]))

@@ -289,6 +289,8 @@ tests:
         values: "100x90"
       - series: 'proglog_certificate_expiry_timestamp_seconds{job="proglog", instance="a", use="server"}'
         values: "867600x90"
+      - series: 'proglog_disk_discarded_entries{job="proglog", instance="a", group="0"}'
+        values: "1x90"
       - series: 'proglog_disk_records_missing{job="proglog", instance="a", group="0"}'
         values: "1x90"
       - series: 'proglog_disk_damaged_ranges{job="proglog", instance="a", group="0"}'
@@ -367,6 +369,18 @@ tests:
             exp_annotations:
               summary: "a has unrepaired corruption on its disk"
               description: "It is repaired automatically if another node has the entries. `proglog status NODE` shows what is damaged."
+      - alertname: ProglogEntriesDiscarded
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {
+              job: proglog,
+              instance: a,
+              group: "0",
+              severity: critical,
+            }
+            exp_annotations:
+              summary: "a saved entries that the cluster lost"
+              description: "They may have been acknowledged. `proglog health` shows how to print them."
       - alertname: ProglogRecordsMissing
         eval_time: 20m
         exp_alerts:

@@ -122,6 +122,12 @@ const GROUP_METRICS: readonly MetricDefinition<Replica>[] = [
     read: ({ stats }) => stats.damage.length,
   },
   {
+    name: "proglog_disk_discarded_entries",
+    help: "Entries that the cluster lost, and of which this node keeps a copy.",
+    type: "gauge",
+    read: ({ discarded }) => discarded?.entryCount ?? 0,
+  },
+  {
     name: "proglog_disk_records_missing",
     help: "1 if this node lacks live records, else 0.",
     type: "gauge",

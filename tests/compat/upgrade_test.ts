@@ -1,21 +1,23 @@
 /**
  * Upgrades a released cluster node by node under load, rolls it back, and
- * upgrades it again. In between, the CLI and client of each version run against
- * agents of the other.
+ * upgrades it again, with the steps of CHANGELOG.md and runbook.md. In between,
+ * the CLI and client of each version run against agents of the other.
  */
 import assert from "node:assert/strict";
+import { SUPPORTED_LEVEL } from "../../core/cluster/feature_levels.ts";
 import * as current from "../../net/client/mod.ts";
 import { VERSION } from "../../net/version.ts";
 import { RELEASES } from "../../scripts/check/released.ts";
-import { Cluster } from "../e2e/support/cluster.ts";
+import type { Cluster } from "../e2e/support/cluster.ts";
 import { clusterClient } from "../e2e/support/cluster_client.ts";
-import { program, until, Workspace } from "../e2e/support/process.ts";
+import { until, Workspace } from "../e2e/support/process.ts";
 import { checkCommonCalls } from "./support/common_calls.ts";
-import { MixedLoad } from "./support/mixed_load.ts";
 import {
-  type Released,
-  testWithEachRelease,
-} from "./support/released_program.ts";
+  DocumentedUpgrade,
+  type Version,
+} from "./support/documented_upgrade.ts";
+import { MixedLoad } from "./support/mixed_load.ts";
+import { testWithEachRelease } from "./support/released_program.ts";
 import {
   collectAgentSurface,
   collectCliSurface,
@@ -32,25 +34,19 @@ testWithEachRelease(
   "a cluster is upgraded node by node, rolled back, and upgraded again",
   (released, test) =>
     Workspace.use(async (workspace) => {
-      const mixed = await MixedCluster.start(workspace, released);
+      const mixed = new MixedCluster(
+        await DocumentedUpgrade.start(workspace, { released, count: 3 }),
+      );
       await using currentClient = mixed.client(current);
       await using releasedClient = mixed.client(await released.client());
       const load = new MixedLoad([currentClient, releasedClient]);
       const recorded = readSurface(released.version);
       const { cluster } = mixed;
-      const level = { "0.1.0": 1, "0.2.0": 2, "0.5.0": 5 }[released.version];
-      let isPinned = false;
-      /**
-       * Pins the feature level on the first upgraded node, and checks that it
-       * is still pinned on every leader that is upgraded later.
-       */
+      const { level } = released;
+      /** Checks that an upgraded leader enforces the pin. */
       const checkPin = async (name: string) => {
         // The shared clients may still be connected to a node that has no queues.
         await using leader = clusterClient(cluster, { names: [name] });
-        if (!isPinned) {
-          await leader.pinFeatureLevel(level);
-          isPinned = true;
-        }
         assert.equal((await leader.status()).featureLevel?.pinnedLevel, level);
         if (level === 1) await rejectsQueues(leader, /pinned at level 1/);
       };
@@ -85,7 +81,10 @@ testWithEachRelease(
               isAgentSurface,
             );
           }],
-          ["the cluster upgrades under load", () => roll("current")],
+          ["the cluster upgrades under load", async () => {
+            await mixed.upgrade.pin();
+            await roll("current");
+          }],
           ["the released CLI and client work with current agents", async () => {
             const found = await collectCliSurface(cluster, released.sources);
             assertSame(recorded, found, (entry) => !isAgentSurface(entry));
@@ -95,10 +94,21 @@ testWithEachRelease(
             assert.deepEqual(versions, cluster.names.map(() => VERSION));
           }],
           ["the cluster rolls back to the release", () => roll("released")],
-          // Each rolling restart takes 25 s, so only the latest release gets a
-          // third one.
+          // The single-node test finishes the upgrade from the earlier releases.
           ...released.version === RELEASES.at(-1)?.version
-            ? [["the cluster upgrades again", () => roll("current")] as const]
+            ? [
+              ["the cluster upgrades for good", async () => {
+                for (const name of cluster.names) {
+                  await mixed.upgrade.install(name, "current");
+                }
+                await mixed.upgrade.finish();
+                await using leader = clusterClient(cluster, {
+                  names: [await cluster.leader()],
+                });
+                const { featureLevel } = await leader.status();
+                assert.equal(featureLevel?.level, SUPPORTED_LEVEL);
+              }] as const,
+            ]
             : [],
           ["the log has every acknowledged record", () => load.check(cluster)],
         ];
@@ -151,36 +161,16 @@ function assertSame(
   assert.deepEqual(findBreakingChanges(known, recorded), []);
 }
 
-type Version = "released" | "current";
-
 /**
  * A cluster in which each node runs either the released or the current version.
  */
 class MixedCluster {
   readonly cluster: Cluster;
-  readonly #versions: Map<string, Version>;
+  readonly upgrade: DocumentedUpgrade;
 
-  private constructor(cluster: Cluster, versions: Map<string, Version>) {
-    this.cluster = cluster;
-    this.#versions = versions;
-  }
-
-  /**
-   * Starts all nodes with the released version and with certificates that it
-   * generated.
-   */
-  static async start(
-    workspace: Workspace,
-    released: Released,
-  ): Promise<MixedCluster> {
-    const programs = { released: released.program, current: program() };
-    const init = ["certs", "init", "--force"];
-    await workspace.run(init, { program: released.program });
-    const versions = new Map<string, Version>();
-    const cluster = await Cluster.start(workspace, {
-      program: (name) => programs[versions.get(name) ?? "released"],
-    });
-    return new MixedCluster(cluster, versions);
+  constructor(upgrade: DocumentedUpgrade) {
+    this.upgrade = upgrade;
+    this.cluster = upgrade.cluster;
   }
 
   client(
@@ -209,16 +199,9 @@ class MixedCluster {
     // Make the node leader before and after, so that each version elects and
     // follows the other.
     await this.#makeLeader(name, client);
-    await this.#restart(name, to);
+    await this.upgrade.install(name, to);
     await this.#makeLeader(name, client);
     await load.untilAcknowledged(10);
-  }
-
-  async #restart(name: string, version: Version): Promise<void> {
-    assert.equal(await this.cluster.agent(name).stop("SIGTERM"), 0);
-    this.#versions.set(name, version);
-    const agent = await this.cluster.launch(name);
-    await agent.untilLogged("info  ready");
   }
 
   async #makeLeader(

@@ -19,6 +19,7 @@ const PAGES = [
 
 /** The tests that run the code blocks of each page. */
 const RUN_BY: Readonly<Record<string, readonly string[]>> = {
+  "CHANGELOG.md": ["compat/support/documented_upgrade.ts"],
   "CONTRIBUTING.md": ["e2e/pages_test.ts"],
   "README.md": ["e2e/pages_test.ts", "interop/kafka_page_test.ts"],
   "docs/answers.md": ["net/client/resumable/store_test.ts"],

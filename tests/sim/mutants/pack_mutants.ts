@@ -61,7 +61,11 @@ export const PACK_MUTANTS: readonly Mutant[] = [
       find: "else await this.#output.put(packKey(pack), bytes);",
       replace: "else this.#output.put(packKey(pack), bytes).catch(() => {});",
     }, SKIP_LEADER_CHECK],
-    killers: [ARCHIVE],
+    // In a simulation, a follower that has the records replaces the manifest.
+    killers: [{
+      kind: "test",
+      file: "tests/core/replica/packs/failed_job_test.ts",
+    }],
   },
   {
     name: "leader_builds_on_an_unpublished_manifest",

@@ -73,6 +73,7 @@ Deno.test("packing resumes promptly after a long outage", async () => {
   denyOnPacks(cluster, "put", "get", "delete");
   const { replica } = await requestErasure(cluster);
   await cluster.time.run(900_000);
+  assert.equal(replica.sections.storage.published.name, "");
   cluster.bucket.inject = () => undefined;
   await cluster.time.until(() => replica.packStatus.isErased, 10_000);
 });

@@ -52,12 +52,20 @@ export async function loadManifest(
   const added = root.parts.filter(({ name }) => !shared.has(name));
   const addedBytes = await readParts(added, options);
   const editor = new ManifestEditor(base?.parts && base.manifest);
+  const add = (row: Row): void =>
+    "pack" in row
+      ? editor.add(row)
+      : editor.setProgress(row.logId, row.progress);
+  const remove = (row: Row): void =>
+    "pack" in row
+      ? editor.remove(row)
+      : editor.setProgress(row.logId, undefined);
   // A merge moves rows to another part, so all removals come first.
   const references = new Map(root.parts.map((part) => [part.name, part]));
   for (const part of base?.parts ?? []) {
     const next = shared.has(part.name) ? references.get(part.name) : undefined;
     if (next !== undefined && equalBytes(part.removed, next.removed)) continue;
-    await removeRows(editor, subtract(decodeRows(part), part, next), pause);
+    await applyRows(subtract(decodeRows(part), part, next), remove, pause);
   }
   const parts: Part[] = [];
   for (const reference of root.parts) {
@@ -69,7 +77,7 @@ export async function loadManifest(
     const partBytes = known?.bytes ?? addedBytes.get(reference.name)!;
     const rows = decodeRows({ name: reference.name, bytes: partBytes });
     parts.push(describePart(reference, partBytes, rows));
-    await addRows(editor, subtract(rows, reference, known), pause);
+    await applyRows(subtract(rows, reference, known), add, pause);
   }
   return { manifest: await editor.finish(root, pause), bytes, parts };
 }
@@ -126,30 +134,16 @@ function subtract(
   );
 }
 
-async function removeRows(
-  editor: ManifestEditor,
+async function applyRows(
   rows: readonly Row[],
+  apply: (row: Row) => void,
   pause: Pause,
 ): Promise<void> {
   const step = pausePeriodically(pause);
+  // Decoding the rows has taken time, even if none is left to apply.
   await pause();
   for (const row of rows) {
     await step();
-    if ("pack" in row) editor.remove(row);
-    else editor.setProgress(row.logId, undefined);
-  }
-}
-
-async function addRows(
-  editor: ManifestEditor,
-  rows: readonly Row[],
-  pause: Pause,
-): Promise<void> {
-  const step = pausePeriodically(pause);
-  await pause();
-  for (const row of rows) {
-    await step();
-    if ("pack" in row) editor.add(row);
-    else editor.setProgress(row.logId, row.progress);
+    apply(row);
   }
 }

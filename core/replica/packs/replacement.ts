@@ -58,7 +58,13 @@ export async function planReplacement(
     return {
       reason: "manifest",
       rewrite: async (context) => ({
-        removed: await rewritePacks(packs, context),
+        removed: await rewritePacks(packs, context).catch((error) => {
+          if (!isManifestDefect(error)) throw error;
+          throw notReplaceableError(
+            cause,
+            `it cannot read its own pack ${error.details["pack"]}`,
+          );
+        }),
       }),
     };
   }

@@ -86,8 +86,8 @@ export const MANIFEST_MUTANTS: readonly Mutant[] = [
   ]),
   mutant("replacement_keeps_packs_that_a_sweep_may_delete", REPLACEMENT, [
     `${PACKS}/replacement.ts`,
-    "await rewritePacks(packs, context)",
-    "new Set()",
+    "rewritePacks(packs, context)",
+    "rewritePacks(new Set(), context)",
   ]),
   mutant("lost_manifest_is_replaced_without_a_majority", REPLACEMENT, [
     `${PACKS}/replacement.ts`,

@@ -82,6 +82,19 @@ for (const [lagCount, partBytes] of [[1, 64_000], [2, 64_000], [1, 20]]) {
   });
 }
 
+Deno.test("a leader whose own pack has been swept replaces nothing, and says what to do", async () => {
+  const { cluster, next, old, name } = await createWithLostJob(1);
+  await using _ = cluster;
+  cluster.bucket.objects.delete(old.key);
+  await transferTo(cluster, next);
+  await cluster.time.run(20_000);
+  assert.equal(next.replica.sections.storage.published.name, name);
+  assert.match(
+    `${next.replica.packStatus.lastError}`,
+    /its own pack .*"proglog transfer-leader"/,
+  );
+});
+
 /** Loses the published manifest too, and stops its author after a transfer. */
 async function loseManifest({ cluster, leader, next, lose }) {
   const { world, bucket } = cluster;

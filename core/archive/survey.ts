@@ -61,7 +61,7 @@ export interface Survey {
   readonly objects: FolderListing;
   /** The restore points and tail objects that are not known to be damaged. */
   readonly chains: Catalog;
-  /** The same without the restore points that lack a manifest or a pack. */
+  /** The catalog without the restore points that lack a manifest or a pack. */
   readonly restorable: Catalog;
   /** The defects that a restore or a read would meet. */
   readonly defects: readonly Defect[];

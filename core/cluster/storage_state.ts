@@ -91,7 +91,7 @@ export type StorageCommand =
   /** Replaces the address with that of a copy. Only a restore writes it. */
   | { readonly kind: "relocate"; readonly address: ArchiveAddress }
   | { readonly kind: "erase" }
-  /** It needs the level of `FEATURES.archiveFork`. */
+  /** A move to a new prefix. It needs the level of `FEATURES.archiveFork`. */
   | { readonly kind: "fork"; readonly fork: Fork };
 
 const KINDS = [

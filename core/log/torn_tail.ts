@@ -14,7 +14,7 @@ export interface TornTail {
   /** The segment in which it begins. */
   readonly file: string;
   readonly position: number;
-  /** What is wrong at that position. */
+  /** The description of the damage at that position. */
   readonly reason: string;
   /** Its size, excluding padding. */
   readonly sizeBytes: number;

@@ -72,8 +72,8 @@ export function getSupportingVote(state: RaftState): Exclude<Vote, "refused"> {
 /**
  * Checks that the leader's entry matches the local entry, if that is committed.
  * A mismatch means that the replicas have diverged, so this throws `corrupt`,
- * which stops the node: it cannot undo entries that it has applied. Uncommitted and compacted entries are not
- * compared.
+ * which stops the node: it cannot undo entries that it has applied. Uncommitted
+ * and compacted entries are not compared.
  */
 export function checkCommittedEntry(
   state: RaftState,

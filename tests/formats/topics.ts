@@ -41,7 +41,7 @@ export interface ExpectedMember {
   readonly assignment: string;
 }
 
-/** What Kafka clients must find. */
+/** The state that Kafka clients must find. */
 export interface ExpectedKafka {
   readonly topics: Readonly<Record<string, ExpectedTopic>>;
   /** Names that must not be topics. */

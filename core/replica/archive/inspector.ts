@@ -25,9 +25,9 @@ import type { Sweeper } from "./sweeper.ts";
 
 /** The time between inspections, in ownership check intervals. */
 const INTERVAL_CHECKS = 12;
-/** The same as a multiple of the last survey's duration, if that is longer. */
+/** The minimum time between inspections, in durations of the last survey. */
 const INTERVAL_DURATIONS = 100;
-/** The same after a failure. */
+/** The delay after a failed inspection, in durations of the last survey. */
 const RETRY_DURATIONS = 10;
 
 const LATEST = { kind: "latest" } as const;
@@ -90,7 +90,7 @@ export class Inspector {
     this.#surveyor = new Surveyor(parts.term.prefix);
   }
 
-  /** What the last survey could restore, and the uploads that have continued it. */
+  /** The restorable range of the last survey, extended by the uploads since. */
   get restorable(): Restorable | undefined {
     const { restorable, isComplete } = this.#findings;
     const { chain } = this.#parts.backup;

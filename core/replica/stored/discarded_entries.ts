@@ -48,7 +48,7 @@ export interface DiscardedEntriesParts {
   readonly sections: Sections;
 }
 
-/** What a file that is being written holds so far. */
+/** The contents so far of a file that is being written. */
 interface Contents {
   endPosition: number;
   recordCount: number;

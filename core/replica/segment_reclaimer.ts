@@ -1,8 +1,9 @@
 /**
  * Frees disk space by dropping the oldest segments once committed entries show
- * that they hold no live records, or packs hold all of those. The base snapshot (the replicated state at
- * the start of the log) is advanced and synced first, and then the files are
- * removed. This file never changes the start offset of a log.
+ * that they hold no live records, or packs hold all of those. The base snapshot
+ * (the replicated state at the start of the log) is advanced and synced first,
+ * and then the files are removed. This file never changes the start offset of a
+ * log.
  *
  * A record is live until it is deleted. An entry or segment is dead if it holds
  * no live records that are not in packs.

@@ -137,6 +137,7 @@ export type {
 export type { VoterSet } from "../rpc/gen/proglog/v1/plan_pb.ts";
 export type {
   ArchiveAddress,
+  ArchiveHold as ArchiveHoldMessage,
   BackupStatus,
   StorageSettings as StorageSettingsMessage,
   StorageStatus,

@@ -60,7 +60,12 @@ function formatLoss(
   loss: AcceptedLoss,
   { dryRun }: { readonly dryRun: boolean },
 ): string[] {
-  if (loss.lostRangeCount === 0) return ["no records are lost"];
+  if (loss.lostRangeCount === 0) {
+    return [
+      "the leader knows of no lost records",
+      "it finds damage inside a pack only by reading it: run `proglog consume --consistency leader` on the range first",
+    ];
+  }
   return [
     dryRun
       ? "would accept the loss of these records:"

@@ -228,7 +228,7 @@ Deno.test("storage verify finds a damaged pack only with --deep, and names the r
   assert.match((await acceptLoss("--log", "")).err, /name of the log is empty/);
   assert.equal(
     (await acceptLoss("--log", "default")).out,
-    "no records are lost\n",
+    "the leader knows of no lost records\nit finds damage inside a pack only by reading it: run `proglog consume --consistency leader` on the range first\n",
   );
   assert.match(
     (await acceptLoss("--dry-run")).out,

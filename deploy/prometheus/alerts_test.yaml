@@ -456,6 +456,27 @@ tests:
               summary: "b has not erased deleted records, 40m 0s after the deadline"
               description: "`proglog storage pack` shows what blocks the erasure."
 
+  - name: a copy owns the archive of a, while the problem of b ends in time
+    interval: 1m
+    input_series:
+      - series: 'proglog_archive_problem{job="proglog", instance="a", problem="archive_foreign"}'
+        values: "1x10"
+      - series: 'proglog_archive_problem{job="proglog", instance="b", problem="archive_missing"}'
+        values: "0x7 1x3"
+    alert_rule_test:
+      - alertname: ProglogArchiveNeedsOperator
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {
+              job: proglog,
+              instance: a,
+              problem: archive_foreign,
+              severity: critical,
+            }
+            exp_annotations:
+              summary: "The archive of proglog has the problem archive_foreign"
+              description: "It does not end by itself. `proglog health` shows the cause and the command that resolves it."
+
   - name: the archive fails for a, while b has a long backup interval and one failure
     interval: 1m
     input_series:

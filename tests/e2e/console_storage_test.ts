@@ -29,7 +29,7 @@ testWith(
       await summary.locator(".warn", { hasText: "behind" }).waitFor();
       await page.locator("header .warn", { hasText: "cannot use the archive" })
         .waitFor();
-      await page.getByText(/^because it could not write/).first().waitFor();
+      await page.getByText(/^because it could not list/).first().waitFor();
       await checkAccessibility(page, "storage");
     }),
 );

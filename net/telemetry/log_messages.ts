@@ -24,6 +24,8 @@ export const LOG_MESSAGES = {
   packDamaged: "found a missing or damaged pack",
   packRepaired: "repaired a pack",
   backupFailed: "cannot back up to the archive",
+  ownerCheckFailed: "cannot check who owns the archive",
+  archiveDenied: "stopped using the archive; run `proglog health`",
   sweepFailed: "cannot delete expired objects from the archive",
   transferringForArchive:
     "transferring leadership to a node that can use the archive",

@@ -37,6 +37,8 @@ Deno.test("a copy of a data directory stays out of the archive until an operator
         return code !== 0 &&
           /copied or moved.*storage fork.*storage claim/.test(stdout);
       });
+      const { stdout } = await workspace.run(["explain", ...copy.addresses]);
+      assert.match(stdout, /stopped using the archive[^]*copied or moved/);
       return copy;
     };
     const readRestored = async (prefix: string) => {

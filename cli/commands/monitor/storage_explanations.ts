@@ -7,6 +7,8 @@ const INCIDENTS: ReadonlyMap<string, string> = new Map([
   [LOG_MESSAGES.packingFailed, "could not pack old records"],
   [LOG_MESSAGES.packDamaged, "found a missing or damaged pack"],
   [LOG_MESSAGES.backupFailed, "could not back up to the archive"],
+  [LOG_MESSAGES.ownerCheckFailed, "could not check who owns the archive"],
+  [LOG_MESSAGES.archiveDenied, "stopped using the archive"],
   [
     LOG_MESSAGES.sweepFailed,
     "could not delete expired objects from the archive",

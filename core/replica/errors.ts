@@ -58,3 +58,11 @@ export function replicaFailedError(cause: Error): ProglogError {
     { cause },
   );
 }
+
+/** Returns the error for a consistent read on a follower that skipped damaged entries. */
+export function incompleteStateError(): ProglogError {
+  return new ProglogError(
+    "unavailable",
+    "Cannot confirm that a read on this node is fresh: it has damaged entries that are not repaired yet",
+  );
+}

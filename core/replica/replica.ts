@@ -18,7 +18,12 @@ import type { Manifest } from "../pack/manifest.ts";
 import type { ConfigurationChange, NodeId } from "../raft/configuration.ts";
 import type { Message, StorageReport } from "../raft/messages.ts";
 import type { RepairMessage } from "./repair/messages.ts";
-import { notLeaderError, replicaFailedError, stoppingError } from "./errors.ts";
+import {
+  incompleteStateError,
+  notLeaderError,
+  replicaFailedError,
+  stoppingError,
+} from "./errors.ts";
 import type { ArchiveManager } from "./archive/archive_manager.ts";
 import type { Ownership } from "./archive/ownership.ts";
 import { bootstrap } from "./bootstrap.ts";
@@ -441,7 +446,8 @@ export class Replica {
    * Resolves when local reads observe every write acknowledged before the call,
    * as confirmed by the leader with a quorum. Rejects with `not_leader` if
    * `freshness` is "leader" and this node is not the leader, with `unavailable`
-   * after 5 s without confirmation, and with `cancelled` if `signal` aborts.
+   * after 5 s without confirmation or on a follower that has not replayed damaged
+   * entries yet, and with `cancelled` if `signal` aborts.
    */
   readBarrier(freshness: ReadConsistency, signal?: AbortSignal): Promise<void> {
     const error = this.#fence.error;
@@ -451,6 +457,9 @@ export class Replica {
     if (this.#readiness.isSoleVoterWithFullDisk) return Promise.resolve();
     if (freshness === "leader" && !this.isLeader) {
       return Promise.reject(notLeaderError(this.leadership.leaderId, "read"));
+    }
+    if (!this.isLeader && this.#repair.unreplayed.isRepairable) {
+      return Promise.reject(incompleteStateError());
     }
     return this.#requests.barriers.wait(signal, freshness);
   }

@@ -65,6 +65,11 @@ export class UnreplayedRanges {
     return this.#ranges.length === 0;
   }
 
+  /** Whether another member may have entries that the applied state lacks. */
+  get isRepairable(): boolean {
+    return !this.#ranges.every(this.#parts.isDamagedEverywhere);
+  }
+
   /** The ranges that were not replayed. */
   get ranges(): readonly DamagedRange[] {
     return this.#ranges;
@@ -106,10 +111,7 @@ export class UnreplayedRanges {
    * in the file header.
    */
   computeAbstention(): Abstention {
-    const { pendingEntries, isDamagedEverywhere } = this.#parts;
-    const repairableRanges = this.#ranges.filter((range) =>
-      !isDamagedEverywhere(range)
-    );
+    const { pendingEntries } = this.#parts;
     const mayHideMembershipChanges = this.#ranges.some((range) =>
       range.lastIndex > range.firstIndex &&
       !pendingEntries.configurations.some(({ index }) =>
@@ -117,7 +119,7 @@ export class UnreplayedRanges {
       )
     );
     if (mayHideMembershipChanges) return "always";
-    return repairableRanges.length === 0 ? "none" : "unless_alone";
+    return this.isRepairable ? "unless_alone" : "none";
   }
 
   /**

@@ -26,6 +26,15 @@ const DAMAGE: Killer = {
 
 export const REPAIR_MUTANTS: readonly Mutant[] = [
   {
+    name: "pass_a_read_barrier_without_damaged_entries",
+    edits: [{
+      file: "core/replica/replica.ts",
+      find: "!this.isLeader && this.#repair.unreplayed.isRepairable",
+      replace: "false",
+    }],
+    killers: [LOST_ENDS],
+  },
+  {
     name: "truncate_within_corrupt_entries",
     edits: [{
       file: "core/raft/follower.ts",

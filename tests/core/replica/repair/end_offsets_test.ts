@@ -3,6 +3,7 @@
  * never be assigned again.
  */
 import assert from "node:assert/strict";
+import { encodeStorageCommand } from "../../../../core/cluster/storage_state.ts";
 import { isProglogError, outcomeOf } from "../../../../core/errors.ts";
 import { offset } from "../../../../core/ids.ts";
 import { flipEntry, readableOffsets } from "../support/damage.ts";
@@ -10,6 +11,7 @@ import { ReplicaWorld, type WorldNode } from "../support/replica_world.ts";
 
 /** The index of the last data entry. Only the no-ops of restarts follow it. */
 const LAST_ENTRY = 5;
+const CONFIGURE = encodeStorageCommand({ kind: "configure", change: {} });
 
 /** Creates a single node with three records, in entries 3 to 5. */
 async function createNode(): Promise<{ world: ReplicaWorld; a: WorldNode }> {
@@ -60,6 +62,40 @@ Deno.test("offsets continue after a damaged entry that held the last records", a
       isProglogError(error, "corrupt") &&
       /segment/.test(String(error.details["file"])),
   );
+  await world.stopAll();
+});
+
+Deno.test("a follower passes no read barrier until it has replayed its damaged entry", async () => {
+  const world = await ReplicaWorld.create(["a", "b", "c"], {
+    segmentBytesMax: 400,
+  });
+  const leader = await world.leader();
+  for (const value of ["1", "2", "3"]) await world.produce(leader, [value]);
+  const { lastIndex } = leader.replica.status();
+  // Entries without records seal the segment.
+  for (let n = 0; n < 8; n++) {
+    await world.time.settled(leader.replica.execute(CONFIGURE));
+  }
+  await world.converge();
+  const [follower] = world.getFollowers(leader);
+  world.kill(follower.id);
+  flipEntry(follower.disk, lastIndex);
+  for (const path of follower.disk.paths()) {
+    if (path.endsWith("checkpoint")) follower.disk.remove(path);
+  }
+  await world.open(follower.id);
+  const readEnd = () =>
+    follower.replica.readBarrier("linearizable").then(
+      () => follower.replica.nextOffset,
+      (error) => error.code,
+    );
+  // The repair cannot be written.
+  follower.disk.copiesOnWrite = true;
+  follower.disk.setFreeBytes(0);
+  assert.equal(await world.time.settled(readEnd()), "unavailable");
+  follower.disk.capacityBytes = Infinity;
+  await world.time.until(() => follower.replica.stats.atRisk === "", 60_000);
+  assert.equal(await world.time.settled(readEnd()), 3);
   await world.stopAll();
 });
 

@@ -3,7 +3,11 @@ import type { ArchiveAddress, ObjectStore } from "../../core/object_store.ts";
 import type { PackOptions } from "../../core/replica/packs/types.ts";
 import { getEnv } from "../os/process.ts";
 import { compress, decompress } from "../os/zstd.ts";
-import { createObjectStoreStats, openObjectStore } from "../store/open.ts";
+import {
+  createObjectStoreStats,
+  type ObjectStoreOptions,
+  openObjectStore,
+} from "../store/open.ts";
 import type { StoreSettings } from "../store/types.ts";
 import type { Logger } from "../telemetry/logger.ts";
 
@@ -14,28 +18,54 @@ import type { Logger } from "../telemetry/logger.ts";
  */
 const PROBE_STALL_TIMEOUT_MS = 3_000;
 
-/** Opens object stores with the credentials in the agent's environment. */
+/** The means by which a machine reaches object stores and compresses packs. */
+export interface StorePlatform {
+  /** Opens an object store with the credentials in the agent's environment. */
+  readonly openStore: (
+    address: ArchiveAddress,
+    options: Omit<ObjectStoreOptions, "getEnv">,
+  ) => ObjectStore;
+  readonly packs: Pick<PackOptions, "compression" | "limits">;
+}
+
+/** The `StorePlatform` of a real machine. */
+export const SYSTEM_STORES: StorePlatform = {
+  openStore: (address, options) =>
+    openObjectStore(address, { ...options, getEnv }),
+  packs: { compression: { compress, decompress } },
+};
+
+/** Opens object stores with the agent's settings. */
 export class ArchiveAccess {
   /** The requests to the cluster's archive since the agent started. */
   readonly stats = createObjectStoreStats();
   /** The codec and the archive with which a replica writes and reads packs. */
-  readonly packOptions: Pick<PackOptions, "compression" | "openArchive"> = {
-    compression: { compress, decompress },
-    openArchive: (address) => this.open(address),
-  };
+  readonly packOptions: Pick<
+    PackOptions,
+    "compression" | "limits" | "openArchive"
+  >;
+  readonly #openStore: StorePlatform["openStore"];
   readonly #logger: Pick<Logger, "warn">;
   readonly #settings: StoreSettings;
 
-  constructor(logger: Pick<Logger, "warn">, settings: StoreSettings = {}) {
+  constructor(
+    logger: Pick<Logger, "warn">,
+    settings: StoreSettings = {},
+    { openStore, packs }: StorePlatform = SYSTEM_STORES,
+  ) {
+    this.packOptions = {
+      ...packs,
+      openArchive: (address) => this.open(address),
+    };
+    this.#openStore = openStore;
     this.#logger = logger;
     this.#settings = settings;
   }
 
   /** Opens the cluster's archive. */
   open(address: ArchiveAddress): ObjectStore {
-    return openObjectStore(address, {
+    return this.#openStore(address, {
       ...this.#settings,
-      getEnv,
       stats: this.stats,
       onWarning: (warning) =>
         this.#logger.warn("the archive needs attention", { warning }),
@@ -47,9 +77,8 @@ export class ArchiveAccess {
     address: ArchiveAddress,
     onWarning: (message: string) => void,
   ): ObjectStore {
-    return openObjectStore(address, {
+    return this.#openStore(address, {
       ...this.#settings,
-      getEnv,
       onWarning,
       stallTimeoutMs: this.#settings.stallTimeoutMs ?? PROBE_STALL_TIMEOUT_MS,
     });

@@ -1,7 +1,6 @@
 /**
  * Wires together the parts (subsystems with a start and stop method) that make
- * up a cluster node. The environment is injected, so that the agent and the
- * simulator run the same code.
+ * up a cluster node: its identity, its Raft groups, gossip and the RPC server.
  */
 import type { Clock } from "../../core/env.ts";
 import { encodeMessage } from "../../core/raft/codec.ts";
@@ -38,7 +37,7 @@ export interface NodeParts {
   readonly gossip: GossipPart;
 }
 
-/** The dependencies that differ between a real agent and the simulator. */
+/** The network, the storage and the RPC server of a node. */
 export interface NodeEnvironment<Rpc extends RpcServerPart>
   extends Pick<ClusterPartOptions, "security" | "openLinks"> {
   readonly gossipNetwork: Pick<GossipEnvironment, "resolver" | "listen">;

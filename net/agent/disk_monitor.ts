@@ -19,7 +19,7 @@ import type { MemberView } from "../../core/swim/serf/events.ts";
 import type { Tags } from "../../core/swim/wire/tags.ts";
 import { formatMiB } from "../../core/units.ts";
 import { alignDelayToSecond } from "../../core/whole_second.ts";
-import { tryGetStorageSpace } from "../os/storage.ts";
+import type { StorageSpace } from "../os/storage.ts";
 import type { Replica } from "../../core/replica/replica.ts";
 import { LOG_MESSAGES } from "../telemetry/log_messages.ts";
 import type { Metric } from "../telemetry/metrics.ts";
@@ -70,7 +70,8 @@ export type MonitoredReplica =
 /** The dependencies and settings of a `DiskMonitor`. */
 export interface DiskMonitorOptions {
   readonly host: Pick<Host, "clock" | "scheduler" | "logger" | "fail">;
-  readonly directory: string;
+  /** Returns the space of the data directory's file system, if it is known. */
+  readonly getStorageSpace: () => StorageSpace | undefined;
   /**
    * The object through which the monitor blocks appends. The replica rejects
    * appends with `error` while it is set.
@@ -176,8 +177,8 @@ export class DiskMonitor implements Part {
   }
 
   #detectProblem(replica: MonitoredReplica): DiskProblem | undefined {
-    const { directory, host } = this.#options;
-    const storage = tryGetStorageSpace(directory);
+    const { getStorageSpace, host } = this.#options;
+    const storage = getStorageSpace();
     if (storage === undefined) return this.#problem;
     const { freeBytes, totalBytes } = storage;
     const requiredFreeBytes = this.#freeBytesMin ??

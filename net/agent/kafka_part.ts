@@ -18,18 +18,15 @@ import { getOpenFileLimit } from "../os/file_limit.ts";
 import { getStatusName } from "../rpc/error_status.ts";
 import type { SubjectLimits } from "../service/limits/subject_limits.ts";
 import type { Service } from "../service/service.ts";
-import {
-  listen,
-  type Listener,
-  listenerLimits,
-} from "../transport/listener.ts";
+import { listenerLimits } from "../transport/listener.ts";
 import type { ListenerLimits, Rejection } from "../transport/types.ts";
 import type { AgentOptions } from "./agent_config.ts";
 import type { NodeParts } from "./assemble_node.ts";
 import type { Host } from "./host.ts";
 import { BrokerDirectory, type BrokerSources } from "./kafka_brokers.ts";
 import type { Part } from "./parts.ts";
-import { findHostMismatch, type SecurityPart } from "./security_part.ts";
+import type { OpenPort, Sockets } from "./platform.ts";
+import { findHostMismatch, type Security } from "./security_part.ts";
 import { ThrottledLogger } from "./throttled_logger.ts";
 
 const PROTOCOL_KAFKA = "kafka";
@@ -43,7 +40,8 @@ export interface KafkaPartOptions {
   readonly options: AgentOptions;
   readonly host: Host;
   readonly node: NodeParts;
-  readonly security: SecurityPart;
+  readonly security: Security;
+  readonly sockets: Sockets;
   readonly limits: SubjectLimits;
   /** Returns the service. It is first called when this part starts. */
   readonly service: () => Service;
@@ -59,7 +57,7 @@ export class KafkaPart implements Part {
   readonly stats: RequestStats;
   readonly #options: KafkaPartOptions;
   readonly #throttledLogger: ThrottledLogger;
-  #listener: Listener | undefined;
+  #listener: OpenPort | undefined;
 
   constructor(options: KafkaPartOptions) {
     this.#options = options;
@@ -193,9 +191,9 @@ export class KafkaPart implements Part {
     };
   }
 
-  #listen(address: Endpoint, server: KafkaServer): Promise<Listener> {
+  #listen(address: Endpoint, server: KafkaServer): Promise<OpenPort> {
     const { host: { clock, scheduler, logger }, security } = this.#options;
-    return listen({
+    return this.#options.sockets.listen({
       ...address,
       tls: security.tls,
       anonymousClients: security.tokens === undefined ? "rejected" : "admitted",

@@ -9,6 +9,7 @@ import {
   getArchiveProblem,
 } from "../../core/archive/types.ts";
 import type { StorageState } from "../../core/cluster/storage_state.ts";
+import type { Random } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
 import type { ArchiveAddress, ObjectStore } from "../../core/object_store.ts";
 import type {
@@ -17,7 +18,6 @@ import type {
   PackStatus,
 } from "../../core/replica/packs/types.ts";
 import type { Replica } from "../../core/replica/replica.ts";
-import { createRandom } from "../os/random.ts";
 import type * as api from "../rpc/gen/proglog/v1/storage_pb.ts";
 import type { Fields } from "../rpc/types.ts";
 import type { NodeStorage } from "../service/admin/agent_process.ts";
@@ -35,11 +35,13 @@ export class ReplicaStorage implements NodeStorage {
   readonly #replica: Replica;
   readonly #archives: ArchiveAccess;
   readonly #identity: { readonly clusterId: string };
+  readonly #random: Random;
   #isVerifying = false;
 
   constructor(
     replica: Replica,
-    { archives, identity }: {
+    { archives, identity, random }: {
+      readonly random: Random;
       readonly archives: ArchiveAccess;
       readonly identity: { readonly clusterId: string };
     },
@@ -47,6 +49,7 @@ export class ReplicaStorage implements NodeStorage {
     this.#replica = replica;
     this.#archives = archives;
     this.#identity = identity;
+    this.#random = random;
   }
 
   get state(): StorageState {
@@ -64,7 +67,7 @@ export class ReplicaStorage implements NodeStorage {
   probeConditionalWrites(store: ObjectStore): Promise<boolean> {
     return probeConditionalWrites(store, {
       prefix: this.prefix,
-      random: createRandom(),
+      random: this.#random,
     });
   }
 

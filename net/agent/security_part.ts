@@ -42,6 +42,11 @@ interface Watch {
   stop(): void;
 }
 
+/** The certificates and the access control of an agent, as its subsystems use them. */
+export type Security =
+  & Pick<SecurityPart, Exclude<keyof SecurityPart, "name">>
+  & Part;
+
 /**
  * Provides the current TLS material and access control to the other subsystems.
  */

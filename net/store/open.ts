@@ -45,6 +45,8 @@ export interface ObjectStoreOptions extends StoreSettings {
   readonly clock?: Clock;
   readonly scheduler?: Scheduler;
   readonly random?: Random;
+  /** Replaces the choice of the implementation by address, for simulators. */
+  readonly openBackend?: (context: StoreContext) => StoreBackend;
 }
 
 /** An object store that counts its requests. */
@@ -94,6 +96,8 @@ class LazyObjectStore implements MeteredObjectStore {
       stallTimeoutMs: options.stallTimeoutMs ?? STALL_TIMEOUT_DEFAULT_MS,
       signal: this.#closeController.signal,
     };
+    const backend = options.openBackend?.(this.#context);
+    this.#backend = backend && Promise.resolve(backend);
   }
 
   async put(

@@ -1,5 +1,5 @@
 /** Binds the service operations that HTTP streams use to one caller. */
-import type { Clock } from "../../../core/env.ts";
+import type { Clock, Random } from "../../../core/env.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type {
   AlterLogRequest,
@@ -40,6 +40,8 @@ export interface LogCalls {
   alter(request: AlterLogRequest): Promise<unknown>;
   delete(request: DeleteLogRequest): Promise<unknown>;
   produce(request: ProduceRequest): Promise<ProduceResponse>;
+  /** Returns a new idempotency token for `append`. */
+  createToken(): string;
   append(request: StreamAppendRequest): Promise<StreamAppendResponse>;
   /**
    * Returns the end of a log in this node's replica, which may lag behind the
@@ -68,7 +70,10 @@ export interface LogCalls {
 export function bindLogCalls(
   { logs, records, streams }: Pick<Service, "logs" | "records" | "streams">,
   call: Call,
-  clock: Pick<Clock, "monotonicMs">,
+  { clock, random }: {
+    readonly clock: Pick<Clock, "monotonicMs">;
+    readonly random: Random;
+  },
 ): LogCalls {
   const createTimedCall = () =>
     new Subcall(
@@ -82,6 +87,7 @@ export function bindLogCalls(
     alter: (request) => logs.alter(createTimedCall(), request),
     delete: (request) => logs.delete(createTimedCall(), request),
     produce: (request) => records.produce(createTimedCall(), request),
+    createToken: () => createToken(random),
     append: (request) => streams.append(createTimedCall(), request),
     localEnd: streams.localEnd,
     fetch: (request) => records.fetch(createTimedCall(), request),
@@ -90,6 +96,12 @@ export function bindLogCalls(
     waitForRecord: (log, offset, signal) =>
       waitForRecord(records, call, { log, offset, signal }),
   };
+}
+
+/** Returns 48 random bits as hexadecimal digits. */
+function createToken(random: Random): string {
+  const bits = random.nextU32() * 2 ** 16 + (random.nextU32() >>> 16);
+  return bits.toString(16).padStart(12, "0");
 }
 
 /** A sink for calls that only wait for a record and never receive one. */

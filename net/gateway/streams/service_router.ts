@@ -3,7 +3,7 @@
  * the subject of its certificate or token and may use several operations.
  */
 import { assert } from "../../../core/assert.ts";
-import type { Clock, Scheduler } from "../../../core/env.ts";
+import type { Clock, Random, Scheduler } from "../../../core/env.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type { CountedMethod } from "../../protocol/grpc/call_times.ts";
 import { type CallHooks, runCall } from "../../protocol/grpc/run_call.ts";
@@ -32,6 +32,7 @@ export interface StreamsRouterOptions extends CallHooks {
   readonly methods: () => ReadonlyMap<string, CountedMethod>;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
+  readonly random: Random;
   readonly messageSizeMaxBytes: number;
 }
 
@@ -76,7 +77,7 @@ async function runRequest(
   },
   serve: (store: StreamStore) => Promise<void>,
 ): Promise<void> {
-  const { service, clock } = options;
+  const { service } = options;
   const method = options.methods().get(selectMetricsMethod(head));
   assert(
     method !== undefined,
@@ -93,7 +94,7 @@ async function runRequest(
     await runCall(options, method, call, () => {
       service.checkNotFenced();
       const run = () =>
-        serve(new LogStreamStore(bindLogCalls(service, call, clock), cache));
+        serve(new LogStreamStore(bindLogCalls(service, call, options), cache));
       const served = isLiveRead(head)
         ? runLiveRead(service, { call, response }, run)
         : run();

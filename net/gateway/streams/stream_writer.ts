@@ -37,7 +37,7 @@ export class StreamWriter {
       ...conditions,
       name,
       records: encodeRecords(messages.map((value) => ({ value }))),
-      token: crypto.randomUUID().slice(-12),
+      token: this.#calls.createToken(),
       since: this.#calls.localEnd(name),
       isRetry: false,
     });

@@ -53,28 +53,38 @@ export interface S3Location {
   readonly region: string;
 }
 
+/** The steps of a request that wait for real I/O, and that simulators replace. */
+export interface S3Transport {
+  readonly http: Pick<HttpClient, "send">;
+  readonly signer: Pick<Signer, "sign">;
+}
+
 /** Stores objects below a prefix of a bucket. */
 export class S3Store implements StoreBackend {
   readonly #location: S3Location;
   readonly #bucketUrl: string;
   readonly #context: StoreContext;
-  readonly #http: HttpClient;
+  readonly #http: S3Transport["http"];
   readonly #credentials: CredentialCache;
-  readonly #signer: Signer;
+  readonly #signer: S3Transport["signer"];
   #hasWarnedOfVersioning = false;
 
-  constructor(location: S3Location, context: StoreContext) {
+  constructor(
+    location: S3Location,
+    context: StoreContext,
+    transport?: S3Transport,
+  ) {
     const region = location.region || readRegion(context);
     const http = new HttpClient(context);
     this.#location = { ...location, region };
     this.#bucketUrl = getBucketUrl(this.#location);
     this.#context = context;
-    this.#http = http;
+    this.#http = transport?.http ?? http;
     this.#credentials = new CredentialCache(
       context,
       () => fetchCredentials({ context, http, region }),
     );
-    this.#signer = new Signer(region);
+    this.#signer = transport?.signer ?? new Signer(region);
   }
 
   async put(

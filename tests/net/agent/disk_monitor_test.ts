@@ -1,6 +1,7 @@
 /** Tests how the disk monitor reacts to low free space. */
 import assert from "node:assert/strict";
 import { statfsSync } from "node:fs";
+import { getStorageSpace } from "../../../net/os/storage.ts";
 import {
   DiskMonitor,
   type DiskMonitorOptions,
@@ -45,7 +46,7 @@ Deno.test("DiskMonitor backs off after a leadership transfer times out", async (
       logger: createLogger({ level: "error", format: "text", write() {} }),
       fail: (cause) => assert.fail(String(cause)),
     },
-    directory: ".",
+    getStorageSpace: () => getStorageSpace("."),
     appendGate: { error: undefined },
     freeBytesMin: Infinity,
     replica: () => replica,
@@ -69,7 +70,7 @@ Deno.test("DiskMonitor checks free space early after a large write", async () =>
       logger: createLogger({ level: "error", format: "text", write() {} }),
       fail: (cause) => assert.fail(String(cause)),
     },
-    directory: ".",
+    getStorageSpace: () => getStorageSpace("."),
     appendGate,
     freeBytesMin: 0,
     replica: () => ({
@@ -117,7 +118,7 @@ Deno.test("DiskMonitor keeps leadership and polls often while segments move to t
       logger: createLogger({ level: "error", format: "text", write() {} }),
       fail: (cause) => assert.fail(String(cause)),
     },
-    directory: ".",
+    getStorageSpace: () => getStorageSpace("."),
     appendGate,
     freeBytesMin: Infinity,
     replica: () => ({

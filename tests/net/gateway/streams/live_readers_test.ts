@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
 import { encodeRecords } from "../../../../core/log/record.ts";
+import { createRandom } from "../../../../net/os/random.ts";
 import { formatOffset } from "../../../../net/gateway/streams/headers.ts";
 import { streamsRouter } from "../../../../net/gateway/streams/service_router.ts";
 import {
@@ -158,6 +159,7 @@ function createNode(
   });
   const method = { counts: new CallCounts(new TurnClock(time)) };
   const router = streamsRouter({
+    random: createRandom(),
     ...serviceHooks(service),
     ...timers,
     service,

@@ -1,6 +1,7 @@
 /** Tests how HTTP stream requests run as calls of the service. */
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
+import { createRandom } from "../../../../net/os/random.ts";
 import { streamsRouter } from "../../../../net/gateway/streams/service_router.ts";
 import {
   CallCounts,
@@ -39,6 +40,7 @@ async function longPoll(fencedError?: ProglogError) {
   const counts = new CallCounts(new TurnClock(time));
   const methods = new Map([["/log.v1.Log/ConsumeStream", { counts }]]);
   const route = streamsRouter({
+    random: createRandom(),
     ...serviceHooks(service),
     ...timers,
     service,

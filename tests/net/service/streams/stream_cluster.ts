@@ -3,6 +3,7 @@
  * test can lose or delay the requests that followers forward, and their responses.
  */
 import { ProglogError } from "../../../../core/errors.ts";
+import { createRandom } from "../../../../net/os/random.ts";
 import { toGroupReplica } from "../../../../net/agent/group_part.ts";
 import { bindLogCalls } from "../../../../net/gateway/streams/log_calls.ts";
 import { LogStreamStore } from "../../../../net/gateway/streams/log_streams.ts";
@@ -70,7 +71,10 @@ export class StreamCluster {
     const peer = { subject, role: "client", address: "test" } as const;
     const call = createTestCall({ peer, signal });
     return new LogStreamStore(
-      bindLogCalls(service, call, this.world.time),
+      bindLogCalls(service, call, {
+        clock: this.world.time,
+        random: createRandom(),
+      }),
       cache,
     );
   }

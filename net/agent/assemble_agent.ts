@@ -1,0 +1,203 @@
+/**
+ * The composition root of an agent. It constructs every subsystem on a platform,
+ * which is a real machine or a simulated one.
+ */
+import type { Replica } from "../../core/replica/replica.ts";
+import type { Tags } from "../../core/swim/wire/tags.ts";
+import { SubjectLimits } from "../service/limits/subject_limits.ts";
+import type { RootLogger } from "../telemetry/logger.ts";
+import type { AgentOptions } from "./agent_config.ts";
+import { ArchiveAccess } from "./archive_access.ts";
+import { type AssembledNode, assembleNode } from "./assemble_node.ts";
+import { DiskMonitor } from "./disk_monitor.ts";
+import type { Host } from "./host.ts";
+import { HttpPart } from "./http_part.ts";
+import { KafkaPart } from "./kafka_part.ts";
+import { MemoryManager } from "./memory_manager.ts";
+import { createNodeMetrics } from "./metrics/node_metrics.ts";
+import type { Part } from "./parts.ts";
+import type { Platform } from "./platform.ts";
+import { RateHistory } from "./rate_history.ts";
+import { Readiness } from "./readiness.ts";
+import { RpcPart } from "./rpc_part.ts";
+import type { Security } from "./security_part.ts";
+import { StallMonitor } from "./stall_monitor.ts";
+
+/** The dependencies of an agent. */
+export interface AgentEnvironment {
+  readonly platform: Platform;
+  readonly logger: RootLogger;
+  /** Called after an operator has made this node leave its cluster. */
+  readonly onLeftCluster: () => void;
+}
+
+/** The subsystems of an agent that has not been started. */
+export interface AssembledAgent {
+  /** All subsystems, in start order. */
+  readonly parts: readonly Part[];
+  readonly node: AssembledNode<RpcPart>;
+  readonly limits: SubjectLimits;
+  readonly disk: DiskMonitor;
+  readonly http: HttpPart;
+  readonly kafka: KafkaPart;
+}
+
+/** Creates the subsystems of an agent and connects them, without starting them. */
+export function assembleAgent(
+  options: AgentOptions,
+  { platform, logger, onLeftCluster }: AgentEnvironment,
+): AssembledAgent {
+  const { host, security, sockets } = platform;
+  const drain: DrainState = new DrainState({
+    replica: () => groups.groupZero,
+    onChange: () => readiness.update(),
+  });
+  const onWritten = (bytes: number): void => disk.recordWrite(bytes);
+  const appendGate = { error: undefined, onWritten };
+  const memory = new MemoryManager(platform.memory, host.scheduler);
+  const onBytes = memory.recordTraffic;
+  const limits = new SubjectLimits({ ...host, rules: options.limits ?? [] });
+  const archives = new ArchiveAccess(logger, options.storeSettings, platform);
+  const shared = { security, sockets, limits, drain, onBytes };
+  const node = assembleNode(options, host, {
+    security,
+    openLinks: (links) => platform.openLinks({ ...links, onBytes }),
+    gossipNetwork: platform.createGossipNetwork(memory),
+    appendGate,
+    reserve: platform.reserve,
+    packs: archives.packOptions,
+    openRpc: (parts) =>
+      new RpcPart(options, host, {
+        ...parts,
+        ...shared,
+        logger,
+        onGarbage: memory.recordAllocation,
+        checks: () => readiness.checks,
+        onLeftCluster,
+        archives,
+        rates: () => rates.samples,
+      }),
+  });
+  const { rpc, groups, gossip, cluster } = node;
+  const updateTags = createTagPublisher((tags) => cluster.setExtraTags(tags));
+  const disk: DiskMonitor = new DiskMonitor({
+    host,
+    appendGate,
+    getStorageSpace: platform.getStorageSpace,
+    freeBytesMin: options.diskFreeMinBytes,
+    replica: () => groups.groupZero,
+    members: () => gossip.members(),
+    advertise: (tags) => updateTags({ disk: tags }),
+    isDraining: () => drain.isDraining,
+  });
+  const stalls = new StallMonitor(host, () => groups.set.replicas);
+  const rates: RateHistory = new RateHistory({
+    ...host,
+    measures: () => groups.groupZero?.stats.measures,
+  });
+  const wiring = { ...shared, options, host, node, updateTags };
+  const readiness: Readiness = createReadiness(wiring);
+  const kafka = new KafkaPart({
+    ...wiring,
+    service: () => rpc.service!,
+    advertise: (tags) => updateTags({ kafka: tags }),
+  });
+  const http = new HttpPart({
+    options,
+    host,
+    checks: () => readiness.checks,
+    metrics: createNodeMetrics({
+      ...{ ...options, stalls, archives, groups, limits, disk, kafka },
+      clock: host.clock,
+      events: host.events,
+      server: () => rpc.server,
+      queues: () => rpc.queues,
+      members: () => gossip.members(),
+      certificates: () => security.chainExpiries,
+    }),
+  });
+  const parts = [
+    ...[http, stalls, memory, rates, security],
+    // Like the RPC port, the Kafka port closes after the leadership transfer.
+    ...node.parts.toSpliced(node.parts.indexOf(rpc) + 1, 0, kafka),
+    disk,
+    readiness,
+  ];
+  return { parts, node, limits, disk, http, kafka };
+}
+
+/** Creates the readiness checks of a node. */
+function createReadiness(
+  { options, host, node, security, drain, updateTags }: {
+    readonly options: AgentOptions;
+    readonly host: Host;
+    readonly node: AssembledNode<RpcPart>;
+    readonly security: Security;
+    readonly drain: DrainState;
+    readonly updateTags: ReturnType<typeof createTagPublisher>;
+  },
+): Readiness {
+  return new Readiness({
+    host,
+    nodeName: options.nodeName,
+    members: () => node.gossip.members(),
+    advertise: (tags) => updateTags({ readiness: tags }),
+    replica: () => node.groups.groupZero,
+    waitReason: () => node.cluster.waitReason,
+    certificateExpiryMs: () => security.expiryMs,
+    isDraining: () => drain.isDraining,
+    onChange: (isReady) => node.rpc.setReady(isReady),
+  });
+}
+
+/**
+ * Returns a function that replaces the tags of one source and passes the union
+ * of all sources to `publish`.
+ */
+function createTagPublisher(publish: (tags: Tags) => void) {
+  const tagsBySource = { disk: {}, readiness: {}, kafka: {} };
+  return (update: Partial<Record<keyof typeof tagsBySource, Tags>>): void => {
+    Object.assign(tagsBySource, update);
+    publish(Object.assign({}, ...Object.values(tagsBySource)));
+  };
+}
+
+/**
+ * The drain state of a node. A draining node gives up leadership and reports
+ * that it is not ready, but remains a member of the cluster.
+ */
+class DrainState {
+  readonly #getReplica: () => Replica | undefined;
+  readonly #onChange: () => void;
+  #isDraining = false;
+
+  constructor(options: {
+    readonly replica: () => Replica | undefined;
+    readonly onChange: () => void;
+  }) {
+    this.#getReplica = options.replica;
+    this.#onChange = options.onChange;
+  }
+
+  get isDraining(): boolean {
+    return this.#isDraining;
+  }
+
+  /**
+   * Starts draining. Returns true if this node is still the leader because no
+   * other node took over.
+   */
+  async begin(): Promise<boolean> {
+    this.#isDraining = true;
+    this.#onChange();
+    const outcome = await this.#getReplica()?.transferBeforeStop();
+    return outcome === "nobody" || outcome === "timed_out";
+  }
+
+  /** Stops draining, so that the node can become leader again. */
+  async end(): Promise<void> {
+    this.#isDraining = false;
+    this.#onChange();
+    await this.#getReplica()?.resumeCampaigning();
+  }
+}

@@ -1,0 +1,83 @@
+/**
+ * Defines everything that an agent takes from the operating system, and creates
+ * it for a real machine. The node simulator supplies a virtual platform, and so
+ * runs the same agent.
+ */
+import type { Reserve } from "../../core/reserve.ts";
+import { dnsResolver } from "../gossip/dns_resolver.ts";
+import { createGossipListener } from "../gossip/socket_transport.ts";
+import { createMemory, type ProcessMemory } from "../os/memory.ts";
+import { type StorageSpace, tryGetStorageSpace } from "../os/storage.ts";
+import { dialGrpc } from "../protocol/grpc/dial.ts";
+import type { Logger } from "../telemetry/logger.ts";
+import {
+  listen,
+  type Listener,
+  type ListenerOptions,
+} from "../transport/listener.ts";
+import { PeerLinks } from "../transport/peer/peer_links.ts";
+import type { AgentOptions } from "./agent_config.ts";
+import { type StorePlatform, SYSTEM_STORES } from "./archive_access.ts";
+import type { NodeEnvironment, RpcServerPart } from "./assemble_node.ts";
+import { openReserve } from "./disk_reserve.ts";
+import { createHost, type Host } from "./host.ts";
+import type { MemoryManager } from "./memory_manager.ts";
+import { type Security, SecurityPart } from "./security_part.ts";
+
+/** A listening port and its connections. */
+export type OpenPort = Pick<
+  Listener,
+  "port" | "connectionCount" | "setSecureContext" | "close"
+>;
+
+/** The sockets on which an agent serves clients and forwards their calls. */
+export interface Sockets {
+  readonly listen: (options: ListenerOptions) => Promise<OpenPort>;
+  readonly dial: typeof dialGrpc;
+}
+
+type NodeNetwork = NodeEnvironment<RpcServerPart>;
+
+/** The machine on which an agent runs. */
+export interface Platform extends StorePlatform {
+  readonly host: Host;
+  readonly security: Security;
+  readonly memory: ProcessMemory;
+  readonly reserve: Reserve;
+  /** Returns the space of the data directory's file system, if it is known. */
+  readonly getStorageSpace: () => StorageSpace | undefined;
+  readonly sockets: Sockets;
+  readonly openLinks: NodeNetwork["openLinks"];
+  readonly createGossipNetwork: (
+    memory: MemoryManager,
+  ) => NodeNetwork["gossipNetwork"];
+}
+
+/** Returns the platform of this process. `fail` receives fatal errors. */
+export function createPlatform(
+  options: AgentOptions,
+  logger: Logger,
+  fail: (cause: unknown) => void,
+): Platform {
+  const reserve = openReserve(options.dataDirectory);
+  const host = createHost(logger, fail, reserve);
+  return {
+    ...SYSTEM_STORES,
+    host,
+    security: new SecurityPart(options, host),
+    memory: createMemory(),
+    reserve,
+    getStorageSpace: () => tryGetStorageSpace(options.dataDirectory),
+    sockets: { listen, dial: dialGrpc },
+    openLinks: (links) => new PeerLinks(links),
+    createGossipNetwork: (memory) => ({
+      resolver: dnsResolver,
+      listen: createGossipListener({
+        scheduler: host.scheduler,
+        onError: (reason) => logger.error("gossip listener error", { reason }),
+        onBytes: memory.recordTraffic,
+        onBuffer: memory.recordBuffer,
+      }),
+    }),
+  };
+}

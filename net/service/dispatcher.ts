@@ -15,7 +15,11 @@ import { leaderBarrier } from "./barriers.ts";
 import { waitForRead } from "./cold_reads.ts";
 import type { Group } from "./group.ts";
 import type { OpenStreams } from "./limits/open_streams.ts";
-import type { Account, SubjectLimits } from "./limits/subject_limits.ts";
+import type {
+  Account,
+  PrepaidQuota,
+  SubjectLimits,
+} from "./limits/subject_limits.ts";
 import { ThrottledSink, throttleRequests } from "./limits/throttle.ts";
 import type { Node } from "./node.ts";
 import type { Call, RequestStream, Sink } from "./types.ts";
@@ -51,6 +55,8 @@ export interface OperationSpec<Request, Response> {
   readonly method: ApiMethod;
   /** Whether the operation is exempt from the caller's rate limits. */
   readonly isUnlimited?: boolean;
+  /** Whether the adapter charges a unary request to `Dispatcher.quota` itself. */
+  readonly isPrepaid?: boolean;
   /**
    * Whether the operation serves records or positions, and is therefore
    * rejected by a fenced node. Other operations remain available to operators.
@@ -134,12 +140,15 @@ export function unlessDryRun(
 /** Wraps the implementations of operations in the steps that all of them share. */
 export class Dispatcher {
   readonly node: Node;
+  /** The rate limits of the operations that are prepaid. */
+  readonly quota: PrepaidQuota;
   readonly #options: DispatcherOptions;
   /** The specifications of the unary and server-streaming operations. */
   readonly #specs = new Map<ApiMethod, OperationSpec<never, never>>();
 
   constructor(options: DispatcherOptions) {
     this.node = options.node;
+    this.quota = options.limits;
     this.#options = options;
   }
 
@@ -164,6 +173,10 @@ export class Dispatcher {
     return async (call, request) => {
       const account = this.#admit(spec, call);
       if (account === undefined) return await execute(call, request);
+      if (spec.isPrepaid) {
+        limits.checkConnection(account, call.peer);
+        return await execute(call, request);
+      }
       const bytes = spec.requestBytes?.(request) ?? 0;
       const delay = limits.admit(account, call, bytes);
       if (delay !== undefined) await delay;

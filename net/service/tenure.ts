@@ -41,6 +41,11 @@ export class Tenure {
       : undefined;
   }
 
+  /** Returns `not_leader` unless the leadership is confirmed. */
+  checkConfirmed(): ProglogError | undefined {
+    return this.confirmed === undefined ? notLeaderError() : undefined;
+  }
+
   /**
    * Resolves to `confirmed`, after a read barrier if necessary. Concurrent callers
    * resume in order. Rejects with `not_leader`.

@@ -171,9 +171,12 @@ export class Proposals {
   #checkAdmission(proposal: Proposal, logId: LogId): ProglogError | undefined {
     const { options, fence, reports, leadership, pendingEntries } = this.#parts;
     const { logs, restored } = this.#parts.sections;
-    const { appendTimeMs, records } = proposal;
+    const { appendTimeMs, records, isFlowControlled } = proposal;
     const error = fence.error ?? reports.fullError ??
-      options.appendGate?.error ?? this.checkCapacity(logId, records.length);
+      options.appendGate?.error ??
+      (isFlowControlled
+        ? checkProposalSize(records.length)
+        : this.checkCapacity(logId, records.length));
     if (error !== undefined) return error;
     const { role, leaderId, term } = leadership;
     if (role !== "leader") return notLeaderError(leaderId);
@@ -224,12 +227,8 @@ export class Proposals {
    * or undefined if they fit.
    */
   checkCapacity(logId: LogId, size: number): ProglogError | undefined {
-    if (size > PROPOSAL_BYTES_MAX) {
-      return new ProglogError(
-        "too_large",
-        `Cannot append ${size} bytes of records at once: the limit is ${PROPOSAL_BYTES_MAX} bytes`,
-      );
-    }
+    const error = checkProposalSize(size);
+    if (error !== undefined) return error;
     const pendingBytes = this.#parts.options.memory.proposals.usedBytes;
     if (pendingBytes + size + REQUEST_OVERHEAD_BYTES > PENDING_BYTES_MAX) {
       return overloadedError(pendingBytes);
@@ -463,6 +462,14 @@ function mayFreeSpace(command: Command): boolean {
   if (topicChange === "delete" || topicChange === "configure") return true;
   return freesSpace(command) || command.section === STORAGE ||
     command.section === FEATURE_LEVEL;
+}
+
+function checkProposalSize(size: number): ProglogError | undefined {
+  if (size <= PROPOSAL_BYTES_MAX) return undefined;
+  return new ProglogError(
+    "too_large",
+    `Cannot append ${size} bytes of records at once: the limit is ${PROPOSAL_BYTES_MAX} bytes`,
+  );
 }
 
 function checkCommandCapacity(

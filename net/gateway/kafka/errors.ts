@@ -3,6 +3,7 @@ import {
   type ErrorCode,
   isProglogError,
   outcomeOf,
+  type ProglogError,
 } from "../../../core/errors.ts";
 import { findLostRange } from "../../../core/pack/lost_records.ts";
 import {
@@ -56,6 +57,15 @@ export function reportError(
 ): ErrorFields {
   if (!isProglogError(error)) throw error;
   call.reject(error);
+  const errorCode = toKafkaCode(error, overrides);
+  return { errorCode, errorMessage: error.message };
+}
+
+/** Returns the Kafka code of an error. */
+export function toKafkaCode(
+  error: ProglogError,
+  overrides: ErrorTable,
+): KafkaErrorCode {
   // A consumer retries a storage error silently, and lost records never return.
   const errorCode = findLostRange(error) !== undefined
     ? KAFKA_ERROR.CORRUPT_MESSAGE
@@ -63,8 +73,5 @@ export function reportError(
   // NOT_LEADER_OR_FOLLOWER tells a producer that nothing was written.
   const isUncertain = errorCode === KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER &&
     outcomeOf(error) === "unknown" && overrides[error.code] === undefined;
-  return {
-    errorCode: isUncertain ? KAFKA_ERROR.REQUEST_TIMED_OUT : errorCode,
-    errorMessage: error.message,
-  };
+  return isUncertain ? KAFKA_ERROR.REQUEST_TIMED_OUT : errorCode;
 }

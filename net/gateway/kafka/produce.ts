@@ -13,10 +13,11 @@ import { decodeBatches } from "../../protocol/kafka/records/decode_batch.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
 import {
   getInvalidIndexes,
+  type PartitionWrite,
   type WriteRequest,
   type Written,
 } from "../../service/partitions/write_partitions.ts";
-import { reportError } from "./errors.ts";
+import { type ErrorTable, reportError, toKafkaCode } from "./errors.ts";
 import {
   flattenPartitions,
   nestOutcomes,
@@ -34,9 +35,25 @@ import {
 const DECOMPRESSED_BYTES_MAX = 32 * 1024 * 1024;
 /** The values of `acks`: none, the leader, and all replicas. */
 const VALID_ACKS: readonly number[] = [0, 1, -1];
+/** The largest value of the field `throttle_time_ms`. */
+const THROTTLE_TIME_MAX_MS = 2 ** 31 - 1;
+/** The codes that Produce reports differently from other APIs. */
+const ERROR_CODES: ErrorTable = {
+  invalid_argument: KAFKA_ERROR.INVALID_RECORD,
+};
+/** The codes after which producers send a batch again. */
+const RETRIABLE_CODES: ReadonlySet<number> = new Set([
+  KAFKA_ERROR.CORRUPT_MESSAGE,
+  KAFKA_ERROR.KAFKA_STORAGE_ERROR,
+  KAFKA_ERROR.NOT_ENOUGH_REPLICAS,
+  KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER,
+  KAFKA_ERROR.REQUEST_TIMED_OUT,
+  KAFKA_ERROR.UNKNOWN_TOPIC_OR_PARTITION,
+]);
 
 type ProduceRequest = RequestOf<typeof PRODUCE>;
 type ProduceResponse = ResponseOf<typeof PRODUCE>;
+type TopicResponses = NonNullable<ProduceResponse["topics"]>;
 
 /** Returns the routes of the APIs that producers call. */
 export function produceRoutes(context: KafkaContext): readonly Route[] {
@@ -55,28 +72,72 @@ async function produce(
   request: ProduceRequest,
 ): Promise<ProduceResponse | undefined> {
   const isAcknowledged = request.acks !== 0;
+  const { partitions } = context.service;
+  const writes = flattenPartitions(request.topics, (topic, entry) => ({
+    topic,
+    partition: entry.partitionIndex,
+    encoded: entry.records,
+    producer: peekProducer(entry.records),
+  }));
   const outcomes = checkRequest(request) ??
-    await settle(context.service.partitions.write(call, {
+    await settle(partitions.write(call, {
       connection: call.connection,
       isAcknowledged,
-      writes: flattenPartitions(request.topics, (topic, entry) => ({
-        topic,
-        partition: entry.partitionIndex,
-        encoded: entry.records,
-        producer: peekProducer(entry.records),
-      })),
+      writes,
       decode: createDecoder(context),
+      isRetriable,
     }));
-  const response = toResponse(call, request, outcomes);
-  if (isAcknowledged) return response;
-  // Closing the connection is the only way to make the producer refresh its metadata.
+  const topics = toTopics(call, request, outcomes);
+  if (!isAcknowledged) return void closeOnFailure(call, outcomes);
+  finishOnRetriableFailure(call, writes, outcomes);
+  const throttleMs = partitions.writeQuota.getThrottleMs(call.peer);
+  const throttleTimeMs = Math.min(Math.ceil(throttleMs), THROTTLE_TIME_MAX_MS);
+  return { topics, throttleTimeMs };
+}
+
+/**
+ * Closes the connection if a request with acks=0 has failed, which is the only way
+ * to make its producer refresh its metadata.
+ */
+function closeOnFailure(call: KafkaCall, outcomes: Outcomes<Written>): void {
   const failure = outcomes instanceof ProglogError
     ? outcomes
     : outcomes.find((outcome) => outcome instanceof ProglogError);
-  if (failure !== undefined) {
-    call.connection.close(`a produce with acks=0 failed: ${failure.message}`);
+  if (failure === undefined) return;
+  call.connection.close(`a produce with acks=0 failed: ${failure.message}`);
+}
+
+/**
+ * Ends the connection if a producer that is not idempotent will retry a batch. The
+ * service accepts no later batch for that partition on this connection.
+ */
+function finishOnRetriableFailure(
+  call: KafkaCall,
+  writes: readonly PartitionWrite[],
+  outcomes: Outcomes<Written>,
+): void {
+  for (let index = 0; index < writes.length; index++) {
+    const outcome = outcomes instanceof ProglogError
+      ? outcomes
+      : outcomes[index];
+    if (!(outcome instanceof ProglogError)) continue;
+    if (writes[index]!.producer !== undefined || !isRetriable(outcome)) {
+      continue;
+    }
+    return call.connection.finish(
+      `a produce without idempotence failed: ${outcome.message}`,
+    );
   }
-  return undefined;
+}
+
+function isRetriable(error: ProglogError): boolean {
+  return RETRIABLE_CODES.has(toProduceCode(error));
+}
+
+function toProduceCode(error: ProglogError): number {
+  return Number(
+    error.details["kafka_error_code"] ?? toKafkaCode(error, ERROR_CODES),
+  );
 }
 
 function checkRequest(
@@ -104,35 +165,28 @@ function createDecoder(
   };
 }
 
-function toResponse(
+function toTopics(
   call: KafkaCall,
   { topics }: ProduceRequest,
   outcomes: Outcomes<Written>,
-): ProduceResponse {
-  type Partition = NonNullable<
-    NonNullable<ProduceResponse["topics"]>[number]["partitions"]
-  >[number];
-  return {
-    topics: nestOutcomes(call, { topics, outcomes }, {
-      errorCodes: { invalid_argument: KAFKA_ERROR.INVALID_RECORD },
-      succeeded: (written, { partitionIndex }): Partition => ({
-        partitionIndex,
-        baseOffset: written.offset,
-        logAppendTimeMs: written.appendTimeMs,
-        logStartOffset: written.lowestOffset,
-      }),
-      failed: (fields, { partitionIndex }, error): Partition => ({
-        partitionIndex,
-        errorCode: Number(
-          error.details["kafka_error_code"] ?? fields.errorCode,
-        ),
-        recordErrors: getInvalidIndexes(error).map((batchIndex) => ({
-          batchIndex,
-        })),
-        errorMessage: fields.errorMessage,
-      }),
+): TopicResponses {
+  type Partition = NonNullable<TopicResponses[number]["partitions"]>[number];
+  return nestOutcomes(call, { topics, outcomes }, {
+    succeeded: (written, { partitionIndex }): Partition => ({
+      partitionIndex,
+      baseOffset: written.offset,
+      logAppendTimeMs: written.appendTimeMs,
+      logStartOffset: written.lowestOffset,
     }),
-  };
+    failed: ({ errorMessage }, { partitionIndex }, error): Partition => ({
+      partitionIndex,
+      errorCode: toProduceCode(error),
+      recordErrors: getInvalidIndexes(error).map((batchIndex) => ({
+        batchIndex,
+      })),
+      errorMessage,
+    }),
+  });
 }
 
 /** Returns an error that the response reports with a specific Kafka code. */

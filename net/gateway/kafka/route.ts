@@ -23,8 +23,12 @@ export interface KafkaCall extends Call {
 
 /** The connection of a call. Handlers may use it as the key of a `WeakMap`. */
 export interface KafkaConnection {
+  /** Whether the socket has closed. Produce requests outlive it. */
+  readonly isDisconnected: boolean;
   /** Closes the connection, and logs the reason with the name of the client. */
   close(reason: string): void;
+  /** Like `close`, but first responds to the requests that have started. */
+  finish(reason: string): void;
 }
 
 /** A node as Kafka clients address it. */

@@ -8,6 +8,7 @@ import {
   IDLE_TIMEOUT_MS,
   ServerConnection,
 } from "../../protocol/kafka/connection.ts";
+import { RequestMemory } from "../../protocol/kafka/request_memory.ts";
 import type { Caller } from "../../service/types.ts";
 import { MemoryBudget } from "../../transport/memory_budget.ts";
 import { type PumpLimits, SocketPump } from "../../transport/socket_pump.ts";
@@ -19,11 +20,10 @@ import { ResponseMemory } from "./response_memory.ts";
 import type { Route } from "./route.ts";
 import { Session, type SessionHost } from "./session.ts";
 
-/**
- * Maximum size of the requests of all connections. Above half of it, each
- * connection runs one request at a time.
- */
-const REQUESTS_BYTES_MAX = 96 * 1024 * 1024;
+/** The size of the large requests of all connections at which the next one waits. */
+const LARGE_REQUESTS_BYTES = 96 * 1024 * 1024;
+/** The same limit for small requests, which never wait behind large ones. */
+const SMALL_REQUESTS_BYTES = 32 * 1024 * 1024;
 /** Maximum size of the responses that clients have not read. */
 const RESPONSES_BYTES_MAX = 64 * 1024 * 1024;
 /** How long a client without a certificate has to present a token. */
@@ -54,7 +54,10 @@ export interface KafkaServerOptions
 export class KafkaServer {
   readonly #options: KafkaServerOptions;
   readonly #host: SessionHost;
-  readonly #requestBudget = new MemoryBudget(REQUESTS_BYTES_MAX);
+  readonly #requestMemory = {
+    large: new RequestMemory(LARGE_REQUESTS_BYTES),
+    small: new RequestMemory(SMALL_REQUESTS_BYTES),
+  };
   readonly #responseBudget = new MemoryBudget(RESPONSES_BYTES_MAX);
 
   constructor(options: KafkaServerOptions) {
@@ -76,12 +79,13 @@ export class KafkaServer {
     const session: Session = new Session(this.#host, {
       peer,
       requiresToken: identity?.ok === false,
+      isDisconnected: () => connection.isDisconnected,
       finish: () => connection.finish(),
       fail: (error) => connection.fail(error),
     });
     const connection: ServerConnection = new ServerConnection({
       handler: session,
-      budget: this.#requestBudget,
+      memory: this.#requestMemory,
       clock,
       scheduler,
       socket: {

@@ -52,7 +52,7 @@ const NO_METADATA: Call["metadata"] = {
 
 /** The dependencies that all sessions share. */
 export interface SessionHost {
-  readonly service: Pick<Service, "admit" | "reject" | "finish">;
+  readonly service: Pick<Service, "admit" | "reject" | "finish" | "partitions">;
   /** The routes by API key. */
   readonly routes: ReadonlyMap<number, Route>;
   readonly stats: RequestStats;
@@ -76,6 +76,8 @@ export interface SessionOptions {
   readonly peer: Caller;
   /** Whether the client must present a token before it is served. */
   readonly requiresToken: boolean;
+  /** Reports whether the socket has closed. */
+  readonly isDisconnected: () => boolean;
   /** Closes the connection after the responses to the running requests. */
   readonly finish: () => void;
   /** Closes the connection immediately, and reports the error. */
@@ -89,11 +91,15 @@ export class Session implements RequestHandler, KafkaConnection {
   readonly #sasl: SaslExchange;
   /** The client's token, as the value of an `authorization` header. */
   #authorization: string | undefined;
+  /** The identity of the client, after its login if it has a token. */
+  #caller: Caller;
   #clientId = "";
+  #isFinishing = false;
 
   constructor(host: SessionHost, options: SessionOptions) {
     this.#host = host;
     this.#options = options;
+    this.#caller = options.peer;
     this.#sasl = new SaslExchange({
       logIn: (token) => this.#logIn(token),
       onFailure: (error) => {
@@ -108,6 +114,10 @@ export class Session implements RequestHandler, KafkaConnection {
     return !this.#options.requiresToken || this.#authorization !== undefined;
   }
 
+  get isDisconnected(): boolean {
+    return this.#options.isDisconnected();
+  }
+
   get requestBytesMax(): number {
     return this.isAuthenticated
       ? REQUEST_BYTES_MAX
@@ -116,6 +126,12 @@ export class Session implements RequestHandler, KafkaConnection {
 
   isPipelined(message: Uint8Array): boolean {
     return peekApiKey(message) === PRODUCE.key && !this.#sasl.expectsRawMessage;
+  }
+
+  throttle(sizeBytes: number): number {
+    if (!this.isAuthenticated) return 0;
+    const { writeQuota } = this.#host.service.partitions;
+    return writeQuota.prepay(this.#caller, sizeBytes);
   }
 
   handle(
@@ -151,6 +167,15 @@ export class Session implements RequestHandler, KafkaConnection {
 
   close(reason: string): void {
     this.#options.fail(new ProglogError("unavailable", reason));
+  }
+
+  finish(reason: string): void {
+    if (this.#isFinishing) return;
+    this.#isFinishing = true;
+    if (!this.isDisconnected) {
+      this.onError(new ProglogError("unavailable", reason));
+    }
+    this.#options.finish();
   }
 
   /** Serves a request that has no route. */
@@ -223,6 +248,7 @@ export class Session implements RequestHandler, KafkaConnection {
     try {
       const peer = service.admit(call) ?? call.peer;
       service.finish({ ...call, peer }, "OK");
+      this.#caller = peer;
     } catch (error) {
       if (!isProglogError(error)) throw error;
       service.reject(call, error);

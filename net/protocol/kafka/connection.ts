@@ -2,16 +2,16 @@
  * The server side of one Kafka connection, without I/O. It decides when each
  * request starts, sends the responses in request order, and bounds the memory
  * of both. The meaning of the requests is left to a `RequestHandler`.
+ *
+ * A request that exceeds a quota or lacks memory is delayed, never rejected: the
+ * connection stops reading until the request can be admitted.
  */
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { MINUTE_MS } from "../../../core/time.ts";
-import type {
-  MemoryBudget,
-  MemoryShare,
-} from "../../transport/memory_budget.ts";
 import type { OutputState, WireProtocol } from "../../transport/types.ts";
-import { encodeFrame, FrameReader } from "./frame.ts";
+import { encodeFrame, FrameReader, type PartialMessage } from "./frame.ts";
+import type { RequestMemory, Reservation } from "./request_memory.ts";
 
 /** The size of running requests and unsent responses at which no request starts. */
 export const IN_FLIGHT_BYTES_MAX = 16 * 1024 * 1024;
@@ -21,9 +21,16 @@ export const IDLE_TIMEOUT_MS = 10 * MINUTE_MS;
 const MESSAGE_OVERHEAD_BYTES = 4 * 1024;
 /**
  * The input that is read while no request can start. Reading ahead detects a
- * client that disconnects while its request waits.
+ * client that disconnects while its request waits. A larger request counts as
+ * large, and needs a reservation before the rest of it is read.
  */
-const READ_AHEAD_BYTES = 64 * 1024;
+export const READ_AHEAD_BYTES = 64 * 1024;
+/** The interval at which a connection with a large request must make progress. */
+export const PROGRESS_INTERVAL_MS = 5_000;
+/** The time within which a large request must arrive while others wait for memory. */
+const RECEIVE_TIMEOUT_MS = MINUTE_MS;
+/** The throttle delay above which the requests of a closed socket are dropped. */
+const DISCONNECTED_DELAY_MAX_MS = 10 * MINUTE_MS;
 /**
  * The size at which `takeOutput` stops adding chunks. The runtime copies and
  * encrypts what a socket is given, which multiplies the memory of a response
@@ -42,9 +49,15 @@ export interface RequestHandler {
   readonly requestBytesMax: number;
   /**
    * Reports whether a request is pipelined: it may start while earlier pipelined
-   * requests run, and it completes even if the client disconnects.
+   * requests run, and it completes even if the client disconnects. `message` may
+   * be only the start of the request.
    */
   isPipelined(message: Uint8Array): boolean;
+  /**
+   * Charges a pipelined request to the client's quota, and returns the delay
+   * before it may start.
+   */
+  throttle(sizeBytes: number): number;
   /**
    * Serves a request. If it throws, the connection closes after the earlier
    * responses. If it rejects, the connection closes immediately.
@@ -71,15 +84,19 @@ export interface SocketControl {
 export interface ConnectionOptions {
   readonly handler: RequestHandler;
   readonly socket: SocketControl;
-  /** The limit on the requests that all connections hold. */
-  readonly budget: MemoryBudget;
+  /** The memory for the requests of all connections, by the size of a request. */
+  readonly memory: Readonly<Record<"large" | "small", RequestMemory>>;
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly scheduler: Scheduler;
 }
 
+/** Whether a request may overlap with others of its connection. */
+type Mode = "pipelined" | "exclusive";
+
 /** A request that has started, and whose response has not been queued. */
 interface Exchange {
   readonly heldBytes: number;
+  readonly reservation: Reservation;
   readonly isPipelined: boolean;
   isComplete: boolean;
   response: Response;
@@ -89,7 +106,6 @@ interface Exchange {
 export class ServerConnection implements WireProtocol, OutputState {
   readonly supportsPings = false;
   readonly #options: ConnectionOptions;
-  readonly #share: MemoryShare;
   readonly #frames = new FrameReader();
   readonly #exchanges: Exchange[] = [];
   /** Aborts the requests that are not pipelined, when the socket closes. */
@@ -105,10 +121,20 @@ export class ServerConnection implements WireProtocol, OutputState {
   #isPaused = false;
   #isAdvancing = false;
   #cancelLinger: (() => void) | undefined;
+  /** When the throttle delay of the next request ends. Undefined until it is charged. */
+  #throttledUntilMs: number | undefined;
+  /** Cancels the throttle delay. Undefined unless a request is throttled. */
+  #cancelThrottle: (() => void) | undefined;
+  /** The memory of the next request, once it has been requested. */
+  #reservation: Reservation | undefined;
+  /** The memory of the input that remains after the socket has closed. */
+  #leftover: Reservation | undefined;
+  /** The bytes that must arrive before the next check of the progress. */
+  #dueBytes = 0;
+  #cancelProgressCheck: (() => void) | undefined;
 
   constructor(options: ConnectionOptions) {
     this.#options = options;
-    this.#share = options.budget.join(() => this.fail(memoryError()));
     this.#lastActiveMs = options.clock.monotonicMs();
   }
 
@@ -124,15 +150,17 @@ export class ServerConnection implements WireProtocol, OutputState {
     return !this.#acceptsRequests && this.#exchanges.length === 0;
   }
 
+  /** Whether the socket has closed. */
+  get isDisconnected(): boolean {
+    return this.#disconnected.signal.aborted;
+  }
+
   receive(chunk: Uint8Array, nowMs: number): void {
     if (!this.#acceptsRequests) return;
     this.#lastActiveMs = nowMs;
     this.#frames.push(chunk);
+    this.#dueBytes -= chunk.length;
     this.#advance();
-    const isIncomplete = this.#exchanges.length === 0 &&
-      this.#frames.bufferedBytes > 0;
-    // Eviction frees nothing if the largest share consists of running requests.
-    if (isIncomplete && this.#share.isExhausted) this.fail(memoryError());
   }
 
   takeOutput(): readonly Uint8Array[] {
@@ -154,7 +182,10 @@ export class ServerConnection implements WireProtocol, OutputState {
   /** Closes the connection if it has been idle too long. Kafka has no pings. */
   ping(): void {
     const idleMs = this.#options.clock.monotonicMs() - this.#lastActiveMs;
-    if (this.#exchanges.length > 0 || idleMs < IDLE_TIMEOUT_MS) return;
+    const isWaiting = this.#exchanges.length > 0 ||
+      this.#cancelThrottle !== undefined ||
+      this.#reservation?.isGranted === false;
+    if (isWaiting || idleMs < IDLE_TIMEOUT_MS) return;
     this.#abandon("The connection was idle");
   }
 
@@ -169,15 +200,14 @@ export class ServerConnection implements WireProtocol, OutputState {
 
   /** Starts no more requests, and closes the connection after their responses. */
   finish(): void {
-    this.#acceptsRequests = false;
-    this.#frames.clear();
+    this.#discardInput();
     this.#advance();
   }
 
   /** Reports an error, and closes the connection immediately. */
   fail(error: unknown): void {
     // Expected errors no longer matter once the client has left, but bugs do.
-    if (!this.#disconnected.signal.aborted || !isProglogError(error)) {
+    if (!this.isDisconnected || !isProglogError(error)) {
       this.#options.handler.onError(error);
     }
     this.#abandon("The connection has failed");
@@ -185,10 +215,20 @@ export class ServerConnection implements WireProtocol, OutputState {
 
   /**
    * Handles the end of the socket. Pipelined requests that have arrived still
-   * run, because a producer that wants no responses may disconnect at once.
+   * run, because a producer that wants no responses may disconnect at once. No
+   * limit counts closed sockets, so their requests are dropped if memory is
+   * exhausted.
    */
   close(reason: ProglogError): void {
     this.#cancelLinger?.();
+    this.#cancelProgressCheck?.();
+    this.#cancelAdmission();
+    const { small } = this.#options.memory;
+    const { bufferedBytes } = this.#frames;
+    if (small.isExhausted && bufferedBytes > 0) {
+      this.#options.handler.onError(droppedError("memory is exhausted"));
+      this.#discardInput();
+    } else this.#leftover = small.take(bufferedBytes);
     this.#output = [];
     this.#outputBytes = this.#outputOverheadBytes = 0;
     this.#disconnected.abort(
@@ -199,11 +239,24 @@ export class ServerConnection implements WireProtocol, OutputState {
 
   #abandon(message: string): void {
     const reason = new ProglogError("cancelled", message);
-    this.#acceptsRequests = false;
-    this.#frames.clear();
+    this.#discardInput();
     this.#abandoned.abort(reason);
     this.#options.socket.destroy(reason);
-    this.#updateShare();
+  }
+
+  /** Drops the requests that have not started, and all later input. */
+  #discardInput(): void {
+    this.#acceptsRequests = false;
+    this.#frames.clear();
+    this.#cancelAdmission();
+    this.#leftover?.release();
+  }
+
+  /** Ends the throttle delay of the next request, and releases its memory. */
+  #cancelAdmission(): void {
+    this.#cancelThrottle?.();
+    this.#reservation?.release();
+    this.#cancelThrottle = this.#reservation = undefined;
   }
 
   /** Starts the requests that may start, and queues the responses that are next. */
@@ -219,8 +272,10 @@ export class ServerConnection implements WireProtocol, OutputState {
     }
     this.#queueResponses();
     this.#isAdvancing = false;
-    this.#updateShare();
-    if (this.#disconnected.signal.aborted) return;
+    if (this.isDisconnected) {
+      if (!isBlocked) this.#discardInput();
+      return;
+    }
     this.#setPaused(
       isBlocked && this.#frames.bufferedBytes >= READ_AHEAD_BYTES,
     );
@@ -233,37 +288,118 @@ export class ServerConnection implements WireProtocol, OutputState {
     const { handler } = this.#options;
     while (this.#acceptsRequests) {
       this.#queueResponses();
-      if (!this.#hasCapacity()) return true;
-      const message = this.#frames.peek(handler.requestBytesMax);
+      const message = this.#frames.peekPartial(handler.requestBytesMax);
       if (message === undefined) return false;
-      const isPipelined = handler.isPipelined(message);
-      if (!isPipelined && this.#exchanges.length > 0) return true;
-      this.#frames.take(message);
-      if (isPipelined || !this.#disconnected.signal.aborted) {
-        this.#start(message, isPipelined ? "pipelined" : "exclusive");
+      const { received, sizeBytes } = message;
+      const isComplete = received.length === sizeBytes;
+      const needsInput = received.length < READ_AHEAD_BYTES ||
+        this.isDisconnected;
+      if (!isComplete && needsInput) return false;
+      const mode = handler.isPipelined(received) ? "pipelined" : "exclusive";
+      const reservation = this.#reservation ??= this.#admit(message, mode);
+      if (!reservation?.isGranted) return true;
+      if (!isComplete) {
+        this.#frames.preallocate(message);
+        return false;
       }
+      this.#frames.take(received);
+      if (mode === "pipelined" || !this.isDisconnected) {
+        this.#start(received, mode, reservation);
+      } else reservation.release();
+      // If the handler throws, `finish` releases the reservation.
+      this.#reservation = this.#throttledUntilMs = undefined;
     }
     return false;
   }
 
-  /** Reports whether a pipelined request could start now. */
-  #hasCapacity(): boolean {
-    const { handler, budget } = this.#options;
-    const [oldest] = this.#exchanges;
-    if (oldest !== undefined) {
-      if (!oldest.isPipelined || budget.isUnderPressure) return false;
-    }
-    return this.#exchangeBytes + this.#outputBytes + this.#outputOverheadBytes <
-      Math.min(IN_FLIGHT_BYTES_MAX, handler.requestBytesMax);
+  /**
+   * Requests the memory of the next request. Returns undefined if the request must
+   * first wait for earlier ones, or for its quota.
+   */
+  #admit({ sizeBytes }: PartialMessage, mode: Mode): Reservation | undefined {
+    const { large, small } = this.#options.memory;
+    const memory = sizeBytes > READ_AHEAD_BYTES ? large : small;
+    if (!this.#hasCapacity(mode, memory)) return undefined;
+    if (mode === "pipelined" && this.#throttle(sizeBytes)) return undefined;
+    // A connection has only one exclusive request, which may run for minutes.
+    if (mode === "exclusive" && memory === small) return small.take(0);
+    const heldBytes = sizeBytes + MESSAGE_OVERHEAD_BYTES;
+    if (this.isDisconnected) return memory.take(heldBytes);
+    this.#dueBytes = 0;
+    if (memory === large) this.#scheduleProgressCheck();
+    return memory.reserve(heldBytes, () => {
+      this.#dueBytes = 0;
+      this.#advance();
+    });
   }
 
-  #start(message: Uint8Array, mode: "pipelined" | "exclusive"): void {
+  /** Reports whether the earlier requests and responses allow another request. */
+  #hasCapacity(mode: Mode, memory: RequestMemory): boolean {
+    const [oldest] = this.#exchanges;
+    if (oldest !== undefined) {
+      const arePipelined = oldest.isPipelined && mode === "pipelined";
+      if (!arePipelined || memory.isUnderPressure) return false;
+    }
+    return this.#exchangeBytes + this.#outputBytes + this.#outputOverheadBytes <
+      Math.min(IN_FLIGHT_BYTES_MAX, this.#options.handler.requestBytesMax);
+  }
+
+  /** Charges the next request once, and reports whether it must still wait. */
+  #throttle(sizeBytes: number): boolean {
+    const { handler, clock, scheduler } = this.#options;
+    if (this.#throttledUntilMs === undefined) {
+      const delayMs = handler.throttle(sizeBytes);
+      this.#throttledUntilMs = delayMs > 0 ? clock.monotonicMs() + delayMs : 0;
+      if (delayMs > 0 && !this.isDisconnected) {
+        this.#cancelThrottle = scheduler.after(delayMs, () => {
+          this.#cancelThrottle = undefined;
+          this.#lastActiveMs = clock.monotonicMs();
+          this.#advance();
+        });
+      }
+    }
+    if (!this.isDisconnected) return this.#cancelThrottle !== undefined;
+    // Waiting would only hold memory. The charge delays the client's next requests.
+    const remainingMs = this.#throttledUntilMs - clock.monotonicMs();
+    if (remainingMs <= DISCONNECTED_DELAY_MAX_MS) return false;
+    throw droppedError("it is far above its quota");
+  }
+
+  #scheduleProgressCheck(): void {
+    this.#cancelProgressCheck ??= this.#options.scheduler.after(
+      PROGRESS_INTERVAL_MS,
+      () => this.#checkProgress(),
+    );
+  }
+
+  /**
+   * Closes the connection if it keeps others waiting for memory: its request
+   * arrives too slowly, or is exclusive and still runs. Pipelined requests that
+   * run wait only for the disk.
+   */
+  #checkProgress(): void {
+    this.#cancelProgressCheck = undefined;
+    const [oldest] = this.#exchanges;
+    const reservation = this.#reservation ?? oldest?.reservation;
+    if (reservation === undefined || reservation.bytes === 0) return;
+    const isStalled = reservation.isGranted && !oldest?.isPipelined &&
+      this.#dueBytes > 0;
+    if (isStalled && this.#options.memory.large.hasWaiters) {
+      return this.fail(stalledError());
+    }
+    this.#scheduleProgressCheck();
+    this.#dueBytes = reservation.bytes * PROGRESS_INTERVAL_MS /
+      RECEIVE_TIMEOUT_MS;
+  }
+
+  #start(message: Uint8Array, mode: Mode, reservation: Reservation): void {
     const isPipelined = mode === "pipelined";
     const { signal } = isPipelined ? this.#abandoned : this.#disconnected;
     const result = this.#options.handler.handle(message, signal);
     const isComplete = !(result instanceof Promise);
     const exchange: Exchange = {
       heldBytes: message.length + MESSAGE_OVERHEAD_BYTES,
+      reservation,
       isPipelined,
       isComplete,
       response: isComplete ? result : undefined,
@@ -289,26 +425,16 @@ export class ServerConnection implements WireProtocol, OutputState {
 
   #queueResponses(): void {
     while (this.#exchanges[0]?.isComplete) {
-      const { heldBytes, response } = this.#exchanges.shift()!;
+      const { heldBytes, reservation, response } = this.#exchanges.shift()!;
       this.#exchangeBytes -= heldBytes;
-      if (response === undefined || this.#disconnected.signal.aborted) continue;
+      reservation.release();
+      if (response === undefined || this.isDisconnected) continue;
       this.#outputOverheadBytes += MESSAGE_OVERHEAD_BYTES;
       for (const chunk of encodeFrame(response)) {
         this.#output.push(chunk);
         this.#outputBytes += chunk.length;
       }
     }
-  }
-
-  /** Charges the requests to the budget, which may evict any connection. */
-  #updateShare(): void {
-    const share = this.#share;
-    if (this.#disconnected.signal.aborted && this.#exchanges.length === 0) {
-      share.leave();
-      return;
-    }
-    const heldBytes = this.#frames.bufferedBytes + this.#exchangeBytes;
-    share.add(heldBytes - share.heldBytes);
   }
 
   #setPaused(isPaused: boolean): void {
@@ -326,9 +452,16 @@ export class ServerConnection implements WireProtocol, OutputState {
   }
 }
 
-function memoryError(): ProglogError {
+function droppedError(reason: string): ProglogError {
   return new ProglogError(
     "overloaded",
-    "Cannot buffer the request: the memory for Kafka requests is exhausted",
+    `Cannot serve the last requests of a disconnected client: ${reason}`,
+  );
+}
+
+function stalledError(): ProglogError {
+  return new ProglogError(
+    "overloaded",
+    "Cannot wait for a large request any longer: other requests need its memory",
   );
 }

@@ -9,12 +9,21 @@ import { ProglogError } from "../../../core/errors.ts";
 const SIZE_BYTES = 4;
 /** Maximum ratio of the allocated bytes to the received bytes. */
 const GROWTH_FACTOR = 4;
+/** The size of a socket read, which may extend past the end of a frame. */
+const CHUNK_BYTES = 64 * 1024;
 /** The content type of a TLS handshake record. */
 const FIRST_BYTE_TLS = 0x16;
 
+/** A message that may be incomplete. */
+export interface PartialMessage {
+  readonly sizeBytes: number;
+  /** The bytes that have arrived. */
+  readonly received: Uint8Array;
+}
+
 /**
- * Splits a byte stream into messages. Its memory follows the bytes that have
- * arrived, not the size that a frame announces.
+ * Splits a byte stream into messages. Until `preallocate` is called, its memory
+ * follows the bytes that have arrived, not the size that a frame announces.
  */
 export class FrameReader {
   #buffer: Uint8Array = EMPTY_BYTES;
@@ -45,20 +54,40 @@ export class FrameReader {
    * incomplete. Throws `too_large` as soon as its size is known to be invalid.
    */
   peek(bytesMax: number): Uint8Array | undefined {
+    const message = this.peekPartial(bytesMax);
+    if (message === undefined) return undefined;
+    const { received, sizeBytes } = message;
+    return received.length === sizeBytes ? received : undefined;
+  }
+
+  /** Like `peek`, but returns a message as soon as its size has arrived. */
+  peekPartial(bytesMax: number): PartialMessage | undefined {
     const size = this.#readSize();
     if (size === undefined) return undefined;
     if (size > bytesMax) {
       throw new ProglogError("too_large", explainSize(size, bytesMax));
     }
     const start = this.#start + SIZE_BYTES;
-    if (start + size > this.#end) return undefined;
-    return this.#buffer.subarray(start, start + size);
+    const end = Math.min(start + size, this.#end);
+    return { sizeBytes: size, received: this.#buffer.subarray(start, end) };
+  }
+
+  /** Allocates the memory for all of the next message, so that it is not moved again. */
+  preallocate({ sizeBytes }: PartialMessage): void {
+    const frameBytes = SIZE_BYTES + sizeBytes;
+    if (this.#start + frameBytes <= this.#buffer.length) return;
+    this.#moveTo(new Uint8Array(frameBytes + CHUNK_BYTES));
   }
 
   /** Takes the message that `peek` returned. Its bytes stay valid. */
   take(message: Uint8Array): void {
     this.#start += SIZE_BYTES + message.length;
-    if (this.bufferedBytes === 0) this.clear();
+    const { bufferedBytes } = this;
+    if (bufferedBytes === 0) this.clear();
+    else if (message.length > Math.max(CHUNK_BYTES, bufferedBytes)) {
+      // The remaining input must not keep a large message in memory.
+      this.#moveTo(new Uint8Array(bufferedBytes));
+    }
   }
 
   /** Discards the buffered input. */
@@ -88,7 +117,10 @@ export class FrameReader {
     const wantedBytes = frameBytes <= this.bufferedBytes
       ? 2 * neededBytes
       : Math.min(frameBytes, GROWTH_FACTOR * neededBytes);
-    const buffer = new Uint8Array(Math.max(neededBytes, wantedBytes));
+    this.#moveTo(new Uint8Array(Math.max(neededBytes, wantedBytes)));
+  }
+
+  #moveTo(buffer: Uint8Array): void {
     buffer.set(this.#buffer.subarray(this.#start, this.#end));
     this.#reset(buffer, this.bufferedBytes);
   }

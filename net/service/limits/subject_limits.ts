@@ -1,8 +1,8 @@
 /**
  * Enforces the per-subject limits on connections, requests per second and bytes
  * per second. A request over the limit is delayed by up to a second, or else
- * rejected with a retry delay. Streams are throttled instead. Forwarded calls
- * are exempt, because the forwarding node has counted them.
+ * rejected with a retry delay. Streams and prepaid requests are throttled instead.
+ * Forwarded calls are exempt, because the forwarding node has counted them.
  */
 import { RateLimiter } from "../../../core/rate_limiter.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
@@ -49,6 +49,17 @@ export interface LimitCounts {
   waitedMs: number;
 }
 
+/**
+ * The rate limits of requests that are charged before they are read. Such a request
+ * holds no memory while it waits, so it is never rejected for its rate.
+ */
+export interface PrepaidQuota {
+  /** Charges a request of `bytes`, and returns the delay before it may be read. */
+  prepay(peer: Caller, bytes: number): number;
+  /** Returns the time until a caller is within its rate limits again. */
+  getThrottleMs(peer: Caller): number;
+}
+
 /** The dependencies and initial rules of `SubjectLimits`. */
 export interface SubjectLimitsOptions {
   readonly clock: Pick<Clock, "monotonicMs">;
@@ -60,7 +71,7 @@ export interface SubjectLimitsOptions {
  * Keeps an account for each subject, and admits, delays or rejects its
  * requests.
  */
-export class SubjectLimits {
+export class SubjectLimits implements PrepaidQuota {
   readonly #options: SubjectLimitsOptions;
   /** The open connections of each subject, oldest first. */
   readonly #connections = new Map<string, Set<Caller>>();
@@ -106,7 +117,7 @@ export class SubjectLimits {
    * Returns the account of a caller. Returns undefined if there are no rules,
    * or if the call comes from another node.
    */
-  getAccount({ peer }: Call): Account | undefined {
+  getAccount({ peer }: Pick<Call, "peer">): Account | undefined {
     if (this.#rules.length === 0 || peer.role === "peer") return undefined;
     const { subject = "" } = peer;
     return this.#accounts.get(subject) ?? this.#openAccount(subject);
@@ -121,18 +132,10 @@ export class SubjectLimits {
     { peer }: Call,
     bytes: number,
   ): Promise<void> | undefined {
-    if (this.#exceedsConnectionLimit(account, peer)) {
-      throw overloadError(account, {
-        limit: `${account.connectionsMax} connections`,
-        delayMs: CONNECTION_RETRY_MS,
-      });
-    }
+    this.checkConnection(account, peer);
     const { nowMs } = this;
     const { requests } = account;
-    const waitMs = Math.max(
-      requests.waitMs(nowMs),
-      account.unaryBytes.waitMs(nowMs),
-    );
+    const waitMs = getUnaryWaitMs(account, nowMs);
     if (waitMs > REQUEST_WAIT_MAX_MS) {
       const resource = requests.waitMs(nowMs) === waitMs ? "requests" : "bytes";
       throw overloadError(account, {
@@ -143,6 +146,33 @@ export class SubjectLimits {
     requests.take(1, nowMs);
     this.charge(account, bytes);
     return this.#delay(account, waitMs);
+  }
+
+  /** Throws `overloaded` if a connection is beyond its subject's limit. */
+  checkConnection(account: Account, peer: Caller): void {
+    if (!this.#exceedsConnectionLimit(account, peer)) return;
+    throw overloadError(account, {
+      limit: `${account.connectionsMax} connections`,
+      delayMs: CONNECTION_RETRY_MS,
+    });
+  }
+
+  prepay(peer: Caller, bytes: number): number {
+    const account = this.getAccount({ peer });
+    if (account === undefined) return 0;
+    // The request will be rejected, so it must not delay the other connections.
+    if (this.#exceedsConnectionLimit(account, peer)) return 0;
+    const { nowMs } = this;
+    const waitMs = getUnaryWaitMs(account, nowMs);
+    account.requests.take(1, nowMs);
+    this.charge(account, bytes);
+    account.counts.waitedMs += waitMs;
+    return waitMs;
+  }
+
+  getThrottleMs(peer: Caller): number {
+    const account = this.getAccount({ peer });
+    return account === undefined ? 0 : getUnaryWaitMs(account, this.nowMs);
   }
 
   /** Charges the bytes of a unary request or response to an account. */
@@ -240,6 +270,12 @@ export class SubjectLimits {
     counts.waitedMs += waitMs;
     return sleep(this.#options.scheduler, waitMs, signal);
   }
+}
+
+/** Returns how long the next unary request of an account would have to wait. */
+function getUnaryWaitMs(account: Account, nowMs: number): number {
+  const { requests, unaryBytes } = account;
+  return Math.max(requests.waitMs(nowMs), unaryBytes.waitMs(nowMs));
 }
 
 function overloadError(

@@ -9,6 +9,7 @@ import { Log } from "../../rpc/gen/log/v1/log_pb.ts";
 import { Admin } from "../../rpc/gen/proglog/v1/admin_pb.ts";
 import { always, type Dispatcher, type UnaryOperation } from "../dispatcher.ts";
 import type { Group } from "../group.ts";
+import type { PrepaidQuota } from "../limits/subject_limits.ts";
 import { ANY_LOG } from "../node.ts";
 import {
   type Fetched,
@@ -33,15 +34,22 @@ import { WriteLane } from "./write_lane.ts";
 import {
   type PendingWrite,
   proposeWrites,
+  recordFailure,
   type WriteRequest,
   type WriteTask,
   type Written,
 } from "./write_partitions.ts";
+import { WriteWindow } from "./write_window.ts";
 
 /** The operations on partitions. */
 export interface PartitionOperations {
-  /** Appends batches and waits for their commit. If it rejects, none was appended. */
+  /**
+   * Appends batches and waits for their commit. If it rejects, none was appended.
+   * The caller must have charged the request to `writeQuota`.
+   */
   readonly write: UnaryOperation<WriteRequest, Outcome<Written>[]>;
+  /** The rate limits of writes, which apply before a request is read. */
+  readonly writeQuota: PrepaidQuota;
   readonly fetch: UnaryOperation<FetchPartitionsRequest, Outcome<Fetched>[]>;
   readonly findOffsets: UnaryOperation<
     readonly OffsetQuery[],
@@ -67,6 +75,7 @@ export function partitionOperations(
   );
   return {
     write: writeOperation(dispatcher),
+    writeQuota: dispatcher.quota,
     fetch: fetchOperation(dispatcher),
     findOffsets: dispatcher.unary(
       READ_SPEC,
@@ -81,14 +90,15 @@ export function partitionOperations(
 }
 
 /**
- * Returns the write operation. A request holds the lock of its connection from
- * before the rate limit until its batches are proposed, so no wait reorders them.
+ * Returns the write operation. A request holds the lock of its connection until
+ * its batches are proposed, so no wait reorders them.
  */
 function writeOperation(dispatcher: Dispatcher): PartitionOperations["write"] {
   const lanes = new WeakMap<object, WriteLane>();
+  const window = new WriteWindow();
   const meter = new WorkMeter();
   const propose = dispatcher.unary<WriteTask, PendingWrite[]>(
-    { ...WRITE_SPEC, requestBytes: writtenBytes },
+    { ...WRITE_SPEC, isPrepaid: true },
     (_call, task) => proposeWrites(task),
   );
   return async (call, request) => {
@@ -97,16 +107,18 @@ function writeOperation(dispatcher: Dispatcher): PartitionOperations["write"] {
     lanes.set(request.connection, lane);
     const turn = lane.lock();
     if (turn !== undefined) await turn;
-    let pending: PendingWrite[];
+    const task = { group, call, request, lane, window, meter };
+    let outcomes: Promise<Outcome<Written>[]>;
     try {
-      pending = await propose(call, { group, call, request, lane, meter });
-    } catch (error) {
-      for (const write of request.writes) lane.markRejected(write);
-      throw withOutcome(toFailure(error), "not_done");
+      outcomes = lane.track(Promise.all(await propose(call, task)));
+    } catch (cause) {
+      const error = withOutcome(toFailure(cause), "not_done");
+      for (const write of request.writes) recordFailure(task, write, error);
+      throw error;
     } finally {
       lane.unlock();
     }
-    return await Promise.all(pending);
+    return await outcomes;
   };
 }
 
@@ -124,10 +136,6 @@ function fetchOperation(dispatcher: Dispatcher): PartitionOperations["fetch"] {
       return new PartitionFetch(task).run();
     },
   );
-}
-
-function writtenBytes({ request }: WriteTask): number {
-  return request.writes.reduce((sum, { encoded }) => sum + encoded.length, 0);
 }
 
 function fetchedBytes(outcomes: readonly Outcome<Fetched>[]): number {

@@ -1,4 +1,11 @@
-/** Keeps the writes of one connection in order until they are proposed. */
+/**
+ * Keeps the writes of one connection in order. A producer retries a failed batch,
+ * so storing a later one first would reorder them. Sequence numbers prevent that
+ * for an idempotent producer. For any other, a retriable failure blocks the
+ * partition for the rest of the connection, because a retry cannot be told from a
+ * batch that was already in flight.
+ */
+import { ProglogError } from "../../../core/errors.ts";
 import { isLogName } from "../../../core/names.ts";
 import type { PartitionName } from "./partition_lookup.ts";
 
@@ -19,8 +26,8 @@ export interface AddressedBatch extends PartitionName {
 }
 
 /**
- * The write state of one connection: a first-in, first-out lock, and the
- * batches of idempotent producers that were rejected and not yet retried.
+ * The write state of one connection: a first-in, first-out lock, the requests in
+ * flight, and the batches that have failed.
  */
 export class WriteLane {
   /** The requests that wait for the lock. The connection bounds their number. */
@@ -28,6 +35,15 @@ export class WriteLane {
   #isLocked = false;
   /** The first rejected sequence number, by producer, epoch and partition. */
   readonly #rejections = new Map<string, number>();
+  /**
+   * The first retriable failure of each blocked partition. The connection closes
+   * after such a failure, which bounds their number.
+   */
+  readonly #blocked = new Map<string, ProglogError>();
+  /** The requests that are proposed and not yet complete. */
+  readonly #inFlight = new Set<Promise<unknown>>();
+  /** The value of `Logs.nameChangeCount` for the requests in flight. */
+  #nameChangeCount = 0;
 
   /** Takes the lock. Returns a promise to await if it is not free. */
   lock(): Promise<void> | undefined {
@@ -45,7 +61,46 @@ export class WriteLane {
     else next();
   }
 
-  /** Records that a batch was not queued. */
+  /** Tracks a proposed request until it completes, and returns its result. */
+  async track<T>(request: Promise<T>): Promise<T> {
+    this.#inFlight.add(request);
+    try {
+      return await request;
+    } finally {
+      this.#inFlight.delete(request);
+    }
+  }
+
+  /**
+   * Returns a promise for the end of the requests in flight, if a log was deleted
+   * or renamed since they started. A batch for a deleted log fails only when it is
+   * applied, and a later one must not reach the log's successor before that.
+   */
+  drainIfNamesChanged(nameChangeCount: number): Promise<unknown> | undefined {
+    if (nameChangeCount === this.#nameChangeCount) return undefined;
+    this.#nameChangeCount = nameChangeCount;
+    return Promise.allSettled(this.#inFlight);
+  }
+
+  /** Blocks the partition of a batch that its producer will retry. */
+  block(batch: AddressedBatch, cause: ProglogError): void {
+    if (batch.producer !== undefined) return;
+    const key = toPartitionKey(batch);
+    if (!this.#blocked.has(key)) this.#blocked.set(key, cause);
+  }
+
+  /** Returns the error for a batch whose partition is blocked, if it is. */
+  checkBlocked(batch: AddressedBatch): ProglogError | undefined {
+    if (this.#blocked.size === 0) return undefined;
+    const cause = this.#blocked.get(toPartitionKey(batch));
+    return cause && new ProglogError(
+      "unavailable",
+      `Cannot append after an earlier batch of this connection has failed: ${cause.message}`,
+      { outcome: "not_done", cause },
+    );
+  }
+
+  /** Records that a batch of an idempotent producer was not appended. */
   markRejected(batch: AddressedBatch): void {
     if (batch.producer === undefined || !isLogName(batch.topic)) return;
     const rejections = this.#rejections;
@@ -67,6 +122,11 @@ export class WriteLane {
   }
 }
 
-function toKey({ topic, partition, producer }: AddressedBatch): string {
-  return `${producer?.id} ${producer?.epoch} ${partition} ${topic}`;
+function toKey(batch: AddressedBatch): string {
+  const { producer } = batch;
+  return `${producer?.id} ${producer?.epoch} ${toPartitionKey(batch)}`;
+}
+
+function toPartitionKey({ topic, partition }: PartitionName): string {
+  return `${partition} ${topic}`;
 }

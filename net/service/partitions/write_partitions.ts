@@ -19,11 +19,13 @@ import {
   findPartitions,
   type Outcome,
   type Partition,
+  PartitionLookup,
   toFailure,
 } from "./partition_lookup.ts";
 import { getIssueTimeMs } from "./producer_ids.ts";
 import type { WorkMeter } from "./work_meter.ts";
 import type { AddressedBatch, WriteLane } from "./write_lane.ts";
+import type { WriteWindow } from "./write_window.ts";
 
 /** The maximum number of invalid records that the error of a batch identifies. */
 const INVALID_INDEXES_MAX = 100;
@@ -35,8 +37,11 @@ export interface PartitionWrite extends AddressedBatch {
 
 /** A request to append batches. */
 export interface WriteRequest {
-  /** The connection. Its requests are appended in the order of the calls. */
-  readonly connection: object;
+  /**
+   * The connection. Its requests are appended in the order of the calls. It must
+   * be closed after a retriable failure of a batch that has no producer.
+   */
+  readonly connection: { readonly isDisconnected: boolean };
   readonly writes: readonly PartitionWrite[];
   /** Whether the caller waits for the result. If not, it may disconnect at once. */
   readonly isAcknowledged: boolean;
@@ -45,6 +50,8 @@ export interface WriteRequest {
     encoded: Uint8Array,
     settings: TopicSettings,
   ) => Outcome<ValidatedRecords>;
+  /** Reports whether producers send a batch again after an error. */
+  readonly isRetriable: (error: ProglogError) => boolean;
 }
 
 /** The position of an appended batch. */
@@ -64,6 +71,7 @@ export interface WriteTask {
   readonly call: Call;
   readonly request: WriteRequest;
   readonly lane: WriteLane;
+  readonly window: WriteWindow;
   readonly meter: WorkMeter;
 }
 
@@ -72,20 +80,54 @@ export interface WriteTask {
  * commit. If it rejects, none was proposed.
  */
 export async function proposeWrites(task: WriteTask): Promise<PendingWrite[]> {
-  const { group, call, request: { writes }, lane, meter } = task;
+  const { group, call, request: { writes }, lane, window, meter } = task;
   const query = { action: "produce", names: writes } as const;
   const partitions = await findPartitions(group, call, query);
+  const drained = lane.drainIfNamesChanged(group.replica.logs.nameChangeCount);
+  if (drained !== undefined) await drained;
   const results: PendingWrite[] = [];
+  const { reopenCount } = window;
   for (const write of writes) {
-    for (let turn; (turn = meter.yieldIfDue(group.catchUpPacer));) await turn;
-    const partition = partitions[results.length]!;
-    const result = partition instanceof ProglogError
-      ? partition
-      : startWrite(task, write, partition);
-    if (result instanceof ProglogError) lane.markRejected(write);
-    results.push(result);
+    const granted = window.lock();
+    if (granted !== undefined) await granted;
+    try {
+      for (let turn; (turn = meter.yieldIfDue(group.catchUpPacer));) await turn;
+      const partition = partitions[results.length]!;
+      const hasWaited = window.reopenCount !== reopenCount;
+      const result = partition instanceof ProglogError
+        ? partition
+        : (hasWaited ? checkAfterWait(task, write) : undefined) ??
+          startWrite(task, write, partition);
+      if (result instanceof ProglogError) recordFailure(task, write, result);
+      results.push(result);
+    } finally {
+      window.unlock();
+    }
   }
   return results;
+}
+
+/** Records a failed batch, so that no later one of its connection overtakes it. */
+export function recordFailure(
+  { lane, request }: WriteTask,
+  write: PartitionWrite,
+  error: ProglogError,
+): void {
+  lane.markRejected(write);
+  if (request.isRetriable(error)) lane.block(write, error);
+}
+
+/** Returns the error of a batch that has become obsolete while it waited, if any. */
+function checkAfterWait(
+  { group, call, request }: WriteTask,
+  write: PartitionWrite,
+): ProglogError | undefined {
+  // The producer has timed out, and retries on another connection.
+  if (request.isAcknowledged && request.connection.isDisconnected) {
+    return cancelledError();
+  }
+  const partition = new PartitionLookup(group, call, "produce").find(write);
+  return partition instanceof ProglogError ? partition : undefined;
 }
 
 function startWrite(
@@ -106,7 +148,9 @@ function startWrite(
   const error = isCompacted(logSettings)
     ? checkKeys(group, name, decoded.records)
     : undefined;
-  return error ?? group.producePauses.run(
+  if (error !== undefined) return error;
+  task.window.add(decoded.records.length);
+  return group.producePauses.run(
     name,
     () => propose(task, write, { partition, decoded }),
   );
@@ -153,31 +197,48 @@ function decodeWrite(
   return decoded;
 }
 
+/** Proposes a batch that is in the window, and removes it when it completes. */
 function propose(
-  { group, lane }: WriteTask,
+  task: WriteTask,
   write: PartitionWrite,
   { partition: { log, settings }, decoded }: {
     readonly partition: Partition;
     readonly decoded: ValidatedRecords;
   },
 ): Promise<Outcome<Written>> {
+  const { group, lane, window } = task;
   const { records, count } = decoded;
+  const sizeBytes = records.length;
+  const fail = (cause: unknown): ProglogError => {
+    window.remove(sizeBytes);
+    const error = toFailure(cause);
+    recordFailure(task, write, error);
+    return error;
+  };
+  // Until a new leader is confirmed, the batches of its last term may still fail.
+  const error = lane.checkBlocked(write) ?? group.tenure.checkConfirmed();
+  if (error !== undefined) return Promise.resolve(fail(error));
   const producer = toProducerRequest(write, lane);
   let isQueued = false;
   const onQueued = (): void => void (isQueued = true);
+  const proposal = {
+    records,
+    count,
+    isImmutable: true,
+    isFlowControlled: true,
+  };
   const accepted = log.propose(
-    producer === undefined
-      ? { records, count, isImmutable: true }
-      : { records, count, isImmutable: true, producer, onQueued },
+    producer === undefined ? proposal : { ...proposal, producer, onQueued },
   );
   if (!isQueued) lane.markRejected(write);
   return accepted.then(({ offset }: Accepted): Written => {
+    window.remove(sizeBytes);
     lane.markAppended(write);
     const appendTimeMs = settings.timestampType === "LogAppendTime"
       ? readAppendTimeMs(log, offset) ?? group.consumers.clock.wallMs()
       : undefined;
     return { offset, lowestOffset: log.lowestOffset, appendTimeMs };
-  }, toFailure);
+  }, fail);
 }
 
 function toProducerRequest(

@@ -9,6 +9,7 @@ import { DELETION_MUTANTS } from "./deletion_mutants.ts";
 import { FEATURE_LEVEL_MUTANTS } from "./feature_level_mutants.ts";
 import { GAP_MUTANTS } from "./gap_mutants.ts";
 import { IDENTITY_MUTANTS } from "./identity_mutants.ts";
+import { KAFKA_PRESSURE_MUTANTS } from "./kafka_pressure_mutants.ts";
 import { KEY_MUTANTS } from "./key_mutants.ts";
 import { LOG_MUTANTS } from "./log_mutants.ts";
 import { LOST_ENTRIES_MUTANTS } from "./lost_entries_mutants.ts";
@@ -41,6 +42,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CLIENT_MUTANTS,
   ...CONSUMER_MUTANTS,
   ...CONSUMER_GROUP_MUTANTS,
+  ...KAFKA_PRESSURE_MUTANTS,
   ...MANY_LOGS_MUTANTS,
   ...DELETION_MUTANTS,
   ...RESTORE_MUTANTS,

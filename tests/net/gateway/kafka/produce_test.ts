@@ -98,14 +98,15 @@ testBroker("acks=0 has no response, and an error closes", async (broker) => {
 });
 
 testBroker("no wait reorders the produces of a connection", async (broker) => {
-  broker.limits.rules = [{ subject: "*", resource: "requests", max: 4 }];
   broker.group.producePauses.pause("a");
   const values = Array.from({ length: 20 }, (_, index) => `${index}`);
   const responses: Promise<unknown>[] = [];
   for (const value of values) {
     responses.push(broker.startProduce("a", batchOf([value])));
-    if (value === "3") void broker.startProduce("unknown", batchOf(["x"]));
-    if (value === "10") broker.limits.rules = [];
+    // An unknown topic makes its request wait for a barrier.
+    if (value === "3") {
+      void broker.startProduce("unknown", batchOf(["x"], { id: 1n }));
+    }
     if (Number(value) > 6) await broker.world.time.run(30);
   }
   await broker.settled(Promise.all(responses));

@@ -5,18 +5,33 @@ import { ProglogError } from "../../../../core/errors.ts";
 import {
   IDLE_TIMEOUT_MS,
   IN_FLIGHT_BYTES_MAX,
+  PROGRESS_INTERVAL_MS,
+  READ_AHEAD_BYTES,
   type Response,
   ServerConnection,
   WRITE_BYTES_TARGET,
 } from "../../../../net/protocol/kafka/connection.ts";
 import { encodeFrame } from "../../../../net/protocol/kafka/frame.ts";
-import { MemoryBudget } from "../../../../net/transport/memory_budget.ts";
+import { RequestMemory } from "../../../../net/protocol/kafka/request_memory.ts";
 import { settle, VirtualTime } from "../../../support/virtual_time.ts";
 
 const MIB = 1024 * 1024;
 
 interface Started extends PromiseWithResolvers<Response> {
   readonly signal: AbortSignal;
+}
+
+function createMemory(limitBytes: number) {
+  return {
+    large: new RequestMemory(limitBytes),
+    small: new RequestMemory(limitBytes),
+  };
+}
+
+/** Returns the frame of a request that starts with a letter. */
+function frameOf(letter: string, size: number): Uint8Array {
+  const message = new Uint8Array(size).fill(letter.charCodeAt(0), 0, 1);
+  return concatBytes(encodeFrame([message]));
 }
 
 /** A connection whose requests are letters. Lowercase ones are pipelined. */
@@ -28,14 +43,18 @@ class Fixture {
   isPaused = false;
   isClosed = false;
 
-  constructor(readonly budget = new MemoryBudget(256 * MIB)) {
+  /** The throttle delay of each pipelined request. */
+  throttleMs = 0;
+
+  constructor(readonly memory = createMemory(256 * MIB)) {
     this.connection = new ServerConnection({
-      budget,
+      memory,
       clock: this.time,
       scheduler: this.time,
       handler: {
         requestBytesMax: 32 * MIB,
         isPipelined: ([letter = 0]) => letter >= 0x61,
+        throttle: () => this.throttleMs,
         handle: ([letter = 0], signal) => {
           const started = { ...Promise.withResolvers<Response>(), signal };
           this.started.set(String.fromCharCode(letter), started);
@@ -57,11 +76,13 @@ class Fixture {
     return [...this.started.keys()].join("");
   }
 
+  /** The memory that all connections hold. */
+  get heldBytes(): number {
+    return this.memory.large.heldBytes + this.memory.small.heldBytes;
+  }
+
   send(letters: string, size = 1): void {
-    for (const letter of letters) {
-      const message = new Uint8Array(size).fill(letter.charCodeAt(0), 0, 1);
-      this.receive(concatBytes(encodeFrame([message])));
-    }
+    for (const letter of letters) this.receive(frameOf(letter, size));
   }
 
   receive(bytes: Uint8Array): void {
@@ -100,7 +121,7 @@ Deno.test("ServerConnection starts pipelined requests together and responds in o
   assert.equal(fixture.read(), "");
   await fixture.respond("a");
   assert.equal(fixture.read(), "ac");
-  assert.equal(fixture.budget.heldBytes, 0);
+  assert.equal(fixture.heldBytes, 0);
 });
 
 Deno.test("ServerConnection runs any other request alone", async () => {
@@ -150,24 +171,106 @@ Deno.test("takeOutput() returns a large response in parts, and counts the rest a
   assert.deepEqual(concatBytes(parts), concatBytes(encodeFrame(chunks)));
 });
 
-Deno.test("ServerConnection stops pipelining when the shared budget is half used", async () => {
-  const budget = new MemoryBudget(4 * MIB);
-  const [large, small] = [new Fixture(budget), new Fixture(budget)];
-  large.send("a", 3 * MIB);
-  small.send("ab");
-  assert.equal(small.order, "a");
-  await small.respond("a");
-  assert.equal(small.order, "ab");
+Deno.test("ServerConnection stops pipelining when the shared memory is half used", async () => {
+  const memory = createMemory(4 * MIB);
+  const [first, second] = [new Fixture(memory), new Fixture(memory)];
+  first.send("a", 2 * MIB);
+  second.send("ab", MIB);
+  assert.equal(second.order, "a");
+  await second.respond("a");
+  assert.equal(second.order, "ab");
 });
 
-Deno.test("ServerConnection evicts the largest incomplete request when the budget is exceeded", () => {
-  const budget = new MemoryBudget(4 * MIB);
-  const [large, small] = [new Fixture(budget), new Fixture(budget)];
-  large.receive(new Uint8Array(3 * MIB).fill(1, 0, 1));
-  small.receive(new Uint8Array(2 * MIB).fill(1, 0, 1));
-  assert.deepEqual([large.isClosed, small.isClosed], [true, false]);
-  assert.match(String(large.errors), /memory/);
-  assert.equal(budget.heldBytes, 2 * MIB);
+Deno.test("ServerConnection reads large requests in order of arrival when memory is short", async () => {
+  const memory = createMemory(MIB);
+  const fixtures = [1, 2, 3].map(() => new Fixture(memory));
+  const frame = frameOf("a", 2 * MIB);
+  const half = frame.length / 2;
+  for (const fixture of fixtures) fixture.receive(frame.subarray(0, half));
+  const small = new Fixture(memory);
+  small.send("X");
+  assert.equal(small.order, "X");
+  for (const [turn, fixture] of fixtures.entries()) {
+    assert.deepEqual(
+      fixtures.map(({ isPaused }) => isPaused),
+      fixtures.map((_, index) => index > turn),
+    );
+    fixture.receive(frame.subarray(half));
+    await fixture.respond("a");
+    assert.deepEqual([fixture.read(), fixture.isClosed], ["a", false]);
+  }
+  assert.equal(small.heldBytes, 0);
+});
+
+Deno.test("ServerConnection closes only if it keeps others waiting for memory", async (t) => {
+  const frame = frameOf("a", 12 * MIB);
+  const sendStart = (holder: Fixture) =>
+    holder.receive(frame.subarray(0, READ_AHEAD_BYTES + 4));
+  const rows = {
+    "a silent client": [true, sendStart, 0],
+    "a slow client": [true, sendStart, MIB / 2],
+    "a steady client": [false, sendStart, 2 * MIB],
+    "an exclusive request": [true, (f: Fixture) => f.send("X", MIB), 0],
+    "a pipelined request": [false, (f: Fixture) => f.send("a", MIB), 0],
+  } as const;
+  for (
+    const [name, [isClosed, hold, bytesPerInterval]] of Object.entries(rows)
+  ) {
+    await t.step(name, async () => {
+      const memory = createMemory(MIB);
+      const [holder, waiter] = [new Fixture(memory), new Fixture(memory)];
+      hold(holder);
+      holder.time.advance(3 * PROGRESS_INTERVAL_MS);
+      assert.equal(holder.isClosed, false);
+      waiter.send("b", MIB);
+      for (let n = 0; n < 3; n++) {
+        holder.receive(new Uint8Array(bytesPerInterval));
+        holder.time.advance(PROGRESS_INTERVAL_MS);
+      }
+      holder.started.get("X")?.resolve(undefined);
+      await settle();
+      assert.equal(holder.isClosed, isClosed);
+      assert.equal(waiter.order, isClosed ? "b" : "");
+    });
+  }
+});
+
+Deno.test("ServerConnection holds no shared memory while it is throttled", () => {
+  const fixture = new Fixture();
+  fixture.throttleMs = 2 * IDLE_TIMEOUT_MS;
+  fixture.send("a", MIB);
+  fixture.time.advance(IDLE_TIMEOUT_MS);
+  fixture.connection.ping();
+  const { order, isPaused, isClosed, heldBytes } = fixture;
+  assert.deepEqual([order, isPaused, isClosed, heldBytes], [
+    "",
+    true,
+    false,
+    0,
+  ]);
+  fixture.time.advance(IDLE_TIMEOUT_MS);
+  assert.deepEqual([fixture.order, fixture.isPaused], ["a", false]);
+});
+
+Deno.test("ServerConnection bounds what a disconnected client leaves behind", () => {
+  const memory = createMemory(1);
+  const [holder, waiter] = [new Fixture(memory), new Fixture(memory)];
+  holder.send("a");
+  waiter.send("b");
+  const throttled = new Fixture();
+  throttled.throttleMs = 2 * IDLE_TIMEOUT_MS;
+  throttled.send("b");
+  for (
+    const [fixture, reason] of [[waiter, /memory/], [
+      throttled,
+      /quota/,
+    ]] as const
+  ) {
+    fixture.disconnect();
+    assert.deepEqual([fixture.order, fixture.time.timerCount], ["", 0]);
+    assert.match(String(fixture.errors), reason);
+  }
+  assert.deepEqual([memory.small.hasWaiters, throttled.heldBytes], [false, 0]);
 });
 
 Deno.test("ServerConnection completes only the pipelined requests of a client that has left", async () => {
@@ -181,7 +284,7 @@ Deno.test("ServerConnection completes only the pipelined requests of a client th
   assert.equal(waiting.signal.aborted, true);
   assert.equal(fixture.started.get("a")!.signal.aborted, false);
   await fixture.respond("a");
-  assert.deepEqual([fixture.errors, fixture.read(), fixture.budget.heldBytes], [
+  assert.deepEqual([fixture.errors, fixture.read(), fixture.heldBytes], [
     [],
     "",
     0,

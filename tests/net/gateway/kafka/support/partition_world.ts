@@ -10,6 +10,8 @@ import { toGroupReplica } from "../../../../../net/agent/group_part.ts";
 import { fetchRoutes } from "../../../../../net/gateway/kafka/fetch.ts";
 import { partitionOffsetRoutes } from "../../../../../net/gateway/kafka/partition_offsets.ts";
 import { produceRoutes } from "../../../../../net/gateway/kafka/produce.ts";
+import { RequestStats } from "../../../../../net/gateway/kafka/request_stats.ts";
+import { KafkaServer } from "../../../../../net/gateway/kafka/server.ts";
 import { toMessageVersion } from "../../../../../net/protocol/kafka/header.ts";
 import { MessageReader } from "../../../../../net/protocol/kafka/message_reader.ts";
 import { MessageWriter } from "../../../../../net/protocol/kafka/message_writer.ts";
@@ -20,6 +22,7 @@ import {
 import { crc32c } from "../../../../../net/protocol/kafka/records/crc32c.ts";
 import { decodeBatches } from "../../../../../net/protocol/kafka/records/decode_batch.ts";
 import { encodeBatch } from "../../../../../net/protocol/kafka/records/encode_batch.ts";
+import { getStatusName } from "../../../../../net/rpc/error_status.ts";
 import { SubjectLimits } from "../../../../../net/service/limits/subject_limits.ts";
 import {
   ReplicaWorld,
@@ -32,6 +35,7 @@ import {
   createTestNode,
   createTestService,
 } from "../../../../support/test_service.ts";
+import { TestConnection } from "./test_connection.ts";
 
 const MIB = 1024 * 1024;
 
@@ -92,10 +96,9 @@ export class TestBroker {
   readonly limits: SubjectLimits;
   readonly group;
   readonly service;
-  readonly #connection = {
-    close: (reason: string) => void this.closeReasons.push(reason),
-  };
+  #connection = this.#createConnection();
   readonly #routes;
+  readonly #server: KafkaServer;
 
   constructor(readonly world: ReplicaWorld, readonly node: WorldNode) {
     const { replica } = node;
@@ -136,6 +139,31 @@ export class TestBroker {
     } as never;
     this.#routes = [produceRoutes, fetchRoutes, partitionOffsetRoutes]
       .flatMap((createRoutes) => createRoutes(context));
+    this.#server = new KafkaServer({
+      ...timers,
+      service: this.service,
+      routes: this.#routes,
+      stats: new RequestStats(world.time),
+      getStatusName,
+      onClientError: (_client, error) => {
+        if (!(error instanceof ProglogError)) throw error;
+      },
+    });
+  }
+
+  /** Returns the connection of `start`. It reconnects when a handler ends it. */
+  #createConnection() {
+    const reconnect = () => void (this.#connection = this.#createConnection());
+    const close = (reason: string) => {
+      this.closeReasons.push(reason);
+      reconnect();
+    };
+    return { isDisconnected: false, close, finish: reconnect };
+  }
+
+  /** Opens a connection whose requests pass through the server. */
+  connect(subject?: string): TestConnection {
+    return new TestConnection(this.#server, subject);
   }
 
   /** Starts a request without advancing the time. */

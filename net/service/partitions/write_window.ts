@@ -1,0 +1,77 @@
+/**
+ * Applies back-pressure to the writes to partitions. Kafka clients expect a busy
+ * broker to be slow, so a batch waits here instead of overflowing the proposal
+ * queue. It waits before it is decoded, because decompression multiplies its size.
+ */
+import { assert } from "../../../core/assert.ts";
+import {
+  PENDING_BYTES_MAX,
+  REQUEST_OVERHEAD_BYTES,
+} from "../../../core/limits.ts";
+
+/**
+ * The size of the uncommitted batches at which the next one waits. It leaves most
+ * of the proposal queue to commands and to the other protocols.
+ */
+export const WRITE_WINDOW_BYTES = PENDING_BYTES_MAX / 4;
+
+/**
+ * A first-in, first-out lock that is granted only while the window has space. A
+ * connection queues for each batch, so connections are served round-robin.
+ */
+export class WriteWindow {
+  /** The batches that wait for the lock. Each connection has at most one. */
+  readonly #waiting: (() => void)[] = [];
+  #isLocked = false;
+  #inFlightBytes = 0;
+  #reopenCount = 0;
+
+  /**
+   * The number of times that the window was full and has opened again. A change
+   * tells a request that it has waited for commits.
+   */
+  get reopenCount(): number {
+    return this.#reopenCount;
+  }
+
+  get #isFull(): boolean {
+    return this.#inFlightBytes >= WRITE_WINDOW_BYTES;
+  }
+
+  /** Takes the lock. Returns a promise to await if it cannot be granted now. */
+  lock(): Promise<void> | undefined {
+    if (this.#isLocked || this.#isFull) {
+      return new Promise((resolve) => this.#waiting.push(resolve));
+    }
+    this.#isLocked = true;
+    return undefined;
+  }
+
+  /** Releases the lock. */
+  unlock(): void {
+    this.#isLocked = false;
+    this.#grantNext();
+  }
+
+  /** Adds a batch to the window. The caller must hold the lock. */
+  add(sizeBytes: number): void {
+    assert(this.#isLocked, "A batch entered the window without its lock");
+    this.#inFlightBytes += sizeBytes + REQUEST_OVERHEAD_BYTES;
+  }
+
+  /** Removes a batch that was committed or has failed. */
+  remove(sizeBytes: number): void {
+    const wasFull = this.#isFull;
+    this.#inFlightBytes -= sizeBytes + REQUEST_OVERHEAD_BYTES;
+    assert(this.#inFlightBytes >= 0, "A batch left the window twice");
+    if (wasFull && !this.#isFull) this.#reopenCount += 1;
+    this.#grantNext();
+  }
+
+  #grantNext(): void {
+    if (this.#isLocked || this.#isFull) return;
+    const next = this.#waiting.shift();
+    this.#isLocked = next !== undefined;
+    next?.();
+  }
+}

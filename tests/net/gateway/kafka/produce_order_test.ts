@@ -1,0 +1,279 @@
+/**
+ * Tests that pressure delays the pipelined requests of a producer without
+ * idempotence, and that no failure reorders them.
+ */
+import assert from "node:assert/strict";
+import { gzipSync } from "node:zlib";
+import { concatBytes } from "../../../../core/bytes.ts";
+import { ProglogError } from "../../../../core/errors.ts";
+import { PENDING_BYTES_MAX } from "../../../../core/limits.ts";
+import { NodeMemory } from "../../../../core/replica/node_memory.ts";
+import { crc32c } from "../../../../net/protocol/kafka/records/crc32c.ts";
+import { WRITE_WINDOW_BYTES } from "../../../../net/service/partitions/write_window.ts";
+import { ReplicaWorld } from "../../../core/replica/support/replica_world.ts";
+import { createTestCall } from "../../../support/test_service.ts";
+import { batchOf, TestBroker, testBroker } from "./support/partition_world.ts";
+import type { TestConnection } from "./support/test_connection.ts";
+
+const MIB = 1024 * 1024;
+const NOT_LEADER = 6;
+
+/** Returns a gzip batch of a few kilobytes that holds one record of `sizeBytes`. */
+function compressedBatch(sizeBytes: number): Uint8Array {
+  const plain = batchOf(["x".repeat(sizeBytes)], { attributes: 1 });
+  const bytes = concatBytes([
+    plain.subarray(0, 61),
+    gzipSync(plain.subarray(61)),
+  ]);
+  const view = new DataView(bytes.buffer, bytes.byteOffset);
+  view.setInt32(8, bytes.length - 12);
+  view.setInt32(17, crc32c(bytes.subarray(21)));
+  return bytes;
+}
+
+const LARGE_BATCH = compressedBatch(MIB - 100);
+const BATCHES_PER_WINDOW = WRITE_WINDOW_BYTES / MIB;
+
+/** The parts of a replica through which a test applies pressure. */
+interface ReplicaParts {
+  readonly appendGate: { error: ProglogError | undefined };
+  readonly memory: NodeMemory;
+}
+
+/** Defines a test on a single node that has the topics "a" and "b". */
+function testSingle(
+  name: string,
+  test: (broker: TestBroker, parts: ReplicaParts) => Promise<void>,
+): void {
+  Deno.test(name, async () => {
+    const world = new ReplicaWorld({
+      segmentBytesMax: 4 * MIB,
+      packs: false,
+      raft: { diskStallMaxMs: Infinity },
+    });
+    const parts = {
+      appendGate: { error: undefined },
+      memory: new NodeMemory(),
+    };
+    await world.open("n", parts);
+    await world.bootstrap("n", ["n"]);
+    const broker = new TestBroker(world, await world.leader());
+    await broker.create("a", "b");
+    await test(broker, parts);
+    await world.stopAll();
+  });
+}
+
+/** Blocks the syncs of a node until the returned function is called. */
+function stallDisk({ node }: TestBroker): () => void {
+  const { promise, resolve } = Promise.withResolvers<void>();
+  node.disk.beforeSync = () => promise;
+  return resolve;
+}
+
+function fillWindow(broker: TestBroker, topic: string): TestConnection {
+  const connection = broker.connect();
+  for (let n = 0; n <= BATCHES_PER_WINDOW; n++) {
+    connection.produce(topic, [LARGE_BATCH]);
+  }
+  return connection;
+}
+
+function readValues({ world, node }: TestBroker, topic: string) {
+  return world.readValues(node.replica.findLog(topic)!);
+}
+
+function countTo(count: number): number[] {
+  return Array.from({ length: count }, (_, n) => n);
+}
+
+testSingle("a slow disk delays a compressed backlog", async (broker, parts) => {
+  const { time } = broker.world;
+  const resume = stallDisk(broker);
+  const [backlog, other] = [broker.connect(), broker.connect()];
+  const count = BATCHES_PER_WINDOW + 8;
+  for (let n = 0; n < count; n++) backlog.produce("a", [LARGE_BATCH]);
+  await time.run(1_000);
+  other.produce("a", [batchOf(["other"])]);
+  await time.run(1_000);
+  const pendingBytes = parts.memory.proposals.usedBytes;
+  assert.ok(pendingBytes >= WRITE_WINDOW_BYTES, `${pendingBytes}`);
+  assert.ok(pendingBytes < WRITE_WINDOW_BYTES + 2 * MIB, `${pendingBytes}`);
+  resume();
+  await time.until(() => backlog.responses.length === count);
+  const getOffsets = ({ responses }: TestConnection) =>
+    responses.map(({ topics }) => topics[0]!.partitions[0]!.baseOffset);
+  // The other connection waits for one batch, not for the whole backlog.
+  const turn = BATCHES_PER_WINDOW + 1;
+  assert.deepEqual(getOffsets(other), [turn]);
+  assert.deepEqual(getOffsets(backlog), countTo(count + 1).toSpliced(turn, 1));
+});
+
+testSingle("a full proposal queue rejects no batch", async (b, { memory }) => {
+  memory.proposals.usedBytes += PENDING_BYTES_MAX;
+  await assert.rejects(b.world.produce(b.node, ["x"]), { code: "overloaded" });
+  assert.deepEqual(await b.produce("a", batchOf(["x"])), [0, 0]);
+});
+
+testSingle("a waiting batch is dropped if it is obsolete", async (broker) => {
+  const { time } = broker.world;
+  const resume = stallDisk(broker);
+  fillWindow(broker, "a");
+  await time.run(100);
+  const [timedOut, unacknowledged, denied] = countTo(3).map(() =>
+    broker.connect()
+  );
+  timedOut!.produce("b", [batchOf(["timed out"])]);
+  unacknowledged!.produce("b", [batchOf(["no acks"])], { acks: 0 });
+  denied!.produce("a", [batchOf(["denied"])]);
+  await time.run(100);
+  timedOut!.end();
+  unacknowledged!.end();
+  broker.forbidden.add("a");
+  resume();
+  await time.run(1_000);
+  assert.deepEqual(await readValues(broker, "b"), ["no acks"]);
+  assert.deepEqual(denied!.errorCodes, [29]);
+});
+
+for (const acks of [0, -1]) {
+  testSingle(`a quota delays requests with acks=${acks}`, async (broker) => {
+    const { time } = broker.world;
+    broker.limits.rules = [{ subject: "*", resource: "bytes", max: 50_000 }];
+    const [throttled, other] = [broker.connect(), broker.connect("other")];
+    const values = countTo(10).map((n) => `${n}`.repeat(100_000));
+    for (const value of values) {
+      throttled.produce("a", [batchOf([value])], { acks });
+    }
+    other.produce("b", [batchOf(["x"])]);
+    await time.run(10_000);
+    assert.deepEqual(other.errorCodes, [0]);
+    assert.equal(other.responses[0]!.throttleTimeMs, 0);
+    assert.equal((await readValues(broker, "a")).length, 6);
+    assert.ok(throttled.hasUnreadInput);
+    await time.run(10_000);
+    assert.deepEqual(await readValues(broker, "a"), values);
+    assert.equal(throttled.isClosed, false);
+    if (acks === 0) return;
+    // The last request takes two seconds of the quota.
+    const { throttleTimeMs } = throttled.responses.at(-1)!;
+    assert.equal(Math.round(throttleTimeMs / 100), 20);
+  });
+}
+
+testSingle("a quota drops nothing of a closed connection", async (broker) => {
+  broker.limits.rules = [{ subject: "*", resource: "requests", max: 1 }];
+  const connection = broker.connect();
+  const values = countTo(20).map(String);
+  for (const value of values) {
+    connection.produce("a", [batchOf([value])], { acks: 0 });
+  }
+  connection.end();
+  await broker.world.time.run(100);
+  assert.deepEqual(await readValues(broker, "a"), values);
+  const next = broker.connect();
+  next.produce("b", [batchOf(["x"])]);
+  await broker.world.time.run(18_000);
+  assert.deepEqual(next.errorCodes, []);
+  await broker.world.time.run(2_000);
+  assert.deepEqual(next.errorCodes, [0]);
+});
+
+testSingle(
+  "no batch overtakes one that hit a full disk",
+  async (b, { appendGate }) => {
+    const { time } = b.world;
+    const resume = stallDisk(b);
+    const connection = b.connect();
+    connection.produce("a", [batchOf(["1"])]);
+    await time.run(10);
+    appendGate.error = new ProglogError("disk_full", "The disk is full");
+    connection.produce("a", [batchOf(["2"])]);
+    await time.run(10);
+    appendGate.error = undefined;
+    connection.produce("a", [batchOf(["3"])]);
+    resume();
+    await time.until(() => connection.isClosed);
+    assert.deepEqual(connection.errorCodes, [0, 56]);
+    assert.deepEqual(await readValues(b, "a"), ["1"]);
+  },
+);
+
+testSingle("no batch overtakes a corrupt one", async (broker) => {
+  const connection = broker.connect();
+  connection.produce("a", [batchOf(["1"]).with(-1, 7)]);
+  connection.produce("a", [batchOf(["2"])]);
+  connection.produce("b", [batchOf(["3"])]);
+  await broker.world.time.until(() => connection.isClosed);
+  assert.deepEqual(connection.errorCodes, [2, NOT_LEADER, 0]);
+  assert.deepEqual(await readValues(broker, "a"), []);
+});
+
+testSingle("a batch that is not retried blocks no other", async (broker) => {
+  const connection = broker.connect();
+  connection.produce("a", [compressedBatch(MIB)]);
+  connection.produce("a", [batchOf(["x"])]);
+  await broker.world.time.run(2_000);
+  assert.deepEqual([connection.errorCodes, connection.isClosed], [
+    [10, 0],
+    false,
+  ]);
+});
+
+testSingle(
+  "an idempotent producer keeps its connection",
+  async (b, { appendGate }) => {
+    const connection = b.connect();
+    appendGate.error = new ProglogError("disk_full", "The disk is full");
+    connection.produce("a", [batchOf(["1"], { id: 1n })]);
+    await b.world.time.run(2_000);
+    appendGate.error = undefined;
+    connection.produce("a", [batchOf(["2"], { id: 1n, sequence: 1 })]);
+    connection.produce("a", [batchOf(["1"], { id: 1n })]);
+    await b.world.time.run(2_000);
+    assert.deepEqual(connection.errorCodes, [56, 45, 0]);
+  },
+);
+
+testSingle("no batch overtakes one for a deleted topic", async (broker) => {
+  const { world: { time }, service: { logs } } = broker;
+  const connection = broker.connect();
+  // The pause keeps the first batch in flight while its topic is replaced.
+  broker.group.producePauses.pause("a");
+  connection.produce("a", [batchOf(["1"])]);
+  await time.run(1);
+  await time.settled(logs.delete(createTestCall(), { name: "a" }));
+  await broker.create("a");
+  connection.produce("a", [batchOf(["2"])]);
+  await time.until(() => connection.isClosed);
+  assert.deepEqual(connection.errorCodes, [3, NOT_LEADER]);
+  assert.deepEqual(await readValues(broker, "a"), []);
+});
+
+testBroker("no batch overtakes one of an earlier term", async (broker) => {
+  const { world, node } = broker;
+  const connection = broker.connect();
+  connection.produce("a", [batchOf(["1"])]);
+  await world.time.run(100);
+  world.isolate(node.id);
+  connection.produce("a", [batchOf(["2"])]);
+  const others = world.getFollowers(node).map(({ id }) => id);
+  const successor = await world.leader(others);
+  world.heal();
+  await world.converge();
+  await world.time.settled(successor.replica.transferLeadership(node.id));
+  await world.leader([node.id]);
+  connection.produce("a", [batchOf(["3"])]);
+  await world.time.run(1_000);
+  assert.equal(connection.isClosed, true);
+  assert.deepEqual(await readValues(broker, "a"), ["1"]);
+});
+
+testSingle("a deferred batch needs a confirmed leader", async (broker) => {
+  const { producePauses, tenure } = broker.group;
+  producePauses.pause("a");
+  const response = broker.startProduce("a", batchOf(["1"]));
+  await broker.world.time.run(100);
+  tenure.close();
+  assert.deepEqual(await broker.settled(response), [NOT_LEADER, -1]);
+});

@@ -1,0 +1,100 @@
+/** A producer's connection to a `KafkaServer`, over an in-memory socket. */
+import { EventEmitter } from "node:events";
+import { concatBytes } from "../../../../../core/bytes.ts";
+import type { KafkaServer } from "../../../../../net/gateway/kafka/server.ts";
+import {
+  encodeFrame,
+  FrameReader,
+} from "../../../../../net/protocol/kafka/frame.ts";
+import { toMessageVersion } from "../../../../../net/protocol/kafka/header.ts";
+import { MessageReader } from "../../../../../net/protocol/kafka/message_reader.ts";
+import { PRODUCE } from "../../../../../net/protocol/kafka/messages/records.ts";
+import type { ValueOf } from "../../../../../net/protocol/kafka/schema.ts";
+import { encodeRequest } from "../../../../support/kafka_client.ts";
+
+const VERSION = 8;
+const CHUNK_BYTES = 64 * 1024;
+
+/** The client's end of a connection. It pipelines Produce requests. */
+export class TestConnection {
+  readonly responses: ValueOf<typeof PRODUCE.response>[] = [];
+  /** Whether the server has closed the connection. */
+  isClosed = false;
+  readonly #socket = new EventEmitter();
+  readonly #frames = new FrameReader();
+  /** The chunks that the server has not read. Null is the end of the stream. */
+  readonly #unread: (Uint8Array | null)[] = [];
+  #isPaused = false;
+
+  constructor(server: KafkaServer, subject = "root") {
+    const socket = Object.assign(this.#socket, {
+      setNoDelay: () => undefined,
+      pause: () => this.#isPaused = true,
+      resume: () => {
+        this.#isPaused = false;
+        queueMicrotask(() => this.#deliver());
+      },
+      write: (bytes: Uint8Array) => this.#receive(bytes),
+      end: () => this.isClosed = true,
+      destroy: () => this.isClosed = true,
+    });
+    server.accept({
+      socket,
+      identity: { ok: true, subject },
+      address: "test",
+      firstBytes: new Uint8Array(0),
+    } as never);
+  }
+
+  /** The error code of each partition of each response. */
+  get errorCodes(): number[] {
+    return this.responses.flatMap(({ topics }) =>
+      topics.flatMap(({ partitions }) => partitions.map((p) => p.errorCode))
+    );
+  }
+
+  /** Whether the server has left input unread. */
+  get hasUnreadInput(): boolean {
+    return this.#unread.length > 0;
+  }
+
+  /** Sends a request with one batch for each of the first partitions of a topic. */
+  produce(name: string, batches: Uint8Array[], { acks = -1 } = {}): void {
+    const partitions = batches.map((records, partitionIndex) => ({
+      partitionIndex,
+      records,
+    }));
+    const fields = { acks, topics: [{ name, partitions }] };
+    const request = encodeRequest(PRODUCE, { version: VERSION }, fields);
+    const frame = concatBytes(encodeFrame([request]));
+    for (let at = 0; at < frame.length; at += CHUNK_BYTES) {
+      this.#unread.push(frame.subarray(at, at + CHUNK_BYTES));
+    }
+    this.#deliver();
+  }
+
+  /** Closes the connection after the requests that have been sent. */
+  end(): void {
+    this.#unread.push(null);
+    this.#deliver();
+  }
+
+  #deliver(): void {
+    while (!this.#isPaused && this.hasUnreadInput) {
+      const chunk = this.#unread.shift();
+      this.#socket.emit(chunk === null ? "end" : "data", chunk);
+    }
+  }
+
+  #receive(bytes: Uint8Array): true {
+    this.#frames.push(bytes);
+    for (let message; (message = this.#frames.peek(Infinity));) {
+      this.#frames.take(message);
+      const version = toMessageVersion(PRODUCE, VERSION);
+      const reader = new MessageReader(message, version);
+      reader.int32();
+      this.responses.push(PRODUCE.response.read(reader));
+    }
+    return true;
+  }
+}

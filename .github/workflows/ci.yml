@@ -11,8 +11,6 @@ permissions:
 jobs:
   linux:
     uses: ./.github/workflows/run.yml
-    with:
-      task: test
 
   macos:
     name: macOS smoke test

@@ -11,8 +11,6 @@ permissions:
 jobs:
   test:
     uses: ./.github/workflows/run.yml
-    with:
-      task: test
 
   release:
     needs: test

@@ -4,20 +4,24 @@ name: Run
 on:
   workflow_call:
     inputs:
-      task:
-        description: The task that .ci/run runs after it has installed the programs.
+      arguments:
+        description: The arguments of .ci/run, which name a task other than the default.
         type: string
-        required: true
+        default: ""
+      seed:
+        description: The value of TEST_SEED. By default, the seeds follow the commit.
+        type: string
+        default: ""
       timeout-minutes:
         type: number
-        default: 45
+        default: 30
 
 permissions:
   contents: read
 
 jobs:
   run:
-    name: deno task ${{ inputs.task }}
+    name: .ci/run ${{ inputs.arguments }}
     runs-on: ubuntu-24.04
     timeout-minutes: ${{ inputs.timeout-minutes }}
     # .ci/run installs Debian packages, and the tests create network namespaces and
@@ -37,6 +41,11 @@ jobs:
           micromamba-binary-path: /usr/local/bin/micromamba
       # The container runs as root, and the runner's user owns the checkout.
       - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run "$TASK"
+      - name: .ci/run
+        shell: bash
+        run: |
+          read -ra words <<<"$ARGUMENTS"
+          .ci/run "${words[@]}"
         env:
-          TASK: ${{ inputs.task }}
+          ARGUMENTS: ${{ inputs.arguments }}
+          TEST_SEED: ${{ inputs.seed }}

@@ -9,8 +9,23 @@ permissions:
   contents: read
 
 jobs:
+  seed:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      value: ${{ steps.draw.outputs.value }}
+    steps:
+      - id: draw
+        run: echo "value=$((SRANDOM % 2 ** 31))" >>"$GITHUB_OUTPUT"
+
   soak:
+    needs: seed
+    strategy:
+      fail-fast: false
+      matrix:
+        slice: [1, 2, 3, 4]
     uses: ./.github/workflows/run.yml
     with:
-      task: soak
-      timeout-minutes: 180
+      arguments: soak --slice ${{ matrix.slice }}/4
+      seed: ${{ needs.seed.outputs.value }}
+      timeout-minutes: 120

@@ -5,9 +5,8 @@
  */
 import { rmSync } from "node:fs";
 import { pathToFileURL } from "node:url";
-import { runUnitTests } from "./ok.ts";
-import { exitWithSummary, runSteps } from "./steps.ts";
-import { getTestSeed } from "./test_plan.ts";
+import { runPhases } from "./steps.ts";
+import { createUnitSteps, JOBS } from "./test_plan.ts";
 
 const OUTPUT_DIRECTORY = "dist/coverage";
 const rootPattern = RegExp.escape(pathToFileURL(Deno.cwd()).href);
@@ -19,19 +18,21 @@ const reportArgs = [
 ];
 
 rmSync(OUTPUT_DIRECTORY, { recursive: true, force: true });
-const testResult = await runUnitTests(
+const tests = createUnitSteps([
   `--coverage=${OUTPUT_DIRECTORY}`,
   "--coverage-raw-data-only",
-);
-const reportResults = await runSteps([
+]);
+const reports = [
   { name: "HTML report", args: [...reportArgs, "--html"] },
   {
     name: "LCOV report",
     args: [...reportArgs, "--lcov", `--output=${OUTPUT_DIRECTORY}/lcov.info`],
   },
-  { name: "coverage", args: reportArgs },
+];
+const hasPassed = await runPhases([
+  { steps: tests, jobs: JOBS },
+  { steps: reports, jobs: JOBS },
 ]);
-exitWithSummary(
-  [testResult, ...reportResults],
-  `TEST_SEED=${getTestSeed()} deno task coverage`,
-);
+const table = await new Deno.Command(Deno.execPath(), { args: reportArgs })
+  .spawn().status;
+Deno.exit(hasPassed && table.success ? 0 : 1);

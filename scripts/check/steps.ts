@@ -1,22 +1,16 @@
 /**
- * Runs the steps of the test tasks and summarizes their results. A step runs once,
- * and its exit status decides whether it passed.
+ * Runs the steps of the test tasks, reports their progress and summarizes their
+ * results. A step runs once, and its exit status decides whether it passed.
  */
-import process from "node:process";
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 
 /** One invocation of `deno`. */
 export interface Step {
   readonly name: string;
   /** The arguments of `deno`. */
   readonly args: readonly string[];
-  readonly env?: Record<string, string>;
-  /**
-   * The output mode. By default, output is streamed. The output of a
-   * "concurrent" or "background" step is buffered and printed when the step
-   * ends. A "background" step also runs at the lowest priority. A "silent" step
-   * prints nothing.
-   */
-  readonly mode?: "concurrent" | "background" | "silent";
+  readonly env?: Readonly<Record<string, string>>;
 }
 
 /** The tests of a step, by outcome. */
@@ -33,77 +27,142 @@ export interface StepResult extends TestOutcomes {
   readonly step: Step;
   /** Whether the step exited with status 0. */
   readonly ok: boolean;
-  readonly seconds: number;
+  /** Everything that the step wrote to stdout and stderr. */
+  readonly output: string;
+  readonly wallSeconds: number;
+  /** The CPU time of the step, including its child processes. */
+  readonly cpuSeconds: number;
 }
 
-/** Runs a step and prints its output. */
-export async function runStep(step: Step): Promise<StepResult> {
+/** Steps that may run concurrently. They start in order. */
+export interface Phase {
+  readonly steps: readonly Step[];
+  /** The number of steps that run at a time. */
+  readonly jobs: number;
+}
+
+const LOG_DIRECTORY = "dist/test-logs";
+/** The time without a finished step after which the running steps are listed. */
+const SILENCE_MS_MAX = 60_000;
+
+/**
+ * Runs phases in order, prints a line for each finished step and a summary, and
+ * returns whether the run passed. A failed step does not stop the rest.
+ */
+export async function runPhases(phases: readonly Phase[]): Promise<boolean> {
   const startedMs = performance.now();
-  const result = step.args[0] === "test"
-    ? await runTests(step)
-    : await runScript(step);
-  return { step, seconds: (performance.now() - startedMs) / 1000, ...result };
-}
-
-/** Runs steps in order, `jobs` at a time. A failed step does not stop the rest. */
-export async function runSteps(
-  steps: readonly Step[],
-  jobs = 1,
-): Promise<StepResult[]> {
+  const progress = new Progress(phases.flatMap(({ steps }) => steps).length);
   const results: StepResult[] = [];
-  const queue = steps.entries();
-  const runWorker = async () => {
-    for (const [index, step] of queue) results[index] = await runStep(step);
-  };
-  await Promise.all(Array.from({ length: jobs }, runWorker));
-  return results;
+  for (const { steps, jobs } of phases) {
+    const queue = steps.values();
+    const runWorker = async () => {
+      for (const step of queue) results.push(await progress.run(step));
+    };
+    await Promise.all(Array.from({ length: jobs }, runWorker));
+  }
+  const { ok, text } = summarize(results, {
+    skips: Deno.env.get("TEST_NO_SKIP") ? "forbidden" : "allowed",
+    wallSeconds: (performance.now() - startedMs) / 1000,
+  });
+  console.log(`\n${text}`);
+  return ok;
 }
 
-async function runTests(step: Step): Promise<TestOutcomes & { ok: boolean }> {
-  const reportPath = await Deno.makeTempFile({ suffix: ".xml" });
-  try {
-    const args = [...step.args, `--junit-path=${reportPath}`];
-    const { ok } = await spawn({ ...step, args });
-    return { ok, ...parseJUnit(await Deno.readTextFile(reportPath)) };
-  } finally {
-    await Deno.remove(reportPath);
+/** Prints the progress of a run. */
+class Progress {
+  readonly #stepCount: number;
+  readonly #running = new Set<Step>();
+  #finishedCount = 0;
+  #silenceTimer: ReturnType<typeof setInterval> | undefined;
+
+  constructor(stepCount: number) {
+    this.#stepCount = stepCount;
   }
+
+  /** Runs a step, and prints its result. Only a failure includes the output. */
+  async run(step: Step): Promise<StepResult> {
+    this.#running.add(step);
+    this.#restartSilenceTimer();
+    const result = await runStep(step, LOG_DIRECTORY);
+    this.#running.delete(step);
+    this.#restartSilenceTimer();
+    const total = `${this.#stepCount}`;
+    const position = `${++this.#finishedCount}`.padStart(total.length);
+    console.log(`[${position}/${total}] ${formatResult(result)}`);
+    if (!result.ok) console.log(`${omitPassedTests(result.output)}\n`);
+    return result;
+  }
+
+  #restartSilenceTimer(): void {
+    clearInterval(this.#silenceTimer);
+    if (this.#running.size === 0) return;
+    this.#silenceTimer = setInterval(() => {
+      const names = [...this.#running].map(({ name }) => name).join(", ");
+      console.log(`running, with output in ${LOG_DIRECTORY}: ${names}`);
+    }, SILENCE_MS_MAX);
+  }
+}
+
+function formatResult(result: StepResult): string {
+  const format = (seconds: number) => `${seconds.toFixed(0).padStart(4)} s`;
+  const { ok, wallSeconds, cpuSeconds, step } = result;
+  const times = `${format(wallSeconds)}, CPU ${format(cpuSeconds)}`;
+  return `${ok ? "ok    " : "FAILED"} ${times}  ${step.name}`;
+}
+
+function omitPassedTests(output: string): string {
+  return output.replaceAll(/^.* \.\.\. ok \(\w+\)\n/gm, "").trimEnd();
 }
 
 /**
- * Runs a step that is not a test run. The script reports each skipped check by
- * printing a line "SKIPPED: reason".
+ * The shell script that runs a command with its output in the file `$0`, and
+ * then prints the CPU times. Deno has no API for those of a child process.
  */
-async function runScript(step: Step): Promise<TestOutcomes & { ok: boolean }> {
-  const { ok, output } = await spawn(step);
-  const skipped = [...output.matchAll(/^SKIPPED: (.*)$/gm)]
-    .map(([, reason]) => `${step.name}: ${reason}`);
-  return { ok, passedCount: 0, failed: [], skipped };
+const TIMED_COMMAND = '"$@" >"$0" 2>&1; status=$?; times; exit $status';
+
+/**
+ * Runs a step. Its output, and the JUnit report of a test run, remain in
+ * `logDirectory`.
+ */
+export async function runStep(
+  step: Step,
+  logDirectory: string,
+): Promise<StepResult> {
+  mkdirSync(logDirectory, { recursive: true });
+  const path = join(logDirectory, step.name.replaceAll(/\W+/g, "_"));
+  const [logPath, reportPath] = [`${path}.log`, `${path}.xml`];
+  const [subcommand = "", ...rest] = step.args;
+  const isTestRun = subcommand === "test";
+  // The report stays empty if the process crashes.
+  if (isTestRun) writeFileSync(reportPath, "");
+  // A process that an earlier run left behind may still write to the old log.
+  rmSync(logPath, { force: true });
+  const flags = isTestRun ? [`--junit-path=${reportPath}`] : [];
+  const command = [Deno.execPath(), subcommand, ...flags, ...rest];
+  const startedMs = performance.now();
+  const { success, stdout } = await new Deno.Command("sh", {
+    args: ["-c", TIMED_COMMAND, logPath, ...command],
+    env: { NO_COLOR: "1", ...step.env },
+    stdin: "null",
+    stderr: "inherit",
+  }).output();
+  return {
+    step,
+    ok: success,
+    output: readFileSync(logPath, "utf8"),
+    wallSeconds: (performance.now() - startedMs) / 1000,
+    cpuSeconds: sumTimes(new TextDecoder().decode(stdout)),
+    ...parseJUnit(isTestRun ? readFileSync(reportPath, "utf8") : ""),
+  };
 }
 
-async function spawn(
-  { name, args, env, mode }: Step,
-): Promise<{ ok: boolean; output: string }> {
-  if (mode === undefined) console.log(`\n== ${name}`);
-  const [program = "", ...prefixArgs] = mode === "background"
-    ? ["nice", "-n", "19", Deno.execPath()]
-    : [Deno.execPath()];
-  const child = new Deno.Command(program, {
-    args: [...prefixArgs, ...args],
-    env: { NO_COLOR: "1", ...env },
-    stdin: "null",
-    stdout: "piped",
-    stderr: mode === "silent" ? "null" : "inherit",
-  }).spawn();
-  let output = "";
-  for await (const chunk of child.stdout.pipeThrough(new TextDecoderStream())) {
-    if (mode === undefined) process.stdout.write(chunk);
-    output += chunk;
-  }
-  if (mode !== undefined && mode !== "silent") {
-    console.log(`\n== ${name}\n${output}`);
-  }
-  return { ok: (await child.status).success, output };
+/** Returns the sum of the durations that `times` printed, in seconds. */
+function sumTimes(text: string): number {
+  return [...text.matchAll(/(\d+)m *(\d+)[.,](\d+)s/g)].reduce(
+    (sum, [, minutes, seconds, fraction]) =>
+      sum + Number(minutes) * 60 + Number(`${seconds}.${fraction}`),
+    0,
+  );
 }
 
 const TEST_CASE_PATTERN =
@@ -128,49 +187,55 @@ function unescapeXml(text: string): string {
     .replaceAll("&amp;", "&");
 }
 
-/** Formats the results of a run and decides whether it passed. */
+/** Formats the summary of a run and decides whether it passed. */
 export function summarize(
   results: readonly StepResult[],
-  { skips }: { readonly skips: "allowed" | "forbidden" },
+  { skips, wallSeconds }: {
+    readonly skips: "allowed" | "forbidden";
+    readonly wallSeconds: number;
+  },
 ): { ok: boolean; text: string } {
-  const failed = results.flatMap((result) => result.failed);
+  const sum = (getValue: (result: StepResult) => number) =>
+    results.reduce((total, result) => total + getValue(result), 0);
+  const failedSteps = results.filter(({ ok }) => !ok);
   const skipped = results.flatMap((result) => result.skipped);
-  const passedCount = results.reduce(
-    (sum, result) => sum + result.passedCount,
-    0,
-  );
   const hasForbiddenSkips = skips === "forbidden" && skipped.length > 0;
+  const ok = failedSteps.length === 0 && !hasForbiddenSkips;
+  const passedStepCount = results.length - failedSteps.length;
   const lines = [
-    ...results.map(({ step, ok, seconds }) =>
-      `${ok ? "ok    " : "FAILED"} ${
-        seconds.toFixed(1).padStart(6)
-      } s  ${step.name}`
-    ),
-    "",
     ...skipped.map((name) => `SKIPPED: ${name}`),
-    ...failed.map((name) => `FAILED: ${name}`),
-    ...(hasForbiddenSkips
-      ? ["FAILED: TEST_NO_SKIP forbids skipped tests"]
-      : []),
-    `${passedCount} passed, ${failed.length} failed, ${skipped.length} skipped`,
+    ...failedSteps.flatMap(describeFailure),
+    ...hasForbiddenSkips ? ["FAILED: TEST_NO_SKIP forbids skipped tests"] : [],
+    `${ok ? "ok" : "FAILED"}: ${passedStepCount} of ${results.length} steps ` +
+    `passed in ${wallSeconds.toFixed(0)} s, ` +
+    `CPU ${sum(({ cpuSeconds }) => cpuSeconds).toFixed(0)} s`,
+    `${sum(({ passedCount }) => passedCount)} passed, ` +
+    `${sum(({ failed }) => failed.length)} failed, ${skipped.length} skipped`,
   ];
-  return {
-    ok: results.every((result) => result.ok) && !hasForbiddenSkips,
-    text: lines.join("\n"),
-  };
+  return { ok, text: lines.join("\n") };
 }
 
 /**
- * Prints the summary and exits, with status 1 if the run failed.
- *
- * @param replayCommand The command that repeats this run with the same inputs.
+ * Returns the lines that name a failed step and its failed tests, and the
+ * commands that replay it. A step that prints lines "replay: COMMAND", as the
+ * simulators do, supplies its own commands.
  */
-export function exitWithSummary(
-  results: readonly StepResult[],
-  replayCommand: string,
-): never {
-  const skips = Deno.env.get("TEST_NO_SKIP") ? "forbidden" : "allowed";
-  const { ok, text } = summarize(results, { skips });
-  console.log(`\nTo replay this run: ${replayCommand}\n\n${text}`);
-  Deno.exit(ok ? 0 : 1);
+function describeFailure({ step, failed, output }: StepResult): string[] {
+  const replays = output.match(/^replay: .*/gm) ??
+    [`replay: ${formatCommand(step)}`];
+  const details = [...failed, ...replays].map((line) => `  ${line}`);
+  return [`FAILED: ${step.name}`, ...details];
+}
+
+function formatCommand({ args, env = {} }: Step): string {
+  const variables = Object.entries(env)
+    .map(([name, value]) => `${name}=${quote(value)}`);
+  return [...variables, "deno", ...args.map(quote)].join(" ");
+}
+
+/** Quotes a word for the shell, if necessary. */
+function quote(word: string): string {
+  return /^[\w./,:=@-]+$/.test(word)
+    ? word
+    : `'${word.replaceAll("'", "'\\''")}'`;
 }

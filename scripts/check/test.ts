@@ -1,165 +1,42 @@
 /**
- * `deno task test` runs the checks of `deno task ok`, the integration and
- * security tests, the simulators, and a sample of the slow tests, the mutants
- * (deliberate bugs that the tests must detect) and the earlier releases. The
- * sample changes with each commit.
+ * Implements the test tasks: `test.ts TASK [--slice INDEX/COUNT] [TEXT...]`.
+ * test_plan.ts defines the steps of each task.
  *
- * `deno task soak` runs all mutants, slow tests and releases, and many more
- * simulations, with a fresh seed unless `TEST_SEED` is set.
+ * `--slice` runs every COUNT-th step, starting at INDEX (from 1), so the slices
+ * together are one complete run. With TEXT, only the steps whose names contain
+ * one of the texts run.
  */
 import { randomInt } from "node:crypto";
-import { resolve } from "node:path";
-import { runPreCommitChecks } from "./ok.ts";
-import { exitWithSummary, runStep, runSteps, type Step } from "./steps.ts";
+import { parseArgs } from "node:util";
+import { runPhases } from "./steps.ts";
 import {
-  getTestReleases,
-  getTestRotation,
-  getTestSeed,
-  listTests,
-  sampleReleases,
+  getCommitSeed,
+  parseShard,
+  planTask,
+  readSeedVariable,
   SEED_LIMIT,
-  takeShard,
+  TASKS,
 } from "./test_plan.ts";
 
-interface RunScope {
-  /** The number of runs of each simulator. */
-  readonly simulatorRuns: Readonly<
-    Record<"raft" | "replica" | "node" | "groups", number>
-  >;
-  /**
-   * The number of shards into which the mutants are divided. Each commit runs
-   * one shard.
-   */
-  readonly mutantShards: number;
-  /**
-   * The number of shards into which the slow tests are divided. Each commit
-   * runs one shard.
-   */
-  readonly slowShards: number;
-}
-
-const TEST_SCOPE: RunScope = {
-  simulatorRuns: { raft: 100, replica: 50, node: 12, groups: 300 },
-  mutantShards: 8,
-  slowShards: 8,
-};
-const SOAK_SCOPE: RunScope = {
-  simulatorRuns: { raft: 5_000, replica: 2_000, node: 400, groups: 10_000 },
-  mutantShards: 1,
-  slowShards: 1,
-};
-
-/**
- * The number of integration test files that run concurrently. It exceeds the
- * number of processors, because these tests spend much of their time waiting.
- */
-const INTEGRATION_JOBS = 3;
-
-const isSoak = Deno.args.includes("--soak");
-if (isSoak && !Deno.env.get("TEST_SEED")) {
-  Deno.env.set("TEST_SEED", String(randomInt(SEED_LIMIT)));
-}
-const { simulatorRuns, mutantShards, slowShards } = isSoak
-  ? SOAK_SCOPE
-  : TEST_SCOPE;
-const seed = getTestSeed();
-const rotation = getTestRotation();
-if (!isSoak && !Deno.env.get("TEST_RELEASES")) {
-  Deno.env.set("TEST_RELEASES", sampleReleases(rotation).join());
-}
-const replayCommand = isSoak
-  ? `TEST_SEED=${seed} deno task soak`
-  : `TEST_SEED=${seed} TEST_ROTATION=${rotation} TEST_RELEASES=${getTestReleases()} deno task test`;
-console.log(replayCommand);
-
-const compileResult = runStep({
-  name: "executable",
-  args: ["run", "-A", "scripts/release/compile.ts"],
-  mode: "background",
+const { values, positionals: [taskName, ...texts] } = parseArgs({
+  options: { slice: { type: "string" } },
+  allowPositionals: true,
 });
-// The simulators use virtual time, so running them at low priority does not
-// affect their results.
-const simulatorResults = compileResult.then(() =>
-  runSteps([
-    createSimulatorStep("raft", simulatorRuns.raft),
-    createSimulatorStep("groups", simulatorRuns.groups),
-    ...createStorageSteps("replica", simulatorRuns.replica),
-    ...createStorageSteps("node", simulatorRuns.node),
-  ], navigator.hardwareConcurrency)
-);
-const initialResults = [...await runPreCommitChecks(), await compileResult];
-const slowTests = takeShard(listTests("slow"), {
-  index: rotation % slowShards,
-  count: slowShards,
+const task = TASKS.find((name) => name === taskName);
+if (task === undefined) {
+  throw new Error(`Unknown task "${taskName}": expected ${TASKS.join(", ")}`);
+}
+// The slices of a soak run in separate processes, and must agree on the seed.
+const needsFreshSeed = task === "soak" && values.slice === undefined;
+const seed = readSeedVariable() ??
+  (needsFreshSeed ? randomInt(SEED_LIMIT) : getCommitSeed());
+const phases = planTask(task, {
+  seed,
+  slice: parseShard("--slice", values.slice ?? "1/1"),
+  texts,
 });
-const integrationResults = await runSteps(
-  listTests("integration").map((file) => ({
-    ...createTestStep(file),
-    mode: "concurrent",
-  })),
-  INTEGRATION_JOBS,
-);
-const serialResults = await runSteps([
-  ...[...listTests("security"), ...slowTests].map(createTestStep),
-  createMutantStep(`${rotation % mutantShards + 1}/${mutantShards}`),
-]);
-exitWithSummary(
-  [
-    ...initialResults,
-    ...await simulatorResults,
-    ...integrationResults,
-    ...serialResults,
-  ],
-  replayCommand,
-);
-
-/**
- * Returns a step that runs one test file in its own process. With the threads
- * of `deno test --parallel`, a child process of one test can inherit a file
- * that another test is writing, and running that file then fails with ETXTBSY.
- */
-function createTestStep(file: string): Step {
-  return {
-    name: file,
-    args: ["test", "-A", "--no-check", file],
-    env: { PROGLOG_BIN: resolve("dist/proglog") },
-  };
+if (phases.length === 0) {
+  throw new Error(`No step of the task "${task}" matches the arguments`);
 }
-
-/**
- * Returns the steps of a simulator that has storage modes. A soak runs half the
- * seeds in each mode. Otherwise each seed draws its own.
- */
-function createStorageSteps(name: string, count: number): Step[] {
-  if (!isSoak) return [createSimulatorStep(name, count)];
-  return ["local", "archive"].map((mode) =>
-    createSimulatorStep(name, count / 2, ["--storage", mode])
-  );
-}
-
-function createSimulatorStep(
-  name: string,
-  count: number,
-  extraFlags: readonly string[] = [],
-): Step {
-  const flags = [
-    "--from",
-    `${seed}`,
-    "--seeds",
-    `${count}`,
-    "--regressions",
-    ...extraFlags,
-  ];
-  return {
-    name: `sim:${name} ${flags.join(" ")}`,
-    args: ["run", "-A", `tests/sim/${name}/main.ts`, ...flags],
-    mode: "background",
-  };
-}
-
-function createMutantStep(shard: string): Step {
-  return {
-    name: `sim:mutants --shard ${shard}`,
-    args: ["run", "-A", "tests/sim/mutants/main.ts", "--shard", shard],
-  };
-}
+if (task === "soak") console.log(`TEST_SEED=${seed}`);
+Deno.exit(await runPhases(phases) ? 0 : 1);

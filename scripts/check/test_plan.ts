@@ -1,38 +1,300 @@
 /**
- * Decides which tests a run includes. Every test file belongs to one suite. The
- * slow suite, the mutants (deliberate bugs that the tests must detect) and the
- * earlier releases are sampled, and the sample rotates with each commit.
+ * Defines the three tiers of tests, and the steps and seeds of the tasks that
+ * run them.
+ *
+ * - "test" needs only Deno and npm packages. Its budget is 5 minutes on two
+ *   cores.
+ * - "ci" needs other programs, root and the git history. With the installation
+ *   and the first tier, its budget is 20 minutes.
+ * - "soak" has no budget. Its task also repeats the other tiers, with other
+ *   seeds and all releases.
  */
 import { spawnSync } from "node:child_process";
 import { globSync } from "node:fs";
 import { join } from "node:path";
 import { type Release, RELEASES } from "./released.ts";
+import type { Phase, Step } from "./steps.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 
-/** The test files of each suite. A file belongs to the first suite that matches it. */
-const SUITES = {
-  /** The tests of `deno task ok`. */
-  unit: "tests/{bench,certs,cli,core,net,scripts,sim}/**/*_test.ts",
-  /** Tests with real processes and other programs. */
-  integration: "tests/{combinations,compat,e2e,formats,interop}/**/*_test.ts",
-  /** Fast tests that check that a hostile client cannot bypass security. */
-  security:
-    "tests/attacks/{identities,planted_cache,raft_frames,smuggled_requests,tls_resumption,weak_tls}_test.ts",
-  /** Floods, fuzzers and fault campaigns. Each needs the whole machine. */
-  slow: "tests/{attacks,campaign}/**/*_test.ts",
-} as const;
+/** The tiers, from the fastest to the slowest. */
+export const TIERS = ["test", "ci", "soak"] as const;
 
-/** The name of a group of test files. */
-export type Suite = keyof typeof SUITES;
+/** The name of a tier. */
+export type Tier = typeof TIERS[number];
 
-/** Lists the files of a suite, sorted and relative to the repository. */
-export function listTests(suite: Suite): string[] {
-  const patterns: string[] = Object.values(SUITES);
-  const glob = (pattern: string) => globSync(pattern, { cwd: ROOT });
-  const earlierPatterns = patterns.slice(0, patterns.indexOf(SUITES[suite]));
-  const assignedFiles = new Set(earlierPatterns.flatMap(glob));
-  return glob(SUITES[suite]).filter((file) => !assignedFiles.has(file)).sort();
+/**
+ * The folders whose unit tests share a process, with the slowest first. A file
+ * belongs to the innermost folder that contains it. All are in the tier "test".
+ */
+const UNIT_GROUPS: readonly string[] = [
+  "tests/cli",
+  "tests/core/replica",
+  "tests/sim/node",
+  "tests/net/service",
+  "tests/net/client",
+  "tests/net/gateway",
+  "tests/net",
+  "tests/sim",
+  "tests/core",
+  "tests/scripts",
+  "tests/certs",
+  "tests/bench",
+];
+
+/**
+ * The test files that each run in a process of their own, by tier. A file
+ * belongs to the first entry that matches it, and the files of a tier start in
+ * the order of the entries.
+ */
+const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
+  // The main guarantees: kill -9, a full disk, the archive, Kafka and TLS.
+  {
+    tier: "test",
+    pattern:
+      "tests/e2e/{cluster_kill,low_disk,archive,archive_kafka,security}_test.ts",
+  },
+  // The slowest files start first, so that no core is idle at the end.
+  {
+    tier: "ci",
+    pattern:
+      "tests/{compat,e2e,formats,interop}/{kubernetes,join,upgrade,formats,npm_git,durable_streams,pages,three_machines,console,runbook}_test.ts",
+  },
+  {
+    tier: "ci",
+    pattern:
+      "tests/{combinations,compat,e2e,formats,host,interop}/**/*_test.ts",
+  },
+  // Checks that a hostile client cannot bypass security.
+  {
+    tier: "ci",
+    pattern:
+      "tests/attacks/{identities,planted_cache,raft_frames,smuggled_requests,tls_resumption,weak_tls}_test.ts",
+  },
+  // Floods, fuzzers and fault campaigns. Each needs the whole machine.
+  { tier: "soak", pattern: "tests/{attacks,campaign}/**/*_test.ts" },
+];
+
+/** The seeds of a simulator. */
+interface SimulatorPlan {
+  readonly name: string;
+  /** The number of seeds in the tier "test". */
+  readonly testSeeds: number;
+  /** The number of seeds in a soak, which runs them in batches. */
+  readonly soakSeeds: number;
+  /** The number of seeds in one step of a soak. */
+  readonly batchSeeds: number;
+}
+
+const SIMULATORS: readonly SimulatorPlan[] = [
+  { name: "node", testSeeds: 40, soakSeeds: 3_000, batchSeeds: 100 },
+  { name: "replica", testSeeds: 30, soakSeeds: 2_000, batchSeeds: 200 },
+  { name: "raft", testSeeds: 100, soakSeeds: 5_000, batchSeeds: 1_000 },
+  { name: "groups", testSeeds: 300, soakSeeds: 10_000, batchSeeds: 5_000 },
+];
+
+/**
+ * The size of the batch from seed 1 with which a soak checks that a simulator
+ * reaches all required events.
+ */
+const COVERAGE_SEEDS = 200;
+/** The number of steps into which a soak divides the mutants. */
+const MUTANT_SHARDS = 20;
+
+const STATIC_CHECKS: readonly Step[] = [
+  { name: "types", args: ["task", "--quiet", "check"] },
+  { name: "format", args: ["fmt", "--check", "--quiet"] },
+  { name: "lint", args: ["lint", "--quiet"] },
+  { name: "imports", args: ["run", "-A", "scripts/check/check_imports.ts"] },
+  {
+    name: "client docs",
+    args: ["doc", "--lint", "--quiet", "net/client/mod.ts"],
+  },
+  {
+    name: "generated code",
+    args: ["run", "-A", "scripts/gen/protos.ts", "--check"],
+  },
+];
+
+const EXECUTABLE = join(ROOT, "dist", "proglog");
+const COMPILE: Step = {
+  name: "executable",
+  args: ["run", "-A", "scripts/release/compile.ts"],
+};
+
+/**
+ * The number of steps that run at a time. It exceeds the number of processors,
+ * because tests with agents spend much of their time waiting.
+ */
+export const JOBS: number = Math.min(2 * navigator.hardwareConcurrency, 16);
+
+/** The tasks of deno.json that run tests. "ok" is a part of the tier "test". */
+export const TASKS = ["ok", "test", "test:ci", "soak"] as const;
+
+/** The name of a task that runs tests. */
+export type Task = typeof TASKS[number];
+
+/** The inputs of a run. */
+export interface RunOptions {
+  /** The first seed of the simulators. In a soak, it also seeds the tests. */
+  readonly seed: number;
+  readonly slice: Shard;
+  /** If there are any, a step runs only if its name contains one of them. */
+  readonly texts: readonly string[];
+}
+
+/** Returns the phases of a task. The list is empty if no step is selected. */
+export function planTask(task: Task, options: RunOptions): Phase[] {
+  const { seed, slice, texts } = options;
+  const { concurrent, exclusive = [] } = listSteps(task, seed);
+  const selected = takeShard([...concurrent, ...exclusive], slice).filter(
+    ({ name }) => texts.length === 0 || texts.some((t) => name.includes(t)),
+  );
+  const needsExecutable = selected.some(({ env }) => env?.PROGLOG_BIN);
+  return [
+    { steps: needsExecutable ? [COMPILE] : [], jobs: 1 },
+    { steps: concurrent.filter((step) => selected.includes(step)), jobs: JOBS },
+    { steps: exclusive.filter((step) => selected.includes(step)), jobs: 1 },
+  ].filter(({ steps }) => steps.length > 0);
+}
+
+/** The steps of a task. An exclusive step runs alone. */
+interface TaskSteps {
+  readonly concurrent: readonly Step[];
+  readonly exclusive?: readonly Step[];
+}
+
+function listSteps(task: Task, seed: number): TaskSteps {
+  switch (task) {
+    case "ok":
+      return { concurrent: [...STATIC_CHECKS, ...createUnitSteps()] };
+    case "test": {
+      const simulations = SIMULATORS.map(({ name, testSeeds }) =>
+        createSimulatorStep(name, { from: seed, count: testSeeds })
+      );
+      const tests = [...createUnitSteps(), ...createProcessSteps("test")];
+      return { concurrent: [...STATIC_CHECKS, ...simulations, ...tests] };
+    }
+    case "test:ci": {
+      const env = {
+        PROGLOG_BIN: EXECUTABLE,
+        TEST_RELEASES: Deno.env.get("TEST_RELEASES") ||
+          RELEASES.at(-1)!.version,
+      };
+      return { concurrent: addVariables(createProcessSteps("ci"), env) };
+    }
+    case "soak":
+      return listSoakSteps(seed);
+  }
+}
+
+function listSoakSteps(seed: number): TaskSteps {
+  const env = { TEST_SEED: `${seed}` };
+  const createTierSteps = (tier: Tier) =>
+    addVariables(createProcessSteps(tier), { ...env, PROGLOG_BIN: EXECUTABLE });
+  const mutants = Array.from({ length: MUTANT_SHARDS }, (_, index) => {
+    const flags = ["--shard", `${index + 1}/${MUTANT_SHARDS}`];
+    return {
+      name: `sim:mutants ${flags.join(" ")}`,
+      args: ["task", "--quiet", "sim:mutants", ...flags],
+    };
+  });
+  return {
+    concurrent: [
+      ...SIMULATORS.flatMap((simulator) => createBatchSteps(simulator, seed)),
+      ...mutants,
+      ...STATIC_CHECKS,
+      ...addVariables(createUnitSteps(), env),
+      ...createTierSteps("ci"),
+      ...createTierSteps("test"),
+    ],
+    exclusive: createTierSteps("soak"),
+  };
+}
+
+/** Returns the steps of a simulator in a soak. */
+function createBatchSteps(
+  { name, soakSeeds, batchSeeds }: SimulatorPlan,
+  seed: number,
+): Step[] {
+  const batches = Array.from(
+    { length: Math.ceil(soakSeeds / batchSeeds) },
+    (_, index) => ({ from: seed + index * batchSeeds, count: batchSeeds }),
+  );
+  const coverage = createSimulatorStep(name, {
+    from: 1,
+    count: COVERAGE_SEEDS,
+  });
+  return [
+    { ...coverage, name: `sim:${name} coverage` },
+    ...batches.map((batch) => createSimulatorStep(name, batch)),
+  ];
+}
+
+function createSimulatorStep(
+  name: string,
+  { from, count }: { from: number; count: number },
+): Step {
+  const command = [`sim:${name}`, "--from", `${from}`, "--seeds", `${count}`];
+  return { name: command.join(" "), args: ["task", "--quiet", ...command] };
+}
+
+/** Returns the steps of the unit tests, with additional flags for `deno test`. */
+export function createUnitSteps(flags: readonly string[] = []): Step[] {
+  const command = ["test", "-A", "--no-check", ...flags];
+  return UNIT_GROUPS.map((group) => ({
+    name: group,
+    args: [...command, "scripts/check/unit_group.ts", "--", group],
+  }));
+}
+
+/**
+ * Returns one step for each file. With the threads of `deno test --parallel`, a
+ * child process of one test can inherit a file that another test is writing,
+ * and running that file then fails with ETXTBSY.
+ */
+function createProcessSteps(tier: Tier): Step[] {
+  return listProcessTests(tier).map((file) => ({
+    name: file,
+    args: ["test", "-A", "--no-check", file],
+  }));
+}
+
+function addVariables(
+  steps: readonly Step[],
+  env: Readonly<Record<string, string>>,
+): Step[] {
+  return steps.map((step) => ({ ...step, env: { ...step.env, ...env } }));
+}
+
+/** Lists the test files of a tier, relative to the repository. */
+export function listTests(tier: Tier): string[] {
+  const unitTests = tier === "test" ? UNIT_GROUPS.flatMap(listUnitTests) : [];
+  return [...unitTests, ...listProcessTests(tier)];
+}
+
+/** Lists the files of a group of unit tests. An unknown group has none. */
+export function listUnitTests(group: string): string[] {
+  if (!UNIT_GROUPS.includes(group)) return [];
+  const isInside = (path: string, folder: string) =>
+    path.startsWith(`${folder}/`);
+  const innerGroups = UNIT_GROUPS.filter((other) => isInside(other, group));
+  return glob(`${group}/**/*_test.ts`)
+    .filter((file) => !innerGroups.some((inner) => isInside(file, inner)));
+}
+
+function listProcessTests(tier: Tier): string[] {
+  const tiers = new Map<string, Tier>();
+  for (const entry of PROCESS_TESTS) {
+    for (const file of glob(entry.pattern)) {
+      if (!tiers.has(file)) tiers.set(file, entry.tier);
+    }
+  }
+  return [...tiers.keys()].filter((file) => tiers.get(file) === tier);
+}
+
+function glob(pattern: string): string[] {
+  return globSync(pattern, { cwd: ROOT }).sort();
 }
 
 /** One of `count` disjoint parts of a list. `index` starts at 0. */
@@ -41,42 +303,21 @@ export interface Shard {
   readonly count: number;
 }
 
+/** Parses the value of a flag of the form INDEX/COUNT, where INDEX starts at 1. */
+export function parseShard(flag: string, text: string): Shard {
+  const [index = NaN, count = NaN] = text.split("/").map(Number);
+  if (/^\d+\/\d+$/.test(text) && index >= 1 && index <= count) {
+    return { index: index - 1, count };
+  }
+  throw new Error(`Invalid ${flag} "${text}": expected INDEX/COUNT, as in 1/4`);
+}
+
 /** Returns the items of a shard: every `count`-th, starting at `index`. */
 export function takeShard<T>(
   items: readonly T[],
   { index, count }: Shard,
 ): T[] {
   return items.filter((_, position) => position % count === index);
-}
-
-/**
- * Returns the number that selects this run's samples: `TEST_ROTATION` if it is
- * set, else the number of commits, so that consecutive commits run different
- * samples. It is 0 outside a git repository.
- */
-export function getTestRotation(): number {
-  const text = Deno.env.get("TEST_ROTATION");
-  if (text) {
-    if (/^\d+$/.test(text)) return Number(text);
-    throw new Error(
-      `Invalid TEST_ROTATION "${text}": expected an integer of 0 or more`,
-    );
-  }
-  const gitResult = spawnSync("git", ["rev-list", "--count", "HEAD"], {
-    cwd: ROOT,
-    encoding: "utf8",
-  });
-  return gitResult.status === 0 ? Number(gitResult.stdout) : 0;
-}
-
-/**
- * Returns the versions that one commit is tested against: the latest release,
- * and one of the earlier releases.
- */
-export function sampleReleases(rotation: number): Release["version"][] {
-  const earlier = RELEASES.slice(0, -1);
-  return [earlier[rotation % earlier.length]!, RELEASES.at(-1)!]
-    .map(({ version }) => version);
 }
 
 /**
@@ -98,16 +339,34 @@ export function getTestReleases(): Release["version"][] {
 
 /** One more than the largest seed. */
 export const SEED_LIMIT = 2 ** 31;
-const DEFAULT_SEED = 1;
+/** The seed of the randomized tests, and of the simulators outside git. */
+export const DEFAULT_SEED = 1;
+/** The number of hex digits of a tree's hash that form its seed. */
+const SEED_DIGITS = 7;
 
-/** Returns the seed of all randomized tests: `TEST_SEED` if it is set, else a constant. */
-export function getTestSeed(): number {
+/** Returns the value of `TEST_SEED`, or undefined if it is not set. */
+export function readSeedVariable(): number | undefined {
   const text = Deno.env.get("TEST_SEED");
-  if (!text) return DEFAULT_SEED;
+  if (!text) return undefined;
   if (/^\d+$/.test(text) && Number(text) < SEED_LIMIT) return Number(text);
   throw new Error(
     `Invalid TEST_SEED "${text}": expected an integer from 0 to ${
       SEED_LIMIT - 1
     }`,
   );
+}
+
+/**
+ * Returns the first seed of the simulators for the commit that is checked out
+ * in `directory`. It is derived from the commit's tree, so commits with the
+ * same content have the same seeds.
+ */
+export function getCommitSeed(directory: string = ROOT): number {
+  const { status, stdout } = spawnSync("git", ["rev-parse", "HEAD^{tree}"], {
+    cwd: directory,
+    encoding: "utf8",
+  });
+  return status === 0
+    ? parseInt(stdout.slice(0, SEED_DIGITS), 16)
+    : DEFAULT_SEED;
 }

@@ -4,7 +4,8 @@
  * clients of a released version.
  *
  * With `--check` it writes nothing, and exits with status 1 if the generated
- * files are out of date.
+ * files are out of date. It then needs no git history, because it leaves the
+ * comparison with the releases to tests/compat/protos_test.ts.
  */
 import { join, relative } from "node:path";
 import {
@@ -32,9 +33,9 @@ async function main(): Promise<void> {
   const outputDirectory = await Deno.makeTempDir({ prefix: "proglog_gen_" });
   try {
     await runBuf(["lint", "."]);
-    await compareWithReleased();
-    await generate(outputDirectory);
     const isCheckOnly = Deno.args.includes("--check");
+    if (!isCheckOnly) await compareWithReleased();
+    await generate(outputDirectory);
     const changedPaths = await compareTrees({
       generated: outputDirectory,
       current: GEN_DIRECTORY,

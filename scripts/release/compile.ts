@@ -41,7 +41,7 @@ export async function compile(
 }
 
 async function compileNative(output: string) {
-  const tempPath = `${output}.native`;
+  const tempPath = `${output}.${Deno.pid}.native`;
   const result = await runDeno(
     [
       "compile",
@@ -69,7 +69,7 @@ async function compileSelfExtracting(output: string): Promise<void> {
       program: Deno.readFileSync(program),
       version: VERSION,
     });
-    const tempPath = `${output}.new`;
+    const tempPath = `${output}.${Deno.pid}.new`;
     Deno.writeFileSync(tempPath, bytes, { mode: 0o755 });
     Deno.renameSync(tempPath, output);
   } finally {

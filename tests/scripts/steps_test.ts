@@ -10,7 +10,9 @@ import {
 const CONFIG = join(import.meta.dirname!, "..", "..", "deno.json");
 const SUPPORT = new URL("../support", import.meta.url).href;
 
-/** Runs a file with this source. The nested run's output is not shown. */
+const ALLOW_SKIPS = { skips: "allowed", wallSeconds: 0 } as const;
+
+/** Runs a file with this source. */
 async function run(
   command: "test" | "run",
   source: string,
@@ -24,8 +26,7 @@ async function run(
       name: "example",
       args: [command, "-A", "--no-check", `--config=${CONFIG}`, file],
       env: { TEST_NO_SKIP: "", ...env },
-      mode: "silent",
-    });
+    }, directory);
   } finally {
     await Deno.remove(directory, { recursive: true });
   }
@@ -43,9 +44,13 @@ Deno.test("a test that would pass on a second try fails the run", async () => {
     Deno.test("passes", () => {});
   `,
   );
-  const { ok, text } = summarize([result], { skips: "allowed" });
+  const { ok, text } = summarize([result], ALLOW_SKIPS);
   assert.equal(ok, false);
-  assert.match(text, /^FAILED: fails <once>\n1 passed, 1 failed, 0 skipped$/m);
+  assert.match(
+    text,
+    /^FAILED: example\n {2}fails <once>\n {2}replay: TEST_NO_SKIP='' deno test -A .*a_test\.ts$/m,
+  );
+  assert.match(text, /\n1 passed, 1 failed, 0 skipped$/);
 });
 
 Deno.test("a leaked file or timer fails the run", async () => {
@@ -66,10 +71,13 @@ const NEEDS_PROGRAM = `
 
 Deno.test("a skipped test is listed with its reason, and fails a run that forbids skips", async () => {
   const result = await run("test", NEEDS_PROGRAM);
-  const { ok, text } = summarize([result], { skips: "allowed" });
+  const { ok, text } = summarize([result], ALLOW_SKIPS);
   assert.equal(ok, true);
   assert.match(text, /^SKIPPED: uses x \[needs x: install x\]$/m);
-  assert.equal(summarize([result], { skips: "forbidden" }).ok, false);
+  assert.equal(
+    summarize([result], { ...ALLOW_SKIPS, skips: "forbidden" }).ok,
+    false,
+  );
 });
 
 Deno.test("TEST_NO_SKIP fails a test whose requirement is not met", async () => {
@@ -79,7 +87,59 @@ Deno.test("TEST_NO_SKIP fails a test whose requirement is not met", async () => 
   assert.deepEqual({ ok, failed }, { ok: false, failed: ["uses x"] });
 });
 
-Deno.test("a check that a script skips counts as a skipped test", async () => {
-  const { skipped } = await run("run", 'console.log("SKIPPED: no history");');
-  assert.deepEqual(skipped, ["example: no history"]);
+Deno.test("a test process that crashes fails the run", async () => {
+  const { ok } = await run(
+    "test",
+    'Deno.test("crashes", () => Deno.kill(Deno.pid, "SIGKILL"));',
+  );
+  assert.equal(ok, false);
+});
+
+/** Returns a simulator whose function `run` executes `statement`. */
+function simulatorSource(statement: string, args: readonly string[]): string {
+  return `
+    import process from "node:process";
+    import { runCommand } from "${SUPPORT}/../sim/world/command.ts";
+    process.argv.push(...${JSON.stringify(args)});
+    await runCommand({
+      task: "sim:example",
+      regressions: [],
+      requiredEvents: ["rare"],
+      run: async (seed) => {
+        let violation;
+        ${statement}
+        return { violation, coverage: new Map() };
+      },
+    });
+  `;
+}
+
+Deno.test("the summary has the command that replays a failed seed", async (test) => {
+  const failures = {
+    violation: 'violation = new Error("lost")',
+    exception: 'throw new Error("bug")',
+    "unhandled rejection":
+      'await new Promise(() => Promise.reject(new Error("bug")))',
+  };
+  for (const [name, statement] of Object.entries(failures)) {
+    await test.step(name, async () => {
+      const source = simulatorSource(`if (seed === 8) ${statement};`, []);
+      const result = await run("run", source, { TEST_SEED: "7" });
+      const { ok, text } = summarize([result], ALLOW_SKIPS);
+      assert.equal(ok, false);
+      assert.deepEqual(text.match(/replay: .*/g), [
+        "replay: deno task sim:example --seed 8",
+      ]);
+    });
+  }
+});
+
+Deno.test("a missing event fails only a batch of fixed seeds or a large batch", async () => {
+  const passes = async (from: number, count: number) => {
+    const args = ["--from", `${from}`, "--seeds", `${count}`];
+    return (await run("run", simulatorSource("", args))).ok;
+  };
+  assert.equal(await passes(7, 300), true);
+  assert.equal(await passes(1, 100), false);
+  assert.equal(await passes(7, 2_000), false);
 });

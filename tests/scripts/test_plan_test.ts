@@ -1,31 +1,82 @@
-/** Tests the assignment of test files to suites and shards. */
+/** Tests the tiers, slices and seeds of the test tasks. */
 import assert from "node:assert/strict";
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { RELEASES } from "../../scripts/check/released.ts";
 import {
+  DEFAULT_SEED,
+  getCommitSeed,
   listTests,
-  sampleReleases,
+  listUnitTests,
+  parseShard,
+  planTask,
   takeShard,
+  type Task,
+  TIERS,
 } from "../../scripts/check/test_plan.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
 
 const TEST_FILE = /[_.]test\.[cm]?[jt]sx?$/;
 const DECLARES_TESTS = /^(Deno\.test|testWith\w*)\(/m;
+/** Matches a test that requires more than an operating system. */
+const DECLARES_REQUIREMENT =
+  /(testWith(Release|EachRelease)?\(|stepWith\(\s*\w+,)(?!\s*LINUX,)/;
+const IMPORTS_REQUIREMENTS =
+  /^(import .*|\}) from ".*\/(requirements|released_program)\.ts";$/m;
 
-Deno.test("every test file in the repository belongs to exactly one suite", () => {
+const read = (file: string) => readFileSync(join(ROOT, file), "utf8");
+
+function listSteps(task: Task, slice = "1/1") {
+  const options = { seed: 7, slice: parseShard("--slice", slice), texts: [] };
+  return planTask(task, options).flatMap(({ steps }) => steps)
+    .filter(({ name }) => name !== "executable");
+}
+
+/** Returns the test files that a task runs, sorted. */
+function listFiles(task: Task): string[] {
+  return listSteps(task).filter(({ args }) => args[0] === "test")
+    .flatMap(({ name }) => TEST_FILE.test(name) ? [name] : listUnitTests(name))
+    .sort();
+}
+
+Deno.test("every test file in the repository belongs to exactly one tier", () => {
   const found = globSync("**/*.{ts,tsx,mts,js,mjs}", {
     cwd: ROOT,
     exclude: ["dist", "node_modules"],
-  }).filter((file) =>
-    TEST_FILE.test(file) ||
-    DECLARES_TESTS.test(readFileSync(join(ROOT, file), "utf8"))
-  );
-  const suites = (["unit", "integration", "security", "slow"] as const)
-    .map(listTests);
-  assert.ok(suites.every((files) => files.length > 0));
-  assert.deepEqual(suites.flat().sort(), found.sort());
+  }).filter((file) => TEST_FILE.test(file) || DECLARES_TESTS.test(read(file)));
+  assert.deepEqual(TIERS.flatMap(listTests).sort(), found.sort());
+});
+
+Deno.test("planTask() runs each file of a tier once, and every file in a soak", () => {
+  assert.deepEqual(listFiles("test"), listTests("test").sort());
+  assert.deepEqual(listFiles("test:ci"), listTests("ci").sort());
+  assert.deepEqual(listFiles("soak"), TIERS.flatMap(listTests).sort());
+});
+
+Deno.test("no test of the first tier requires a program, a privilege or a release", () => {
+  const hasRequirement = (file: string) =>
+    IMPORTS_REQUIREMENTS.test(read(file)) &&
+    DECLARES_REQUIREMENT.test(read(file));
+  assert.deepEqual(listTests("test").filter(hasRequirement), []);
+  assert.ok(listTests("ci").some(hasRequirement));
+});
+
+Deno.test("planTask() puts each step of a soak into exactly one slice", () => {
+  const encode = (slice: string) =>
+    listSteps("soak", slice).map((step) => JSON.stringify(step));
+  const sliced = ["1/3", "2/3", "3/3"].flatMap(encode);
+  assert.deepEqual(sliced.sort(), encode("1/1").sort());
+  const names = listSteps("soak").map(({ name }) => name);
+  assert.equal(new Set(names).size, names.length);
+});
+
+Deno.test("planTask() runs 3,000 consecutive seeds of the node simulator in a soak", () => {
+  const seeds = listSteps("soak").flatMap(({ name }) => {
+    const [, from = 0, count = 0] =
+      /^sim:node --from (\d+) --seeds (\d+)$/.exec(name)?.map(Number) ?? [];
+    return Array.from({ length: count }, (_, n) => from + n);
+  });
+  assert.deepEqual(seeds, Array.from({ length: 3_000 }, (_, n) => 7 + n));
 });
 
 Deno.test("takeShard() puts each item into exactly one shard", () => {
@@ -36,12 +87,17 @@ Deno.test("takeShard() puts each item into exactly one shard", () => {
   assert.deepEqual(shards, [["a", "d"], ["b", "e"], ["c"]]);
 });
 
-Deno.test("sampleReleases() always has the latest release, and rotates through the others", () => {
-  const versions = RELEASES.map(({ version }) => version);
-  const samples = versions.slice(1).map((_, n) => sampleReleases(100 + n));
-  assert.ok(samples.every(([, latest]) => latest === versions.at(-1)));
-  assert.deepEqual(
-    new Set(samples.map(([earlier]) => earlier)),
-    new Set(versions.slice(0, -1)),
-  );
+Deno.test("parseShard() rejects an index outside 1 to COUNT", () => {
+  for (const text of ["0/3", "4/3", "3", "a/b", "1/2/3"]) {
+    assert.throws(() => parseShard("--slice", text), /Invalid --slice/);
+  }
+});
+
+Deno.test("getCommitSeed() returns a constant outside a git repository", () => {
+  const directory = Deno.makeTempDirSync({ prefix: "proglog-seed-" });
+  try {
+    assert.equal(getCommitSeed(directory), DEFAULT_SEED);
+  } finally {
+    Deno.removeSync(directory);
+  }
 });

@@ -1,12 +1,15 @@
 /**
- * The seed of all randomized tests. It is a constant, so a commit always runs the
+ * The seed of the randomized tests. It is a constant, so a commit always runs the
  * same inputs. The environment variable `TEST_SEED` overrides it.
  */
-import { getTestSeed } from "../../scripts/check/test_plan.ts";
+import {
+  DEFAULT_SEED,
+  readSeedVariable,
+} from "../../scripts/check/test_plan.ts";
 import { SeededRandom } from "../sim/world/random.ts";
 
 /** The seed of this run, an integer from 0 to 2^31 - 1. */
-export const SEED = getTestSeed();
+export const SEED = readSeedVariable() ?? DEFAULT_SEED;
 
 /** The line that a failed randomized test adds to its error. */
 export const REPLAY_HINT =

@@ -46,6 +46,12 @@ export interface ScenarioOptions {
   readonly step: (name: string, run: () => Promise<void>) => Promise<void>;
 }
 
+/** Returns a `step` option that runs each step as a step of a test. */
+export function stepsOf(test: Deno.TestContext): ScenarioOptions["step"] {
+  return async (name, run) =>
+    assert.ok(await test.step(name, run), `step "${name}" failed`);
+}
+
 /** Runs the scenario, and throws if a record, cursor or job is lost or changed. */
 export async function runArchiveScenario(
   workspace: Workspace,

@@ -1,6 +1,5 @@
 /**
- * Tests that replacing a file follows symbolic links and keeps the mode and the
- * owner.
+ * Tests that replacing a file follows symbolic links and keeps the mode.
  */
 import assert from "node:assert/strict";
 import {
@@ -9,7 +8,6 @@ import {
   revokeTokens,
 } from "../../../net/auth/tokens.ts";
 import { writeAtomically } from "../../../net/os/files.ts";
-import { ROOT_USER, testWith } from "../../support/requirements.ts";
 
 function temporaryDirectory() {
   const root = Deno.makeTempDirSync();
@@ -56,20 +54,6 @@ Deno.test("writeAtomically() keeps the mode of an existing file", () => {
   write(path);
   assert.equal(fileMode(path), 0o640);
 });
-
-testWith(
-  ROOT_USER,
-  "writeAtomically() keeps the owner of an existing file",
-  () => {
-    using directory = temporaryDirectory();
-    const path = directory.path("tokens");
-    write(path, "old");
-    Deno.chownSync(path, 4242, 4243);
-    write(path);
-    const { uid, gid } = Deno.statSync(path);
-    assert.deepEqual([uid, gid], [4242, 4243]);
-  },
-);
 
 Deno.test("writeAtomically() changes nothing and names the cause if a file cannot be replaced", () => {
   using directory = temporaryDirectory();

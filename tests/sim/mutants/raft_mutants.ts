@@ -129,7 +129,6 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     kind: "append_accepted",`,
     }],
     killers: [RAFT],
-    isInGate: true,
   },
   {
     name: "skip_pre_vote_term_check",

@@ -2,12 +2,17 @@
  * The command line that all simulators share.
  *
  * `--seed N` replays one run and prints its trace. `--seeds N [--from M]` runs
- * N seeds and prints those that violate an invariant. `--regressions` adds the
+ * N seeds and prints those that violate an invariant. M defaults to `TEST_SEED`,
+ * or else to a seed that is derived from the commit. `--regressions` adds the
  * seeds that found a bug in the past. `--storage local|archive` replaces the
  * storage mode that a seed of the replica or node simulator draws.
  */
 // deno-lint-ignore-file no-console
 import { parseArgs } from "node:util";
+import {
+  getCommitSeed,
+  readSeedVariable,
+} from "../../../scripts/check/test_plan.ts";
 import { STORAGE_MODES, type StorageMode } from "./storage_options.ts";
 import { Trace } from "./trace.ts";
 
@@ -21,7 +26,7 @@ export interface SimulatorCommand {
   readonly run: (seed: number, setup: RunSetup) => Result | Promise<Result>;
   /** Seeds that found a bug in the past. */
   readonly regressions: readonly Regression[];
-  /** Events that a batch of at least `COVERAGE_SEEDS_MIN` seeds must cover. */
+  /** Events that a batch must cover if `mustCover` returns true for it. */
   readonly requiredEvents?: readonly string[];
   /** Events that such a batch must also cover, unless it has no archive. */
   readonly archiveEvents?: readonly string[];
@@ -53,11 +58,10 @@ interface Result {
 }
 
 const SEEDS_DEFAULT = "50";
-/**
- * Smaller batches are not checked for coverage, since they may miss rare
- * events.
- */
-const COVERAGE_SEEDS_MIN = 100;
+/** The size from which a batch that starts at seed 1 must cover all events. */
+const FIXED_COVERAGE_SEEDS_MIN = 100;
+/** The size from which every batch must cover all events. */
+const COVERAGE_SEEDS_MIN = 2_000;
 
 /**
  * Runs the command and exits. The status is 1 if a seed violated an invariant
@@ -68,7 +72,7 @@ export async function runCommand(command: SimulatorCommand): Promise<never> {
     options: {
       seed: { type: "string" },
       seeds: { type: "string", default: SEEDS_DEFAULT },
-      from: { type: "string", default: "1" },
+      from: { type: "string" },
       storage: { type: "string" },
       regressions: { type: "boolean", default: false },
     },
@@ -81,19 +85,39 @@ export async function runCommand(command: SimulatorCommand): Promise<never> {
   }
   const setup = storage === undefined ? {} : { storage };
   if (values.seed !== undefined) {
-    Deno.exit(await replay(command, Number(values.seed), setup));
+    const seed = parseInteger("--seed", values.seed);
+    Deno.exit(await replay(command, seed, setup));
   }
-  const from = Number(values.from);
-  const seeds = Array.from(
-    { length: Number(values.seeds) },
-    (_, n) => from + n,
-  );
+  const from = values.from === undefined
+    ? readSeedVariable() ?? getCommitSeed()
+    : parseInteger("--from", values.from);
+  const count = parseInteger("--seeds", values.seeds);
+  console.log(`running ${count} seeds from ${from}`);
+  const seeds = Array.from({ length: count }, (_, n) => from + n);
   const regressions = values.regressions ? command.regressions : [];
-  const passed = await runMany(command, [
+  const { failedCount, missingEvents } = await runMany(command, [
     ...seeds.map((seed) => ({ seed })),
     ...regressions,
   ], setup);
-  Deno.exit(passed ? 0 : 1);
+  const lacksCoverage = missingEvents.length > 0 && mustCover({ from, count });
+  if (lacksCoverage) console.log("The batch must cover these events");
+  Deno.exit(failedCount === 0 && !lacksCoverage ? 0 : 1);
+}
+
+function parseInteger(flag: string, text: string): number {
+  if (/^\d+$/.test(text)) return Number(text);
+  throw new Error(
+    `Invalid ${flag} "${text}": expected an integer of 0 or more`,
+  );
+}
+
+/**
+ * Reports whether a batch must cover all required events. That holds only for
+ * fixed seeds and large batches, because any other batch may miss a rare event
+ * by chance.
+ */
+function mustCover({ from, count }: { from: number; count: number }): boolean {
+  return count >= (from === 1 ? FIXED_COVERAGE_SEEDS_MIN : COVERAGE_SEEDS_MIN);
 }
 
 /** Runs one seed, prints its trace and returns the exit status. */
@@ -113,15 +137,12 @@ async function replay(
   return violation ? 1 : 0;
 }
 
-/**
- * Runs the seeds, prints the failures and the coverage, and reports whether the
- * batch passed.
- */
+/** Runs the seeds, and prints the failures and the coverage. */
 async function runMany(
   command: SimulatorCommand,
   seeds: readonly Pick<Regression, "seed" | "storage">[],
   setup: RunSetup,
-): Promise<boolean> {
+): Promise<{ failedCount: number; missingEvents: readonly string[] }> {
   const { task, run, summary = () => [] } = command;
   const requiredEvents = [
     ...command.requiredEvents ?? [],
@@ -131,14 +152,21 @@ async function runMany(
   let failedCount = 0;
   for (const { seed, storage = setup.storage } of seeds) {
     const flags = storage ? ` --storage ${storage}` : "";
+    const printReplay = () =>
+      console.log(`replay: deno task ${task} --seed ${seed}${flags}`);
+    // The process also ends here if the seed throws or a rejection is unhandled.
+    addEventListener("error", printReplay);
+    addEventListener("unhandledrejection", printReplay);
     const result = await run(seed, { ...setup, ...(storage && { storage }) });
+    removeEventListener("error", printReplay);
+    removeEventListener("unhandledrejection", printReplay);
     for (const [eventName, times] of result.coverage) {
       coverage.set(eventName, (coverage.get(eventName) ?? 0) + times);
     }
     if (result.violation === undefined) continue;
     failedCount += 1;
     console.log(`seed ${seed}: ${result.violation.message}`);
-    console.log(`replay: deno task ${task} --seed ${seed}${flags}`);
+    printReplay();
   }
   console.log(`${failedCount} of ${seeds.length} seeds violate an invariant`);
   for (const line of summary()) console.log(line);
@@ -146,9 +174,9 @@ async function runMany(
     `${eventName} ${times}`
   );
   console.log(lines.toSorted().join(", "));
-  const missing = seeds.length < COVERAGE_SEEDS_MIN
-    ? []
-    : requiredEvents.filter((eventName) => !coverage.has(eventName));
-  if (missing.length > 0) console.log(`not covered: ${missing.join(", ")}`);
-  return failedCount === 0 && missing.length === 0;
+  const missingEvents = requiredEvents.filter((name) => !coverage.has(name));
+  if (missingEvents.length > 0) {
+    console.log(`not covered: ${missingEvents.join(", ")}`);
+  }
+  return { failedCount, missingEvents };
 }

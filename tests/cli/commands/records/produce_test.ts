@@ -1,12 +1,10 @@
 /**
  * Tests of `produce` and `consume` against an in-process agent. Tests that need
- * pipes or a terminal use a real shell.
+ * pipes use a real shell.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { scriptProgram } from "../../../interop/programs.ts";
 import { agentOptions, withAgent } from "../../../support/agent_in_process.ts";
-import { testWith } from "../../../support/requirements.ts";
 import { proglog } from "../../support/proglog.ts";
 
 const MAIN = join(import.meta.dirname ?? ".", "../../../../cli/main.ts");
@@ -167,46 +165,3 @@ Deno.test("produce supports --file, --header, --key-separator and --delimiter", 
     const none = await proglog(["consume", ...until, ...flags]);
     assert.deepEqual(none, { code: 0, out: "", err: "" });
   }));
-
-testWith(
-  scriptProgram(),
-  "produce and consume show progress and a summary on a terminal",
-  () =>
-    withAddress(async (flags) => {
-      const directory = Deno.makeTempDirSync({ prefix: "proglog_progress_" });
-      const runOnTerminal = async (line: string) => {
-        const program = `${Deno.execPath()} run -A --no-check ${MAIN}`;
-        const command = line.replace("proglog", program);
-        const child = new Deno.Command("script", {
-          args: ["-qec", command, "/dev/null"],
-          cwd: directory,
-          stdin: "piped",
-          stdout: "piped",
-        }).spawn();
-        const text = await new Response(child.stdout).text();
-        await child.stdin.close();
-        assert.equal((await child.status).code, 0, text);
-        return text;
-      };
-      try {
-        const lines = "a line of twenty chars\n".repeat(50_000);
-        Deno.writeTextFileSync(join(directory, "in"), lines);
-        const to = flags.join(" ");
-        const produced = await runOnTerminal(`proglog produce ${to} < in`);
-        assert.match(produced, /0 % of 1\.\d MB/);
-        assert.match(
-          produced,
-          /Appended 50,000 records, .* starting at offset 0/,
-        );
-        const consumed = await runOnTerminal(`proglog consume ${to} > out`);
-        assert.match(consumed, /proglog: 50,000 records in .* s \(.*\/s\)/);
-        assert.equal(Deno.readTextFileSync(join(directory, "out")), lines);
-        const part = await runOnTerminal(
-          `proglog consume --count 7 ${to} > out`,
-        );
-        assert.match(part, /proglog: 7 records in/);
-      } finally {
-        Deno.removeSync(directory, { recursive: true });
-      }
-    }),
-);

@@ -1,15 +1,17 @@
-// Tests the durability of small-file operations under simulated power loss.
+// Tests that small-file operations survive a simulated power loss, and keep the
+// owner of a file.
 
 import assert from "node:assert/strict";
+import { writeAtomically } from "../../net/os/files.ts";
 import {
   buildFaultyMachine,
   FaultyMachine,
-} from "../../campaign/faulty_machine.ts";
-import { gcc } from "../../interop/programs.ts";
-import { SeededRandom } from "../../sim/world/random.ts";
-import { testWith } from "../../support/requirements.ts";
+} from "../campaign/faulty_machine.ts";
+import { gcc } from "../interop/programs.ts";
+import { SeededRandom } from "../sim/world/random.ts";
+import { ROOT_USER, testWith } from "../support/requirements.ts";
 
-const MODULE = new URL("../../../net/os/files.ts", import.meta.url).href;
+const MODULE = new URL("../../net/os/files.ts", import.meta.url).href;
 const directory = Deno.makeTempDirSync({ prefix: "proglog-files-" });
 const library = buildFaultyMachine(directory);
 
@@ -50,5 +52,18 @@ testWith(
       const names = [...Deno.readDirSync(machine.root)].map(({ name }) => name);
       assert.deepEqual(names.sort(), ["cert", "key"]);
     }
+  },
+);
+
+testWith(
+  ROOT_USER,
+  "writeAtomically() keeps the owner of an existing file",
+  () => {
+    const path = `${directory}/tokens`;
+    writeAtomically({ path, text: "old", mode: 0o600 });
+    Deno.chownSync(path, 4242, 4243);
+    writeAtomically({ path, text: "new", mode: 0o600 });
+    const { uid, gid } = Deno.statSync(path);
+    assert.deepEqual([uid, gid], [4242, 4243]);
   },
 );

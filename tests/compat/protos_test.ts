@@ -1,7 +1,7 @@
 /** Tests that breaking changes to the released protos are detected. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { testWithEachRelease } from "../compat/support/released_program.ts";
+import { testWithEachRelease } from "./support/released_program.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 const PROTOS = "net/rpc/proto";

@@ -1,9 +1,9 @@
 // Tests the detection of the open file limit.
 
 import assert from "node:assert/strict";
-import { testWith, tmpfsMounts } from "../../support/requirements.ts";
+import { testWith, tmpfsMounts } from "../support/requirements.ts";
 
-const MODULE = new URL("../../../net/os/file_limit.ts", import.meta.url);
+const MODULE = new URL("../../net/os/file_limit.ts", import.meta.url);
 
 testWith(
   tmpfsMounts(),

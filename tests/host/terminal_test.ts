@@ -1,13 +1,13 @@
 /** Tests the terminal size in a pseudo-terminal created by script(1). */
 import assert from "node:assert/strict";
-import { scriptProgram } from "../../interop/programs.ts";
-import { testWith } from "../../support/requirements.ts";
+import { scriptProgram } from "../interop/programs.ts";
+import { testWith } from "../support/requirements.ts";
 
 testWith(
   scriptProgram(),
   "terminalSize() falls back to 80 by 24 if the terminal reports no size",
   async () => {
-    const module = new URL("../../../net/os/terminal.ts", import.meta.url).href;
+    const module = new URL("../../net/os/terminal.ts", import.meta.url).href;
     const code = `import { terminalSize } from "${module}";
     console.log(JSON.stringify(terminalSize()));`;
     const sizeAfter = async (stty: string) => {

@@ -4,18 +4,42 @@
  * It checks that the tests kill the mutants, and prints which test killed each.
  * It runs all mutants, the named ones, or every COUNT-th starting at INDEX
  * (from 1). It fails if one survives.
+ *
+ * With `--generate COUNT [--seed N] [--sources GLOB] [--tests GLOB] [ID...]`, it
+ * runs a random sample of generated mutants instead, or those with the given IDs.
  */
 // deno-lint-ignore-file no-console
 import { parseArgs } from "node:util";
 import { takeShard } from "../../../scripts/check/test_plan.ts";
 import { MUTANTS } from "./all.ts";
+import {
+  DEFAULT_SOURCES,
+  DEFAULT_TESTS,
+  runGeneratedMutants,
+} from "./generated/generate.ts";
 import { type CleanRuns, runMutant } from "./runner.ts";
 import type { Mutant } from "./mutant.ts";
 
 const { values, positionals: names } = parseArgs({
-  options: { shard: { type: "string", default: "1/1" } },
+  options: {
+    shard: { type: "string", default: "1/1" },
+    generate: { type: "string" },
+    seed: { type: "string", default: "1" },
+    sources: { type: "string", multiple: true },
+    tests: { type: "string", multiple: true },
+  },
   allowPositionals: true,
 });
+if (values.generate !== undefined) {
+  await runGeneratedMutants({
+    count: parseInteger("--generate", values.generate),
+    seed: parseInteger("--seed", values.seed),
+    ids: names,
+    sources: values.sources ?? DEFAULT_SOURCES,
+    tests: values.tests ?? DEFAULT_TESTS,
+  });
+  Deno.exit(0);
+}
 const selected = names.length > 0
   ? names.map(findMutant)
   : takeShard(MUTANTS, parseShard(values.shard));
@@ -32,6 +56,13 @@ function findMutant(name: string): Mutant {
   const mutant = MUTANTS.find((mutant) => mutant.name === name);
   if (mutant === undefined) throw new Error(`Unknown mutant "${name}"`);
   return mutant;
+}
+
+function parseInteger(flag: string, text: string): number {
+  if (/^\d+$/.test(text)) return Number(text);
+  throw new Error(
+    `Invalid ${flag} "${text}": expected an integer of 0 or more`,
+  );
 }
 
 function parseShard(text: string): { index: number; count: number } {

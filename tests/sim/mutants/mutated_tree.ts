@@ -23,7 +23,14 @@ const LINKED = [
  * not apply.
  */
 export function createMutatedTree({ name, edits }: Mutant): string {
-  const sources = applyEdits(edits);
+  return createTree(name, applyEdits(edits));
+}
+
+/** Creates a tree in which some files have other contents, and returns its path. */
+export function createTree(
+  name: string,
+  sources: ReadonlyMap<string, string>,
+): string {
   const tree = join(ROOT, "dist", "mutants", name);
   removeTree(tree);
   Deno.mkdirSync(tree, { recursive: true });

@@ -176,7 +176,7 @@ const CALLS: readonly [path: string, request: Uint8Array, allowed: string][] = [
   [`${ADMIN}/Members`, text(""), "rO"],
   [`${ADMIN}/Trim`, numberField(2, 0), "roO"],
   [`${ADMIN}/Trim`, bytesField(1, text("orders-1")), "rxO"],
-  [`${ADMIN}/TransferLeader`, bytesField(2, text("nobody-there")), "roO"],
+  [`${ADMIN}/TransferLeader`, bytesField(2, text("nobody-there")), "rO"],
   [`${ADMIN}/RemoveNode`, bytesField(1, text("nobody-there")), "rO"],
   [`${ADMIN}/Leave`, bytesField(1, text("another-id")), "rO"],
   [`${ADMIN}/GossipKey`, numberField(1, 0), "rO"],

@@ -117,7 +117,8 @@ function transferSpec(
     authorize: (call, { log, to }) => {
       const name = parseLogName(log);
       if (to !== "") parseName(to, { kind: "node" });
-      node.guard.authorize(call.peer, name, "admin");
+      // The leader of a log also leads all other logs of its group.
+      authorizeAdmin(node, call);
       return name;
     },
     execute: async (_group, _call, { log, to }) => {

@@ -133,7 +133,7 @@ export async function serveErrorStream(
   const answerName = name.slice(0, -ERROR_STREAM_SUFFIX.length);
   if (answerName === "" || !isLogName(answerName)) return false;
   if (await store.find(name, "inspect") !== undefined) return false;
-  const stream = await store.find(answerName, "inspect").catch((error) => {
+  const stream = await store.find(answerName, "read").catch((error) => {
     if (isProglogError(error, "permission_denied")) return undefined;
     throw error;
   });

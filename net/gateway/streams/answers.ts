@@ -253,7 +253,7 @@ async function waitForWriter(
  */
 async function findAnswer(request: AnswerRequest): Promise<StreamInfo> {
   const { store, name, query } = request;
-  const stream = await store.find(name, "inspect");
+  const stream = await store.find(name, "read");
   if (stream === undefined) throw missingError();
   const generation = query.get("generation") ?? stream.generation;
   if (generation !== stream.generation) throw supersededError();

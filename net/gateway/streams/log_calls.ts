@@ -1,4 +1,5 @@
 /** Binds the service operations that HTTP streams use to one caller. */
+import type { Action } from "../../../core/actions.ts";
 import type { Clock, Random } from "../../../core/env.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type {
@@ -35,6 +36,8 @@ const OPERATION_TIMEOUT_MS = 30_000;
  * `ProglogError`.
  */
 export interface LogCalls {
+  /** Throws unless the caller has a permission on a log. */
+  authorize(log: string, action: Action): void;
   create(request: CreateLogRequest): Promise<LogInfo>;
   describe(request: DescribeLogRequest): Promise<LogInfo>;
   alter(request: AlterLogRequest): Promise<unknown>;
@@ -82,6 +85,7 @@ export function bindLogCalls(
       clock.monotonicMs() + OPERATION_TIMEOUT_MS,
     );
   return {
+    authorize: (log, action) => streams.authorize(call, log, action),
     create: (request) => logs.create(createTimedCall(), request),
     describe: (request) => logs.describe(createTimedCall(), request),
     alter: (request) => logs.alter(createTimedCall(), request),

@@ -80,12 +80,19 @@ export class LogStreamStore implements StreamStore {
   ): Promise<EnsuredStream> {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const log = await this.#describe(name, "inspect");
+      const isStream = log !== undefined && findContentType(log) !== undefined;
+      if (!isStream && LABELS.firstAppend in labels) {
+        // The request goes on to append and to read the stream's state. If it were
+        // denied then, it would leave a stream behind.
+        this.#calls.authorize(name, "produce");
+        this.#calls.authorize(name, "consume");
+      }
       if (log === undefined) {
         if (!await this.#createLog(name, labels)) continue;
         return { isNew: true, labels, nextOffset: 0 };
       }
       const { nextOffset, settings } = log;
-      if (findContentType(log) !== undefined) {
+      if (isStream) {
         return { isNew: false, labels: settings?.labels ?? {}, nextOffset };
       }
       const adopted = { ...labels, [LABELS.from]: `${nextOffset}` };
@@ -173,8 +180,10 @@ export class LogStreamStore implements StreamStore {
 
   async find(
     name: string,
-    purpose: "inspect" | "use",
+    purpose: "inspect" | "read" | "use",
   ): Promise<StreamInfo | undefined> {
+    // The state may come from the cache, without a read that would check this.
+    if (purpose !== "inspect") this.#calls.authorize(name, "consume");
     const log = await this.#describe(name, purpose);
     return log && toStreamInfo(log, await this.#readState(name, log));
   }
@@ -249,7 +258,7 @@ export class LogStreamStore implements StreamStore {
 
   #describe(
     name: string,
-    purpose: "inspect" | "use",
+    purpose: "inspect" | "read" | "use",
   ): Promise<LogInfo | undefined> {
     return findLog(this.#calls, { name, use: purpose === "use" });
   }

@@ -139,12 +139,12 @@ export interface StreamStore {
     owner: StreamOwner,
   ): Promise<string | undefined>;
   /**
-   * Returns a stream, or undefined if it does not exist. The purpose "use"
-   * restarts its time to live.
+   * Returns a stream, or undefined if it does not exist. The purposes "read" and
+   * "use" need the permission to read it, and "use" restarts its time to live.
    */
   find(
     name: string,
-    purpose: "inspect" | "use",
+    purpose: "inspect" | "read" | "use",
   ): Promise<StreamInfo | undefined>;
   /** Appends messages if all conditions hold. */
   append(name: string, append: Append): Promise<AppendResult>;

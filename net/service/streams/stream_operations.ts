@@ -1,8 +1,10 @@
 /** The operations that serve the appends of Durable Streams. */
+import type { Action } from "../../../core/actions.ts";
 import { Logs } from "../../rpc/gen/proglog/v1/logs_pb.ts";
 import type { Dispatcher, UnaryOperation } from "../dispatcher.ts";
 import type { Group } from "../group.ts";
 import { parseLogName } from "../guard.ts";
+import type { Call } from "../types.ts";
 import { appendRequestBytes } from "./append_batch.ts";
 import { StreamAppender } from "./stream_appender.ts";
 import type {
@@ -13,6 +15,11 @@ import type {
 
 /** The operations on streams. */
 export interface StreamOperations {
+  /**
+   * Throws unless the caller has a permission on a log. A request that consists of
+   * several operations uses it to fail before the first of them has an effect.
+   */
+  readonly authorize: (call: Call, log: string, action: Action) => void;
   /**
    * Makes one attempt to append, on the leader. After `outcome_unknown`, the
    * caller may resend the request with `isRetry` set. Throws `not_found` with
@@ -37,6 +44,8 @@ export function streamOperations(dispatcher: Dispatcher): StreamOperations {
     return appenders.get(group)!;
   };
   return {
+    authorize: (call, log, action) =>
+      node.guard.authorize(call.peer, log, action),
     append: dispatcher.unary<StreamAppendRequest, StreamAppendResponse>(
       {
         method,

@@ -47,6 +47,7 @@ function callsOverGrpc(client: GrpcClient): LogCalls {
     delete: bind(Logs.method.delete),
     produce: bind(Log.method.produce),
     append: bind(Logs.method.appendToStream),
+    authorize: () => undefined,
     localEnd: () => undefined,
     fetch: async (request) => {
       const { records, nextOffset, logId, ...batch } = decodeConsumeBatch(

@@ -1,0 +1,270 @@
+/** The Kafka APIs. The permissions are those of docs/kafka.md. */
+import * as cluster from "../../../../net/protocol/kafka/messages/cluster.ts";
+import * as groups from "../../../../net/protocol/kafka/messages/groups.ts";
+import * as offsets from "../../../../net/protocol/kafka/messages/offsets.ts";
+import * as records from "../../../../net/protocol/kafka/messages/records.ts";
+import * as topics from "../../../../net/protocol/kafka/messages/topics.ts";
+import { batchOf } from "../../gateway/kafka/support/partition_world.ts";
+import {
+  type Operation,
+  row,
+  toJoin,
+  withGroups,
+  withMembers,
+  withTopic,
+} from "./operation.ts";
+import {
+  allOf,
+  ANY_PERMISSION,
+  AUTHENTICATED,
+  canSee,
+  CLUSTER_ADMIN,
+  has,
+  type Requirement,
+} from "./permissions.ts";
+import { kafka } from "./requests.ts";
+
+const CONSUME = has("consume", "orders");
+/** The resource type of a topic in requests for settings. */
+const TOPIC_RESOURCE = 2;
+
+/** Returns the `topics` field of a request for one partition of "orders". */
+function partition(fields: object) {
+  return { topics: [{ name: "orders", partitions: [fields] }] };
+}
+
+function clusterOperations(): Operation[] {
+  const metadata = (name: string, allowAutoTopicCreation: boolean) =>
+    kafka(cluster.METADATA, { topics: [{ name }], allowAutoTopicCreation }, {
+      versionMin: allowAutoTopicCreation ? 0 : 4,
+    });
+  return [
+    row(metadata("orders", false), canSee("orders"), "any node"),
+    row(
+      kafka(cluster.METADATA, { topics: null }, { versionMin: 1 }),
+      canSee("orders"),
+      "any node",
+      { variant: "of all topics", lists: "orders" },
+    ),
+    row(metadata("orders-new", false), canSee("orders-new"), "leader", {
+      variant: "of a missing topic",
+      status: "UNKNOWN_TOPIC_OR_PARTITION",
+    }),
+    row(
+      metadata("orders-new", true),
+      allOf(canSee("orders-new"), has("create", "orders-new")),
+      "leader",
+      { variant: "that creates a topic" },
+    ),
+    row(
+      kafka(cluster.FIND_COORDINATOR, { key: "new", coordinatorKeys: ["new"] }),
+      AUTHENTICATED,
+      "any node",
+    ),
+    row(kafka(cluster.DESCRIBE_CLUSTER, {}), AUTHENTICATED, "any node"),
+  ];
+}
+
+function recordOperations(): Operation[] {
+  const produce = { acks: -1, ...partition({ records: batchOf(["new"]) }) };
+  const fetch = (fetchOffset: number) =>
+    kafka(records.FETCH, {
+      maxBytes: 1_000,
+      ...partition({ fetchOffset, partitionMaxBytes: 1_000 }),
+    });
+  const secondPartition = [{
+    name: "orders-topic",
+    partitions: [{ partitionIndex: 1, records: batchOf(["new"]) }],
+  }];
+  const timestamps = { earliest: -2, latest: -1, "a time": 1 };
+  return [
+    row(
+      kafka(records.PRODUCE, produce, { versionMin: 3 }),
+      has("produce", "orders"),
+      "leader",
+    ),
+    row(
+      kafka(records.PRODUCE, { acks: -1, topics: secondPartition }, {
+        versionMin: 3,
+      }),
+      has("produce", "orders-topic"),
+      "leader",
+      { variant: "to partition 1", setup: withTopic },
+    ),
+    row(kafka(records.INIT_PRODUCER_ID, {}), AUTHENTICATED, "any node"),
+    // Committed records are never stale, but the end of a partition can be.
+    row(fetch(0), CONSUME, "any node"),
+    row(fetch(4), CONSUME, "leader", {
+      variant: "beyond the end",
+      status: "OFFSET_OUT_OF_RANGE",
+    }),
+    ...Object.entries(timestamps).map(([name, timestamp]) =>
+      row(
+        kafka(records.LIST_OFFSETS, partition({ timestamp }), {
+          versionMin: 1,
+        }),
+        CONSUME,
+        "leader",
+        {
+          variant: `of ${name}`,
+        },
+      )
+    ),
+    ...[0, 1].map((offset) =>
+      row(
+        kafka(records.DELETE_RECORDS, partition({ offset })),
+        has("admin", "orders"),
+        "leader",
+        {
+          variant: `before offset ${offset}`,
+        },
+      )
+    ),
+  ];
+}
+
+function topicOperations(): Operation[] {
+  const name = "orders-topic";
+  const admin = has("admin", name);
+  const resource = { resourceType: TOPIC_RESOURCE, resourceName: name };
+  const configs = [{ name: "retention.ms", value: "1000000" }];
+  const resources = [{ ...resource, configs }];
+  const setup = withTopic;
+  const changes = [
+    [topics.CREATE_PARTITIONS, { topics: [{ name, count: 3 }] }],
+    [topics.ALTER_CONFIGS, { resources }],
+    [topics.INCREMENTAL_ALTER_CONFIGS, { resources }],
+  ];
+  return [
+    row(
+      kafka(topics.CREATE_TOPICS, { topics: [{ name, numPartitions: 2 }] }),
+      has("create", name),
+      "leader",
+    ),
+    row(
+      kafka(topics.DESCRIBE_CONFIGS, { resources: [resource] }),
+      canSee(name),
+      "any node",
+      { setup },
+    ),
+    ...changes.flatMap(([api, fields]) => [
+      row(kafka(api, fields), admin, "leader", { setup }),
+      row(kafka(api, { ...fields, validateOnly: true }), admin, "leader", {
+        variant: "as a dry run",
+        setup,
+      }),
+    ]),
+    row(
+      kafka(topics.DELETE_TOPICS, { topics: [{ name }], topicNames: [name] }),
+      admin,
+      "leader",
+      { setup },
+    ),
+  ];
+}
+
+/** Returns the rows of the operations on a group, for callers that meet `mayUse`. */
+function groupOperations(groupId: string, mayUse: Requirement): Operation[] {
+  const usesOffsets = allOf(mayUse, CONSUME);
+  const fetch = (topics: unknown, versionMin = 0) =>
+    kafka(offsets.OFFSET_FETCH, {
+      groupId,
+      topics,
+      groups: [{ groupId, topics }],
+    }, {
+      versionMin,
+    });
+  const member = { groupId, groupInstanceId: "i", memberId: "unknown" };
+  const withoutMembers = [
+    row(
+      kafka(offsets.OFFSET_COMMIT, {
+        groupId,
+        ...partition({ committedOffset: 2 }),
+      }),
+      usesOffsets,
+      "leader",
+    ),
+    row(
+      kafka(offsets.OFFSET_COMMIT, {
+        groupId,
+        ...partition({ committedOffset: 1 }),
+      }),
+      usesOffsets,
+      "leader",
+      { variant: "without a change" },
+    ),
+    row(
+      fetch([{ name: "orders", partitionIndexes: [0] }]),
+      usesOffsets,
+      "leader",
+    ),
+    row(fetch(null, 2), usesOffsets, "leader", {
+      variant: "of all topics",
+      lists: "orders",
+    }),
+    row(
+      kafka(offsets.OFFSET_DELETE, { groupId, ...partition({}) }),
+      usesOffsets,
+      "leader",
+    ),
+    row(
+      kafka(groups.JOIN_GROUP, toJoin(groupId), {
+        versionMin: 1,
+        versionMax: 3,
+      }),
+      mayUse,
+      "leader",
+    ),
+    row(kafka(groups.LIST_GROUPS, {}), mayUse, "leader", { lists: groupId }),
+    row(kafka(groups.DELETE_GROUPS, { groupIds: [groupId] }), mayUse, "leader"),
+  ].map((operation) => ({ ...operation, setup: withGroups }));
+  // Member IDs are random, so these rows send a wrong one.
+  const fenced = { status: "FENCED_INSTANCE_ID" };
+  const withMember = [
+    row(
+      kafka(groups.DESCRIBE_GROUPS, { groupIds: [groupId] }),
+      mayUse,
+      "leader",
+    ),
+    row(
+      kafka(groups.SYNC_GROUP, member, { versionMin: 3 }),
+      mayUse,
+      "any node",
+      fenced,
+    ),
+    row(
+      kafka(groups.HEARTBEAT, member, { versionMin: 3 }),
+      mayUse,
+      "any node",
+      fenced,
+    ),
+    row(
+      kafka(groups.LEAVE_GROUP, {
+        groupId,
+        members: [{ groupInstanceId: "i" }],
+      }, { versionMin: 3 }),
+      mayUse,
+      "any node",
+    ),
+  ].map((operation) => ({ ...operation, setup: withMembers }));
+  return [...withoutMembers, ...withMember].map((operation) => ({
+    ...operation,
+    variant: `in the ${groupId} group ${operation.variant ?? ""}`.trim(),
+  }));
+}
+
+export const KAFKA_OPERATIONS: readonly Operation[] = [
+  ...clusterOperations(),
+  ...recordOperations(),
+  ...topicOperations(),
+  row(
+    kafka(groups.JOIN_GROUP, toJoin("new"), { versionMin: 1, versionMax: 3 }),
+    ANY_PERMISSION,
+    "leader",
+    {
+      variant: "that creates a group",
+    },
+  ),
+  ...groupOperations("own", ANY_PERMISSION),
+  ...groupOperations("foreign", CLUSTER_ADMIN),
+];

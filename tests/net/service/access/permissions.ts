@@ -1,0 +1,100 @@
+/**
+ * The policies under which every operation is attempted, and a model of
+ * docs/security.md that says what each of them permits.
+ */
+import { MODEL_TEMPLATE } from "../../../../certs/acl_templates.ts";
+import { type Action, ACTIONS } from "../../../../core/actions.ts";
+import { Authorizer } from "../../../../net/auth/authorizer.ts";
+
+/** One line of a policy: an action on a name, or on a prefix followed by "*". */
+export type Grant = readonly [action: Action, pattern: string];
+
+/** Reports whether a caller with some grants may run an operation. */
+export type Requirement = (grants: readonly Grant[]) => boolean;
+
+/** A policy that gives `grants` to the subject "alice". */
+export interface Policy {
+  readonly name: string;
+  readonly grants: readonly Grant[];
+  readonly authorizer: Authorizer;
+}
+
+/** Requires an action on a log or topic. The name "*" stands for the cluster. */
+export function has(action: Action, name: string): Requirement {
+  const matches = (pattern: string) =>
+    pattern.endsWith("*")
+      ? name.startsWith(pattern.slice(0, -1))
+      : name === pattern;
+  return (grants) =>
+    grants.some((grant) => grant[0] === action && matches(grant[1]));
+}
+
+/** Requires all of `requirements`. */
+export function allOf(...requirements: Requirement[]): Requirement {
+  return (grants) => requirements.every((isMet) => isMet(grants));
+}
+
+/** Requires at least one of `requirements`. */
+export function anyOf(...requirements: Requirement[]): Requirement {
+  return (grants) => requirements.some((isMet) => isMet(grants));
+}
+
+/** Requires one of the actions that make a log or topic visible. */
+export function canSee(name: string): Requirement {
+  return anyOf(has("consume", name), has("produce", name), has("admin", name));
+}
+
+export const CLUSTER_ADMIN: Requirement = has("admin", "*");
+export const ANY_PERMISSION: Requirement = (grants) => grants.length > 0;
+/** Requires only a certificate or a token. */
+export const AUTHENTICATED: Requirement = () => true;
+
+/** The logs that requests name, and those that they affect indirectly. */
+const NAMED_LOGS = ["orders", "orders-answer", "orders-keys", "orders-topic"];
+const INDIRECT_LOGS = ["orders.dead", "orders-new", "orders-topic/1"];
+
+/** The policies. One that permits less comes before one that permits more. */
+export const POLICIES: readonly Policy[] = await Promise.all([
+  ...subsetsOf(ACTIONS).map((actions) => createPolicy(actions, ["orders*"])),
+  createPolicy(ACTIONS, ["default"]),
+  createPolicy(ACTIONS, NAMED_LOGS),
+  createPolicy(ACTIONS, INDIRECT_LOGS),
+  ...ACTIONS.map((action) => createPolicy([action], ["*"])),
+  createPolicy(ACTIONS.filter((action) => action !== "admin"), ["*"]),
+  createPolicy(ACTIONS, ["*"]),
+]);
+
+/** The policy that permits everything. */
+export const FULL_ACCESS: Policy = POLICIES.at(-1)!;
+
+/** Reports whether `a` permits all that `b` does, and more. */
+export function permitsMore(a: Policy, b: Policy): boolean {
+  const includes = (outer: Policy, inner: Policy) =>
+    inner.grants.every((grant) => has(...grant)(outer.grants));
+  return includes(a, b) && !includes(b, a);
+}
+
+function subsetsOf<T>(items: readonly T[]): T[][] {
+  return Array.from(
+    { length: 2 ** items.length },
+    (_, bits) => items.filter((_, position) => bits & (1 << position)),
+  );
+}
+
+async function createPolicy(
+  actions: readonly Action[],
+  patterns: readonly string[],
+): Promise<Policy> {
+  const grants = actions.flatMap((action) =>
+    patterns.map((pattern): Grant => [action, pattern])
+  );
+  const policy = [
+    "p, bob, *, *",
+    ...grants.map(([action, pattern]) => `p, alice, ${pattern}, ${action}`),
+  ].join("\n");
+  return {
+    name: `${actions.join("+") || "nothing"} on ${patterns.join(",")}`,
+    grants,
+    authorizer: await Authorizer.create({ model: MODEL_TEMPLATE, policy }),
+  };
+}

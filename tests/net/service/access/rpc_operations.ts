@@ -1,0 +1,407 @@
+/**
+ * The methods of the gRPC API. The permissions are those of docs/calls.md,
+ * docs/security.md, docs/logs.md and docs/work_queues.md.
+ */
+import { Log } from "../../../../net/rpc/gen/log/v1/log_pb.ts";
+import { Admin } from "../../../../net/rpc/gen/proglog/v1/admin_pb.ts";
+import { Backups } from "../../../../net/rpc/gen/proglog/v1/backups_pb.ts";
+import { Consumers } from "../../../../net/rpc/gen/proglog/v1/consumers_pb.ts";
+import { Logs } from "../../../../net/rpc/gen/proglog/v1/logs_pb.ts";
+import { Queues } from "../../../../net/rpc/gen/proglog/v1/queues_pb.ts";
+import { Storage } from "../../../../net/rpc/gen/proglog/v1/storage_pb.ts";
+import { Topics } from "../../../../net/rpc/gen/proglog/v1/topics_pb.ts";
+import {
+  type Operation,
+  row,
+  withCursors,
+  withKey,
+  withPartitionLogs,
+  withQueues,
+  withTopic,
+} from "./operation.ts";
+import {
+  allOf,
+  AUTHENTICATED,
+  canSee,
+  CLUSTER_ADMIN,
+  has,
+} from "./permissions.ts";
+import { rpc } from "./requests.ts";
+
+const log = "orders";
+const ORDERS_ID = 2;
+const PRODUCE = has("produce", log);
+const CONSUME = has("consume", log);
+const ADMIN = has("admin", log);
+const record = { value: btoa("new") };
+
+/** Returns the rows of a read at each consistency level. */
+function atEachConsistency(method, fields, rest): Operation[] {
+  return ["LOCAL", "LEADER", "LINEARIZABLE"].map((level) => ({
+    request: rpc(method, { ...fields, consistency: `CONSISTENCY_${level}` }),
+    variant: `with consistency ${level}`,
+    servedBy: level === "LOCAL" ? "any node" : "leader",
+    ...rest,
+  }));
+}
+
+function recordOperations(): Operation[] {
+  const { method } = Log;
+  const key = { log: "orders-keys", key: btoa("k") };
+  return [
+    ...[method.produce, method.produceStream].flatMap((method) => [
+      row(rpc(method, { log, record }), PRODUCE, "leader"),
+      row(
+        rpc(method, { log: "orders-new", record }),
+        allOf(has("produce", "orders-new"), has("create", "orders-new")),
+        "leader",
+        { variant: "to a missing log", deniedStatus: "NOT_FOUND" },
+      ),
+    ]),
+    ...atEachConsistency(method.consume, { log }, { needs: CONSUME }),
+    row(
+      rpc(method.consume, { log: "orders-new" }),
+      has("consume", "orders-new"),
+      "leader",
+      { variant: "of a missing log", status: "NOT_FOUND" },
+    ),
+    ...atEachConsistency(
+      method.consumeStream,
+      { log, atEnd: "AT_END_STOP" },
+      { needs: CONSUME },
+    ),
+    ...atEachConsistency(method.get, key, {
+      needs: has("consume", key.log),
+      setup: withKey,
+    }),
+    row(rpc(method.getServers), AUTHENTICATED, "any node"),
+  ];
+}
+
+function logOperations(): Operation[] {
+  const { method } = Logs;
+  const alter = (settings, fields = {}) =>
+    rpc(method.alter, { name: log, settings, ...fields });
+  const retention = { retentionBytes: 1_000_000 };
+  const labelWriter = (grants) => PRODUCE(grants) || ADMIN(grants);
+  const newName = "orders-new";
+  return [
+    row(
+      rpc(method.create, { name: newName }),
+      has("create", newName),
+      "leader",
+    ),
+    row(rpc(method.create, { name: log }), has("create", log), "leader", {
+      variant: "of an existing log",
+      status: "ALREADY_EXISTS",
+    }),
+    row(rpc(method.list), canSee(log), "leader", { lists: log }),
+    row(rpc(method.describe, { name: log }), canSee(log), "leader"),
+    row(alter(retention), ADMIN, "leader"),
+    row(alter(retention, { dryRun: true }), ADMIN, "leader", DRY_RUN),
+    row(alter({}, { defaultBytes: true }), ADMIN, "leader", {
+      variant: "to the default limit",
+    }),
+    ...["stream.x", "copy.x"].map((label) =>
+      row(alter({ labels: { [label]: "1" } }), labelWriter, "leader", {
+        variant: `of the label ${label}`,
+      })
+    ),
+    row(alter({ labels: { "stream.x": "1", team: "1" } }), ADMIN, "leader", {
+      variant: "of another label",
+    }),
+    row(alter({ labels: { "stream.x": "1" }, ...retention }), ADMIN, "leader", {
+      variant: "of a label and a limit",
+    }),
+    row(alter({ labels: { "stream.ttl": "3600" } }), ADMIN, "leader", {
+      variant: "that makes the log expire",
+    }),
+    row(rpc(method.delete, { name: log }), ADMIN, "leader"),
+    row(
+      rpc(method.delete, { name: log, dryRun: true }),
+      ADMIN,
+      "leader",
+      DRY_RUN,
+    ),
+    row(
+      rpc(method.delete, { name: "orders-topic", wholeTopic: true }),
+      has("admin", "orders-topic"),
+      "leader",
+      { variant: "of a topic", setup: withTopic },
+    ),
+    row(
+      rpc(method.rename, { name: log, newName }),
+      allOf(ADMIN, has("create", newName)),
+      "leader",
+    ),
+    row(
+      rpc(method.appendToStream, {
+        name: log,
+        token: "abcdefghijkl",
+        since: { logId: ORDERS_ID, offset: 3 },
+        closesStream: true,
+      }),
+      PRODUCE,
+      "leader",
+    ),
+  ];
+}
+
+const DRY_RUN = { variant: "as a dry run" };
+const OWN = { variant: "of the caller's" };
+const FOREIGN = { variant: "of another subject's" };
+
+function cursorOperations(): Operation[] {
+  const { method } = Consumers;
+  const [own, foreign] = [{ log, name: "own" }, { log, name: "foreign" }];
+  const overrides = allOf(CONSUME, ADMIN);
+  const open = (cursor: string) => ({ open: { log, cursor, clientId: "c" } });
+  return [
+    row(rpc(method.putCursor, { log, name: "new" }), CONSUME, "leader"),
+    row(rpc(method.putCursor, own), CONSUME, "leader", OWN),
+    row(
+      rpc(method.putCursor, { ...own, holdBytesMax: 1_000 }),
+      overrides,
+      "leader",
+      { variant: "with a hold" },
+    ),
+    row(rpc(method.getCursor, foreign), CONSUME, "leader"),
+    row(rpc(method.listCursors, { log }), CONSUME, "leader"),
+    row(rpc(method.listCursors), CONSUME, "leader", {
+      variant: "of all logs",
+      lists: "foreign",
+    }),
+    ...[true, false].map((durable) =>
+      row(
+        rpc(method.commit, { ...own, nextOffset: 1, durable }),
+        CONSUME,
+        "leader",
+        { variant: `with durable=${durable}` },
+      )
+    ),
+    row(
+      rpc(method.commit, { ...foreign, nextOffset: 1, durable: true }),
+      CONSUME,
+      "leader",
+      FOREIGN,
+    ),
+    ...[method.reset, method.deleteCursor].flatMap((method) => [
+      row(rpc(method, own), CONSUME, "leader", OWN),
+      row(rpc(method, foreign), overrides, "leader", FOREIGN),
+      row(rpc(method, { ...own, dryRun: true }), CONSUME, "leader", DRY_RUN),
+    ]),
+    row(rpc(method.subscribe, open("own")), CONSUME, "leader", OWN),
+    row(rpc(method.subscribe, open("foreign")), CONSUME, "leader", FOREIGN),
+  ].map((operation) => ({ ...operation, setup: withCursors }));
+}
+
+function queueOperations(): Operation[] {
+  const { method } = Queues;
+  const [own, foreign] = [{ log, queue: "own" }, { log, queue: "foreign" }];
+  const overrides = allOf(CONSUME, ADMIN);
+  const readsDead = allOf(CONSUME, has("consume", "orders.dead"));
+  const requeues = allOf(readsDead, PRODUCE);
+  const worker = { options: foreign, worker: "w" };
+  const results = [{ offset: 1, outcome: "OUTCOME_DONE" }];
+  const [dead, open] = [{ offsets: [0] }, { offsets: [1] }];
+  const byOwner = (method, toFields) => [
+    row(rpc(method, toFields(own)), CONSUME, "leader", OWN),
+    row(rpc(method, toFields(foreign)), overrides, "leader", FOREIGN),
+  ];
+  const DEAD = { variant: "of dead jobs" };
+  return [
+    row(rpc(method.work, { open: worker }), CONSUME, "leader"),
+    row(rpc(method.takeJobs, worker), CONSUME, "leader"),
+    row(
+      rpc(method.settleJobs, { ...foreign, worker: "w", results }),
+      CONSUME,
+      "leader",
+      { variant: "by a worker" },
+    ),
+    ...byOwner(method.settleJobs, (queue) => ({ ...queue, results })),
+    row(rpc(method.listQueues, { log }), CONSUME, "leader"),
+    row(rpc(method.listQueues), CONSUME, "leader", {
+      variant: "of all logs",
+      lists: "foreign",
+    }),
+    row(
+      rpc(method.putQueue, { options: { log, queue: "new" } }),
+      CONSUME,
+      "leader",
+    ),
+    ...byOwner(method.putQueue, (queue) => ({
+      options: { ...queue, attemptsMax: 9 },
+    })),
+    row(rpc(method.listJobs, foreign), CONSUME, "leader"),
+    row(
+      rpc(method.listJobs, { ...foreign, state: "JOB_STATE_DEAD" }),
+      readsDead,
+      "leader",
+      DEAD,
+    ),
+    row(rpc(method.getJob, { ...foreign, offset: 1 }), CONSUME, "leader"),
+    row(
+      rpc(method.getJob, { ...own, isLetter: true }),
+      readsDead,
+      "leader",
+      DEAD,
+    ),
+    ...byOwner(method.retryJobs, (queue) => ({ ...queue, ...open })),
+    row(
+      rpc(method.retryJobs, { ...foreign, ...dead }),
+      requeues,
+      "leader",
+      DEAD,
+    ),
+    ...byOwner(
+      method.discardJobs,
+      (queue) => ({ ...queue, state: "JOB_STATE_READY" }),
+    ),
+    row(
+      rpc(method.discardJobs, { ...own, ...dead }),
+      readsDead,
+      "leader",
+      DEAD,
+    ),
+    row(
+      rpc(method.discardJobs, { ...foreign, ...dead }),
+      allOf(readsDead, ADMIN),
+      "leader",
+      { variant: "of another subject's dead jobs" },
+    ),
+    row(
+      rpc(method.requeueLetters, { log: "orders.dead" }),
+      allOf(has("consume", "orders.dead"), PRODUCE),
+      "leader",
+    ),
+  ].map((operation) => ({ ...operation, setup: withQueues }));
+}
+
+function adminOperations(): Operation[] {
+  const { method } = Admin;
+  const trim = { log, beforeOffset: 1 };
+  return [
+    row(rpc(method.trim, trim), ADMIN, "leader"),
+    row(rpc(method.trim, { ...trim, dryRun: true }), ADMIN, "leader", DRY_RUN),
+    ...[
+      rpc(method.getStatus),
+      rpc(method.members),
+      rpc(method.drain),
+      rpc(method.gossipKey, { operation: "KEY_OPERATION_USE", key: "k" }),
+      rpc(method.getEvents),
+      rpc(method.getRates),
+      rpc(method.setLogLevel, { level: "debug" }),
+    ].map((request) => row(request, CLUSTER_ADMIN, "any node")),
+    ...[
+      rpc(method.transferLeader, { log }),
+      rpc(method.removeNode, { node: "b", force: true, dryRun: true }),
+      rpc(method.leave, { nodeId: "this-node" }),
+      rpc(method.pinFeatureLevel),
+      rpc(method.unpinFeatureLevel),
+      rpc(method.raiseFeatureLevel),
+    ].map((request) => row(request, CLUSTER_ADMIN, "leader")),
+  ];
+}
+
+function backupOperations(): Operation[] {
+  const { method } = Backups;
+  const backupId = "backup";
+  return [
+    row(rpc(method.readState, { featureLevel: 6 }), CLUSTER_ADMIN, "leader"),
+    row(
+      rpc(method.readRecords, { ranges: [{ logId: ORDERS_ID, endOffset: 3 }] }),
+      CLUSTER_ADMIN,
+      "any node",
+    ),
+    // A restore needs an empty cluster.
+    ...[
+      [
+        rpc(method.loadState, { backupId, bytes: btoa("state") }),
+        "ALREADY_EXISTS",
+      ],
+      [rpc(method.beginRestore, { backupId }), "ALREADY_EXISTS"],
+      [
+        rpc(method.restoreRecords, { backupId, records: {} }),
+        "INVALID_ARGUMENT",
+      ],
+      [rpc(method.endRestore, { backupId }), "OK"],
+    ].map(([request, status]) =>
+      row(request, CLUSTER_ADMIN, "leader", { status })
+    ),
+  ];
+}
+
+/** The cluster has no archive, so most permitted requests fail for that reason. */
+function storageOperations(): Operation[] {
+  const { method } = Storage;
+  const archive = { url: "file:///archive" };
+  const settings = { archiveKeepMs: 1_000 };
+  const unusable = { status: "INVALID_ARGUMENT" };
+  const noArchive = { status: "NOT_FOUND" };
+  return [
+    row(
+      rpc(method.enableArchive, { archive }),
+      CLUSTER_ADMIN,
+      "leader",
+      unusable,
+    ),
+    row(
+      rpc(method.probeArchive, { archive, probeId: "p" }),
+      CLUSTER_ADMIN,
+      "any node",
+      unusable,
+    ),
+    row(rpc(method.configure, { settings }), CLUSTER_ADMIN, "leader"),
+    row(rpc(method.erase), CLUSTER_ADMIN, "leader"),
+    row(rpc(method.verify), CLUSTER_ADMIN, "any node", noArchive),
+    row(rpc(method.forkArchive), CLUSTER_ADMIN, "leader", noArchive),
+    row(rpc(method.claimArchive), CLUSTER_ADMIN, "leader", noArchive),
+    row(rpc(method.resetBackup), CLUSTER_ADMIN, "leader", noArchive),
+    row(rpc(method.acceptLoss), CLUSTER_ADMIN, "leader"),
+  ];
+}
+
+function topicOperations(): Operation[] {
+  const { method } = Topics;
+  const name = "orders-topic";
+  const admin = has("admin", name);
+  const changes = [{ key: "retention.ms", value: "1000000" }];
+  const changeRequests = [
+    [method.grow, { name, partitionCount: 3 }],
+    [method.configure, { name, changes }],
+    [method.delete, { name }],
+  ];
+  const setup = withTopic;
+  return [
+    row(
+      rpc(method.create, { name, partitionCount: 2 }),
+      has("create", name),
+      "leader",
+    ),
+    row(rpc(method.describe, { name }), canSee(name), "leader", { setup }),
+    ...changeRequests.flatMap(([method, fields]) => [
+      row(rpc(method, fields), admin, "leader", { setup }),
+      row(rpc(method, { ...fields, dryRun: true }), admin, "leader", {
+        ...DRY_RUN,
+        setup,
+      }),
+    ]),
+    row(
+      rpc(method.adopt, { name, partitionCount: 2 }),
+      allOf(admin, has("admin", `${name}/1`)),
+      "leader",
+      { setup: withPartitionLogs },
+    ),
+  ];
+}
+
+export const RPC_OPERATIONS: readonly Operation[] = [
+  ...recordOperations(),
+  ...logOperations(),
+  ...cursorOperations(),
+  ...queueOperations(),
+  ...adminOperations(),
+  ...backupOperations(),
+  ...storageOperations(),
+  ...topicOperations(),
+];

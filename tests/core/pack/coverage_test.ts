@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { checkCoverage } from "../../../core/pack/coverage.ts";
 import { NO_PAUSE, type Run } from "../../../core/pack/run.ts";
+import { salvagePacks } from "../../../core/pack/salvage.ts";
 import { createRun, PackFixture } from "./support/pack_fixture.ts";
 
 const RUNS = [
@@ -73,4 +74,69 @@ Deno.test("checkCoverage() rejects a new pack that cannot be read, but not an ol
   await check(fixture, next, []);
   fixture.objects.clear();
   await assert.rejects(check(fixture, next, RUNS), { code: "corrupt" });
+});
+
+Deno.test("checkCoverage() fails if an old pack is unreachable, since it may be intact", async () => {
+  const fixture = new PackFixture();
+  const next = await fixture.buildFromRuns(FAULTY_OUTPUTS["alters a value"]);
+  await fixture.pack(RUNS);
+  for (const name of fixture.manifest.packs.keys()) {
+    fixture.unreachable.add(name);
+  }
+  await assert.rejects(check(fixture, next, []), { code: "unavailable" });
+});
+
+Deno.test("checkCoverage() rejects a manifest that drops the range of a damaged pack", async () => {
+  const fixture = new PackFixture();
+  const next = await fixture.buildFromRuns(RUNS.slice(0, -1));
+  await fixture.pack(RUNS);
+  for (const name of fixture.manifest.packs.keys()) {
+    fixture.objects.delete(name);
+  }
+  await assert.rejects(check(fixture, next, []), {
+    code: "corrupt",
+    message: /lack or alter records of log 1 from offset 0 to 3$/,
+  });
+});
+
+Deno.test("checkCoverage() rejects a manifest that drops the end of a compacted log", async () => {
+  const fixture = new PackFixture();
+  fixture.starts.mayHaveGaps = () => true;
+  const next = await fixture.buildFromRuns(RUNS.slice(0, -1));
+  await assert.rejects(check(fixture, next, RUNS), {
+    message: /lack or alter records of log 1 from offset 0 to 3$/,
+  });
+});
+
+Deno.test("checkCoverage() rejects a manifest that lists readable records as lost", async () => {
+  const fixture = new PackFixture();
+  await fixture.pack(RUNS);
+  const next = await fixture.build(async (writer) => {
+    const { manifest, starts } = fixture;
+    const reader = fixture.createReader();
+    const { removed } = await salvagePacks({
+      packs: new Set(manifest.packs.values()),
+      getReaders: () => [],
+      nextName: () => "000000000001-000000ff-00000000",
+    }, { manifest, starts, reader, writer, pause: NO_PAUSE });
+    return removed;
+  });
+  await assert.rejects(check(fixture, next, []), {
+    code: "corrupt",
+    message: /lost/,
+  });
+});
+
+Deno.test("checkCoverage() reads no pack that the manifest keeps, or whose records are deleted", async () => {
+  const fixture = new PackFixture();
+  const empty = fixture.manifest;
+  await fixture.pack(RUNS);
+  await check(
+    fixture,
+    await fixture.buildFromRuns([createRun(1, 4, ["f"])]),
+    [],
+  );
+  fixture.startOffsets.set(1, 4).set(2, undefined);
+  await check(fixture, empty, []);
+  assert.equal(fixture.readCount, 0);
 });

@@ -1,4 +1,5 @@
 /** Collects the mutants of all subsystems. */
+import { ACCESS_MUTANTS } from "./access_mutants.ts";
 import { ARCHIVE_MUTANTS } from "./archive_mutants.ts";
 import { CLIENT_MUTANTS } from "./client_mutants.ts";
 import { COLD_WAIT_MUTANTS } from "./cold_wait_mutants.ts";
@@ -39,6 +40,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...REPAIR_MUTANTS,
   ...IDENTITY_MUTANTS,
   ...MEMBERSHIP_MUTANTS,
+  ...ACCESS_MUTANTS,
   ...CLIENT_MUTANTS,
   ...CONSUMER_MUTANTS,
   ...CONSUMER_GROUP_MUTANTS,

@@ -25,6 +25,14 @@ const SWEEP: TestKiller = {
   kind: "test",
   file: "tests/core/archive/sweep_test.ts",
 };
+const SWEEP_PLAN: TestKiller = {
+  kind: "test",
+  file: "tests/core/archive/sweep_plan_test.ts",
+};
+const RESTORE_PLAN: TestKiller = {
+  kind: "test",
+  file: "tests/core/archive/restore_plan_test.ts",
+};
 
 export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   {
@@ -80,6 +88,15 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
       replace: 'if (anchor.key === "")',
     }],
     killers: [INSPECTION],
+  },
+  {
+    name: "sweep_ignores_that_the_anchor_is_missing",
+    edits: [{
+      file: "core/archive/sweep.ts",
+      find: "key === anchor.key)) fail(anchor.key);",
+      replace: 'key !== "")) fail(anchor.key);',
+    }],
+    killers: [SWEEP_PLAN],
   },
   {
     name: "sweep_stops_at_a_lost_pack",
@@ -281,6 +298,15 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
       replace: "sizeBytes === undefined ||",
     }],
     killers: [RESTORE],
+  },
+  {
+    name: "restore_stops_before_its_restore_point_is_valid",
+    edits: [{
+      file: "core/archive/restore_plan.ts",
+      find: "index > this.#validIndex && ",
+      replace: "",
+    }],
+    killers: [RESTORE_PLAN],
   },
   {
     name: "restore_stops_at_an_entry_from_the_future",

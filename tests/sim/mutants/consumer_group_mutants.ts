@@ -40,6 +40,18 @@ export const CONSUMER_GROUP_MUTANTS: readonly Mutant[] = [
     find: "      if (!this.#load()) this.#retryLoad();\n",
     replace: "",
   }),
+  {
+    name: "accept_a_commit_of_a_member_of_an_inactive_group",
+    edits: [{
+      file: COORDINATOR,
+      find: "if (claim.generationId < 0) return undefined;",
+      replace: "if (groupId) return undefined;",
+    }],
+    killers: [{
+      kind: "test",
+      file: "tests/net/service/consumer_groups/coordinator_test.ts",
+    }],
+  },
 ];
 
 /** Returns a mutant that the group simulator must kill. */

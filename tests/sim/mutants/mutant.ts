@@ -59,4 +59,6 @@ export interface SeedKiller {
 export interface TestKiller {
   readonly kind: "test";
   readonly file: string;
+  /** A part of the names of the tests to run, if the whole file is slow. */
+  readonly filter?: string;
 }

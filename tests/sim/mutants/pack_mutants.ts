@@ -165,6 +165,15 @@ export const PACK_MUTANTS: readonly Mutant[] = [
     killers: [ADOPTION],
   },
   {
+    name: "coverage_check_takes_an_unreachable_pack_for_damaged",
+    edits: [{
+      file: "core/pack/salvage.ts",
+      find: '!isProglogError(error, "corrupt")',
+      replace: "!isProglogError(error)",
+    }],
+    killers: [{ kind: "test", file: "tests/core/pack/coverage_test.ts" }],
+  },
+  {
     name: "snapshot_is_sent_before_the_packs",
     edits: [{
       file: "core/replica/loop/ready_worker.ts",

@@ -72,19 +72,22 @@ async function killBySeeds(
 
 async function killByTest(
   tree: string,
-  { file, cleanRuns }: TestKiller & { readonly cleanRuns: CleanRuns },
+  { file, filter = "", cleanRuns }: TestKiller & {
+    readonly cleanRuns: CleanRuns;
+  },
   name: string,
 ): Promise<string> {
   const args = ["test", "-A", "--no-check", "--reporter=dot"];
+  if (filter !== "") args.push(`--filter=${filter}`);
   const mutatedArgs = [...args, "--fail-fast", join(tree, file)];
   const { success, text } = await runDeno(tree, mutatedArgs);
   rejectBrokenMutant(name, text);
   if (success) throw new Error(`${name} survived ${file}`);
-  let clean = cleanRuns.get(file);
+  let clean = cleanRuns.get(file + filter);
   if (clean === undefined) {
     clean = runDeno(ROOT, [...args, join(ROOT, file)])
       .then(({ success }) => success);
-    cleanRuns.set(file, clean);
+    cleanRuns.set(file + filter, clean);
   }
   const [, test = "no test finished"] =
     /^ FAILURES \n\n(.*?)(?: => |$)/m.exec(text) ?? [];

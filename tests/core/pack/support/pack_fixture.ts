@@ -49,6 +49,8 @@ export function createRun(
 /** A set of packs in memory, with its manifest. */
 export class PackFixture {
   readonly objects = new Map<string, Uint8Array>();
+  /** The names of the packs whose reads fail with `unavailable`. */
+  readonly unreachable = new Set<string>();
   /** The start offsets that differ from 0. Undefined marks a deleted log. */
   readonly startOffsets = new Map<number, number | undefined>();
   readonly starts = {
@@ -73,6 +75,9 @@ export class PackFixture {
       { position, length }: { position: number; length: number },
     ) => {
       this.readCount += 1;
+      if (this.unreachable.has(name)) {
+        return Promise.reject(new ProglogError("unavailable", "Timed out"));
+      }
       const bytes = this.objects.get(name)?.slice(position, position + length);
       return bytes?.length === length
         ? Promise.resolve(bytes)

@@ -1,4 +1,7 @@
-/** Tests the timers of the coordinator. The group simulator covers the rest. */
+/**
+ * Tests the timers of the coordinator, and commits to inactive groups.
+ * The group simulator covers the rest.
+ */
 import assert from "node:assert/strict";
 import { CoalescingScheduler } from "../../../../core/coalescing_scheduler.ts";
 import { Coordinator } from "../../../../net/service/consumer_groups/coordinator.ts";
@@ -48,5 +51,29 @@ Deno.test("Coordinator ends a session on time although timers are coalesced", as
   assert.equal(coordinator.describe("g")?.state, "Stable");
   await time.run(2);
   assert.equal(coordinator.describe("g")?.state, "Empty");
+  coordinator.close();
+});
+
+Deno.test("Coordinator rejects the commit of a member of a deleted or empty group", () => {
+  const time = new VirtualTime();
+  const confirmed = new AbortController().signal;
+  const empty = { id: "empty", owner: "", generation: undefined };
+  const coordinator = new Coordinator({
+    replica: { isLeader: true },
+    tenure: { confirmed, confirm: () => Promise.resolve(confirmed) },
+    store: {
+      values: () => [empty],
+      get: (id) => id === empty.id ? empty : undefined,
+    },
+    clock: time,
+    scheduler: time,
+    random: new SeededRandom(1),
+  });
+  const check = (groupId: string, generationId: number) =>
+    coordinator.checkCommit(groupId, { generationId, memberId: "m" });
+  assert.equal(check("deleted", 0), "illegal_generation");
+  assert.equal(check("empty", 1), "unknown_member");
+  // A client that assigns its own partitions sends no generation.
+  assert.equal(check("deleted", -1), undefined);
   coordinator.close();
 });

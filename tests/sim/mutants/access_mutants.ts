@@ -1,0 +1,31 @@
+/** Mutants that skip a permission check, or serve a request on a deposed leader. */
+import type { Edit, Mutant } from "./mutant.ts";
+
+export const ACCESS_MUTANTS: readonly Mutant[] = [
+  killedByRow("delete_records_with_the_permission_produce", "DeleteRecords", {
+    file: "net/service/partitions/partition_offsets.ts",
+    find: '{ action: "admin", names }',
+    replace: '{ action: "produce", names }',
+  }),
+  killedByRow("fetch_offsets_without_a_barrier", "OffsetFetch", {
+    file: "net/service/consumer_groups/group_access.ts",
+    find: "[leaderBarrier(group, call), ...writes]",
+    replace: "writes",
+  }),
+  killedByRow("read_a_cached_answer_without_permission", "GET /v1/stream", {
+    file: "net/gateway/streams/log_streams.ts",
+    find: 'if (purpose !== "inspect") this.#calls.authorize(name, "consume");',
+    replace: "",
+  }),
+  killedByRow("create_a_stream_for_a_denied_body", "PUT /v1/stream", {
+    file: "net/gateway/streams/log_streams.ts",
+    find: 'this.#calls.authorize(name, "produce");',
+    replace: "",
+  }),
+];
+
+/** Returns a mutant that the rows of one operation must kill. */
+function killedByRow(name: string, filter: string, edit: Edit): Mutant {
+  const file = "tests/net/service/access/operations_test.ts";
+  return { name, edits: [edit], killers: [{ kind: "test", file, filter }] };
+}

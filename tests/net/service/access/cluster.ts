@@ -187,6 +187,7 @@ export class AccessNode {
       ...timers,
       ...serviceHooks(service),
       service,
+      random: new SeededRandom(2),
       methods: () => this.#connect(toPeer("bob")).server.methods,
       messageSizeMaxBytes: MESSAGE_BYTES_MAX,
       onHandlerError: throwUncaught,

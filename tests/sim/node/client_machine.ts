@@ -10,7 +10,8 @@ import { fail } from "../world/fail.ts";
 import { createScheduler } from "../world/host.ts";
 import type { NodeWorld } from "./node_world.ts";
 import { ReachabilityTracker } from "./reachability.ts";
-import { dialOver } from "./sim_rpc.ts";
+import { dialOver, RPC_PORT } from "./sim_sockets.ts";
+import type { SimSocket } from "./tcp.ts";
 import type { ProcessInstance } from "./wire.ts";
 
 /**
@@ -24,7 +25,6 @@ const PUMP_LIMITS = {
   keepaliveIntervalMs: 5_000,
   keepaliveTimeoutMs: 10_000,
 };
-const RPC_PORT = 8400;
 
 /** A client, and the checks that the workloads on its machine share. */
 export class ClientMachine {
@@ -42,11 +42,16 @@ export class ClientMachine {
     this.#instance = { machine: name, address: name, run: (work) => work() };
     world.tcp.register(this.#instance);
     this.#reachability = new ReachabilityTracker(world, name);
-    this.client = new ProglogClient({
+    this.client = this.createClient("root");
+  }
+
+  /** Returns a new client with the certificate of `subject`. */
+  createClient(subject: string): ProglogClient {
+    return new ProglogClient({
       ...this.#clock(),
       addresses: this.#seeds(),
-      dial: (address) => this.dial(address),
-      random: random.fork(),
+      dial: (address) => this.dial(address, subject),
+      random: this.random.fork(),
       timeoutMs: TIMEOUT_MS,
     });
   }
@@ -142,16 +147,39 @@ export class ClientMachine {
   }
 
   /** Opens a gRPC connection to "host:port". */
-  dial(address: string) {
+  dial(address: string, subject = "root") {
     const [host = "", port] = address.split(":");
     this.addTrace(`dials ${address}`);
-    return dialOver(this.world.tcp, {
-      host: this.#clock(),
-      instance: this.#instance,
-      address: `${this.world.resolve(host) ?? host}:${port}`,
-      identity: { ok: true, subject: "root", role: "client" },
+    return dialOver(this.world.tcp, this.#identify(subject), {
+      ...this.#clock(),
+      host: this.world.resolve(host) ?? host,
+      port: Number(port),
+      tls: undefined,
       connectTimeoutMs: CONNECT_TIMEOUT_MS,
       pumpLimits: PUMP_LIMITS,
     });
+  }
+
+  /** Opens a connection for another protocol. Rejects with `unavailable`. */
+  connect(
+    { host, port, protocol, subject }: {
+      readonly host: string;
+      readonly port: number;
+      readonly protocol: string;
+      readonly subject: string;
+    },
+  ): Promise<SimSocket> {
+    return this.world.tcp.dial({
+      ...this.#identify(subject),
+      address: this.world.resolve(host) ?? host,
+      port,
+      protocol,
+      timeoutMs: CONNECT_TIMEOUT_MS,
+    });
+  }
+
+  #identify(subject: string) {
+    const identity = { ok: true, subject, role: "client" } as const;
+    return { instance: this.#instance, identity };
   }
 }

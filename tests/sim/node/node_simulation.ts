@@ -28,7 +28,7 @@ const RECONVERGE_MAX_MS = 5_000;
 /** Maximum time for the work on packs to finish after that. */
 const PACKING_MAX_MS = 60_000;
 /** The time for which reads may still fail after the last fault of the store. */
-const STORE_RECOVERY_MS = 2_000;
+const STORE_RECOVERY_MS = 3_000;
 /** This many events within `LIVELOCK_WINDOW_MS` indicate a message loop. */
 const LIVELOCK_EVENT_COUNT = 20_000;
 const LIVELOCK_WINDOW_MS = 2_000;

@@ -22,6 +22,7 @@ import {
   type SimNodeWatcher,
   type StartOptions,
 } from "./sim_node.ts";
+import { SimPolicy } from "./sim_policy.ts";
 import { Tcp } from "./tcp.ts";
 import { Wire } from "./wire.ts";
 
@@ -69,6 +70,7 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
   readonly clients: string[] = [];
   /** Start options that override the defaults, by machine name. */
   readonly startOverrides = new Map<string, Partial<StartOptions>>();
+  readonly policy = new SimPolicy();
   readonly tcp: Tcp;
   readonly archive: SimArchive;
   readonly network: Network<() => void>;
@@ -134,7 +136,9 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
         ? GOSSIP_KEY
         : undefined,
       storage: this.#options.storage,
+      limits: this.#options.limits,
       archive: this.archive,
+      policy: this.policy,
       wire: this.#wire,
       tcp: this.tcp,
       watcher: this,

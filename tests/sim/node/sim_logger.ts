@@ -1,5 +1,5 @@
 /** A logger that passes messages to a callback, for traces and checkers. */
-import type { LogFields, Logger } from "../../../net/telemetry/logger.ts";
+import type { LogFields, RootLogger } from "../../../net/telemetry/logger.ts";
 
 type MessageHandler = (message: string, fields: LogFields) => void;
 
@@ -10,10 +10,12 @@ type MessageHandler = (message: string, fields: LogFields) => void;
 export function simLogger(
   onMessage: MessageHandler,
   baseFields: LogFields = {},
-): Logger {
+): RootLogger {
   const line = (message: string, fields: LogFields = {}) =>
     onMessage(message, { ...baseFields, ...fields });
   return {
+    settings: { level: "info" },
+    recent: [],
     debug: () => {},
     info: line,
     warn: line,

@@ -1,5 +1,5 @@
 /**
- * Simulated TCP for the gRPC connections of clients and forwarding nodes. Bytes
+ * Simulated TCP for the connections of clients and forwarding nodes. Bytes
  * arrive in order and are retransmitted during a partition. A restarted machine
  * resets old connections, and a machine that is off does not respond.
  */
@@ -16,7 +16,7 @@ import type { Socket } from "node:net";
 /** A server's handler for new connections. */
 export type Accept = (
   socket: SimSocket,
-  peer: { readonly identity: Identity; readonly address: string },
+  peer: Pick<TcpDial, "identity" | "address" | "protocol">,
 ) => void;
 
 /** The dependencies of `Tcp`. */
@@ -35,6 +35,9 @@ export interface TcpDial {
   readonly instance: ProcessInstance;
   /** The IP address of the server. */
   readonly address: string;
+  readonly port: number;
+  /** The ALPN ID that the client offers. */
+  readonly protocol: string;
   readonly identity: Identity;
   readonly timeoutMs: number;
 }
@@ -58,7 +61,7 @@ export class Tcp {
   readonly #options: TcpOptions;
   /** The running process at each address. */
   readonly #running = new Map<string, ProcessInstance>();
-  readonly #accepting = new Map<ProcessInstance, Accept>();
+  readonly #accepting = new Map<ProcessInstance, Map<number, Accept>>();
   readonly #ends = new Map<ProcessInstance, Set<SimSocket>>();
   /**
    * The addresses of machines that are on but have no process, and so refuse
@@ -99,9 +102,10 @@ export class Tcp {
   /**
    * Accepts connections for a process. Returns a function that stops listening.
    */
-  listen(instance: ProcessInstance, accept: Accept): () => void {
-    this.#accepting.set(instance, accept);
-    return () => this.#accepting.delete(instance);
+  listen(instance: ProcessInstance, port: number, accept: Accept): () => void {
+    const ports = this.#accepting.get(instance) ?? new Map();
+    this.#accepting.set(instance, ports.set(port, accept));
+    return () => ports.delete(port);
   }
 
   /**
@@ -131,7 +135,7 @@ export class Tcp {
         events.after(SYN_RETRY_MS, attempt);
         return;
       }
-      const accept = this.#accepting.get(server);
+      const accept = this.#accepting.get(server)?.get(dial.port);
       if (accept === undefined) {
         return end(() => reject(connectError(dial, "connection refused")));
       }
@@ -160,8 +164,8 @@ export class Tcp {
     far.connect(inbound);
     this.#track(dial.instance, near);
     this.#track(server, far);
-    const { identity, instance } = dial;
-    server.run(() => accept(far, { identity, address: instance.address }));
+    const { identity, protocol, instance: { address } } = dial;
+    server.run(() => accept(far, { identity, protocol, address }));
     return near;
   }
 
@@ -216,7 +220,7 @@ const BUFFER_BYTES = 64 * 1024;
  * A simulated socket that implements the subset of `net.Socket` that a socket
  * pump uses.
  */
-class SimSocket extends EventEmitter {
+export class SimSocket extends EventEmitter {
   #out: TcpLane | undefined;
   #isBlocked = false;
   #isPaused = false;
@@ -232,7 +236,7 @@ class SimSocket extends EventEmitter {
     return this as unknown as Socket;
   }
 
-  get isDestroyed(): boolean {
+  get destroyed(): boolean {
     return this.#isDestroyed;
   }
 
@@ -267,6 +271,13 @@ class SimSocket extends EventEmitter {
     this.#isDestroyed = true;
     this.#out?.send("end");
     this.emit("close");
+  }
+
+  /** Discards the data that has not arrived, and resets the connection. */
+  resetAndDestroy(): void {
+    this.#out?.discard();
+    this.#out?.send("reset");
+    this.destroy();
   }
 
   /**

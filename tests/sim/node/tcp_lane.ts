@@ -51,10 +51,16 @@ export class TcpLane {
     this.#arm();
   }
 
+  /** Discards all queued segments. */
+  discard(): void {
+    this.#queue = [];
+    this.#queuedBytes = 0;
+  }
+
   /** Discards all queued and future segments. */
   abort(): void {
     this.#isDead = true;
-    this.#queue = [];
+    this.discard();
   }
 
   /** Schedules the next delivery attempt, unless one is already scheduled. */
@@ -74,7 +80,7 @@ export class TcpLane {
     if (this.#isDead) return;
     const { isOpen, events, findOwner, from } = this.#options;
     const owner = findOwner();
-    if (owner === "none" && from.socket.isDestroyed) return this.abort();
+    if (owner === "none" && from.socket.destroyed) return this.abort();
     if (owner === "none" || !isOpen()) {
       this.#retryMs = this.#retryMs === 0
         ? RETRY_FIRST_MS

@@ -51,13 +51,16 @@ export class ManifestFetcher {
       return base;
     }
     const sources = this.#listSources(home);
-    const bytes = await readAny(sources, (read) => read(name, manifestKey));
     const options = { source: `manifest ${name}`, base, pause };
-    if (isRoot(bytes)) {
-      this.#keepParts((await decodeRoot(bytes, options)).parts);
-    }
     const readPart = (part: PartReference) => this.#readPart(part, sources);
-    const encoded = await loadManifest(bytes, { ...options, readPart });
+    // A source whose copy is damaged counts as failed.
+    const encoded = await readAny(sources, async (read) => {
+      const bytes = await read(name, manifestKey);
+      if (isRoot(bytes)) {
+        this.#keepParts((await decodeRoot(bytes, options)).parts);
+      }
+      return loadManifest(bytes, { ...options, readPart });
+    });
     this.#pendingParts.clear();
     const { manifest } = encoded;
     if (manifest.name === name && manifest.index === index) {
@@ -112,16 +115,16 @@ function selectNewer(
  * to the front, so that later reads do not wait for one that is down. Rejects with
  * the first error.
  */
-async function readAny(
+async function readAny<T>(
   sources: Source[],
-  read: (source: Source) => Promise<Uint8Array>,
-): Promise<Uint8Array> {
+  read: (source: Source) => Promise<T>,
+): Promise<T> {
   let firstError: ProglogError | undefined;
   for (const source of sources.slice()) {
     try {
-      const bytes = await read(source);
+      const result = await read(source);
       sources.unshift(...sources.splice(sources.indexOf(source), 1));
-      return bytes;
+      return result;
     } catch (error) {
       if (!isProglogError(error)) throw error;
       firstError ??= error;

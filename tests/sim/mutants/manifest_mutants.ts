@@ -24,6 +24,19 @@ function mutant(
 }
 
 export const MANIFEST_MUTANTS: readonly Mutant[] = [
+  {
+    name: "damaged_archived_manifest_hides_the_copies_of_peers",
+    edits: [{
+      file: "core/replica/packs/manifest_fetcher.ts",
+      find: "      firstError ??= error;",
+      replace:
+        '      if (error.code === "corrupt") throw error;\n      firstError ??= error;',
+    }],
+    killers: [{
+      kind: "test",
+      file: "tests/core/replica/packs/replacement_test.ts",
+    }],
+  },
   mutant("rows_that_a_replacement_lists_again_stay_removed", FORMAT, [
     `${PACK}/manifest_loader.ts`,
     " && !listsMore(reference, known)",

@@ -147,3 +147,23 @@ for (const [title, { lagCount, reason }] of Object.entries(UNSAFE_CASES)) {
     assert.match(`${packStatus.lastError}`, /"proglog transfer-leader"/);
   });
 }
+
+Deno.test("a node fetches a manifest from a peer if the archived copy is damaged", async () => {
+  await using cluster = await createCluster(["a", "b", "c"]);
+  const { world, bucket, time } = cluster;
+  await cluster.enable();
+  await cluster.produce(20);
+  const leader = await packAll(cluster);
+  const [follower] = world.getFollowers(leader);
+  bucket.inject = ({ key, client }) => {
+    if (client === follower.id && key.includes("/manifests/")) {
+      bucket.objects.get(key)?.fill(0, -4);
+    }
+    return undefined;
+  };
+  await cluster.produce(20);
+  await requestErasure(cluster);
+  const { name } = leader.replica.manifest;
+  await time.until(() => follower.replica.manifest.name > name, 20_000);
+  assert.deepEqual(await world.readValues(follower.replica), cluster.values);
+});

@@ -3,7 +3,7 @@
  * Benchmarks the log engine on a real disk: appends with syncs, reads, record
  * validation, and opening after a crash.
  *
- * Usage: `deno run -A tests/bench/engine_bench.ts [--dir DIR] [--open-gib N]`.
+ * Usage: `deno task bench engine [--dir DIR] [--open-gib N]`.
  * `--open-gib` sets the size of the log to open, and defaults to 1.
  */
 

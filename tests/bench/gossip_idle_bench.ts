@@ -3,7 +3,7 @@
  * run as separate processes in a private network namespace, whose counters give
  * the packet rate.
  *
- * Run as root: `deno run -A tests/bench/gossip_idle_bench.ts [SECONDS]`.
+ * Run as root: `deno task bench gossip [SECONDS]`.
  */
 import assert from "node:assert/strict";
 import { GossipProcess } from "../support/gossip_process.ts";

@@ -3,7 +3,7 @@
  * a grpc-js server on Node. Both run in a separate process with mutual TLS, and
  * are driven by the same client.
  *
- * Usage: `deno run -A tests/bench/grpc_bench.ts`
+ * Usage: `deno task bench grpc`
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";

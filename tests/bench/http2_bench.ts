@@ -3,7 +3,7 @@
  * timed alone by replaying recorded client bytes, and then together with a
  * client.
  *
- * Usage: `deno run -A tests/bench/http2_bench.ts [SECONDS]`. Each case runs for
+ * Usage: `deno task bench http2 [SECONDS]`. Each case runs for
  * one second by default.
  */
 import assert from "node:assert/strict";

@@ -5,7 +5,7 @@
  * longest turn of its event loop. Each replica runs in its own worker, on a real
  * disk and a directory archive. The old packs exist only in the manifest.
  *
- * Usage: `deno run -A tests/bench/manifest_bench.ts [--packs N] [--shape NAME] [--dir DIR]`
+ * Usage: `deno task bench manifest [--packs N] [--shape NAME] [--dir DIR]`
  */
 import * as os from "node:os";
 import { parseArgs } from "node:util";

@@ -2,7 +2,7 @@
  * Measures the CPU time of transcoding Kafka's record batches, next to the
  * validation that the native path performs.
  *
- * Usage: `deno run -A tests/bench/record_batch_bench.ts`
+ * Usage: `deno task bench record-batch`
  */
 import { cpus } from "node:os";
 import { encodeRecords } from "../../core/log/record.ts";

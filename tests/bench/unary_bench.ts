@@ -4,7 +4,7 @@
  * layer, without sockets, TLS, a client or syncs. CPU time is largely
  * unaffected by other load. Use `--prof` or `--cpu-prof` for a profile.
  *
- * Usage: `deno run -A tests/bench/unary_bench.ts [--calls N] [PART...]`
+ * Usage: `deno task bench unary-call [--calls N] [PART...]`
  */
 import assert from "node:assert/strict";
 import { parseArgs } from "node:util";

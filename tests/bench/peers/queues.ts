@@ -4,7 +4,7 @@
  * jobs in alternating bursts, with 64 workers in this process. Requires
  * `redis-server` on the PATH.
  *
- * Usage: `deno run -A --no-lock tests/bench/peers/queues.ts [JOBS] [ROUNDS]`
+ * Usage: `deno task bench queues [JOBS] [ROUNDS]`
  */
 import assert from "node:assert/strict";
 import type { ProglogClient } from "../../../net/client/mod.ts";

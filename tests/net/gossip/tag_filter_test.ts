@@ -6,7 +6,7 @@ import { encodeCompound } from "../../../core/swim/wire/compound.ts";
 import { MsgpackWriter } from "../../../core/swim/wire/msgpack_writer.ts";
 import { encodeQuery } from "../../../core/swim/wire/serf_messages.ts";
 import { encodeUserPacket } from "../../../core/swim/wire/swim_messages.ts";
-import { TestNode } from "../../support/gossip_env.ts";
+import { realEnvironment, TestNode } from "../../support/gossip_env.ts";
 
 /** Encodes a query that is named after its filter on the tag "role". */
 function encodeFilteredQuery(expression: string, id: number, port: number) {
@@ -30,11 +30,19 @@ function encodeFilteredQuery(expression: string, id: number, port: number) {
 Deno.test("GossipNode delivers the queries whose tag filter matches, including those that arrive before the matcher has loaded", async () => {
   const matching = ["web\\d{2}", "(?i)WEB", "\\bweb", "[[:digit:]]", "^web.*$"];
   const expressions = ["db\\d{2}", "(", ...matching];
+  // The matcher rejects filters once it has used its time budget, which a busy
+  // machine would exceed. This clock stands still.
+  const { clock } = realEnvironment;
+  const startMs = clock.monotonicMs();
+  const environment = {
+    ...realEnvironment,
+    clock: { ...clock, monotonicMs: () => startMs },
+  };
   const a = new TestNode({
     name: "a",
     timings: TIMINGS_LOCAL,
     tags: { role: "web01" },
-  });
+  }, environment);
   await a.node.start();
   const sender = dgram.createSocket("udp4");
   try {

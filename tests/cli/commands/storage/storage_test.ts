@@ -172,15 +172,20 @@ Deno.test("a job in a failing archive is not overtaken by later jobs", async () 
   await client.produce("local");
   Deno.renameSync(path, `${path}.away`);
   const offsets: number[] = [];
-  const work = client.work({ queue: "jobs", concurrency: 1 });
+  await using work = client.work({ queue: "jobs", concurrency: 1 });
   const done = work.run(({ offset }) => void offsets.push(offset));
   await waitFor(async () =>
     (await Array.fromAsync(client.queues.list()))[0]!.workers === 1
   );
   await using reader = cluster.connect(300);
-  await assert.rejects(Array.fromAsync(reader.records()), {
-    code: "unavailable",
-  });
+  // The timeout of a read may expire before the agent has tried the archive.
+  await waitFor(() =>
+    Array.fromAsync(reader.records()).then(
+      () => assert.fail("The archived record is readable"),
+      ({ code, message }) =>
+        code === "unavailable" && message.startsWith("Cannot read offsets"),
+    )
+  );
   Deno.renameSync(`${path}.away`, path);
   await waitFor(() => Promise.resolve(offsets.length === 2));
   await work.close();

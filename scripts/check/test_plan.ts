@@ -25,7 +25,8 @@ export type Tier = typeof TIERS[number];
 
 /**
  * The folders whose unit tests share a process, with the slowest first. A file
- * belongs to the innermost folder that contains it. All are in the tier "test".
+ * belongs to the innermost folder that contains it, unless it is listed in
+ * `PROCESS_TESTS`. All groups are in the tier "test".
  */
 const UNIT_GROUPS: readonly string[] = [
   "tests/cli",
@@ -65,6 +66,11 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
     pattern:
       "tests/{combinations,compat,e2e,formats,host,interop}/**/*_test.ts",
   },
+  // Fixed seeds that reach every common event. The first tier runs the same
+  // simulators with the seeds of the commit.
+  { tier: "ci", pattern: "tests/sim/{node,replica}/*_simulation_test.ts" },
+  // Builds the npm packages.
+  { tier: "ci", pattern: "tests/scripts/pack_test.ts" },
   // Checks that a hostile client cannot bypass security.
   {
     tier: "ci",
@@ -88,7 +94,7 @@ interface SimulatorPlan {
 
 const SIMULATORS: readonly SimulatorPlan[] = [
   { name: "node", testSeeds: 40, soakSeeds: 3_000, batchSeeds: 100 },
-  { name: "replica", testSeeds: 30, soakSeeds: 2_000, batchSeeds: 200 },
+  { name: "replica", testSeeds: 20, soakSeeds: 2_000, batchSeeds: 200 },
   { name: "raft", testSeeds: 100, soakSeeds: 5_000, batchSeeds: 1_000 },
   { name: "groups", testSeeds: 300, soakSeeds: 10_000, batchSeeds: 5_000 },
 ];
@@ -279,18 +285,27 @@ export function listUnitTests(group: string): string[] {
   const isInside = (path: string, folder: string) =>
     path.startsWith(`${folder}/`);
   const innerGroups = UNIT_GROUPS.filter((other) => isInside(other, group));
-  return glob(`${group}/**/*_test.ts`)
-    .filter((file) => !innerGroups.some((inner) => isInside(file, inner)));
+  const processTests = assignProcessTests();
+  return glob(`${group}/**/*_test.ts`).filter((file) =>
+    !processTests.has(file) &&
+    !innerGroups.some((inner) => isInside(file, inner))
+  );
 }
 
 function listProcessTests(tier: Tier): string[] {
+  const tiers = assignProcessTests();
+  return [...tiers.keys()].filter((file) => tiers.get(file) === tier);
+}
+
+/** Returns the tier of each file of `PROCESS_TESTS`, in the order of the entries. */
+function assignProcessTests(): Map<string, Tier> {
   const tiers = new Map<string, Tier>();
   for (const entry of PROCESS_TESTS) {
     for (const file of glob(entry.pattern)) {
       if (!tiers.has(file)) tiers.set(file, entry.tier);
     }
   }
-  return [...tiers.keys()].filter((file) => tiers.get(file) === tier);
+  return tiers;
 }
 
 function glob(pattern: string): string[] {

@@ -28,7 +28,7 @@ export interface RaftConfig {
   readonly takeOverTimeoutMs: number;
   /**
    * Maximum time that a leader waits for its own write to become durable before
-   * it steps down.
+   * it steps down. It waits longer unless a majority of the voters is faster.
    */
   readonly diskStallMaxMs: number;
   /**

@@ -330,6 +330,12 @@ export class EntryLog {
     return this.#pendingWrites[0]?.startedAtMs;
   }
 
+  /** Like `oldestPendingWriteAtMs`, for the writes of the entries from `index` on. */
+  getPendingWriteAtMs(index: LogIndex): number | undefined {
+    return this.#pendingWrites.find(({ lastIndex }) => lastIndex >= index)
+      ?.startedAtMs;
+  }
+
   /**
    * The index of the last entry that the runtime keeps after any pending reset
    * or truncation.

@@ -37,6 +37,11 @@ export class Progress {
   lastContactAtMs: number;
   /** Whether the follower has sent any message in this term. */
   hasResponded = false;
+  /**
+   * The time from the start of the leader's write to the follower's acknowledgement,
+   * for the last entries that the follower synced before the leader.
+   */
+  writeLatencyMs = 0;
   /** The latest heartbeat round that the follower has acknowledged. */
   acknowledgedRound = 0;
   /**

@@ -4,6 +4,7 @@ import type { Edit, Mutant } from "./mutant.ts";
 const WRITES = "net/service/partitions/write_partitions.ts";
 const CONNECTION = "net/protocol/kafka/connection.ts";
 const ORDER_TEST = "tests/net/gateway/kafka/produce_order_test.ts";
+const RAFT_TEST = "tests/core/raft/scenario_test.ts";
 const CONNECTION_TEST = "tests/net/protocol/kafka/connection_test.ts";
 
 export const KAFKA_PRESSURE_MUTANTS: readonly Mutant[] = [
@@ -36,6 +37,16 @@ export const KAFKA_PRESSURE_MUTANTS: readonly Mutant[] = [
     file: CONNECTION,
     find: "if (!reservation?.isGranted) return true;",
     replace: "if (reservation === undefined) return true;",
+  }),
+  killedBy(RAFT_TEST, "step_down_for_the_disk_without_a_successor", {
+    file: "core/raft/disk_stall.ts",
+    find: "fasterIds.length >= majority(voterIds.length)",
+    replace: "true",
+  }),
+  killedBy(RAFT_TEST, "step_down_for_equally_slow_followers", {
+    file: "core/raft/disk_stall.ts",
+    find: "SPEED_RATIO_MIN * writeLatencyMs",
+    replace: "writeLatencyMs",
   }),
 ];
 

@@ -10,7 +10,7 @@ import { NO_LOSS, PRODUCTION } from "../world/options.ts";
 import { Trace } from "../world/trace.ts";
 
 /** Seeds that quickly cover all required events. `deno task test` runs more. */
-const SEEDS = [...countTo(20), 24, 32];
+const SEEDS = [...countTo(20), 24, 32, 59];
 
 Deno.test("simulate() produces the same trace for the same seed", () => {
   for (const seed of [9, 1001]) {

@@ -46,7 +46,10 @@ export function encodeRequest<A extends Api>(
   return concatBytes([...head.finish(), ...body.finish()]);
 }
 
-/** One connection to a broker on loopback. Requests may be pipelined. */
+/** The error of a request whose connection has closed. */
+export class ConnectionClosedError extends Error {}
+
+/** One connection to a broker. Requests may be pipelined. */
 export class KafkaClient {
   /** Resolves when the connection has closed. */
   readonly closed: Promise<void>;
@@ -74,6 +77,17 @@ export class KafkaClient {
         resolve();
       })
     );
+  }
+
+  /** Returns a client on a socket that is connected, such as a simulated one. */
+  static over(socket: net.Socket): KafkaClient {
+    socket.once("end", () => socket.destroy());
+    return new KafkaClient(socket, "test");
+  }
+
+  /** Whether the connection has closed. */
+  get isClosed(): boolean {
+    return this.#isClosed;
   }
 
   /** Connects to the Kafka port of an agent. */
@@ -154,7 +168,7 @@ export class KafkaClient {
       if (message === undefined && !this.#isClosed) return;
       const { resolve, reject } = this.#waiters.shift()!;
       if (message === undefined) {
-        reject(new Error("The broker closed the connection"));
+        reject(new ConnectionClosedError("The broker closed the connection"));
         continue;
       }
       this.#frames.take(message);

@@ -2,31 +2,45 @@
  * The client side of the node simulator. It runs all workloads during the
  * safety phase, and checks that they finish in bounded time afterward.
  */
+import { Clients } from "../replica/clients.ts";
 import { fail } from "../world/fail.ts";
 import { SeededRandom } from "../world/random.ts";
 import { ClientMachine } from "./client_machine.ts";
+import { ClusterModel } from "./model/cluster_model.ts";
+import { Register } from "./model/register.ts";
 import type { NodeWorld } from "./node_world.ts";
-import type { NodeSimOptions } from "./options.ts";
-import { CursorChecker, SubscriberWorkload } from "./cursor_workload.ts";
+import type { NodeSimOptions, WorkloadName } from "./options.ts";
+import {
+  CursorChecker,
+  SubscriberWorkload,
+} from "./workloads/cursor_workload.ts";
+import { Guest } from "./workloads/guest.ts";
+import { HttpWriter, StreamReader } from "./workloads/http_clients.ts";
+import { KafkaGroupMember, KafkaReader } from "./workloads/kafka_consumers.ts";
+import {
+  IdempotentKafkaProducer,
+  PlainKafkaProducer,
+} from "./workloads/kafka_producers.ts";
 import {
   ConsumerWorkload,
-  decodeBatch,
-  encodeBatch,
   produceOneAtATime,
   ProducerWorkload,
   readOnce,
   readRepeatedly,
-} from "./log_workloads.ts";
-import { isProglogError } from "../../../core/errors.ts";
-import { StatusError } from "../../../net/protocol/grpc/status.ts";
-import type { BidiCall } from "../../../net/protocol/grpc/grpc_client.ts";
+  TailWorkload,
+} from "./workloads/log_workloads.ts";
+import { NativeClient, QueueWorker } from "./workloads/native_clients.ts";
+import { PlainStreamWorkload } from "./workloads/plain_stream_workload.ts";
+import { TopicOperator } from "./workloads/topic_operator.ts";
 import {
-  decodeProduceResponse,
-  encodeProduceRequest,
-} from "../../../net/rpc/log_messages.ts";
+  type Workload,
+  type WorkloadContext,
+  WorkloadRunner,
+} from "./workloads/workload.ts";
 
-const PRODUCER_COUNT = 2;
-const CONSUMER_COUNT = 2;
+const MACHINE_NAMES = ["client1", "client2"];
+/** Maximum delay between two requests of a producer that calls replicas directly. */
+const DIRECT_PAUSE_MAX_MS = 1_500;
 /** The number of requests that each producer sends in the liveness phase. */
 const LAST_REQUEST_COUNT = 3;
 /** Maximum time for the clients to finish after the cluster has converged. */
@@ -35,6 +49,7 @@ const CLOSE_MAX_MS = 5_000;
 
 /** The client machines of a run and their workloads. */
 export class ClientWorkloads {
+  readonly model: ClusterModel;
   readonly #world: NodeWorld;
   readonly #options: NodeSimOptions;
   readonly #producers: ProducerWorkload[] = [];
@@ -42,56 +57,90 @@ export class ClientWorkloads {
   readonly #subscribers: SubscriberWorkload[] = [];
   readonly #tails: TailWorkload[] = [];
   readonly #cursor = new CursorChecker();
-  readonly #machines: ClientMachine[] = [];
+  readonly #runner = new WorkloadRunner();
+  readonly #machines: readonly ClientMachine[];
+  readonly #random: SeededRandom;
 
   constructor(world: NodeWorld, options: NodeSimOptions) {
     this.#world = world;
     this.#options = options;
-    const { seed } = options;
-    const random = new SeededRandom(seed ^ 0xc11e27);
-    for (let n = 1; n <= Math.max(PRODUCER_COUNT, CONSUMER_COUNT); n++) {
-      const name = `client${n}`;
-      world.clients.push(name);
-      this.#machines.push(new ClientMachine(world, name, random.fork()));
-    }
-  }
-
-  /** Starts all workloads. */
-  start(): void {
-    for (const [n, machine] of this.#machines.entries()) {
-      if (n < PRODUCER_COUNT) {
-        const producer = new ProducerWorkload(machine);
-        this.#producers.push(producer);
-        machine.run(() => producer.run());
-      }
-      if (n < CONSUMER_COUNT) {
-        const consumer = new ConsumerWorkload(machine);
-        this.#consumers.push(consumer);
-        machine.run(() => consumer.run());
-      }
-      const subscriber = new SubscriberWorkload(machine, this.#cursor);
-      this.#subscribers.push(subscriber);
-      machine.run(() => subscriber.run());
-      if (n === 0) {
-        this.#startPlainStreams(machine);
-        machine.run(() => produceOneAtATime(machine));
-        continue;
-      }
-      machine.run(() => readRepeatedly(machine));
-      const tail = new TailWorkload(machine);
-      this.#tails.push(tail);
-      machine.run(() => tail.run());
-    }
-  }
-
-  #startPlainStreams(machine: ClientMachine): void {
-    const { seed, plainStreams } = this.#options;
-    if (plainStreams === "none") return;
-    const streams = new PlainStreamWorkload(
-      machine,
-      new SeededRandom(seed ^ 0x57e),
+    this.model = new ClusterModel(world);
+    this.#random = new SeededRandom(options.seed ^ 0xc11e27);
+    world.clients.push(...MACHINE_NAMES);
+    this.#machines = MACHINE_NAMES.map((name) =>
+      new ClientMachine(world, name, this.#random.fork())
     );
-    machine.run(() => streams.run());
+  }
+
+  /** Starts the operator, and the workloads that the options select. */
+  start(): void {
+    const [first, second] = this.#machines;
+    const committed = new Register("the offset", this.#world.events, "-1 ");
+    const completedJobs = new Set<number>();
+    const starters: Record<WorkloadName, () => void> = {
+      direct: () =>
+        new Clients(this.#world, DIRECT_PAUSE_MAX_MS).start(this.#options),
+      producers: () => {
+        this.#startOnAll(this.#producers, (it) => new ProducerWorkload(it));
+        first.run(() => produceOneAtATime(first));
+      },
+      consumers: () => {
+        this.#startOnAll(this.#consumers, (it) => new ConsumerWorkload(it));
+        second.run(() => readRepeatedly(second));
+        const tail = new TailWorkload(second);
+        this.#tails.push(tail);
+        second.run(() => tail.run());
+      },
+      subscribers: () =>
+        this.#startOnAll(
+          this.#subscribers,
+          (it) => new SubscriberWorkload(it, this.#cursor),
+        ),
+      plain_streams: () =>
+        first.run(() =>
+          new PlainStreamWorkload(first, this.#random.fork()).run()
+        ),
+      native: () => this.#startOne(NativeClient),
+      queue: () => this.#startPair(QueueWorker, completedJobs),
+      kafka_plain: () => this.#startOne(PlainKafkaProducer),
+      kafka_idempotent: () => this.#startOne(IdempotentKafkaProducer),
+      kafka_reader: () => this.#startOne(KafkaReader),
+      kafka_group: () => this.#startPair(KafkaGroupMember, committed),
+      http_writer: () => this.#startOne(HttpWriter),
+      stream_reader: () => this.#startOne(StreamReader),
+      guest: () => this.#startOne(Guest),
+    };
+    this.#startOne(TopicOperator);
+    for (const name of this.#options.workloads) starters[name]();
+  }
+
+  /** Starts a workload on a random machine. */
+  #startOne(Type: new (context: WorkloadContext) => Workload): void {
+    const machine = this.#random.pick(this.#machines);
+    this.#runner.start(machine, new Type({ machine, model: this.model }));
+  }
+
+  /** Starts a workload on each machine, with state that they share. */
+  #startPair<Shared>(
+    Type: new (context: WorkloadContext, shared: Shared) => Workload,
+    shared: Shared,
+  ): void {
+    for (const machine of this.#machines) {
+      const context = { machine, model: this.model };
+      this.#runner.start(machine, new Type(context, shared));
+    }
+  }
+
+  /** Starts a workload of the default log on each machine, and adds it to `list`. */
+  #startOnAll<T extends { run(): Promise<void> }>(
+    list: T[],
+    create: (machine: ClientMachine) => T,
+  ): void {
+    for (const machine of this.#machines) {
+      const workload = create(machine);
+      list.push(workload);
+      machine.run(() => workload.run());
+    }
   }
 
   /**
@@ -104,6 +153,7 @@ export class ClientWorkloads {
     for (const producer of this.#producers) {
       for (let n = 0; n < LAST_REQUEST_COUNT; n++) producer.send();
     }
+    this.#runner.finish();
     let readCount = 0;
     for (const machine of this.#machines) {
       machine.run(() => readOnce(machine).then(() => void (readCount += 1)));
@@ -138,7 +188,9 @@ export class ClientWorkloads {
       nextOffset < end
     );
     if (lagging >= 0) return `follower ${lagging + 1}`;
-    return this.#cursor.processedEnd < end ? "the cursor" : undefined;
+    const isBehind = this.#subscribers.length > 0 &&
+      this.#cursor.processedEnd < end;
+    return isBehind ? "the cursor" : this.#runner.unfinishedName;
   }
 
   async #until(isDone: () => boolean, endMs: number): Promise<void> {
@@ -146,171 +198,5 @@ export class ClientWorkloads {
     while (!isDone() && await world.step(endMs)) {
       if (world.violation !== undefined) throw world.violation;
     }
-  }
-}
-
-const BATCHES_MAX = 2;
-const RETRY_MS = 100;
-
-/**
- * A workload that repeatedly consumes from the end of the log. The first record
- * must have the offset that `onStart` reported, regardless of faults and
- * reconnects in between.
- */
-class TailWorkload {
-  readonly #machine: ClientMachine;
-  readonly #abort = new AbortController();
-
-  constructor(machine: ClientMachine) {
-    this.#machine = machine;
-  }
-
-  stop(): void {
-    this.#abort.abort();
-  }
-
-  async run(): Promise<void> {
-    const machine = this.#machine;
-    while (!this.#abort.signal.aborted) {
-      const sinceMs = machine.nowMs;
-      try {
-        await this.#tail();
-      } catch (error) {
-        // The next record was trimmed before it was read.
-        if (machine.isTrimmed(error)) {
-          machine.world.countEvent("tail_trimmed");
-        } else machine.checkFailure("tail", sinceMs, error);
-      }
-      await machine.pause(RETRY_MS);
-    }
-  }
-
-  async #tail(): Promise<void> {
-    const { client, name, world, random } = this.#machine;
-    const floor = world.history.knownEnd;
-    const consistency = random.pick(["local", "linearizable"] as const);
-    let next: number | undefined;
-    const batches = client.consume({
-      start: "latest",
-      follow: true,
-      consistency,
-      signal: this.#abort.signal,
-      onStart: (offset) => {
-        next = offset;
-        if (consistency !== "linearizable" || offset >= floor) return;
-        world.reportViolation(
-          new Error(
-            `Tail: ${name} starts at offset ${offset}, expected at least ${floor}`,
-          ),
-        );
-      },
-    });
-    let remaining = random.between({ from: 1, to: BATCHES_MAX });
-    for await (const batch of batches) {
-      if (batch.baseOffset !== next) {
-        fail(
-          `Tail: ${name} received offset ${batch.baseOffset}, expected ${next}`,
-        );
-      }
-      next = batch.baseOffset + batch.count;
-      for (const record of decodeBatch(batch)) {
-        world.history.recordRead(record, name);
-      }
-      world.countEvent("client_tailed");
-      remaining -= 1;
-      if (remaining === 0) return;
-    }
-  }
-}
-
-const PATH = "/log.v1.Log/ProduceStream";
-const PAUSE_MAX_MS = 3_000;
-const STREAM_MAX_MS = 12_000;
-
-interface Request {
-  readonly values: readonly string[];
-  /** The end of the acknowledged records when the request was sent. */
-  readonly floor: number;
-}
-
-/**
- * A workload that behaves like a generated third-party gRPC client. It
- * pipelines requests without a producer ID to a random node and never retries.
- * A request without a response may be appended at most once.
- */
-class PlainStreamWorkload {
-  readonly #machine: ClientMachine;
-  readonly #random: SeededRandom;
-  #count = 0;
-
-  constructor(machine: ClientMachine, random: SeededRandom) {
-    this.#machine = machine;
-    this.#random = random;
-  }
-
-  async run(): Promise<void> {
-    const { world } = this.#machine;
-    while (world.isSafetyPhase) {
-      await this.#pause(PAUSE_MAX_MS);
-      try {
-        await this.#stream();
-      } catch (error) {
-        if (!isProglogError(error) && !(error instanceof StatusError)) {
-          throw error;
-        }
-        world.countEvent("plain_stream_broke");
-      }
-    }
-  }
-
-  async #stream(): Promise<void> {
-    const { world } = this.#machine;
-    const name = this.#random.pick([...world.nodes.keys()]);
-    const link = await this.#machine.dial(`${name}:8400`);
-    world.events.after(STREAM_MAX_MS, () => link.close());
-    try {
-      const call = link.client.bidi(PATH);
-      const waiting: Request[] = [];
-      const sending = this.#send(call, waiting);
-      await Promise.all([sending, this.#receive(call, waiting)]);
-    } finally {
-      link.close();
-    }
-  }
-
-  async #send({ requests }: BidiCall, waiting: Request[]): Promise<void> {
-    const { name, world } = this.#machine;
-    const count = this.#random.between({ from: 1, to: 12 });
-    for (let n = 0; n < count; n++) {
-      const values = [`${name}-stream-${++this.#count}`];
-      waiting.push({ values, floor: world.history.acknowledgedEnd });
-      requests.send(encodeProduceRequest({
-        log: "",
-        producerId: 0n,
-        sequence: 0,
-        records: encodeBatch(values).records,
-      }));
-      if (this.#random.chance(0.3)) await this.#pause(200);
-    }
-    requests.end();
-  }
-
-  async #receive({ responses }: BidiCall, waiting: Request[]): Promise<void> {
-    const { world } = this.#machine;
-    for await (const response of responses) {
-      const { values, floor } = waiting.shift() ?? { values: [], floor: 0 };
-      world.history.recordAcknowledgement(
-        values,
-        decodeProduceResponse(response),
-        floor,
-      );
-      world.countEvent("plain_stream_answer");
-    }
-  }
-
-  #pause(maxMs: number): Promise<void> {
-    const delayMs = this.#random.between({ from: 1, to: maxMs });
-    const { events } = this.#machine.world;
-    return new Promise((resolve) => events.after(delayMs, resolve));
   }
 }

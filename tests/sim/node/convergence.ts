@@ -23,6 +23,8 @@ export function findConvergenceProblem(
   nodes: readonly SimNode[],
 ): string | undefined {
   const leader = findLeader(nodes);
+  // Members whose faults never heal stay members, in any state of gossip.
+  if (world.outsiders.size > 0) return findServingProblem(world, nodes);
   return findServingProblem(world, nodes) ??
     (leader && findMembershipProblem(world, leader, nodes)) ??
     findFirst(nodes, (node) => findGossipProblem(node, nodes));

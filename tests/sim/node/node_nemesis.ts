@@ -65,6 +65,7 @@ export class NodeNemesis {
     world.every(options.crashEveryMs, () => this.#crash(this.#pick()));
     world.every(options.pauseEveryMs, () => this.#pause());
     world.every(options.partitionEveryMs, () => this.#split());
+    world.every(options.isolateEveryMs, () => this.#isolate());
     world.every(options.leaveEveryMs, () => this.#leave());
     world.every(options.wipeEveryMs, () => this.#wipe());
     world.every(options.logLossEveryMs, () => this.#loseLog());
@@ -114,7 +115,10 @@ export class NodeNemesis {
     }
     const names = [..."uvwx"].slice(0, this.#options.spareCount);
     for (const name of names) {
-      const atMs = this.#random.between({ from: 5_000, to: 45_000 });
+      const atMs = this.#random.between({
+        from: 5_000,
+        to: 0.75 * this.#options.safetyMs,
+      });
       events.after(atMs, () => {
         this.#world.recordEvent("new_machine", name);
         this.#world.add(name);
@@ -186,6 +190,20 @@ export class NodeNemesis {
           this.#sides.pick([from, to, []]).push(client);
         }
       },
+    );
+  }
+
+  /** Cuts a node, usually the leader, off from its peers but not from clients. */
+  #isolate(): void {
+    const { nodes, network, events } = this.#world;
+    const node = this.#world.pickServer(this.#random);
+    if (node === undefined) return;
+    this.#world.recordEvent("isolation", node.id);
+    const to = [...nodes.keys()].filter((name) => name !== node.name);
+    network.split({ from: [node.name], to, ways: "both" });
+    events.after(
+      this.#random.pick([1_500, 4_000, 15_000]),
+      () => network.heal(),
     );
   }
 

@@ -4,15 +4,17 @@
  * time.
  */
 import { fail } from "../world/fail.ts";
-import { Clients } from "../replica/clients.ts";
-import { checkRecords, checkReplicas } from "../replica/replica_checks.ts";
+import { checkReplicas } from "../replica/replica_checks.ts";
 import { StorageOperator } from "../world/storage_operator.ts";
 import { Trace } from "../world/trace.ts";
 import { ClientWorkloads } from "./client_workloads.ts";
 import { DiskNemesis } from "./disk_nemesis.ts";
+import { disableMinority } from "./minority_nemesis.ts";
+import type { ClusterModel } from "./model/cluster_model.ts";
 import { NodeNemesis } from "./node_nemesis.ts";
 import { NAME_IN_USE, NodeWorld, TORN_TAIL } from "./node_world.ts";
 import { drawOptions, type NodeSimOptions } from "./options.ts";
+import { RestoreDrill } from "./restore_drill.ts";
 import { DATA_DIRECTORY, type SimNode } from "./sim_node.ts";
 import {
   findConvergenceProblem,
@@ -21,7 +23,6 @@ import {
 } from "./convergence.ts";
 
 const LOG_DIRECTORY = `${DATA_DIRECTORY}/groups/0`;
-const PRODUCER_PAUSE_MAX_MS = 1_500;
 const POLL_MS = 500;
 /** Maximum time to converge again after the clients' last requests. */
 const RECONVERGE_MAX_MS = 5_000;
@@ -63,7 +64,7 @@ export async function simulateNodes(
   const world = new NodeWorld(options, trace);
   let times: Awaited<ReturnType<typeof run>> | undefined;
   try {
-    times = await run(world, options);
+    times = await run(world, options, trace);
   } catch (error) {
     world.reportViolation(error);
     world.traceStatus();
@@ -81,42 +82,53 @@ export async function simulateNodes(
   };
 }
 
-async function run(world: NodeWorld, options: NodeSimOptions) {
+async function run(world: NodeWorld, options: NodeSimOptions, trace: Trace) {
   const nemesis = new NodeNemesis(world, options);
-  nemesis.start();
   const disks = new DiskNemesis(world, options);
-  disks.start();
-  new Clients(world, PRODUCER_PAUSE_MAX_MS).start(options);
   const clients = new ClientWorkloads(world, options);
-  clients.start();
+  const drill = new RestoreDrill(world, options);
   const operator = new StorageOperator(world, {
     seed: options.seed,
     options: options.storage,
-    getDeletedValues: () => world.history.getValuesBefore(),
+    getDeletedValues: () => clients.model.deletedValues,
   });
-  operator.start();
+  for (const actor of [nemesis, disks, clients, drill, operator]) actor.start();
   world.archive.startFaults();
   await runUntil(world, options.safetyMs);
   world.isSafetyPhase = false;
-  nemesis.stopFaults();
-  disks.stopFaults();
-  world.archive.stopFaults();
+  if (options.healing === "majority") disableMinority(world, options.seed);
+  for (const faults of [nemesis, disks, world.archive]) faults.stopFaults();
   if (options.storage.mode === "archive") {
     await runUntil(world, options.safetyMs + STORE_RECOVERY_MS);
   }
-  const servingAfterMs = await runUntilConverged(
+  const servingAfterMs = await runUntilSolved(
     world,
     servingMaxMs(world, options),
     findServingProblem,
   );
-  const convergedAfterMs = servingAfterMs + await runUntilConverged(
+  const convergedAfterMs = servingAfterMs + await runUntilSolved(
     world,
     world.departed.size > 0 ? options.reapedMaxMs : options.healMaxMs,
+    findConvergenceProblem,
   );
+  world.addTrace(`converged after ${convergedAfterMs} ms`);
   await clients.finish();
   await runUntilSolved(world, RECONVERGE_MAX_MS, findServingProblem);
-  await runUntilConverged(world, PACKING_MAX_MS, findPackingProblem);
+  await checkNodes(world, clients.model, operator);
+  await drill.check(clients.model, trace);
+  for (const log of clients.model.logs) log.checkHistory();
+  return { servingAfterMs, convergedAfterMs };
+}
+
+/** Waits for the background work, checks the records and stops the nodes. */
+async function checkNodes(
+  world: NodeWorld,
+  model: ClusterModel,
+  operator: StorageOperator,
+): Promise<void> {
   const nodes = liveNodes(world);
+  await runUntilSolved(world, PACKING_MAX_MS, findPackingProblem);
+  await world.runChecks(nodes.map((node) => model.checkNode(node)));
   // The nodes must stop at a moment when no entry is in flight.
   await runUntilSolved(world, PACKING_MAX_MS, findPackingProblem);
   operator.checkErasure();
@@ -125,7 +137,6 @@ async function run(world: NodeWorld, options: NodeSimOptions) {
   }
   await world.runUntilStopped(nodes.map((node) => node.stopLog()));
   await checkReplicas(nodes, LOG_DIRECTORY);
-  return { servingAfterMs, convergedAfterMs };
 }
 
 /**
@@ -135,7 +146,7 @@ async function run(world: NodeWorld, options: NodeSimOptions) {
  * Exemption: the membership of a wiped node is reserved for a grace period. A
  * clone fences its original. Gossip reserves a dead node's name for 30 s against
  * a node at another address. A node that may have lost entries waits equally long
- * for voters that have departed.
+ * for voters that have departed or never heal.
  */
 function servingMaxMs(world: NodeWorld, options: NodeSimOptions): number {
   const { coverage } = world;
@@ -145,29 +156,15 @@ function servingMaxMs(world: NodeWorld, options: NodeSimOptions): number {
   }
   // A node that lost its log may not have been replaced yet.
   const isSlow = coverage.has("wipe") || coverage.has("log_loss") ||
-    (world.departed.size > 0 &&
+    (world.departed.size + world.outsiders.size > 0 &&
       (options.fsync.kind !== "always" || coverage.has(TORN_TAIL)));
   return isSlow ? options.replacedMaxMs : options.servingMaxMs;
 }
 
 /**
- * Runs until `findProblem` returns undefined, checks the records of all live
- * nodes and returns the elapsed time. Fails after `maxMs`.
+ * Runs until `findProblem` returns undefined, and returns the elapsed time. Fails
+ * after `maxMs`.
  */
-async function runUntilConverged(
-  world: NodeWorld,
-  maxMs: number,
-  findProblem = findConvergenceProblem,
-): Promise<number> {
-  const tookMs = await runUntilSolved(world, maxMs, findProblem);
-  world.addTrace(`converged after ${tookMs} ms`);
-  await world.runChecks(
-    liveNodes(world).map((node) => checkRecords(world.history, node)),
-  );
-  return tookMs;
-}
-
-/** Like `runUntilConverged`, without the check of the records. */
 async function runUntilSolved(
   world: NodeWorld,
   maxMs: number,
@@ -184,7 +181,7 @@ async function runUntilSolved(
 
 function liveNodes(world: NodeWorld): SimNode[] {
   return [...world.nodes.values()].filter(({ name }) =>
-    !world.departed.has(name)
+    !world.departed.has(name) && !world.outsiders.has(name)
   );
 }
 

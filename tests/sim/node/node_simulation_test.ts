@@ -7,6 +7,7 @@ import assert from "node:assert/strict";
 import { runUntilCovered } from "../world/coverage.ts";
 import { Trace } from "../world/trace.ts";
 import { simulateNodes } from "./node_simulation.ts";
+import { drawOptions, WORKLOADS } from "./options.ts";
 import { COMMON_EVENTS } from "./coverage.ts";
 
 Deno.test("simulateNodes() produces the same trace for the same seed", async () => {
@@ -18,8 +19,8 @@ Deno.test("simulateNodes() produces the same trace for the same seed", async () 
 Deno.test("simulateNodes() covers all common events without a violation", () =>
   runUntilCovered({
     requiredEvents: COMMON_EVENTS,
-    initialSeeds: [6, 21, 39],
-    seedsMax: 30,
+    initialSeeds: [],
+    seedsMax: 60,
     run: async (seed) => {
       const { violation, coverage } = await simulateNodes(seed);
       assert.equal(violation?.message, undefined, replayHint(seed));
@@ -29,7 +30,8 @@ Deno.test("simulateNodes() covers all common events without a violation", () =>
 
 async function recordTrace(seed: number): Promise<readonly string[]> {
   const trace = new Trace({ mode: "keep" });
-  await simulateNodes(seed, trace);
+  const options = { ...drawOptions(seed, "archive"), workloads: WORKLOADS };
+  await simulateNodes(seed, trace, options);
   return trace.lines;
 }
 

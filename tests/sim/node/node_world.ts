@@ -66,6 +66,8 @@ const COUNTED_MESSAGES: ReadonlySet<string> = new Set([
 export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
   /** The names of the machines that have left permanently. */
   readonly departed = new Set<string>();
+  /** The names of the machines whose faults never heal. */
+  readonly outsiders = new Set<string>();
   /** The names of the client machines. */
   readonly clients: string[] = [];
   /** Start options that override the defaults, by machine name. */

@@ -4,12 +4,37 @@
  * failure.
  */
 import type { FsyncPolicy } from "../../../core/replica/fsync.ts";
+import type { LimitRule } from "../../../net/service/limits/limit_rules.ts";
 import {
   drawStorage,
   type StorageMode,
   type StorageOptions,
 } from "../world/storage_options.ts";
 import { SeededRandom } from "../world/random.ts";
+
+/** The workloads from which each seed selects some. client_workloads.ts starts them. */
+export const WORKLOADS = [
+  "direct",
+  "producers",
+  "consumers",
+  "subscribers",
+  "plain_streams",
+  "native",
+  "queue",
+  "kafka_plain",
+  "kafka_idempotent",
+  "kafka_reader",
+  "kafka_group",
+  "http_writer",
+  "stream_reader",
+  "guest",
+] as const;
+
+/** The name of a workload. */
+export type WorkloadName = typeof WORKLOADS[number];
+
+/** The probability that a seed selects a workload. */
+const WORKLOAD_CHANCE = 0.45;
 
 /**
  * The cluster size, workload and fault rates of one run. A field that ends in
@@ -19,6 +44,13 @@ import { SeededRandom } from "../world/random.ts";
 export interface NodeSimOptions {
   readonly seed: number;
   readonly storage: StorageOptions;
+  readonly workloads: readonly WorkloadName[];
+  /** The rate limits of the agents. */
+  readonly limits: readonly LimitRule[];
+  /** The nodes whose faults end with the safety phase. */
+  readonly healing: "all" | "majority";
+  /** The time at which the operator begins a restore from the archive. */
+  readonly restoreAtMs: number;
   readonly machineCount: number;
   /** The number of machines that are added during the safety phase. */
   readonly spareCount: number;
@@ -60,6 +92,8 @@ export interface NodeSimOptions {
   readonly crashEveryMs: number;
   readonly pauseEveryMs: number;
   readonly partitionEveryMs: number;
+  /** Mean interval between partitions that cut one node off from its peers only. */
+  readonly isolateEveryMs: number;
   readonly leaveEveryMs: number;
   readonly wipeEveryMs: number;
   /**
@@ -84,8 +118,6 @@ export interface NodeSimOptions {
    * report leaves and duplicate IDs.
    */
   readonly olderNodes: "none" | "some";
-  /** Whether a client streams requests without a producer ID. */
-  readonly plainStreams: "none" | "some";
   /**
    * Mean interval between cloned disks. Only `drawCloneOptions` enables them.
    */
@@ -121,16 +153,23 @@ export interface NodeSimOptions {
  */
 export function drawOptions(seed: number, mode?: StorageMode): NodeSimOptions {
   const random = new SeededRandom(seed ^ 0x0de5);
-  const more = new SeededRandom(seed ^ 0x303e);
-  const rare = new SeededRandom(seed ^ 0x1057);
-  const syncs = new SeededRandom(seed ^ 0xf57c);
-  const machineCount = random.pick([1, 2, 3, 3, 3, 4, 5]);
-  return {
+  const safetyMs = random.chance(0.1) ? 60_000 : 20_000;
+  // Most seeds leave most kinds of fault out, so that the others get far.
+  const drawInterval = (...meansMs: number[]): number =>
+    random.chance(0.4) ? random.pick(meansMs) : Infinity;
+  const options: NodeSimOptions = {
     seed,
-    machineCount,
-    spareCount: random.pick([0, 0, 1, 2]),
+    workloads: WORKLOADS.filter(() => random.chance(WORKLOAD_CHANCE)),
+    limits: random.chance(0.2) ? [KAFKA_QUOTA] : [],
+    healing: "all",
+    restoreAtMs: Infinity,
+    // Seven is the maximum number of voters.
+    machineCount: random.chance(0.03)
+      ? 7
+      : random.pick([1, 2, 3, 3, 3, 3, 3, 4, 5]),
+    spareCount: random.pick([0, 0, 0, 0, 1, 2]),
     bootstrapMode: random.pick(["first", "expect"]),
-    safetyMs: 60_000,
+    safetyMs,
     servingMaxMs: 10_000,
     replacedMaxMs: 45_000,
     healMaxMs: 100_000,
@@ -140,74 +179,89 @@ export function drawOptions(seed: number, mode?: StorageMode): NodeSimOptions {
     reordering: random.pick([0, 0.02]),
     delayMaxMs: random.pick([1, 5, 40]),
     syncMaxMs: random.pick([1, 5, 20]),
-    crashEveryMs: random.pick([Infinity, 20_000, 8_000]),
-    pauseEveryMs: random.pick([Infinity, 20_000]),
-    partitionEveryMs: random.pick([Infinity, 20_000, 12_000]),
-    leaveEveryMs: random.pick([Infinity, 20_000, 10_000]),
-    wipeEveryMs: random.pick([Infinity, 20_000, 10_000]),
-    logLossEveryMs: rare.pick([Infinity, 15_000]),
+    crashEveryMs: drawInterval(10_000, 5_000),
+    pauseEveryMs: drawInterval(8_000),
+    partitionEveryMs: drawInterval(12_000, 7_000),
+    isolateEveryMs: drawInterval(8_000),
+    leaveEveryMs: drawInterval(12_000, 6_000),
+    wipeEveryMs: drawInterval(12_000, 6_000),
+    wipes: random.pick(["one_at_a_time", "two_at_a_time"]),
+    logLossEveryMs: drawInterval(15_000),
+    tailDamageEveryMs: drawInterval(6_000),
     cloneEveryMs: Infinity,
-    blackoutEveryMs: random.pick([Infinity, 30_000]),
-    fsync: syncs.pick<FsyncPolicy>([
-      { kind: "always" },
-      { kind: "always" },
-      { kind: "always" },
-      { kind: "always" },
+    blackoutEveryMs: drawInterval(15_000),
+    suspendEveryMs: drawInterval(Infinity, 12_000),
+    largeRecordEveryMs: random.chance(0.03) ? 10_000 : Infinity,
+    olderNodes: random.pick(["none", "none", "some"]),
+    fsync: random.chance(0.75) ? { kind: "always" } : random.pick<FsyncPolicy>([
       { kind: "never" },
       { kind: "interval", intervalMs: 200 },
     ]),
-    slowDiskEveryMs: more.pick([Infinity, 15_000]),
-    fullDiskEveryMs: more.pick([Infinity, 15_000]),
-    trimEveryMs: more.pick([Infinity, 5_000]),
-    transferEveryMs: more.pick([Infinity, 10_000]),
-    gossip: more.pick(["plain", "plain", "encrypted"]),
+    slowDiskEveryMs: drawInterval(7_000),
+    fullDiskEveryMs: drawInterval(7_000),
+    trimEveryMs: drawInterval(4_000),
+    transferEveryMs: drawInterval(5_000),
+    gossip: random.pick(["plain", "plain", "plain", "encrypted"]),
     moveChance: random.pick([0, 0.3, 1]),
-    criticalCrashChance: random.pick([0, 0.02, 0.1]),
+    criticalCrashChance: random.pick([0, 0, 0.02, 0.1]),
     readEveryMs: 700,
     proposeEveryMs: 400,
     clockSkew: random.pick([0, 0.01]),
     storage: drawNodeStorage(seed, mode),
-    ...drawRare(seed),
+  };
+  const isRestored = random.chance(0.6) && options.storage.mode === "archive";
+  return {
+    ...options,
+    ...(options.machineCount === 7 && { spareCount: 0 }),
+    ...(isRestored && { restoreAtMs: 0.6 * safetyMs }),
+    ...(random.chance(0.3) && options.machineCount >= 3 && LIVENESS_MODE),
   };
 }
+
+/** A quota that the Kafka clients exceed. */
+const KAFKA_QUOTA: LimitRule = {
+  subject: "kafka",
+  resource: "bytes",
+  max: 300,
+};
+
+/**
+ * The options of the liveness mode. Exemption: no node loses data or leaves, since
+ * the majority that heals could then lack records or votes.
+ */
+const LIVENESS_MODE = {
+  healing: "majority",
+  spareCount: 0,
+  leaveEveryMs: Infinity,
+  wipeEveryMs: Infinity,
+  logLossEveryMs: Infinity,
+  tailDamageEveryMs: Infinity,
+  fsync: { kind: "always" },
+} as const;
 
 /** Generates the storage settings, stretched to the length of a run. */
 function drawNodeStorage(seed: number, mode?: StorageMode): StorageOptions {
   const drawn = drawStorage(seed, mode);
-  const scale = 15;
+  const scale = 5;
   return {
     ...drawn,
     eraseWithinMs: scale * drawn.eraseWithinMs,
     eraseEveryMs: scale * drawn.eraseEveryMs,
     archiveAtMs: scale * drawn.archiveAtMs,
-    backupIntervalMs: scale * drawn.backupIntervalMs,
+    backupIntervalMs: 2 * scale * drawn.backupIntervalMs,
     archiveKeepMs: scale * drawn.archiveKeepMs,
     outageEveryMs: scale * drawn.outageEveryMs,
+    objectLossEveryMs: scale * drawn.objectLossEveryMs,
     // A client would fail with DATA_LOSS.
     objectDamageEveryMs: Infinity,
   };
 }
 
-/**
- * Generates the options of rare faults. It uses a separate generator so that it
- * does not affect the other options.
- */
-function drawRare(seed: number) {
-  const random = new SeededRandom(seed ^ 0x7a4e);
-  const isLarge = random.chance(0.08);
-  return {
-    // Seven is the maximum number of voters.
-    ...(isLarge && { machineCount: 7, spareCount: 0 }),
-    wipes: random.pick(["one_at_a_time", "two_at_a_time"] as const),
-    suspendEveryMs: random.pick([Infinity, Infinity, Infinity, 12_000]),
-    largeRecordEveryMs: random.chance(0.03) ? 10_000 : Infinity,
-    plainStreams: random.pick(["none", "none", "some"] as const),
-    olderNodes: random.pick(["none", "none", "some"] as const),
-    tailDamageEveryMs: random.pick([Infinity, 6_000]),
-  };
-}
-
 const NO_OTHER_FAULTS = {
+  workloads: ["direct", "producers", "consumers"],
+  healing: "all",
+  safetyMs: 60_000,
+  isolateEveryMs: Infinity,
   spareCount: 0,
   loss: 0,
   crashEveryMs: Infinity,

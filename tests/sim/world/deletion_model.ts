@@ -60,6 +60,11 @@ export class DeletionModel {
     return this.#requiredStart;
   }
 
+  /** The offset before which records may be deleted, as far as has been checked. */
+  get permittedStart(): number {
+    return this.#permittedStart;
+  }
+
   /** Sets the limits with which the log was created. */
   setLimits(limits: ModelLimits): void {
     this.#limits = limits;

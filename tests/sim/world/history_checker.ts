@@ -18,9 +18,7 @@ interface UncertainRecord {
  */
 export class HistoryChecker {
   /** The model of which records may be deleted. */
-  readonly deletions = new DeletionModel((offset) =>
-    this.#values.get(offset) ?? this.#acknowledgedValues.get(offset)
-  );
+  readonly deletions = new DeletionModel((offset) => this.findValue(offset));
   /** Acknowledged values by offset. */
   readonly #acknowledgedValues = new Map<number, string>();
   /** Values that were read, by offset. */
@@ -63,6 +61,16 @@ export class HistoryChecker {
    */
   get knownEnd(): number {
     return Math.max(this.#acknowledgedEnd, this.#readEnd);
+  }
+
+  /** Returns the value that was read or acknowledged at an offset. */
+  findValue(offset: number): string | undefined {
+    return this.#values.get(offset) ?? this.#acknowledgedValues.get(offset);
+  }
+
+  /** Returns the offset at which a value was read or acknowledged. */
+  findOffset(value: string): number | undefined {
+    return this.#offsets.get(value) ?? this.#acknowledged.get(value);
   }
 
   /**

@@ -209,7 +209,7 @@ export abstract class World<N extends WorldNode> extends Machines {
   }
 
   /** Runs a check and records what it throws as a violation. */
-  protected check(assertion: () => void): void {
+  check(assertion: () => void): void {
     try {
       assertion();
     } catch (error) {

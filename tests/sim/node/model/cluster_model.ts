@@ -1,0 +1,78 @@
+/** The logs that the clients of a run share: the default log and the topics. */
+import { checkRecords } from "../../replica/replica_checks.ts";
+import { fail } from "../../world/fail.ts";
+import type { SeededRandom } from "../../world/random.ts";
+import type { NodeWorld } from "../node_world.ts";
+import type { SimNode } from "../sim_node.ts";
+import { LogModel } from "./log_model.ts";
+
+/** The topic that is never deleted, and that groups and workers consume. */
+export const MAIN_TOPIC = "orders";
+
+/** The probability that a client picks a log without regard to its deletion. */
+const STALE_PICK_CHANCE = 0.15;
+
+/** The model against which the clients of every protocol are checked. */
+export class ClusterModel {
+  /** The logs whose creation has been acknowledged, including deleted ones. */
+  readonly logs: LogModel[];
+  readonly #world: NodeWorld;
+
+  constructor(world: NodeWorld) {
+    const { events: clock, history } = world;
+    this.#world = world;
+    this.logs = [
+      new LogModel({ topic: "default", partition: 0, clock, history }),
+    ];
+  }
+
+  /** The logs whose deletion has not been requested. */
+  get liveLogs(): LogModel[] {
+    return this.logs.filter(({ deletion }) => deletion === "none");
+  }
+
+  /** The known values whose deletion has been acknowledged. */
+  get deletedValues(): string[] {
+    return this.logs.flatMap(({ history, deletion }) =>
+      history.getValuesBefore(
+        deletion === "acknowledged" ? Infinity : undefined,
+      )
+    );
+  }
+
+  /** Returns the partitions of a topic. */
+  getPartitions(topic: string): LogModel[] {
+    return this.logs.filter((log) => log.topic === topic);
+  }
+
+  /** Records that a topic has `count` partitions, and returns the new ones. */
+  addPartitions(topic: string, count: number): LogModel[] {
+    const { events: clock } = this.#world;
+    const first = this.getPartitions(topic).length;
+    const added = Array.from(
+      { length: count - first },
+      (_, n) => new LogModel({ topic, partition: first + n, clock }),
+    );
+    this.logs.push(...added);
+    return added;
+  }
+
+  /** Returns a random log. During the faults it may be a deleted one. */
+  pickLog(random: SeededRandom): LogModel {
+    const isStale = this.#world.isSafetyPhase &&
+      random.chance(STALE_PICK_CHANCE);
+    return random.pick(isStale ? this.logs : this.liveLogs);
+  }
+
+  /** Checks that a node which has caught up has exactly the logs and their records. */
+  async checkNode(node: SimNode): Promise<void> {
+    for (const { name, deletion, history } of this.logs) {
+      const log = node.replica?.findLog(name);
+      if (deletion === "requested") continue;
+      if ((log === undefined) !== (deletion === "acknowledged")) {
+        fail(`Logs: ${node.id} ${log ? "still has" : "lacks"} ${name}`);
+      }
+      if (log !== undefined) await checkRecords(history, node, log);
+    }
+  }
+}

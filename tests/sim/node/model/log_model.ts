@@ -1,0 +1,169 @@
+/**
+ * The model of one log that clients of all protocols share. It knows only what
+ * they sent and what they were told, and fails as soon as those contradict.
+ */
+import { fail } from "../../world/fail.ts";
+import { HistoryChecker } from "../../world/history_checker.ts";
+
+/** An upper bound on the headers that an adapter adds to a record. */
+const HEADER_BYTES_MAX = 100;
+
+/** A batch that a client has sent. */
+export interface Write {
+  readonly log: LogModel;
+  readonly values: readonly string[];
+  /** The end of the acknowledged records when the batch was first sent. */
+  readonly floor: number;
+  readonly sentMs: number;
+  /** Whether the log's deletion was acknowledged before the batch was sent. */
+  readonly isAfterDeletion: boolean;
+  /** The batch that the same Kafka connection sent to this log before it. */
+  previous?: Write | undefined;
+  /** Whether the batch was refused for a reason that may end without a fault. */
+  isRefused?: boolean;
+  acknowledgedMs?: number;
+}
+
+/** The bytes that an HTTP stream returned for a range of offsets. */
+interface StreamRead {
+  readonly from: number;
+  readonly end: number;
+  readonly text: string;
+}
+
+/** A partition of a topic. The default log is a topic with one partition. */
+export class LogModel {
+  readonly topic: string;
+  readonly partition: number;
+  readonly history: HistoryChecker;
+  readonly writes: Write[] = [];
+  /** The progress of the deletion of the topic. */
+  deletion: "none" | "requested" | "acknowledged" = "none";
+  /** Whether a PUT has made the log a stream, to which HTTP clients can append. */
+  isStream = false;
+  readonly #clock: { readonly nowMs: number };
+  /** Whether workloads outside the model also write to the log. */
+  readonly #hasOtherWriters: boolean;
+  readonly #sentValues = new Set<string>();
+  readonly #streamReads: StreamRead[] = [];
+
+  constructor({ topic, partition, clock, history }: {
+    readonly topic: string;
+    readonly partition: number;
+    readonly clock: { readonly nowMs: number };
+    readonly history?: HistoryChecker;
+  }) {
+    this.topic = topic;
+    this.partition = partition;
+    this.#clock = clock;
+    this.#hasOtherWriters = history !== undefined;
+    this.history = history ?? new HistoryChecker();
+  }
+
+  /** The name of the log in every protocol but Kafka's. */
+  get name(): string {
+    return this.partition === 0
+      ? this.topic
+      : `${this.topic}/${this.partition}`;
+  }
+
+  /** Records a new batch of `count` unique values. */
+  beginWrite(writer: string, count = 1): Write {
+    const id = `${writer}-${this.name}-${this.writes.length}`;
+    const values = Array.from({ length: count }, (_, n) => `${id}.${n}`);
+    for (const value of values) this.#sentValues.add(value);
+    this.history.deletions.recordProduce(values, HEADER_BYTES_MAX);
+    const write = {
+      log: this,
+      values,
+      floor: this.history.acknowledgedEnd,
+      sentMs: this.#clock.nowMs,
+      isAfterDeletion: this.deletion === "acknowledged",
+    };
+    this.writes.push(write);
+    return write;
+  }
+
+  /** Records that a batch was acknowledged with the offset of its first record. */
+  acknowledge(write: Write, offset: number): void {
+    const { values, floor, isAfterDeletion } = write;
+    if (isAfterDeletion) fail(`Deletion: a deleted log accepted ${values[0]}`);
+    write.acknowledgedMs ??= this.#clock.nowMs;
+    const accepted = { offset, count: values.length };
+    this.history.recordAcknowledgement(values, accepted, floor);
+  }
+
+  /** Records that a batch was certainly not appended. */
+  reject({ values }: Write): void {
+    for (const value of values) this.history.recordRejection(value);
+  }
+
+  /** Records a record that `reader` has received. */
+  recordRead(record: { offset: number; value: string }, reader: string): void {
+    this.#checkSent(record.value, reader);
+    this.history.recordRead(record, reader);
+  }
+
+  /** Records a response of an HTTP stream, which joins its records. */
+  recordStreamRead(read: StreamRead): void {
+    this.#streamReads.push(read);
+  }
+
+  /** Checks a response which says that the log does not exist. */
+  checkMissing(client: string): void {
+    if (this.deletion !== "none") return;
+    fail(`Logs: ${client} was told that ${this.name} does not exist`);
+  }
+
+  /** Checks a response which says that the records before `start` are deleted. */
+  checkStart(start: number, client: string): void {
+    // Retention counts the records of unknown outcome too.
+    const end = Math.max(this.history.knownEnd, this.#sentValues.size);
+    this.history.deletions.checkStart(start, { end, node: client });
+  }
+
+  /** Runs the checks that need the whole history. Call it after the last read. */
+  checkHistory(): void {
+    for (const value of this.history.getValuesBefore(Infinity)) {
+      this.#checkSent(value, "a node");
+    }
+    for (const write of this.writes) this.#checkOrder(write);
+    for (const read of this.#streamReads) this.#checkStreamRead(read);
+  }
+
+  #checkSent(value: string, reader: string): void {
+    if (this.#hasOtherWriters || this.#sentValues.has(value)) return;
+    fail(`Logs: ${reader} read ${value}, which was not sent to ${this.name}`);
+  }
+
+  /** Fails if a batch was stored before or without the previous one of its connection. */
+  #checkOrder({ values: [value], previous }: Write): void {
+    const { history } = this;
+    const offset = history.findOffset(value);
+    if (offset === undefined || previous === undefined) return;
+    const [previousValue] = previous.values;
+    const previousOffset = history.findOffset(previousValue);
+    if (previousOffset !== undefined) {
+      if (previousOffset < offset) return;
+      fail(`Order: ${value} is stored before ${previousValue}`);
+    }
+    if (previous.isRefused) return;
+    for (let at = previous.floor; at < offset; at++) {
+      // Exemption: the batch may have been deleted before any client read it.
+      if (history.findValue(at) === undefined) return;
+    }
+    fail(`Order: ${value} is stored, but ${previousValue} was dropped`);
+  }
+
+  #checkStreamRead({ from, end, text }: StreamRead): void {
+    const values = Array.from(
+      { length: end - from },
+      (_, n) => this.history.findValue(from + n),
+    );
+    // Exemption: no other client may have read a record before its deletion.
+    if (values.includes(undefined) || values.join("") === text) return;
+    fail(
+      `Streams: offsets ${from} to ${end} of ${this.name} hold ${values}, but a reader received ${text}`,
+    );
+  }
+}

@@ -1,0 +1,200 @@
+/** Kafka producers that pipeline their requests, with and without idempotence. */
+import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
+import {
+  INIT_PRODUCER_ID,
+  PRODUCE,
+} from "../../../../net/protocol/kafka/messages/records.ts";
+import type { KafkaClient } from "../../../support/kafka_client.ts";
+import { fail } from "../../world/fail.ts";
+import type { LogModel, Write } from "../model/log_model.ts";
+import { type BatchProducer, encodeKafkaBatch } from "./kafka_batches.ts";
+import { KafkaSession, REQUEST_TIMEOUT_MS } from "./kafka_session.ts";
+import type { Workload, WorkloadContext } from "./workload.ts";
+
+/** The default of `max.in.flight.requests.per.connection` in the Java client. */
+const IN_FLIGHT_MAX = 5;
+/** Maximum delay between two requests in flight. */
+const GAP_MAX_MS = 30;
+
+/** The errors which Kafka's protocol defines to mean that nothing was appended. */
+const REJECTIONS: readonly number[] = [
+  KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER,
+  KAFKA_ERROR.NOT_ENOUGH_REPLICAS,
+  KAFKA_ERROR.UNKNOWN_TOPIC_OR_PARTITION,
+];
+/** The errors after which clients send a batch again. */
+const RETRIABLE_ERRORS: readonly number[] = [
+  ...REJECTIONS,
+  KAFKA_ERROR.REQUEST_TIMED_OUT,
+  KAFKA_ERROR.KAFKA_STORAGE_ERROR,
+];
+
+/** Returns the fields of a request that appends one batch. */
+export function toProduceRequest(
+  { log, values }: Write,
+  { acks = -1, producer }: { acks?: number; producer?: BatchProducer } = {},
+) {
+  const records = encodeKafkaBatch(values, producer);
+  const partitions = [{ partitionIndex: log.partition, records }];
+  const topics = [{ name: log.topic, partitions }];
+  return { acks, timeoutMs: REQUEST_TIMEOUT_MS - 1_000, topics };
+}
+
+/**
+ * A producer without idempotence, which never repeats a batch. Some requests have
+ * `acks=0`. The batches of one connection must be stored in order and without a gap.
+ */
+export class PlainKafkaProducer implements Workload {
+  readonly name = "the plain Kafka producer";
+  readonly pauseMaxMs = 2_500;
+  readonly #context: WorkloadContext;
+  readonly #session: KafkaSession;
+  #connection: KafkaClient | undefined;
+  /** The last batch that `#connection` has sent to each log. */
+  readonly #lastWrites = new Map<LogModel, Write>();
+
+  constructor(context: WorkloadContext) {
+    this.#context = context;
+    this.#session = new KafkaSession(context.machine);
+  }
+
+  async step(): Promise<boolean> {
+    const { machine, model } = this.#context;
+    const { random } = machine;
+    const connection = await this.#session.connect();
+    if (connection === undefined) return false;
+    if (connection !== this.#connection) this.#lastWrites.clear();
+    this.#connection = connection;
+    const log = model.pickLog(random);
+    const results: Promise<boolean>[] = [];
+    for (let left = 1 + random.below(IN_FLIGHT_MAX); left > 0; left--) {
+      const write = log.beginWrite("kp", 1 + random.below(2));
+      write.previous = this.#lastWrites.get(log);
+      this.#lastWrites.set(log, write);
+      if (left > 1 && random.chance(0.3)) {
+        connection.send(PRODUCE, 9, toProduceRequest(write, { acks: 0 }));
+        machine.world.countEvent("kafka_without_acks");
+      } else results.push(this.#send(connection, write));
+      if (random.chance(0.5)) await machine.pause(GAP_MAX_MS);
+    }
+    const isDone = (await Promise.all(results)).every(Boolean);
+    // Some libraries keep the connection if the leader turns out to be the same.
+    if (!isDone && random.chance(0.5)) this.#session.forgetLeader();
+    return isDone;
+  }
+
+  close(): void {
+    this.#session.close();
+  }
+
+  async #send(connection: KafkaClient, write: Write): Promise<boolean> {
+    const { machine } = this.#context;
+    const acks = machine.random.pick([-1, 1]);
+    const request = toProduceRequest(write, { acks });
+    const response = await this.#session.send(connection, PRODUCE, 9, request);
+    if (response === undefined) return false;
+    const { errorCode, baseOffset } = response.topics[0].partitions[0];
+    machine.addTrace(`got error ${errorCode} for ${write.values[0]}`);
+    machine.world.countEvent(`kafka_produce_${errorCode}`);
+    if (errorCode === KAFKA_ERROR.NONE) {
+      write.log.acknowledge(write, baseOffset);
+    } else checkRetriable(write, errorCode);
+    if (REJECTIONS.includes(errorCode)) write.log.reject(write);
+    return errorCode === KAFKA_ERROR.NONE;
+  }
+}
+
+/** A batch of an idempotent producer that has not been acknowledged. */
+interface PendingBatch {
+  readonly write: Write;
+  readonly producer: BatchProducer;
+}
+
+/** A producer that repeats each batch until it is acknowledged, exactly once. */
+export class IdempotentKafkaProducer implements Workload {
+  readonly name = "the idempotent Kafka producer";
+  readonly pauseMaxMs = 2_000;
+  readonly #context: WorkloadContext;
+  readonly #session: KafkaSession;
+  readonly #nextSequences = new Map<LogModel, number>();
+  #identity: { readonly id: bigint; readonly epoch: number } | undefined;
+  #pending: PendingBatch[] = [];
+
+  constructor(context: WorkloadContext) {
+    this.#context = context;
+    this.#session = new KafkaSession(context.machine);
+  }
+
+  async step(): Promise<boolean> {
+    const isDone = await this.#initialize() && await this.#sendPending();
+    if (!isDone) this.#session.forgetLeader();
+    return isDone;
+  }
+
+  close(): void {
+    this.#session.close();
+  }
+
+  async #initialize(): Promise<boolean> {
+    if (this.#identity !== undefined) return true;
+    const response = await this.#session.request(INIT_PRODUCER_ID, 4, {
+      transactionalId: null,
+    });
+    if (response?.errorCode !== KAFKA_ERROR.NONE) return false;
+    this.#identity = { id: response.producerId, epoch: response.producerEpoch };
+    return true;
+  }
+
+  async #sendPending(): Promise<boolean> {
+    const connection = await this.#session.connect();
+    if (connection === undefined) return false;
+    if (this.#pending.length === 0) this.#addBatches();
+    const batches = this.#pending;
+    const responses = await Promise.all(
+      batches.map(({ write, producer }) => {
+        const request = toProduceRequest(write, { producer });
+        return this.#session.send(connection, PRODUCE, 9, request);
+      }),
+    );
+    this.#pending = [];
+    for (const [n, batch] of batches.entries()) {
+      this.#handleResult(batch, responses[n]?.topics[0].partitions[0]);
+    }
+    return this.#pending.length === 0;
+  }
+
+  #addBatches(): void {
+    const { machine: { random }, model } = this.#context;
+    const log = random.pick(model.liveLogs);
+    for (let left = 1 + random.below(IN_FLIGHT_MAX); left > 0; left--) {
+      const write = log.beginWrite("ki", 1 + random.below(2));
+      const sequence = this.#nextSequences.get(log) ?? 0;
+      this.#nextSequences.set(log, sequence + write.values.length);
+      write.previous = this.#pending.at(-1)?.write;
+      this.#pending.push({ write, producer: { ...this.#identity!, sequence } });
+    }
+  }
+
+  #handleResult(
+    batch: PendingBatch,
+    result: { errorCode: number; baseOffset: number } | undefined,
+  ): void {
+    const { world } = this.#context.machine;
+    const { write } = batch;
+    if (result?.errorCode === KAFKA_ERROR.NONE) {
+      world.countEvent("kafka_idempotent_acknowledged");
+      return write.log.acknowledge(write, result.baseOffset);
+    }
+    if (write.log.deletion !== "none") return;
+    const isBehindFailure = this.#pending.length > 0 &&
+      result?.errorCode === KAFKA_ERROR.OUT_OF_ORDER_SEQUENCE_NUMBER;
+    if (result && !isBehindFailure) checkRetriable(write, result.errorCode);
+    world.countEvent("kafka_idempotent_retry");
+    this.#pending.push(batch);
+  }
+}
+
+function checkRetriable({ values }: Write, errorCode: number): void {
+  if (RETRIABLE_ERRORS.includes(errorCode)) return;
+  fail(`Kafka: ${values[0]} failed with the fatal error ${errorCode}`);
+}

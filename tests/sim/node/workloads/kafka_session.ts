@@ -1,0 +1,119 @@
+/**
+ * A Kafka client's view of a simulated cluster. Like the common client libraries,
+ * it uses its bootstrap addresses only if it knows no broker that responds, and
+ * keeps asking a broker for metadata for as long as that broker responds.
+ */
+import { isProglogError } from "../../../../core/errors.ts";
+import { METADATA } from "../../../../net/protocol/kafka/messages/cluster.ts";
+import type {
+  Api,
+  InputOf,
+  ValueOf,
+} from "../../../../net/protocol/kafka/schema.ts";
+import {
+  ConnectionClosedError,
+  KafkaClient,
+} from "../../../support/kafka_client.ts";
+import type { ClientMachine } from "../client_machine.ts";
+import { KAFKA_PORT } from "../sim_sockets.ts";
+
+/** The time after which a client abandons a request and its connection. */
+export const REQUEST_TIMEOUT_MS = 8_000;
+
+/** The connections of one client to a broker for metadata, and to the leader. */
+export class KafkaSession {
+  readonly #machine: ClientMachine;
+  readonly #subject: string;
+  /** The hosts in the last metadata that have not failed since. */
+  #brokers: string[] = [];
+  #metadata: KafkaClient | undefined;
+  #leader: KafkaClient | undefined;
+
+  constructor(machine: ClientMachine, subject = "kafka") {
+    this.#machine = machine;
+    this.#subject = subject;
+  }
+
+  /** Returns the connection to the leader, or undefined if none is known. */
+  async connect(): Promise<KafkaClient | undefined> {
+    if (this.#leader?.isClosed === false) return this.#leader;
+    const host = await this.#findLeader();
+    return this.#leader = host === undefined ? host : await this.#dial(host);
+  }
+
+  /** Sends a request to the leader. Resolves to undefined without a response. */
+  async request<A extends Api>(
+    api: A,
+    version: number,
+    fields: InputOf<A["request"]>,
+  ): Promise<ValueOf<A["response"]> | undefined> {
+    const leader = await this.connect();
+    return leader && await this.send(leader, api, version, fields);
+  }
+
+  /** Like `request`, on the given connection. */
+  async send<A extends Api>(
+    connection: KafkaClient,
+    api: A,
+    version: number,
+    fields: InputOf<A["request"]>,
+  ): Promise<ValueOf<A["response"]> | undefined> {
+    const { events } = this.#machine.world;
+    const cancel = events.after(REQUEST_TIMEOUT_MS, () => connection.close());
+    try {
+      return await connection.request(api, version, fields);
+    } catch (error) {
+      if (!(error instanceof ConnectionClosedError)) throw error;
+      this.#machine.addTrace(`got no response to ${api.name}`);
+      this.#machine.world.countEvent("kafka_no_response");
+      return undefined;
+    } finally {
+      cancel();
+    }
+  }
+
+  /** Makes the next request look up the leader again. */
+  forgetLeader(): void {
+    this.#leader?.close();
+  }
+
+  /** Closes both connections. */
+  close(): void {
+    this.#leader?.close();
+    this.#metadata?.close();
+  }
+
+  async #findLeader(): Promise<string | undefined> {
+    const { random, world } = this.#machine;
+    if (this.#metadata?.isClosed !== false) {
+      if (this.#brokers.length === 0) this.#brokers = [...world.nodes.keys()];
+      const [host] = this.#brokers.splice(
+        random.below(this.#brokers.length),
+        1,
+      );
+      this.#metadata = await this.#dial(host);
+    }
+    const response = this.#metadata &&
+      await this.send(this.#metadata, METADATA, 9, {
+        topics: [{ name: "default" }],
+        allowAutoTopicCreation: false,
+      });
+    if (response === undefined) return undefined;
+    const { brokers, topics, controllerId } = response;
+    this.#brokers = brokers.map(({ host }) => host);
+    // A subject without a permission sees no partition.
+    const leaderId = topics[0].partitions[0]?.leaderId ?? controllerId;
+    return brokers.find(({ nodeId }) => nodeId === leaderId)?.host;
+  }
+
+  async #dial(host: string): Promise<KafkaClient | undefined> {
+    const subject = this.#subject;
+    const target = { host, port: KAFKA_PORT, protocol: "", subject };
+    try {
+      return KafkaClient.over((await this.#machine.connect(target)).asSocket);
+    } catch (error) {
+      if (!isProglogError(error, "unavailable")) throw error;
+      return undefined;
+    }
+  }
+}

@@ -36,10 +36,10 @@ export class WriteLane {
   /** The first rejected sequence number, by producer, epoch and partition. */
   readonly #rejections = new Map<string, number>();
   /**
-   * The first retriable failure of each blocked partition. The connection closes
-   * after such a failure, which bounds their number.
+   * The first retriable failure of each blocked partition, by topic. The connection
+   * closes after such a failure, which bounds their number.
    */
-  readonly #blocked = new Map<string, ProglogError>();
+  readonly #blocked = new Map<string, Map<number, ProglogError>>();
   /** The requests that are proposed and not yet complete. */
   readonly #inFlight = new Set<Promise<unknown>>();
   /** The value of `Logs.nameChangeCount` for the requests in flight. */
@@ -85,14 +85,16 @@ export class WriteLane {
   /** Blocks the partition of a batch that its producer will retry. */
   block(batch: AddressedBatch, cause: ProglogError): void {
     if (batch.producer !== undefined) return;
-    const key = toPartitionKey(batch);
-    if (!this.#blocked.has(key)) this.#blocked.set(key, cause);
+    const { topic, partition } = batch;
+    const causes = this.#blocked.get(topic) ?? new Map<number, ProglogError>();
+    this.#blocked.set(topic, causes);
+    if (!causes.has(partition)) causes.set(partition, cause);
   }
 
   /** Returns the error for a batch whose partition is blocked, if it is. */
   checkBlocked(batch: AddressedBatch): ProglogError | undefined {
     if (this.#blocked.size === 0) return undefined;
-    const cause = this.#blocked.get(toPartitionKey(batch));
+    const cause = this.#blocked.get(batch.topic)?.get(batch.partition);
     return cause && new ProglogError(
       "unavailable",
       `Cannot append after an earlier batch of this connection has failed: ${cause.message}`,
@@ -122,11 +124,6 @@ export class WriteLane {
   }
 }
 
-function toKey(batch: AddressedBatch): string {
-  const { producer } = batch;
-  return `${producer?.id} ${producer?.epoch} ${toPartitionKey(batch)}`;
-}
-
-function toPartitionKey({ topic, partition }: PartitionName): string {
-  return `${partition} ${topic}`;
+function toKey({ topic, partition, producer }: AddressedBatch): string {
+  return `${producer?.id} ${producer?.epoch} ${partition} ${topic}`;
 }

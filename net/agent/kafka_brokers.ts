@@ -1,6 +1,7 @@
 /**
  * Describes the nodes of the cluster as Kafka brokers. The Raft configuration
- * says which nodes there are, and gossip carries their Kafka addresses.
+ * says which nodes there are, and gossip carries their Kafka addresses. A node that
+ * is cut off from the leader describes nothing, so that clients ask another node.
  */
 import { type Endpoint, parseEndpoint } from "../../core/address.ts";
 import {
@@ -17,6 +18,8 @@ import type { Broker, ClusterView } from "../gateway/kafka/route.ts";
 
 /** How long a request waits for a leader. Clients back off if there is none. */
 const LEADER_WAIT_MS = 2_000;
+/** How long requests fail without that wait, after one has found the node cut off. */
+const CUT_OFF_MEMORY_MS = 10_000;
 const POLL_INTERVAL_MS = 20;
 /**
  * The first byte of a broker ID must be zero. librdkafka reads the cluster ID in
@@ -56,6 +59,8 @@ export class BrokerDirectory {
   readonly #options: BrokerDirectoryOptions;
   /** The next reading of the state, which all waiting requests share. */
   #poll: Promise<Reading> | undefined;
+  /** When a request last waited in vain, if this node has been cut off since. */
+  #cutOffAtMs: number | undefined;
 
   constructor(options: BrokerDirectoryOptions) {
     this.#options = options;
@@ -66,9 +71,17 @@ export class BrokerDirectory {
     const { clock, onLeaderWithoutAddress } = this.#options;
     const deadlineMs = clock.monotonicMs() + LEADER_WAIT_MS;
     let reading = this.#read();
-    while (!reading.isSettled && clock.monotonicMs() < deadlineMs) {
+    while (!reading.isSettled && this.#mayWait(deadlineMs)) {
       reading = await (this.#poll ??= this.#readLater());
       signal.throwIfAborted();
+    }
+    if (isCutOff(reading.sources)) {
+      this.#cutOffAtMs = clock.monotonicMs();
+      throw new ProglogError(
+        "unavailable",
+        "Cannot describe the cluster: this node has no contact with a leader",
+        { outcome: "not_done" },
+      );
     }
     if (reading.view.leader === undefined) {
       const name = findLeaderWithoutAddress(reading.sources);
@@ -82,6 +95,13 @@ export class BrokerDirectory {
     );
   }
 
+  /** Reports whether a request keeps waiting for a leader. */
+  #mayWait(deadlineMs: number): boolean {
+    const nowMs = this.#options.clock.monotonicMs();
+    const cutOffMs = nowMs - (this.#cutOffAtMs ?? -Infinity);
+    return nowMs < deadlineMs && cutOffMs > CUT_OFF_MEMORY_MS;
+  }
+
   async #readLater(): Promise<Reading> {
     await sleep(this.#options.scheduler, POLL_INTERVAL_MS);
     this.#poll = undefined;
@@ -90,6 +110,7 @@ export class BrokerDirectory {
 
   #read(): Reading {
     const sources = this.#options.read();
+    if (!isCutOff(sources)) this.#cutOffAtMs = undefined;
     const view = toClusterView(sources);
     // An unreachable leader has probably failed, and its successor is near.
     const isSettled = view.clusterId !== "" && view.leader !== undefined &&
@@ -108,6 +129,16 @@ interface Reading {
 /** Returns the broker ID of a node. The function is permanent. */
 export function toBrokerId(nodeId: string): number {
   return crc32(nodeId) & BROKER_ID_MASK;
+}
+
+/**
+ * Reports whether this node has no contact with a leader, while other members may
+ * have. A leader that has lost its majority steps down, so that includes it.
+ */
+function isCutOff(sources: BrokerSources): boolean {
+  const { nodeId, leaderId, isLeaderReachable, raftMembers } = sources;
+  return (leaderId === undefined || !isLeaderReachable) &&
+    raftMembers.some(({ id }) => id !== nodeId);
 }
 
 function toClusterView(sources: BrokerSources): ClusterView {

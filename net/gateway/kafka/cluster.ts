@@ -8,7 +8,6 @@ import {
   FIND_COORDINATOR,
 } from "../../protocol/kafka/messages/cluster.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
-import { reportError } from "./errors.ts";
 import { clusterOperations } from "./metadata.ts";
 import {
   type KafkaCall,
@@ -63,15 +62,14 @@ async function findCoordinator(
       errorMessage: `Unsupported coordinator type ${keyType}`,
     };
   }
-  const errorCode = KAFKA_ERROR.COORDINATOR_NOT_AVAILABLE;
-  try {
-    const { leader } = await context.viewCluster(call.signal);
-    return leader === undefined
-      ? { errorCode, errorMessage: "No leader serves Kafka clients" }
-      : { nodeId: leader.id, host: leader.host, port: leader.port };
-  } catch (error) {
-    return { ...reportError(call, error), errorCode };
+  const { leader } = await context.viewCluster(call.signal);
+  if (leader !== undefined) {
+    return { nodeId: leader.id, host: leader.host, port: leader.port };
   }
+  return {
+    errorCode: KAFKA_ERROR.COORDINATOR_NOT_AVAILABLE,
+    errorMessage: "No leader serves Kafka clients",
+  };
 }
 
 async function describeCluster(
@@ -79,23 +77,17 @@ async function describeCluster(
   call: KafkaCall,
   request: RequestOf<typeof DESCRIBE_CLUSTER>,
 ): Promise<ResponseOf<typeof DESCRIBE_CLUSTER>> {
-  try {
-    const view = await context.viewCluster(call.signal);
-    return {
-      clusterId: view.clusterId,
-      controllerId: view.leader?.id,
-      brokers: view.brokers.map(({ id, host, port }) => ({
-        brokerId: id,
-        host,
-        port,
-      })),
-      clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
-        ? clusterOperations(context, call)
-        : undefined,
-    };
-  } catch (error) {
-    return reportError(call, error, {
-      unavailable: KAFKA_ERROR.LEADER_NOT_AVAILABLE,
-    });
-  }
+  const view = await context.viewCluster(call.signal);
+  return {
+    clusterId: view.clusterId,
+    controllerId: view.leader?.id,
+    brokers: view.brokers.map(({ id, host, port }) => ({
+      brokerId: id,
+      host,
+      port,
+    })),
+    clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
+      ? clusterOperations(context, call)
+      : undefined,
+  };
 }

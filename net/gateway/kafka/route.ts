@@ -63,8 +63,9 @@ export interface KafkaContext {
   readonly recordBytesMax: number;
   /**
    * Resolves to the view of the cluster. During an election it waits up to two
-   * seconds for a leader. Rejects with `unavailable` if the node has no cluster ID
-   * by then.
+   * seconds for a leader. Rejects with `unavailable` if the node then has no cluster
+   * ID, or is cut off from the leader. Handlers let that error close the connection,
+   * because clients keep asking a broker that responds.
    */
   viewCluster(signal: AbortSignal): Promise<ClusterView>;
 }

@@ -39,7 +39,7 @@ function startView(overrides: Partial<BrokerSources>) {
     onLeaderWithoutAddress: (name) => reportedLeaders.push(name),
   });
   const view = directory.view(new AbortController().signal);
-  return { time, sources, view, reportedLeaders };
+  return { time, sources, directory, view, reportedLeaders };
 }
 
 Deno.test("toBrokerId() is the low 24 bits of the CRC-32", () => {
@@ -61,7 +61,10 @@ Deno.test("view() waits for the successor of an unreachable leader", async () =>
 });
 
 Deno.test("view() stops waiting for a leader or a cluster ID after two seconds", async () => {
-  const leaderless = startView({ leaderId: undefined });
+  const leaderless = startView({
+    leaderId: undefined,
+    raftMembers: SOURCES.raftMembers.slice(0, 1),
+  });
   assert.equal(
     (await leaderless.time.settled(leaderless.view)).leader,
     undefined,
@@ -69,6 +72,28 @@ Deno.test("view() stops waiting for a leader or a cluster ID after two seconds",
   assert.equal(leaderless.time.monotonicMs(), 2_000);
   const { time, view } = startView({ clusterId: "" });
   await assert.rejects(time.settled(view), { code: "unavailable" });
+});
+
+Deno.test("view() rejects on a node that is cut off from the leader", async () => {
+  for (const leaderId of [undefined, "b"]) {
+    const { time, view } = startView({ leaderId, isLeaderReachable: false });
+    await assert.rejects(time.settled(view), /no contact with a leader/);
+    assert.equal(time.monotonicMs(), 2_000);
+  }
+});
+
+Deno.test("view() waits only once while the node stays cut off", async () => {
+  const { time, sources, directory, view } = startView({ leaderId: undefined });
+  const viewAgain = () =>
+    time.settled(directory.view(new AbortController().signal));
+  await assert.rejects(time.settled(view));
+  await assert.rejects(viewAgain());
+  assert.equal(time.monotonicMs(), 2_000);
+  sources.leaderId = "b";
+  assert.equal((await viewAgain()).leader?.host, "b");
+  sources.leaderId = undefined;
+  await assert.rejects(viewAgain());
+  assert.equal(time.monotonicMs(), 4_000);
 });
 
 Deno.test("view() reports a leader only if it is known to have no Kafka address", async () => {
@@ -79,10 +104,6 @@ Deno.test("view() reports a leader only if it is known to have no Kafka address"
   };
   assert.deepEqual(await findReported({ leaderId: "d" }), ["node-d"]);
   assert.deepEqual(await findReported({ leaderId: "b" }), []);
-  assert.deepEqual(await findReported({ leaderId: undefined }), []);
   assert.deepEqual(await findReported({ gossipMembers: [] }), []);
-  assert.deepEqual(
-    await findReported({ leaderId: "c", isLeaderReachable: false }),
-    [],
-  );
+  assert.deepEqual(await findReported({ leaderId: "c" }), []);
 });

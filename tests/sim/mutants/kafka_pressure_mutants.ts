@@ -5,6 +5,7 @@ const WRITES = "net/service/partitions/write_partitions.ts";
 const CONNECTION = "net/protocol/kafka/connection.ts";
 const ORDER_TEST = "tests/net/gateway/kafka/produce_order_test.ts";
 const RAFT_TEST = "tests/core/raft/scenario_test.ts";
+const BROKERS_TEST = "tests/net/agent/kafka_brokers_test.ts";
 const CONNECTION_TEST = "tests/net/protocol/kafka/connection_test.ts";
 
 export const KAFKA_PRESSURE_MUTANTS: readonly Mutant[] = [
@@ -47,6 +48,11 @@ export const KAFKA_PRESSURE_MUTANTS: readonly Mutant[] = [
     file: "core/raft/disk_stall.ts",
     find: "SPEED_RATIO_MIN * writeLatencyMs",
     replace: "writeLatencyMs",
+  }),
+  killedBy(BROKERS_TEST, "describe_the_cluster_without_a_leader", {
+    file: "net/agent/kafka_brokers.ts",
+    find: "if (isCutOff(reading.sources)) {",
+    replace: "if (false) {",
   }),
 ];
 

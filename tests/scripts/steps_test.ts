@@ -103,7 +103,6 @@ function simulatorSource(statement: string, args: readonly string[]): string {
     process.argv.push(...${JSON.stringify(args)});
     await runCommand({
       task: "sim:example",
-      regressions: [],
       requiredEvents: ["rare"],
       run: async (seed) => {
         let violation;

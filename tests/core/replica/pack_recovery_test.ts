@@ -232,3 +232,30 @@ Deno.test("a scrub reports a live pack that has disappeared as missing", async (
   for (const cause of damage) assert.match(cause, /does not have it/);
   await world.stopAll();
 });
+
+Deno.test("a repair removes a pack whose records were deleted while it was copied", async () => {
+  const { world, leader, follower } = await createPackedCluster();
+  const { disk, replica } = follower;
+  for (const path of listPacks(follower)) disk.remove(path);
+  const gate = Promise.withResolvers<void>();
+  let isCopying = false;
+  const open = disk.open.bind(disk);
+  disk.open = (path, ...args) => {
+    const file = open(path, ...args);
+    if (!path.includes("/packs/") || isCopying) return file;
+    const sync = file.sync.bind(file);
+    file.sync = () => {
+      isCopying = true;
+      return gate.promise.then(sync);
+    };
+    return file;
+  };
+  await assert.rejects(world.readValues(replica));
+  await world.time.until(() => isCopying);
+  await world.time.settled(leader.replica.trim(offset(VALUES.length)));
+  await world.time.run(5_000);
+  gate.resolve();
+  await world.time.run(5_000);
+  assert.deepEqual(listPacks(follower), []);
+  await world.stopAll();
+});

@@ -10,9 +10,5 @@ await runCommand({
   task: "sim:groups",
   draw: drawOptions,
   run: (seed, { trace }) => simulate(seed, trace),
-  regressions: [{
-    seed: 430,
-    bug: "A sync after a failover failed with a fatal protocol error",
-  }],
   requiredEvents: REQUIRED_EVENTS,
 });

@@ -5,7 +5,6 @@
 import { runCommand } from "../world/command.ts";
 import { simulateNodes } from "./node_simulation.ts";
 import { drawOptions } from "./options.ts";
-import { NODE_REGRESSIONS } from "./regressions.ts";
 import { ARCHIVE_EVENTS, COMMON_EVENTS, RARE_EVENTS } from "./coverage.ts";
 
 /**
@@ -38,7 +37,6 @@ await runCommand({
     converged.record(seed, result.convergedAfterMs);
     return result;
   },
-  regressions: NODE_REGRESSIONS,
   requiredEvents: [...COMMON_EVENTS, ...RARE_EVENTS],
   archiveEvents: ARCHIVE_EVENTS,
   summary: () => [

@@ -12,7 +12,6 @@ import type { Trace } from "../world/trace.ts";
 import { World } from "../world/world.ts";
 import { SimArchive } from "../world/archive.ts";
 import { ColdReads } from "../world/cold_reads.ts";
-import { NODE_REGRESSIONS } from "./regressions.ts";
 import { MembershipChecker } from "./membership_checker.ts";
 import type { NodeSimOptions } from "./options.ts";
 import { renderFields } from "./sim_logger.ts";
@@ -95,7 +94,6 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
     this.archive = new SimArchive(this, options.seed, options.storage);
     this.#coldReads = new ColdReads({
       seed: options.seed,
-      regressions: NODE_REGRESSIONS,
       evictEveryMs: 500,
       observer: this,
     });

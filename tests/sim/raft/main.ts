@@ -4,7 +4,6 @@
  */
 import { runCommand } from "../world/command.ts";
 import { drawOptions } from "../world/options.ts";
-import { REGRESSIONS } from "./regressions.ts";
 import { REQUIRED_EVENTS } from "./coverage.ts";
 import { simulate } from "./simulation.ts";
 
@@ -12,6 +11,5 @@ await runCommand({
   task: "sim:raft",
   draw: drawOptions,
   run: (seed, { trace }) => simulate(seed, trace && { trace }),
-  regressions: REGRESSIONS,
   requiredEvents: REQUIRED_EVENTS,
 });

@@ -3,7 +3,6 @@
  * covers every required event without violating an invariant.
  */
 import assert from "node:assert/strict";
-import { REGRESSIONS } from "./regressions.ts";
 import { REQUIRED_EVENTS } from "./coverage.ts";
 import { simulate } from "./simulation.ts";
 import { NO_LOSS, PRODUCTION } from "../world/options.ts";
@@ -49,12 +48,6 @@ Deno.test("simulate() finds no violation with production timeouts and TCP links"
     assert.equal(violation?.message, undefined, `seed ${seed}`);
   }
 });
-
-for (const { seed, bug } of REGRESSIONS) {
-  Deno.test(`simulate() passes regression seed ${seed}: ${bug}`, () => {
-    assert.equal(simulate(seed).violation?.message, undefined);
-  });
-}
 
 function countTo(count: number): number[] {
   return Array.from({ length: count }, (_, n) => n + 1);

@@ -4,7 +4,6 @@
  */
 import { runCommand } from "../world/command.ts";
 import { ARCHIVE_EVENTS, PACK_EVENTS } from "./coverage.ts";
-import { REPLICA_REGRESSIONS } from "./regressions.ts";
 import { drawReplicaRun, simulateReplicas } from "./replica_simulation.ts";
 
 await runCommand({
@@ -13,5 +12,4 @@ await runCommand({
   run: simulateReplicas,
   requiredEvents: PACK_EVENTS,
   archiveEvents: ARCHIVE_EVENTS,
-  regressions: REPLICA_REGRESSIONS,
 });

@@ -16,7 +16,6 @@ import {
   type StorageOptions,
 } from "../world/storage_options.ts";
 import { ColdReads } from "../world/cold_reads.ts";
-import { REPLICA_REGRESSIONS } from "./regressions.ts";
 import { ElectionChecker } from "../world/election_checker.ts";
 import { fail, Violation } from "../world/fail.ts";
 import { Network } from "../world/network.ts";
@@ -100,7 +99,6 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
     this.archive = new SimArchive(this, options.seed, setup.storage);
     this.#coldReads = new ColdReads({
       seed: options.seed,
-      regressions: REPLICA_REGRESSIONS,
       evictEveryMs: 50,
       observer: this,
     });

@@ -9,7 +9,6 @@ import type { Replica } from "../../../core/replica/replica.ts";
 import type { MemoryDisk } from "../../support/memory_disk.ts";
 import { MemoryPageCache } from "../../support/memory_page_cache.ts";
 import type { Machine } from "./host.ts";
-import type { Regression } from "./command.ts";
 import { SeededRandom } from "./random.ts";
 
 /** The share of seeds in which reads go cold. */
@@ -52,23 +51,16 @@ export class ColdReads {
   readonly #isEnabled: boolean;
   readonly #evictEveryMs: number;
 
-  /**
-   * Creates the cold reads of a seed. Regression seeds that were found without
-   * cold reads get none, so that they keep the history that found their bug.
-   */
-  constructor({ seed, regressions, evictEveryMs, observer }: {
+  /** Creates the cold reads of a seed. */
+  constructor({ seed, evictEveryMs, observer }: {
     readonly seed: number;
-    readonly regressions: readonly Regression[];
     readonly evictEveryMs: number;
     readonly observer: ColdReadObserver;
   }) {
     this.#random = new SeededRandom(seed ^ 0xc01d);
     this.#observer = observer;
     this.#evictEveryMs = evictEveryMs;
-    this.#isEnabled = this.#random.chance(COLD_SEED_SHARE) &&
-      !regressions.some((regression) =>
-        regression.seed === seed && !regression.keepsColdReads
-      );
+    this.#isEnabled = this.#random.chance(COLD_SEED_SHARE);
   }
 
   /** Gives `disk` an empty page cache that is valid until the machine stops. */

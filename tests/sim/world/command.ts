@@ -3,9 +3,8 @@
  *
  * `--seed N` replays one run and prints its trace. `--seeds N [--from M]` runs
  * N seeds and prints those that violate an invariant. M defaults to `TEST_SEED`,
- * or else to a seed that is derived from the commit. `--regressions` adds the
- * seeds that found a bug in the past. `--storage local|archive` replaces the
- * storage mode that a seed of the replica or node simulator draws.
+ * or else to a seed that is derived from the commit. `--storage local|archive`
+ * replaces the storage mode that a seed of the replica or node simulator draws.
  */
 // deno-lint-ignore-file no-console
 import { parseArgs } from "node:util";
@@ -24,24 +23,12 @@ export interface SimulatorCommand {
   readonly draw: (seed: number, setup: RunSetup) => unknown;
   /** Simulates one seed. */
   readonly run: (seed: number, setup: RunSetup) => Result | Promise<Result>;
-  /** Seeds that found a bug in the past. */
-  readonly regressions: readonly Regression[];
   /** Events that a batch must cover if `mustCover` returns true for it. */
   readonly requiredEvents?: readonly string[];
   /** Events that such a batch must also cover, unless it has no archive. */
   readonly archiveEvents?: readonly string[];
   /** Returns additional lines to print after a batch. */
   readonly summary?: () => readonly string[];
-}
-
-/** A seed that found a bug in the past. */
-export interface Regression {
-  readonly seed: number;
-  readonly bug: string;
-  /** The value of `--storage` with which the bug was found, if any. */
-  readonly storage?: StorageMode;
-  /** Whether the run keeps the cold reads that its seed draws. */
-  readonly keepsColdReads?: boolean;
 }
 
 /** The settings of a run that come from the command line. */
@@ -74,7 +61,6 @@ export async function runCommand(command: SimulatorCommand): Promise<never> {
       seeds: { type: "string", default: SEEDS_DEFAULT },
       from: { type: "string" },
       storage: { type: "string" },
-      regressions: { type: "boolean", default: false },
     },
   });
   const storage = STORAGE_MODES.find((mode) => mode === values.storage);
@@ -94,11 +80,7 @@ export async function runCommand(command: SimulatorCommand): Promise<never> {
   const count = parseInteger("--seeds", values.seeds);
   console.log(`running ${count} seeds from ${from}`);
   const seeds = Array.from({ length: count }, (_, n) => from + n);
-  const regressions = values.regressions ? command.regressions : [];
-  const { failedCount, missingEvents } = await runMany(command, [
-    ...seeds.map((seed) => ({ seed })),
-    ...regressions,
-  ], setup);
+  const { failedCount, missingEvents } = await runMany(command, seeds, setup);
   const lacksCoverage = missingEvents.length > 0 && mustCover({ from, count });
   if (lacksCoverage) console.log("The batch must cover these events");
   Deno.exit(failedCount === 0 && !lacksCoverage ? 0 : 1);
@@ -140,7 +122,7 @@ async function replay(
 /** Runs the seeds, and prints the failures and the coverage. */
 async function runMany(
   command: SimulatorCommand,
-  seeds: readonly Pick<Regression, "seed" | "storage">[],
+  seeds: readonly number[],
   setup: RunSetup,
 ): Promise<{ failedCount: number; missingEvents: readonly string[] }> {
   const { task, run, summary = () => [] } = command;
@@ -150,14 +132,14 @@ async function runMany(
   ];
   const coverage = new Map<string, number>();
   let failedCount = 0;
-  for (const { seed, storage = setup.storage } of seeds) {
-    const flags = storage ? ` --storage ${storage}` : "";
+  const flags = setup.storage ? ` --storage ${setup.storage}` : "";
+  for (const seed of seeds) {
     const printReplay = () =>
       console.log(`replay: deno task ${task} --seed ${seed}${flags}`);
     // The process also ends here if the seed throws or a rejection is unhandled.
     addEventListener("error", printReplay);
     addEventListener("unhandledrejection", printReplay);
-    const result = await run(seed, { ...setup, ...(storage && { storage }) });
+    const result = await run(seed, setup);
     removeEventListener("error", printReplay);
     removeEventListener("unhandledrejection", printReplay);
     for (const [eventName, times] of result.coverage) {

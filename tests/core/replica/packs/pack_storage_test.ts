@@ -1,0 +1,23 @@
+/** Tests when a missing pack counts as lost. */
+import assert from "node:assert/strict";
+import { PackStorage } from "../../../../core/replica/packs/pack_storage.ts";
+import { MemoryDisk } from "../../../support/memory_disk.ts";
+import { VirtualTime } from "../../../support/virtual_time.ts";
+import { packName } from "../../archive/listed_objects.ts";
+
+Deno.test("mayBeDead() holds for a missing pack only while the state is older than the manifest", () => {
+  const published = { name: packName(1, 2) };
+  const storage = new PackStorage({
+    options: {
+      disk: new MemoryDisk(),
+      directory: "/data",
+      clock: new VirtualTime(),
+    },
+    sections: { storage: { published } },
+    manifests: { current: { name: packName(1, 3) } },
+  });
+  const pack = { name: packName(1, 1) };
+  assert.equal(storage.mayBeDead(pack), true);
+  published.name = packName(1, 3);
+  assert.equal(storage.mayBeDead(pack), false);
+});

@@ -1,0 +1,222 @@
+/**
+ * Mutants that restore bugs which a simulator found. Any change to a simulator
+ * changes what a seed does, so a seed cannot serve as the test of its bug.
+ */
+import type { Edit, Killer, Mutant } from "./mutant.ts";
+
+const REPLICA = "tests/core/replica";
+
+const STORAGE_MUTANTS: readonly Mutant[] = [
+  mutant("sync_restores_the_durable_index_after_a_truncation", {
+    file: "core/log/log_writer.ts",
+    find: "if (resetCount !== this.#resetCount) return;",
+    replace: "",
+  }, "tests/core/log/truncate_crash_test.ts"),
+  mutant("torn_commit_hint_hides_the_saved_commit_index", {
+    file: "core/replica/stored/state_file.ts",
+    find: "Math.max(slot.commitIndex, readCommitHint(file))",
+    replace: "readCommitHint(file)",
+  }, `${REPLICA}/stored/state_file_test.ts`),
+  mutant("keep_segments_that_the_base_covers", {
+    file: "core/replica/segment_reclaimer.ts",
+    find: "    if (log.firstIndex > index) return;\n",
+    replace: "    if (log.firstIndex > 0) return;\n",
+  }, `${REPLICA}/segment_drop_test.ts`),
+  mutant("keep_a_dead_segment_whose_successor_is_not_durable", {
+    file: "core/replica/segment_reclaimer.ts",
+    find: "successor durable.\n    await log.sync();\n",
+    replace: "successor durable.\n",
+  }, `${REPLICA}/segment_drop_test.ts`),
+  mutant("wait_for_a_truncated_entry_forever", {
+    file: "core/replica/stored/pending_entries.ts",
+    find: "previousTerm) this.#failSupersededWaiters();",
+    replace: "Infinity) this.#failSupersededWaiters();",
+  }, `${REPLICA}/stored/pending_entries_test.ts`),
+  mutant("snapshot_on_a_full_disk_stops_the_node", {
+    file: "core/replica/disk_space.ts",
+    find: 'if (!isProglogError(error, "disk_full")) throw error;\n      }',
+    replace: "throw error;\n      }",
+  }, `${REPLICA}/snapshot_test.ts`),
+  mutant("sole_voter_with_a_full_disk_serves_stale_reads", {
+    file: "core/replica/sole_voter_readiness.ts",
+    find: "pendingEntries.applied.index >= log.lastIndex && this.#isSoleVoter",
+    replace: "this.#isSoleVoter",
+  }, `${REPLICA}/disk_failure_test.ts`),
+];
+
+const PACK_MUTANTS: readonly Mutant[] = [
+  mutant("report_dead_packs_as_damaged_during_their_removal", {
+    file: "core/replica/packs/local_packs.ts",
+    find: "storage.removedDead = names;\n    await this.#remove(added);",
+    replace: "await this.#remove(added);\n    storage.removedDead = names;",
+  }, `${REPLICA}/pack_recovery_test.ts`),
+  mutant("keep_a_repaired_pack_that_has_become_obsolete", {
+    file: "core/replica/packs/local_packs.ts",
+    find: "if (isObsolete) await this.#remove([pack.name]);",
+    replace: "",
+  }, {
+    kind: "test",
+    file: `${REPLICA}/pack_recovery_test.ts`,
+    filter: "while it was copied",
+  }),
+  mutant("report_a_dead_pack_as_lost_while_the_state_is_behind", {
+    file: "core/replica/packs/pack_storage.ts",
+    find: "sections.storage.published.name < manifests.current.name &&",
+    replace: "false &&",
+  }, `${REPLICA}/packs/pack_storage_test.ts`),
+  mutant("never_repeat_a_lost_chunk_request", {
+    file: "core/replica/packs/chunk_requests.ts",
+    find: "isResponsive && request.response === undefined",
+    replace: "false",
+  }, `${REPLICA}/packs/chunk_requests_test.ts`),
+  mutant("wait_for_a_stopped_peer_during_a_copy", {
+    file: "core/replica/packs/peer_files.ts",
+    find: "if (peer !== this.#leaderId) await this.#probe(peer, name);",
+    replace: "",
+  }, `${REPLICA}/packs/adoption_test.ts`),
+  mutant("delay_an_adoption_while_its_packs_are_swept", {
+    file: "core/replica/packs/pack_manager.ts",
+    find: 'this.#adopter.isDue && error.code !== "corrupt"',
+    replace: "false",
+  }, `${REPLICA}/packs/adoption_test.ts`),
+];
+
+const DAMAGE_MUTANTS: readonly Mutant[] = [
+  mutant("treat_records_after_damage_as_dead", {
+    file: "core/replica/segment_reclaimer.ts",
+    find: "if (sections.isSuspended) {\n      return this.#isDamageObsolete",
+    replace: "if (false) {\n      return this.#isDamageObsolete",
+  }, `${REPLICA}/repair/suspended_commands_test.ts`),
+  mutant("skip_commands_after_a_damaged_entry_is_truncated", {
+    file: "core/replica/repair/unreplayed_ranges.ts",
+    find: "Math.min(lastIndex, log.lastIndex) <= index",
+    replace: "lastIndex <= index",
+  }, `${REPLICA}/repair/hidden_entries_test.ts`),
+  mutant("follower_drops_damage_as_the_only_voter", {
+    file: "core/replica/repair/repair.ts",
+    find: "const isAlone = leaderId === id &&",
+    replace: "const isAlone =",
+  }, `${REPLICA}/repair/hidden_entries_test.ts`),
+  mutant("serve_a_deleted_log_after_damage", {
+    file: "core/cluster/logs.ts",
+    find: 'decoded?.kind !== "trim" && decoded?.kind !== "delete"',
+    replace: 'decoded?.kind !== "trim"',
+  }, `${REPLICA}/repair/suspended_commands_test.ts`),
+];
+
+const RAFT_MUTANTS: readonly Mutant[] = [
+  mutant("removed_leader_cannot_be_reelected", {
+    file: "core/raft/election.ts",
+    find: "previous !== undefined && latest.index > state.commitIndex &&",
+    replace: "false &&",
+  }, "tests/core/raft/scenario_test.ts"),
+  mutant("stall_after_a_lost_window_and_a_trim", {
+    file: "core/raft/replication.ts",
+    find:
+      "if (startSnapshotIfBehind(state, to, progress)) return;\n  const last",
+    replace:
+      "if (progress.nextIndex <= state.entries.start.index) return;\n  const last",
+  }, "tests/core/raft/scenario_test.ts"),
+  mutant("never_probe_a_follower_whose_snapshot_is_withheld", {
+    file: "core/raft/leader.ts",
+    find: "probeSnapshotStart(state, progress, message);",
+    replace: "",
+  }, "tests/core/raft/scenario_test.ts"),
+  mutant("deposed_leader_rejects_a_valid_sequence", {
+    file: "core/replica/proposals/proposals.ts",
+    find: '  "conflict",\n  "out_of_order",\n',
+    replace: '  "conflict",\n',
+  }, `${REPLICA}/failover_test.ts`),
+  mutant("lose_a_vote_during_bootstrap", {
+    file: "core/replica/bootstrap.ts",
+    find: "loop.pauseRaft();",
+    replace: "",
+  }, `${REPLICA}/bootstrap_test.ts`),
+  mutant("skip_syncs_after_a_bootstrap", {
+    file: "core/replica/bootstrap.ts",
+    find: "        readyNumber,\n",
+    replace: "",
+  }, `${REPLICA}/bootstrap_test.ts`),
+  mutant("bootstrap_waits_to_be_the_only_voter", {
+    file: "core/replica/sole_voter_readiness.ts",
+    find: "!isCommitted && !isStuck && this.#isSoleVoter",
+    replace: "!isCommitted && !isStuck",
+  }, `${REPLICA}/sole_voter_readiness_test.ts`),
+];
+
+const NODE_MUTANTS: readonly Mutant[] = [
+  mutant("suspicion_restarts_the_reservation_of_a_name", {
+    file: "core/swim/apply_claims.ts",
+    find: "Math.min(member.deadSinceMs, state.nowMs)",
+    replace: "state.nowMs",
+  }, "tests/core/swim/scenario_test.ts"),
+  mutant("gossip_conflicting_claims_in_a_loop", {
+    file: "core/swim/address_changes.ts",
+    find: "state.nowMs - known.conflictNotifiedAtMs < probeIntervalMs",
+    replace: "false",
+  }, "tests/core/swim/address_changes_test.ts"),
+  mutant("waiting_node_rarely_contacts_its_seeds", {
+    file: "net/agent/gossip_part.ts",
+    find: "INTERVALS_PER_SEED_ROUND_WHILE_WAITING = 2;",
+    replace: "INTERVALS_PER_SEED_ROUND_WHILE_WAITING = 15;",
+  }, {
+    kind: "test",
+    file: "tests/sim/node/membership_test.ts",
+    filter: "unresponsive seeds",
+  }),
+  mutant("forget_the_first_voters_on_restart", {
+    file: "net/agent/cluster/cluster_bootstrap.ts",
+    find: "...listMissingVoters(choice, members, readAtMs)",
+    replace: "",
+  }, "tests/net/agent/cluster/cluster_bootstrap_test.ts"),
+  mutant("added_node_generates_a_cluster_id", {
+    file: "net/agent/cluster/bootstrap_rules.ts",
+    find: "configurationIndex === BOOTSTRAP_INDEX",
+    replace: "true",
+  }, "tests/net/agent/cluster/bootstrap_rules_test.ts"),
+  mutant("founder_that_crashed_early_gets_no_cluster_id", {
+    file: "net/agent/cluster/bootstrap_rules.ts",
+    find: "const mayBeFounder = configurationIndex",
+    replace:
+      "const mayBeFounder = leaderId === undefined && configurationIndex",
+  }, "tests/net/agent/cluster/bootstrap_rules_test.ts"),
+  mutant("client_waits_for_each_unresponsive_server", {
+    file: "net/client/connections.ts",
+    find: "await Promise.race([pending, hedgeDelay.promise]);",
+    replace: "await pending;",
+  }, "tests/net/client/routing_test.ts"),
+  mutant("retry_a_consistent_read_on_followers_only", {
+    file: "net/client/consumer.ts",
+    find: 'attemptStartOffset ? preferredKind : "write";',
+    replace: "attemptStartOffset ? preferredKind : kind;",
+  }, {
+    kind: "test",
+    file: "tests/net/client/routing_test.ts",
+    filter: "falls back to the leader",
+  }),
+  mutant("sync_after_a_failover_fails_with_a_protocol_error", {
+    file: "core/kafka/group_machine.ts",
+    find:
+      'if (this.#state === "PreparingRebalance") return "rebalance_in_progress";\n    if (\n',
+    replace: "if (\n",
+  }, "tests/core/kafka/group_machine_test.ts"),
+];
+
+export const SEED_MUTANTS: readonly Mutant[] = [
+  ...STORAGE_MUTANTS,
+  ...PACK_MUTANTS,
+  ...DAMAGE_MUTANTS,
+  ...RAFT_MUTANTS,
+  ...NODE_MUTANTS,
+];
+
+/** Returns a mutant with one edit. A string names the test file that kills it. */
+function mutant(name: string, edit: Edit, killer: Killer | string): Mutant {
+  return {
+    name,
+    edits: [edit],
+    killers: [
+      typeof killer === "string" ? { kind: "test", file: killer } : killer,
+    ],
+  };
+}

@@ -5,5 +5,5 @@ import { RAFT_CONFIG_DEFAULT, type RaftConfig } from "../raft/config.ts";
 export function getElectionTimeoutMs(
   { raft }: { readonly raft?: Partial<RaftConfig> },
 ): number {
-  return { ...RAFT_CONFIG_DEFAULT, ...raft }.electionTimeoutMs;
+  return raft?.electionTimeoutMs ?? RAFT_CONFIG_DEFAULT.electionTimeoutMs;
 }

@@ -20,6 +20,7 @@ import { isDamageError } from "./errors.ts";
 import type { SnapshotInstaller } from "./loop/snapshot_installer.ts";
 import type { ManifestStore } from "./packs/manifest_store.ts";
 import type { ReplicaLogView } from "./stored/log_view.ts";
+import type { Task, TaskScheduler } from "./tasks/scheduler.ts";
 import type { ReplicaOptions } from "./types.ts";
 
 /** A range of live records of one log that this node lacks. */
@@ -40,7 +41,7 @@ export interface MissingRecordsParts {
   readonly installer: SnapshotInstaller;
   /** Called when `mayExist` changes. */
   readonly onChange: () => void;
-  readonly onFailure: (cause: unknown) => void;
+  readonly tasks: TaskScheduler;
 }
 
 /** Searches in the background for live records that this node lacks. */
@@ -54,11 +55,18 @@ export class MissingRecords {
    * abandoned.
    */
   #searchNumber = 0;
-  #cancelSearch: (() => void) | undefined;
+  readonly #task: Task;
 
   constructor(parts: MissingRecordsParts) {
     this.#parts = parts;
     this.#slicer = new TimeSlicer(parts.options);
+    this.#task = parts.tasks.add({
+      name: "search for missing records",
+      isDue: () => this.#mayExist,
+      run: () => this.#search(),
+      getIntervalMs: () =>
+        this.#mayExist ? getElectionTimeoutMs(parts.options) / 2 : undefined,
+    });
   }
 
   /**
@@ -79,17 +87,18 @@ export class MissingRecords {
    * snapshot changes.
    */
   check(): void {
-    this.#abandonSearch();
+    this.#searchNumber += 1;
     this.#gap = undefined;
     const mayBeMissing =
       this.#parts.manifests.findFirstUnpackedIndex() <= this.#baseIndex;
-    if (mayBeMissing) this.#scheduleSearch(0);
+    if (mayBeMissing) this.#task.wake();
     this.#setMayExist(mayBeMissing);
   }
 
   /** Cancels the search. */
   stop(): void {
-    this.#abandonSearch();
+    this.#searchNumber += 1;
+    this.#task.stop();
   }
 
   /** Reports whether the live record at `recordOffset` is missing. */
@@ -117,19 +126,9 @@ export class MissingRecords {
     }
   }
 
-  #scheduleSearch(delayMs: number): void {
-    const { options: { scheduler }, onFailure } = this.#parts;
-    this.#cancelSearch = scheduler.after(delayMs, () => {
-      this.#search().catch(onFailure);
-    });
-  }
-
-  /**
-   * Searches for the first gap, and reschedules itself until no record is
-   * missing.
-   */
+  /** Searches for the first gap, and clears `mayExist` if there is none. */
   async #search(): Promise<void> {
-    const { options, installer, log } = this.#parts;
+    const { installer, log } = this.#parts;
     const searchNumber = this.#searchNumber;
     const nameChangeCount = this.#logs.nameChangeCount;
     const candidates = this.#logs.scanNonEmptyLogs(({ firstIndex }) =>
@@ -154,7 +153,6 @@ export class MissingRecords {
     const isComplete = gap === undefined &&
       nameChangeCount === this.#logs.nameChangeCount;
     if (isComplete) this.#setMayExist(false);
-    else this.#scheduleSearch(getElectionTimeoutMs(options) / 2);
   }
 
   /** Returns the first range of missing records in a log, if there is one. */
@@ -186,11 +184,6 @@ export class MissingRecords {
     if (mayExist === this.#mayExist) return;
     this.#mayExist = mayExist;
     this.#parts.onChange();
-  }
-
-  #abandonSearch(): void {
-    this.#searchNumber += 1;
-    this.#cancelSearch?.();
   }
 
   get #logs(): Logs {

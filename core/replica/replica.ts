@@ -48,7 +48,7 @@ import {
   ReplicaReader,
 } from "./reader.ts";
 import { Repair } from "./repair/repair.ts";
-import { Retention } from "./retention.ts";
+import { getRetentionIntervalMs, Retention } from "./retention.ts";
 import { Checkpoints } from "./stored/checkpoints.ts";
 import type { DiscardedSummary } from "./stored/discarded_entries.ts";
 import { ReplicaLog } from "./replica_log.ts";
@@ -77,6 +77,7 @@ import { LeaderPreference } from "./leader_preference.ts";
 import { MissingRecords } from "./missing_records.ts";
 import { SegmentReclaimer } from "./segment_reclaimer.ts";
 import { createPackParts, createStorageTasks } from "./storage_parts.ts";
+import { TaskScheduler } from "./tasks/scheduler.ts";
 import type { StorageReports } from "./storage_reports.ts";
 import type { PendingEntries } from "./stored/pending_entries.ts";
 
@@ -109,6 +110,7 @@ export class Replica {
   readonly #fence = new Fence();
   /** The current role, leader and term. The object is updated in place. */
   readonly leadership: Readonly<Leadership>;
+  readonly #tasks: TaskScheduler;
   readonly #requests: PendingRequests;
   readonly #space: DiskSpace;
   readonly #missingRecords: MissingRecords;
@@ -174,7 +176,21 @@ export class Replica {
     recovered.view.onFetched = () => loop.wake();
     loop.addTurnListener(() => recovered.view.trimCache());
     const onChange = () => this.#handleStorageChange();
-    const commonParts = { ...recovered, options, loop, onChange, onFailure };
+    const tasks = this.#tasks = new TaskScheduler({
+      options,
+      // Each retention check wakes the tasks that free space, so they need their
+      // own timers only while a check is slow.
+      intervalMs: 2 * getRetentionIntervalMs(options),
+      onFailure,
+    });
+    const commonParts = {
+      ...recovered,
+      options,
+      loop,
+      tasks,
+      onChange,
+      onFailure,
+    };
     const space = this.#space = new DiskSpace(commonParts);
     const installer = new SnapshotInstaller({ ...commonParts, space });
     const missing = new MissingRecords({ ...commonParts, installer });
@@ -209,7 +225,7 @@ export class Replica {
     });
     loop.addTurnListener(() => featureGate.poll());
     const reclaimer = this.#reclaimer = new SegmentReclaimer(taskParts);
-    const tasks = createStorageTasks({
+    const storageTasks = createStorageTasks({
       ...taskParts,
       featureGate,
       reclaimer,
@@ -217,9 +233,9 @@ export class Replica {
       catchUp: (signal) => this.readBarrier("linearizable", signal),
       confirmLeadership: (signal) => this.readBarrier("leader", signal),
     });
-    this.archiveOwnership = tasks.ownership;
-    this.#packs = tasks.packs;
-    this.#archive = tasks.archive;
+    this.archiveOwnership = storageTasks.ownership;
+    this.#packs = storageTasks.packs;
+    this.#archive = storageTasks.archive;
     const retention = new Retention({ ...taskParts, reader, reclaimer });
     this.#retention = retention;
     const worker = new ReadyWorker({ ...parts, requests, reader, retention });
@@ -242,8 +258,6 @@ export class Replica {
     });
     space.check();
     missing.check();
-    retention.start();
-    checkpoints.poll();
     repair.start();
   }
 
@@ -491,7 +505,7 @@ export class Replica {
     const isImpaired = isFull || this.#reports.local.hasMissingRecords;
     const hasBecomeFull = isFull && !this.#wasFull;
     this.#wasFull = isFull;
-    this.#reclaimer.pollIfUrgent();
+    this.#reclaimer.wakeIfUrgent();
     if (!isImpaired && !this.#wasImpaired) return;
     this.#wasImpaired = isImpaired;
     this.#loop.call((raft, nowMs) => {
@@ -678,12 +692,12 @@ export class Replica {
     await this.#reclaimer.stop();
     this.#loop.stop();
     this.#rejectAll(error, "the agent is stopping");
-    await this.#packs.waitUntilIdle();
+    this.#missingRecords.stop();
+    await this.#tasks.stop();
     await this.#archive.waitUntilIdle();
     await this.#loop.waitUntilIdle();
     await this.#worker.syncer.stop();
     this.#space.stop();
-    this.#missingRecords.stop();
     await closeFiles(this.#recovered, this.#checkpoints, { hasFailed });
     if (this.#shutdownError !== undefined) throw this.#shutdownError;
   }

@@ -31,6 +31,7 @@ import type { Proposals } from "./proposals/proposals.ts";
 import type { ReplicaReader } from "./reader.ts";
 import type { SegmentReclaimer } from "./segment_reclaimer.ts";
 import type { PendingEntries } from "./stored/pending_entries.ts";
+import type { Task, TaskScheduler } from "./tasks/scheduler.ts";
 import type { ExpiredRecords, ReplicaOptions } from "./types.ts";
 
 /** The default interval between retention checks. */
@@ -57,7 +58,12 @@ export interface RetentionParts {
   readonly manifests: ManifestStore;
   readonly reclaimer: SegmentReclaimer;
   readonly expiryClock: ExpiryClock;
-  readonly onFailure: (cause: unknown) => void;
+  readonly tasks: TaskScheduler;
+}
+
+/** Returns the interval between retention checks. */
+export function getRetentionIntervalMs(options: ReplicaOptions): number {
+  return options.retentionIntervalMs ?? CHECK_INTERVAL_DEFAULT_MS;
 }
 
 /** A new start offset for a log, computed from its limits. */
@@ -71,7 +77,9 @@ export class Retention {
   readonly #parts: RetentionParts;
   readonly #slicer: TimeSlicer;
   readonly #limits: RetentionLimits;
-  #cancelCheck: (() => void) | undefined;
+  readonly #task: Task;
+  /** The number of logs that the checks have examined. */
+  #examinedCount = 0;
   /** The monotonic time of the last age check of each log. */
   readonly #lastAgeCheckMs = new Map<LogId, number>();
   /** The monotonic time at which the current check started. */
@@ -84,15 +92,11 @@ export class Retention {
     this.#parts = parts;
     this.#limits = { bytesMax, ageMaxMs };
     this.#slicer = new TimeSlicer(options);
-  }
-
-  /** Schedules the next periodic check. */
-  start(): void {
-    if (this.#isStopped) return;
-    const { options, onFailure } = this.#parts;
-    const intervalMs = options.retentionIntervalMs ?? CHECK_INTERVAL_DEFAULT_MS;
-    this.#cancelCheck = options.scheduler.after(intervalMs, () => {
-      this.#check().then(() => this.start(), onFailure);
+    this.#task = parts.tasks.add({
+      name: "retention",
+      run: () => this.#check(),
+      getIntervalMs: () => getRetentionIntervalMs(options),
+      getProgress: () => this.#examinedCount,
     });
   }
 
@@ -104,7 +108,7 @@ export class Retention {
   /** Cancels the periodic checks. */
   stop(): void {
     this.#isStopped = true;
-    this.#cancelCheck?.();
+    this.#task.stop();
   }
 
   /**
@@ -145,7 +149,7 @@ export class Retention {
     this.#checkStartedMs = this.#parts.options.clock.monotonicMs();
     this.#parts.expiryClock.update();
     if (this.#knowsLimits) await this.#applyLimits().catch(ignoreRejection);
-    await this.#parts.reclaimer.maintain();
+    this.#parts.reclaimer.wake();
   }
 
   async #applyLimits(): Promise<void> {
@@ -188,6 +192,7 @@ export class Retention {
       const id of logs.scanNonEmptyLogs((log) => this.#mayBeOverLimit(log))
     ) {
       await this.#slicer.yieldIfDue();
+      this.#examinedCount += 1;
       if (!this.#knowsLimits) throw notLeaderError(undefined);
       const log = id === undefined ? undefined : logs.get(id);
       if (log === undefined) continue;

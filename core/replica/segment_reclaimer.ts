@@ -27,6 +27,7 @@ import type { Checkpoints } from "./stored/checkpoints.ts";
 import type { ReplicaLogView } from "./stored/log_view.ts";
 import type { PendingEntries } from "./stored/pending_entries.ts";
 import type { SnapshotStore } from "./stored/snapshot_store.ts";
+import type { Task, TaskScheduler } from "./tasks/scheduler.ts";
 import type { ReplicaOptions } from "./types.ts";
 
 /**
@@ -56,6 +57,7 @@ export interface SegmentReclaimerParts {
   readonly manifests: ManifestStore;
   readonly checkpoints: Checkpoints;
   readonly installer: { readonly isResetting: boolean };
+  readonly tasks: TaskScheduler;
   readonly onFailure: (cause: unknown) => void;
 }
 
@@ -72,13 +74,18 @@ export class SegmentReclaimer {
   readonly #parts: SegmentReclaimerParts;
   /** The total number of bytes written at which disk space is next checked. */
   #nextCheckAtBytes = 0;
-  #cancelPoll: (() => void) | undefined;
+  readonly #task: Task;
   #isStopped = false;
   /** The last queued segment operation. Operations run one at a time. */
   #lastOperation: Promise<unknown> = Promise.resolve();
 
   constructor(parts: SegmentReclaimerParts) {
     this.#parts = parts;
+    this.#task = parts.tasks.add({
+      name: "segment removal",
+      run: () => this.#maintain(),
+      getIntervalMs: () => this.#urgentIntervalMs,
+    });
     parts.repair.onPeerBase = (base) => {
       this.#serialize(() => this.#adoptPeerBase(base)).catch(
         ignoreReportedError,
@@ -98,8 +105,24 @@ export class SegmentReclaimer {
     this.onMaintained();
   }
 
-  /** Drops dead segments, and prepares for packing others. Never rejects. */
-  async maintain(): Promise<void> {
+  /** Requests a search for dead segments. */
+  wake(): void {
+    this.#task.wake();
+  }
+
+  /** Requests the next search early if space is low. */
+  wakeIfUrgent(): void {
+    this.#task.wake(this.#urgentIntervalMs ?? Infinity);
+  }
+
+  /** The interval between searches while space is low, or else undefined. */
+  get #urgentIntervalMs(): number | undefined {
+    const { reports, options } = this.#parts;
+    return reports.isLowOnSpace ? getElectionTimeoutMs(options) / 2 : undefined;
+  }
+
+  /** Drops dead segments, and prepares for packing others. */
+  async #maintain(): Promise<void> {
     const { reports, space } = this.#parts;
     if (reports.isLowOnSpace && this.#isActiveSegmentLarge) {
       await this.sealActiveSegment();
@@ -124,20 +147,6 @@ export class SegmentReclaimer {
     ).catch(ignoreReportedError);
   }
 
-  /** Runs `maintain` periodically while space is low. */
-  pollIfUrgent(): void {
-    if (this.#isStopped || this.#cancelPoll !== undefined) return;
-    if (!this.#parts.reports.isLowOnSpace) return;
-    const { options, onFailure } = this.#parts;
-    const delayMs = getElectionTimeoutMs(options) / 2;
-    this.#cancelPoll = options.scheduler.after(delayMs, () => {
-      this.maintain().then(() => {
-        this.#cancelPoll = undefined;
-        this.pollIfUrgent();
-      }).catch(onFailure);
-    });
-  }
-
   /**
    * Drops dead segments after an operator's trim, including damaged entries
    * that no node can repair. Resolves to the number of bytes freed. Rejects
@@ -156,10 +165,10 @@ export class SegmentReclaimer {
     return bytes;
   }
 
-  /** Stops polling and waits for the running operation. */
+  /** Stops the task and waits for the running operation. */
   async stop(): Promise<void> {
     this.#isStopped = true;
-    this.#cancelPoll?.();
+    this.#task.stop();
     await this.#lastOperation;
   }
 

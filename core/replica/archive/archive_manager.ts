@@ -41,8 +41,6 @@ export class ArchiveManager {
   };
   readonly #handover: ArchiveHandover;
   #tasks: LeaderTasks | undefined;
-  /** The tasks that have not ended, including those of earlier terms. */
-  readonly #running = new Set<Promise<void>>();
   #isStopped = false;
 
   constructor(parts: ArchiveManagerParts) {
@@ -57,7 +55,7 @@ export class ArchiveManager {
    * iteration of the event loop.
    */
   poll(): void {
-    const { sections, ownership, onFailure } = this.#parts;
+    const { sections, ownership } = this.#parts;
     if (sections.storage.archive === undefined || this.#isStopped) return;
     const owner = ownership.poll();
     if (this.#tasks?.isCurrent === false) this.#tasks = undefined;
@@ -71,9 +69,6 @@ export class ArchiveManager {
       counters: this.#counters,
       quorumSync: ownership.quorumSync,
     });
-    const running = this.#tasks.run().catch(onFailure)
-      .finally(() => this.#running.delete(running));
-    this.#running.add(running);
   }
 
   /** The state of the backup on this node. It performs no I/O. */
@@ -151,13 +146,12 @@ export class ArchiveManager {
   /** Stops the tasks. Their requests end when the store is closed. */
   cancel(): void {
     this.#isStopped = true;
+    this.#handover.stop();
     this.#parts.ownership.cancel();
   }
 
-  /** Resolves when no task is running. Call `cancel` first. */
+  /** Resolves when no operation on the ownership is running. Call `cancel` first. */
   async waitUntilIdle(): Promise<void> {
-    await Promise.all(this.#running);
-    await this.#handover.waitUntilIdle();
     await this.#parts.ownership.waitUntilIdle();
   }
 }

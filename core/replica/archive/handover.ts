@@ -10,6 +10,7 @@ import { HOUR_MS, MINUTE_MS, SECOND_MS } from "../../time.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
 import type { PackStorage } from "../packs/pack_storage.ts";
 import type { StorageReports } from "../storage_reports.ts";
+import type { Task, TaskFailure, TaskScheduler } from "../tasks/scheduler.ts";
 import type { ReplicaOptions } from "../types.ts";
 import type { Ownership } from "./ownership.ts";
 
@@ -32,13 +33,7 @@ export interface HandoverParts {
   readonly reports: StorageReports;
   readonly storage: PackStorage;
   readonly ownership: Pick<Ownership, "couldLead">;
-  readonly onFailure: (cause: unknown) => void;
-}
-
-/** The monotonic times at which the first and the last failed attempt began. */
-export interface FailurePeriod {
-  readonly sinceMs: number;
-  readonly lastAttemptMs: number;
+  readonly tasks: TaskScheduler;
 }
 
 /** Tests access to the archive on a follower, and transfers leadership on a leader. */
@@ -48,30 +43,34 @@ export class ArchiveHandover {
   #candidates = new Map<NodeId, number>();
   #nextAttemptAtMs = -Infinity;
   #transferredAtMs = -Infinity;
-  #probing: Promise<void> | undefined;
+  readonly #probeTask: Task;
 
   constructor(parts: HandoverParts) {
     this.#parts = parts;
+    this.#probeTask = parts.tasks.add({
+      name: "archive probe",
+      isDue: () => this.#isProbeDue,
+      run: () => this.#probe().then(() => RETRY_INTERVAL_MS),
+    });
   }
 
   /** Acts on the latest reports. `failure` is set on a leader whose backup fails. */
-  poll(failure: FailurePeriod | undefined): void {
+  poll(failure: TaskFailure | undefined): void {
     const { reports } = this.#parts;
     if (failure !== undefined) return this.#pollAsLeader(failure);
     if (this.#candidates.size > 0) this.#candidates.clear();
-    const isAsked = reports.leader?.packs?.archiveAccess === "failing";
-    if (!isAsked || reports.archiveAccess === "failing") {
+    if (!this.#isAsked || reports.archiveAccess === "failing") {
       reports.archiveAccess = undefined;
     }
-    if (isAsked) this.#probeIfDue();
+    if (this.#isProbeDue) this.#probeTask.wake();
   }
 
-  /** Resolves when no test is running. */
-  async waitUntilIdle(): Promise<void> {
-    await this.#probing;
+  /** Prevents further tests. */
+  stop(): void {
+    this.#probeTask.stop();
   }
 
-  #pollAsLeader({ sinceMs, lastAttemptMs }: FailurePeriod): void {
+  #pollAsLeader({ sinceMs, lastAttemptMs }: TaskFailure): void {
     const { reports, loop, options: { clock, watcher } } = this.#parts;
     const nowMs = clock.monotonicMs();
     if (nowMs - sinceMs < PROBE_AFTER_MS) return;
@@ -104,16 +103,15 @@ export class ArchiveHandover {
       .catch(() => undefined);
   }
 
-  #probeIfDue(): void {
-    const { options: { clock }, onFailure } = this.#parts;
-    const nowMs = clock.monotonicMs();
-    const isDue = this.#probing === undefined &&
-      nowMs >= this.#nextAttemptAtMs &&
-      nowMs - this.#transferredAtMs >= COOLDOWN_MS;
-    if (!isDue) return;
-    this.#nextAttemptAtMs = nowMs + RETRY_INTERVAL_MS;
-    this.#probing = this.#probe().catch(onFailure)
-      .finally(() => this.#probing = undefined);
+  /** Whether the leader reports that its backup fails. */
+  get #isAsked(): boolean {
+    return this.#parts.reports.leader?.packs?.archiveAccess === "failing";
+  }
+
+  get #isProbeDue(): boolean {
+    const { clock } = this.#parts.options;
+    return this.#isAsked &&
+      clock.monotonicMs() - this.#transferredAtMs >= COOLDOWN_MS;
   }
 
   /** Checks the owner, writes and deletes a small object, and reports the result. */

@@ -82,6 +82,7 @@ export class Inspector {
   };
   #belief: Belief | undefined;
   #hasFailed = false;
+  #stepCount = 0;
   /** The monotonic time at which the last survey ended, and its duration. */
   #last = { endMs: -Infinity, durationMs: 0 };
 
@@ -122,6 +123,11 @@ export class Inspector {
   /** The defect that prevents a restore of the latest state, if any. */
   get damage(): ProglogError | undefined {
     return this.#findings.damage;
+  }
+
+  /** A counter that grows while an inspection makes progress. */
+  get stepCount(): number {
+    return this.#stepCount;
   }
 
   /** Whether an inspection should start now. */
@@ -172,6 +178,7 @@ export class Inspector {
       }
       for (const object of claim.isClaimed ? survey.verified : []) {
         await term.store.put(receiptKey(object), EMPTY_BYTES);
+        this.#stepCount += 1;
       }
     } finally {
       await holds.update(survey.sources, noted);
@@ -184,7 +191,10 @@ export class Inspector {
     const startMs = term.nowMs;
     const survey = await this.#surveyor.run({
       store: term.store,
-      pause: term.pause,
+      pause: () => {
+        this.#stepCount += 1;
+        return term.pause();
+      },
       current: { stored, isNewest },
       readsUnreceipted: true,
     });

@@ -4,42 +4,35 @@
  * them.
  */
 import type { ArchiveStatus } from "../../archive/types.ts";
-import { backoffMs } from "../../backoff.ts";
-import { isProglogError, type ProglogError } from "../../errors.ts";
-import { SECOND_MS, sleep } from "../../time.ts";
+import { SECOND_MS } from "../../time.ts";
 import { getElectionTimeoutMs } from "../election_timeout.ts";
+import type {
+  Task,
+  TaskDefinition,
+  TaskFailure,
+  TaskScheduler,
+} from "../tasks/scheduler.ts";
 import { Backup, type BackupParts } from "./backup.ts";
-import type { FailurePeriod } from "./handover.ts";
 import { Inspector, type InspectorParts } from "./inspector.ts";
 import { getOwnerErrorKind } from "./owner_errors.ts";
 import { Sweeper, type SweeperParts } from "./sweeper.ts";
 
 /** Maximum time before a task notices a change of the settings. */
 const POLL_INTERVAL_MAX_MS = SECOND_MS;
-/** The longest delay before a failed task is repeated, in election timeouts. */
-const RETRY_ELECTION_TIMEOUTS_MAX = 16;
-/** The number of consecutive failures at which one is logged. */
-const FAILURES_BEFORE_WARNING = 4;
-
-/** The warning that is logged for each task, in the order of their importance. */
-const WARNINGS = {
-  backup: "cannot back up to the archive",
-  owner: "cannot check who owns the archive",
-  inspection: "cannot delete expired objects from the archive",
-} as const;
-
-type Task = keyof typeof WARNINGS;
 
 /** The dependencies of `LeaderTasks`. */
 export type LeaderTasksParts =
   & BackupParts
   & Omit<SweeperParts, "backup">
-  & Omit<InspectorParts, "backup" | "sweeper">;
+  & Omit<InspectorParts, "backup" | "sweeper">
+  & { readonly tasks: TaskScheduler };
 
-/** The consecutive failures of a task. */
-interface Failures extends FailurePeriod {
-  readonly count: number;
-  readonly lastError: ProglogError;
+/** A task that lasts for one term. */
+interface TermTask extends Omit<TaskDefinition, "retry"> {
+  /** The warning that is logged if its failures persist. */
+  readonly warning: string;
+  /** The longest backoff, if it is shorter than usual. */
+  readonly retryDelayMaxMs?: number;
 }
 
 /** The work on the archive during one term. */
@@ -48,9 +41,9 @@ export class LeaderTasks {
   readonly #backup: Backup;
   readonly #sweeper: Sweeper;
   readonly #inspector: Inspector;
-  readonly #failures = new Map<Task, Failures>();
-  /** Ends the backup's wait for its next round. */
-  #waiting: AbortController | undefined;
+  readonly #backupTask: Task;
+  readonly #ownerTask: Task;
+  readonly #inspectionTask: Task;
   /** The state at the start of the last complete round of the backup. */
   #lastRound = { atMs: -Infinity, appliedBytes: 0, index: 0 };
   /** The last entry for whose upload a caller of `flush` has waited. */
@@ -60,13 +53,65 @@ export class LeaderTasks {
   /** The last monotonic time at which all applied entries could be restored. */
   #caughtUpAtMs: number;
 
+  /** Starts the tasks. They stop when the term ends. */
   constructor(parts: LeaderTasksParts) {
-    this.#parts = parts;
+    const { term, claim, counters, sections, options } = this.#parts = parts;
     const backup = this.#backup = new Backup(parts);
     const sweeper = this.#sweeper = new Sweeper({ ...parts, backup });
-    this.#inspector = new Inspector({ ...parts, backup, sweeper });
-    this.#caughtUpAtMs = parts.term.nowMs;
-    parts.term.signal.addEventListener("abort", () => this.#waiting?.abort());
+    const inspector = this.#inspector = new Inspector({
+      ...parts,
+      backup,
+      sweeper,
+    });
+    this.#caughtUpAtMs = term.nowMs;
+    this.#backupTask = this.#start({
+      name: "backup",
+      warning: "cannot back up to the archive",
+      isDue: () => {
+        this.#noteProgress();
+        return this.#backupDelayMs === 0;
+      },
+      run: () => this.#backUp(),
+      getIntervalMs: () => Math.min(this.#backupDelayMs, POLL_INTERVAL_MAX_MS),
+      getProgress: () => counters.uploadedBytes,
+    });
+    this.#ownerTask = this.#start({
+      name: "owner check",
+      warning: "cannot check who owns the archive",
+      run: () => claim.maintain(),
+      getIntervalMs: () => term.checkIntervalMs,
+      // A hold must be in place before the grace period of another leader ends.
+      retryDelayMaxMs: term.checkIntervalMs,
+    });
+    this.#inspectionTask = this.#start({
+      name: "archive inspection",
+      warning: "cannot delete expired objects from the archive",
+      isDue: () => inspector.isDue,
+      run: () => inspector.run(),
+      getIntervalMs: () =>
+        Math.min(
+          sections.storage.settings.backupIntervalMs,
+          getElectionTimeoutMs(options) / 4,
+        ),
+      getProgress: () => inspector.stepCount + counters.deletedObjects,
+    });
+  }
+
+  #start({ warning, retryDelayMaxMs = Infinity, ...work }: TermTask): Task {
+    const { tasks, term, counters } = this.#parts;
+    const task = tasks.add({
+      ...work,
+      isDue: () => term.isCurrent && (work.isDue?.() ?? true),
+      retry: {
+        onError: () => counters.failures += 1,
+        // The claim has logged its denial already.
+        getWarning: (error) => getOwnerErrorKind(error) ? undefined : warning,
+        getDelayMaxMs: () => retryDelayMaxMs,
+      },
+    });
+    term.signal.addEventListener("abort", () => task.stop());
+    task.wake();
+    return task;
   }
 
   /** Whether the term of the tasks has not ended. */
@@ -74,18 +119,9 @@ export class LeaderTasks {
     return this.#parts.term.isCurrent;
   }
 
-  /** Runs the tasks until the term ends. */
-  async run(): Promise<void> {
-    await Promise.all([
-      this.#repeat("backup", () => this.#backUpWhenDue()),
-      this.#repeat("owner", () => this.#checkOwner()),
-      this.#repeat("inspection", () => this.#inspectWhenDue()),
-    ]);
-  }
-
   /** Starts a round of the backup early if necessary. It is cheap. */
   pollIfUrgent(): void {
-    if (this.#waiting !== undefined && this.#isUrgent) this.#waiting.abort();
+    if (this.#backupTask.isIdle && this.#isUrgent) this.#backupTask.run();
   }
 
   /** Uploads the entries up to an index, and gives up after `timeoutMs` or a failure. */
@@ -96,7 +132,7 @@ export class LeaderTasks {
     this.pollIfUrgent();
     while (
       this.isCurrent && index > this.#backup.backedUpIndex &&
-      !this.#failures.has("backup")
+      this.#backupTask.failure === undefined
     ) {
       if (term.nowMs >= deadlineMs) {
         this.#isTooSlow = true;
@@ -122,8 +158,8 @@ export class LeaderTasks {
   }
 
   /** The period for which this node has been unable to use the archive, if it is. */
-  get failure(): FailurePeriod | undefined {
-    return this.#failures.get("backup") ?? this.#failures.get("owner");
+  get failure(): TaskFailure | undefined {
+    return this.#backupTask.failure ?? this.#ownerTask.failure;
   }
 
   /** The state of the backup. It performs no I/O. */
@@ -135,7 +171,6 @@ export class LeaderTasks {
     const backedUpIndex = restorable?.lastIndex ?? 0;
     const pendingEntries = Math.max(0, applied.index - backedUpIndex);
     this.#noteProgress();
-    const getError = (task: Task) => this.#failures.get(task)?.lastError;
     return {
       isActive: true,
       prefix: term.prefix,
@@ -147,77 +182,32 @@ export class LeaderTasks {
       restorableToMs: restorable?.toMs,
       borrowedBytes: inspector.borrowedBytes,
       holds: claim.denial ? [] : claim.holds,
-      lastError: claim.denial ?? getError("backup") ?? getError("owner") ??
-        inspector.damage ?? getError("inspection") ?? this.#sweeper.heldError,
+      lastError: claim.denial ?? this.#backupTask.error ??
+        this.#ownerTask.error ??
+        inspector.damage ?? this.#inspectionTask.error ??
+        this.#sweeper.heldError,
       counters,
     };
   }
 
-  /** Repeats a task, with exponential backoff after failures. */
-  async #repeat(task: Task, step: () => Promise<void>): Promise<void> {
-    const { term, options, counters } = this.#parts;
-    const timeoutMs = getElectionTimeoutMs(options);
-    while (this.isCurrent) {
-      const startMs = term.nowMs;
-      try {
-        await step();
-      } catch (lastError) {
-        if (!isProglogError(lastError)) throw lastError;
-        if (!this.isCurrent) return;
-        const { count = 0, sinceMs = startMs } = this.#failures.get(task) ?? {};
-        this.#failures.set(task, {
-          count: count + 1,
-          sinceMs,
-          lastAttemptMs: startMs,
-          lastError,
-        });
-        counters.failures += 1;
-        // The claim has logged its denial already.
-        if (
-          count + 1 === FAILURES_BEFORE_WARNING && !getOwnerErrorKind(lastError)
-        ) {
-          options.watcher.warn?.(WARNINGS[task], lastError);
-        }
-        const maxMs = RETRY_ELECTION_TIMEOUTS_MAX * timeoutMs;
-        await term.sleep(backoffMs(count, options.random, {
-          initialMs: timeoutMs / 4,
-          // A hold must be in place before the grace period of another leader ends.
-          maxMs: task === "owner"
-            ? Math.min(maxMs, term.checkIntervalMs)
-            : maxMs,
-          jitterFraction: 0,
-        }));
-      }
-    }
+  /** The time until the next round of the backup is due. */
+  get #backupDelayMs(): number {
+    const { term, sections: { storage: { settings } } } = this.#parts;
+    const dueMs = this.#lastRound.atMs + settings.backupIntervalMs;
+    return this.#isUrgent ? 0 : Math.max(0, Math.ceil(dueMs - term.nowMs));
   }
 
-  async #checkOwner(): Promise<void> {
-    const { term, claim } = this.#parts;
-    await claim.maintain();
-    this.#failures.delete("owner");
-    await term.sleep(term.checkIntervalMs);
-  }
-
-  async #backUpWhenDue(): Promise<void> {
-    const { term, pendingEntries, sections, options } = this.#parts;
+  /** Runs a round of the backup, and resolves to a pause if it is incomplete. */
+  async #backUp(): Promise<number | void> {
+    const { term, pendingEntries, options } = this.#parts;
     const atMs = term.nowMs;
-    this.#noteProgress();
-    const dueMs = this.#lastRound.atMs +
-      sections.storage.settings.backupIntervalMs;
-    if (atMs < dueMs && !this.#isUrgent) {
-      const { signal } = this.#waiting = new AbortController();
-      const delayMs = Math.min(Math.ceil(dueMs - atMs), POLL_INTERVAL_MAX_MS);
-      await sleep(options.scheduler, delayMs, signal);
-      this.#waiting = undefined;
-      return;
-    }
     const { appliedBytes, applied: { index } } = pendingEntries;
     const isComplete = await this.#backup.run(this.#sweeper.intervalMs);
-    this.#failures.delete("backup");
     // A restore point is needed, and may be waiting for the packer.
-    if (!isComplete) return await term.sleep(getElectionTimeoutMs(options) / 4);
+    if (!isComplete) return getElectionTimeoutMs(options) / 4;
     this.#lastRound = { atMs, appliedBytes, index };
     this.#isTooSlow = false;
+    this.#noteProgress();
   }
 
   /** Advances the time from which the lag is counted. */
@@ -240,17 +230,5 @@ export class LeaderTasks {
     return this.#wantedIndex > backedUpIndex ||
       backedUpIndex + 1 < log.activeIndex ||
       appliedBytes - this.#lastRound.appliedBytes >= tailBytes;
-  }
-
-  async #inspectWhenDue(): Promise<void> {
-    const { term, sections, options } = this.#parts;
-    if (this.#inspector.isDue) {
-      await this.#inspector.run();
-      this.#failures.delete("inspection");
-    }
-    const { backupIntervalMs } = sections.storage.settings;
-    await term.sleep(
-      Math.min(backupIntervalMs, getElectionTimeoutMs(options) / 4),
-    );
   }
 }

@@ -19,7 +19,9 @@ import {
 import { sleep } from "../../time.ts";
 import { TimeSlicer } from "../../time_slicer.ts";
 import type { DiskSpace } from "../disk_space.ts";
+import type { ScrubOptions } from "../repair/scrubber.ts";
 import type { Checkpoints } from "../stored/checkpoints.ts";
+import type { Task, TaskScheduler } from "../tasks/scheduler.ts";
 import type { ReplicaOptions } from "../types.ts";
 import type { ManifestStore } from "./manifest_store.ts";
 import type { PackStorage } from "./pack_storage.ts";
@@ -42,6 +44,7 @@ export interface LocalPacksParts {
   readonly space: DiskSpace;
   readonly checkpoints: Checkpoints;
   readonly counters: PackCounters;
+  readonly tasks: TaskScheduler;
   readonly signal: AbortSignal;
   /** Called when the set of damaged packs changes. */
   readonly onChange: () => void;
@@ -63,11 +66,13 @@ export class LocalPacks {
   #compared = new Manifest();
   /** The live packs at the last search for missing files, and where it stopped. */
   #searched = { live: NO_USAGES.live, nextName: "" };
-  #repairing: Promise<void> | undefined;
-  #scrubbing: Promise<void> | undefined;
+  readonly #repairTask: Task;
+  readonly #scrubTask: Task | undefined;
+  /** The number of chunks and parts that repairs and scrubs have checked. */
+  #checkedCount = 0;
 
   constructor(parts: LocalPacksParts) {
-    const { storage, options } = this.#parts = parts;
+    const { storage, options, manifests, tasks } = this.#parts = parts;
     const slicer = new TimeSlicer(options);
     this.#pause = () => slicer.yieldIfDue();
     this.#tracker = new UsageTracker(storage.limits);
@@ -79,6 +84,19 @@ export class LocalPacks {
         pack: pack.name,
       });
     };
+    this.#repairTask = tasks.add({
+      name: "pack repair",
+      isDue: () => storage.damaged.size > 0,
+      run: () => this.#repairAll(),
+      getProgress: () => this.#checkedCount + parts.counters.repairs,
+    });
+    const { scrub } = options;
+    this.#scrubTask = options.packs && scrub && tasks.add({
+      name: "pack scrub",
+      isDue: () => manifests.current.packs.size > 0,
+      run: () => this.#scrubAll(scrub),
+      getProgress: () => this.#checkedCount,
+    });
   }
 
   /** The usage of the packs, as of the last call of `measure`. */
@@ -219,8 +237,7 @@ export class LocalPacks {
   /** Attempts once to replace each damaged pack. Concurrent calls share a round. */
   repair(): Promise<void> {
     if (this.#parts.storage.damaged.size === 0) return Promise.resolve();
-    return this.#repairing ??= this.#repairAll()
-      .finally(() => this.#repairing = undefined);
+    return this.#repairTask.run();
   }
 
   async #repairAll(): Promise<void> {
@@ -281,6 +298,7 @@ export class LocalPacks {
         const bytes = await storage.read(pack, { position, length });
         checksum = crc32(bytes, checksum);
         position += length;
+        this.#checkedCount += 1;
         await sleep(scheduler, 1_000 * length / bytesPerSecond, signal);
         if (signal.aborted) return undefined;
       }
@@ -293,29 +311,21 @@ export class LocalPacks {
   }
 
   /**
-   * Starts to scrub the parts of the manifest and the local packs, unless that is
-   * disabled or under way. It reads them slowly, so that damage is found while
-   * there is an intact copy.
+   * Scrubs the parts of the manifest and the local packs, and resolves to the pause
+   * before the next pass. It reads them slowly, so that damage is found while there
+   * is an intact copy.
    */
-  scrub(): Promise<void> | undefined {
-    const { options: { scrub }, manifests: { current } } = this.#parts;
-    if (scrub === undefined || current.packs.size === 0) return undefined;
-    return this.#scrubbing ??= this.#scrubAll(scrub)
-      .finally(() => this.#scrubbing = undefined);
-  }
-
-  async #scrubAll(
-    { bytesPerSecond, pauseMs }: NonNullable<ReplicaOptions["scrub"]>,
-  ): Promise<void> {
-    const { storage, options: { scheduler }, signal } = this.#parts;
+  async #scrubAll({ bytesPerSecond, pauseMs }: ScrubOptions): Promise<number> {
+    const { storage, signal } = this.#parts;
     await this.#scrubParts(bytesPerSecond);
-    for (const { pack } of listByHome(this.#usages.live, LOCAL)) {
+    const { live } = await this.measure();
+    for (const { pack } of listByHome(live, LOCAL)) {
       if (storage.removedDead.has(pack.name)) continue;
       const damage = await this.#verify(pack, bytesPerSecond);
-      if (signal.aborted) return;
+      if (signal.aborted) break;
       if (damage !== undefined) storage.handleFailure(pack, damage);
     }
-    await sleep(scheduler, pauseMs, signal);
+    return pauseMs;
   }
 
   /** Rewrites the damaged parts of the manifest, which this node has in memory. */
@@ -323,6 +333,7 @@ export class LocalPacks {
     const { manifests, space, options, signal } = this.#parts;
     for (const part of manifests.stored.parts ?? []) {
       if (signal.aborted) return;
+      this.#checkedCount += 1;
       const details = { part: part.name };
       try {
         if (await manifests.repairPart(part, space)) {
@@ -348,9 +359,10 @@ export class LocalPacks {
     }
   }
 
-  /** Resolves when no repair or scrub is running. */
-  async waitUntilIdle(): Promise<void> {
-    await Promise.allSettled([this.#repairing, this.#scrubbing]);
+  /** Prevents further repairs and scrubs. `signal` ends those in progress. */
+  stop(): void {
+    this.#repairTask.stop();
+    this.#scrubTask?.stop();
   }
 }
 

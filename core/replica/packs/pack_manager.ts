@@ -1,10 +1,9 @@
 /**
- * Coordinates a replica's work on packs. It runs one task at a time: adopting a
- * manifest or, on the leader, a job. All work is derived from the current state,
- * so a failed or interrupted task is simply planned again. Appends never wait
- * for it.
+ * Coordinates a replica's work on packs. Its task takes one step at a time: it
+ * adopts a manifest or, on the leader, runs a job. All work is derived from the
+ * current state, so a failed or interrupted step is simply planned again.
+ * Appends never wait for it.
  */
-import { type Backoff, backoffMs } from "../../backoff.ts";
 import { encodeStorageCommand } from "../../cluster/storage_state.ts";
 import { isProglogError, ProglogError, withOutcome } from "../../errors.ts";
 import { logIndex } from "../../ids.ts";
@@ -18,6 +17,7 @@ import { getElectionTimeoutMs } from "../election_timeout.ts";
 import { notLeaderError, rejectedError, stoppingError } from "../errors.ts";
 import type { FileRequest, FileResponse } from "../repair/messages.ts";
 import type { SegmentReclaimer } from "../segment_reclaimer.ts";
+import type { Task, TaskScheduler } from "../tasks/scheduler.ts";
 import { Adopter } from "./adopter.ts";
 import { CompactedSizes, type CompactedSizesParts } from "./compacted_sizes.ts";
 import { awaitsCompaction } from "./compaction_planner.ts";
@@ -38,12 +38,11 @@ import type {
   PackStatus,
 } from "./types.ts";
 
-/** The longest delay before a failed task is repeated, in election timeouts. */
-const RETRY_ELECTION_TIMEOUTS_MAX = 16;
-/** The longest delay if appends or reads may depend on the failed task. */
+/**
+ * The longest backoff if appends or reads may depend on the failed step, in
+ * election timeouts.
+ */
 const URGENT_RETRY_ELECTION_TIMEOUTS_MAX = 2;
-/** The number of consecutive failures at which one is logged. */
-const FAILURES_BEFORE_WARNING = 4;
 /**
  * The number of damaged packs from which `reportDamage` records no more. Each one
  * is checked again periodically, and an archive can lose millions at once.
@@ -60,6 +59,7 @@ export interface PackManagerParts extends
   readonly reader: CompactedSizesParts["reader"];
   readonly repair: { run(): Promise<void> };
   readonly installer: { readonly isResetting: boolean };
+  readonly tasks: TaskScheduler;
   readonly onChange: () => void;
   readonly onFailure: (cause: unknown) => void;
 }
@@ -89,12 +89,9 @@ export class PackManager {
   readonly #sizes: CompactedSizes;
   #lossRequest: LossRequest | undefined;
   #backlog = NO_BACKLOG;
-  #running: Promise<void> | undefined;
-  #isRunRequested = false;
-  /** Cancels the timer that starts the next run. While it is set, none starts. */
-  #cancelTimer: (() => void) | undefined;
-  #lastError: ProglogError | undefined;
-  #failureCount = 0;
+  readonly #task: Task;
+  /** The number of times that the task has called a `Pause`. */
+  #pauseCount = 0;
   /** The name of the manifest with which the files were last compared. */
   #settledName = "";
   /** Whether the removal of the packs of earlier manifests was put off. */
@@ -120,69 +117,68 @@ export class PackManager {
     parts.reports.getPackProgress = () => ({
       wantedIndex: logIndex(this.#localWantedIndex),
       erasedIndex: this.#erasedIndex,
-      isAdopting: this.#failureCount < FAILURES_BEFORE_WARNING &&
-        adopter.isDue,
+      isAdopting: !this.#task.failure?.isPersistent && adopter.isDue,
     });
-    parts.reclaimer.onMaintained = () => this.poll();
+    this.#task = parts.tasks.add({
+      name: "packing",
+      isDue: () => parts.options.packs !== undefined,
+      run: () => this.#run(),
+      getProgress: () => this.#pauseCount,
+      retry: {
+        onError: () => this.#counters.failures += 1,
+        getWarning: () => "cannot pack old records",
+        getDelayMaxMs: (error) =>
+          this.#isRetryUrgent(error)
+            ? URGENT_RETRY_ELECTION_TIMEOUTS_MAX *
+              getElectionTimeoutMs(parts.options)
+            : Infinity,
+      },
+    });
+    parts.reclaimer.onMaintained = () => this.#poll();
   }
 
-  /** Starts the tasks that are due, unless a failed one is waiting for its retry. */
-  poll(): void {
-    const { options, onFailure } = this.#parts;
-    if (options.packs === undefined || this.#stopping.signal.aborted) return;
-    this.#localPacks.repair().catch(onFailure);
-    this.#isRunRequested = true;
-    if (this.#cancelTimer !== undefined) return;
-    this.#running ??= this.#run().catch(onFailure).finally(() => {
-      this.#running = undefined;
-      // A retry or a request may have become due while the run was ending.
-      if (this.#isRunRequested && this.#cancelTimer === undefined) this.poll();
-    });
+  /** Starts the tasks, or has a busy one run again. */
+  #poll(): void {
+    if (this.#parts.options.packs === undefined) return;
+    this.#localPacks.repair();
+    if (this.#task.isIdle) this.#task.run();
+    else this.#task.wake(this.#batchDelayMs);
+  }
+
+  /** The delay before a run, during which further changes may join it. */
+  get #batchDelayMs(): number {
+    return getElectionTimeoutMs(this.#parts.options) / 4;
   }
 
   /**
-   * Schedules a poll if a command or a peer's report calls for work. It is cheap
+   * Wakes the task if a command or a peer's report calls for work. It is cheap
    * enough to run after each iteration of the event loop.
    */
   pollIfChanged(): void {
-    const { manifests, sections: { storage }, reports } = this.#parts;
-    if (this.#running !== undefined || this.#cancelTimer !== undefined) return;
+    const { manifests, sections: { storage }, reports, options } = this.#parts;
+    if (!this.#task.isIdle || options.packs === undefined) return;
     const { name, index } = manifests.stored.manifest;
     const isDue = name !== this.#settledName || this.#adopter.isDue ||
       storage.erasure.index !== this.#seenErasureIndex ||
       (this.#parts.leadership.role === "leader" &&
         Math.max(this.#backlog.wantedIndex, reports.wantedIndex) > index);
-    if (!isDue || this.#parts.options.packs === undefined) return;
-    this.#schedulePoll(getElectionTimeoutMs(this.#parts.options) / 4);
-  }
-
-  #schedulePoll(delayMs: number): void {
-    if (this.#stopping.signal.aborted) return;
-    this.#cancelTimer = this.#parts.options.scheduler.after(delayMs, () => {
-      this.#cancelTimer = undefined;
-      this.poll();
-    });
+    if (isDue) this.#task.wake(this.#batchDelayMs);
   }
 
   async #run(): Promise<void> {
+    let hasWorked = false;
     try {
-      while (this.#isRunRequested) {
-        this.#isRunRequested = false;
-        if (await this.#step()) this.#isRunRequested = true;
-        this.#lastError = undefined;
-        this.#failureCount = 0;
-      }
-    } catch (error) {
-      if (!isProglogError(error)) throw error;
-      this.#handleError(error);
+      hasWorked = await this.#step();
+    } finally {
+      if (hasWorked) this.#task.wake();
+      else await this.#jobParts.runner.cleanUp();
     }
-    await this.#jobParts.runner.cleanUp();
   }
 
-  /** Runs the most important task, and resolves to whether there was one. */
+  /** Takes the most important step, and resolves to whether there was one. */
   async #step(): Promise<boolean> {
     const { featureGate, reports, manifests } = this.#parts;
-    // The request must be answered even if the other tasks keep failing.
+    // The request must be answered even if the other steps keep failing.
     await this.#serveLossRequest();
     await this.#refresh();
     const pause = this.#createPause();
@@ -290,12 +286,11 @@ export class PackManager {
       await pause();
       await this.#localPacks.findMissing();
       this.#settledName = name;
-      this.#localPacks.repair().catch(this.#parts.onFailure);
+      this.#localPacks.repair();
     } else if (this.#hasUnlistedPacks) {
       this.#hasUnlistedPacks = !await this.#localPacks.removeUnlisted();
     }
     await this.#localPacks.removeDead();
-    this.#localPacks.scrub()?.catch(this.#parts.onFailure);
     await pause();
     await this.#refreshErasure(pause);
     await pause();
@@ -341,6 +336,7 @@ export class PackManager {
           ? 1
           : Math.max(this.#backlog.urgency, this.#lagUrgency),
       check: () => {
+        this.#pauseCount += 1;
         const isValid = !this.#stopping.signal.aborted &&
           !installer.isResetting && manifests.stored === stored &&
           pendingEntries.resetCount === resetCount;
@@ -357,29 +353,7 @@ export class PackManager {
     return needsSnapshot || missing.mayExist ? 1 : 0;
   }
 
-  #handleError(error: ProglogError): void {
-    const { options } = this.#parts;
-    if (this.#stopping.signal.aborted) return;
-    this.#failureCount += 1;
-    this.#counters.failures += 1;
-    if (error.code !== "not_leader") this.#lastError = error;
-    if (this.#failureCount === FAILURES_BEFORE_WARNING) {
-      options.watcher.warn?.("cannot pack old records", error);
-    }
-    const timeoutMs = getElectionTimeoutMs(options);
-    const timeoutCount = this.#isRetryUrgent(error)
-      ? URGENT_RETRY_ELECTION_TIMEOUTS_MAX
-      : RETRY_ELECTION_TIMEOUTS_MAX;
-    const backoff: Backoff = {
-      initialMs: timeoutMs / 4,
-      maxMs: timeoutCount * timeoutMs,
-      jitterFraction: 0,
-    };
-    const delayMs = backoffMs(this.#failureCount - 1, options.random, backoff);
-    this.#schedulePoll(this.#lossRequest ? backoff.initialMs : delayMs);
-  }
-
-  /** Reports whether appends or reads may fail until a failed task succeeds. */
+  /** Reports whether appends or reads may fail until a failed step succeeds. */
   #isRetryUrgent(error: ProglogError): boolean {
     const { reports, sections } = this.#parts;
     if (sections.storage.archive === undefined) return false;
@@ -421,15 +395,13 @@ export class PackManager {
     }
   }
 
-  /** Cancels the backoff of a failed task, and starts the tasks that are due. */
+  /** Cancels the backoff of failed steps and jobs, and wakes the task. */
   retryNow(): void {
     this.#jobParts.backoff.clear();
-    this.#cancelTimer?.();
-    this.#cancelTimer = undefined;
-    this.poll();
+    this.#task.wakeNow();
   }
 
-  /** Accepts the loss of records after the running task. See `Replica.acceptLoss`. */
+  /** Accepts the loss of records after the current step. See `Replica.acceptLoss`. */
   async acceptLoss(options: AcceptLossOptions): Promise<LostRecords[]> {
     if (this.#stopping.signal.aborted) throw stoppingError();
     this.#checkMayAcceptLoss();
@@ -456,15 +428,16 @@ export class PackManager {
     return this.#localPacks.removeDead();
   }
 
-  /** Whether segments are due to move to the archive, and no task is failing. */
+  /** Whether segments are due to move to the archive, and the task is not failing. */
   get isArchivingSegments(): boolean {
     return this.#parts.sections.storage.archive !== undefined &&
-      this.#backlog.backlogBytes > 0 && this.#lastError === undefined;
+      this.#backlog.backlogBytes > 0 && this.lastError === undefined;
   }
 
   /** The error of the last attempt, unless a later one has succeeded. */
   get lastError(): ProglogError | undefined {
-    return this.#lastError;
+    const { error } = this.#task;
+    return error?.code === "not_leader" ? undefined : error;
   }
 
   /** The state of the packs on this node. It performs no I/O. */
@@ -493,25 +466,20 @@ export class PackManager {
       backlogBytes: this.#backlog.backlogBytes,
       damagedPacks: [...storage.damaged],
       runningJob: this.#jobParts.runner.runningJob,
-      lastError: this.#lastError,
+      lastError: this.lastError,
       erasureDeadlineMs: this.#erasure.getDeadlineMs(isErased),
       isErased,
       counters: this.#counters,
     };
   }
 
-  /** Abandons the running task, and aborts all requests. */
+  /** Stops the tasks, abandons their work, and aborts all requests. */
   cancel(): void {
     this.#stopping.abort();
     this.#lossRequest?.reject(withOutcome(stoppingError(), "unknown"));
-    this.#cancelTimer?.();
+    this.#task.stop();
+    this.#localPacks.stop();
     this.#peers.stop();
     this.#parts.storage.close();
-  }
-
-  /** Resolves when no task is running. Call `cancel` first. */
-  async waitUntilIdle(): Promise<void> {
-    await this.#running;
-    await this.#localPacks.waitUntilIdle();
   }
 }

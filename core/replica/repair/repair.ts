@@ -17,6 +17,7 @@ import type { Abstention } from "../../raft/state.ts";
 import type { DamageRepair } from "../stored/snapshot_store.ts";
 import type { Recovered } from "../stored/recover.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
+import type { TaskScheduler } from "../tasks/scheduler.ts";
 import type { ReplicaOptions } from "../types.ts";
 import {
   encodeRepairMessage,
@@ -37,6 +38,7 @@ export interface RepairParts {
   readonly missing: { readonly mayExist: boolean };
   /** The snapshot installer. The log must not be read while it is active. */
   readonly installer: { readonly isResetting: boolean };
+  readonly tasks: TaskScheduler;
   readonly onFailure: (cause: unknown) => void;
 }
 
@@ -51,7 +53,7 @@ export class Repair implements DamageRepair {
   readonly #parts: RepairParts;
   readonly #repairer: Repairer;
   readonly #responder: RepairResponder;
-  readonly #scrubber: Scrubber;
+  readonly #scrubber: Scrubber | undefined;
   #isStopped = false;
 
   constructor(parts: RepairParts) {
@@ -102,14 +104,14 @@ export class Repair implements DamageRepair {
       getShareableBase: () => this.#shareableBase,
       getPackedIndex,
     });
-    const { scheduler, scrub } = options;
-    this.#scrubber = new Scrubber({
-      ...parts,
-      isResetting,
-      log: recovered.log,
-      scheduler,
-      scrub,
-    });
+    const { scrub } = options;
+    this.#scrubber = scrub &&
+      new Scrubber({
+        log: recovered.log,
+        tasks: parts.tasks,
+        scrub,
+        isResetting,
+      });
   }
 
   /** Whether the applied state lacks the effects of damaged entries. */
@@ -146,19 +148,18 @@ export class Repair implements DamageRepair {
     return this.unreplayed.computeAbstention();
   }
 
-  /** Starts scrubbing, and starts repairing known damage. */
+  /** Starts repairing known damage. */
   start(): void {
     const { damage } = this.#log;
     damage.onFound = (range) => this.#repairer.handleDamage(range);
     for (const range of damage.ranges) this.#repairer.handleDamage(range);
-    this.#scrubber.start();
     this.unreplayed.start();
   }
 
   /** Stops scrubbing and waits for the current repair round. */
   async stop(): Promise<void> {
     this.#isStopped = true;
-    this.#scrubber.stop();
+    this.#scrubber?.stop();
     await this.#repairer.stop();
   }
 

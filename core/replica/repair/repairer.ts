@@ -18,6 +18,7 @@ import { damagedRangeError } from "../../log/log_errors.ts";
 import type { Log } from "../../log/log.ts";
 import type { NodeId } from "../../raft/configuration.ts";
 import { sleep } from "../../time.ts";
+import type { Task, TaskScheduler } from "../tasks/scheduler.ts";
 import type { ReplicaNetwork, ReplicaWatcher } from "../types.ts";
 import { encodeRepairMessage, type RepairResponse } from "./messages.ts";
 
@@ -56,7 +57,7 @@ export interface RepairerParts {
   readonly onRoundEnd: () => void;
   /** Called if `peer` supplied entries that this node could not write. */
   readonly onWriteFailure: (peer: NodeId) => void;
-  readonly onFailure: (cause: unknown) => void;
+  readonly tasks: TaskScheduler;
 }
 
 interface InflightRequest {
@@ -68,11 +69,10 @@ interface InflightRequest {
 /** Fetches intact copies of damaged entries from peers. */
 export class Repairer {
   readonly #parts: RepairerParts;
-  #running: Promise<void> | undefined;
+  readonly #task: Task;
   #inflight: InflightRequest | undefined;
   #requestCount = 0;
   #retryDelayMs = RETRY_DELAY_INITIAL_MS;
-  #cancelRetry: (() => void) | undefined;
   #isStopped = false;
   /** The peers that have timed out in this round. */
   readonly #unresponsivePeers = new Set<NodeId>();
@@ -88,6 +88,12 @@ export class Repairer {
 
   constructor(parts: RepairerParts) {
     this.#parts = parts;
+    this.#task = parts.tasks.add({
+      name: "entry repair",
+      isDue: () => parts.log.damage.ranges.length > 0,
+      run: () => this.#runRound(),
+      getProgress: () => this.#requestCount,
+    });
   }
 
   /** Logs a newly found damaged range and starts a repair round. */
@@ -109,15 +115,7 @@ export class Repairer {
 
   /** Starts a round unless one is running, and resolves when it ends. */
   run(): Promise<void> {
-    if (this.#isStopped) return Promise.resolve();
-    this.#cancelRetry?.();
-    this.#running ??= this.#runRound().catch(this.#parts.onFailure).finally(
-      () => {
-        this.#running = undefined;
-        this.#scheduleRetry();
-      },
-    );
-    return this.#running;
+    return this.#task.run();
   }
 
   /**
@@ -132,15 +130,12 @@ export class Repairer {
   /** Cancels retries and waits for the current round. */
   async stop(): Promise<void> {
     this.#isStopped = true;
-    this.#cancelRetry?.();
     this.#inflight?.settle(undefined);
-    await this.#running;
+    await this.#task.stop();
   }
 
-  /** Attempts to repair each damaged range. */
-  async #runRound(): Promise<void> {
-    // Damage is found during a read. Let that read finish first.
-    await Promise.resolve();
+  /** Attempts to repair each damaged range, and resolves to the pause if any remain. */
+  async #runRound(): Promise<number | undefined> {
     const { log } = this.#parts;
     this.#unresponsivePeers.clear();
     this.#damagedEverywhere = new Set();
@@ -155,6 +150,10 @@ export class Repairer {
       from = isRepaired ? range.firstIndex : range.lastIndex + 1;
     }
     this.#parts.onRoundEnd();
+    if (log.damage.ranges.length === 0) return undefined;
+    const delayMs = this.#retryDelayMs;
+    this.#retryDelayMs = Math.min(RETRY_DELAY_MAX_MS, 2 * delayMs);
+    return delayMs;
   }
 
   /**
@@ -284,12 +283,5 @@ export class Repairer {
         }),
       );
     });
-  }
-
-  #scheduleRetry(): void {
-    const { log, scheduler } = this.#parts;
-    if (this.#isStopped || log.damage.ranges.length === 0) return;
-    this.#cancelRetry = scheduler.after(this.#retryDelayMs, () => this.run());
-    this.#retryDelayMs = Math.min(RETRY_DELAY_MAX_MS, this.#retryDelayMs * 2);
   }
 }

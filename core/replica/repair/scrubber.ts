@@ -3,11 +3,11 @@
  * is detected while a peer still has an intact copy. The log records any damage
  * that the reads find.
  */
-import { type Cold, isCold } from "../../cold_read.ts";
-import type { Scheduler } from "../../env.ts";
+import { type Cold, isCold, whenWarm } from "../../cold_read.ts";
 import { type LogIndex, logIndex } from "../../ids.ts";
 import type { Log } from "../../log/log.ts";
 import { isDamageError } from "../errors.ts";
+import type { Task, TaskScheduler } from "../tasks/scheduler.ts";
 
 /**
  * The number of scrub steps per second. Each step reads an equal share of
@@ -36,15 +36,13 @@ export const SCRUB_DEFAULT: ScrubOptions = {
 /** The dependencies of `Scrubber`. */
 export interface ScrubberParts {
   readonly log: Log;
-  readonly scheduler: Scheduler;
-  /** The scrub options, or undefined to disable scrubbing. */
-  readonly scrub: ScrubOptions | undefined;
+  readonly tasks: TaskScheduler;
+  readonly scrub: ScrubOptions;
   /**
    * Reports whether a snapshot is being installed, during which the log must
    * not be read.
    */
   readonly isResetting: () => boolean;
-  readonly onFailure: (cause: unknown) => void;
 }
 
 /** Scans the log for damage in the background. */
@@ -56,42 +54,30 @@ export class Scrubber {
   #remainingBytes = 0;
   /** The number of reads that the current step may still perform. */
   #remainingReads = 0;
-  #cancelTimer: (() => void) | undefined;
+  readonly #task: Task;
   #isStopped = false;
 
   constructor(parts: ScrubberParts) {
     this.#parts = parts;
-  }
-
-  /** Starts scrubbing, if it is enabled. */
-  start(): void {
-    this.#schedule(1_000 / STEPS_PER_SECOND);
+    this.#task = parts.tasks.add({
+      name: "segment scrub",
+      run: () => this.#step(),
+      getIntervalMs: () => 1_000 / STEPS_PER_SECOND,
+    });
   }
 
   /** Stops scrubbing. */
   stop(): void {
     this.#isStopped = true;
-    this.#cancelTimer?.();
+    this.#task.stop();
   }
 
-  #schedule(delayMs: number): void {
-    const { scrub, scheduler } = this.#parts;
-    if (this.#isStopped || scrub === undefined) return;
-    this.#cancelTimer = scheduler.after(delayMs, () => {
-      this.#remainingBytes = Math.ceil(scrub.bytesPerSecond / STEPS_PER_SECOND);
-      this.#remainingReads = READS_PER_STEP_MAX;
-      this.#continueStep(scrub);
-    });
-  }
-
-  /** Runs the current step to its end, and then schedules the next one. */
-  #continueStep(scrub: ScrubOptions): void {
-    if (this.#isStopped) return;
-    const result = this.#read();
-    if (isCold(result)) {
-      result.cold.then(() => this.#continueStep(scrub))
-        .catch(this.#parts.onFailure);
-    } else this.#schedule(result ? scrub.pauseMs : 1_000 / STEPS_PER_SECOND);
+  /** Runs one step, and resolves to the pause if it has completed a pass. */
+  async #step(): Promise<number | undefined> {
+    const { bytesPerSecond, pauseMs } = this.#parts.scrub;
+    this.#remainingBytes = Math.ceil(bytesPerSecond / STEPS_PER_SECOND);
+    this.#remainingReads = READS_PER_STEP_MAX;
+    return await whenWarm(() => this.#read()) ? pauseMs : undefined;
   }
 
   /**
@@ -101,7 +87,7 @@ export class Scrubber {
    */
   #read(): boolean | Cold {
     const { log, isResetting } = this.#parts;
-    if (isResetting()) return false;
+    if (this.#isStopped || isResetting()) return false;
     try {
       // Segments may be small, so one step can span several.
       while (this.#remainingReads > 0 && this.#remainingBytes > 0) {

@@ -7,6 +7,7 @@ import type { AppliedState } from "../../cluster/applied_state.ts";
 import { type LogIndex, logIndex } from "../../ids.ts";
 import { isProglogError } from "../../errors.ts";
 import type { Log } from "../../log/log.ts";
+import type { Task, TaskScheduler } from "../tasks/scheduler.ts";
 import { CHECKPOINT_FILE_NAME, saveState } from "./applied_state_file.ts";
 import type { PendingEntries } from "./pending_entries.ts";
 import type { StateFile } from "./state_file.ts";
@@ -17,7 +18,8 @@ import type { ReplicaOptions } from "../types.ts";
  * also triggers a checkpoint, in case its entry is damaged later.
  */
 const CHECKPOINT_BYTES_DEFAULT = 64 * 1024 * 1024;
-const POLL_INTERVAL_MS = 1_000;
+/** The interval at which the hint, and a checkpoint if one is due, is written. */
+const INTERVAL_MS = 1_000;
 
 /** The dependencies of `Checkpoints`. */
 export interface CheckpointsParts {
@@ -31,6 +33,7 @@ export interface CheckpointsParts {
    * entries.
    */
   readonly repair: { readonly isIncomplete: boolean };
+  readonly tasks: TaskScheduler;
   readonly onFailure: (cause: unknown) => void;
 }
 
@@ -44,10 +47,11 @@ export class Checkpoints {
    * there is no checkpoint.
    */
   #configurationIndex: number;
-  #pendingWrite: Promise<void> | undefined;
   /** The commit index that was last written as the hint. */
   #hintedIndex: LogIndex = logIndex(0);
-  #cancelPoll: (() => void) | undefined;
+  /** The task of the hint. It is separate, so that it waits for no checkpoint. */
+  readonly #hintTask: Task;
+  readonly #checkpointTask: Task;
 
   constructor(parts: CheckpointsParts) {
     this.#parts = parts;
@@ -55,25 +59,24 @@ export class Checkpoints {
       parts.replayedFrom,
     );
     this.#hintedIndex = parts.pendingEntries.applied.index;
-  }
-
-  /**
-   * Writes the commit hint, and a checkpoint if one is due. Repeats every
-   * second until `stop` is called.
-   */
-  poll(): void {
-    const { options: { scheduler } } = this.#parts;
-    this.#tryWriteHint();
-    if (this.#isCheckpointDue) {
-      this.#pendingWrite ??= this.#tryWriteCheckpoint();
-    }
-    this.#cancelPoll?.();
-    this.#cancelPoll = scheduler.after(POLL_INTERVAL_MS, () => this.poll());
+    this.#hintTask = parts.tasks.add({
+      name: "commit hint",
+      run: () => this.#tryWriteHint(),
+      getIntervalMs: () => INTERVAL_MS,
+    });
+    this.#checkpointTask = parts.tasks.add({
+      name: "checkpoint",
+      isDue: () => this.#isCheckpointDue,
+      run: () => this.#tryWriteCheckpoint(),
+      getIntervalMs: () => INTERVAL_MS,
+    });
   }
 
   /** Writes a checkpoint early if a membership change has been applied. */
   pollIfMembershipChanged(): void {
-    if (this.#hasMembershipChanged) this.poll();
+    if (!this.#hasMembershipChanged) return;
+    this.#hintTask.run();
+    this.#checkpointTask.run();
   }
 
   /**
@@ -118,15 +121,13 @@ export class Checkpoints {
     try {
       await this.#writeCheckpoint();
     } catch (error) {
-      if (!isProglogError(error, "disk_full")) this.#parts.onFailure(error);
+      if (!isProglogError(error, "disk_full")) throw error;
     }
-    this.#pendingWrite = undefined;
   }
 
-  /** Stops the timer and waits for the checkpoint being written. */
+  /** Stops the tasks and waits for the checkpoint being written. */
   async stop(): Promise<void> {
-    this.#cancelPoll?.();
-    await this.#pendingWrite;
+    await Promise.all([this.#hintTask.stop(), this.#checkpointTask.stop()]);
   }
 
   /**

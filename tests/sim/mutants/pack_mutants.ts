@@ -108,8 +108,8 @@ export const PACK_MUTANTS: readonly Mutant[] = [
     name: "two_pack_jobs_run_at_once",
     edits: [{
       file: "core/replica/packs/pack_manager.ts",
-      find: "this.#running ??= this.#run()",
-      replace: "this.#running = this.#run()",
+      find: "else this.#task.wake(this.#batchDelayMs);",
+      replace: "else this.#run().catch(() => undefined);",
     }],
     killers: [LOCAL],
   },

@@ -77,6 +77,7 @@ import { LeaderPreference } from "./leader_preference.ts";
 import { MissingRecords } from "./missing_records.ts";
 import { SegmentReclaimer } from "./segment_reclaimer.ts";
 import { createPackParts, createStorageTasks } from "./storage_parts.ts";
+import { TaskCommands } from "./tasks/commands.ts";
 import { TaskScheduler } from "./tasks/scheduler.ts";
 import type { StorageReports } from "./storage_reports.ts";
 import type { PendingEntries } from "./stored/pending_entries.ts";
@@ -224,10 +225,12 @@ export class Replica {
       fence,
     });
     loop.addTurnListener(() => featureGate.poll());
+    const commands = new TaskCommands({ ...taskParts, featureGate });
     const reclaimer = this.#reclaimer = new SegmentReclaimer(taskParts);
     const storageTasks = createStorageTasks({
       ...taskParts,
       featureGate,
+      commands,
       reclaimer,
       reader,
       catchUp: (signal) => this.readBarrier("linearizable", signal),
@@ -236,7 +239,12 @@ export class Replica {
     this.archiveOwnership = storageTasks.ownership;
     this.#packs = storageTasks.packs;
     this.#archive = storageTasks.archive;
-    const retention = new Retention({ ...taskParts, reader, reclaimer });
+    const retention = new Retention({
+      ...taskParts,
+      commands,
+      reader,
+      reclaimer,
+    });
     this.#retention = retention;
     const worker = new ReadyWorker({ ...parts, requests, reader, retention });
     this.#worker = worker;

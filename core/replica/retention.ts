@@ -31,6 +31,7 @@ import type { Proposals } from "./proposals/proposals.ts";
 import type { ReplicaReader } from "./reader.ts";
 import type { SegmentReclaimer } from "./segment_reclaimer.ts";
 import type { PendingEntries } from "./stored/pending_entries.ts";
+import type { TaskCommands } from "./tasks/commands.ts";
 import type { Task, TaskScheduler } from "./tasks/scheduler.ts";
 import type { ExpiredRecords, ReplicaOptions } from "./types.ts";
 
@@ -53,6 +54,7 @@ export interface RetentionParts {
   readonly pendingEntries: PendingEntries;
   readonly loop: ReplicaLoop;
   readonly proposals: Proposals;
+  readonly commands: TaskCommands;
   readonly reader: ReplicaReader;
   readonly missing: MissingRecords;
   readonly manifests: ManifestStore;
@@ -71,6 +73,13 @@ interface Expiry {
   readonly id: LogId;
   readonly startOffset: Offset;
 }
+
+/**
+ * The executor of a command. That of the periodic checks has a deadline, and
+ * rejects all commands while one is overdue. An operator's trim must not be
+ * rejected for that reason.
+ */
+type Executor = Pick<Proposals, "execute">;
 
 /** Periodically deletes expired records, and executes trims. */
 export class Retention {
@@ -116,7 +125,8 @@ export class Retention {
    * the number of bytes freed on this node.
    */
   async trim(logId: LogId, before: Offset): Promise<number> {
-    const { sections, loop: { leadership }, reclaimer } = this.#parts;
+    const { sections, loop: { leadership }, reclaimer, proposals } =
+      this.#parts;
     for (;;) {
       if (this.#isStopped) throw stoppingError();
       const log = sections.logs.get(logId);
@@ -125,7 +135,10 @@ export class Retention {
       if (leadership.role === "leader" && log !== undefined) {
         checkTrim(log, before);
       }
-      const applied = this.#proposeTrim({ id: logId, startOffset: before });
+      const applied = this.#proposeTrim(proposals, {
+        id: logId,
+        startOffset: before,
+      });
       await (isCold(applied) ? applied.cold : applied);
       if (!isCold(applied)) break;
     }
@@ -170,13 +183,13 @@ export class Retention {
 
   /** Deletes the logs whose lifetime has expired. */
   async #deleteExpiredLogs(isCurrent: (id: LogId) => boolean): Promise<void> {
-    const { sections: { logs }, expiryClock } = this.#parts;
+    const { sections: { logs }, expiryClock, commands } = this.#parts;
     const expiredLogs = [...logs.labeledLogs()].filter((log) =>
       hasExpired(log, expiryClock)
     );
     for (const { id } of expiredLogs) {
       if (!isCurrent(id)) continue;
-      await this.#execute({ kind: "delete", id }).catch(ignoreDeleted);
+      await execute(commands, { kind: "delete", id }).catch(ignoreDeleted);
     }
   }
 
@@ -266,14 +279,14 @@ export class Retention {
     expiries: Expiry[],
     isCurrent: (id: LogId) => boolean,
   ): Promise<void> {
-    const { sections: { logs }, options } = this.#parts;
+    const { sections: { logs }, options, commands } = this.#parts;
     const deleted: ExpiredRecords[] = [];
     const trimLog = async (expiry: Expiry): Promise<void> => {
       const { id, startOffset: toOffset } = expiry;
       const log = logs.get(id);
       if (log === undefined || toOffset <= log.startOffset) return;
       if (!isCurrent(id)) return;
-      const applied = this.#proposeTrim(expiry);
+      const applied = this.#proposeTrim(commands, expiry);
       // The limits may change during the wait, so the checks are repeated.
       if (isCold(applied)) {
         return await applied.cold.then(() => trimLog(expiry));
@@ -303,12 +316,15 @@ export class Retention {
    * is applied on this node. Returns `Cold` and proposes nothing if finding the
    * first live entry would block on disk I/O.
    */
-  #proposeTrim({ id, startOffset }: Expiry): Promise<void> | Cold {
+  #proposeTrim(
+    executor: Executor,
+    { id, startOffset }: Expiry,
+  ): Promise<void> | Cold {
     const firstIndex = this.#parts.log.withoutBlocking(() =>
       this.#findFirstLiveIndex(id, startOffset)
     );
     if (isCold(firstIndex)) return firstIndex;
-    return this.#execute({ kind: "trim", id, startOffset, firstIndex });
+    return execute(executor, { kind: "trim", id, startOffset, firstIndex });
   }
 
   /**
@@ -350,17 +366,19 @@ export class Retention {
     if (logs.get(id)?.startOffset !== startOffset) return;
     const deltaBytes = bytes - sizeBytes;
     if (Math.abs(deltaBytes) <= SIZE_ESTIMATE_TOLERANCE * bytes) return;
-    await this.#execute({ kind: "adjust_size", id, deltaBytes });
-  }
-
-  async #execute(command: LogCommand): Promise<void> {
-    const bytes = encodeLogCommand(command);
-    const result = await this.#parts.proposals.execute({
-      section: LOGS,
-      bytes,
+    await execute(this.#parts.commands, {
+      kind: "adjust_size",
+      id,
+      deltaBytes,
     });
-    if (!result.ok) throw new ProglogError(result.reason, result.message);
   }
+}
+
+/** Executes a command, and throws if it is rejected. */
+async function execute(executor: Executor, command: LogCommand): Promise<void> {
+  const bytes = encodeLogCommand(command);
+  const result = await executor.execute({ section: LOGS, bytes });
+  if (!result.ok) throw new ProglogError(result.reason, result.message);
 }
 
 /** Ignores the error of a command for a log that was deleted meanwhile. */

@@ -11,8 +11,8 @@ import type { LogId } from "../../ids.ts";
 import { summarizeProgress } from "../../pack/compaction/progress.ts";
 import { Manifest } from "../../pack/manifest.ts";
 import { type Pause, pausePeriodically } from "../../pack/run.ts";
-import type { FeatureGate } from "../feature_gate.ts";
 import type { ReplicaReader } from "../reader.ts";
+import type { TaskCommands } from "../tasks/commands.ts";
 import type { ManifestStore } from "./manifest_store.ts";
 
 /** Maximum number of corrections in flight. */
@@ -26,7 +26,7 @@ const MEASUREMENTS_MAX = 2;
 export interface CompactedSizesParts {
   readonly sections: Sections;
   readonly manifests: ManifestStore;
-  readonly featureGate: FeatureGate;
+  readonly commands: TaskCommands;
   readonly reader: Pick<ReplicaReader, "newest">;
 }
 
@@ -83,7 +83,7 @@ export class CompactedSizes {
   }
 
   async #correctLog(id: LogId): Promise<void> {
-    const { sections: { logs }, reader, featureGate } = this.#parts;
+    const { sections: { logs }, reader, commands } = this.#parts;
     for (let n = 0; n < MEASUREMENTS_MAX; n++) {
       const before = logs.get(id);
       if (before === undefined) return;
@@ -93,10 +93,7 @@ export class CompactedSizes {
       const deltaBytes = bytes - before.sizeBytes;
       if (Math.abs(deltaBytes) <= SIZE_TOLERANCE * bytes) return;
       const command = encodeLogCommand({ kind: "adjust_size", id, deltaBytes });
-      const result = await featureGate.execute({
-        section: LOGS,
-        bytes: command,
-      });
+      const result = await commands.execute({ section: LOGS, bytes: command });
       if (!result.ok) return;
     }
   }

@@ -7,6 +7,7 @@
  * 1. Packs, parts and manifest are durable before the manifest is published.
  * 2. A job publishes only in the term, and under the prefix, in which it began.
  * 3. The output of a job is deleted only if its manifest cannot be published.
+ * 4. No job starts while the command of an earlier one may still be committed.
  */
 import { writeManifest } from "../../archive/manifests.ts";
 import { isCompacted } from "../../cluster/compaction_settings.ts";
@@ -37,9 +38,9 @@ import type { RewriteContext } from "../../pack/rewrite.ts";
 import type { Pause } from "../../pack/run.ts";
 import { RunSorter } from "../../pack/run_sorter.ts";
 import { notLeaderError, rejectedError } from "../errors.ts";
-import type { FeatureGate } from "../feature_gate.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
 import type { MissingRecords } from "../missing_records.ts";
+import type { TaskCommands } from "../tasks/commands.ts";
 import type { Adopter, AdopterParts } from "./adopter.ts";
 import { EntryScan } from "./entry_scan.ts";
 import type { JobBackoff } from "./job_backoff.ts";
@@ -53,7 +54,7 @@ const WHOLE_MANIFEST_PARTS_MAX = 4;
 export interface JobRunnerParts extends AdopterParts {
   readonly loop: ReplicaLoop;
   readonly missing: MissingRecords;
-  readonly featureGate: FeatureGate;
+  readonly commands: TaskCommands;
   readonly adopter: Adopter;
   readonly backoff: JobBackoff;
   readonly archive: { confirmOwnership(prefix: string): Promise<void> };
@@ -118,7 +119,8 @@ export class JobRunner {
 
   /** Runs a job, and resolves when this node has adopted its manifest. */
   async run(job: Job, pause: Pause): Promise<void> {
-    const { counters, backoff, storage } = this.#parts;
+    const { counters, backoff, storage, commands } = this.#parts;
+    commands.checkNoneOverdue();
     await this.#output.checkRoom(this.#lastError);
     this.#runningJob = job.reason;
     try {
@@ -270,12 +272,12 @@ export class JobRunner {
    * so it does not raise the feature level and prevent a downgrade.
    */
   async #shouldSplit(): Promise<boolean> {
-    const { manifests: { stored }, storage, featureGate } = this.#parts;
+    const { manifests: { stored }, storage, commands } = this.#parts;
     if (stored.parts !== undefined) return true;
     const bytesMax = WHOLE_MANIFEST_PARTS_MAX * storage.limits.partBytes;
     try {
       const isLarge = stored.bytes.length > bytesMax;
-      if (isLarge) await featureGate.require(FEATURES.manifestParts);
+      if (isLarge) await commands.require(FEATURES.manifestParts);
       return isLarge;
     } catch (error) {
       // Version 1 is slower, and holds any manifest.
@@ -313,7 +315,7 @@ export class JobRunner {
   ): Promise<void> {
     // The last check must be in the same turn of the event loop as the proposal.
     for (let wait = pause(); wait !== undefined; wait = pause()) await wait;
-    const result = await this.#parts.featureGate.execute(
+    const result = await this.#parts.commands.execute(
       encodeStorageCommand({
         kind: "publish",
         manifest: { name, index, home },

@@ -136,8 +136,8 @@ export class LossAcceptance {
   }
 
   async #salvage(packs: ReadonlySet<Pack>): Promise<readonly LostRange[]> {
-    const { featureGate, runner } = this.#parts;
-    await featureGate.require(FEATURES.lostPacks);
+    const { commands, runner } = this.#parts;
+    await commands.require(FEATURES.lostPacks);
     let lost: readonly LostRange[] = [];
     await runner.run({
       reason: "salvage",

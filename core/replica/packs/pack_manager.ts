@@ -177,7 +177,7 @@ export class PackManager {
 
   /** Takes the most important step, and resolves to whether there was one. */
   async #step(): Promise<boolean> {
-    const { featureGate, reports, manifests } = this.#parts;
+    const { commands, reports, manifests } = this.#parts;
     // The request must be answered even if the other steps keep failing.
     await this.#serveLossRequest();
     await this.#refresh();
@@ -195,11 +195,12 @@ export class PackManager {
       }
     }
     if (!this.#packer.mayRun) return false;
+    commands.checkNoneOverdue();
     await this.#sizes.correct(pause);
     // A damaged pack must not hold up the erasure of other records for ever.
     if (this.#erasure.isDue && this.#erasure.wantedIndex === 0) {
       const command = encodeStorageCommand({ kind: "erase" });
-      const result = await featureGate.execute(command);
+      const result = await commands.execute(command);
       if (!result.ok) throw rejectedError(result);
       return true;
     }

@@ -79,7 +79,7 @@ export class Packer {
     if (!this.mayRun || this.#isWaitingForFollowers) return false;
     const job = this.#selectJob(await this.#plan(wantedIndex, pause));
     if (job === undefined) return false;
-    await this.#parts.featureGate.require(FEATURES.packs);
+    await this.#parts.commands.require(FEATURES.packs);
     if (!this.mayRun) return false;
     await this.#start(job, pause);
     return true;

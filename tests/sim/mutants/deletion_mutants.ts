@@ -42,11 +42,10 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
     name: "trim_extends_to_the_first_record_on_disk",
     edits: [{
       file: RETENTION,
-      find:
-        "      const applied = this.#proposeTrim({ id: logId, startOffset: before });",
+      find: "      const applied = this.#proposeTrim(proposals, {",
       replace: `    while (before < (log?.nextOffset ?? 0) &&
       this.#parts.missing.includes(logId, before)) before = offset(before + 1);
-    const applied = this.#proposeTrim({ id: logId, startOffset: before });`,
+    const applied = this.#proposeTrim(proposals, {`,
     }],
     killers: [LOCAL_DELETIONS, test("missing_records")],
   },

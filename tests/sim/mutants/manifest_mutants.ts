@@ -54,7 +54,7 @@ export const MANIFEST_MUTANTS: readonly Mutant[] = [
   ]),
   mutant("manifest_has_parts_below_their_feature_level", PARTS, [
     `${PACKS}/job_runner.ts`,
-    "if (isLarge) await featureGate.require(FEATURES.manifestParts);",
+    "if (isLarge) await commands.require(FEATURES.manifestParts);",
     "",
   ]),
   mutant("first_archived_manifest_omits_its_old_parts", PARTS, [
@@ -129,7 +129,7 @@ export const MANIFEST_MUTANTS: readonly Mutant[] = [
   ]),
   mutant("loss_is_recorded_below_its_feature_level", LOSS, [
     `${PACKS}/loss_acceptance.ts`,
-    "await featureGate.require(FEATURES.lostPacks);",
+    "await commands.require(FEATURES.lostPacks);",
     "",
   ]),
   mutant("node_adopts_the_loss_of_records_that_it_can_read", LOSS, [

@@ -501,6 +501,8 @@ export class Replica {
     if (message.kind === "heartbeat" || message.kind === "heartbeat_response") {
       this.#reports.receive(message);
       this.#handleStorageChange();
+    } else if (message.kind === "snapshot_response") {
+      this.#packs.recordSnapshotProgress(message);
     }
   }
 

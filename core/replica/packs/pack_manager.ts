@@ -13,6 +13,7 @@ import { needsErasure } from "../../pack/planner.ts";
 import type { Pause } from "../../pack/run.ts";
 import { sumTotals } from "../../pack/usage_tracker.ts";
 import { findMember } from "../../raft/configuration.ts";
+import type { SnapshotResponse } from "../../raft/messages.ts";
 import { getElectionTimeoutMs } from "../election_timeout.ts";
 import { notLeaderError, rejectedError, stoppingError } from "../errors.ts";
 import type { FileRequest, FileResponse } from "../repair/messages.ts";
@@ -31,6 +32,7 @@ import { Packer, type PackerParts } from "./packer.ts";
 import { PeerFiles } from "./peer_files.ts";
 import { isManifestDefect } from "./replacement.ts";
 import { assessSegments, NO_BACKLOG } from "./segment_policy.ts";
+import { SnapshotTransfers } from "./snapshot_transfers.ts";
 import type {
   AcceptLossOptions,
   LostRecords,
@@ -53,7 +55,13 @@ const REPORTED_DAMAGE_MAX = 1_024;
 export interface PackManagerParts extends
   Omit<
     PackerParts,
-    "adopter" | "peers" | "localPacks" | "counters" | "runner" | "backoff"
+    | "adopter"
+    | "peers"
+    | "localPacks"
+    | "counters"
+    | "runner"
+    | "backoff"
+    | "transfers"
   > {
   readonly reclaimer: SegmentReclaimer;
   readonly reader: CompactedSizesParts["reader"];
@@ -110,7 +118,11 @@ export class PackManager {
     const adopter = this.#adopter = new Adopter({ ...parts, localPacks });
     const backoff = new JobBackoff(parts.options);
     const runnerParts = { ...parts, localPacks, adopter, backoff };
-    this.#jobParts = { ...runnerParts, runner: new JobRunner(runnerParts) };
+    this.#jobParts = {
+      ...runnerParts,
+      runner: new JobRunner(runnerParts),
+      transfers: new SnapshotTransfers(parts),
+    };
     this.#packer = new Packer(this.#jobParts);
     this.#erasure = new ErasureSchedule(parts);
     this.#sizes = new CompactedSizes(parts);
@@ -379,6 +391,11 @@ export class PackManager {
   /** Handles a request or response for a file. */
   receive(message: FileRequest | FileResponse): void {
     this.#peers.receive(message);
+  }
+
+  /** Records the progress of a follower that is receiving a snapshot. */
+  recordSnapshotProgress(response: SnapshotResponse): void {
+    this.#jobParts.transfers.receive(response);
   }
 
   /**

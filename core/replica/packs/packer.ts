@@ -23,15 +23,11 @@ import {
 import type { Job, JobRunner, JobRunnerParts } from "./job_runner.ts";
 import { isManifestDefect, planReplacement } from "./replacement.ts";
 import { takeOldest } from "./segment_policy.ts";
+import type { SnapshotTransfers } from "./snapshot_transfers.ts";
 import type { JobReason } from "./types.ts";
 
 /** Maximum time for which a job waits for followers to adopt earlier manifests. */
 const FOLLOWER_WAIT_MAX_MS = 30_000;
-/**
- * The time without contact after which a follower that is receiving a snapshot
- * no longer delays jobs.
- */
-const FOLLOWER_CONTACT_TIMEOUT_MS = 2_000;
 /** The fraction of the free space that the output of a local job may use. */
 const JOB_SPACE_FRACTION = 1 / 4;
 /**
@@ -43,6 +39,7 @@ const ARCHIVE_JOB_FRACTION_MIN = 1 / 32;
 /** The dependencies of `Packer`. */
 export interface PackerParts extends JobRunnerParts {
   readonly runner: JobRunner;
+  readonly transfers: SnapshotTransfers;
   readonly expiryClock: CompactionClockParts["expiryClock"];
 }
 
@@ -119,18 +116,17 @@ export class Packer {
    * their packs at once, and a new base snapshot restarts a snapshot transfer.
    */
   get #isWaitingForFollowers(): boolean {
-    const { loop, reports, manifests, options: { clock } } = this.#parts;
+    const { loop, reports, transfers, options: { clock } } = this.#parts;
+    if (transfers.shouldWait()) return true;
     const { name, replacedAtMs } = this.#previous;
-    const mayWait = clock.monotonicMs() - replacedAtMs < FOLLOWER_WAIT_MAX_MS;
+    if (clock.monotonicMs() - replacedAtMs >= FOLLOWER_WAIT_MAX_MS) {
+      return false;
+    }
     const followers = new Map(reports.followers());
-    return loop.raft.status.peers.some(({ id, state, silentMs }) => {
+    return loop.raft.status.peers.some(({ id, state }) => {
       const packs = followers.get(id)?.packs;
-      if (state !== "snapshot") {
-        return mayWait && packs?.isAdopting === true &&
-          packs.manifestName < name;
-      }
-      return silentMs < FOLLOWER_CONTACT_TIMEOUT_MS &&
-        reports.hasPacksUpTo(id, manifests.current.index);
+      return state !== "snapshot" && packs?.isAdopting === true &&
+        packs.manifestName < name;
     });
   }
 

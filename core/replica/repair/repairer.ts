@@ -10,7 +10,7 @@
  * replicated state at the start of its log.
  */
 import { type AppliedState, decodeState } from "../../cluster/applied_state.ts";
-import type { Scheduler } from "../../env.ts";
+import type { Clock, Scheduler } from "../../env.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
 import { type DamagedRange, describeDamage } from "../../log/damage.ts";
 import { type LogIndex, logIndex } from "../../ids.ts";
@@ -22,7 +22,9 @@ import type { Task, TaskScheduler } from "../tasks/scheduler.ts";
 import type { ReplicaNetwork, ReplicaWatcher } from "../types.ts";
 import { encodeRepairMessage, type RepairResponse } from "./messages.ts";
 
+/** The time that a request waits, unless the peer is known to be slower. */
 const RESPONSE_TIMEOUT_MS = 1_000;
+const RESPONSE_TIMEOUT_MAX_MS = 60_000;
 /** The initial delay between rounds. It doubles up to `RETRY_DELAY_MAX_MS`. */
 const RETRY_DELAY_INITIAL_MS = 2_000;
 const RETRY_DELAY_MAX_MS = 60_000;
@@ -32,6 +34,7 @@ export interface RepairerParts {
   readonly nodeId: NodeId;
   readonly group: string;
   readonly log: Log;
+  readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly network: ReplicaNetwork;
   readonly watcher: ReplicaWatcher;
@@ -66,12 +69,22 @@ interface InflightRequest {
   readonly settle: (response: RepairResponse | undefined) => void;
 }
 
+/** A request that has timed out. */
+interface ExpiredRequest {
+  readonly id: number;
+  readonly sentAtMs: number;
+}
+
 /** Fetches intact copies of damaged entries from peers. */
 export class Repairer {
   readonly #parts: RepairerParts;
   readonly #task: Task;
   #inflight: InflightRequest | undefined;
   #requestCount = 0;
+  /** The last request to each peer that has timed out. */
+  readonly #expired = new Map<NodeId, ExpiredRequest>();
+  /** The timeouts of the peers whose responses have arrived late. */
+  readonly #timeoutsMs = new Map<NodeId, number>();
   #retryDelayMs = RETRY_DELAY_INITIAL_MS;
   #isStopped = false;
   /** The peers that have timed out in this round. */
@@ -119,12 +132,22 @@ export class Repairer {
   }
 
   /**
-   * Handles a response. It is ignored unless it matches the request in flight.
+   * Handles a response. Only one that matches the request in flight is used. A late
+   * one raises the timeout for its peer, because on a slow link all would be late.
    */
   receive(response: RepairResponse): void {
+    const { id, from } = response;
     const inflight = this.#inflight;
-    if (inflight?.id !== response.id || inflight.peer !== response.from) return;
-    inflight.settle(response);
+    if (inflight?.id === id && inflight.peer === from) {
+      return inflight.settle(response);
+    }
+    const expired = this.#expired.get(from);
+    if (expired?.id !== id) return;
+    const elapsedMs = this.#parts.clock.monotonicMs() - expired.sentAtMs;
+    this.#timeoutsMs.set(
+      from,
+      Math.min(RESPONSE_TIMEOUT_MAX_MS, 2 * elapsedMs),
+    );
   }
 
   /** Cancels retries and waits for the current round. */
@@ -256,13 +279,17 @@ export class Repairer {
     peer: NodeId,
     range: DamagedRange,
   ): Promise<RepairResponse | undefined> {
-    const { network, nodeId, group, scheduler } = this.#parts;
+    const { network, nodeId, group, clock, scheduler } = this.#parts;
     const id = ++this.#requestCount;
+    const sentAtMs = clock.monotonicMs();
+    const timeoutMs = this.#timeoutsMs.get(peer) ?? RESPONSE_TIMEOUT_MS;
     return new Promise((resolve) => {
-      const cancel = scheduler.after(
-        RESPONSE_TIMEOUT_MS,
-        () => settle(undefined),
-      );
+      const cancel = scheduler.after(timeoutMs, () => {
+        this.#expired.set(peer, { id, sentAtMs });
+        // A slow peer that has since stopped must not delay every round.
+        this.#timeoutsMs.delete(peer);
+        settle(undefined);
+      });
       const settle = (response: RepairResponse | undefined) => {
         cancel();
         this.#inflight = undefined;

@@ -116,6 +116,8 @@ export class ReplicaWorld {
   readonly #blockedLinks = new Set<string>();
   /** Inspects each Raft message, and drops it by returning false. */
   filter: (message: Message) => boolean = () => true;
+  /** The time that a repair message takes to arrive. */
+  repairDelayMs = DELIVERY_MS;
   sentCount = 0;
 
   constructor(options: WorldOptions = {}) {
@@ -373,7 +375,7 @@ export class ReplicaWorld {
     pieces: readonly Uint8Array[],
   ): void {
     const message = decodeRepairMessage(concatBytes(pieces));
-    this.time.after(DELIVERY_MS, () => {
+    this.time.after(this.repairDelayMs, () => {
       if (this.#blockedLinks.has(`${from}>${to}`)) return;
       this.nodes.get(to)?.instance?.receiveRepair(message);
     });

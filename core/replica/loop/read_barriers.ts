@@ -112,6 +112,8 @@ export class ReadBarriers {
       if (signal?.aborted) return onAbort();
       signal?.addEventListener("abort", onAbort, { once: true });
       this.#queuedBarriers.push(barrier);
+      // The deadline must not depend on a turn, which may wait for disk space.
+      this.#scheduleRetry();
       loop.wake();
     });
   }
@@ -137,7 +139,6 @@ export class ReadBarriers {
     if (result.ok) this.#requests.set(context, { barriers, sentAtMs: nowMs });
     else if (result.reason === "no_leader") this.#handleLeaderLoss(barriers);
     else this.#queuedBarriers.push(...barriers);
-    this.#scheduleRetry();
   }
 
   /** Completes the barriers of a ReadIndex request with its result. */
@@ -205,8 +206,9 @@ export class ReadBarriers {
     this.#queuedBarriers = this.#queuedBarriers.filter((barrier) =>
       !barrier.isSettled
     );
-    if (this.#requests.size > 0) this.#scheduleRetry();
-    if (this.#queuedBarriers.length > 0) this.#options.loop.wake();
+    const hasQueued = this.#queuedBarriers.length > 0;
+    if (hasQueued || this.#requests.size > 0) this.#scheduleRetry();
+    if (hasQueued) this.#options.loop.wake();
   }
 }
 

@@ -30,6 +30,7 @@ import { SCOPE_MUTANTS } from "./scope_mutants.ts";
 import { SEED_MUTANTS } from "./seed_mutants.ts";
 import { STORE_MUTANTS } from "./store_mutants.ts";
 import { STREAM_MUTANTS } from "./stream_mutants.ts";
+import { TASK_MUTANTS } from "./task_mutants.ts";
 
 /** All mutants. */
 export const MUTANTS: readonly Mutant[] = [
@@ -55,6 +56,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...GAP_MUTANTS,
   ...PACK_MUTANTS,
   ...ARCHIVE_MUTANTS,
+  ...TASK_MUTANTS,
   ...OWNERSHIP_MUTANTS,
   ...QUEUE_MUTANTS,
   ...COLD_WAIT_MUTANTS,

@@ -89,13 +89,13 @@ for (const home of ["local", "archived"]) {
     blockCommits(world);
     await time.until(() => hasUncommittedEntry(leader));
     const { lastIndex } = replica.status();
+    const { writtenBytes } = replica.packStatus.counters;
+    const unlisted = listUnlistedPacks(cluster, leader);
     await time.until(() => replica.packStatus.lastError !== undefined, 15_000);
     assert.match(replica.packStatus.lastError!.message, /not been committed/);
     assert.equal(replica.packStatus.runningJob, undefined);
     await time.settled(replica.acceptLoss({ dryRun: true }));
 
-    const { writtenBytes } = replica.packStatus.counters;
-    const unlisted = listUnlistedPacks(cluster, leader);
     await time.run(10_000);
     assert.equal(replica.status().lastIndex, lastIndex);
     assert.equal(replica.packStatus.counters.writtenBytes, writtenBytes);

@@ -27,10 +27,10 @@ import {
 import type { ArchiveManager } from "./archive/archive_manager.ts";
 import type { Ownership } from "./archive/ownership.ts";
 import { bootstrap } from "./bootstrap.ts";
-import { ExpiryClock } from "./expiry_clock.ts";
-import { FeatureGate } from "./feature_gate.ts";
+import { type Components, createComponents } from "./components.ts";
+import type { ExpiryClock } from "./expiry_clock.ts";
+import type { FeatureGate } from "./feature_gate.ts";
 import { Fence, type FenceReason } from "./fence.ts";
-import { TransferBeforeStop } from "./transfer_before_stop.ts";
 import { createRaft } from "./loop/create_raft.ts";
 import { ReplicaLoop } from "./loop/replica_loop.ts";
 import type { ScannedBatch } from "./latest_by_key.ts";
@@ -40,25 +40,11 @@ import type {
   LostRecords,
   PackStatus,
 } from "./packs/types.ts";
-import type { PackManager } from "./packs/pack_manager.ts";
-import { PendingRequests } from "./pending_requests.ts";
-import {
-  type CommitListener,
-  type NewestRecords,
-  ReplicaReader,
-} from "./reader.ts";
-import { Repair } from "./repair/repair.ts";
-import { getRetentionIntervalMs, Retention } from "./retention.ts";
-import { Checkpoints } from "./stored/checkpoints.ts";
+import type { CommitListener, NewestRecords } from "./reader.ts";
 import type { DiscardedSummary } from "./stored/discarded_entries.ts";
 import { ReplicaLog } from "./replica_log.ts";
-import {
-  type RaftCall,
-  ReadyWorker,
-  type ReplicaRaft,
-} from "./loop/ready_worker.ts";
+import type { RaftCall, ReplicaRaft } from "./loop/ready_worker.ts";
 import { closeFiles, recover, type Recovered } from "./stored/recover.ts";
-import { SoleVoterReadiness } from "./sole_voter_readiness.ts";
 import { getReplicaStats, getReplicaStatus } from "./status.ts";
 import type {
   BootstrapMember,
@@ -71,15 +57,6 @@ import type {
   TransferOutcome,
 } from "./types.ts";
 import type { Scheduler } from "../env.ts";
-import { SnapshotInstaller } from "./loop/snapshot_installer.ts";
-import { DiskSpace } from "./disk_space.ts";
-import { LeaderPreference } from "./leader_preference.ts";
-import { MissingRecords } from "./missing_records.ts";
-import { SegmentReclaimer } from "./segment_reclaimer.ts";
-import { createPackParts, createStorageTasks } from "./storage_parts.ts";
-import { TaskCommands } from "./tasks/commands.ts";
-import { TaskScheduler } from "./tasks/scheduler.ts";
-import type { StorageReports } from "./storage_reports.ts";
 import type { PendingEntries } from "./stored/pending_entries.ts";
 
 /**
@@ -95,7 +72,7 @@ export class Replica {
    * attempted.
    */
   readonly repairDamage = async (): Promise<void> => {
-    await Promise.all([this.#repair.run(), this.#packs.repair()]);
+    await Promise.all([this.#parts.repair.run(), this.#parts.packs.repair()]);
   };
   /** Raises and pins the feature level on the leader. */
   readonly featureGate: FeatureGate;
@@ -111,23 +88,8 @@ export class Replica {
   readonly #fence = new Fence();
   /** The current role, leader and term. The object is updated in place. */
   readonly leadership: Readonly<Leadership>;
-  readonly #tasks: TaskScheduler;
-  readonly #requests: PendingRequests;
-  readonly #space: DiskSpace;
-  readonly #missingRecords: MissingRecords;
-  readonly #reports: StorageReports;
-  readonly #leaderPreference: LeaderPreference;
-  readonly #reclaimer: SegmentReclaimer;
-  readonly #packs: PackManager;
-  readonly #archive: ArchiveManager;
-  readonly #worker: ReadyWorker;
   readonly #loop: ReplicaLoop;
-  readonly #reader: ReplicaReader;
-  readonly #repair: Repair;
-  readonly #retention: Retention;
-  readonly #checkpoints: Checkpoints;
-  readonly #transferBeforeStop: TransferBeforeStop;
-  readonly #readiness: SoleVoterReadiness;
+  readonly #parts: Components;
   /**
    * Whether appends were rejected for lack of space at the last call of
    * `#handleStorageChange`.
@@ -172,91 +134,43 @@ export class Replica {
       term: recovered.hardState.term,
     };
     this.leadership = leadership;
-    const loop = new ReplicaLoop({ options, leadership, onFailure });
-    this.#loop = loop;
-    recovered.view.onFetched = () => loop.wake();
-    loop.addTurnListener(() => recovered.view.trimCache());
-    const onChange = () => this.#handleStorageChange();
-    const tasks = this.#tasks = new TaskScheduler({
-      options,
-      // Each retention check wakes the tasks that free space, so they need their
-      // own timers only while a check is slow.
-      intervalMs: 2 * getRetentionIntervalMs(options),
-      onFailure,
-    });
-    const commonParts = {
-      ...recovered,
-      options,
-      loop,
-      tasks,
-      onChange,
-      onFailure,
-    };
-    const space = this.#space = new DiskSpace(commonParts);
-    const installer = new SnapshotInstaller({ ...commonParts, space });
-    const missing = new MissingRecords({ ...commonParts, installer });
-    this.#missingRecords = missing;
-    const packParts = createPackParts({ ...commonParts, space, missing });
-    const reports = this.#reports = packParts.reports;
-    this.#leaderPreference = new LeaderPreference({ options, reports });
-    const storageParts = { ...packParts, space, installer, missing };
-    const parts = { ...commonParts, ...storageParts, recovered, leadership };
-    const fence = this.#fence;
     this.nodeId = recovered.nodeId;
     this.recovery = recovered.report;
     this.#options = options;
     this.#recovered = recovered;
-    const requests = new PendingRequests({ ...parts, fence });
-    this.#requests = requests;
-    const reader = this.#reader = new ReplicaReader({ ...options, ...parts });
-    const repair = this.#repair = new Repair(parts);
-    const checkpoints = new Checkpoints({ ...parts, repair });
-    this.#checkpoints = checkpoints;
-    const expiryClock = this.expiryClock = new ExpiryClock(parts);
-    const taskParts = {
-      ...parts,
-      expiryClock,
-      repair,
-      checkpoints,
-      proposals: requests.proposals,
-    };
-    const featureGate = this.featureGate = new FeatureGate({
-      ...taskParts,
-      fence,
+    this.#loop = new ReplicaLoop({ options, leadership, onFailure });
+    this.#parts = createComponents({
+      options,
+      recovered,
+      leadership,
+      fence: this.#fence,
+      loop: this.#loop,
+      readBarrier: (freshness, signal) => this.readBarrier(freshness, signal),
+      onChange: () => this.#handleStorageChange(),
+      onFailure,
     });
-    loop.addTurnListener(() => featureGate.poll());
-    const commands = new TaskCommands({ ...taskParts, featureGate });
-    const reclaimer = this.#reclaimer = new SegmentReclaimer(taskParts);
-    const storageTasks = createStorageTasks({
-      ...taskParts,
-      featureGate,
-      commands,
-      reclaimer,
-      reader,
-      catchUp: (signal) => this.readBarrier("linearizable", signal),
-      confirmLeadership: (signal) => this.readBarrier("leader", signal),
+    this.featureGate = this.#parts.featureGate;
+    this.expiryClock = this.#parts.expiryClock;
+    this.archiveOwnership = this.#parts.ownership;
+    this.#start();
+  }
+
+  /** Starts the loop, and the checks of the recovered state. */
+  #start(): void {
+    const { worker, requests, reader, reclaimer, checkpoints } = this.#parts;
+    const { space, missing, repair, packs, archive } = this.#parts;
+    const { view, pendingEntries } = this.#recovered;
+    const loop = this.#loop;
+    view.onFetched = () => loop.wake();
+    loop.addTurnListener(() => {
+      view.trimCache();
+      this.featureGate.poll();
+      packs.pollIfChanged();
+      archive.poll();
     });
-    this.archiveOwnership = storageTasks.ownership;
-    this.#packs = storageTasks.packs;
-    this.#archive = storageTasks.archive;
-    const retention = new Retention({
-      ...taskParts,
-      commands,
-      reader,
-      reclaimer,
-    });
-    this.#retention = retention;
-    const worker = new ReadyWorker({ ...parts, requests, reader, retention });
-    this.#worker = worker;
-    this.#transferBeforeStop = new TransferBeforeStop({ ...options, loop });
-    const isClosed = () => this.#fence.failure !== undefined;
-    this.#readiness = new SoleVoterReadiness({ ...taskParts, isClosed });
-    const raft = createRaft(options, recovered, {
-      abstention: repair.abstention,
-    });
-    const { pendingEntries } = recovered;
+    const { abstention } = repair;
     loop.start({
-      raft,
+      raft: createRaft(this.#options, this.#recovered, { abstention }),
       worker,
       requests,
       reader,
@@ -271,39 +185,39 @@ export class Replica {
 
   /** The offset of the first record that has not been deleted. */
   get lowestOffset(): Offset {
-    return this.#reader.lowestOffset(DEFAULT_LOG_ID);
+    return this.#parts.reader.lowestOffset(DEFAULT_LOG_ID);
   }
 
   /** The offset after the last committed record. */
   get nextOffset(): Offset {
-    return this.#reader.nextOffset(DEFAULT_LOG_ID);
+    return this.#parts.reader.nextOffset(DEFAULT_LOG_ID);
   }
 
   /** Whether the default log is or was compacted. */
   get mayHaveGaps(): boolean {
-    return this.#reader.mayHaveGaps(DEFAULT_LOG_ID);
+    return this.#parts.reader.mayHaveGaps(DEFAULT_LOG_ID);
   }
 
   /** The offset after the last record of the default log that is in a pack. */
   get packedOffset(): Offset {
-    return this.#reader.packedOffset(DEFAULT_LOG_ID);
+    return this.#parts.reader.packedOffset(DEFAULT_LOG_ID);
   }
 
   /** Counts the records of the default log. See `ReplicaReader.countRecords`. */
   countRecords(from: number): number {
-    return this.#reader.countRecords(DEFAULT_LOG_ID, from);
+    return this.#parts.reader.countRecords(DEFAULT_LOG_ID, from);
   }
 
   /**
    * Returns a handle to the log with the given ID, whether or not it exists.
    */
   log(logId: LogId): ReplicaLog {
-    return new ReplicaLog(this, this.#reader, logId);
+    return new ReplicaLog(this, this.#parts.reader, logId);
   }
 
   /** Observes commits. See `ReplicaReader.watchCommits`. */
   watchCommits(listener: CommitListener): () => void {
-    return this.#reader.watchCommits(listener);
+    return this.#parts.reader.watchCommits(listener);
   }
 
   /**
@@ -318,16 +232,11 @@ export class Replica {
 
   /** Storage statistics and metrics. */
   get stats() {
+    const { reader, worker, repair, missing, requests } = this.#parts;
     return getReplicaStats(
-      {
-        reader: this.#reader,
-        worker: this.#worker,
-        repair: this.#repair,
-        missing: this.#missingRecords,
-        ...this.#requests,
-      },
+      { reader, worker, repair, missing, ...requests },
       this.#recovered,
-      this.#fence.error ?? this.#reports.fullError ??
+      this.#fence.error ?? this.#parts.reports.fullError ??
         this.#options.appendGate?.error,
     );
   }
@@ -344,7 +253,7 @@ export class Replica {
 
   /** The state of the packs on this node. */
   get packStatus(): PackStatus {
-    return this.#packs.status;
+    return this.#parts.packs.status;
   }
 
   /**
@@ -354,22 +263,22 @@ export class Replica {
    * fails. Rejects with `not_leader` on a follower.
    */
   acceptLoss(options: AcceptLossOptions): Promise<LostRecords[]> {
-    return this.#packs.acceptLoss(options);
+    return this.#parts.packs.acceptLoss(options);
   }
 
   /** Whether this node is freeing disk space by moving segments to the archive. */
   get isArchivingSegments(): boolean {
-    return this.#packs.isArchivingSegments;
+    return this.#parts.packs.isArchivingSegments;
   }
 
   /** The state of the continuous backup on this node. */
   get archiveStatus(): ArchiveStatus {
-    return this.#archive.status;
+    return this.#parts.archive.status;
   }
 
   /** Checks the cluster's archive. See `ArchiveManager.verify`. */
   readonly verifyArchive: ArchiveManager["verify"] = (options) =>
-    this.#archive.verify(options);
+    this.#parts.archive.verify(options);
 
   /** Whether this node is the leader. */
   get isLeader(): boolean {
@@ -378,11 +287,8 @@ export class Replica {
 
   /** Returns the Raft status, including the lag of each follower. */
   status(): ReplicaStatus {
-    const parts = {
-      loop: this.#loop,
-      worker: this.#worker,
-      missing: this.#missingRecords,
-    };
+    const { worker, missing } = this.#parts;
+    const parts = { loop: this.#loop, worker, missing };
     return getReplicaStatus(parts, this.#recovered, this.#options.clock);
   }
 
@@ -399,7 +305,7 @@ export class Replica {
     proposal: Proposal,
     logId: LogId = DEFAULT_LOG_ID,
   ): Promise<Accepted> {
-    return this.#requests.proposals.propose(proposal, logId);
+    return this.#parts.requests.proposals.propose(proposal, logId);
   }
 
   /**
@@ -423,7 +329,7 @@ export class Replica {
 
   /** Reads records from the default log. See `ReplicaReader.read`. */
   read(request: CommittedReadRequest) {
-    return this.#reader.read(DEFAULT_LOG_ID, request);
+    return this.#parts.reader.read(DEFAULT_LOG_ID, request);
   }
 
   /**
@@ -431,12 +337,15 @@ export class Replica {
    * `Cold` if the search would block on disk I/O.
    */
   offsetAtTime(timeMs: number): Offset | Cold {
-    return this.#reader.offsetAtTime(DEFAULT_LOG_ID, timeMs);
+    return this.#parts.reader.offsetAtTime(DEFAULT_LOG_ID, timeMs);
   }
 
   /** Estimates the append time of a packed record. See `ReplicaReader`. */
   estimatePackedTimeMs(recordOffset: number): number | undefined {
-    return this.#reader.estimatePackedTimeMs(DEFAULT_LOG_ID, recordOffset);
+    return this.#parts.reader.estimatePackedTimeMs(
+      DEFAULT_LOG_ID,
+      recordOffset,
+    );
   }
 
   /**
@@ -444,7 +353,7 @@ export class Replica {
    * bytes.
    */
   newest(bytes: number): Promise<NewestRecords> {
-    return this.#reader.newest(DEFAULT_LOG_ID, bytes);
+    return this.#parts.reader.newest(DEFAULT_LOG_ID, bytes);
   }
 
   /** Returns the newest record of a key in the default log. */
@@ -461,7 +370,7 @@ export class Replica {
    * with `unavailable` if the replica stops.
    */
   whenReadable(from: Offset, signal: AbortSignal): Promise<void> {
-    return this.#reader.whenReadable(DEFAULT_LOG_ID, from, signal);
+    return this.#parts.reader.whenReadable(DEFAULT_LOG_ID, from, signal);
   }
 
   /**
@@ -476,14 +385,14 @@ export class Replica {
     if (error !== undefined) return Promise.reject(error);
     // This node is the sole voter and has applied its entire log, so it is up
     // to date.
-    if (this.#readiness.isSoleVoterWithFullDisk) return Promise.resolve();
+    if (this.#parts.readiness.isSoleVoterWithFullDisk) return Promise.resolve();
     if (freshness === "leader" && !this.isLeader) {
       return Promise.reject(notLeaderError(this.leadership.leaderId, "read"));
     }
-    if (!this.isLeader && this.#repair.unreplayed.isRepairable) {
+    if (!this.isLeader && this.#parts.repair.unreplayed.isRepairable) {
       return Promise.reject(incompleteStateError());
     }
-    return this.#requests.barriers.wait(signal, freshness);
+    return this.#parts.requests.barriers.wait(signal, freshness);
   }
 
   /**
@@ -499,10 +408,10 @@ export class Replica {
     if (isOutdated) return;
     this.#loop.receive(message);
     if (message.kind === "heartbeat" || message.kind === "heartbeat_response") {
-      this.#reports.receive(message);
+      this.#parts.reports.receive(message);
       this.#handleStorageChange();
     } else if (message.kind === "snapshot_response") {
-      this.#packs.recordSnapshotProgress(message);
+      this.#parts.packs.recordSnapshotProgress(message);
     }
   }
 
@@ -510,19 +419,19 @@ export class Replica {
    * Reacts to a change in this node's storage or to a peer's storage report.
    */
   #handleStorageChange(): void {
-    const { fullError } = this.#reports;
+    const { fullError } = this.#parts.reports;
     const isFull = fullError !== undefined;
-    const isImpaired = isFull || this.#reports.local.hasMissingRecords;
+    const isImpaired = isFull || this.#parts.reports.local.hasMissingRecords;
     const hasBecomeFull = isFull && !this.#wasFull;
     this.#wasFull = isFull;
-    this.#reclaimer.wakeIfUrgent();
+    this.#parts.reclaimer.wakeIfUrgent();
     if (!isImpaired && !this.#wasImpaired) return;
     this.#wasImpaired = isImpaired;
     this.#loop.call((raft, nowMs) => {
       // Records that are already queued would exhaust the reserved disk space.
-      if (hasBecomeFull) this.#requests.proposals.rejectAll(fullError);
-      if (this.#space.canWriteEntries) raft.writeRecovered(nowMs);
-      this.#leaderPreference.apply(raft, nowMs);
+      if (hasBecomeFull) this.#parts.requests.proposals.rejectAll(fullError);
+      if (this.#parts.space.canWriteEntries) raft.writeRecovered(nowMs);
+      this.#parts.leaderPreference.apply(raft, nowMs);
     }).catch(() => undefined);
   }
 
@@ -530,8 +439,8 @@ export class Replica {
   receiveRepair(message: RepairMessage): void {
     if (this.#fence.failure !== undefined) return;
     if (message.kind === "file_request" || message.kind === "file_response") {
-      this.#packs.receive(message);
-    } else this.#repair.receive(message);
+      this.#parts.packs.receive(message);
+    } else this.#parts.repair.receive(message);
   }
 
   /**
@@ -586,7 +495,7 @@ export class Replica {
    * a full disk.
    */
   getLessHealthyFollowers(): ReadonlyMap<NodeId, StorageReport> {
-    return this.#leaderPreference.getLessHealthyFollowers();
+    return this.#parts.leaderPreference.getLessHealthyFollowers();
   }
 
   /**
@@ -606,7 +515,7 @@ export class Replica {
   ): Promise<TransferBeforeStopOutcome> {
     await this.#call((raft, nowMs) => raft.retire(nowMs));
     const lessHealthyIds = this.getLessHealthyFollowers().keys();
-    return await this.#transferBeforeStop.run(
+    return await this.#parts.transferBeforeStop.run(
       new Set([...avoid, ...lessHealthyIds]),
     );
   }
@@ -633,7 +542,7 @@ export class Replica {
    * Raft messages. Pending requests fail with `unavailable`.
    */
   fence(reason: FenceReason | undefined): void {
-    this.#fence.set(reason, this.#requests);
+    this.#fence.set(reason, this.#parts.requests);
   }
 
   /**
@@ -652,7 +561,7 @@ export class Replica {
    * `offset_out_of_range` if the offset is past the end of the log.
    */
   trim(before: Offset, logId: LogId = DEFAULT_LOG_ID): Promise<number> {
-    return this.#measureFreed(() => this.#retention.trim(logId, before));
+    return this.#measureFreed(() => this.#parts.retention.trim(logId, before));
   }
 
   /** Runs an operation that frees segments, and adds the packs that it frees. */
@@ -660,7 +569,7 @@ export class Replica {
     if (this.#fence.failure !== undefined) throw this.#fence.failure;
     const { localBytes } = this.packStatus;
     const segmentBytes = await free();
-    await this.#packs.removeDeadPacks();
+    await this.#parts.packs.removeDeadPacks();
     return segmentBytes + Math.max(0, localBytes - this.packStatus.localBytes);
   }
 
@@ -672,10 +581,12 @@ export class Replica {
     if (this.#fence.failure !== undefined) throw this.#fence.failure;
     // A follower with a full disk may be unable to catch up, so it frees only
     // the records that it already knows to be deleted.
-    if (this.#space.fullError === undefined) {
-      await this.#requests.barriers.wait().catch(ignoreUnavailable);
+    if (this.#parts.space.fullError === undefined) {
+      await this.#parts.requests.barriers.wait().catch(ignoreUnavailable);
     }
-    return await this.#measureFreed(() => this.#reclaimer.reclaimAfterTrim());
+    return await this.#measureFreed(() =>
+      this.#parts.reclaimer.reclaimAfterTrim()
+    );
   }
 
   /**
@@ -691,24 +602,24 @@ export class Replica {
   async #stop(): Promise<void> {
     const hasFailed = this.#fence.failure !== undefined;
     const error = this.#fence.fail(stoppingError());
-    this.#space.cancelRetries();
-    const flushing = hasFailed ? undefined : this.#archive.flush();
+    this.#parts.space.cancelRetries();
+    const flushing = hasFailed ? undefined : this.#parts.archive.flush();
     if (flushing !== undefined) await flushing;
-    this.#archive.cancel();
-    this.#packs.cancel();
-    await this.#repair.stop();
-    if (!hasFailed) await this.#requests.drain(this.#loop);
-    this.#retention.stop();
-    await this.#reclaimer.stop();
+    this.#parts.archive.cancel();
+    this.#parts.packs.cancel();
+    await this.#parts.repair.stop();
+    if (!hasFailed) await this.#parts.requests.drain(this.#loop);
+    this.#parts.retention.stop();
+    await this.#parts.reclaimer.stop();
     this.#loop.stop();
     this.#rejectAll(error, "the agent is stopping");
-    this.#missingRecords.stop();
-    await this.#tasks.stop();
-    await this.#archive.waitUntilIdle();
+    this.#parts.missing.stop();
+    await this.#parts.tasks.stop();
+    await this.#parts.archive.waitUntilIdle();
     await this.#loop.waitUntilIdle();
-    await this.#worker.syncer.stop();
-    this.#space.stop();
-    await closeFiles(this.#recovered, this.#checkpoints, { hasFailed });
+    await this.#parts.worker.syncer.stop();
+    this.#parts.space.stop();
+    await closeFiles(this.#recovered, this.#parts.checkpoints, { hasFailed });
     if (this.#shutdownError !== undefined) throw this.#shutdownError;
   }
 
@@ -717,13 +628,13 @@ export class Replica {
    * unknown outcome, and `explanation` is added to their error message.
    */
   #rejectAll(reason: ProglogError, explanation: string): void {
-    this.#requests.close(reason, explanation);
-    this.#reader.close(reason);
-    this.#readiness.check();
+    this.#parts.requests.close(reason, explanation);
+    this.#parts.reader.close(reason);
+    this.#parts.readiness.check();
   }
 
   async #whenReady(): Promise<void> {
-    await this.#readiness.wait();
+    await this.#parts.readiness.wait();
     if (this.#fence.failure !== undefined) throw this.#fence.failure;
   }
 
@@ -733,8 +644,8 @@ export class Replica {
     }
     const error = this.#fence.fail(replicaFailedError(cause));
     this.#loop.stop();
-    this.#archive.cancel();
-    this.#packs.cancel();
+    this.#parts.archive.cancel();
+    this.#parts.packs.cancel();
     this.#rejectAll(
       error,
       `the log has failed: ${cause.message}`,
@@ -749,7 +660,7 @@ export class Replica {
   #failWhileStopping(cause: Error): void {
     if (isProglogError(cause, "unavailable")) return;
     this.#shutdownError ??= cause;
-    this.#requests.endDrain();
+    this.#parts.requests.endDrain();
   }
 }
 

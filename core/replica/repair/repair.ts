@@ -57,15 +57,22 @@ export class Repair implements DamageRepair {
   #isStopped = false;
 
   constructor(parts: RepairParts) {
-    const { options, recovered, loop, installer } = parts;
+    const { options, recovered, loop, installer, tasks } = parts;
+    const { clock, scheduler, scrub } = options;
+    const { log } = recovered;
     const isResetting = () => installer.isResetting;
     const getPackedIndex = () => recovered.manifests.stored.manifest.index;
     this.#parts = parts;
-    this.#log = recovered.log;
+    this.#log = log;
     this.#repairer = new Repairer({
-      ...options,
-      ...recovered,
-      ...parts,
+      nodeId: options.nodeId,
+      group: options.group,
+      clock,
+      scheduler,
+      network: options.network,
+      watcher: options.watcher,
+      log,
+      tasks,
       isResetting,
       onPeerBase: (base) => this.onPeerBase(base),
       getBaseIndex: () => recovered.snapshots.current.lastIncluded.index,
@@ -92,26 +99,23 @@ export class Repair implements DamageRepair {
       },
     });
     this.unreplayed = new UnreplayedRanges({
-      ...options,
-      ...recovered,
-      ...parts,
+      scheduler,
+      log,
+      pendingEntries: recovered.pendingEntries,
+      sections: recovered.sections,
+      replayedFrom: recovered.replayedFrom,
+      loop,
+      onFailure: parts.onFailure,
       getBase: () => recovered.snapshots.current,
       isDamagedEverywhere: (range) => this.#repairer.isDamagedEverywhere(range),
     }, recovered.unreplayed);
     this.#responder = new RepairResponder({
-      ...options,
-      log: recovered.log,
+      clock,
+      log,
       getShareableBase: () => this.#shareableBase,
       getPackedIndex,
     });
-    const { scrub } = options;
-    this.#scrubber = scrub &&
-      new Scrubber({
-        log: recovered.log,
-        tasks: parts.tasks,
-        scrub,
-        isResetting,
-      });
+    this.#scrubber = scrub && new Scrubber({ log, tasks, scrub, isResetting });
   }
 
   /** Whether the applied state lacks the effects of damaged entries. */

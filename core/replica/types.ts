@@ -17,7 +17,6 @@ import type { Reserve } from "../reserve.ts";
 import type { FsyncPolicy } from "./fsync.ts";
 import type { NodeMemory } from "./node_memory.ts";
 import type { PackOptions } from "./packs/types.ts";
-import type { ScrubOptions } from "./repair/scrubber.ts";
 
 /** The transport to the other replicas of the group. */
 export interface ReplicaNetwork {
@@ -95,6 +94,13 @@ export interface ReplicaEnvironment {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly random: Random;
+}
+
+/** The rate and frequency of scrubbing. */
+export interface ScrubOptions {
+  readonly bytesPerSecond: number;
+  /** The pause between two passes over the log. */
+  readonly pauseMs: number;
 }
 
 /** The options for `Replica.open`. */

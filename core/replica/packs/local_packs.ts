@@ -19,10 +19,9 @@ import {
 import { sleep } from "../../time.ts";
 import { TimeSlicer } from "../../time_slicer.ts";
 import type { DiskSpace } from "../disk_space.ts";
-import type { ScrubOptions } from "../repair/scrubber.ts";
 import type { Checkpoints } from "../stored/checkpoints.ts";
 import type { Task, TaskScheduler } from "../tasks/scheduler.ts";
-import type { ReplicaOptions } from "../types.ts";
+import type { ReplicaOptions, ScrubOptions } from "../types.ts";
 import type { ManifestStore } from "./manifest_store.ts";
 import type { PackStorage } from "./pack_storage.ts";
 import type { PeerFiles } from "./peer_files.ts";

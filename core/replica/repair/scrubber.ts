@@ -8,6 +8,7 @@ import { type LogIndex, logIndex } from "../../ids.ts";
 import type { Log } from "../../log/log.ts";
 import { isDamageError } from "../errors.ts";
 import type { Task, TaskScheduler } from "../tasks/scheduler.ts";
+import type { ScrubOptions } from "../types.ts";
 
 /**
  * The number of scrub steps per second. Each step reads an equal share of
@@ -16,13 +17,6 @@ import type { Task, TaskScheduler } from "../tasks/scheduler.ts";
 const STEPS_PER_SECOND = 4;
 /** Maximum number of reads in one step. */
 const READS_PER_STEP_MAX = 64;
-
-/** The rate and frequency of scrubbing. */
-export interface ScrubOptions {
-  readonly bytesPerSecond: number;
-  /** The pause between two passes over the log. */
-  readonly pauseMs: number;
-}
 
 /**
  * The default rate of 1 MiB/s, which covers a terabyte in twelve days, with ten

@@ -29,7 +29,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
     name: "pass_a_read_barrier_without_damaged_entries",
     edits: [{
       file: "core/replica/replica.ts",
-      find: "!this.isLeader && this.#repair.unreplayed.isRepairable",
+      find: "!this.isLeader && this.#parts.repair.unreplayed.isRepairable",
       replace: "false",
     }],
     killers: [LOST_ENDS],

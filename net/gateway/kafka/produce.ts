@@ -31,8 +31,6 @@ import {
   route,
 } from "./route.ts";
 
-/** Maximum size of the decompressed batches of one request. */
-const DECOMPRESSED_BYTES_MAX = 32 * 1024 * 1024;
 /** The values of `acks`: none, the leader, and all replicas. */
 const VALID_ACKS: readonly number[] = [0, 1, -1];
 /** The largest value of the field `throttle_time_ms`. */
@@ -151,12 +149,11 @@ function checkRequest(
   return transactionalId ? transactionError() : undefined;
 }
 
-/** Returns the decoder for the batches of one request, which share a size limit. */
+/** Returns the decoder of batches. */
 function createDecoder(
   { recordBytesMax }: KafkaContext,
 ): WriteRequest["decode"] {
-  const budget = { remainingBytes: DECOMPRESSED_BYTES_MAX };
-  return (encoded, { timestampType }) => {
+  return (encoded, { timestampType }, budget) => {
     const keepsTimestamps = timestampType === "CreateTime";
     const options = { recordBytesMax, budget, keepsTimestamps };
     const decoded = decodeBatches(encoded, options);

@@ -33,8 +33,10 @@ import type { RequestStats } from "./request_stats.ts";
 import type { KafkaCall, KafkaConnection, Route } from "./route.ts";
 import { SaslExchange } from "./sasl.ts";
 
-/** Maximum size of a request. */
-export const REQUEST_BYTES_MAX = 32 * 1024 * 1024;
+/** Maximum size of a Produce request. It is the default of a Kafka broker. */
+export const REQUEST_BYTES_MAX = 100 * 1024 * 1024;
+/** Maximum size of any other request, which is processed in one piece. */
+const CONTROL_REQUEST_BYTES_MAX = 32 * 1024 * 1024;
 /** Maximum size of a request from a client that has not authenticated. */
 export const ANONYMOUS_REQUEST_BYTES_MAX = 64 * 1024;
 /** Maximum number of errors that one request reports to the service. */
@@ -144,6 +146,7 @@ export class Session implements RequestHandler, KafkaConnection {
     }
     const header = decodeRequestHeader(message);
     this.#clientId = header.clientId;
+    checkSize(header, message);
     const route = this.#host.routes.get(header.apiKey);
     if (route === undefined) return this.#setUp(header, message);
     const { api } = route;
@@ -396,6 +399,14 @@ function checkVersion(api: Api, { apiVersion }: RequestHeader): void {
   if (servesVersion(api, apiVersion)) return;
   throw unsupportedError(
     `version ${apiVersion} of ${api.name}: the versions are ${api.versionMin} to ${api.versionMax}`,
+  );
+}
+
+function checkSize({ apiKey }: RequestHeader, { length }: Uint8Array): void {
+  if (length <= CONTROL_REQUEST_BYTES_MAX || apiKey === PRODUCE.key) return;
+  throw new ProglogError(
+    "too_large",
+    `Cannot accept a request of ${length} bytes with API key ${apiKey}: the limit is ${CONTROL_REQUEST_BYTES_MAX}`,
   );
 }
 

@@ -7,6 +7,7 @@ import type {
 import type { TopicSettings } from "../../../core/cluster/topics.ts";
 import { isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
+import { PROPOSAL_BYTES_MAX } from "../../../core/limits.ts";
 import type { Group } from "../group.ts";
 import {
   checkCompactedRecords,
@@ -45,10 +46,14 @@ export interface WriteRequest {
   readonly writes: readonly PartitionWrite[];
   /** Whether the caller waits for the result. If not, it may disconnect at once. */
   readonly isAcknowledged: boolean;
-  /** Validates and converts a batch. It is called only for authorized writes. */
+  /**
+   * Validates and converts a batch, and deducts the cost of its decompression from
+   * `budget`. It is called only for authorized writes.
+   */
   readonly decode: (
     encoded: Uint8Array,
     settings: TopicSettings,
+    budget: { remainingBytes: number },
   ) => Outcome<ValidatedRecords>;
   /** Reports whether producers send a batch again after an error. */
   readonly isRetriable: (error: ProglogError) => boolean;
@@ -184,15 +189,19 @@ function decodeWrite(
   { encoded }: PartitionWrite,
   settings: TopicSettings,
 ): Outcome<ValidatedRecords> {
+  const budget = { remainingBytes: PROPOSAL_BYTES_MAX };
   const decoded = encoded.length > settings.messageBytesMax
     ? new ProglogError(
       "too_large",
       `Cannot append a batch of ${encoded.length} bytes: the limit of the topic is ${settings.messageBytesMax}`,
     )
-    : request.decode(encoded, settings);
+    : request.decode(encoded, settings, budget);
+  const decompressedBytes = PROPOSAL_BYTES_MAX - budget.remainingBytes;
   // A batch may have been decompressed before it failed, to an unknown size.
   meter.charge(
-    decoded instanceof ProglogError ? Infinity : decoded.records.length,
+    decoded instanceof ProglogError
+      ? Infinity
+      : Math.max(decoded.records.length, decompressedBytes),
   );
   return decoded;
 }

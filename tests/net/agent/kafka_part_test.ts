@@ -176,8 +176,13 @@ Deno.test("bad input closes only its Kafka connection, and is logged", () =>
       ],
       [(client) => client.sendMessage(new Uint8Array(0)), /truncated/],
       [
-        (client) => client.socket.write(Uint8Array.of(2, 0, 0, 1)),
-        /33554433 bytes/,
+        (client) => client.socket.write(Uint8Array.of(6, 0x40, 0, 1)),
+        /104857601 bytes/,
+      ],
+      [
+        (client) =>
+          client.sendMessage(new Uint8Array(2 ** 25 + 1).fill(3, 1, 2)),
+        /33554433 bytes with API key 3/,
       ],
       [
         (client) => client.socket.write(Uint8Array.of(0x16, 3, 1, 2, 0)),

@@ -1,8 +1,8 @@
-/** Bounds the memory and time that one request can spend on decompression. */
+/** Bounds the memory and time that one batch can spend on decompression. */
 import { KAFKA_ERROR } from "../error_codes.ts";
 import { BatchError } from "./batch_format.ts";
 
-/** The number of decompressed bytes that a request may still produce. */
+/** The number of decompressed bytes that a batch may still produce. */
 export interface DecompressionBudget {
   remainingBytes: number;
 }
@@ -27,6 +27,6 @@ export function chargeBudget(
 export function budgetError(budget: DecompressionBudget): BatchError {
   return new BatchError(
     KAFKA_ERROR.MESSAGE_TOO_LARGE,
-    `it decompresses to more than the ${budget.remainingBytes} bytes that are left for this request`,
+    `it decompresses to more than ${budget.remainingBytes} bytes`,
   );
 }

@@ -51,7 +51,7 @@ import { openWorkspace, varintBytes, type Workspace } from "./workspace.ts";
 export interface DecodeOptions {
   /** The maximum size of a stored record, including its tag and length. */
   readonly recordBytesMax: number;
-  /** The budget that all batches of the request share. */
+  /** The limit on the decompressed size. */
   readonly budget: DecompressionBudget;
   /** Whether the producer's timestamps are stored. False for LogAppendTime. */
   readonly keepsTimestamps: boolean;
@@ -344,7 +344,7 @@ class RecordDecoder {
     if (sizeBytes <= recordBytesMax) return;
     throw new BatchError(
       KAFKA_ERROR.MESSAGE_TOO_LARGE,
-      `record ${this.#index} exceeds the limit of ${recordBytesMax} bytes`,
+      `record ${this.#index} exceeds the limit of ${recordBytesMax} bytes, which --record-bytes-max sets`,
     );
   }
 

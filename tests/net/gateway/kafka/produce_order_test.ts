@@ -48,7 +48,6 @@ function testSingle(
   Deno.test(name, async () => {
     const world = new ReplicaWorld({
       segmentBytesMax: 4 * MIB,
-      packs: false,
       raft: { diskStallMaxMs: Infinity },
     });
     const parts = {
@@ -108,6 +107,36 @@ testSingle("a slow disk delays a compressed backlog", async (broker, parts) => {
   assert.deepEqual(getOffsets(other), [turn]);
   assert.deepEqual(getOffsets(backlog), countTo(count + 1).toSpliced(turn, 1));
 });
+
+for (const codec of ["none", "gzip"]) {
+  testSingle(
+    `a large request (${codec}) is stored in parts`,
+    async (broker, parts) => {
+      const { time } = broker.world;
+      const partitionCount = BATCHES_PER_WINDOW + 4;
+      const topic = {
+        name: "wide",
+        partitionCount,
+        configs: {},
+        dryRun: false,
+      };
+      await time.settled(broker.service.topics.create(createTestCall(), topic));
+      const resume = stallDisk(broker);
+      const batch = codec === "gzip"
+        ? LARGE_BATCH
+        : batchOf(["x".repeat(MIB - 100)]);
+      const connection = broker.connect();
+      connection.produce("wide", Array(partitionCount).fill(batch));
+      await time.run(1_000);
+      assert.ok(
+        parts.memory.proposals.usedBytes < WRITE_WINDOW_BYTES + 2 * MIB,
+      );
+      resume();
+      await time.until(() => connection.responses.length > 0);
+      assert.deepEqual(connection.errorCodes, Array(partitionCount).fill(0));
+    },
+  );
+}
 
 testSingle("a full proposal queue rejects no batch", async (b, { memory }) => {
   memory.proposals.usedBytes += PENDING_BYTES_MAX;

@@ -87,6 +87,7 @@ Deno.test("planRestore() reads later objects only if their times may contradict 
   const lateMs = T + 2 * SKEW_MS;
   assert.deepEqual(read(T, lateMs, lateMs - SKEW_MS), [1, 2]);
   assert.deepEqual(read(T, lateMs, lateMs - SKEW_MS - 1), [1, 2, 3]);
+  assert.deepEqual(read(T, NOW_MS + SKEW_MS + 1, NOW_MS + SKEW_MS), [1, 2, 3]);
   assert.deepEqual(read(T, T + 1, T, T + 1, T + 1), [1, 2, 3, 4]);
 });
 

@@ -76,6 +76,15 @@ Deno.test("the restore of a lost cluster", async (t) => {
     });
   }
 
+  await step(
+    "is not reported as possible by a deep check that cannot read a pack",
+    async () => {
+      bucket.inject = ({ key }) =>
+        key === packKey ? { kind: "fail" } : undefined;
+      await assert.rejects(cluster.verify(), { code: "unavailable" });
+    },
+  );
+
   await step("counts the packs that are missing", async () => {
     for (const key of bucket.keys(`${CLUSTER}/packs/`)) {
       bucket.objects.delete(key);

@@ -140,7 +140,7 @@ Deno.test("planSweep() does not date its history by a restore point from the fut
 
 Deno.test("planSweep() deletes a copy of entries only if other objects hold all of them", async () => {
   const [whole, copy, sameEnd] = [tail(6, 9), tail(7, 8), tail(8, 9)];
-  const tails = [whole, copy, sameEnd, tail(9, 10), tail(20, 21)];
+  const tails = [whole, copy, sameEnd, tail(20, 21)];
   const keys = await plan({ points: [point(5)], tails });
   assert.deepEqual(keys, keysOf(copy, sameEnd));
 });

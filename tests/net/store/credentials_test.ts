@@ -171,6 +171,7 @@ Deno.test("S3Store rejects missing or malformed credentials without a request", 
       /printable ASCII characters$/,
     ],
     [FLOWS.IRSA.env(s3.url, "/missing/token"), /token .* does not exist$/],
+    [FLOWS.IRSA.env(s3.url, "/"), /it is not a regular file$/],
     [{ AWS_CONTAINER_CREDENTIALS_RELATIVE_URI: "v2" }, /start with "\/"$/],
   ] as const;
   for (const [env, message] of cases) {
@@ -296,6 +297,7 @@ Deno.test("S3Store names the reason why an EC2 instance has no credentials", asy
   const env = { AWS_EC2_METADATA_SERVICE_ENDPOINT: metadata.url };
   const token = respond(200, "imds-token");
   const rows: [Handler[], RegExp][] = [
+    [[respond(200, "imds\ntoken")], /printable ASCII characters$/],
     [[token, respond(404)], /this EC2 instance has no IAM role$/],
     [[respond(403, "Forbidden")], /no credentials \(HTTP 403: Forbidden\)$/],
     [[token, respond(401, "imds-token")], /HTTP 401: \[redacted\]/],

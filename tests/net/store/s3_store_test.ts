@@ -79,6 +79,7 @@ Deno.test("S3Store.get() names the cause of a failure and bounds its retries", a
     [respondError(404, "NoSuchBucket"), "invalid_argument", /bucket/, 1],
     [respond(404, "no route"), "unavailable", /not from an S3 API/, 1],
     [respond(301, "", moved), "invalid_argument", /region eu-west-1/, 1],
+    [respond(400, "", moved), "invalid_argument", /region eu-west-1/, 1],
     [
       respond(307, "", { location: `${s3.url}/b` }),
       "invalid_argument",
@@ -113,6 +114,7 @@ Deno.test("S3Store.get() never returns bytes other than the range", async () => 
     [respond(200, "abcdefghi"), "unavailable"],
     [partial("abc", "0-2/9"), "unavailable"],
     [partial("bc", "1-2/9"), "unavailable"],
+    [partial("bc", "1-2/4"), "unavailable"],
     [truncated, "unavailable"],
     [partial("bc", "1-2/3"), "corrupt"],
   ] as const;
@@ -120,6 +122,26 @@ Deno.test("S3Store.get() never returns bytes other than the range", async () => 
     s3.script(handler);
     await assert.rejects(store.get("a", { position: 1, length: 3 }), { code });
   }
+});
+
+Deno.test("S3Store.get() stops reading a chunked response that exceeds its range", async () => {
+  await using s3 = await startMock();
+  using store = openMockStore(s3.url);
+  s3.script((response) => {
+    response.writeHead(206, { "content-range": "bytes 1-3/9" }).write("bcd");
+    response.end("e");
+  });
+  await assert.rejects(store.get("a", { position: 1, length: 3 }), {
+    message: /has more than 3 bytes/,
+  });
+});
+
+Deno.test("S3Store.get() reports a skewed clock if the server sends no date", async () => {
+  await using s3 = await startMock();
+  using store = openMockStore(s3.url);
+  const body = "<Error><Code>RequestTimeTooSkewed</Code></Error>";
+  s3.script(respond(403, body, { date: "unknown" }));
+  await assert.rejects(store.get("a"), { message: /clock differs from/ });
 });
 
 Deno.test("S3Store.put() and delete() do not take a web page for success", async () => {
@@ -237,6 +259,10 @@ Deno.test("S3Store.list() rejects a listing that is incomplete or never ends", a
     [listing("<IsTruncated>true</IsTruncated>"), /no continuation token/],
     [listing(nextPage("same")), /repeats the continuation token/],
     [listing(contents("other/a")), /outside the prefix/],
+    [
+      listing("<Contents><Key>root/a</Key></Contents>"),
+      /without a key or a size/,
+    ],
     [respond(200, `<ListBucketResult>${contents("root/a")}`), /not a listing/],
   ] as const;
   for (const [handler, message] of cases) {

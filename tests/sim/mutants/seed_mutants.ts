@@ -97,6 +97,11 @@ const DAMAGE_MUTANTS: readonly Mutant[] = [
     find: "const isAlone = leaderId === id &&",
     replace: "const isAlone =",
   }, `${REPLICA}/repair/hidden_entries_test.ts`),
+  mutant("wait_for_the_repair_of_uncommitted_entries", {
+    file: "core/raft/follower.ts",
+    find: "if (isTermUnknown(entries.lastIndex)) return false;",
+    replace: "if (entries.lastIndex > 0) return false;",
+  }, `${REPLICA}/repair/hidden_entries_test.ts`),
   mutant("serve_a_deleted_log_after_damage", {
     file: "core/cluster/logs.ts",
     find: 'decoded?.kind !== "trim" && decoded?.kind !== "delete"',

@@ -14,12 +14,14 @@ import {
   type WorldNode,
 } from "../support/replica_world.ts";
 
-const OPTIONS = { segmentBytesMax: 464, packs: false } as const;
 const VALUES = Array.from({ length: 12 }, (_, n) => `v${n}`);
 
 /** Returns a cluster that has `VALUES`, and the index of the entry of the first. */
-async function createCluster(ids: readonly string[]) {
-  const world = await ReplicaWorld.create(ids, OPTIONS);
+async function createCluster(ids: readonly string[], segmentBytesMax = 464) {
+  const world = await ReplicaWorld.create(ids, {
+    segmentBytesMax,
+    packs: false,
+  });
   const leader = await world.leader();
   const firstIndex = leader.replica.status().lastIndex + 1;
   for (const value of VALUES) await world.produce(leader, [value]);
@@ -27,13 +29,13 @@ async function createCluster(ids: readonly string[]) {
   return { world, leader, firstIndex };
 }
 
-/** Makes an isolated leader append entries. Large records are not batched. */
+/** Makes an isolated leader append a small entry, and large ones that seal its segment. */
 async function proposeUncommitted(
   world: ReplicaWorld,
   { replica }: WorldNode,
 ): Promise<void> {
   for (let n = 0; n < 10; n++) {
-    const records = encodeValues(["x".repeat(70_000)]);
+    const records = encodeValues(["x".repeat(n === 0 ? 1 : 70_000)]);
     replica.propose({ records, count: 1 }).catch(() => undefined);
     await world.time.run(5);
   }
@@ -64,18 +66,28 @@ Deno.test("a node reads the intact records around an entry that it could not rep
   }
 });
 
-Deno.test("a trim by a leader keeps the live records in its damaged entries", async () => {
-  const { world, leader, firstIndex } = await createCluster(["a", "b", "c"]);
-  const entries = locateEntries(leader.disk);
-  const { index } = entries.findLast(({ path }) => path === entries[0].path)!;
+Deno.test("a trim keeps the segment whose damaged entry holds the first live record", async () => {
+  const { world, leader, firstIndex } = await createCluster(["a"]);
+  const { disk } = leader;
+  const entries = locateEntries(disk);
+  const { index, path } = entries.findLast(({ path }) =>
+    path === entries[0].path
+  )!;
   const start = index - firstIndex;
-  flipEntry(leader.disk, index, "header");
-  assert.deepEqual(readableOffsets(leader.replica).lost, [start]);
-  await world.time.settled(leader.replica.trim(offset(start)));
-  await world.time.run(3_000);
-  for (const { replica } of world.nodes.values()) {
-    assert.deepEqual(readValues(replica), VALUES.slice(start));
-  }
+  const intact = disk.contentOf(path).slice();
+  await world.stop("a");
+  flipEntry(disk, index, "header");
+  // Without the index, only the entry itself says which records it holds.
+  disk.remove(path.replace(/segment$/, "index"));
+  const replica = await world.open("a");
+  await world.time.run(1_000);
+  assert.deepEqual(readableOffsets(replica).lost, [start]);
+  await world.time.settled(replica.trim(offset(start)));
+  await world.time.settled(replica.reclaim());
+  await world.stop("a");
+  assert.ok(disk.exists(path));
+  disk.put(path, intact);
+  assert.deepEqual(readValues(await world.open("a")), VALUES.slice(start));
   await world.stopAll();
 });
 
@@ -94,7 +106,7 @@ Deno.test("a former leader executes commands again once its damaged entries are 
 });
 
 Deno.test("a former leader discards damaged entries that the leader does not have", async () => {
-  const { world, leader } = await createCluster(["a", "b", "c"]);
+  const { world, leader } = await createCluster(["a", "b", "c"], 10_000);
   const { lastIndex } = leader.replica.status();
   // The damage covers the start of a term, which makes its terms unknown.
   world.filter = ({ kind }) => kind !== "append";
@@ -106,7 +118,7 @@ Deno.test("a former leader discards damaged entries that the leader does not hav
   world.isolate(old.id);
   world.filter = () => true;
   await proposeUncommitted(world, old);
-  await restartDamaged(world, old, [1, 2, 3, 4].map((n) => lastIndex + n));
+  await restartDamaged(world, old, [lastIndex + 1]);
   await world.leader(world.getFollowers(old).map(({ id }) => id));
   world.heal();
   await world.converge();

@@ -144,6 +144,23 @@ testBroker("a fetch waits for a cold read", async (broker) => {
   assert.deepEqual(countsOf(await broker.settled(response)), [1]);
 });
 
+testBroker(
+  "a fetch that waits for more bytes returns if a read fails",
+  async (broker) => {
+    const response = broker.startFetch({ a: 0 }, {
+      ...LONG_WAIT,
+      minBytes: 1_000,
+    });
+    await broker.produce("a", batchOf(["x"]));
+    await assertWaiting(broker, response);
+    broker.intercept = () => {
+      throw new ProglogError("corrupt", "Cannot read");
+    };
+    await broker.produce("a", batchOf(["y"]));
+    assert.deepEqual(codesOf(await broker.settled(response)), [56]);
+  },
+);
+
 testBroker("a stalled partition fails without blocking", async (broker) => {
   for (const topic of ["a", "b"]) await broker.produce(topic, batchOf(["x"]));
   broker.intercept = (log) => log === "a" ? NEVER : undefined;

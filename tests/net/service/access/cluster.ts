@@ -230,6 +230,7 @@ export class AccessNode {
     }, {
       peer: toPeer(subject),
       requiresToken: subject === undefined,
+      isDisconnected: () => false,
       finish: () => undefined,
       fail: () => undefined,
     });

@@ -55,11 +55,19 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
     pattern:
       "tests/e2e/{cluster_kill,low_disk,archive,archive_kafka,security}_test.ts",
   },
+  // Endurance runs, which look for leaks over thousands of connections.
+  {
+    tier: "soak",
+    pattern: "tests/interop/{endurance,http1_endurance}_test.ts",
+  },
+  // Repeated builds. The tier "ci" installs and runs the executable and the npm
+  // packages once.
+  { tier: "soak", pattern: "tests/interop/{npm_git,release}_test.ts" },
   // The slowest files start first, so that no core is idle at the end.
   {
     tier: "ci",
     pattern:
-      "tests/{compat,e2e,formats,interop}/{kubernetes,join,upgrade,formats,npm_git,durable_streams,pages,three_machines,console,runbook}_test.ts",
+      "tests/{compat,e2e,formats,interop}/{kubernetes,join,upgrade,formats,durable_streams,pages,three_machines,console,runbook}_test.ts",
   },
   {
     tier: "ci",
@@ -129,7 +137,7 @@ const COMPILE: Step = {
 };
 
 /**
- * The number of steps that run at a time. It exceeds the number of processors,
+ * The default number of steps that run at a time. It exceeds the number of processors,
  * because tests with agents spend much of their time waiting.
  */
 export const JOBS: number = Math.min(2 * navigator.hardwareConcurrency, 16);
@@ -145,13 +153,15 @@ export interface RunOptions {
   /** The first seed of the simulators. In a soak, it also seeds the tests. */
   readonly seed: number;
   readonly slice: Shard;
+  /** The number of steps that run at a time. */
+  readonly jobs: number;
   /** If there are any, a step runs only if its name contains one of them. */
   readonly texts: readonly string[];
 }
 
 /** Returns the phases of a task. The list is empty if no step is selected. */
 export function planTask(task: Task, options: RunOptions): Phase[] {
-  const { seed, slice, texts } = options;
+  const { seed, slice, jobs, texts } = options;
   const { concurrent, exclusive = [] } = listSteps(task, seed);
   const selected = takeShard([...concurrent, ...exclusive], slice).filter(
     ({ name }) => texts.length === 0 || texts.some((t) => name.includes(t)),
@@ -159,7 +169,7 @@ export function planTask(task: Task, options: RunOptions): Phase[] {
   const needsExecutable = selected.some(({ env }) => env?.PROGLOG_BIN);
   return [
     { steps: needsExecutable ? [COMPILE] : [], jobs: 1 },
-    { steps: concurrent.filter((step) => selected.includes(step)), jobs: JOBS },
+    { steps: concurrent.filter((step) => selected.includes(step)), jobs },
     { steps: exclusive.filter((step) => selected.includes(step)), jobs: 1 },
   ].filter(({ steps }) => steps.length > 0);
 }

@@ -27,7 +27,12 @@ const IMPORTS_REQUIREMENTS =
 const read = (file: string) => readFileSync(join(ROOT, file), "utf8");
 
 function listSteps(task: Task, slice = "1/1") {
-  const options = { seed: 7, slice: parseShard("--slice", slice), texts: [] };
+  const options = {
+    seed: 7,
+    slice: parseShard("--slice", slice),
+    jobs: 1,
+    texts: [],
+  };
   return planTask(task, options).flatMap(({ steps }) => steps)
     .filter(({ name }) => name !== "executable");
 }

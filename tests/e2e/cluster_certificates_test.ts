@@ -11,7 +11,7 @@ import { until, Workspace } from "./support/process.ts";
 Deno.test("all certificates and keys can be rotated under load", async (t) => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace);
-    const load = new Load(cluster);
+    let load = new Load(cluster);
 
     await t.step(
       "certs renew causes no failed writes, and new connections succeed",
@@ -55,6 +55,12 @@ Deno.test("all certificates and keys can be rotated under load", async (t) => {
           );
         }
         for (const step of [1, 2, 3]) {
+          // A client reads its certificates only when it starts, and the next
+          // step invalidates those from before the previous one.
+          if (step > 1) {
+            const { length } = await load.check();
+            load = new Load(cluster, { startOffset: length });
+          }
           await load.untilAcknowledged(20);
           // Each step is rejected until all agents have reloaded the files.
           await until(`step ${step} is done`, async () => {

@@ -394,6 +394,9 @@ async function changeLogs({ page, workspace, cluster }: ConsoleSession) {
 async function navigateByKeyboard({ page }: ConsoleSession): Promise<void> {
   await page.keyboard.press("2");
   await page.getByRole("link", { name: "default" }).press("Enter");
+  // The keys act on the rows that are displayed, so all must have arrived.
+  await page.getByText("Live, newest first; 51 records").waitFor();
+  await page.getByRole("listitem").nth(50).waitFor();
   await page.getByRole("listitem").first().getByRole("button").focus();
   await page.keyboard.press("ArrowDown");
   await page.keyboard.press("Enter");

@@ -12,7 +12,7 @@ import { Cluster } from "./cluster.ts";
 import { Workspace } from "./process.ts";
 
 /** Timeout for each Playwright action, long enough for a busy machine. */
-const WAIT_MS = 15_000;
+const WAIT_MS = 60_000;
 const WIDE = { width: 1280, height: 800 };
 const PHONE = { width: 390, height: 844 };
 

@@ -35,6 +35,8 @@ export interface LoadOptions {
   readonly addresses?: string[];
   /** Pause between two writes of a producer. */
   readonly pauseMs?: number;
+  /** The number of records that an earlier load has written. Defaults to 0. */
+  readonly startOffset?: number;
 }
 
 /** A record and the offset at which it was acknowledged. */
@@ -48,6 +50,7 @@ interface Acknowledged {
  */
 export class Load {
   readonly #cluster: LoadTarget;
+  readonly #startOffset: number;
   readonly #producers: ProducerProcess[];
   readonly #consumers: ConsumerProcess[];
 
@@ -60,6 +63,7 @@ export class Load {
         stdin === undefined ? {} : { stdin },
       );
     this.#cluster = cluster;
+    this.#startOffset = options.startOffset ?? 0;
     this.#producers = Array.from(
       { length: PRODUCERS_COUNT },
       (_, n) =>
@@ -107,7 +111,7 @@ export class Load {
     );
     const [first = "", ...others] = names;
     const history = await readNode(this.#cluster, first);
-    checkHistory(history, acknowledged);
+    checkHistory(history, acknowledged, this.#startOffset);
     for (const name of others) {
       const same = await readNode(this.#cluster, name);
       assertSame(same, history, name);
@@ -141,15 +145,16 @@ function assertSame(
 }
 
 /**
- * Asserts that `history` contains exactly the acknowledged records, each at its
- * offset and in its producer's order.
+ * Asserts that `history` contains exactly the acknowledged records from
+ * `startOffset` on, each at its offset and in its producer's order.
  */
 export function checkHistory(
   history: readonly string[],
   acknowledged: readonly (readonly Acknowledged[])[],
+  startOffset = 0,
 ): void {
   for (const list of acknowledged) {
-    let last = -1;
+    let last = startOffset - 1;
     for (const { value, offset } of list) {
       assert.equal(history[offset], value, `offset ${offset}`);
       assert.ok(
@@ -162,7 +167,7 @@ export function checkHistory(
   const total = acknowledged.reduce((sum, list) => sum + list.length, 0);
   assert.equal(
     history.length,
-    total,
+    startOffset + total,
     "the log has duplicate or unexpected records",
   );
 }

@@ -85,7 +85,7 @@ console.log(describeSetup());
 await runNamed(BENCHES, {
   names: positionalArgs(Deno.args),
   isDefault: (name) => name !== "long",
-  run: (bench) => Workspace.use(bench),
+  run: (bench) => Workspace.use(bench, { commands: "process" }),
 });
 recorder.printChanges();
 

@@ -40,13 +40,8 @@ Deno.test("the first record survives the loss of the node that bootstrapped the 
     const [first = "", ...others] = cluster.names;
     await cluster.launch(first, args);
     await cluster.agent(first).untilLogged("1 of 3 nodes");
-    const early = await workspace.run([
-      ...["produce", "early", "--timeout", "3s"],
-      ...cluster.agent(first).address,
-    ]);
-    assert.notEqual(early.code, 0);
-    assert.match(
-      early.stderr,
+    await workspace.assertRejected(
+      ["produce", "early", ...cluster.agent(first).address],
       /in no cluster yet: 1 of 3 nodes with --bootstrap-expect 3 have met: node-1/,
     );
     const status = await workspace.run([

@@ -12,8 +12,13 @@ import { parseLoad } from "../bench/load_json.ts";
 import { LINUX, testWith } from "../support/requirements.ts";
 import { until, Workspace } from "./support/process.ts";
 
+/** Runs a test in a workspace in which every command is a process. */
+function useWorkspace(test: (workspace: Workspace) => Promise<void>) {
+  return Workspace.use(test, { commands: "process" });
+}
+
 Deno.test("produce and consume support arguments, lines, keys, JSON and raw output", async () => {
-  await Workspace.use(async (workspace) => {
+  await useWorkspace(async (workspace) => {
     const { address } = await workspace.agent();
     const run = (args: string[], stdin?: Uint8Array | string) =>
       workspace.run(
@@ -58,7 +63,7 @@ Deno.test("produce and consume support arguments, lines, keys, JSON and raw outp
 });
 
 Deno.test("consume --key prints only the records with that exact key, in every format", () =>
-  Workspace.use(async (workspace) => {
+  useWorkspace(async (workspace) => {
     const { address } = await workspace.agent();
     const input = "anna:1\nbob:2\nanna2:3\nanna:4\nno key\nänna:5\nanna:6\n";
     const produce = ["produce", "--key-separator", ":", ...address];
@@ -90,7 +95,7 @@ Deno.test("consume --key prints only the records with that exact key, in every f
   }));
 
 Deno.test("consume exits quietly on a closed pipe, and --follow exits on SIGINT", async () => {
-  await Workspace.use(async (workspace) => {
+  await useWorkspace(async (workspace) => {
     const { address } = await workspace.agent();
     const input = Array.from({ length: 200_000 }, (_, n) => `line ${n}`);
     await workspace.run(["produce", ...address], { stdin: input.join("\n") });
@@ -132,7 +137,7 @@ testWith(
   LINUX,
   "consume --follow exits when its reader closes the pipe, even if the log is idle",
   () =>
-    Workspace.use(async (workspace) => {
+    useWorkspace(async (workspace) => {
       const { address } = await workspace.agent();
       await workspace.run(["produce", "one", ...address]);
       const follower = workspace.spawn(["consume", "--follow", ...address]);
@@ -151,7 +156,7 @@ testWith(
 );
 
 Deno.test("a consumer that waits at the end of the log costs no measurable CPU (reference defect 15)", async () => {
-  await Workspace.use(async (workspace) => {
+  await useWorkspace(async (workspace) => {
     const agent = await workspace.agent();
     await workspace.run(["produce", "x", ...agent.address]);
     const follower = workspace.spawn(["consume", "--follow", ...agent.address]);
@@ -170,7 +175,7 @@ Deno.test("a consumer that waits at the end of the log costs no measurable CPU (
 });
 
 Deno.test("common mistakes produce an actionable error and the right exit code", async () => {
-  await Workspace.use(async (workspace) => {
+  await useWorkspace(async (workspace) => {
     const agent = await workspace.agent();
     const { address } = agent;
     const nobody = [
@@ -283,7 +288,7 @@ Deno.test("common mistakes produce an actionable error and the right exit code",
 });
 
 Deno.test("--fsync never logs a warning at startup and is shown by status", async () => {
-  await Workspace.use(async (workspace) => {
+  await useWorkspace(async (workspace) => {
     const agent = await workspace.agent({ args: ["--fsync", "never"] });
     assert.match(
       agent.log,
@@ -307,7 +312,7 @@ Deno.test("--fsync never logs a warning at startup and is shown by status", asyn
 });
 
 Deno.test("trim deletes old segments and reports the new lowest offset", async () => {
-  await Workspace.use(async (workspace) => {
+  await useWorkspace(async (workspace) => {
     const agent = await workspace.agent({
       args: ["--segment-bytes-max", "64KiB"],
     });
@@ -348,7 +353,7 @@ Deno.test("trim deletes old segments and reports the new lowest offset", async (
 });
 
 Deno.test("log-level and SIGHUP change the log level, and the command is audited", async () => {
-  await Workspace.use(async (workspace) => {
+  await useWorkspace(async (workspace) => {
     const [config, audit] = [workspace.path("a.yaml"), workspace.path("audit")];
     await Deno.writeTextFile(config, "log-level: info\n");
     const agent = await workspace.agent({
@@ -388,7 +393,7 @@ function cpuMs(pid: number): number {
 }
 
 Deno.test("bench runs every workload and reports its measurements", async () => {
-  await Workspace.use(async (workspace) => {
+  await useWorkspace(async (workspace) => {
     const { address } = await workspace.agent();
     const bench = async (...args: string[]) => {
       const result = await workspace.run(["bench", ...args, ...address]);

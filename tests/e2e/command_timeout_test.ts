@@ -48,7 +48,7 @@ Deno.test("every command fails after its --timeout if no agent responds", async 
         await Promise.all(Array.from({ length: CONCURRENCY }, runNext));
       });
     }
-  }).finally(() => blackHole.close());
+  }, { commands: "process" }).finally(() => blackHole.close());
 });
 
 /**

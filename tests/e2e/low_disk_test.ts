@@ -7,6 +7,8 @@ import { Cluster } from "./support/cluster.ts";
 import { Load } from "./support/load.ts";
 import { Workspace } from "./support/process.ts";
 
+const DISK_FULL = /the disk is full but for .* are kept free/;
+
 Deno.test("leadership stays stable when all nodes are low on disk space, and writes resume once space is freed", async () => {
   await Workspace.use(async (workspace) => {
     const config = (name: string) => workspace.path(`${name}.yaml`);
@@ -34,10 +36,10 @@ Deno.test("leadership stays stable when all nodes are low on disk space, and wri
     for (const name of names) {
       await cluster.agent(name).untilLogged("not good enough to lead disk=low");
     }
-    const rejected = await workspace.run(
-      ["produce", "x", "--timeout", "5s", ...cluster.addresses],
+    await workspace.assertRejected(
+      ["produce", "x", ...cluster.addresses],
+      DISK_FULL,
     );
-    assert.match(rejected.stderr, /the disk is full but for .* are kept free/);
     const termChanges = await term() - before;
     assert.ok(termChanges <= 2, `Leadership changed ${termChanges} times`);
     await setMinFree("0");
@@ -52,14 +54,15 @@ Deno.test("an agent that is low on disk space rejects records with a clear error
     await Deno.writeTextFile(config, "disk-free-min: 0\n");
     const agent = await workspace.agent({ args: ["--config-file", config] });
     const run = (...args: string[]) =>
-      workspace.run([...args, "--timeout", "2s", ...agent.address]);
+      workspace.run([...args, ...agent.address]);
     assert.equal((await run("produce", "a", "b", "c")).stdout, "0..2\n");
     await Deno.writeTextFile(config, "disk-free-min: 1000TiB\n");
     agent.kill("SIGHUP");
     await agent.untilLogged("the disk is not good enough to lead disk=low");
-    const rejected = await run("produce", "d");
-    assert.equal(rejected.code, 1);
-    assert.match(rejected.stderr, /the disk is full but for .* are kept free/);
+    await workspace.assertRejected(
+      ["produce", "d", ...agent.address],
+      DISK_FULL,
+    );
     assert.equal((await run("trim", "--before", "1")).code, 0);
     assert.equal(
       (await run("consume", "--offset", "earliest")).stdout,

@@ -13,6 +13,7 @@ import {
 import {
   type AgentProcess,
   program,
+  type RunOptions,
   until,
   Workspace,
 } from "../e2e/support/process.ts";
@@ -154,10 +155,22 @@ export class Archive {
     }));
   }
 
-  /** Runs a command, asserts that it succeeds, and returns its stdout. */
-  async run(args: string[]): Promise<string> {
+  /**
+   * Runs a command in the archive's directory, asserts that it succeeds, and
+   * returns its stdout.
+   */
+  run(args: string[]): Promise<string> {
+    return this.#run(args, { program: this.#program });
+  }
+
+  /** Runs a command that only calls an agent, and so needs no directory. */
+  call(agent: AgentProcess, args: string[]): Promise<string> {
+    return this.#run([...args, ...agent.address], {});
+  }
+
+  async #run(args: string[], options: RunOptions): Promise<string> {
     const { code, stdout, stderr } = await this.#workspace.run(args, {
-      program: this.#program,
+      ...options,
       env: { PROGLOG_TIMEOUT: `${TIMEOUT_MS}ms` },
     });
     assert.equal(code, 0, `${args.join(" ")}: ${stdout}${stderr}`);

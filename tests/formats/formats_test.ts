@@ -133,7 +133,7 @@ async function checkCase(
   using api = new HttpApi(workspace, agent);
   await checkContents(client, expected);
   await checkCalls(api, expected);
-  await archive.run(["storage", "pack", ...agent.address]);
+  await archive.call(agent, ["storage", "pack"]);
   if (!hasStore) {
     assert.notDeepEqual(listFiles(archive.directory, `*/${PACKS}`), []);
   }

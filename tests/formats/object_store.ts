@@ -27,7 +27,7 @@ export async function untilBackedUp(
   await client.logs.describe("default");
   await until("the continuous backup has all entries", async () => {
     const { nodes } = JSON.parse(
-      await archive.run(["storage", "status", "--json", ...agent.address]),
+      await archive.call(agent, ["storage", "status", "--json"]),
     );
     const { backup } = nodes.find(({ role }) => role === "leader")?.storage ??
       {};
@@ -49,7 +49,7 @@ export async function checkContinuedBackup(
   { logs }: ClusterContents,
 ): Promise<void> {
   const agent = agents[0]!;
-  const run = (...args: string[]) => archive.run([...args, ...agent.address]);
+  const run = (...args: string[]) => archive.call(agent, args);
   await client.logs.create(NEW_LOG);
   await client.produce("packed at the old level", { log: NEW_LOG });
   await run("storage", "pack");

@@ -8,7 +8,7 @@ import { nonBlocking } from "../../../net/os/nonblocking.ts";
 /** The input and environment of one run. */
 export interface RunOptions {
   /** The contents of stdin. */
-  readonly input?: string;
+  readonly input?: string | Uint8Array<ArrayBuffer>;
   /** Environment variables to set in addition to those of the test process. */
   readonly env?: Readonly<Record<string, string>>;
 }

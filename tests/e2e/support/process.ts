@@ -1,32 +1,46 @@
 /**
- * Runs agents and client commands as real processes, with their data and
- * certificates in a temporary directory. Uses the executable in `PROGLOG_BIN`
- * if that variable is set, and otherwise runs the program from source.
+ * Runs agent processes and CLI commands, with their data and certificates in a
+ * temporary directory. A process runs the executable in `PROGLOG_BIN` if that
+ * variable is set, and otherwise the program from source.
  */
+import assert from "node:assert/strict";
 import { join } from "node:path";
 import { V8_FLAGS } from "../../../cli/shared/v8_flags.ts";
 import { freePort } from "../../support/free_port.ts";
+import {
+  CommandPool,
+  type CommandResult,
+  needsProcess,
+} from "./command_pool.ts";
+
+export type { CommandResult };
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..", "..");
-const READY_TIMEOUT_MS = 20_000;
+/** The default time after which a wait counts as hung. */
+const HANG_TIMEOUT_MS = 60_000;
+/** Matches the errors of a command that received no response in time. */
+const NO_RESPONSE = /Timed out after|respond in time|no HTTP\/2 response/;
 /** The number of log lines printed for each agent when a test fails. */
 const LOG_LINES = 40;
 
-/** The exit code and output of a finished command. */
-export interface CommandResult {
-  readonly code: number;
-  readonly stdout: string;
-  readonly stderr: string;
-}
-
 /** Options for running a CLI command. */
 export interface RunOptions {
-  readonly stdin?: Uint8Array | string;
+  readonly stdin?: Uint8Array<ArrayBuffer> | string;
   readonly env?: Record<string, string>;
   /** The network namespace to run in. */
   readonly namespace?: string;
   /** The command line to run. Defaults to the program under test. */
   readonly program?: readonly string[];
+}
+
+/** Options for a `Workspace`. */
+export interface WorkspaceOptions {
+  /**
+   * Where `run` executes a command that needs no process of its own: in a
+   * `CommandPool`, which is the default, or in a process, for tests of the
+   * executable.
+   */
+  readonly commands?: "pool" | "process";
 }
 
 /**
@@ -36,9 +50,16 @@ export interface RunOptions {
 export class Workspace {
   readonly directory: string;
   readonly #agents: AgentProcess[] = [];
+  /** The processes that were started and have not exited. */
+  readonly #running = new Set<Deno.ChildProcess>();
+  readonly #pool: CommandPool | undefined;
 
-  private constructor(directory: string) {
+  private constructor(
+    directory: string,
+    { commands = "pool" }: WorkspaceOptions,
+  ) {
     this.directory = directory;
+    this.#pool = commands === "pool" ? new CommandPool() : undefined;
   }
 
   /**
@@ -47,17 +68,20 @@ export class Workspace {
    */
   static async use(
     test: (workspace: Workspace) => Promise<void>,
+    options: WorkspaceOptions = {},
   ): Promise<void> {
     const directory = await Deno.makeTempDir({ prefix: "proglog-e2e-" });
-    const workspace = new Workspace(directory);
+    const workspace = new Workspace(directory, options);
     try {
       const init = await workspace.run(["certs", "init"]);
       if (init.code !== 0) throw new Error(init.stderr);
       await test(workspace);
     } catch (error) {
       workspace.#printLogs();
+      await workspace.#killProcesses();
       throw error;
     } finally {
+      workspace.#pool?.close();
       for (const agent of workspace.#agents) await agent.stop("SIGKILL");
       await Deno.remove(directory, { recursive: true });
     }
@@ -74,6 +98,17 @@ export class Workspace {
     Deno.stderr.writeSync(new TextEncoder().encode(`\n${tails.join("")}`));
   }
 
+  /**
+   * Kills all processes. The clients of a failed test would otherwise keep
+   * retrying, and disturb the following tests.
+   */
+  async #killProcesses(): Promise<void> {
+    await Promise.all([...this.#running].map(async (child) => {
+      sendSignal(child, "SIGKILL");
+      await child.status;
+    }));
+  }
+
   /** Returns the absolute path of a file in the workspace. */
   path(name: string): string {
     return join(this.directory, name);
@@ -81,11 +116,33 @@ export class Workspace {
 
   /** Runs a CLI command and waits for it to exit. */
   async run(args: string[], options: RunOptions = {}): Promise<CommandResult> {
+    const { stdin: input = "", env, namespace, program } = options;
+    if (this.#pool && !namespace && !program && !needsProcess(args)) {
+      return await this.#pool.run({ args, input, env: this.#getEnv(env) });
+    }
     const child = this.spawn(args, options);
     if (options.stdin !== undefined) await writeAll(child, options.stdin);
     const { code, stdout, stderr } = await child.output();
     const text = new TextDecoder();
     return { code, stdout: text.decode(stdout), stderr: text.decode(stderr) };
+  }
+
+  /**
+   * Asserts that the cluster rejects a command that retries until its timeout.
+   * If the timeout expires before the first response, the command is repeated
+   * with twice the timeout.
+   */
+  async assertRejected(args: string[], reason: RegExp): Promise<void> {
+    let timeoutSeconds = 1;
+    await until(`"${args.join(" ")}" gets a response`, async () => {
+      const timeout = ["--timeout", `${timeoutSeconds}s`];
+      timeoutSeconds *= 2;
+      const { code, stderr } = await this.run([...args, ...timeout]);
+      assert.equal(code, 1, stderr);
+      if (!reason.test(stderr) && NO_RESPONSE.test(stderr)) return false;
+      assert.match(stderr, reason);
+      return true;
+    });
   }
 
   /** Starts a CLI command with piped output. */
@@ -95,19 +152,26 @@ export class Workspace {
       ? []
       : ["ip", "netns", "exec", namespace];
     const [command = "", ...rest] = [...inside, ...commandLine, ...args];
-    return new Deno.Command(command, {
+    const child = new Deno.Command(command, {
       args: rest,
-      env: {
-        CONFIG_DIR: this.path("config"),
-        // A private directory keeps commands from discovering the agents of
-        // other tests.
-        PROGLOG_RUNTIME_DIR: this.path("run"),
-        ...options.env,
-      },
+      env: this.#getEnv(options.env),
       stdin: options.stdin === undefined ? "null" : "piped",
       stdout: "piped",
       stderr: "piped",
     }).spawn();
+    this.#running.add(child);
+    child.status.then(() => this.#running.delete(child));
+    return child;
+  }
+
+  #getEnv(overrides: Record<string, string> = {}): Record<string, string> {
+    return {
+      CONFIG_DIR: this.path("config"),
+      // A private directory keeps commands from discovering the agents of other
+      // tests.
+      PROGLOG_RUNTIME_DIR: this.path("run"),
+      ...overrides,
+    };
   }
 
   /** Starts an agent and waits until it is serving. */
@@ -225,11 +289,7 @@ export class AgentProcess {
    * The process may have exited already.
    */
   async stop(signal: Deno.Signal): Promise<number> {
-    try {
-      this.#child.kill(signal);
-    } catch (error) {
-      if (!(error instanceof TypeError)) throw error;
-    }
+    sendSignal(this.#child, signal);
     const { code } = await this.#child.status;
     await this.#reading;
     return code;
@@ -259,26 +319,29 @@ export class AgentProcess {
 }
 
 const POLL_MS = 20;
+/** The longest pause between two checks, unless a check takes longer. */
+const BACKOFF_MS_MAX = 250;
 
 /**
- * Polls a condition until it is true, and throws after `timeoutMs` (20 s by
- * default). The pause after a check is at least as long as the check itself, so
- * that an expensive check runs at most half of the time.
+ * Polls a condition until it is true, and throws after `timeoutMs` (60 s by
+ * default). To limit the CPU time of polling, the pause after a check grows
+ * with the time already waited, and is at least as long as the check itself.
  */
 export async function until(
   what: string,
   condition: () => boolean | Promise<boolean>,
-  timeoutMs = READY_TIMEOUT_MS,
+  timeoutMs = HANG_TIMEOUT_MS,
 ): Promise<void> {
-  const deadline = performance.now() + timeoutMs;
+  const startMs = performance.now();
   for (;;) {
     const checkStartMs = performance.now();
     if (await condition()) return;
     const nowMs = performance.now();
-    if (nowMs > deadline) {
+    if (nowMs - startMs > timeoutMs) {
       throw new Error(`Timed out after ${timeoutMs} ms waiting until ${what}`);
     }
-    const pauseMs = Math.max(POLL_MS, nowMs - checkStartMs);
+    const backoffMs = Math.min((nowMs - startMs) / 5, BACKOFF_MS_MAX);
+    const pauseMs = Math.max(POLL_MS, backoffMs, nowMs - checkStartMs);
     await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
 }
@@ -296,6 +359,15 @@ export function program(): string[] {
 export function programFromSource(sources: string): string[] {
   const main = join(sources, "cli", "main.ts");
   return [Deno.execPath(), "run", V8_FLAGS, "-A", "--quiet", main];
+}
+
+/** Sends a signal to a process, unless it has exited. */
+function sendSignal(child: Deno.ChildProcess, signal: Deno.Signal): void {
+  try {
+    child.kill(signal);
+  } catch (error) {
+    if (!(error instanceof TypeError)) throw error;
+  }
 }
 
 async function writeAll(

@@ -1,0 +1,60 @@
+/**
+ * Runs CLI commands in worker threads that keep the CLI loaded. A process spends
+ * about 0.5 s of CPU time on its startup, which is ten times the cost of a
+ * typical command.
+ */
+
+/** A command line with its input and its additional environment variables. */
+export interface CommandRequest {
+  readonly args: readonly string[];
+  readonly input: string | Uint8Array<ArrayBuffer>;
+  readonly env: Readonly<Record<string, string>>;
+}
+
+/** The exit code and output of a finished command. */
+export interface CommandResult {
+  readonly code: number;
+  readonly stdout: string;
+  readonly stderr: string;
+}
+
+const WORKER_MODULE = new URL("command_worker.ts", import.meta.url);
+
+/** The commands that serve, start child processes, or measure their own process. */
+const PROCESS_COMMANDS = ["agent", "bench", "console", "dev", "doctor", "work"];
+/** The arguments with which a command uses the descriptors of its process. */
+const PROCESS_ARGUMENT = /^(--exec|--config-file|-$|\/dev\/)/;
+
+/** Reports whether a command line needs a process of its own. */
+export function needsProcess(args: readonly string[]): boolean {
+  return PROCESS_COMMANDS.includes(args[0] ?? "") ||
+    args.some((arg) => PROCESS_ARGUMENT.test(arg));
+}
+
+/** A pool of workers, each of which runs one command at a time. */
+export class CommandPool {
+  readonly #workers: Worker[] = [];
+  readonly #idle: Worker[] = [];
+
+  /** Runs a command, in a new worker if all are busy. */
+  async run(request: CommandRequest): Promise<CommandResult> {
+    const worker = this.#idle.pop() ?? this.#startWorker();
+    const result = await new Promise<CommandResult>((resolve) => {
+      worker.onmessage = ({ data }) => resolve(data);
+      worker.postMessage(request);
+    });
+    this.#idle.push(worker);
+    return result;
+  }
+
+  /** Terminates all workers. A command that is still running never completes. */
+  close(): void {
+    for (const worker of this.#workers) worker.terminate();
+  }
+
+  #startWorker(): Worker {
+    const worker = new Worker(WORKER_MODULE, { type: "module" });
+    this.#workers.push(worker);
+    return worker;
+  }
+}

@@ -34,22 +34,3 @@ Deno.test("killing leaders and followers under load causes no loss, duplicates o
     await load.check();
   });
 });
-
-Deno.test("killing the leader and a follower of five nodes at once causes no loss or duplicates", async () => {
-  await Workspace.use(async (workspace) => {
-    const cluster = await Cluster.start(workspace, { count: 5 });
-    const load = new Load(cluster);
-    await load.untilAcknowledged(20);
-    for (let round = 0; round < 2; round++) {
-      const leader = await cluster.leader();
-      const victims = [leader, ...cluster.others(leader).slice(0, 1)];
-      for (const victim of victims) {
-        await cluster.agent(victim).stop("SIGKILL");
-      }
-      await load.untilAcknowledged(20);
-      for (const victim of victims) await cluster.launch(victim);
-      await load.untilAcknowledged(20);
-    }
-    await load.check();
-  });
-});

@@ -279,6 +279,10 @@ export class SegmentReclaimer {
         `Cannot drop entry ${index}: it has not been applied`,
       );
       const isKnownDead = index < manifests.findFirstUnpackedIndex();
+      assert(
+        isKnownDead || index < this.#leaderFirstLiveIndex,
+        `Cannot drop entry ${index}: no pack holds its live records`,
+      );
       // After a restart without the trims that make these entries dead, the
       // dropped records would appear to be missing.
       if (!await this.#parts.checkpoints.syncApplied()) return;

@@ -26,6 +26,7 @@ import {
   tailKey,
 } from "../../archive/objects.ts";
 import type { ArchiveCounters } from "../../archive/types.ts";
+import { assert } from "../../assert.ts";
 import { EMPTY_BYTES } from "../../bytes.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import type { Log } from "../../log/log.ts";
@@ -318,6 +319,10 @@ export class Backup {
     repair: Repair | undefined,
   ): Promise<void> {
     const { term, counters } = this.#parts;
+    assert(
+      !stored.manifest.hasLocalPacks,
+      "A restore point must not depend on local packs",
+    );
     const isStored = isManifestUploaded ||
       [this.#written?.point.manifestName, ""].includes(point.manifestName);
     if (point.manifestName !== "" && (!isStored || repair?.lacksManifest)) {

@@ -234,7 +234,11 @@ export class ReadyWorker {
       durableIndex <= lastIndex,
       "The durable index is past the log's end",
     );
-    assert(view.start.index <= lastIndex, "The base is past the log's end");
+    assert(view.start.index <= appliedIndex, "The base has not been applied");
+    assert(
+      log.firstIndex <= view.start.index + 1,
+      "The segments do not start at the base",
+    );
     assert(
       pendingEntries.lastIndex === lastIndex,
       "The pending entries do not end where the log ends",

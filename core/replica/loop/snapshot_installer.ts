@@ -72,6 +72,7 @@ export class SnapshotInstaller {
     view.setBase(state);
     view.clearCache();
     pendingEntries.reset(state);
+    assert(log.lastIndex === index, "The log does not end at the snapshot");
     this.#isResetting = false;
   }
 }

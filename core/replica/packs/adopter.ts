@@ -9,6 +9,7 @@
  * trusts like the snapshot itself. In the other cases it waits until a majority
  * of the voters has adopted the manifest.
  */
+import { assert } from "../../assert.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import type { ManifestReference } from "../../cluster/storage_state.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
@@ -143,6 +144,10 @@ export class Adopter {
       if (!mayTrust || !this.#isOnMajority(target)) throw error;
     }
     await pause();
+    assert(
+      next.manifest.index <= this.#parts.pendingEntries.applied.index,
+      "A manifest must cover only applied entries",
+    );
     await this.commit(next);
   }
 

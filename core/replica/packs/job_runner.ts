@@ -10,6 +10,7 @@
  * 4. No job starts while the command of an earlier one may still be committed.
  */
 import { writeManifest } from "../../archive/manifests.ts";
+import { assert } from "../../assert.ts";
 import { isCompacted } from "../../cluster/compaction_settings.ts";
 import { FEATURES } from "../../cluster/feature_levels.ts";
 import { encodeStorageCommand } from "../../cluster/storage_state.ts";
@@ -122,6 +123,11 @@ export class JobRunner {
     const { counters, backoff, storage, commands } = this.#parts;
     commands.checkNoneOverdue();
     await this.#output.checkRoom(this.#lastError);
+    assert(this.#runningJob === undefined, "A job is already running");
+    assert(
+      (job.toIndex ?? 0) <= this.#parts.pendingEntries.applied.index,
+      "A job must pack only applied entries",
+    );
     this.#runningJob = job.reason;
     try {
       await this.#execute(job, this.#createAttempt(job, pause));
@@ -146,6 +152,7 @@ export class JobRunner {
 
   /** Attempts to delete the output of failed jobs. No job may be running. */
   async cleanUp(): Promise<void> {
+    assert(this.#runningJob === undefined, "Cannot clean up during a job");
     await this.#output.deleteAbandoned();
   }
 

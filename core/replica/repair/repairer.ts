@@ -9,6 +9,7 @@
  * A live record is one that has not been deleted. A node's base snapshot is the
  * replicated state at the start of its log.
  */
+import { assert } from "../../assert.ts";
 import { type AppliedState, decodeState } from "../../cluster/applied_state.ts";
 import type { Clock, Scheduler } from "../../env.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
@@ -280,6 +281,7 @@ export class Repairer {
     range: DamagedRange,
   ): Promise<RepairResponse | undefined> {
     const { network, nodeId, group, clock, scheduler } = this.#parts;
+    assert(this.#inflight === undefined, "A repair request is in flight");
     const id = ++this.#requestCount;
     const sentAtMs = clock.monotonicMs();
     const timeoutMs = this.#timeoutsMs.get(peer) ?? RESPONSE_TIMEOUT_MS;

@@ -246,6 +246,10 @@ export class PendingEntries {
       if (this.#waiters.size > 0) this.#completeWaiters(this.#applied, result);
     }
     if (this.#applied.term > previousTerm) this.#failSupersededWaiters();
+    assert(
+      this.#tail.length - this.#head === this.#lastIndex - this.#applied.index,
+      "The tail does not hold exactly the unapplied entries",
+    );
     if (this.#head >= 1_024 || this.#head === this.#tail.length) {
       this.#tail = this.#tail.slice(this.#head);
       this.#head = 0;

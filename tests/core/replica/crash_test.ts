@@ -6,11 +6,7 @@
 import assert from "node:assert/strict";
 import { offset } from "../../../core/ids.ts";
 import { isProglogError } from "../../../core/errors.ts";
-import {
-  bootstrapMember,
-  readValues,
-  ReplicaWorld,
-} from "./support/replica_world.ts";
+import { bootstrapMember, ReplicaWorld } from "./support/replica_world.ts";
 
 const PRODUCER = 7n;
 const VALUES = Array.from({ length: 12 }, (_, n) => `value-${n}`);
@@ -48,7 +44,7 @@ async function recoverAndCheck({ world, acknowledged }: Run): Promise<void> {
   await world.time.settled(node.replica.bootstrap([bootstrapMember("a")]));
   const before = valuesFrom(
     node.replica.lowestOffset,
-    readValues(node.replica),
+    await world.readValues(node.replica),
   );
   for (const [offset, value] of acknowledged) {
     if (offset < node.replica.lowestOffset) continue;
@@ -62,7 +58,7 @@ async function recoverAndCheck({ world, acknowledged }: Run): Promise<void> {
     assert.deepEqual(result, { offset: sequence - 1, count: 1 });
   }
   const values = VALUES.slice(node.replica.lowestOffset);
-  assert.deepEqual(readValues(node.replica), values);
+  assert.deepEqual(await world.readValues(node.replica), values);
   await world.stop("a");
 }
 
@@ -95,7 +91,7 @@ Deno.test("open() finds the log after a power loss that drops unsynced directory
   world.crash("a", { nextU32: () => 0 });
   await world.open("a");
   await world.leader();
-  assert.deepEqual(readValues(node.replica), ["acknowledged"]);
+  assert.deepEqual(await world.readValues(node.replica), ["acknowledged"]);
   await world.stop("a");
 });
 
@@ -128,7 +124,7 @@ Deno.test("open() recovers from a power loss during a trim and a write", async (
     await world.open("a");
     const values = valuesFrom(
       node.replica.lowestOffset,
-      readValues(node.replica),
+      await world.readValues(node.replica),
     );
     for (const [offset, value] of run.acknowledged) {
       if (offset >= node.replica.lowestOffset) {

@@ -160,12 +160,15 @@ export class LogRepairer {
     if (segment === undefined) return NOT_SEALED;
     const { headers } = check;
     const replacement = { range, bytes, headers, durableIndex };
-    await writeRepairedCopy(disk, segment, replacement, pause);
-    const isReplaced = await this.#replaceSegmentFile(range, segment);
-    if (!isReplaced) {
-      removeUnfinishedRepairs(disk, directory);
-      return NOT_SEALED;
+    let isReplaced = false;
+    try {
+      await writeRepairedCopy(disk, segment, replacement, pause);
+      isReplaced = await this.#replaceSegmentFile(range, segment);
+    } finally {
+      // A partial copy would take space, and keep records past their erasure.
+      if (!isReplaced) removeUnfinishedRepairs(disk, directory);
     }
+    if (!isReplaced) return NOT_SEALED;
     return { ok: true, lastIndex: this.#markRepaired(range, headers) };
   }
 

@@ -131,6 +131,22 @@ Deno.test("repair() restores the entry, whichever of its bytes is damaged", asyn
   }
 });
 
+Deno.test("repair() leaves no copy of the segment behind if the disk is full", async () => {
+  const { disk, log: intact } = await smallLog();
+  const [, second = ""] = segmentPaths(disk);
+  flip(disk, second, HEADER_BYTES + 70);
+  const { log } = await openLog(disk, CONFIG);
+  readEachOffset(log);
+  const [range] = log.damage.ranges;
+  const paths = disk.paths();
+  disk.setFreeBytes(100);
+  await assert.rejects(
+    log.repairer.repair(range, rawFrom(intact, range.firstIndex), pause),
+    { code: "disk_full" },
+  );
+  assert.deepEqual(disk.paths(), paths);
+});
+
 Deno.test("repair() restores a multi-entry range one entry at a time", async () => {
   const { disk } = await smallLog();
   const [, second = ""] = segmentPaths(disk);

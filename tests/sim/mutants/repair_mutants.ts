@@ -26,6 +26,15 @@ const DAMAGE: Killer = {
 
 export const REPAIR_MUTANTS: readonly Mutant[] = [
   {
+    name: "failed_repair_leaves_its_copy",
+    edits: [{
+      file: "core/log/log_repairer.ts",
+      find: "if (!isReplaced) removeUnfinishedRepairs(disk, directory);",
+      replace: "",
+    }],
+    killers: [LOG_REPAIRER],
+  },
+  {
     name: "pass_a_read_barrier_without_damaged_entries",
     edits: [{
       file: "core/replica/replica.ts",

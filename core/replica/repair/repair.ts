@@ -76,6 +76,10 @@ export class Repair implements DamageRepair {
       isResetting,
       onPeerBase: (base) => this.onPeerBase(base),
       getBaseIndex: () => recovered.snapshots.current.lastIncluded.index,
+      getApplied: () =>
+        recovered.sections.isSuspended
+          ? undefined
+          : recovered.pendingEntries.applied,
       getPackedIndex,
       getPeerIds: () => {
         const { configuration, id, leaderId } = loop.raft.status;

@@ -14,7 +14,7 @@ import { type AppliedState, decodeState } from "../../cluster/applied_state.ts";
 import type { Clock, Scheduler } from "../../env.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
 import { type DamagedRange, describeDamage } from "../../log/damage.ts";
-import { type LogIndex, logIndex } from "../../ids.ts";
+import { type LogIndex, logIndex, type LogPoint } from "../../ids.ts";
 import { damagedRangeError } from "../../log/log_errors.ts";
 import type { Log } from "../../log/log.ts";
 import type { NodeId } from "../../raft/configuration.ts";
@@ -50,6 +50,8 @@ export interface RepairerParts {
    * Returns the index of the base snapshot. Entries up to it need no repair.
    */
   readonly getBaseIndex: () => LogIndex;
+  /** Returns the last applied entry, unless damage may have hidden its term. */
+  readonly getApplied: () => LogPoint | undefined;
   /** Returns the last entry that this node's packs cover, or 0. */
   readonly getPackedIndex: () => LogIndex;
   /**
@@ -170,7 +172,8 @@ export class Repairer {
         candidate.lastIndex > this.#lastObsoleteIndex
       );
       if (range === undefined) break;
-      const isRepaired = await this.#repair(range);
+      const isRepaired = await this.#repair(range) ||
+        await this.#repairCommittedPart(range);
       from = isRepaired ? range.firstIndex : range.lastIndex + 1;
     }
     this.#parts.onRoundEnd();
@@ -204,6 +207,21 @@ export class Repairer {
       this.#damagedEverywhere.add(range.firstIndex);
     }
     return false;
+  }
+
+  /**
+   * Repairs the applied entries at the start of a range. No peer has the anchor of
+   * a range that a deposed leader's own entries follow, and the rest of that range
+   * can be truncated only once its committed part is intact.
+   */
+  async #repairCommittedPart(range: DamagedRange): Promise<boolean> {
+    const anchor = this.#parts.getApplied();
+    return anchor !== undefined && anchor.index >= range.firstIndex &&
+      anchor.index < range.lastIndex && !this.isDamagedEverywhere(range) &&
+      await this.#repair({
+        ...range,
+        anchor: { ...anchor, checksum: undefined },
+      });
   }
 
   /**

@@ -147,6 +147,7 @@ function createReadiness(
     certificateExpiryMs: () => security.expiryMs,
     isDraining: () => drain.isDraining,
     onChange: (isReady) => node.rpc.setReady(isReady),
+    onFallingBehind: () => node.rpc.reportFallingBehind(),
   });
 }
 

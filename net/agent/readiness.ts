@@ -45,7 +45,7 @@ export interface Check {
 
 /** The subset of `Replica` that the checks use. */
 export type CheckedReplica =
-  & Pick<Replica, "fencedError" | "readBarrier">
+  & Pick<Replica, "fencedError" | "isLeader" | "readBarrier">
   & {
     readonly leadership: Pick<Replica["leadership"], "leaderId">;
     readonly stats: Pick<Replica["stats"], "appendBlocked" | "gap">;
@@ -70,6 +70,11 @@ export interface ReadinessOptions {
   /** Reports whether an operator has drained this node. */
   readonly isDraining: () => boolean;
   readonly onChange: (isReady: boolean) => void;
+  /**
+   * Called for each failed probe of a stale follower. It hears its leader, but may
+   * have a full disk or be unable to respond.
+   */
+  readonly onFallingBehind: () => void;
 }
 
 /** Runs the health checks once a second and reports changes in readiness. */
@@ -208,6 +213,11 @@ export class Readiness implements Part {
     } catch (error) {
       // The failure shows up as growing staleness.
       if (!isProglogError(error)) throw error;
+      const isFollower = replica.leadership.leaderId !== undefined &&
+        !replica.isLeader;
+      if (isFollower && this.#describeStaleness() !== undefined) {
+        this.#options.onFallingBehind();
+      }
     } finally {
       this.#isProbing = false;
     }

@@ -204,11 +204,17 @@ export class Forwarder {
 
   /**
    * Calls `listener` every `STREAM_LEADERLESS_MAX_MS` while no leader is known, because
-   * this node may be partitioned and falling behind. Returns a function to unsubscribe.
+   * this node may be partitioned and falling behind, and on `reportFallingBehind`.
+   * Returns a function to unsubscribe.
    */
   onLeaderless(listener: () => void): () => void {
     this.#leaderlessListeners.add(listener);
     return () => void this.#leaderlessListeners.delete(listener);
+  }
+
+  /** Ends the waits of the streams on this node, so that their clients use another. */
+  reportFallingBehind(): void {
+    for (const listener of [...this.#leaderlessListeners]) listener();
   }
 
   /** Stops all timers and fails the requests in flight. */
@@ -240,7 +246,7 @@ export class Forwarder {
     this.#cancelLeaderlessNotification = scheduler.after(
       STREAM_LEADERLESS_MAX_MS,
       () => {
-        for (const listener of [...this.#leaderlessListeners]) listener();
+        this.reportFallingBehind();
         this.#scheduleLeaderlessNotification();
       },
     );

@@ -291,11 +291,11 @@ class AppendWaiter {
   readonly #interrupt = (): void => this.#interruption.abort();
 }
 
-/** Returns the error that ends a waiting reader on a node without a leader. */
+/** Returns the error that ends a waiting reader on a node that may be falling behind. */
 export function leaderlessError(log: string): ProglogError {
   return new ProglogError(
     "unavailable",
-    `Cannot follow log "${log}" here: no leader is known; another agent may know one`,
+    `Cannot follow log "${log}" here: no leader is known, or this node cannot keep up with it; try another agent`,
     { details: { log } },
   );
 }

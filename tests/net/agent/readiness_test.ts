@@ -22,6 +22,7 @@ function newNode() {
     tags: {},
     members: [] as MemberView[],
     hasQuorum: true,
+    behindCount: 0,
     replica: {
       leadership: { leaderId: "a" as string | undefined },
       fencedError: undefined as ProglogError | undefined,
@@ -50,6 +51,7 @@ function newNode() {
     nodeName: "a",
     replica: () => node.replica,
     waitReason: () => undefined,
+    onFallingBehind: () => void node.behindCount++,
     certificateExpiryMs: () => undefined,
     isDraining: () => false,
     members: () => node.members,
@@ -161,5 +163,19 @@ Deno.test("Readiness marks a fenced node unready immediately", async () => {
     await node.time.run(1_000);
     assert.equal(node.isServing, false);
     assert.ok(node.failed().includes("not_fenced"));
+  });
+});
+
+Deno.test("Readiness reports a follower that hears its leader but stays stale", async () => {
+  await withNode(async (node) => {
+    await node.readiness.start();
+    await node.time.run(2_000);
+    node.replica.isLeader = true;
+    node.hasQuorum = false;
+    await node.time.run(5_000);
+    assert.equal(node.behindCount, 0);
+    node.replica.isLeader = false;
+    await node.time.run(2_000);
+    assert.ok(node.behindCount > 0);
   });
 });

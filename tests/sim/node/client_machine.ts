@@ -32,8 +32,8 @@ export class ClientMachine {
   readonly world: NodeWorld;
   readonly random: SeededRandom;
   readonly client: ProglogClient;
-  /** The nodes that have not responded to an HTTP request. */
-  readonly silentHosts = new Set<string>();
+  /** The nodes that were unavailable for an HTTP request. */
+  readonly failedHosts = new Set<string>();
   readonly #reachability: ReachabilityTracker;
   readonly #instance: ProcessInstance;
 

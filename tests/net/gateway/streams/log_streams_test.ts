@@ -48,6 +48,7 @@ function callsOverGrpc(client: GrpcClient): LogCalls {
     produce: bind(Log.method.produce),
     append: bind(Logs.method.appendToStream),
     authorize: () => undefined,
+    createToken: () => crypto.randomUUID().slice(-12),
     localEnd: () => undefined,
     fetch: async (request) => {
       const { records, nextOffset, logId, ...batch } = decodeConsumeBatch(

@@ -1,6 +1,6 @@
 /**
  * Requests over HTTP/1.1 to a random node, each on a connection of its own. Like a
- * load balancer, a machine leaves out the nodes that have not responded.
+ * load balancer, a machine leaves out the nodes that were unavailable.
  */
 import { isProglogError } from "../../../../core/errors.ts";
 import { PROTOCOL_HTTP1 } from "../../../../net/transport/types.ts";
@@ -37,15 +37,15 @@ export async function sendHttp(
 ): Promise<SimHttpResponse | undefined> {
   const { world, random } = machine;
   const names = [...world.nodes.keys()];
-  const others = names.filter((name) => !machine.silentHosts.has(name));
-  if (others.length === 0) machine.silentHosts.clear();
+  const others = names.filter((name) => !machine.failedHosts.has(name));
+  if (others.length === 0) machine.failedHosts.clear();
   const host = random.pick(others.length > 0 ? others : names);
   const socket = await machine.connect(
     { host, port: RPC_PORT, protocol: PROTOCOL_HTTP1, subject },
   ).catch((error) => {
     if (!isProglogError(error, "unavailable")) throw error;
   });
-  if (socket === undefined) return void machine.silentHosts.add(host);
+  if (socket === undefined) return void machine.failedHosts.add(host);
   const fields = [`host: ${host}`, `content-length: ${body.length}`];
   if (contentType !== undefined) fields.push(`content-type: ${contentType}`);
   const head = [`${method} ${path} HTTP/1.1`, ...fields].join("\r\n");
@@ -63,7 +63,7 @@ export async function sendHttp(
   socket.on("end", () => resolve(undefined));
   const response = await promise;
   cancel();
-  if (response === undefined) machine.silentHosts.add(host);
+  if ((response?.status ?? 503) === 503) machine.failedHosts.add(host);
   socket.destroy();
   machine.addTrace(`got ${response?.status} from ${host} for ${path} ${body}`);
   return response;

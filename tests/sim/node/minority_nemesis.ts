@@ -67,11 +67,12 @@ function inject(
       return host.pause();
     // Clients still reach a node that is cut off from its peers.
     case "isolation":
-      return world.network.split({ from: self, to: peers, ways: "both" });
+      world.network.splitPermanently(self, peers);
+      return world.network.splitPermanently(peers, self);
     case "deafness":
-      return world.network.split({ from: peers, to: self, ways: "one" });
+      return world.network.splitPermanently(peers, self);
     case "muteness":
-      return world.network.split({ from: self, to: peers, ways: "one" });
+      return world.network.splitPermanently(self, peers);
     case "hung_disk":
       node.diskFault = "slow disk";
       node.syncMaxMs = HUNG_SYNC_MS;

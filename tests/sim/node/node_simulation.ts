@@ -30,6 +30,8 @@ const RECONVERGE_MAX_MS = 5_000;
 const PACKING_MAX_MS = 60_000;
 /** The time for which reads may still fail after the last fault of the store. */
 const STORE_RECOVERY_MS = 3_000;
+/** The time within which a node that is started has opened its log. */
+const START_MS = 200;
 /** This many events within `LIVELOCK_WINDOW_MS` indicate a message loop. */
 const LIVELOCK_EVENT_COUNT = 20_000;
 const LIVELOCK_WINDOW_MS = 2_000;
@@ -98,9 +100,12 @@ async function run(world: NodeWorld, options: NodeSimOptions, trace: Trace) {
   world.isSafetyPhase = false;
   if (options.healing === "majority") disableMinority(world, options.seed);
   for (const faults of [nemesis, disks, world.archive]) faults.stopFaults();
-  if (options.storage.mode === "archive") {
-    await runUntil(world, options.safetyMs + STORE_RECOVERY_MS);
-  }
+  // The bound on the recovery depends on what the nodes find when they start.
+  const hasArchive = options.storage.mode === "archive";
+  await runUntil(
+    world,
+    options.safetyMs + (hasArchive ? STORE_RECOVERY_MS : START_MS),
+  );
   const servingAfterMs = await runUntilSolved(
     world,
     servingMaxMs(world, options),

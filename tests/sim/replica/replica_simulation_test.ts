@@ -82,7 +82,23 @@ Deno.test("simulateReplicas() produces the same trace for the same seed", async 
 Deno.test("simulateReplicas() covers all required events without a violation", () =>
   runUntilCovered({
     requiredEvents: [...REQUIRED_EVENTS, ...PACK_EVENTS, ...ARCHIVE_EVENTS],
-    initialSeeds: [21, 54, 55, 62, 63, 75, 84, 87, 95, 97, 99, 541, 622, 368],
+    initialSeeds: [
+      21,
+      54,
+      55,
+      62,
+      63,
+      75,
+      84,
+      87,
+      95,
+      97,
+      99,
+      123,
+      541,
+      622,
+      368,
+    ],
     seedsMax: 60,
     run: async (seed) => {
       const { violation, coverage } = await simulateReplicas(seed);

@@ -55,7 +55,8 @@ export class Network<Payload = Uint8Array> {
   readonly #counter: EventCounter;
   readonly #deliver: Deliver<Payload>;
   /** The blocked links, as "from>to". */
-  readonly #cuts = new Set<string>();
+  #cuts = new Set<string>();
+  readonly #permanentCuts = new Set<string>();
   readonly #muted = new Set<string>();
   /**
    * The arrival time of the last message on each link, which keeps streams in
@@ -129,9 +130,17 @@ export class Network<Payload = Uint8Array> {
     this.#muted.delete(name);
   }
 
-  /** Removes all partitions. */
+  /** Blocks the links from one side to the other, so that `heal` does not open them. */
+  splitPermanently(from: readonly string[], to: readonly string[]): void {
+    for (const sender of from) {
+      for (const name of to) this.#permanentCuts.add(`${sender}>${name}`);
+    }
+    this.split({ from, to, ways: "one" });
+  }
+
+  /** Removes all partitions that are not permanent. */
   heal(): void {
-    this.#cuts.clear();
+    this.#cuts = new Set(this.#permanentCuts);
   }
 
   /** Removes all partitions and permanently disables fault injection. */

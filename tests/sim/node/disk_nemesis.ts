@@ -65,6 +65,9 @@ export class DiskNemesis {
   }
 
   #restore(node: SimNode): void {
+    if (node.disk.capacityBytes !== Infinity) {
+      node.diskFreedAtMs = this.#world.events.nowMs;
+    }
     node.diskFault = undefined;
     node.disk.capacityBytes = Infinity;
     node.syncMaxMs = this.#world.isSafetyPhase ? this.#options.syncMaxMs : 2;

@@ -198,8 +198,9 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
 
   onFailure(node: SimNode, cause: unknown): void {
     // Check the capacity, because a slow disk may have overwritten
-    // `node.diskFault`.
-    const isFull = node.disk.capacityBytes !== Infinity;
+    // `node.diskFault`. An agent reports a failed start after it has stopped.
+    const isFull = node.disk.capacityBytes !== Infinity ||
+      this.events.nowMs - node.diskFreedAtMs < RESTART_MS;
     if (isFull && isProglogError(cause, "disk_full")) {
       return this.#restartAfterFullDisk(node);
     }

@@ -22,7 +22,10 @@ import { Session, type SessionHost } from "./session.ts";
 
 /** The size of the large requests of all connections at which the next one waits. */
 const LARGE_REQUESTS_BYTES = 96 * 1024 * 1024;
-/** The same limit for small requests, which never wait behind large ones. */
+/**
+ * The size of the small requests of all connections at which the next one waits.
+ * They never wait behind large ones.
+ */
 const SMALL_REQUESTS_BYTES = 32 * 1024 * 1024;
 /** Maximum size of the responses that clients have not read. */
 const RESPONSES_BYTES_MAX = 64 * 1024 * 1024;

@@ -18,7 +18,7 @@ import { http, kafka, type Request, rpc } from "./requests.ts";
 export interface Operation {
   /** The request, which the subject "alice" sends. */
   readonly request: Request;
-  /** What distinguishes this row from the others of its route. */
+  /** A label that distinguishes this row from the others of its route. */
   readonly variant?: string;
   readonly needs: Requirement;
   /**
@@ -34,7 +34,7 @@ export interface Operation {
    * text that only a permitted caller gets.
    */
   readonly lists?: string;
-  /** Callers without `needs` for whom the manual promises no denial. */
+  /** The permissions, other than `needs`, that the manual does not promise to deny. */
   readonly mayAllow?: Requirement;
   /** A status that also counts as a denial. */
   readonly deniedStatus?: string;

@@ -5,7 +5,7 @@
  */
 import { cpuUsage } from "node:process";
 
-/** What a test process has observed. */
+/** The observations of one test process. */
 export interface ProbeReport {
   /** The sites at which a mutant would have changed the control flow. */
   readonly reachedIds: readonly string[];

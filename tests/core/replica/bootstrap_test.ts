@@ -120,3 +120,17 @@ Deno.test("open() fails on every attempt if a cluster member has lost its log", 
   await world.stopAll();
   await assert.rejects(world.open("a", kept), { code: "corrupt", message });
 });
+
+Deno.test("bootstrap() rejects on a full disk, and succeeds once there is space", async () => {
+  const world = new ReplicaWorld();
+  await world.open("a");
+  const a = world.node("a");
+  a.disk.setFreeBytes(0);
+  await assert.rejects(world.bootstrap("a", ["a"]), { code: "disk_full" });
+  await world.time.run(100);
+  assert.ifError(a.failure);
+  a.disk.capacityBytes = Infinity;
+  await world.bootstrap("a", ["a"]);
+  assert.equal(await world.leader(), a);
+  await world.stopAll();
+});

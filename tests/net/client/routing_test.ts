@@ -6,6 +6,7 @@ import { RecordCursor } from "../../../core/log/record_walk.ts";
 import { ProglogClient } from "../../../net/client/client.ts";
 import type { ConsumeRange } from "../../../net/client/consumer.ts";
 import { RecordBuilder } from "../../../net/client/records.ts";
+import { makeGrpcPair } from "../../support/grpc_pair.ts";
 import { CLIENT, MemoryCluster } from "../../support/memory_cluster.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 
@@ -448,6 +449,29 @@ Deno.test("a client goes through another server if connecting to the leader hang
     assert.ok(cluster.time.monotonicMs() - fromMs < 700);
     assert.equal(cluster.appended[0]?.by, "root");
   });
+});
+
+Deno.test("a client dials a server again if its connection is silent", async () => {
+  const cluster = new MemoryCluster(["a"]);
+  const { time } = cluster;
+  const silent = makeGrpcPair({ methods: new Map(), world: time });
+  silent.isCut = true;
+  const close = () =>
+    silent.clientWire.close(new ProglogError("unavailable", "closed"));
+  const unused = [{ client: silent.client, close }];
+  const client = new ProglogClient({
+    addresses: ["a"],
+    dial: async () => unused.pop() ?? await cluster.node("a").dial(CLIENT),
+    clock: time,
+    scheduler: time,
+    random: new SeededRandom(1),
+    timeoutMs: 10_000,
+  });
+  try {
+    assert.equal((await client.produce(record("one"))).offset, 0);
+  } finally {
+    await client.close();
+  }
 });
 
 Deno.test("a Producer leaves a partitioned leader", async () => {

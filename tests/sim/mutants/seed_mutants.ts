@@ -42,6 +42,11 @@ const STORAGE_MUTANTS: readonly Mutant[] = [
     find: "pendingEntries.applied.index >= log.lastIndex && this.#isSoleVoter",
     replace: "this.#isSoleVoter",
   }, `${REPLICA}/disk_failure_test.ts`),
+  mutant("bootstrap_on_a_full_disk_stops_the_node", {
+    file: "core/replica/loop/replica_loop.ts",
+    find: "if (!isProglogError(error)) throw error;",
+    replace: "throw error;",
+  }, `${REPLICA}/bootstrap_test.ts`),
 ];
 
 const PACK_MUTANTS: readonly Mutant[] = [
@@ -82,6 +87,16 @@ const PACK_MUTANTS: readonly Mutant[] = [
 ];
 
 const DAMAGE_MUTANTS: readonly Mutant[] = [
+  mutant("locate_records_by_a_state_that_damage_made_stale", {
+    file: "core/replica/reader.ts",
+    find: "log.records.read(isSuspended ? query : boundedQuery)",
+    replace: "log.records.read(boundedQuery)",
+  }, `${REPLICA}/repair/hidden_entries_test.ts`),
+  mutant("trim_treats_damaged_records_as_dead", {
+    file: "core/replica/retention.ts",
+    find: "mayBeDamaged && !isReadable(log, query)",
+    replace: "false",
+  }, `${REPLICA}/repair/hidden_entries_test.ts`),
   mutant("treat_records_after_damage_as_dead", {
     file: "core/replica/segment_reclaimer.ts",
     find: "if (sections.isSuspended) {\n      return this.#isDamageObsolete",
@@ -160,6 +175,21 @@ const NODE_MUTANTS: readonly Mutant[] = [
     find: "state.nowMs - known.conflictNotifiedAtMs < probeIntervalMs",
     replace: "false",
   }, "tests/core/swim/address_changes_test.ts"),
+  mutant("treat_a_moved_node_as_a_name_conflict", {
+    file: "core/swim/address_changes.ts",
+    find: "if (isSameNode) return alive.incarnation > known.incarnation;",
+    replace: "",
+  }, "tests/core/swim/address_changes_test.ts"),
+  mutant("report_no_update_for_a_new_address", {
+    file: "core/swim/apply_claims.ts",
+    find: "const hasChanged = hasOtherAddress(member, alive) ||",
+    replace: "const hasChanged =",
+  }, "tests/core/swim/address_changes_test.ts"),
+  mutant("waiting_node_stops_announcing_its_name", {
+    file: "net/agent/gossip_part.ts",
+    find: "node.exchangeState();",
+    replace: "{}",
+  }, "tests/net/agent/gossip_part_test.ts"),
   mutant("waiting_node_rarely_contacts_its_seeds", {
     file: "net/agent/gossip_part.ts",
     find: "INTERVALS_PER_SEED_ROUND_WHILE_WAITING = 2;",
@@ -190,6 +220,15 @@ const NODE_MUTANTS: readonly Mutant[] = [
     find: "await Promise.race([pending, hedgeDelay.promise]);",
     replace: "await pending;",
   }, "tests/net/client/routing_test.ts"),
+  mutant("client_keeps_a_dead_connection", {
+    file: "net/client/routing.ts",
+    find: "if (connection.client.lastReceivedMs >= sentMs) throw error;",
+    replace: "throw error;",
+  }, {
+    kind: "test",
+    file: "tests/net/client/routing_test.ts",
+    filter: "dials a server again",
+  }),
   mutant("retry_a_consistent_read_on_followers_only", {
     file: "net/client/consumer.ts",
     find: 'attemptStartOffset ? preferredKind : "write";',

@@ -66,6 +66,19 @@ Deno.test("a node reads the intact records around an entry that it could not rep
   }
 });
 
+Deno.test("a node that could not replay an entry finds records outside their recorded location", async () => {
+  const { world, leader, firstIndex } = await createCluster(["a"]);
+  await restartDamaged(world, leader, [firstIndex + 5]);
+  const { logs } = leader.replica.sections;
+  const location = logs.locate(1, 0)!;
+  logs.locate = () => ({ ...location, firstIndex: location.lastIndex });
+  assert.deepEqual(readableOffsets(leader.replica), {
+    read: [...VALUES.keys()].filter((n) => n !== 5),
+    lost: [5],
+  });
+  await world.stopAll();
+});
+
 Deno.test("a trim keeps the segment whose damaged entry holds the first live record", async () => {
   const { world, leader, firstIndex } = await createCluster(["a"]);
   const { disk } = leader;
@@ -88,6 +101,31 @@ Deno.test("a trim keeps the segment whose damaged entry holds the first live rec
   assert.ok(disk.exists(path));
   disk.put(path, intact);
   assert.deepEqual(readValues(await world.open("a")), VALUES.slice(start));
+  await world.stopAll();
+});
+
+Deno.test("a trim keeps a segment in which all entries of the log are damaged", async () => {
+  const { world, leader, firstIndex } = await createCluster(["a"], 600);
+  const { disk } = leader;
+  const entries = locateEntries(disk).filter(({ index }) =>
+    index >= firstIndex
+  );
+  const [{ path }] = entries;
+  const intact = disk.contentOf(path).slice();
+  await world.stop("a");
+  for (const entry of entries) {
+    if (entry.path === path) flipEntry(disk, entry.index, "header");
+  }
+  disk.remove(path.replace(/segment$/, "index"));
+  const replica = await world.open("a");
+  await world.time.run(1_000);
+  assert.ok(readableOffsets(replica).lost.includes(1));
+  await world.time.settled(replica.trim(offset(1)));
+  await world.time.settled(replica.reclaim());
+  await world.stop("a");
+  assert.ok(disk.exists(path));
+  disk.put(path, intact);
+  assert.deepEqual(readValues(await world.open("a")), VALUES.slice(1));
   await world.stopAll();
 });
 

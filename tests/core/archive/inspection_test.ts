@@ -257,3 +257,19 @@ Deno.test("resetBackup() frees a store that entries have filled", async () => {
   await cluster.untilProblem(node, undefined);
   assert.deepEqual(await cluster.readRestored(), cluster.values.slice(1));
 });
+
+Deno.test("the repair of a lost tail object does not wait for the backup interval", async () => {
+  await using cluster = await ArchiveWorld.create(["a"]);
+  const { bucket, time } = cluster;
+  await cluster.produce(2);
+  const change = { backupIntervalMs: 3_600_000 };
+  await cluster.execute({ kind: "configure", change });
+  await cluster.world.stop("a");
+  await cluster.open("a");
+  await cluster.backUp();
+  bucket.objects.delete(bucket.keys(`${CLUSTER}/tail/`).at(-1)!);
+  const { put } = bucket.requests;
+  await time.until(() => bucket.requests.put > put, 600_000);
+  await time.run(1_000);
+  assert.deepEqual((await cluster.verify()).problems, []);
+});

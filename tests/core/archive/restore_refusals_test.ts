@@ -51,7 +51,7 @@ Deno.test("the restore of a lost cluster", async (t) => {
           restore({
             destination: openDestination(),
             allowMissingPacks: true,
-            onDamage: assert.fail,
+            onDamage: ({ message }) => assert.fail(message),
           }),
           { code: "unavailable" },
         );

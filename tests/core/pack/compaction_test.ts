@@ -4,6 +4,8 @@ import {
   appendRange,
   NO_PROGRESS,
 } from "../../../core/pack/compaction/progress.ts";
+import { isLost } from "../../../core/pack/manifest.ts";
+import { salvagePacks } from "../../../core/pack/salvage.ts";
 import {
   awaitsCompaction,
   planCompaction,
@@ -323,6 +325,30 @@ for (
 }
 
 // This test comes last, because it takes long to shrink a failure.
+Deno.test("checkCoverage() finds a superseding record before a range of lost records", async () => {
+  const logs = new CompactedLogs();
+  for (const pair of [["a", "1"], ["a", "2"], ["b", "1"]]) {
+    logs.append(1, [pair]);
+    await logs.pack();
+  }
+  const [first, , last] = logs.manifest.logs.get(1).extents;
+  logs.objects.delete(last.pack.name);
+  logs.manifest = await logs.build((context) =>
+    salvagePacks({
+      packs: new Set([last.pack]),
+      getReaders: () => [],
+      nextName: () => "000000000001-000000ff-00000000",
+    }, context)
+  );
+  const next = await logs.build(async ({ writer, manifest }) => {
+    const run = logs.createRun(1, 1, [["a", "2"]]);
+    await writer.write([{ ...run, fromOffset: first.fromOffset }]);
+    return { removed: new Set([...manifest.logs.get(1).extents].slice(0, 2)) };
+  });
+  await logs.check(snapshot(logs), next);
+  assert.ok(isLost(next.findExtent(1, 2)));
+});
+
 Deno.test("compaction removes exactly the superseded records and expired tombstones", async () => {
   const settings = fc.record({
     lagMs: fc.constantFrom(0, 0, 90),

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { existsSync, readdirSync } from "node:fs";
+import * as fs from "node:fs/promises";
 import { listObjects } from "../../../core/object_store.ts";
 import { parseArchiveAddress } from "../../../net/store/address.ts";
 import { openObjectStore } from "../../../net/store/open.ts";
@@ -84,4 +85,26 @@ Deno.test("DirectoryStore.list() continues a page inside a subdirectory", async 
   const objects = await Array.fromAsync(listObjects(store, ""));
   assert.deepEqual(objects.map(({ key }) => key), keys);
   assert.equal(store.stats.list.requests, 2);
+});
+
+Deno.test("DirectoryStore fails a write whose directory sync fails, unless it is unsupported", async () => {
+  using directory = makeDirectory();
+  const store = open(directory.path);
+  const handle = await fs.open(directory.path);
+  await handle.close();
+  const prototype = Object.getPrototypeOf(handle);
+  const { sync } = prototype;
+  let code = "EIO";
+  prototype.sync = async function (this: fs.FileHandle) {
+    if (!(await this.stat()).isDirectory()) return await sync.call(this);
+    throw Object.assign(new Error(code), { code });
+  };
+  try {
+    const failed = { code: "unavailable" };
+    await assert.rejects(store.put("a", patternBytes(1)), failed);
+    await assert.rejects(store.delete("a"), failed);
+    for (code of ["EINVAL", "ENOTSUP"]) await store.put(code, patternBytes(1));
+  } finally {
+    prototype.sync = sync;
+  }
 });

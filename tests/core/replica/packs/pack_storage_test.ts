@@ -1,4 +1,4 @@
-/** Tests when a missing pack counts as lost. */
+/** Tests when a missing pack counts as lost, and when the archive can be opened. */
 import assert from "node:assert/strict";
 import { PackStorage } from "../../../../core/replica/packs/pack_storage.ts";
 import { MemoryDisk } from "../../../support/memory_disk.ts";
@@ -20,4 +20,20 @@ Deno.test("mayBeDead() holds for a missing pack only while the state is older th
   assert.equal(storage.mayBeDead(pack), true);
   published.name = packName(1, 3);
   assert.equal(storage.mayBeDead(pack), false);
+});
+
+Deno.test("getArchive() fails with a retryable error until the node has the address", () => {
+  const storage = new PackStorage({
+    options: {
+      disk: new MemoryDisk(),
+      directory: "/data",
+      clock: new VirtualTime(),
+      packs: { openArchive: () => assert.fail("It opened an archive") },
+    },
+    sections: { storage: {} },
+  });
+  assert.throws(() => storage.getArchive(), {
+    code: "unavailable",
+    outcome: "not_done",
+  });
 });

@@ -170,6 +170,11 @@ export class Connections {
     this.#avoidedUntilMs.set(address, untilMs);
   }
 
+  /** Ends the avoidance of an address that has responded again. */
+  stopAvoiding(address: string): void {
+    this.#avoidedUntilMs.delete(address);
+  }
+
   /** Returns the addresses with the avoided ones moved to the end. */
   moveAvoidedToEnd(addresses: readonly string[]): string[] {
     const nowMs = this.#clock.monotonicMs();

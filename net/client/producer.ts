@@ -314,7 +314,10 @@ export class Producer {
     void this.#failed.promise.then(() => retry.interrupt());
     while (!this.#isFinished()) {
       try {
-        await this.#runStream(() => retry.recordSuccess());
+        await this.#runStream(() => {
+          retry.recordSuccess();
+          this.#lastStreamError = undefined;
+        });
       } catch (error) {
         if (this.#isFinished()) return;
         const failure = asProglogError(error);
@@ -473,7 +476,7 @@ export class Producer {
 
   #checkHealth(): void {
     if (this.#address === undefined) return;
-    this.#options.pool.checkHealth(this.#address);
+    this.#options.pool.checkHealth(this.#address, "write");
     this.#scheduleHealthCheck(HEALTH_CHECK_INTERVAL_MS);
   }
 

@@ -147,12 +147,12 @@ export class ConnectionPool {
   /**
    * Starts a health check of a server whose response is overdue, and asks the
    * other servers for the leader. Listeners are notified if the leader has
-   * changed or the server is partitioned.
+   * changed or the server is partitioned. `kind` is that of the overdue call.
    */
-  checkHealth(address: string): void {
+  checkHealth(address: string, kind: CallKind): void {
     if (this.#isClosed || this.#addressesBeingChecked.has(address)) return;
     this.#addressesBeingChecked.add(address);
-    this.#runHealthCheck(address)
+    this.#runHealthCheck(address, kind)
       // No other server responded either. The call's own deadline handles that.
       .catch(() => this.#scheduleRefresh())
       .finally(() => this.#addressesBeingChecked.delete(address));
@@ -260,7 +260,7 @@ export class ConnectionPool {
     }
   }
 
-  async #runHealthCheck(address: string): Promise<void> {
+  async #runHealthCheck(address: string, kind: CallKind): Promise<void> {
     const otherAddresses = this.#getDiscoveryOrder().filter((other) =>
       other !== address
     );
@@ -271,6 +271,20 @@ export class ConnectionPool {
     this.#applyServerList(list);
     const health = await probe;
     if (health !== "healthy") this.#markPartitioned(address, health);
+    else if (kind === "write") await this.#returnToLeader(address);
+  }
+
+  /**
+   * Moves calls away from a follower that is slow to forward a write, provided
+   * that the leader responds to this client. In a one-way partition, the
+   * follower hears the leader, and so appears healthy, but cannot reach it.
+   */
+  async #returnToLeader(follower: string): Promise<void> {
+    const { leader } = this.#endpoints;
+    if (leader === undefined || leader === follower) return;
+    if (await this.#discovery.probe(leader) !== "healthy") return;
+    this.#connections.stopAvoiding(leader);
+    this.#markPartitioned(follower, "leaderless");
   }
 
   /**
@@ -313,6 +327,7 @@ interface HealthCheckOptions {
   readonly scheduler: Scheduler;
   /** The address of the server that is handling the call. */
   readonly address: string;
+  readonly kind: CallKind;
 }
 
 /**
@@ -322,10 +337,10 @@ interface HealthCheckOptions {
  */
 export async function awaitWithHealthChecks<T>(
   response: Promise<T>,
-  { pool, scheduler, address }: HealthCheckOptions,
+  { pool, scheduler, address, kind }: HealthCheckOptions,
 ): Promise<T> {
   const check = () => {
-    pool.checkHealth(address);
+    pool.checkHealth(address, kind);
     cancel = scheduler.after(HEALTH_CHECK_INTERVAL_MS, check);
   };
   let cancel = scheduler.after(SUSPICION_THRESHOLD_MS, check);
@@ -379,6 +394,7 @@ export async function* streamResponses(
           pool,
           scheduler,
           address,
+          kind,
         }));
       if (done) {
         break;
@@ -408,8 +424,8 @@ const TIMEOUT_FACTOR_MAX = 16;
 const GET_SERVERS_PATH = "/log.v1.Log/GetServers";
 
 /**
- * The symptom of a partitioned server: it does not respond, or it knows of no
- * leader.
+ * The symptom of a partitioned server: it does not respond, or it has no contact
+ * with a leader.
  */
 type PartitionSymptom = "silent" | "leaderless";
 

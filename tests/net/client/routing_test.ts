@@ -485,6 +485,26 @@ Deno.test("a Producer leaves a partitioned leader", async () => {
   }, { seeds: ["a"] });
 });
 
+Deno.test("a Producer returns to the leader from a follower that cannot reach it", async () => {
+  await withCluster(async (cluster, client) => {
+    const a = cluster.node("a");
+    const { dial } = a;
+    let refusalCount = 1;
+    // The client fails once to reach the leader, and so uses a follower.
+    a.dial = (peer) =>
+      peer.role === "peer"
+        ? new Promise(() => {})
+        : refusalCount-- > 0
+        ? Promise.reject(new ProglogError("unavailable", "refused"))
+        : dial.call(a, peer);
+    const producer = client.producer();
+    assert.equal((await producer.send(record("one"))).offset, 0);
+    assert.ok(cluster.node("b").calls.includes("/log.v1.Log/ProduceStream"));
+    assert.ok(a.calls.includes("/log.v1.Log/ProduceStream"));
+    await producer.close();
+  });
+});
+
 Deno.test("produce() leaves a partitioned server", async () => {
   await withCluster(async (cluster, client) => {
     await client.produce(record("one"));

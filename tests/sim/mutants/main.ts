@@ -10,14 +10,14 @@
  */
 // deno-lint-ignore-file no-console
 import { parseArgs } from "node:util";
-import { takeShard } from "../../../scripts/check/test_plan.ts";
+import { parseShard, takeShard } from "../../../scripts/check/test_plan.ts";
 import { MUTANTS } from "./all.ts";
 import {
   DEFAULT_SOURCES,
   DEFAULT_TESTS,
   runGeneratedMutants,
 } from "./generated/generate.ts";
-import { type CleanRuns, runMutant } from "./runner.ts";
+import { runMutant } from "./runner.ts";
 import type { Mutant } from "./mutant.ts";
 
 const { values, positionals: names } = parseArgs({
@@ -42,9 +42,8 @@ if (values.generate !== undefined) {
 }
 const selected = names.length > 0
   ? names.map(findMutant)
-  : takeShard(MUTANTS, parseShard(values.shard));
+  : takeShard(MUTANTS, parseShard("--shard", values.shard));
 const queue = [...selected];
-const cleanRuns: CleanRuns = new Map();
 const workers = Array.from({ length: 2 }, () => work());
 const failed = (await Promise.all(workers)).flat();
 console.log(
@@ -65,16 +64,6 @@ function parseInteger(flag: string, text: string): number {
   );
 }
 
-function parseShard(text: string): { index: number; count: number } {
-  const [index = NaN, count = NaN] = text.split("/").map(Number);
-  if (/^\d+\/\d+$/.test(text) && index >= 1 && index <= count) {
-    return { index: index - 1, count };
-  }
-  throw new Error(
-    `Invalid --shard "${text}": expected INDEX/COUNT, as in 1/4`,
-  );
-}
-
 /**
  * Runs mutants from the shared queue and returns the names of those that were
  * not killed.
@@ -92,7 +81,7 @@ async function isKilled(mutant: Mutant): Promise<boolean> {
   const seconds = () =>
     ((performance.now() - startedMs) / 1000).toFixed(1).padStart(5);
   try {
-    const [first, ...more] = await runMutant(mutant, cleanRuns);
+    const [first, ...more] = await runMutant(mutant);
     console.log(`ok     ${seconds()} s  ${mutant.name}: ${first}`);
     for (const line of more) console.log(`                  and ${line}`);
     return true;

@@ -1,7 +1,7 @@
 /**
  * Creates a copy of the repository with one mutant applied. Only the edited
- * files are real copies; everything else is a symbolic link. The path,
- * `dist/mutants/NAME`, is stable so that Deno can reuse its compilation cache.
+ * files are real copies; everything else is a symbolic link. Trees reuse the paths
+ * `dist/mutants/0`, `1` and so on, because Deno caches compiled modules by path.
  */
 import { dirname, join } from "node:path";
 import type { Edit, Mutant } from "./mutant.ts";
@@ -22,18 +22,13 @@ const LINKED = [
  * Creates the tree for a mutant and returns its path. Throws if an edit does
  * not apply.
  */
-export function createMutatedTree({ name, edits }: Mutant): string {
-  return createTree(name, applyEdits(edits));
+export function createMutatedTree({ edits }: Mutant): string {
+  return createTree(applyEdits(edits));
 }
 
 /** Creates a tree in which some files have other contents, and returns its path. */
-export function createTree(
-  name: string,
-  sources: ReadonlyMap<string, string>,
-): string {
-  const tree = join(ROOT, "dist", "mutants", name);
-  removeTree(tree);
-  Deno.mkdirSync(tree, { recursive: true });
+export function createTree(sources: ReadonlyMap<string, string>): string {
+  const tree = createUnusedDirectory();
   for (const entry of LINKED) link(join(ROOT, entry), join(tree, entry));
   // Copy the lock file, which Deno rewrites because this tree has no
   // package.json.
@@ -45,6 +40,21 @@ export function createTree(
     Deno.writeTextFileSync(path, source);
   }
   return tree;
+}
+
+/** Creates the directory with the lowest number that no other tree uses. */
+function createUnusedDirectory(): string {
+  const parent = join(ROOT, "dist", "mutants");
+  Deno.mkdirSync(parent, { recursive: true });
+  for (let number = 0;; number++) {
+    const path = join(parent, `${number}`);
+    try {
+      Deno.mkdirSync(path);
+      return path;
+    } catch (error) {
+      if (!(error instanceof Deno.errors.AlreadyExists)) throw error;
+    }
+  }
 }
 
 /** Removes a tree if it exists. */

@@ -16,20 +16,11 @@ const TIMEOUT_MS = 600_000;
 const MESSAGE_LENGTH_MAX = 160;
 
 /**
- * Whether each test file passes on the unmodified source. It is a cache, so
- * that each file runs only once.
- */
-export type CleanRuns = Map<string, Promise<boolean>>;
-
-/**
  * Checks that each of the mutant's killers fails with the mutant and passes
  * without it. Returns one line per killer that describes its failure. Throws if
  * the mutant survives.
  */
-export async function runMutant(
-  mutant: Mutant,
-  cleanRuns: CleanRuns = new Map(),
-): Promise<readonly string[]> {
+export async function runMutant(mutant: Mutant): Promise<readonly string[]> {
   const tree = createMutatedTree(mutant);
   try {
     const reports: string[] = [];
@@ -38,7 +29,7 @@ export async function runMutant(
       reports.push(
         killer.kind === "seeds"
           ? await killBySeeds(tree, killer, name)
-          : await killByTest(tree, { ...killer, cleanRuns }, name),
+          : await killByTest(tree, killer, name),
       );
     }
     return reports;
@@ -72,27 +63,29 @@ async function killBySeeds(
 
 async function killByTest(
   tree: string,
-  { file, filter = "", cleanRuns }: TestKiller & {
-    readonly cleanRuns: CleanRuns;
-  },
+  { file, filter }: TestKiller,
   name: string,
 ): Promise<string> {
-  const args = ["test", "-A", "--no-check", "--reporter=dot"];
-  if (filter !== "") args.push(`--filter=${filter}`);
-  const mutatedArgs = [...args, "--fail-fast", join(tree, file)];
-  const { success, text } = await runDeno(tree, mutatedArgs);
+  const { success, text } = await runTests(tree, { file, filter });
   rejectBrokenMutant(name, text);
   if (success) throw new Error(`${name} survived ${file}`);
-  let clean = cleanRuns.get(file + filter);
-  if (clean === undefined) {
-    clean = runDeno(ROOT, [...args, join(ROOT, file)])
-      .then(({ success }) => success);
-    cleanRuns.set(file + filter, clean);
+  // The name of a step follows that of its test, after an ellipsis.
+  const [, test] = /^ FAILURES \n\n(.*?)(?: \.\.\. .*)? => /m.exec(text) ?? [];
+  const clean = await runTests(ROOT, { file, filter: test ?? filter });
+  if (!clean.success || !/^ok \| [1-9]/m.test(clean.text)) {
+    throw new Error(`${file} does not pass without ${name}`);
   }
-  const [, test = "no test finished"] =
-    /^ FAILURES \n\n(.*?)(?: => |$)/m.exec(text) ?? [];
-  if (await clean) return `${file}: ${test.slice(0, MESSAGE_LENGTH_MAX)}`;
-  throw new Error(`${file} also fails without ${name}`);
+  return `${file}: ${test?.slice(0, MESSAGE_LENGTH_MAX) ?? "no test finished"}`;
+}
+
+/** Runs the tests of a file whose names contain `filter`, until one fails. */
+function runTests(
+  tree: string,
+  { file, filter }: { file: string; filter: string | undefined },
+): ReturnType<typeof runDeno> {
+  const flags = ["-A", "--no-check", "--reporter=dot", "--fail-fast"];
+  if (filter !== undefined) flags.push(`--filter=${filter}`);
+  return runDeno(tree, ["test", ...flags, join(tree, file)]);
 }
 
 /**

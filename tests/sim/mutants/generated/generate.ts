@@ -74,7 +74,7 @@ export async function runGeneratedMutants(
     ? sampleSites(all, options)
     : options.ids.map((id) => findSite(all, id));
   console.log(`Running ${sites.length} of ${all.length} possible mutants`);
-  const tree = createTree("generated", instrumentFiles(sites));
+  const tree = createTree(instrumentFiles(sites));
   try {
     const cleanRuns: CleanRun[] = [];
     for (const file of glob(options.tests)) {

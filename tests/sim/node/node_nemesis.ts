@@ -111,12 +111,12 @@ export class NodeNemesis {
   #startMachines(): void {
     const { events, hosts } = this.#world;
     for (const host of hosts.values()) {
-      events.after(this.#random.below(3_000), () => host.start());
+      events.after(this.#random.below(1_500), () => host.start());
     }
     const names = [..."uvwx"].slice(0, this.#options.spareCount);
     for (const name of names) {
       const atMs = this.#random.between({
-        from: 5_000,
+        from: 3_000,
         to: 0.75 * this.#options.safetyMs,
       });
       events.after(atMs, () => {
@@ -272,12 +272,14 @@ export class NodeNemesis {
 
   /** Makes a node leave gracefully, either temporarily or permanently. */
   #leave(): void {
-    const node = this.#pick();
     const world = this.#world;
+    const node = this.#random.chance(0.3)
+      ? world.pickServer(this.#random) ?? this.#pick()
+      : this.#pick();
     const host = world.hosts.get(node.name);
     if (!world.isReachable(node) || host === undefined) return;
     if (!this.#isHealthy()) return;
-    const isPermanent = this.#random.chance(0.3);
+    const isPermanent = this.#random.chance(0.4);
     this.#lastLossMs = world.events.nowMs;
     this.#world.recordEvent(isPermanent ? "leave_for_good" : "leave", node.id);
     if (node.replica?.isLeader) world.countEvent("leave_of_leader");

@@ -3,7 +3,7 @@
  * and observes them through their log messages, which it traces, counts and
  * checks.
  */
-import { isProglogError } from "../../../core/errors.ts";
+import { isProglogError, type ProglogError } from "../../../core/errors.ts";
 import type { LogFields } from "../../../net/telemetry/logger.ts";
 import type { Host } from "../world/host.ts";
 import { Network } from "../world/network.ts";
@@ -204,10 +204,7 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
     if (isFull && isProglogError(cause, "disk_full")) {
       return this.#restartAfterFullDisk(node);
     }
-    const isInjected = isProglogError(cause, "corrupt") &&
-      (node.hasLostLog || (node.damagedSegment !== undefined &&
-        node.damagedSegment === cause.details["file"]));
-    if (isInjected) {
+    if (isProglogError(cause, "corrupt") && explainsDamage(node, cause)) {
       return this.#wipeAndRestart(node);
     }
     this.addTrace(`${node.id} FAILED ${cause}`);
@@ -313,4 +310,11 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
     this.#addressCount += 1;
     return `10.0.${this.#addressCount >> 8}.${this.#addressCount & 0xff}`;
   }
+}
+
+/** Reports whether an injected fault explains why a node cannot open its log. */
+function explainsDamage(node: SimNode, { details }: ProglogError): boolean {
+  // The error names the group's directory if the only segment was zeroed.
+  return node.hasLostLog ||
+    node.damagedSegment?.startsWith(String(details["file"])) === true;
 }

@@ -153,7 +153,8 @@ export interface NodeSimOptions {
  */
 export function drawOptions(seed: number, mode?: StorageMode): NodeSimOptions {
   const random = new SeededRandom(seed ^ 0x0de5);
-  const safetyMs = random.chance(0.1) ? 60_000 : 20_000;
+  // Most runs are short, because many short runs vary more than a few long ones.
+  const safetyMs = random.chance(0.1) ? random.pick([25_000, 60_000]) : 11_000;
   // Most seeds leave most kinds of fault out, so that the others get far.
   const drawInterval = (...meansMs: number[]): number =>
     random.chance(0.4) ? random.pick(meansMs) : Infinity;
@@ -179,28 +180,28 @@ export function drawOptions(seed: number, mode?: StorageMode): NodeSimOptions {
     reordering: random.pick([0, 0.02]),
     delayMaxMs: random.pick([1, 5, 40]),
     syncMaxMs: random.pick([1, 5, 20]),
-    crashEveryMs: drawInterval(10_000, 5_000),
-    pauseEveryMs: drawInterval(8_000),
-    partitionEveryMs: drawInterval(12_000, 7_000),
-    isolateEveryMs: drawInterval(8_000),
-    leaveEveryMs: drawInterval(12_000, 6_000),
-    wipeEveryMs: drawInterval(12_000, 6_000),
+    crashEveryMs: drawInterval(6_000, 3_000),
+    pauseEveryMs: drawInterval(5_000),
+    partitionEveryMs: drawInterval(8_000, 4_000),
+    isolateEveryMs: drawInterval(5_000),
+    leaveEveryMs: drawInterval(5_000, 2_000),
+    wipeEveryMs: drawInterval(8_000, 4_000),
     wipes: random.pick(["one_at_a_time", "two_at_a_time"]),
-    logLossEveryMs: drawInterval(15_000),
-    tailDamageEveryMs: drawInterval(6_000),
+    logLossEveryMs: drawInterval(10_000),
+    tailDamageEveryMs: drawInterval(4_000),
     cloneEveryMs: Infinity,
-    blackoutEveryMs: drawInterval(15_000),
-    suspendEveryMs: drawInterval(Infinity, 12_000),
+    blackoutEveryMs: drawInterval(10_000),
+    suspendEveryMs: drawInterval(Infinity, 8_000),
     largeRecordEveryMs: random.chance(0.03) ? 10_000 : Infinity,
     olderNodes: random.pick(["none", "none", "some"]),
     fsync: random.chance(0.75) ? { kind: "always" } : random.pick<FsyncPolicy>([
       { kind: "never" },
       { kind: "interval", intervalMs: 200 },
     ]),
-    slowDiskEveryMs: drawInterval(7_000),
-    fullDiskEveryMs: drawInterval(7_000),
-    trimEveryMs: drawInterval(4_000),
-    transferEveryMs: drawInterval(5_000),
+    slowDiskEveryMs: drawInterval(5_000),
+    fullDiskEveryMs: drawInterval(5_000),
+    trimEveryMs: drawInterval(3_000),
+    transferEveryMs: drawInterval(3_000),
     gossip: random.pick(["plain", "plain", "plain", "encrypted"]),
     moveChance: random.pick([0, 0.3, 1]),
     criticalCrashChance: random.pick([0, 0, 0.02, 0.1]),
@@ -242,7 +243,7 @@ const LIVENESS_MODE = {
 /** Generates the storage settings, stretched to the length of a run. */
 function drawNodeStorage(seed: number, mode?: StorageMode): StorageOptions {
   const drawn = drawStorage(seed, mode);
-  const scale = 5;
+  const scale = 3;
   return {
     ...drawn,
     eraseWithinMs: scale * drawn.eraseWithinMs,

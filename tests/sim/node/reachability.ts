@@ -5,6 +5,8 @@
  * incarnation.
  */
 import { voterIds } from "../../../core/raft/configuration.ts";
+import type { ReplicaStatus } from "../../../core/cluster/replica_status.ts";
+import type { MemberView } from "../../../core/swim/serf/events.ts";
 import type { NodeWorld } from "./node_world.ts";
 import type { SimNode } from "./sim_node.ts";
 
@@ -71,7 +73,9 @@ export class ReachabilityTracker {
   #isLeaderAddressUnknown(group: readonly SimNode[]): boolean {
     return [...this.#world.nodes.values()].some((leader) =>
       leader.replica?.isLeader &&
-      group.some((node) => node !== leader && !knowsAddress(node, leader))
+      group.some((node) =>
+        node !== leader && !listsAddress(node.members(), leader)
+      )
     );
   }
 
@@ -87,16 +91,25 @@ export class ReachabilityTracker {
   }
 
   #sample(): void {
-    this.#recordVoters();
     const { nodes, events } = this.#world;
-    const up = [...nodes.values()].filter((node) => this.#isHealthy(node));
+    const statuses = new Map(
+      [...nodes.values()].map((node) => [node, node.replica?.status()]),
+    );
+    this.#recordVoters([...statuses.values()].flatMap((it) => it ?? []));
+    const up = [...nodes.values()].filter((node) =>
+      this.#isHealthy(node, statuses.get(node))
+    );
+    const members = new Map(up.map((node) => [node, node.members()]));
+    const knows = (node: SimNode, other: SimNode) =>
+      listsAddress(members.get(node)!, other);
     const healthyKeys = new Set<string>();
     for (const node of up) {
       healthyKeys.add(nodeKey(node));
       for (const other of up) {
-        if (node !== other && this.#areConnected(node, other)) {
-          healthyKeys.add(pairKey(node, other));
-        }
+        const isConnected = node !== other &&
+          this.#isLinkOpen(node.name, other.name) &&
+          knows(node, other) && knows(other, node);
+        if (isConnected) healthyKeys.add(pairKey(node, other));
       }
     }
     for (const key of this.#healthyKeys) {
@@ -108,18 +121,12 @@ export class ReachabilityTracker {
     this.#healthyKeys = healthyKeys;
   }
 
-  #isHealthy(node: SimNode): boolean {
+  #isHealthy(node: SimNode, status: ReplicaStatus | undefined): boolean {
     // Exemption: a request may fail if its majority needs a node with a disk
     // fault, or a doubtful one, whose vote does not count yet.
     return this.#world.isReachable(node) && node.diskFault === undefined &&
-      node.replica?.status().memory === "whole" &&
+      status?.memory === "whole" &&
       this.#isLinkOpen(this.#client, node.name);
-  }
-
-  #areConnected(node: SimNode, other: SimNode): boolean {
-    return this.#isLinkOpen(node.name, other.name) &&
-      knowsAddress(node, other) &&
-      knowsAddress(other, node);
   }
 
   #isLinkOpen(node: string, other: string): boolean {
@@ -132,9 +139,9 @@ export class ReachabilityTracker {
    * Records the current voter sets. A group counts as a majority only if it is
    * one in every set since the request began.
    */
-  #recordVoters(): void {
+  #recordVoters(statuses: readonly ReplicaStatus[]): void {
     const { nowMs } = this.#world.events;
-    for (const voters of this.#activeVoterSets()) {
+    for (const voters of listActiveVoterSets(statuses)) {
       const known = this.#voterSets.findLast((set) =>
         set.voters.join() === voters.join()
       );
@@ -143,21 +150,21 @@ export class ReachabilityTracker {
       } else known.untilMs = nowMs;
     }
   }
+}
 
-  /**
-   * Returns the voters of the latest committed configuration and of all later
-   * ones. A node uses a configuration as soon as it is in its log.
-   */
-  #activeVoterSets(): readonly (readonly string[])[] {
-    const all = [...this.#world.nodes.values()]
-      .flatMap(({ replica }) => replica?.status() ?? []);
-    const committed = all
-      .filter((status) => status.configurationIndex <= status.commitIndex)
-      .map((status) => status.configurationIndex);
-    const newest = Math.max(-1, ...committed);
-    return all.filter((status) => status.configurationIndex >= newest)
-      .map((status) => voterIds(status.configuration));
-  }
+/**
+ * Returns the voters of the latest committed configuration and of all later
+ * ones. A node uses a configuration as soon as it is in its log.
+ */
+function listActiveVoterSets(
+  statuses: readonly ReplicaStatus[],
+): readonly (readonly string[])[] {
+  const committed = statuses
+    .filter((status) => status.configurationIndex <= status.commitIndex)
+    .map((status) => status.configurationIndex);
+  const newest = Math.max(-1, ...committed);
+  return statuses.filter((status) => status.configurationIndex >= newest)
+    .map((status) => voterIds(status.configuration));
 }
 
 interface VoterSet {
@@ -176,12 +183,9 @@ function isMajorityOfAll(
   });
 }
 
-/**
- * Reports whether gossip on `node` lists `other` as alive at its current
- * address.
- */
-function knowsAddress(node: SimNode, other: SimNode): boolean {
-  return node.members().some(({ name, host, status }) =>
+/** Reports whether `members` lists `other` as alive at its current address. */
+function listsAddress(members: readonly MemberView[], other: SimNode): boolean {
+  return members.some(({ name, host, status }) =>
     name === other.name && host === other.address && status === "alive"
   );
 }

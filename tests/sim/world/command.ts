@@ -132,6 +132,8 @@ async function runMany(
   ];
   const coverage = new Map<string, number>();
   let failedCount = 0;
+  // Most errors are expected, and their stack traces are costly. A replay has them.
+  Error.stackTraceLimit = 0;
   const flags = setup.storage ? ` --storage ${setup.storage}` : "";
   for (const seed of seeds) {
     const printReplay = () =>

@@ -32,7 +32,9 @@ export function findConvergenceProblem(
 
 /**
  * Like `findConvergenceProblem`, but the work on packs must have finished too.
- * Exemption: a departed member keeps the feature level from rising to packs.
+ * Exemption: a departed member keeps the feature level from rising to packs. The
+ * leader's erasure includes every follower that responds, even one whose disk
+ * never heals.
  */
 export function findPackingProblem(
   world: NodeWorld,
@@ -42,8 +44,13 @@ export function findPackingProblem(
     {};
   const isBlocked = members.length > nodes.length &&
     nodes.every(({ replica }) => replica?.packStatus.manifestName === "");
+  const hasBrokenDisk = listBrokenDisks(world).length > 0;
+  const findProblem = (node: SimNode) =>
+    findPackProblem(node, {
+      canErase: !(hasBrokenDisk && node.replica?.isLeader),
+    });
   return findConvergenceProblem(world, nodes) ??
-    (isBlocked ? undefined : findFirst(nodes, findPackProblem));
+    (isBlocked ? undefined : findFirst(nodes, findProblem));
 }
 
 /**
@@ -57,7 +64,7 @@ export function findServingProblem(
 ): string | undefined {
   const down = nodes.find((node) => !world.isReachable(node));
   if (down !== undefined) return `${down.id} has not started`;
-  const leader = findLeader(nodes);
+  const leader = findLeader(nodes) ?? findIdleLeader(listBrokenDisks(world));
   if (leader === undefined) return "there is not exactly one leader";
   const voters = voterIds(
     leader.replica?.status().configuration ?? { members: [] },
@@ -70,6 +77,20 @@ export function findServingProblem(
 function findLeader(nodes: readonly SimNode[]): SimNode | undefined {
   const leaders = nodes.filter(({ replica }) => replica?.isLeader);
   return leaders.length === 1 ? leaders[0] : undefined;
+}
+
+/** Exemption: a leader does not notice that its disk is broken until it writes. */
+function findIdleLeader(nodes: readonly SimNode[]): SimNode | undefined {
+  const leader = findLeader(nodes);
+  const status = leader?.replica?.status();
+  return status?.durableIndex === status?.lastIndex ? leader : undefined;
+}
+
+/** Returns the nodes whose disk faults never heal. */
+function listBrokenDisks({ nodes, outsiders }: NodeWorld): SimNode[] {
+  return [...nodes.values()].filter(({ name, diskFault }) =>
+    outsiders.has(name) && diskFault !== undefined
+  );
 }
 
 function findMembershipProblem(

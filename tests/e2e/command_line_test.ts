@@ -12,13 +12,8 @@ import { parseLoad } from "../bench/load_json.ts";
 import { LINUX, testWith } from "../support/requirements.ts";
 import { until, Workspace } from "./support/process.ts";
 
-/** Runs a test in a workspace in which every command is a process. */
-function useWorkspace(test: (workspace: Workspace) => Promise<void>) {
-  return Workspace.use(test, { commands: "process" });
-}
-
 Deno.test("produce and consume support arguments, lines, keys, JSON and raw output", async () => {
-  await useWorkspace(async (workspace) => {
+  await Workspace.use(async (workspace) => {
     const { address } = await workspace.agent();
     const run = (args: string[], stdin?: Uint8Array | string) =>
       workspace.run(
@@ -59,11 +54,11 @@ Deno.test("produce and consume support arguments, lines, keys, JSON and raw outp
       { ...JSON.parse(copy), offset: 6, append_time_ms: timeMs },
       JSON.parse(output),
     );
-  });
+  }, { commands: "process" });
 });
 
 Deno.test("consume --key prints only the records with that exact key, in every format", () =>
-  useWorkspace(async (workspace) => {
+  Workspace.use(async (workspace) => {
     const { address } = await workspace.agent();
     const input = "anna:1\nbob:2\nanna2:3\nanna:4\nno key\nänna:5\nanna:6\n";
     const produce = ["produce", "--key-separator", ":", ...address];
@@ -95,7 +90,7 @@ Deno.test("consume --key prints only the records with that exact key, in every f
   }));
 
 Deno.test("consume exits quietly on a closed pipe, and --follow exits on SIGINT", async () => {
-  await useWorkspace(async (workspace) => {
+  await Workspace.use(async (workspace) => {
     const { address } = await workspace.agent();
     const input = Array.from({ length: 200_000 }, (_, n) => `line ${n}`);
     await workspace.run(["produce", ...address], { stdin: input.join("\n") });
@@ -137,7 +132,7 @@ testWith(
   LINUX,
   "consume --follow exits when its reader closes the pipe, even if the log is idle",
   () =>
-    useWorkspace(async (workspace) => {
+    Workspace.use(async (workspace) => {
       const { address } = await workspace.agent();
       await workspace.run(["produce", "one", ...address]);
       const follower = workspace.spawn(["consume", "--follow", ...address]);
@@ -156,7 +151,7 @@ testWith(
 );
 
 Deno.test("a consumer that waits at the end of the log costs no measurable CPU (reference defect 15)", async () => {
-  await useWorkspace(async (workspace) => {
+  await Workspace.use(async (workspace) => {
     const agent = await workspace.agent();
     await workspace.run(["produce", "x", ...agent.address]);
     const follower = workspace.spawn(["consume", "--follow", ...agent.address]);
@@ -175,7 +170,7 @@ Deno.test("a consumer that waits at the end of the log costs no measurable CPU (
 });
 
 Deno.test("common mistakes produce an actionable error and the right exit code", async () => {
-  await useWorkspace(async (workspace) => {
+  await Workspace.use(async (workspace) => {
     const agent = await workspace.agent();
     const { address } = agent;
     const nobody = [
@@ -284,11 +279,11 @@ Deno.test("common mistakes produce an actionable error and the right exit code",
       assert.match(result.stderr, /^(proglog: |\d{4}-)/m, name);
       assert.equal(result.code, code, `${name}: ${result.stderr}`);
     }
-  });
+  }, { commands: "process" });
 });
 
 Deno.test("--fsync never logs a warning at startup and is shown by status", async () => {
-  await useWorkspace(async (workspace) => {
+  await Workspace.use(async (workspace) => {
     const agent = await workspace.agent({ args: ["--fsync", "never"] });
     assert.match(
       agent.log,
@@ -312,7 +307,7 @@ Deno.test("--fsync never logs a warning at startup and is shown by status", asyn
 });
 
 Deno.test("trim deletes old segments and reports the new lowest offset", async () => {
-  await useWorkspace(async (workspace) => {
+  await Workspace.use(async (workspace) => {
     const agent = await workspace.agent({
       args: ["--segment-bytes-max", "64KiB"],
     });
@@ -353,7 +348,7 @@ Deno.test("trim deletes old segments and reports the new lowest offset", async (
 });
 
 Deno.test("log-level and SIGHUP change the log level, and the command is audited", async () => {
-  await useWorkspace(async (workspace) => {
+  await Workspace.use(async (workspace) => {
     const [config, audit] = [workspace.path("a.yaml"), workspace.path("audit")];
     await Deno.writeTextFile(config, "log-level: info\n");
     const agent = await workspace.agent({
@@ -393,7 +388,7 @@ function cpuMs(pid: number): number {
 }
 
 Deno.test("bench runs every workload and reports its measurements", async () => {
-  await useWorkspace(async (workspace) => {
+  await Workspace.use(async (workspace) => {
     const { address } = await workspace.agent();
     const bench = async (...args: string[]) => {
       const result = await workspace.run(["bench", ...args, ...address]);

@@ -3,6 +3,7 @@
  * about 0.5 s of CPU time on its startup, which is ten times the cost of a
  * typical command.
  */
+import { Worker } from "node:worker_threads";
 
 /** A command line with its input and its additional environment variables. */
 export interface CommandRequest {
@@ -31,30 +32,33 @@ export function needsProcess(args: readonly string[]): boolean {
     args.some((arg) => PROCESS_ARGUMENT.test(arg));
 }
 
+/**
+ * The idle workers, which all pools share because a worker costs as much to
+ * start as a process. They do not keep the process alive.
+ */
+const idleWorkers: Worker[] = [];
+
 /** A pool of workers, each of which runs one command at a time. */
 export class CommandPool {
-  readonly #workers: Worker[] = [];
-  readonly #idle: Worker[] = [];
+  readonly #busyWorkers = new Set<Worker>();
 
-  /** Runs a command, in a new worker if all are busy. */
+  /** Runs a command, in a new worker if none is idle. */
   async run(request: CommandRequest): Promise<CommandResult> {
-    const worker = this.#idle.pop() ?? this.#startWorker();
+    const worker = idleWorkers.pop() ?? new Worker(WORKER_MODULE);
+    this.#busyWorkers.add(worker);
+    worker.ref();
     const result = await new Promise<CommandResult>((resolve) => {
-      worker.onmessage = ({ data }) => resolve(data);
+      worker.once("message", resolve);
       worker.postMessage(request);
     });
-    this.#idle.push(worker);
+    worker.unref();
+    if (this.#busyWorkers.delete(worker)) idleWorkers.push(worker);
     return result;
   }
 
-  /** Terminates all workers. A command that is still running never completes. */
+  /** Terminates the commands that are still running. They never complete. */
   close(): void {
-    for (const worker of this.#workers) worker.terminate();
-  }
-
-  #startWorker(): Worker {
-    const worker = new Worker(WORKER_MODULE, { type: "module" });
-    this.#workers.push(worker);
-    return worker;
+    for (const worker of this.#busyWorkers) void worker.terminate();
+    this.#busyWorkers.clear();
   }
 }

@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { V8_FLAGS } from "../../../cli/shared/v8_flags.ts";
+import { initSecurityFiles } from "../../../net/auth/pki.ts";
 import { freePort } from "../../support/free_port.ts";
 import {
   CommandPool,
@@ -73,8 +74,7 @@ export class Workspace {
     const directory = await Deno.makeTempDir({ prefix: "proglog-e2e-" });
     const workspace = new Workspace(directory, options);
     try {
-      const init = await workspace.run(["certs", "init"]);
-      if (init.code !== 0) throw new Error(init.stderr);
+      initSecurityFiles({ directory: workspace.path("config") });
       await test(workspace);
     } catch (error) {
       workspace.#printLogs();

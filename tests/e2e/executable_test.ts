@@ -3,10 +3,12 @@
  * cache, passing arguments and signals, and handling errors.
  */
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { join } from "node:path";
 import { compile } from "../../scripts/release/compile.ts";
 import { buildSelfExtracting } from "../../scripts/release/self_extracting.ts";
 import { VERSION } from "../../net/version.ts";
+import { seededBytes } from "../support/seed.ts";
 
 /**
  * An executable in a temporary directory, and the environment to run it with.
@@ -78,19 +80,25 @@ const ECHO = `
   }
 `;
 
-/** The packed `ECHO` program, cached because packing takes seconds. */
-let echo: Uint8Array | undefined;
+/**
+ * A runtime that delegates to the installed Deno, which would take seconds to
+ * compress. Its incompressible padding makes up most of the executable.
+ */
+const RUNTIME = Buffer.concat([
+  Buffer.from(`#!/bin/sh\nexec '${Deno.execPath()}' "$@"\n`),
+  seededBytes(2 * 1024 * 1024),
+]);
 
 /**
  * Writes a self-extracting executable that contains `ECHO` instead of proglog.
  */
 function writeEcho(path: string): void {
-  echo ??= buildSelfExtracting({
-    runtime: Deno.readFileSync(Deno.execPath()),
+  const executable = buildSelfExtracting({
+    runtime: RUNTIME,
     program: new TextEncoder().encode(ECHO),
     version: "0.0.0",
   });
-  Deno.writeFileSync(path, echo, { mode: 0o755 });
+  Deno.writeFileSync(path, executable, { mode: 0o755 });
 }
 
 const ECHOED = { code: 7, out: '[[],""]\n', err: "" };

@@ -217,6 +217,8 @@ class UserShell {
       PATH: `${bin}:${Deno.env.get("PATH")}`,
       HOME: home,
       DENO_DIR: denoDirectory(),
+      // The executable is already unpacked there.
+      XDG_CACHE_HOME: cacheDirectory(),
       PROGLOG_RPC_PORT: `${FIRST_PORT}`,
       PROGLOG_BASE_PORT: `${FIRST_PORT}`,
       PROGLOG_ADDR: `127.0.0.1:${FIRST_PORT}`,
@@ -274,8 +276,13 @@ class UserShell {
  * changes HOME.
  */
 function denoDirectory(): string {
-  return Deno.env.get("DENO_DIR") ??
-    join(Deno.env.get("HOME") ?? "", ".cache/deno");
+  return Deno.env.get("DENO_DIR") ?? join(cacheDirectory(), "deno");
+}
+
+/** Returns the cache directory of the user who runs the test. */
+function cacheDirectory(): string {
+  return Deno.env.get("XDG_CACHE_HOME") ??
+    join(Deno.env.get("HOME") ?? "", ".cache");
 }
 
 /** The imports and definitions that the documented snippets assume. */

@@ -13,7 +13,7 @@ boot() {
   dist=$1 deploy=$2
   shift 2
   mount -t tmpfs tmpfs /run
-  mkdir -p $lab/dist $lab/deploy
+  mkdir -p $lab/dist $lab/deploy $lab/cache
   cp "$here/lab.sh" "$here/systemctl.sh" $lab/
   mount --bind "$dist" $lab/dist
   mount --bind "$deploy" $lab/deploy
@@ -45,6 +45,9 @@ install_system() {
   mount --rbind /dev "$root/dev"
   mount -t tmpfs tmpfs "$root/tmp"
   mount -t tmpfs tmpfs "$root/root"
+  # The machines share root's cache, so that the executable is unpacked only once.
+  mkdir "$root/root/.cache"
+  mount --bind $lab/cache "$root/root/.cache"
   mkdir -p "$root/srv/proglog/dist" "$root/srv/proglog/deploy"
   mount --bind $lab/dist "$root/srv/proglog/dist"
   mount --bind $lab/deploy "$root/srv/proglog/deploy"

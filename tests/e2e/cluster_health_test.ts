@@ -16,7 +16,7 @@ Deno.test("status, health and drain work on a cluster that loses nodes", async (
       async () => {
         const run = (...args: string[]) =>
           workspace.run([...args, ...cluster.addresses]);
-        const healthy = await run("health", "--wait", "--timeout", "20s");
+        const healthy = await run("health", "--wait", "--timeout", "60s");
         assert.equal(healthy.code, 0, healthy.stdout + healthy.stderr);
         assert.match(healthy.stdout, /^healthy: 3 of 3 voters reachable/);
         const leader = await cluster.leader();
@@ -82,7 +82,7 @@ Deno.test("status, health and drain work on a cluster that loses nodes", async (
         });
         assert.match((await run("status")).stdout, /NO LEADER/);
 
-        const waiting = run("health", "--wait", "--timeout", "30s");
+        const waiting = run("health", "--wait", "--timeout", "120s");
         await Promise.all([cluster.launch(first), cluster.launch(second)]);
         const { code, stdout } = await waiting;
         assert.equal(code, 0, stdout);

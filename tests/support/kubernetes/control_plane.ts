@@ -196,6 +196,8 @@ class Program {
     this.#command = command;
     this.#child = new Deno.Command(command, {
       args: Object.entries(flags).map(([name, value]) => `--${name}=${value}`),
+      // Trades memory for less CPU time in Go's garbage collector.
+      env: { GOGC: "400" },
       stdin: "null",
       stdout: "null",
       stderr: "piped",

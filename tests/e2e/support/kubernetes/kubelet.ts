@@ -15,7 +15,7 @@ import type { Image } from "./image.ts";
 import { Pod } from "./pod.ts";
 
 const MACHINE = "machine";
-const POLL_MS = 200;
+const POLL_MS = 500;
 const LOG_LINES = 40;
 const SERVICE = "kubernetes.io/service-name";
 const ZONE = `${RELEASE.namespace}.svc.cluster.local`;

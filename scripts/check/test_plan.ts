@@ -7,7 +7,7 @@
  * - "ci" needs other programs, root and the git history. With the installation
  *   and the first tier, its budget is 20 minutes.
  * - "soak" has no budget. Its task also repeats the other tiers, with other
- *   seeds and all releases.
+ *   seeds, all releases and tests of full size.
  */
 import { spawnSync } from "node:child_process";
 import { globSync } from "node:fs";
@@ -76,7 +76,7 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
   },
   // Fixed seeds that reach every common event. The first tier runs the same
   // simulators with the seeds of the commit.
-  { tier: "ci", pattern: "tests/sim/{node,replica}/*_simulation_test.ts" },
+  { tier: "soak", pattern: "tests/sim/{node,replica}/*_simulation_test.ts" },
   // Builds the npm packages.
   { tier: "ci", pattern: "tests/scripts/pack_test.ts" },
   // Checks that a hostile client cannot bypass security.
@@ -205,7 +205,7 @@ function listSteps(task: Task, seed: number): TaskSteps {
 }
 
 function listSoakSteps(seed: number): TaskSteps {
-  const env = { TEST_SEED: `${seed}` };
+  const env = { TEST_SEED: `${seed}`, TEST_FULL_SIZE: "1" };
   const createTierSteps = (tier: Tier) =>
     addVariables(createProcessSteps(tier), { ...env, PROGLOG_BIN: EXECUTABLE });
   const mutants = Array.from({ length: MUTANT_SHARDS }, (_, index) => {

@@ -3,23 +3,20 @@
  * acknowledged record may be lost, duplicated or reordered, and no client may
  * see an error.
  */
+import { scale } from "../support/scale.ts";
 import { Cluster } from "./support/cluster.ts";
-import { Load } from "./support/load.ts";
+import { Load, SHORT_PAUSE_MS } from "./support/load.ts";
 import { Workspace } from "./support/process.ts";
 
-const VICTIMS = [
-  "leader",
-  "follower",
-  "leader",
-  "leader",
-  "follower",
-  "leader",
-] as const;
+const VICTIMS = scale({
+  small: ["leader", "follower", "leader"],
+  full: ["leader", "follower", "leader", "leader", "follower", "leader"],
+});
 
 Deno.test("killing leaders and followers under load causes no loss, duplicates or client errors", async () => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace);
-    const load = new Load(cluster);
+    const load = new Load(cluster, { pauseMs: SHORT_PAUSE_MS });
     await load.untilAcknowledged(20);
     for (const kind of VICTIMS) {
       const leader = await cluster.leader();

@@ -3,10 +3,14 @@
  * under load, and all at once without flags.
  */
 import assert from "node:assert/strict";
+import { scale } from "../support/scale.ts";
 import { Cluster } from "./support/cluster.ts";
 import { checkHistory, Load } from "./support/load.ts";
 import { until, Workspace } from "./support/process.ts";
 import { readNode } from "./support/read_node.ts";
+
+/** The number of times that all nodes are killed under load. */
+const ROUNDS = scale({ small: 1, full: 2 });
 
 Deno.test("a cluster restarts at new addresses with a single seed", async () => {
   await Workspace.use(async (workspace) => {
@@ -80,7 +84,7 @@ Deno.test("graceful restarts and kills under load lose no records", async (t) =>
     await t.step(
       "a cluster restarts without flags after all nodes are killed (reference defects 1 and 7)",
       async () => {
-        for (let round = 0; round < 2; round++) {
+        for (let round = 0; round < ROUNDS; round++) {
           await load.untilAcknowledged(30);
           await Promise.all(
             cluster.names.map((name) => cluster.agent(name).stop("SIGKILL")),

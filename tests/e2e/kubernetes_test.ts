@@ -12,6 +12,7 @@ import {
   kubernetes,
 } from "../interop/programs.ts";
 import { allOf, testWith } from "../support/requirements.ts";
+import { scale } from "../support/scale.ts";
 import { CLIENT, DNS, Kubernetes } from "./support/kubernetes/cluster.ts";
 import { fetchLogStatus } from "./support/cluster.ts";
 import { Load } from "./support/load.ts";
@@ -23,7 +24,7 @@ const PODS = Array.from({ length: 5 }, (_, n) => `proglog-${n}`);
 /**
  * A lighter load than in other tests, which leaves CPU time for starting pods.
  */
-const PAUSE_MS = 50;
+const PAUSE_MS = scale({ small: 250, full: 50 });
 const VOTERS_TIMEOUT_MS = 120_000;
 /** The certificate host names that the chart's NOTES.txt recommends. */
 const HOSTS = [

@@ -9,6 +9,7 @@ import {
   outcomeOf,
 } from "../../core/errors.ts";
 import type { LogInfo, ProglogClient } from "../../net/client/mod.ts";
+import { scale } from "../support/scale.ts";
 import { clusterClient } from "./support/cluster_client.ts";
 import { Cluster } from "./support/cluster.ts";
 import { until, Workspace } from "./support/process.ts";
@@ -24,7 +25,10 @@ const WORKERS = 64;
 const ROUNDS = 8;
 const TRIES_MAX = 100;
 const PAUSE_MS = 100;
-const VICTIMS = ["leader", "follower", "leader"] as const;
+const VICTIMS = scale({
+  small: ["leader", "follower"],
+  full: ["leader", "follower", "leader"],
+});
 
 /** Calls `work` for 0 to `count - 1`, with up to `WORKERS` calls in flight. */
 async function runConcurrently(

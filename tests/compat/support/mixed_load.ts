@@ -8,8 +8,10 @@ import type { Cluster } from "../../e2e/support/cluster.ts";
 import { checkHistory } from "../../e2e/support/load.ts";
 import { until } from "../../e2e/support/process.ts";
 import { readNode } from "../../e2e/support/read_node.ts";
+import { scale } from "../../support/scale.ts";
 
-const PAUSE_MS = 50;
+/** The pause between two records of a writer. */
+const PAUSE_MS = scale({ small: 150, full: 50 });
 const ACK_TIMEOUT_MS = 60_000;
 
 /**

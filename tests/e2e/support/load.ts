@@ -4,20 +4,23 @@
  * its acknowledged offset, and on every node.
  */
 import assert from "node:assert/strict";
+import { scale } from "../../support/scale.ts";
 import type { Cluster } from "./cluster.ts";
 import { until, type Workspace } from "./process.ts";
 import { readNode } from "./read_node.ts";
 
+/** A pause that is short enough for a kill to often hit a request in flight. */
+export const SHORT_PAUSE_MS = 30;
 /**
  * Default pause between two writes of a producer. Each write wakes every node
  * and consumer, so a low rate leaves CPU time for other tests.
  */
-const PAUSE_MS = 30;
-const LINES_PER_WRITE = 3;
+const PAUSE_MS = scale({ small: 75, full: SHORT_PAUSE_MS });
+const LINES_PER_WRITE = scale({ small: 5, full: 3 });
 /** How long a client waits for a working leader before its command fails. */
 const CLIENT_TIMEOUT = "45s";
-const PRODUCERS_COUNT = 3;
-const CONSUMERS_COUNT = 2;
+const PRODUCERS_COUNT = scale({ small: 2, full: 3 });
+const CONSUMERS_COUNT = scale({ small: 1, full: 2 });
 
 /**
  * The parts of a cluster that the load needs. Local and Kubernetes clusters

@@ -66,7 +66,7 @@ export class DiskNemesis {
 
   #restore(node: SimNode): void {
     if (node.disk.capacityBytes !== Infinity) {
-      node.diskFreedAtMs = this.#world.events.nowMs;
+      node.fullDiskIncarnation = node.incarnation;
     }
     node.diskFault = undefined;
     node.disk.capacityBytes = Infinity;

@@ -200,7 +200,7 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
     // Check the capacity, because a slow disk may have overwritten
     // `node.diskFault`. An agent reports a failed start after it has stopped.
     const isFull = node.disk.capacityBytes !== Infinity ||
-      this.events.nowMs - node.diskFreedAtMs < RESTART_MS;
+      (node.fullDiskIncarnation === node.incarnation && !node.isStarted);
     if (isFull && isProglogError(cause, "disk_full")) {
       return this.#restartAfterFullDisk(node);
     }

@@ -1,6 +1,6 @@
 /** Summarizes a certificate for display: its subject, issuer, role and expiry. */
 import type { X509Certificate } from "node:crypto";
-import { DAY_MS } from "../core/time.ts";
+import { DAY_MS } from "../core/timing/time.ts";
 import { findFirstToExpire, formatName } from "./material.ts";
 import {
   hasOnlyNonCertificateBlocks,

@@ -2,7 +2,7 @@
  * Issues the certificates of a cluster: a CA, and the server, peer and client
  * certificates that it signs. Importing this file loads node-forge.
  */
-import { DAY_MS } from "../core/time.ts";
+import { DAY_MS } from "../core/timing/time.ts";
 import { PEER_URI } from "./subject.ts";
 import {
   type CertificatePurpose,

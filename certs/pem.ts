@@ -4,9 +4,9 @@
  * length.
  */
 import { X509Certificate } from "node:crypto";
-import { toBase64 } from "../core/base64.ts";
+import { toBase64 } from "../core/bytes/base64.ts";
 import { ProglogError } from "../core/errors.ts";
-import { normalizeLines, readUtf8 } from "../core/text_format.ts";
+import { normalizeLines, readUtf8 } from "../core/text/text_format.ts";
 
 /** PEM text and its origin. */
 export interface PemText {

@@ -3,13 +3,13 @@
  *
  *   magic and version u32 | crc u32 of the rest | fields
  */
-import { ByteReader, ByteWriter } from "./byte_codec.ts";
-import { byteWindow } from "./bytes.ts";
-import { crc32 } from "./crc32.ts";
+import { ByteReader, ByteWriter } from "./bytes/byte_codec.ts";
+import { byteWindow } from "./bytes/bytes.ts";
+import { crc32 } from "./bytes/crc32.ts";
 import {
   detectOtherVersion,
   unsupportedVersionError,
-} from "./format_version.ts";
+} from "./bytes/format_version.ts";
 
 const HEADER_BYTES = 8;
 

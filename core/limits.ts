@@ -3,7 +3,7 @@
  * and protocols must not exceed them, and configuration can only lower a
  * maximum.
  */
-import { DAY_MS, HOUR_MS } from "./time.ts";
+import { DAY_MS, HOUR_MS } from "./timing/time.ts";
 
 // Log engine (core/log), which stores the Raft log in segments. Its entries
 // hold the records of many named logs.

@@ -4,7 +4,7 @@
  * Kubernetes, and misspellings.
  */
 import type { Option } from "./commander.ts";
-import { findClosestMatch } from "../../core/closest_match.ts";
+import { findClosestMatch } from "../../core/text/closest_match.ts";
 import {
   toVariableName,
   VARIABLE_PREFIX as PREFIX,

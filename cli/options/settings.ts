@@ -26,8 +26,11 @@ import {
   parseBoolean,
   selectContext,
 } from "../../net/settings/sources.ts";
-import { findClosestMatch } from "../../core/closest_match.ts";
-import { findShellSyntax, type ShellSyntax } from "../../core/shell_syntax.ts";
+import { findClosestMatch } from "../../core/text/closest_match.ts";
+import {
+  findShellSyntax,
+  type ShellSyntax,
+} from "../../core/text/shell_syntax.ts";
 import {
   type ClientValues,
   isCommandLineOnly,

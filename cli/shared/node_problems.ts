@@ -2,8 +2,8 @@
  * Derives the problems of one node from its status. `proglog health` and the
  * console's header both use these checks, so this file must run in a browser.
  */
-import { DAY_MS } from "../../core/time.ts";
-import { formatDuration, formatSize } from "../../core/units.ts";
+import { DAY_MS } from "../../core/timing/time.ts";
+import { formatDuration, formatSize } from "../../core/text/units.ts";
 import type { GetStatusResponse } from "../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import type { NodeStatus } from "../console/ui/messages.ts";
 

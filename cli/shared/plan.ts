@@ -3,7 +3,7 @@
  * confirmation prompt, and the text and JSON output of a plan, which describes
  * what a change did or would do.
  */
-import { formatSize } from "../../core/units.ts";
+import { formatSize } from "../../core/text/units.ts";
 import {
   addOptions,
   Command,

@@ -1,7 +1,7 @@
 /** Finds the problems of work queues for `doctor`, `health` and `queues`. */
 import { isProglogError } from "../../core/errors.ts";
 import { QUEUE_WAITING_JOBS_MAX } from "../../core/limits.ts";
-import { formatDuration } from "../../core/units.ts";
+import { formatDuration } from "../../core/text/units.ts";
 import type { QueueInfo } from "../../net/client/mod.ts";
 import type { ClusterSnapshot } from "../commands/monitor/cluster_snapshot.ts";
 import { withClient } from "./connection.ts";

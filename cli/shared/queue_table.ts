@@ -1,6 +1,6 @@
 /** Lists and formats work queues for the commands that show them. */
 import { isProglogError } from "../../core/errors.ts";
-import { formatDuration } from "../../core/units.ts";
+import { formatDuration } from "../../core/text/units.ts";
 import type { ProglogClient, QueueInfo } from "../../net/client/mod.ts";
 import { formatTable } from "../text/table.ts";
 

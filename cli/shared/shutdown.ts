@@ -3,7 +3,7 @@
  * prevents new commands from starting, the second terminates the running ones,
  * and the third kills them.
  */
-import { formatDuration } from "../../core/units.ts";
+import { formatDuration } from "../../core/text/units.ts";
 import { onSignal, type Signal } from "../../net/os/process.ts";
 import { KILL_GRACE_MS } from "../../net/os/termination.ts";
 import { printNotice } from "../terminal/output.ts";

@@ -2,7 +2,7 @@
  * A progress bar on stderr, shown only if stderr is a terminal. This is the
  * only module that imports cli-progress.
  */
-import { formatSize } from "../../core/units.ts";
+import { formatSize } from "../../core/text/units.ts";
 import { isTerminal, tryWriteStderr } from "../../net/os/terminal.ts";
 import process from "node:process";
 // @ts-types="@types/cli-progress"

@@ -1,5 +1,5 @@
 /** Parses and formats timestamps in the local time zone. */
-import { checkDate } from "../../core/calendar.ts";
+import { checkDate } from "../../core/text/calendar.ts";
 import { type Parsed, parseDurationMs } from "./units.ts";
 
 /**

@@ -5,7 +5,7 @@
  */
 import { binarySearch } from "../binary_search.ts";
 import { isClusterId } from "../cluster/node_identity.ts";
-import { formatIsoTime } from "../iso_time.ts";
+import { formatIsoTime } from "../text/iso_time.ts";
 import { ENTRY_HEADER_BYTES } from "../log/entry.ts";
 import { CLOCK_SKEW_MAX_MS } from "../log/time_search.ts";
 import { listObjects, type ObjectStore } from "../object_store.ts";

@@ -1,5 +1,5 @@
 /** Copies the packs of a manifest to another archive, for a restore. */
-import { crc32 } from "../crc32.ts";
+import { crc32 } from "../bytes/crc32.ts";
 import { isProglogError, ProglogError } from "../errors.ts";
 import type { ObjectStore } from "../object_store.ts";
 import type { Manifest, Pack } from "../pack/manifest.ts";

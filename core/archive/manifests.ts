@@ -2,7 +2,7 @@
  * Reads and writes the manifests in an archive, and indexes the objects that they
  * refer to. The rest of the archive's code does not depend on their format.
  */
-import { EMPTY_BYTES, equalBytes } from "../bytes.ts";
+import { EMPTY_BYTES, equalBytes } from "../bytes/bytes.ts";
 import { ProglogError } from "../errors.ts";
 import type { ObjectStore } from "../object_store.ts";
 import type { Manifest, Pack } from "../pack/manifest.ts";

@@ -16,7 +16,7 @@
  * receipts, and ignores them.
  */
 import { assert } from "../assert.ts";
-import { allocateWindow, byteWindow, concatBytes } from "../bytes.ts";
+import { allocateWindow, byteWindow, concatBytes } from "../bytes/bytes.ts";
 import {
   type AppliedState,
   decodeState,
@@ -26,7 +26,7 @@ import { isProglogError, ProglogError } from "../errors.ts";
 import {
   detectOtherVersion,
   unsupportedVersionError,
-} from "../format_version.ts";
+} from "../bytes/format_version.ts";
 import {
   checkEntry,
   decodeEntries,

@@ -13,7 +13,7 @@
  * The numbers in a key have 14 hexadecimal digits, TENTATIVE is 0 or 1, and BOUND is
  * a name or "none". The other numbers of a head are varints, and its name has a one-byte length.
  */
-import { EMPTY_BYTES } from "../bytes.ts";
+import { EMPTY_BYTES } from "../bytes/bytes.ts";
 import type { Random } from "../env.ts";
 import { openEnvelope, sealEnvelope } from "../envelope.ts";
 import { isProglogError } from "../errors.ts";

@@ -7,7 +7,7 @@
  * up to that time are not consecutive.
  */
 import { ProglogError } from "../errors.ts";
-import { formatIsoTime } from "../iso_time.ts";
+import { formatIsoTime } from "../text/iso_time.ts";
 import type { Entry } from "../log/entry.ts";
 import { CLOCK_SKEW_MAX_MS } from "../log/time_search.ts";
 import { type Catalog, isInFuture } from "./catalog.ts";

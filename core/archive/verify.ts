@@ -2,7 +2,7 @@
  * Checks that a cluster can be restored from its archive. It only reads, and may
  * run while the cluster uploads and deletes objects.
  */
-import { crc32 } from "../crc32.ts";
+import { crc32 } from "../bytes/crc32.ts";
 import { getLiveRange, type Manifest, type Pack } from "../pack/manifest.ts";
 import {
   damagedPackError,

@@ -23,13 +23,13 @@ import {
   concatBytes,
   readU64,
   writeU64,
-} from "../bytes.ts";
-import { crc32 } from "../crc32.ts";
+} from "../bytes/bytes.ts";
+import { crc32 } from "../bytes/crc32.ts";
 import { ProglogError } from "../errors.ts";
 import {
   detectOtherVersion,
   unsupportedVersionError,
-} from "../format_version.ts";
+} from "../bytes/format_version.ts";
 import { LOG_START, logIndex, type LogPoint, term } from "../ids.ts";
 import type { ConfigurationEntry } from "../raft/configuration.ts";
 import {

@@ -17,8 +17,8 @@
  * leaves the encoding of the existing ones unchanged. The storage section is
  * exempt, because a backup never contains it.
  */
-import { ByteReader, ByteWriter } from "../byte_codec.ts";
-import { concatBytes } from "../bytes.ts";
+import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
+import { concatBytes } from "../bytes/bytes.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../ids.ts";
 import { mayHaveGaps } from "./compaction_settings.ts";
 import {

@@ -3,7 +3,7 @@
  * newest record of each key and removes the others, which leaves gaps between
  * the offsets. The label names and values are permanent.
  */
-import { DAY_MS } from "../time.ts";
+import { DAY_MS } from "../timing/time.ts";
 import type { LogSettings } from "./log_settings.ts";
 
 /** The labels that hold the compaction settings of a log. */

@@ -26,7 +26,7 @@
  * varint. In the section, a commit has the offset 0 unless it is negative.
  */
 import { unreachable } from "../assert.ts";
-import { ByteReader, ByteWriter } from "../byte_codec.ts";
+import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
 import type { LogId } from "../ids.ts";
 import type {
   CommittedOffset,

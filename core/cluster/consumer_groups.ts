@@ -9,7 +9,7 @@
  * 2. No two groups have the same cursor name.
  * 3. A generation changes in one step, however many entries carry it.
  */
-import { concatBytes } from "../bytes.ts";
+import { concatBytes } from "../bytes/bytes.ts";
 import { type ErrorCode, isProglogError } from "../errors.ts";
 import type { LogId } from "../ids.ts";
 import { GENERATION_BYTES_MAX } from "../limits.ts";

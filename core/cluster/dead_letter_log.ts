@@ -4,7 +4,7 @@
  * queue that track which dead letters an operator has resolved. The names are
  * stored and must never change.
  */
-import { crc32 } from "../crc32.ts";
+import { crc32 } from "../bytes/crc32.ts";
 import { isLogName, LOG_NAME_BYTES_MAX } from "../names.ts";
 import type { CursorRef } from "./cursor_commands.ts";
 import type { Logs, LogState } from "./logs.ts";

@@ -21,7 +21,7 @@
  * ```
  * The layout and the label names are permanent.
  */
-import { ByteReader, ByteWriter } from "../byte_codec.ts";
+import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
 import { isProglogError, ProglogError } from "../errors.ts";
 import { DEFAULT_LOG_ID, NO_LOG } from "../ids.ts";
 import {

@@ -13,9 +13,9 @@
  *   40     configurations, as in applied_state.ts, then producers to the end:
  *          count | count x { id u64 | n | n x { sequence | offset | count } }
  */
-import { ByteReader, ByteWriter } from "../byte_codec.ts";
-import { byteWindow } from "../bytes.ts";
-import { crc32 } from "../crc32.ts";
+import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
+import { byteWindow } from "../bytes/bytes.ts";
+import { crc32 } from "../bytes/crc32.ts";
 import { ProglogError } from "../errors.ts";
 import { DEFAULT_LOG_ID, logIndex, term } from "../ids.ts";
 import { decodeConfiguration } from "../raft/configuration_codec.ts";

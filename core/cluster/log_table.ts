@@ -9,7 +9,7 @@
  * 2. A row without a name is the tombstone of a deleted log. Tombstones are
  *    compacted away once they outnumber the other rows.
  */
-import type { ByteReader, ByteWriter } from "../byte_codec.ts";
+import type { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
 import type { LogId } from "../ids.ts";
 import {
   countLabelChars,

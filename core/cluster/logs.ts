@@ -11,7 +11,7 @@
  *    is or was compacted.
  */
 import { assert, failAssertion } from "../assert.ts";
-import { ByteReader, ByteWriter } from "../byte_codec.ts";
+import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
 import { isProglogError } from "../errors.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../ids.ts";
 import { LOG_COUNT_MAX } from "../limits.ts";

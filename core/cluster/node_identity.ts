@@ -15,8 +15,8 @@ import {
   type ByteWindow,
   readText,
   writeText,
-} from "../bytes.ts";
-import { crc32 } from "../crc32.ts";
+} from "../bytes/bytes.ts";
+import { crc32 } from "../bytes/crc32.ts";
 import type { Random } from "../env.ts";
 import type { NodeId } from "../raft/configuration.ts";
 

@@ -3,7 +3,7 @@
  * which all offsets are finished, and runs of finished offsets above it. Memory
  * use is proportional to the number of gaps.
  */
-import type { ByteReader, ByteWriter } from "../byte_codec.ts";
+import type { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
 
 /** The half-open range of offsets `[start, end)`. */
 export interface OffsetRun {

@@ -20,7 +20,7 @@
  * require feature level 3.
  */
 import { unreachable } from "../assert.ts";
-import { ByteReader, ByteWriter } from "../byte_codec.ts";
+import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
 import type { LogId } from "../ids.ts";
 import type { CursorRef } from "./cursor_commands.ts";
 

@@ -16,8 +16,8 @@
  * 2. New cursor epochs are higher than all epochs in the backup.
  */
 import { unreachable } from "../assert.ts";
-import { ByteReader, ByteWriter } from "../byte_codec.ts";
-import { concatBytes } from "../bytes.ts";
+import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
+import { concatBytes } from "../bytes/bytes.ts";
 import { isProglogError } from "../errors.ts";
 import { RESTORED_STATE_BYTES_MAX } from "../limits.ts";
 import type {

@@ -6,7 +6,7 @@
  * ```
  * Numbers are big-endian, and the layout is permanent.
  */
-import { allocateWindow, byteWindow, concatBytes } from "../bytes.ts";
+import { allocateWindow, byteWindow, concatBytes } from "../bytes/bytes.ts";
 import { ProglogError } from "../errors.ts";
 import type { SectionTag } from "./replicated_state.ts";
 

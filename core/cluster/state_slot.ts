@@ -26,10 +26,10 @@ import {
   readU64,
   writeText,
   writeU64,
-} from "../bytes.ts";
-import { ByteReader, ByteWriter } from "../byte_codec.ts";
-import { crc32 } from "../crc32.ts";
-import { detectOtherVersion } from "../format_version.ts";
+} from "../bytes/bytes.ts";
+import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
+import { crc32 } from "../bytes/crc32.ts";
+import { detectOtherVersion } from "../bytes/format_version.ts";
 import { term } from "../ids.ts";
 import type { NodeId } from "../raft/configuration.ts";
 import {

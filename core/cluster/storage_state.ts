@@ -18,13 +18,13 @@
  * is not set, and n + 1 for n milliseconds.
  */
 import { unreachable } from "../assert.ts";
-import { ByteReader, ByteWriter } from "../byte_codec.ts";
-import { EMPTY_BYTES } from "../bytes.ts";
+import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
+import { EMPTY_BYTES } from "../bytes/bytes.ts";
 import { isProglogError } from "../errors.ts";
 import { type LogIndex, logIndex } from "../ids.ts";
 import type { ArchiveAddress } from "../object_store.ts";
 import { getNameTerm, type StoredObject } from "../pack/names.ts";
-import { DAY_MS, SECOND_MS } from "../time.ts";
+import { DAY_MS, SECOND_MS } from "../timing/time.ts";
 import type { DeletionMark, Logs } from "./logs.ts";
 import type {
   Command,

@@ -14,7 +14,7 @@
  * Numbers, strings and `change` are encoded as in log_commands.ts.
  */
 import { unreachable } from "../assert.ts";
-import { ByteReader, ByteWriter } from "../byte_codec.ts";
+import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
 import { isProglogError } from "../errors.ts";
 import type { LogId } from "../ids.ts";
 import { PARTITION_COUNT_MAX } from "../limits.ts";

@@ -13,7 +13,7 @@
  * 2. Partition 0 has the name of its topic, and partition n is named "TOPIC/n".
  */
 import { assert } from "../assert.ts";
-import { ByteReader, ByteWriter } from "../byte_codec.ts";
+import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../ids.ts";
 import type { Cursors } from "./cursors.ts";
 import { type LogChange, readLabels, writeLabels } from "./log_commands.ts";

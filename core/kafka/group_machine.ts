@@ -15,7 +15,7 @@
  * first form.
  */
 import { assert } from "../assert.ts";
-import { EMPTY_BYTES } from "../bytes.ts";
+import { EMPTY_BYTES } from "../bytes/bytes.ts";
 import type { Generation } from "../cluster/consumer_group_types.ts";
 import type { Random } from "../env.ts";
 import { GENERATION_BYTES_MAX } from "../limits.ts";

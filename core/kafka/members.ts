@@ -3,7 +3,7 @@
  * group_machine.ts decides when they join and leave.
  */
 import { assert } from "../assert.ts";
-import { EMPTY_BYTES, equalBytes } from "../bytes.ts";
+import { EMPTY_BYTES, equalBytes } from "../bytes/bytes.ts";
 import type { StoredMember } from "../cluster/consumer_group_types.ts";
 import type { Random } from "../env.ts";
 import { MEMBER_OVERHEAD_BYTES } from "./limits.ts";

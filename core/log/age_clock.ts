@@ -6,7 +6,7 @@
  * retention age if that is shorter, since the existing records have expired by
  * then anyway.
  */
-import { DAY_MS } from "../time.ts";
+import { DAY_MS } from "../timing/time.ts";
 
 /** The wall clock and the monotonic clock, read at the same moment. */
 export interface ClockReading {

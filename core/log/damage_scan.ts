@@ -2,7 +2,7 @@
  * Scans a segment past any damage, yielding intact entries and damaged ranges
  * in order. It serves callers that can tolerate missing entries.
  */
-import { byteWindow } from "../bytes.ts";
+import { byteWindow } from "../bytes/bytes.ts";
 import type { DiskFile } from "../env.ts";
 import type { LogId, LogIndex, LogPoint, Term } from "../ids.ts";
 import { readTolerant } from "./tolerant_read.ts";

@@ -13,7 +13,7 @@
  * has no `proglog-dead-log` header, so version 0.2.0 does not requeue it as an
  * empty job.
  */
-import { concatBytes } from "../bytes.ts";
+import { concatBytes } from "../bytes/bytes.ts";
 import { DEAD_HEADERS } from "./job_headers.ts";
 import { encodeRecords, type NewRecord, type RecordHeader } from "./record.ts";
 import { checkRecords, decodeRecord } from "./record_walk.ts";

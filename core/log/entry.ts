@@ -33,8 +33,8 @@ import {
   EMPTY_BYTES,
   readU64,
   writeU64,
-} from "../bytes.ts";
-import { crc32 } from "../crc32.ts";
+} from "../bytes/bytes.ts";
+import { crc32 } from "../bytes/crc32.ts";
 import {
   type LogId,
   type LogIndex,

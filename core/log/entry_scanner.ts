@@ -3,8 +3,8 @@
  * validates each one's checksum, location and order. Recovery, index
  * rebuilding, normal reads and the offline tools all use it.
  */
-import { allocateWindow, type ByteWindow, byteWindow } from "../bytes.ts";
-import type { BufferSource } from "../buffer_pool.ts";
+import { allocateWindow, type ByteWindow, byteWindow } from "../bytes/bytes.ts";
+import type { BufferSource } from "../bytes/buffer_pool.ts";
 import type { DiskFile } from "../env.ts";
 import { PAGE_BYTES } from "./non_blocking_disk.ts";
 import { readTolerant } from "./tolerant_read.ts";

@@ -5,7 +5,7 @@
  */
 import { ProglogError } from "../errors.ts";
 import type { Disk } from "../env.ts";
-import { isSystemName } from "../system_files.ts";
+import { isSystemName } from "../disk/system_files.ts";
 import type { LogIndex } from "../ids.ts";
 
 /** The name of the file that locks a directory. */

@@ -19,8 +19,8 @@
  *                                          60  4  meta length
  *                                          64     meta, then records
  */
-import { type ByteWindow, byteWindow, readU64 } from "../bytes.ts";
-import { crc32 } from "../crc32.ts";
+import { type ByteWindow, byteWindow, readU64 } from "../bytes/bytes.ts";
+import { crc32 } from "../bytes/crc32.ts";
 import {
   DEFAULT_LOG_ID,
   type LogIndex,

@@ -10,7 +10,7 @@
  * an entry proves nothing, because a segment index that was rebuilt after
  * damage omits the damaged entries.
  */
-import { varintLength, writeVarint } from "../bytes.ts";
+import { varintLength, writeVarint } from "../bytes/bytes.ts";
 
 /** Maximum size of a marker. A safe integer takes up to 8 bytes as a varint. */
 const MARKER_BYTES_MAX = 9;

@@ -2,7 +2,7 @@
  * Reads the tables of an index file in place, one verified block at a time.
  * index_format.ts defines the layout.
  */
-import { allocateWindow } from "../bytes.ts";
+import { allocateWindow } from "../bytes/bytes.ts";
 import type { DiskFile } from "../env.ts";
 import { isProglogError } from "../errors.ts";
 import type { LogId } from "../ids.ts";

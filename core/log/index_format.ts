@@ -43,8 +43,8 @@ import {
   byteWindow,
   readU64,
   writeU64,
-} from "../bytes.ts";
-import { crc32 } from "../crc32.ts";
+} from "../bytes/bytes.ts";
+import { crc32 } from "../bytes/crc32.ts";
 
 /** The magic number of the current version. */
 export const INDEX_MAGIC = 0x706c6905;

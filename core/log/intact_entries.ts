@@ -3,7 +3,7 @@
  * number. It is used only after damage, when the preceding entry's length
  * cannot be trusted.
  */
-import { type ByteWindow, byteWindow } from "../bytes.ts";
+import { type ByteWindow, byteWindow } from "../bytes/bytes.ts";
 import type { DiskFile } from "../env.ts";
 import { readTolerant } from "./tolerant_read.ts";
 import {

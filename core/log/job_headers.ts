@@ -2,7 +2,7 @@
  * The record headers that work queues read and write. Their names and formats
  * are permanent.
  */
-import { parseIsoTime } from "../iso_time.ts";
+import { parseIsoTime } from "../text/iso_time.ts";
 import { quoteName } from "../names.ts";
 import type { RecordHeader } from "./record.ts";
 

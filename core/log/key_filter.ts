@@ -1,5 +1,5 @@
 /** Selects the encoded records that have a given key. Agents and clients both use it. */
-import { concatBytes } from "../bytes.ts";
+import { concatBytes } from "../bytes/bytes.ts";
 import { RecordCursor } from "./record_walk.ts";
 
 /** A subset of a sequence of encoded records. */

@@ -3,8 +3,8 @@
  * once, a checksum and a record position are kept for each 4 KiB chunk. Later
  * reads fetch and verify only the chunks they need. No record data is cached.
  */
-import type { BufferSource } from "../buffer_pool.ts";
-import { crc32 } from "../crc32.ts";
+import type { BufferSource } from "../bytes/buffer_pool.ts";
+import { crc32 } from "../bytes/crc32.ts";
 import type { DiskFile } from "../env.ts";
 import type { LogIndex, Offset } from "../ids.ts";
 import { ENTRY_HEADER_BYTES, type EntryHeader } from "./entry.ts";

@@ -2,7 +2,7 @@
  * Finds the file position at which a read starts, either by searching a
  * segment's index or by resuming where an earlier read ended.
  */
-import type { BufferSource } from "../buffer_pool.ts";
+import type { BufferSource } from "../bytes/buffer_pool.ts";
 import type { LogIndex, LogPoint } from "../ids.ts";
 import { ENTRY_HEADER_BYTES, pointBefore } from "./entry.ts";
 import { EntryScanner } from "./entry_scanner.ts";

@@ -17,7 +17,7 @@
  *
  * Validation and decoding are in record_walk.ts.
  */
-import { varintLength, writeVarint } from "../bytes.ts";
+import { varintLength, writeVarint } from "../bytes/bytes.ts";
 
 // The protobuf tag bytes of the fields in the table above.
 export const RECORD_TAG = 0x5a;

@@ -12,8 +12,8 @@ import {
   tryToBytes,
   type WholeNumber,
   wholeNumber,
-} from "../arguments.ts";
-import { EMPTY_BYTES } from "../bytes.ts";
+} from "../text/arguments.ts";
+import { EMPTY_BYTES } from "../bytes/bytes.ts";
 import {
   type NewRecord,
   normalizeHeader,

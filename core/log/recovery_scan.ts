@@ -5,11 +5,11 @@
 import type { LogPoint } from "../ids.ts";
 import { assert } from "../assert.ts";
 import type { Disk } from "../env.ts";
-import { allocateWindow } from "../bytes.ts";
+import { allocateWindow } from "../bytes/bytes.ts";
 import {
   detectOtherVersion,
   unsupportedVersionError,
-} from "../format_version.ts";
+} from "../bytes/format_version.ts";
 import { readTolerant } from "./tolerant_read.ts";
 import {
   ENTRY_HEADER_BYTES,

@@ -4,7 +4,7 @@
  * from this node or another.
  */
 import type { Disk } from "../env.ts";
-import { byteWindow, concatBytes } from "../bytes.ts";
+import { byteWindow, concatBytes } from "../bytes/bytes.ts";
 import { ProglogError } from "../errors.ts";
 import { LOG_START, type LogIndex, type LogPoint } from "../ids.ts";
 import { scanSegment } from "./damage_scan.ts";

@@ -1,7 +1,7 @@
 /** Creates, lists, reopens and removes segment files. */
 import type { Disk, DiskFile } from "../env.ts";
 import { isProglogError } from "../errors.ts";
-import { unsupportedVersionError } from "../format_version.ts";
+import { unsupportedVersionError } from "../bytes/format_version.ts";
 import type { LogIndex, LogPoint } from "../ids.ts";
 import { scanSegment } from "./damage_scan.ts";
 import { readTolerant } from "./tolerant_read.ts";

@@ -21,9 +21,9 @@ import {
   byteWindow,
   readU64,
   writeU64,
-} from "../bytes.ts";
-import { crc32 } from "../crc32.ts";
-import { detectOtherVersion } from "../format_version.ts";
+} from "../bytes/bytes.ts";
+import { crc32 } from "../bytes/crc32.ts";
+import { detectOtherVersion } from "../bytes/format_version.ts";
 import type { LogIndex, LogPoint, Term } from "../ids.ts";
 
 /** The size of a segment header. */

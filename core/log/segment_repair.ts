@@ -4,7 +4,7 @@
  * leaves one file or the other, and both have the same entries outside the
  * damaged range.
  */
-import { byteWindow } from "../bytes.ts";
+import { byteWindow } from "../bytes/bytes.ts";
 import { whenWarm } from "../cold_read.ts";
 import type { Disk, DiskFile } from "../env.ts";
 import type { LogPoint } from "../ids.ts";

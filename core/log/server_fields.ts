@@ -3,14 +3,14 @@
  * records. Clients of the `log.v1` API may produce records exactly as they
  * consumed them, with both fields set.
  */
-import { writeVarint } from "../bytes.ts";
+import { writeVarint } from "../bytes/bytes.ts";
 import { ProglogError } from "../errors.ts";
 import {
   readVarint,
   skipField,
   WIRE_BYTES,
   type WireReader,
-} from "../wire_reader.ts";
+} from "../bytes/wire_reader.ts";
 
 const RECORD_TAG = 11 * 8 + WIRE_BYTES;
 const OFFSET_FIELD = 2;

@@ -8,8 +8,13 @@
  *    4  4  crc: CRC-32 of bytes 8..16
  *    8  8  last index
  */
-import { allocateWindow, byteWindow, readU64, writeU64 } from "../bytes.ts";
-import { crc32 } from "../crc32.ts";
+import {
+  allocateWindow,
+  byteWindow,
+  readU64,
+  writeU64,
+} from "../bytes/bytes.ts";
+import { crc32 } from "../bytes/crc32.ts";
 import type { Disk } from "../env.ts";
 import type { LogIndex } from "../ids.ts";
 import { SHUTDOWN_MARKER_NAME } from "./file_names.ts";

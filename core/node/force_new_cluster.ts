@@ -8,7 +8,7 @@ import {
   generateClusterId,
   type NodeIdentity,
 } from "../cluster/node_identity.ts";
-import { makeDirectoryDurably } from "../directories.ts";
+import { makeDirectoryDurably } from "../disk/directories.ts";
 import { ProglogError } from "../errors.ts";
 import { logIndex, term } from "../ids.ts";
 import { SEGMENT_BYTES_DEFAULT } from "../limits.ts";

@@ -2,7 +2,7 @@
  * Checks and lists the manifest and the packs of a stopped replica. It reads no
  * archive, so it only counts the packs that are there.
  */
-import { crc32 } from "../crc32.ts";
+import { crc32 } from "../bytes/crc32.ts";
 import type { Disk } from "../env.ts";
 import { isProglogError } from "../errors.ts";
 import type { DumpLine } from "../log/dump.ts";

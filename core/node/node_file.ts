@@ -4,7 +4,7 @@
  * any log is opened, and is replaced atomically when the node joins a cluster.
  * The directory stays locked while the file is open.
  */
-import { allocateWindow } from "../bytes.ts";
+import { allocateWindow } from "../bytes/bytes.ts";
 import {
   decodeNodeIdentity,
   encodeNodeIdentity,
@@ -14,14 +14,17 @@ import {
   NODE_IDENTITY_BYTES,
   type NodeIdentity,
 } from "../cluster/node_identity.ts";
-import { makeDirectoryDurably, replaceFileDurably } from "../directories.ts";
+import {
+  makeDirectoryDurably,
+  replaceFileDurably,
+} from "../disk/directories.ts";
 import type { Disk, Random } from "../env.ts";
 import { ProglogError } from "../errors.ts";
 import { findSegments } from "../log/segment_files.ts";
 import {
   detectOtherVersion,
   unsupportedVersionError,
-} from "../format_version.ts";
+} from "../bytes/format_version.ts";
 
 /** The name of the identity file. */
 export const NODE_FILE_NAME = "node";

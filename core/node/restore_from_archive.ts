@@ -15,7 +15,7 @@ import {
   type RestoreReadOptions,
   type RestoreSink,
 } from "../archive/restore_reader.ts";
-import { byteWindow } from "../bytes.ts";
+import { byteWindow } from "../bytes/bytes.ts";
 import type { AppliedState } from "../cluster/applied_state.ts";
 import { encodeCommand } from "../cluster/command_codec.ts";
 import {
@@ -31,7 +31,7 @@ import {
   makeDirectoryDurably,
   readWholeFile,
   replaceFileDurably,
-} from "../directories.ts";
+} from "../disk/directories.ts";
 import type { Disk } from "../env.ts";
 import { ProglogError } from "../errors.ts";
 import { logIndex, type LogPoint, term } from "../ids.ts";
@@ -57,7 +57,7 @@ import {
 import { recover } from "../replica/stored/recover.ts";
 import { StateFile } from "../replica/stored/state_file.ts";
 import type { ReplicaEnvironment, ReplicaOptions } from "../replica/types.ts";
-import { isSystemName } from "../system_files.ts";
+import { isSystemName } from "../disk/system_files.ts";
 import { offlineReplicaOptions } from "./force_new_cluster.ts";
 import { groupZeroDirectory } from "./inspect.ts";
 import { NODE_FILE_NAME, RESTORING_FILE_NAME } from "./node_file.ts";

@@ -10,11 +10,14 @@
  */
 import { decodeStateV1 } from "../cluster/format_1.ts";
 import { isClusterId } from "../cluster/node_identity.ts";
-import { makeDirectoryDurably, replaceFileDurably } from "../directories.ts";
-import { crc32 } from "../crc32.ts";
+import {
+  makeDirectoryDurably,
+  replaceFileDurably,
+} from "../disk/directories.ts";
+import { crc32 } from "../bytes/crc32.ts";
 import type { Disk, Random } from "../env.ts";
 import { isProglogError, ProglogError } from "../errors.ts";
-import { detectOtherVersion } from "../format_version.ts";
+import { detectOtherVersion } from "../bytes/format_version.ts";
 import { LOG_START, type LogPoint } from "../ids.ts";
 import { readShutdownMarker } from "../log/shutdown_marker.ts";
 import { entryLengthBytes, type NewEntry } from "../log/entry.ts";
@@ -30,7 +33,7 @@ import {
 } from "../log/format_1.ts";
 import { Log } from "../log/log.ts";
 import { verifyLogFiles } from "../log/verify.ts";
-import { formatMiB } from "../units.ts";
+import { formatMiB } from "../text/units.ts";
 import { GROUP_ZERO } from "./group_set.ts";
 import {
   FORMAT_1_LOG_DIRECTORY,

@@ -13,8 +13,8 @@
  * same log. The append time is the difference to the previous row: 2n for n,
  * and 2n - 1 for -n. The search delay is added to the append time.
  */
-import { ByteReader, ByteWriter } from "../byte_codec.ts";
-import { allocateWindow } from "../bytes.ts";
+import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
+import { allocateWindow } from "../bytes/bytes.ts";
 import type { LogId } from "../ids.ts";
 import type { Run } from "./run.ts";
 

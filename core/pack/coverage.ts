@@ -5,7 +5,7 @@
  * trusts nothing that the author of the manifest computed. If the digests of a
  * compacted log differ, compaction/verification.ts checks it record by record.
  */
-import { crc32 } from "../crc32.ts";
+import { crc32 } from "../bytes/crc32.ts";
 import { ProglogError } from "../errors.ts";
 import type { LogId } from "../ids.ts";
 import { checkCompaction } from "./compaction/verification.ts";

@@ -12,7 +12,7 @@
  *
  * Both fields are varints. All rows of a hash are in the same page.
  */
-import { ByteReader, ByteWriter } from "../byte_codec.ts";
+import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
 import { type Cold, isCold } from "../cold_read.ts";
 import type { LogId } from "../ids.ts";
 import { RecordCursor } from "../log/record_walk.ts";

@@ -23,14 +23,14 @@
  * Strings have a one-byte length, u32 is big-endian, and all other numbers are
  * varints.
  */
-import { ByteReader, ByteWriter } from "../byte_codec.ts";
-import { byteWindow } from "../bytes.ts";
-import { crc32 } from "../crc32.ts";
+import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
+import { byteWindow } from "../bytes/bytes.ts";
+import { crc32 } from "../bytes/crc32.ts";
 import { ProglogError } from "../errors.ts";
 import {
   detectOtherVersion,
   unsupportedVersionError,
-} from "../format_version.ts";
+} from "../bytes/format_version.ts";
 import { type LogId, logIndex } from "../ids.ts";
 import { readProgress, writeProgress } from "./compaction/progress.ts";
 import type { Extent, Manifest, ManifestHeader, Pack } from "./manifest.ts";

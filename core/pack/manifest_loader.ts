@@ -2,7 +2,7 @@
  * Loads a manifest of any version, wherever its parts are stored. Given an earlier
  * manifest, it reads only the new parts and applies only the difference.
  */
-import { equalBytes } from "../bytes.ts";
+import { equalBytes } from "../bytes/bytes.ts";
 import {
   decodeManifest,
   type DecodeOptions,

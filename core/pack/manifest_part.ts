@@ -19,8 +19,8 @@
  * n ms earlier. Strings have a one-byte length, u32 is big-endian, and all other
  * numbers are varints. The manifest holds the checksum of the part.
  */
-import { ByteReader, ByteWriter } from "../byte_codec.ts";
-import { crc32 } from "../crc32.ts";
+import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
+import { crc32 } from "../bytes/crc32.ts";
 import { ProglogError } from "../errors.ts";
 import { type LogId, logIndex } from "../ids.ts";
 import {

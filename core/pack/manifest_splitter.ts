@@ -4,8 +4,8 @@
  * job also merges a few neighbors that fit into one part, which keeps the parts
  * about half full at worst and bounds what any one job writes.
  */
-import { EMPTY_BYTES } from "../bytes.ts";
-import { crc32 } from "../crc32.ts";
+import { EMPTY_BYTES } from "../bytes/bytes.ts";
+import { crc32 } from "../bytes/crc32.ts";
 import type { LogId } from "../ids.ts";
 import { Manifest } from "./manifest.ts";
 import { type EncodedManifest, encodeRoot } from "./manifest_codec.ts";

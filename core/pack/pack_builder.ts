@@ -3,8 +3,8 @@
  * derives its extents. pack_format.ts defines the layout.
  */
 import { assert } from "../assert.ts";
-import { allocateWindow } from "../bytes.ts";
-import { crc32 } from "../crc32.ts";
+import { allocateWindow } from "../bytes/bytes.ts";
+import { crc32 } from "../bytes/crc32.ts";
 import type { LogId } from "../ids.ts";
 import { BlockBuilder } from "./block.ts";
 import type { BufferPool } from "./buffer_pool.ts";

@@ -14,8 +14,8 @@
  * optional blocks of the key table. The manifest repeats the size and checksum of
  * the index, so a reader never needs the trailer.
  */
-import { ByteReader, ByteWriter } from "../byte_codec.ts";
-import { crc32 } from "../crc32.ts";
+import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
+import { crc32 } from "../bytes/crc32.ts";
 import { ProglogError } from "../errors.ts";
 import type { LogId } from "../ids.ts";
 import type { ByteRange } from "../object_store.ts";

@@ -43,7 +43,7 @@
  *   14 read_response       context u64 | index u64
  */
 import { assert, unreachable } from "../assert.ts";
-import { ByteReader, ByteWriter } from "../byte_codec.ts";
+import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
 import { type LogIndex, logIndex, type Term, term } from "../ids.ts";
 import {
   readConfiguration,

@@ -9,7 +9,7 @@
  *   +------------+-----------+----------------------------------------------+
  *   role: 1 voter, 2 learner; text: length u8, UTF-8
  */
-import { ByteReader, ByteWriter } from "../byte_codec.ts";
+import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
 import type { Configuration, Member } from "./configuration.ts";
 
 const VERSION = 1;

@@ -4,7 +4,7 @@
  *
  *   count u8, then for each: term u64 | last index u64 | last term u64
  */
-import type { ByteReader, ByteWriter } from "../byte_codec.ts";
+import type { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
 import { logIndex, term } from "../ids.ts";
 import { FORCED_ELECTIONS_MAX } from "./forced_elections.ts";
 import type { ForcedElection } from "./messages.ts";

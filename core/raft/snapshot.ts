@@ -3,7 +3,7 @@
  * its position so that an interrupted transfer can resume, and replaces its log
  * once the snapshot is complete.
  */
-import { crc32 } from "../crc32.ts";
+import { crc32 } from "../bytes/crc32.ts";
 import type { LogIndex } from "../ids.ts";
 import { findOverruled } from "./forced_elections.ts";
 import type { Snapshot } from "./messages.ts";

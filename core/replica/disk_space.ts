@@ -12,11 +12,11 @@
  * 2. Other entries, such as trims, must leave one share.
  * 3. The metadata needed to drop segments may use all of it.
  */
-import { type Backoff, backoffMs } from "../backoff.ts";
+import { type Backoff, backoffMs } from "../timing/backoff.ts";
 import { isProglogError, type ProglogError } from "../errors.ts";
 import type { Log } from "../log/log.ts";
-import type { Reserve } from "../reserve.ts";
-import { sleep } from "../time.ts";
+import type { Reserve } from "../disk/reserve.ts";
+import { sleep } from "../timing/time.ts";
 import { getElectionTimeoutMs } from "./election_timeout.ts";
 import { stoppingError } from "./errors.ts";
 import type { ReplicaOptions } from "./types.ts";

@@ -15,7 +15,7 @@ import { findKeyBlocks, hashKey } from "../pack/key_table.ts";
 import { type Extent, isLost, type Manifest } from "../pack/manifest.ts";
 import type { PackReader } from "../pack/pack_reader.ts";
 import type { OffsetRange } from "../pack/run.ts";
-import type { TimeSlicer } from "../time_slicer.ts";
+import type { TimeSlicer } from "../timing/time_slicer.ts";
 import type { KeyIndex, UnpackedKeys } from "./unpacked_keys.ts";
 
 /** Consecutive records, encoded in `buffer` from `recordsStart` to its end. */

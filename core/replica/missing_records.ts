@@ -14,7 +14,7 @@ import type { Sections } from "../cluster/sections.ts";
 import { whenWarm } from "../cold_read.ts";
 import { type LogId, logIndex, offset } from "../ids.ts";
 import type { Log } from "../log/log.ts";
-import { TimeSlicer } from "../time_slicer.ts";
+import { TimeSlicer } from "../timing/time_slicer.ts";
 import { getElectionTimeoutMs } from "./election_timeout.ts";
 import { isDamageError } from "./errors.ts";
 import type { SnapshotInstaller } from "./loop/snapshot_installer.ts";

@@ -24,7 +24,7 @@ import {
   findPackedOffsetAtTime,
 } from "../pack/pack_search.ts";
 import { lostRecordsError } from "../pack/lost_records.ts";
-import { TimeSlicer } from "../time_slicer.ts";
+import { TimeSlicer } from "../timing/time_slicer.ts";
 import { BytesByLog } from "./bytes_by_log.ts";
 import {
   findLatestByKey,

@@ -21,7 +21,7 @@ import { isProglogError, ProglogError } from "../errors.ts";
 import { type LogId, logIndex, type Offset, offset } from "../ids.ts";
 import type { Log } from "../log/log.ts";
 import type { ReadRequest } from "../log/record_run.ts";
-import { TimeSlicer } from "../time_slicer.ts";
+import { TimeSlicer } from "../timing/time_slicer.ts";
 import { isDamageError, notLeaderError, stoppingError } from "./errors.ts";
 import type { ExpiryClock } from "./expiry_clock.ts";
 import type { ReplicaLoop } from "./loop/replica_loop.ts";

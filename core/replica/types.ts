@@ -13,7 +13,7 @@ import type { ChangeRejection } from "../raft/membership.ts";
 import type { Outgoing } from "../raft/messages.ts";
 import type { RaftEvent, RoleName } from "../raft/ready.ts";
 import type { TransferResult } from "../raft/transfer.ts";
-import type { Reserve } from "../reserve.ts";
+import type { Reserve } from "../disk/reserve.ts";
 import type { FsyncPolicy } from "./fsync.ts";
 import type { NodeMemory } from "./node_memory.ts";
 import type { PackOptions } from "./packs/types.ts";

@@ -4,7 +4,7 @@
  * the same name, or the claim is stale. Messages sent in response are rate
  * limited, because they can trigger further such claims.
  */
-import { equalBytes } from "../bytes.ts";
+import { equalBytes } from "../bytes/bytes.ts";
 import { type Alive, encodeAlive } from "./wire/swim_messages.ts";
 import type { Endpoint } from "../address.ts";
 import { type Member, toEndpoint } from "./members.ts";

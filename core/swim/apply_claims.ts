@@ -5,7 +5,7 @@
  * carries out the consequences: suspicion timers, broadcasts, refutations and
  * delegate notifications.
  */
-import { equalBytes } from "../bytes.ts";
+import { equalBytes } from "../bytes/bytes.ts";
 import { isPlainName } from "../names.ts";
 import { incarnationMax } from "./ceilings.ts";
 import { MEMBERS_MAX } from "./swim_limits.ts";

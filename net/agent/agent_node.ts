@@ -8,15 +8,18 @@ import {
   type GossipLiveness,
   summarizeLiveness,
   toNodeViews,
-} from "../../core/cluster/node_view.ts";
-import { listAdvertisedMembers } from "../../core/cluster/advertised_members.ts";
+} from "../../core/membership/node_view.ts";
+import { listAdvertisedMembers } from "../../core/membership/advertised_members.ts";
 import { ProglogError } from "../../core/errors.ts";
 import type {
   KeyOperation,
   KeyReport,
 } from "../../core/swim/wire/serf_keys.ts";
 import type { Dial } from "../protocol/grpc/connection_pool.ts";
-import { GrpcTransport, withClockProbe } from "../rpc/grpc_transport.ts";
+import {
+  GrpcTransport,
+  withClockProbe,
+} from "../gateway/grpc/grpc_transport.ts";
 import {
   type LeaderFinder,
   type LeaderLocation,
@@ -39,7 +42,7 @@ import { startGroupExpiry } from "./consumer_group_expiry.ts";
 import type { Host } from "./host.ts";
 import type { NodeParts } from "./assemble_node.ts";
 import type { Plan } from "../../core/cluster/plan.ts";
-import type { RemovalPlan } from "../../core/cluster/removal.ts";
+import type { RemovalPlan } from "../../core/membership/removal.ts";
 import { describeMissingQuorum } from "../../core/cluster/voter_set.ts";
 import {
   computeFaultTolerance,

@@ -5,10 +5,10 @@
  */
 import { appendFileSync } from "node:fs";
 import { isProglogError, type ProglogError } from "../../core/errors.ts";
-import { SECOND_MS } from "../../core/time.ts";
+import { SECOND_MS } from "../../core/timing/time.ts";
 import { Admin } from "../rpc/gen/proglog/v1/admin_pb.ts";
 import { type DescMethod, fromBinary, toJson } from "../rpc/protobuf.ts";
-import { getCodec } from "../rpc/codecs.ts";
+import { getCodec } from "../gateway/grpc/codecs.ts";
 import {
   type AuditedChange,
   type AuditLog,

@@ -1,6 +1,6 @@
 /** Reports the calls of the service to the agent's traces, metrics, audit and debug log. */
 import type { ProglogError } from "../../core/errors.ts";
-import { MINUTE_MS } from "../../core/time.ts";
+import { MINUTE_MS } from "../../core/timing/time.ts";
 import type { CallObserver } from "../service/service.ts";
 import type { Call } from "../service/types.ts";
 import type { RootLogger } from "../telemetry/logger.ts";

@@ -1,6 +1,6 @@
 /** Periodically deletes the consumer groups that have been idle for too long. */
 import { isProglogError } from "../../core/errors.ts";
-import { MINUTE_MS } from "../../core/time.ts";
+import { MINUTE_MS } from "../../core/timing/time.ts";
 import { expireGroups } from "../service/consumer_groups/deletions.ts";
 import type { Group } from "../service/group.ts";
 import type { Host } from "./host.ts";

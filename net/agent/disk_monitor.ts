@@ -10,15 +10,15 @@
 import {
   DiskHealth,
   type DiskProblem,
-} from "../../core/cluster/disk_health.ts";
-import { TAG_NODE_ID } from "../../core/cluster/node_view.ts";
+} from "../../core/membership/disk_health.ts";
+import { TAG_NODE_ID } from "../../core/membership/node_view.ts";
 import type { ReplicaStatus } from "../../core/cluster/replica_status.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import type { Histogram } from "../../core/histogram.ts";
 import type { MemberView } from "../../core/swim/serf/events.ts";
 import type { Tags } from "../../core/swim/wire/tags.ts";
-import { formatMiB } from "../../core/units.ts";
-import { alignDelayToSecond } from "../../core/whole_second.ts";
+import { formatMiB } from "../../core/text/units.ts";
+import { alignDelayToSecond } from "../../core/timing/whole_second.ts";
 import type { StorageSpace } from "../os/storage.ts";
 import type { Replica } from "../../core/replica/replica.ts";
 import { LOG_MESSAGES } from "../telemetry/log_messages.ts";

@@ -4,8 +4,8 @@
  * disk is full, so that essential writes still succeed.
  */
 import { existsSync } from "node:fs";
-import { parentDirectory } from "../../core/directories.ts";
-import { Reserve } from "../../core/reserve.ts";
+import { parentDirectory } from "../../core/disk/directories.ts";
+import { Reserve } from "../../core/disk/reserve.ts";
 import { createDisk } from "../os/disk.ts";
 import { tryGetStorageSpace } from "../os/storage.ts";
 

@@ -8,7 +8,7 @@ import {
   TAG_RPC_ADDRESS,
   toNodeViews,
   withoutFormerNames,
-} from "../../core/cluster/node_view.ts";
+} from "../../core/membership/node_view.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { TIMINGS_LAN } from "../../core/swim/swim_timings.ts";
 import { SERF_TIMINGS } from "../../core/swim/serf/context.ts";
@@ -19,7 +19,7 @@ import type {
   KeyReport,
 } from "../../core/swim/wire/serf_keys.ts";
 import type { Tags } from "../../core/swim/wire/tags.ts";
-import { alignDelayToSecond } from "../../core/whole_second.ts";
+import { alignDelayToSecond } from "../../core/timing/whole_second.ts";
 import { type GossipEnvironment, GossipNode } from "../gossip/node.ts";
 import type { SeedRound } from "../gossip/join.ts";
 import { type Keyring, openKeyring } from "../gossip/keyring.ts";

@@ -2,12 +2,12 @@
  * Defines the services that all subsystems of an agent share, and creates them
  * for a real machine.
  */
-import { CoalescingScheduler } from "../../core/coalescing_scheduler.ts";
+import { CoalescingScheduler } from "../../core/timing/coalescing_scheduler.ts";
 import type { Clock, Disk, Random, Scheduler } from "../../core/env.ts";
 import { createClock, createScheduler } from "../os/clock.ts";
 import { createDisk } from "../os/disk.ts";
 import { createRandom } from "../os/random.ts";
-import type { Reserve } from "../../core/reserve.ts";
+import type { Reserve } from "../../core/disk/reserve.ts";
 import type { Logger } from "../telemetry/logger.ts";
 import { EventCounts } from "./metrics/event_counts.ts";
 

@@ -7,13 +7,13 @@ import { type Endpoint, parseEndpoint } from "../../core/address.ts";
 import {
   TAG_KAFKA_ADDRESS,
   TAG_NODE_ID,
-} from "../../core/cluster/node_view.ts";
-import { crc32 } from "../../core/crc32.ts";
+} from "../../core/membership/node_view.ts";
+import { crc32 } from "../../core/bytes/crc32.ts";
 import type { Clock, Scheduler } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
 import type { Member } from "../../core/raft/configuration.ts";
 import type { MemberView } from "../../core/swim/serf/events.ts";
-import { sleep } from "../../core/time.ts";
+import { sleep } from "../../core/timing/time.ts";
 import type { Broker, ClusterView } from "../gateway/kafka/route.ts";
 
 /** How long a request waits for a leader. Clients back off if there is none. */

@@ -4,11 +4,11 @@
  */
 import { readIdentity } from "../../certs/subject.ts";
 import { type Endpoint, formatEndpoint } from "../../core/address.ts";
-import { TAG_KAFKA_ADDRESS } from "../../core/cluster/node_view.ts";
+import { TAG_KAFKA_ADDRESS } from "../../core/membership/node_view.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { quoteName } from "../../core/names.ts";
 import type { Tags } from "../../core/swim/wire/tags.ts";
-import { MINUTE_MS } from "../../core/time.ts";
+import { MINUTE_MS } from "../../core/timing/time.ts";
 import { isLoopback } from "../auth/loopback.ts";
 import { RequestStats } from "../gateway/kafka/request_stats.ts";
 import type { KafkaContext } from "../gateway/kafka/route.ts";

@@ -4,7 +4,7 @@ import { isCold } from "../../core/cold_read.ts";
 import type { Scheduler } from "../../core/env.ts";
 import { isProglogError } from "../../core/errors.ts";
 import { DEFAULT_LOG } from "../../core/names.ts";
-import { sleep } from "../../core/time.ts";
+import { sleep } from "../../core/timing/time.ts";
 import type { NodeStatus } from "../service/admin/agent_process.ts";
 import { estimateAppendTimeMs } from "../service/append_times.ts";
 import { formatFsync } from "../../core/replica/fsync.ts";

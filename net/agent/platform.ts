@@ -3,7 +3,7 @@
  * it for a real machine. The node simulator supplies a virtual platform, and so
  * runs the same agent.
  */
-import type { Reserve } from "../../core/reserve.ts";
+import type { Reserve } from "../../core/disk/reserve.ts";
 import { dnsResolver } from "../gossip/dns_resolver.ts";
 import { createGossipListener } from "../gossip/socket_transport.ts";
 import { createMemory, type ProcessMemory } from "../os/memory.ts";

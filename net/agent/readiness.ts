@@ -8,11 +8,11 @@
  * node left for reads and trims. A node that has just started is unready until
  * it has caught up, so that a rolling update waits for it.
  */
-import { TAG_NODE_ID } from "../../core/cluster/node_view.ts";
+import { TAG_NODE_ID } from "../../core/membership/node_view.ts";
 import { isProglogError } from "../../core/errors.ts";
 import type { MemberView } from "../../core/swim/serf/events.ts";
 import type { Tags } from "../../core/swim/wire/tags.ts";
-import { alignDelayToSecond } from "../../core/whole_second.ts";
+import { alignDelayToSecond } from "../../core/timing/whole_second.ts";
 import type { RecordGap } from "../../core/replica/missing_records.ts";
 import type { Replica } from "../../core/replica/replica.ts";
 import { LOG_MESSAGES } from "../telemetry/log_messages.ts";

@@ -3,7 +3,7 @@
  * their files change.
  */
 import { ProglogError } from "../../core/errors.ts";
-import { DAY_MS } from "../../core/time.ts";
+import { DAY_MS } from "../../core/timing/time.ts";
 import type { Authorizer } from "../auth/authorizer.ts";
 import { EXPIRY_WARNING_DAYS } from "../auth/certificate_report.ts";
 import { openAuthorizer, watchAcl } from "../auth/authorizer_reload.ts";
@@ -26,7 +26,7 @@ import {
 } from "../transport/connector.ts";
 import { TrustedConnections } from "../transport/trusted_connections.ts";
 import { formatEndpoint } from "../../core/address.ts";
-import { createSecondAlignedScheduler } from "../../core/whole_second.ts";
+import { createSecondAlignedScheduler } from "../../core/timing/whole_second.ts";
 import type { AgentOptions } from "./agent_config.ts";
 import { AclGuard, createAllowAllGuard, type Guard } from "../service/guard.ts";
 import type { Host } from "./host.ts";

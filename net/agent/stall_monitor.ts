@@ -4,9 +4,9 @@
  * loop lag.
  */
 import type { Scheduler } from "../../core/env.ts";
-import { timerSlackMs } from "../../core/coalescing_scheduler.ts";
+import { timerSlackMs } from "../../core/timing/coalescing_scheduler.ts";
 import { Histogram } from "../../core/histogram.ts";
-import { alignDelayToSecond } from "../../core/whole_second.ts";
+import { alignDelayToSecond } from "../../core/timing/whole_second.ts";
 import type { Replica } from "../../core/replica/replica.ts";
 import { LOG_MESSAGES } from "../telemetry/log_messages.ts";
 import type { Host } from "./host.ts";

@@ -7,7 +7,7 @@
  * number.
  */
 import type { Scheduler } from "../../core/env.ts";
-import { MINUTE_MS } from "../../core/time.ts";
+import { MINUTE_MS } from "../../core/timing/time.ts";
 import type { LogFields, Logger } from "../telemetry/logger.ts";
 
 /**

@@ -6,7 +6,7 @@
 import { join } from "node:path";
 import { issueLeaf } from "../../certs/issue.ts";
 import { checkDays, VALIDITY_DAYS_DEFAULT } from "../../certs/validation.ts";
-import { DAY_MS } from "../../core/time.ts";
+import { DAY_MS } from "../../core/timing/time.ts";
 import {
   makePrivateDirectory,
   readText,

@@ -8,7 +8,7 @@ import {
   describeCertificate,
 } from "../../certs/description.ts";
 import { ProglogError } from "../../core/errors.ts";
-import { isSystemName } from "../../core/system_files.ts";
+import { isSystemName } from "../../core/disk/system_files.ts";
 import { listNames } from "../os/files.ts";
 import { readPem } from "./pem_file.ts";
 

@@ -17,7 +17,7 @@ import {
   VALIDITY_DAYS_DEFAULT,
 } from "../../certs/validation.ts";
 import type { CertificateWithKey, Issuer } from "../../certs/x509.ts";
-import { DAY_MS } from "../../core/time.ts";
+import { DAY_MS } from "../../core/timing/time.ts";
 import { makePrivateDirectory, writeAtomically } from "../os/files.ts";
 import { getHostName } from "../os/process.ts";
 import { readPem } from "./pem_file.ts";

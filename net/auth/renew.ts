@@ -10,7 +10,7 @@ import {
   checkHosts,
   VALIDITY_DAYS_DEFAULT,
 } from "../../certs/validation.ts";
-import { DAY_MS } from "../../core/time.ts";
+import { DAY_MS } from "../../core/timing/time.ts";
 import { writeAtomically } from "../os/files.ts";
 import { describeCertificates } from "./certificate_report.ts";
 import { planKeyPairFiles, readCa } from "./pki.ts";

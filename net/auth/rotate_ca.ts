@@ -11,7 +11,7 @@ import { join } from "node:path";
 import { createCa, issueLeaf } from "../../certs/issue.ts";
 import { concatPem, removePem } from "../../certs/pem.ts";
 import { VALIDITY_DAYS_DEFAULT } from "../../certs/validation.ts";
-import { DAY_MS } from "../../core/time.ts";
+import { DAY_MS } from "../../core/timing/time.ts";
 import { pathExists, removeFile, writeAtomically } from "../os/files.ts";
 import { readPem } from "./pem_file.ts";
 import { planKeyPairFiles } from "./pki.ts";

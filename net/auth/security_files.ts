@@ -5,7 +5,7 @@
 import { pathExists } from "../os/files.ts";
 import { basename, join } from "node:path";
 import { ProglogError } from "../../core/errors.ts";
-import { findShellSyntax } from "../../core/shell_syntax.ts";
+import { findShellSyntax } from "../../core/text/shell_syntax.ts";
 
 /** The names of the security files in the config directory. */
 export const SECURITY_FILES = {

@@ -5,7 +5,7 @@
  */
 import { Buffer } from "node:buffer";
 import { createHash, randomBytes, timingSafeEqual } from "node:crypto";
-import { checkDate } from "../../core/calendar.ts";
+import { checkDate } from "../../core/text/calendar.ts";
 import type { Clock, Scheduler } from "../../core/env.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { isPlainName, normalizeName, quoteName } from "../../core/names.ts";

@@ -12,7 +12,7 @@ import {
   milliseconds,
   optional,
   text,
-} from "../../core/arguments.ts";
+} from "../../core/text/arguments.ts";
 import { readOptions } from "../os/options.ts";
 import type { CertificateFiles } from "../auth/certificate_files.ts";
 import type { Trace } from "../../core/trace.ts";

@@ -2,7 +2,7 @@
  * Opens and reuses the connections of one client, and ensures that all of their
  * servers belong to the same cluster.
  */
-import { deferred } from "../../core/deferred.ts";
+import { deferred } from "../../core/timing/deferred.ts";
 import type { Clock, Scheduler } from "../../core/env.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import {

@@ -8,7 +8,7 @@ import {
   describeType,
   invalidArgumentError,
   text,
-} from "../../core/arguments.ts";
+} from "../../core/text/arguments.ts";
 import {
   type CertificateFiles,
   type CertificateTexts,

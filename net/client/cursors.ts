@@ -9,7 +9,7 @@ import {
   text,
   type WholeNumber,
   wholeNumber,
-} from "../../core/arguments.ts";
+} from "../../core/text/arguments.ts";
 import { readOptions } from "../os/options.ts";
 import { Consumers, type Cursor } from "../rpc/gen/proglog/v1/consumers_pb.ts";
 import type { Start } from "../service/types.ts";

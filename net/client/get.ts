@@ -1,5 +1,10 @@
 /** The options and the result of a lookup by key. */
-import { type Checks, oneOf, optional, text } from "../../core/arguments.ts";
+import {
+  type Checks,
+  oneOf,
+  optional,
+  text,
+} from "../../core/text/arguments.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { normalizeHeader } from "../../core/log/record.ts";
 import { flagProperties } from "../../core/log/record_walk.ts";

@@ -8,8 +8,8 @@ import {
   milliseconds,
   optional,
   text,
-} from "../../core/arguments.ts";
-import { deferred } from "../../core/deferred.ts";
+} from "../../core/text/arguments.ts";
+import { deferred } from "../../core/timing/deferred.ts";
 import type { ProglogError } from "../../core/errors.ts";
 import { readOptions } from "../os/options.ts";
 import {

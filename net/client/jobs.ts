@@ -14,7 +14,7 @@ import {
   text,
   type WholeNumber,
   wholeNumber,
-} from "../../core/arguments.ts";
+} from "../../core/text/arguments.ts";
 import { normalizeHeader } from "../../core/log/record.ts";
 import {
   type DecodedRecord,

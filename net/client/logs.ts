@@ -12,7 +12,7 @@ import {
   type OptionsPolicy,
   text,
   wholeNumber,
-} from "../../core/arguments.ts";
+} from "../../core/text/arguments.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { readOptions } from "../os/options.ts";
 import {

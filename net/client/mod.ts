@@ -86,7 +86,7 @@ export type { BatchInput, EncodedRecords, LogRecord } from "./records.ts";
 export { offsetAfter, recordOffset } from "../../core/log/batch_offsets.ts";
 export type { BatchOffsets } from "../../core/log/batch_offsets.ts";
 export type { RecordOptions } from "./record_options.ts";
-export type { Bytes, WholeNumber } from "../../core/arguments.ts";
+export type { Bytes, WholeNumber } from "../../core/text/arguments.ts";
 export type {
   HeaderFields,
   HeaderMap,

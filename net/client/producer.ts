@@ -9,14 +9,14 @@
  *    order.
  * 2. Responses arrive in the same order, so each belongs to the first of them.
  */
-import { deferred } from "../../core/deferred.ts";
+import { deferred } from "../../core/timing/deferred.ts";
 import {
   type Checks,
   describeType,
   invalidArgumentError,
   type WholeNumber,
   wholeNumber,
-} from "../../core/arguments.ts";
+} from "../../core/text/arguments.ts";
 import { readOptions } from "../os/options.ts";
 import type { Accepted } from "../../core/cluster/proposal.ts";
 import type { Clock, Random, Scheduler } from "../../core/env.ts";

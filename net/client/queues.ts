@@ -11,7 +11,7 @@ import {
   text,
   type WholeNumber,
   wholeNumber,
-} from "../../core/arguments.ts";
+} from "../../core/text/arguments.ts";
 import { readOptions } from "../os/options.ts";
 import type { QueueStats } from "../../core/cluster/queue_stats.ts";
 import { ProglogError } from "../../core/errors.ts";

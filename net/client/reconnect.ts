@@ -8,7 +8,7 @@
  * 3. A non-retryable error ends the reader immediately. If the agents now
  *    belong to another cluster, it ends within the client's timeout.
  */
-import { deferred } from "../../core/deferred.ts";
+import { deferred } from "../../core/timing/deferred.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { type RetryEnvironment, RetryState } from "./retry.ts";
 

@@ -6,7 +6,7 @@ import {
   describeType,
   invalidArgumentError,
   optional,
-} from "../../core/arguments.ts";
+} from "../../core/text/arguments.ts";
 import type { Clock } from "../../core/env.ts";
 import { withNotBefore } from "../../core/log/job_headers.ts";
 import {

@@ -7,9 +7,9 @@ import {
   describeType,
   invalidArgumentError,
   tryToBytes,
-} from "../../core/arguments.ts";
+} from "../../core/text/arguments.ts";
 import { ProglogError } from "../../core/errors.ts";
-import { varintLength, writeVarint } from "../../core/bytes.ts";
+import { varintLength, writeVarint } from "../../core/bytes/bytes.ts";
 import {
   checkNotBefore,
   type NotBeforeWarning,
@@ -28,7 +28,7 @@ import {
   skipRecords,
 } from "../../core/log/record_walk.ts";
 import { warnOnce } from "../os/options.ts";
-import { WIRE_BYTES } from "../../core/wire_reader.ts";
+import { WIRE_BYTES } from "../../core/bytes/wire_reader.ts";
 import { type ConsumeBatch, TAG_RECORDS } from "../rpc/log_messages.ts";
 import type { RecordTransform } from "./record_options.ts";
 

@@ -16,10 +16,10 @@ import {
   milliseconds,
   optional,
   text,
-} from "../../core/arguments.ts";
+} from "../../core/text/arguments.ts";
 import type { Scheduler } from "../../core/env.ts";
 import { quoteName } from "../../core/names.ts";
-import { DAY_MS } from "../../core/time.ts";
+import { DAY_MS } from "../../core/timing/time.ts";
 import { createScheduler, timeoutSignal } from "../os/clock.ts";
 import { readOptions } from "../os/options.ts";
 import { createRandom } from "../os/random.ts";

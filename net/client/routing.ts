@@ -7,8 +7,8 @@
  * is in use. It notifies running calls when the leader changes or their server
  * is partitioned.
  */
-import { EMPTY_BYTES } from "../../core/bytes.ts";
-import { deferred } from "../../core/deferred.ts";
+import { EMPTY_BYTES } from "../../core/bytes/bytes.ts";
+import { deferred } from "../../core/timing/deferred.ts";
 import type { Clock, Scheduler } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
 import {

@@ -7,7 +7,7 @@ import {
   text,
   type WholeNumber,
   wholeNumber,
-} from "../../core/arguments.ts";
+} from "../../core/text/arguments.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { readOptions } from "../os/options.ts";
 import { asProglogError } from "../rpc/error_status.ts";

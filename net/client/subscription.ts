@@ -14,7 +14,7 @@ import {
   text,
   type WholeNumber,
   wholeNumber,
-} from "../../core/arguments.ts";
+} from "../../core/text/arguments.ts";
 import { readOptions } from "../os/options.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { offsetAfter } from "../../core/log/batch_offsets.ts";

@@ -18,7 +18,7 @@ import {
   milliseconds,
   optional,
   text,
-} from "../../core/arguments.ts";
+} from "../../core/text/arguments.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { readOptions } from "../os/options.ts";
 import type { ProglogClient } from "./client.ts";

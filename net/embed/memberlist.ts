@@ -18,7 +18,7 @@ import {
   oneOf,
   optional,
   text,
-} from "../../core/arguments.ts";
+} from "../../core/text/arguments.ts";
 import { readOptions } from "../os/options.ts";
 import { TIMINGS_LAN, TIMINGS_LOCAL } from "../../core/swim/swim_timings.ts";
 import { SERF_TIMINGS } from "../../core/swim/serf/context.ts";

@@ -3,13 +3,13 @@
  * with exponential backoff, until one responds or the timeout expires. Each
  * failed round is reported to `onNotice`.
  */
-import { deferred } from "../../core/deferred.ts";
+import { deferred } from "../../core/timing/deferred.ts";
 import {
   type Endpoint,
   formatEndpoint,
   requireEndpoint,
 } from "../../core/address.ts";
-import { type Backoff, backoffMs } from "../../core/backoff.ts";
+import { type Backoff, backoffMs } from "../../core/timing/backoff.ts";
 import type { Random, Scheduler } from "../../core/env.ts";
 import type { Resolver } from "./types.ts";
 

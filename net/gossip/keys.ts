@@ -3,8 +3,8 @@
  * incoming queries to the local keyring, and aggregates the responses to
  * outgoing ones.
  */
-import { deferred } from "../../core/deferred.ts";
-import { toBase64 } from "../../core/base64.ts";
+import { deferred } from "../../core/timing/deferred.ts";
+import { toBase64 } from "../../core/bytes/base64.ts";
 import type {
   GossipEvent,
   ReceivedQuery,

@@ -4,8 +4,8 @@
  * events and resets the timer. The sockets and the clock are injected, so the
  * simulator runs this code unchanged.
  */
-import { deferred } from "../../core/deferred.ts";
-import { type Bytes, bytes, listOf, text } from "../../core/arguments.ts";
+import { deferred } from "../../core/timing/deferred.ts";
+import { type Bytes, bytes, listOf, text } from "../../core/text/arguments.ts";
 import type { Clock } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { isPlainName, quoteName } from "../../core/names.ts";

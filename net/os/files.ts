@@ -6,9 +6,9 @@
 import * as fs from "node:fs";
 import { dirname } from "node:path";
 import process from "node:process";
-import { concatBytes } from "../../core/bytes.ts";
+import { concatBytes } from "../../core/bytes/bytes.ts";
 import { type ErrorCode, ProglogError } from "../../core/errors.ts";
-import { normalizeLines, readUtf8 } from "../../core/text_format.ts";
+import { normalizeLines, readUtf8 } from "../../core/text/text_format.ts";
 import {
   inheritPermissions,
   resolveTarget,

@@ -8,7 +8,7 @@ import {
   type OptionChecks,
   type OptionsPolicy,
   parseOptions,
-} from "../../core/arguments.ts";
+} from "../../core/text/arguments.ts";
 
 /**
  * Maximum number of distinct warnings. It bounds memory use if a caller passes

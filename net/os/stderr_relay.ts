@@ -3,7 +3,7 @@
  * applies back-pressure to the child and does not block the event loop. If the reader
  * has closed the pipe, the bytes are dropped.
  */
-import { concatBytes } from "../../core/bytes.ts";
+import { concatBytes } from "../../core/bytes/bytes.ts";
 import { pollOutput } from "./nonblocking.ts";
 import { tryWriteStderr } from "./terminal.ts";
 

@@ -18,7 +18,7 @@ import {
   toJsonString,
 } from "@bufbuild/protobuf";
 import { anyUnpack, FileDescriptorSetSchema } from "@bufbuild/protobuf/wkt";
-import { fromBase64, toBase64 } from "../../core/base64.ts";
+import { fromBase64, toBase64 } from "../../core/bytes/base64.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { DESCRIPTOR_SET_BASE64 } from "./gen/descriptor_set.ts";
 import { StatusSchema } from "./gen/google/rpc/status_pb.ts";

@@ -10,7 +10,7 @@ import {
   skipField,
   WIRE_BYTES,
   WIRE_VARINT,
-} from "../../core/wire_reader.ts";
+} from "../../core/bytes/wire_reader.ts";
 
 /** The location of such fields in a message and in the messages that it contains. */
 interface Layout {

@@ -11,7 +11,7 @@ import {
   EMPTY_BYTES,
   varintLength,
   writeVarint,
-} from "../../core/bytes.ts";
+} from "../../core/bytes/bytes.ts";
 import { ProglogError } from "../../core/errors.ts";
 import {
   readFixed64,
@@ -23,7 +23,7 @@ import {
   WIRE_FIXED64,
   WIRE_VARINT,
   type WireReader,
-} from "../../core/wire_reader.ts";
+} from "../../core/bytes/wire_reader.ts";
 import type {
   AppendTimes,
   Consistency,
@@ -32,7 +32,7 @@ import type {
   ProduceResponse,
   Selection,
   Start,
-} from "../service/types.ts";
+} from "./types.ts";
 import { writeField } from "../../core/log/record.ts";
 
 const encoder = new TextEncoder();

@@ -11,7 +11,7 @@ import {
   withOutcome,
 } from "../../core/errors.ts";
 import { DEFAULT_LOG } from "../../core/names.ts";
-import { findClosestMatch } from "../../core/closest_match.ts";
+import { findClosestMatch } from "../../core/text/closest_match.ts";
 import type { Call, Caller, Consistency } from "./types.ts";
 import type { Guard } from "./guard.ts";
 import type { ServedLog } from "./replica.ts";

@@ -1,6 +1,6 @@
 /**
  * The interface through which a follower sends typed requests to the leader.
- * net/rpc/grpc_transport.ts implements it.
+ * net/gateway/grpc/grpc_transport.ts implements it.
  */
 import type { ProglogError } from "../../core/errors.ts";
 import type { ApiMethod } from "../rpc/types.ts";

@@ -4,7 +4,7 @@
  * it.
  */
 import type { Plan } from "../../core/cluster/plan.ts";
-import type { RemovalPlan } from "../../core/cluster/removal.ts";
+import type { RemovalPlan } from "../../core/membership/removal.ts";
 import type { ReplicaStatus } from "../../core/cluster/replica_status.ts";
 import type { ProglogError } from "../../core/errors.ts";
 import type { MemberView } from "../../core/swim/serf/events.ts";

@@ -1,5 +1,5 @@
 /** The retry policy of a node that forwards a request to the leader. */
-import { type Backoff, backoffMs } from "../../core/backoff.ts";
+import { type Backoff, backoffMs } from "../../core/timing/backoff.ts";
 import type { Clock, Random, Scheduler } from "../../core/env.ts";
 import {
   outcomeOf,
@@ -13,7 +13,7 @@ import {
   type Repeatable,
   toCallerError,
 } from "../../core/outcomes.ts";
-import { sleep } from "../../core/time.ts";
+import { sleep } from "../../core/timing/time.ts";
 import type { Call } from "./types.ts";
 
 /**

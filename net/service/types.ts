@@ -2,10 +2,22 @@
  * The types that the service shares with its protocol adapters: callers, calls,
  * streams, and the requests and responses of the operations on records.
  */
-import type { BufferPool } from "../../core/buffer_pool.ts";
+import type { BufferPool } from "../../core/bytes/buffer_pool.ts";
 import type { AppendTimeChange } from "../../core/log/record_run.ts";
 import type { DecodedRecord } from "../../core/log/record_walk.ts";
 import type { Trace } from "../../core/trace.ts";
+import type { Consistency, Selection } from "../rpc/types.ts";
+
+export type {
+  AppendTimes,
+  Consistency,
+  FetchRequest,
+  ProduceRequest,
+  ProduceResponse,
+  Relayed,
+  Selection,
+  Start,
+} from "../rpc/types.ts";
 
 /** The identity on whose behalf a request runs. */
 export interface Caller {
@@ -89,65 +101,6 @@ export interface RequestStream<T> extends AsyncIterable<T> {
   takeReady?(): T | undefined;
 }
 
-/** A response of the leader that a follower passes on without decoding it. */
-export interface Relayed {
-  readonly relayed: Uint8Array;
-}
-
-/** A request to append records. */
-export interface ProduceRequest {
-  /** The name of the log. Empty means the default log. */
-  readonly log: string;
-  /** The records in their stored encoding (core/log/record.ts). */
-  readonly records: Uint8Array;
-  /** The ID of an idempotent producer, or 0. */
-  readonly producerId: bigint;
-  readonly producerEpoch?: number;
-  readonly sequence: number;
-  /**
-   * The expected end offset of the log. If it is set and the log ends
-   * elsewhere, the append fails with `conflict`.
-   */
-  readonly expectNextOffset?: number | undefined;
-  /** The ID that the log must have. If it is undefined, any log is accepted. */
-  readonly expectLogId?: number | undefined;
-  /**
-   * The offset of each record minus `expectNextOffset`, for an append that
-   * leaves gaps in a compacted log.
-   */
-  readonly offsetDeltas?: readonly number[] | undefined;
-  /** The gRPC message that the request came from, which a follower forwards as it is. */
-  readonly encoded?: Uint8Array;
-}
-
-/** The position of appended records. */
-export interface ProduceResponse {
-  /** The offset of the first record. */
-  readonly offset: number;
-  readonly count: number;
-  /** The leader's gRPC message, which a follower passes on as it is. */
-  readonly encoded?: Uint8Array;
-}
-
-/**
- * Where a read starts. With "tail", the request's `offset` counts records before the
- * end. With "time", it is milliseconds since the epoch.
- */
-export type Start = "offset" | "earliest" | "latest" | "tail" | "time";
-
-/**
- * The consistency level of a read. "local" sees what this node has applied,
- * "leader" what the leader has applied, and "linearizable" everything that was
- * committed when the read began, as confirmed by a quorum.
- */
-export type Consistency = "local" | "leader" | "linearizable";
-
-/**
- * Which records need an exact append time. With "all", a batch is split
- * wherever the append time changes.
- */
-export type AppendTimes = "first" | "all";
-
 /** A request for the newest record of a key. */
 export interface GetRequest {
   /** The name of the log. Empty means the default log. */
@@ -162,33 +115,6 @@ export interface GetResponse {
   readonly offset: number;
   /** The append time of the record, in milliseconds since the epoch. */
   readonly appendTimeMs: number;
-}
-
-/** A request to read records. */
-export interface FetchRequest {
-  /** The name of the log. Empty means the default log. */
-  readonly log: string;
-  readonly start: Start;
-  readonly offset: number;
-  /** The target size of a response. 0 requests one record per response. */
-  readonly batchBytesMax: number;
-  /** Whether a stream ends at the end of the log instead of waiting for records. */
-  readonly stopsAtEnd: boolean;
-  readonly consistency: Consistency;
-  /** The records that need an exact append time. The default is "first". */
-  readonly appendTimes?: AppendTimes;
-  /** The ID that the log must have. If it is undefined, any log is accepted. */
-  readonly logId?: number | undefined;
-  /**
-   * The key to filter by. If set, a stream of batches returns only the records
-   * with this key.
-   */
-  readonly key?: Uint8Array | undefined;
-  /**
-   * Whether the reader accepts batches whose offsets have gaps. Without it,
-   * reading batches of a compacted log fails.
-   */
-  readonly acceptsGaps?: boolean;
 }
 
 /** Records of a log, in offset order and in their stored encoding. */
@@ -228,14 +154,4 @@ export interface FetchResponse {
    * log. There may then be no free space before `recordsStart`.
    */
   readonly selection?: Selection;
-}
-
-/** The offsets of a batch that covers more offsets than it has records. */
-export interface Selection {
-  /** The offset of each record of the batch, minus `baseOffset`. */
-  readonly offsetDeltas: readonly number[];
-  /** The offset after the last record that was examined. */
-  readonly resumeOffset: number;
-  /** The size of the records that were read to produce the batch. */
-  readonly scannedBytes: number;
 }

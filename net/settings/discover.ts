@@ -6,7 +6,7 @@ import { homedir } from "node:os";
 import process from "node:process";
 import { type Endpoint, formatEndpoint } from "../../core/address.ts";
 import { ProglogError } from "../../core/errors.ts";
-import { findShellSyntax } from "../../core/shell_syntax.ts";
+import { findShellSyntax } from "../../core/text/shell_syntax.ts";
 import type { CertificateFiles } from "../auth/certificate_files.ts";
 import { configDirectory } from "../auth/security_files.ts";
 import { pathExists } from "../os/files.ts";

@@ -11,7 +11,7 @@ import {
   formatEndpoint,
   parseEndpoint,
 } from "../../core/address.ts";
-import { crc32 } from "../../core/crc32.ts";
+import { crc32 } from "../../core/bytes/crc32.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import type { CertificateFiles } from "../auth/certificate_files.ts";
 import { isLoopback } from "../auth/loopback.ts";

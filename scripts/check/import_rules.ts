@@ -28,6 +28,7 @@ const ALLOWED_PART_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "core/swim": [],
   "core/pack": ["core/log"],
   "core/cluster": ["core/log", "core/pack", "core/raft", "core/swim"],
+  "core/membership": ["core/cluster", "core/raft", "core/swim"],
   "core/kafka": ["core/cluster"],
   "core/archive": ["core/cluster", "core/log", "core/pack"],
   "core/replica": [
@@ -41,6 +42,7 @@ const ALLOWED_PART_IMPORTS: Readonly<Record<string, readonly string[]>> = {
     "core/archive",
     "core/cluster",
     "core/log",
+    "core/membership",
     "core/pack",
     "core/raft",
     "core/replica",
@@ -56,8 +58,9 @@ const ALLOWED_PART_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "net/protocol/grpc": ["net/protocol/http2", "net/transport"],
   "net/protocol/http": ["net/protocol/grpc", "net/protocol/http2"],
   "net/protocol/kafka": ["net/transport"],
+  "net/rpc": ["net/protocol/grpc"],
   "net/service": [],
-  "net/rpc": ["net/protocol/grpc", "net/service"],
+  "net/gateway/grpc": ["net/protocol/grpc", "net/rpc", "net/service"],
   "net/gateway/connect": ["net/protocol/grpc", "net/protocol/http", "net/rpc"],
   "net/gateway/streams": [
     "net/gateway/connect",
@@ -93,6 +96,14 @@ const ALLOWED_PART_IMPORTS: Readonly<Record<string, readonly string[]>> = {
 /** Folders that only group parts. Each of their subfolders is a part. */
 const GROUPING_FOLDERS: readonly string[] = ["net/gateway", "net/protocol"];
 
+/** Folders of utilities. They are no parts: every file of their layer may import them. */
+const UTILITY_FOLDERS: readonly string[] = [
+  "core/bytes",
+  "core/disk",
+  "core/text",
+  "core/timing",
+];
+
 /** Composition roots, which may import every part of their layer. */
 const COMPOSITION_ROOTS: readonly string[] = ["net/agent"];
 
@@ -100,7 +111,7 @@ const COMPOSITION_ROOTS: readonly string[] = ["net/agent"];
  * The only external import allowed in core: a fast CRC-32, which performs no
  * I/O.
  */
-const CORE_EXCEPTION = { path: "core/crc32.ts", specifier: "node:zlib" };
+const CORE_EXCEPTION = { path: "core/bytes/crc32.ts", specifier: "node:zlib" };
 
 /**
  * The file, or folder (ending in "/"), that may import each package. A package
@@ -224,6 +235,7 @@ function getPart(path: string): string | undefined {
   const [layer, part, ...rest] = path.split("/");
   if (rest.length === 0) return undefined;
   const name = `${layer}/${part}`;
+  if (UTILITY_FOLDERS.includes(name)) return undefined;
   return GROUPING_FOLDERS.includes(name) ? `${name}/${rest[0]}` : name;
 }
 

@@ -15,7 +15,7 @@
 import assert from "node:assert/strict";
 import * as os from "node:os";
 import process from "node:process";
-import { ByteReader } from "../../core/byte_codec.ts";
+import { ByteReader } from "../../core/bytes/byte_codec.ts";
 import { encodeLogCommand } from "../../core/cluster/log_commands.ts";
 import { LOGS } from "../../core/cluster/logs.ts";
 import {

@@ -2,7 +2,7 @@
  * Records the HTTP/2 bytes of gRPC calls once, so that benchmarks can replay
  * them to a server without running a client.
  */
-import { concatBytes } from "../../core/bytes.ts";
+import { concatBytes } from "../../core/bytes/bytes.ts";
 import { encodeRecords } from "../../core/log/record.ts";
 import { frameMessage } from "../../net/protocol/grpc/framing.ts";
 import {

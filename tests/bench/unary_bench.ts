@@ -25,7 +25,7 @@ import {
 } from "./recorded_calls.ts";
 import { DEFAULT_LOG_ID } from "../../core/ids.ts";
 import { readTotals, verifyGrowth } from "./verify.ts";
-import { apiMethods } from "../../net/rpc/methods.ts";
+import { apiMethods } from "../../net/gateway/grpc/methods.ts";
 import { createTestNode, createTestService } from "../support/test_service.ts";
 
 const BATCH = 64;

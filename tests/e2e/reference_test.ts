@@ -1,7 +1,7 @@
 /**
  * Ports the server and agent tests of the Go reference implementation under
  * their original names, and runs them against a real agent with TLS. The
- * in-process variants are in tests/net/rpc/record_methods_test.ts.
+ * in-process variants are in tests/net/gateway/grpc/record_methods_test.ts.
  */
 import assert from "node:assert/strict";
 import { readCertificateFiles } from "../../net/auth/certificate_files.ts";

@@ -3,7 +3,7 @@
  * certificates, reloading the policy and certificates, and `--insecure`.
  */
 import assert from "node:assert/strict";
-import { DAY_MS } from "../../core/time.ts";
+import { DAY_MS } from "../../core/timing/time.ts";
 import { issueClientCertificate } from "../../net/auth/pki.ts";
 import { until, Workspace } from "./support/process.ts";
 

@@ -2,8 +2,8 @@
  * The echo server for third-party gRPC clients, with health and reflection
  * services.
  */
-import { HealthService } from "../../net/rpc/health_service.ts";
-import { reflectionMethods } from "../../net/rpc/reflection.ts";
+import { HealthService } from "../../net/gateway/grpc/health_service.ts";
+import { reflectionMethods } from "../../net/gateway/grpc/reflection.ts";
 import type { MethodHandler } from "../../net/protocol/grpc/types.ts";
 import type { Compression } from "../../net/protocol/grpc/compression.ts";
 import type { TlsMaterial } from "../../net/transport/types.ts";

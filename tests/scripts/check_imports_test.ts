@@ -109,14 +109,14 @@ const ROWS: readonly Row[] = [
   },
   {
     name: "crc32.ts imports node:zlib",
-    path: "core/crc32.ts",
+    path: "core/bytes/crc32.ts",
     text: 'export { crc32 } from "node:zlib";',
   },
   {
     name: "crc32.ts imports another node module",
-    path: "core/crc32.ts",
+    path: "core/bytes/crc32.ts",
     text: 'export { x } from "node:fs";',
-    violation: "core/crc32.ts:1 imports node:fs, which core may not",
+    violation: "core/bytes/crc32.ts:1 imports node:fs, which core may not",
   },
   {
     name: "the allowed file imports a package",

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import net from "node:net";
 import tls from "node:tls";
-import { concatBytes } from "../../core/bytes.ts";
+import { concatBytes } from "../../core/bytes/bytes.ts";
 import { encodeFrame, FrameReader } from "../../net/protocol/kafka/frame.ts";
 import { toMessageVersion } from "../../net/protocol/kafka/header.ts";
 import { MessageReader } from "../../net/protocol/kafka/message_reader.ts";

@@ -12,7 +12,7 @@ import { type GrpcPair, makeGrpcPair } from "./grpc_pair.ts";
 import { VirtualTime } from "./virtual_time.ts";
 import { MemoryDisk } from "./memory_disk.ts";
 import { SeededRandom } from "../sim/world/random.ts";
-import { apiMethods } from "../../net/rpc/methods.ts";
+import { apiMethods } from "../../net/gateway/grpc/methods.ts";
 import { createTestNode, createTestService } from "./test_service.ts";
 
 /** A node and a gRPC client that is connected to it. */

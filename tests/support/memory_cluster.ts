@@ -24,8 +24,8 @@ import { Waiters } from "../../core/replica/reader.ts";
 import { type ClusterCalls, fakeCluster } from "./fake_cluster.ts";
 import { makeGrpcPair } from "./grpc_pair.ts";
 import { InstantTime } from "./instant_time.ts";
-import { GrpcTransport } from "../../net/rpc/grpc_transport.ts";
-import { apiMethods } from "../../net/rpc/methods.ts";
+import { GrpcTransport } from "../../net/gateway/grpc/grpc_transport.ts";
+import { apiMethods } from "../../net/gateway/grpc/methods.ts";
 import {
   type LeaderLocation,
   LOCAL_LEADER,

@@ -14,7 +14,7 @@ import type {
   DiskFile,
   Random,
 } from "../../core/env.ts";
-import { parentDirectory } from "../../core/directories.ts";
+import { parentDirectory } from "../../core/disk/directories.ts";
 import { MemoryInode } from "./memory_inode.ts";
 import type { MemoryPageCache } from "./memory_page_cache.ts";
 

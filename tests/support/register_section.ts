@@ -2,13 +2,13 @@
  * A replicated state section for tests. It counts and hashes the commands that
  * it executes.
  */
-import { allocateWindow, byteWindow } from "../../core/bytes.ts";
+import { allocateWindow, byteWindow } from "../../core/bytes/bytes.ts";
 import type {
   CommandResult,
   ReplicatedState,
   SectionDefinition,
 } from "../../core/cluster/replicated_state.ts";
-import { crc32 } from "../../core/crc32.ts";
+import { crc32 } from "../../core/bytes/crc32.ts";
 import { ProglogError } from "../../core/errors.ts";
 
 /** The tag of the section. */

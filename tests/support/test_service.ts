@@ -2,7 +2,7 @@
 import type { Clock, Scheduler } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { Metadata } from "../../net/protocol/grpc/metadata.ts";
-import { GrpcTransport } from "../../net/rpc/grpc_transport.ts";
+import { GrpcTransport } from "../../net/gateway/grpc/grpc_transport.ts";
 import { LOCAL_LEADER } from "../../net/service/forward.ts";
 import { Group, type GroupOptions } from "../../net/service/group.ts";
 import { createAllowAllGuard } from "../../net/service/guard.ts";

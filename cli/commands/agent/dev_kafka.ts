@@ -2,7 +2,7 @@
 import { createServer } from "node:net";
 import { resolve } from "node:path";
 import type { ProglogClient } from "../../../net/client/mod.ts";
-import { TAG_KAFKA_ADDRESS } from "../../../core/cluster/node_view.ts";
+import { TAG_KAFKA_ADDRESS } from "../../../core/membership/node_view.ts";
 
 /** The port that Kafka clients and their examples assume. */
 const KAFKA_PORT_DEFAULT = 9092;

@@ -2,7 +2,7 @@
  * `proglog backup`: writes the logs, cursors and producers of a running cluster
  * to a file, or verifies such a file and lists its contents.
  */
-import { formatSize } from "../../../core/units.ts";
+import { formatSize } from "../../../core/text/units.ts";
 import {
   type AnyCommand,
   type CommandWith,

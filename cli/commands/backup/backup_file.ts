@@ -2,7 +2,7 @@
  * Writes and reads a backup file as a sequence of compressed, checksummed
  * blocks. The format is defined in core/cluster/backup_codec.ts.
  */
-import { ByteWriter } from "../../../core/byte_codec.ts";
+import { ByteWriter } from "../../../core/bytes/byte_codec.ts";
 import {
   BACKUP_MAGIC,
   type BackupBatch,
@@ -19,7 +19,7 @@ import { ProglogError } from "../../../core/errors.ts";
 import {
   detectOtherVersion,
   unsupportedVersionError,
-} from "../../../core/format_version.ts";
+} from "../../../core/bytes/format_version.ts";
 import { compress, decompress } from "../../../net/os/zstd.ts";
 
 /** Target size of the records in one block, before compression. */

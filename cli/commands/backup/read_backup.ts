@@ -2,7 +2,7 @@
  * Reads and validates a backup. It checks every block and every record, and
  * that the records of each log match the saved cluster state.
  */
-import { concatBytes } from "../../../core/bytes.ts";
+import { concatBytes } from "../../../core/bytes/bytes.ts";
 import {
   type BackupBatch,
   type BackupHead,

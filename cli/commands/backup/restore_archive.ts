@@ -21,7 +21,7 @@ import {
   restoreFromArchive,
 } from "../../../core/node/restore_from_archive.ts";
 import { NO_PAUSE } from "../../../core/pack/run.ts";
-import { formatSize } from "../../../core/units.ts";
+import { formatSize } from "../../../core/text/units.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import { createDisk } from "../../../net/os/disk.ts";
 import { getEnv } from "../../../net/os/process.ts";

@@ -2,7 +2,7 @@
  * Restores a complete backup into a new cluster. An interrupted restore resumes
  * when it is run again, skipping the records that the cluster already has.
  */
-import { concatBytes } from "../../../core/bytes.ts";
+import { concatBytes } from "../../../core/bytes/bytes.ts";
 import {
   type BackupBatch,
   batchEndOffset,

@@ -15,7 +15,7 @@ import { mayHaveGaps } from "../../../core/cluster/compaction_settings.ts";
 import { SUPPORTED_LEVEL } from "../../../core/cluster/feature_levels.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
-import { concatBytes } from "../../../core/bytes.ts";
+import { concatBytes } from "../../../core/bytes/bytes.ts";
 import type { Disk } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";

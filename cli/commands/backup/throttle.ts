@@ -3,7 +3,7 @@
  * how fast the agent reads from its disk.
  */
 import type { Clock, Scheduler } from "../../../core/env.ts";
-import { sleep } from "../../../core/time.ts";
+import { sleep } from "../../../core/timing/time.ts";
 
 /** Configures a {@link Throttle}. */
 export interface ThrottleOptions {

@@ -2,7 +2,7 @@
  * `proglog members`: lists the nodes known to gossip, including those that have
  * left or failed.
  */
-import { formatDuration } from "../../../core/units.ts";
+import { formatDuration } from "../../../core/text/units.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import { escapeInvisible } from "../../../core/names.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";

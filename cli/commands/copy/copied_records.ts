@@ -4,8 +4,8 @@
  * record of each append carries a checkpoint header with the position reached
  * in the source.
  */
-import { ByteWriter } from "../../../core/byte_codec.ts";
-import { concatBytes, EMPTY_BYTES } from "../../../core/bytes.ts";
+import { ByteWriter } from "../../../core/bytes/byte_codec.ts";
+import { concatBytes, EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
 import { encodeRecords, type NewRecord } from "../../../core/log/record.ts";
 import { decodeRecord, RecordCursor } from "../../../core/log/record_walk.ts";
 import type { ConsumeBatch, EncodedRecords } from "../../../net/client/mod.ts";

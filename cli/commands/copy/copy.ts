@@ -13,7 +13,7 @@ import {
 } from "../../options/commander.ts";
 import { formatEndpoint } from "../../../core/address.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { findClosestMatch } from "../../../core/closest_match.ts";
+import { findClosestMatch } from "../../../core/text/closest_match.ts";
 import { copyLog, type CopyOptions } from "./copy_log.ts";
 import { copyMatching } from "./copy_matching.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";

@@ -4,7 +4,7 @@
  * later.
  */
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import { sleep } from "../../../core/time.ts";
+import { sleep } from "../../../core/timing/time.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import {
   clusterReplacedError,

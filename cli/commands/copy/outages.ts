@@ -8,7 +8,7 @@ import {
   isProglogError,
   type ProglogError,
 } from "../../../core/errors.ts";
-import { sleep } from "../../../core/time.ts";
+import { sleep } from "../../../core/timing/time.ts";
 
 /** Controls {@link retryOutages}. */
 export interface OutageOptions {

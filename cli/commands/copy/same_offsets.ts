@@ -3,7 +3,7 @@
  * Such a copy needs no checkpoint headers, because the end of the target is
  * also its position in the source.
  */
-import { equalBytes } from "../../../core/bytes.ts";
+import { equalBytes } from "../../../core/bytes/bytes.ts";
 import { APPEND_RUNS_MAX } from "../../../core/limits.ts";
 import { countBelow, recordOffset } from "../../../core/log/batch_offsets.ts";
 import { skipRecords } from "../../../core/log/record_walk.ts";

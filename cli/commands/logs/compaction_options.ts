@@ -1,6 +1,6 @@
 /** The compaction settings in `proglog logs`: their options and their output. */
 import { COMPACTION_LABELS } from "../../../core/cluster/compaction_settings.ts";
-import { formatDuration } from "../../../core/units.ts";
+import { formatDuration } from "../../../core/text/units.ts";
 import type { LogChanges, LogCompaction } from "../../../net/client/mod.ts";
 import { Command, Option, type OptionsOf } from "../../options/commander.ts";
 import { commandLineOnly, valueOption } from "../../options/options.ts";

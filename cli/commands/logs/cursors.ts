@@ -2,7 +2,7 @@
  * `proglog cursors`: lists cursors with their lag and the time until retention
  * deletes unread records, and resets or deletes cursors.
  */
-import { formatDuration, formatSize } from "../../../core/units.ts";
+import { formatDuration, formatSize } from "../../../core/text/units.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import type { CursorInfo, CursorPosition } from "../../../net/client/mod.ts";
 import { withClient } from "../../shared/connection.ts";

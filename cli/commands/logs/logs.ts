@@ -1,7 +1,7 @@
 /**
  * `proglog logs`: lists, creates, describes, changes, renames and deletes logs.
  */
-import { formatDuration, formatSize } from "../../../core/units.ts";
+import { formatDuration, formatSize } from "../../../core/text/units.ts";
 import {
   addOptions,
   type AnyCommand,

@@ -5,7 +5,7 @@
 import { describeUnsupportedLevel } from "../../../core/cluster/feature_levels.ts";
 import { RAFT_CONFIG_DEFAULT } from "../../../core/raft/config.ts";
 import { majority } from "../../../core/raft/quorum.ts";
-import { formatDuration } from "../../../core/units.ts";
+import { formatDuration } from "../../../core/text/units.ts";
 import { checkNodeStatus } from "../../shared/node_problems.ts";
 import type { ClusterSnapshot, NodeSnapshot } from "./cluster_snapshot.ts";
 import type { Finding } from "./finding.ts";

@@ -10,7 +10,7 @@ import type {
   Member,
   ReplicaStatus,
 } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
-import { parseSupportedLevel } from "../../../core/cluster/node_view.ts";
+import { parseSupportedLevel } from "../../../core/membership/node_view.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { withClient } from "../../shared/connection.ts";
 import type { ClientOptions } from "../../options/options.ts";

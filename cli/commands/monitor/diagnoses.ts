@@ -5,7 +5,7 @@
 import { join } from "node:path";
 import { parseEndpoint } from "../../../core/address.ts";
 import { isProglogError } from "../../../core/errors.ts";
-import { formatDuration } from "../../../core/units.ts";
+import { formatDuration } from "../../../core/text/units.ts";
 import {
   describeCertificates,
   EXPIRY_WARNING_DAYS,

@@ -3,7 +3,7 @@
  * writes and stalls, based on the recent diagnostic messages (events) that each
  * node keeps in memory.
  */
-import { DAY_MS } from "../../../core/time.ts";
+import { DAY_MS } from "../../../core/timing/time.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import { type Finding, findProblems } from "./cluster_findings.ts";
 import { takeClusterSnapshot } from "./cluster_snapshot.ts";

@@ -3,7 +3,7 @@
  * from the merged log events of all nodes.
  */
 import { majority } from "../../../core/raft/quorum.ts";
-import { formatDuration } from "../../../core/units.ts";
+import { formatDuration } from "../../../core/text/units.ts";
 import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
 import { explainStorage } from "./storage_explanations.ts";
 import type { Timeline, TimelineEvent } from "./timeline.ts";

@@ -1,5 +1,5 @@
 /** Formats the detailed status of one node for `proglog status NODE`. */
-import { formatDuration, formatSize } from "../../../core/units.ts";
+import { formatDuration, formatSize } from "../../../core/text/units.ts";
 import type {
   DamagedEntries,
   GetStatusResponse,

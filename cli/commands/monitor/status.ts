@@ -2,8 +2,8 @@
  * `proglog status`: shows an overview of the cluster, or the details of one
  * node.
  */
-import { DAY_MS } from "../../../core/time.ts";
-import { formatDuration, formatSize } from "../../../core/units.ts";
+import { DAY_MS } from "../../../core/timing/time.ts";
+import { formatDuration, formatSize } from "../../../core/text/units.ts";
 import { type AnyCommand, optionSource } from "../../options/commander.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { majority } from "../../../core/raft/quorum.ts";

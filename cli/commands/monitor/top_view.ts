@@ -2,7 +2,7 @@
  * Renders the screen of `proglog top`: the cluster, its nodes, the busiest logs
  * and the cursors with the most lag, fitted to the terminal.
  */
-import { formatDuration, formatSize } from "../../../core/units.ts";
+import { formatDuration, formatSize } from "../../../core/text/units.ts";
 import type { TerminalSize } from "../../../net/os/terminal.ts";
 import {
   type Finding,

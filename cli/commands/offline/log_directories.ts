@@ -1,7 +1,7 @@
 /** Locates the logs that the subcommands of `proglog log` work on. */
 import { join } from "node:path";
 import { FORMAT_1_LOG_DIRECTORY } from "../../../core/node/node_file.ts";
-import { isSystemName } from "../../../core/system_files.ts";
+import { isSystemName } from "../../../core/disk/system_files.ts";
 import { listNames } from "../../../net/os/files.ts";
 
 /**

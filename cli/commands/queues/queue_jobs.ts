@@ -1,5 +1,5 @@
 /** The arguments and output formats that the subcommands of `proglog queues` share. */
-import { formatDuration, formatSize } from "../../../core/units.ts";
+import { formatDuration, formatSize } from "../../../core/text/units.ts";
 import { Option } from "../../options/commander.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { escapeInvisible } from "../../../core/names.ts";

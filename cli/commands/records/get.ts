@@ -1,5 +1,5 @@
 /** `proglog get`: prints the newest value of a key in a compacted log. */
-import { concatBytes } from "../../../core/bytes.ts";
+import { concatBytes } from "../../../core/bytes/bytes.ts";
 import type { LogRecord } from "../../../net/client/mod.ts";
 import { isTerminal } from "../../../net/os/terminal.ts";
 import { type AnyCommand, Option } from "../../options/commander.ts";

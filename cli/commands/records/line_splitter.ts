@@ -2,7 +2,11 @@
  * Splits a byte stream into lines without decoding it. Delimiters are removed,
  * and an unterminated last line counts as a line.
  */
-import { concatBytes, EMPTY_BYTES, equalBytes } from "../../../core/bytes.ts";
+import {
+  concatBytes,
+  EMPTY_BYTES,
+  equalBytes,
+} from "../../../core/bytes/bytes.ts";
 
 const NUL = 0;
 const NEWLINE = 10;

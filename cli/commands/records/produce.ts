@@ -26,7 +26,7 @@ import {
   valueOption,
 } from "../../options/options.ts";
 import { printJson, printLine, printNotice } from "../../terminal/output.ts";
-import { followFile } from "./produce_follow.ts";
+import { followFile } from "./follow/produce_follow.ts";
 import { LINE_BYTES_MAX, ProduceJob } from "./produce_job.ts";
 import { recordOptions, toCommonFields } from "./produce_options.ts";
 import { Progress } from "../../terminal/progress.ts";

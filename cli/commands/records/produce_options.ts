@@ -4,7 +4,7 @@
  * line to a record.
  */
 import { Command, type OptionsOf } from "../../options/commander.ts";
-import { equalBytes } from "../../../core/bytes.ts";
+import { equalBytes } from "../../../core/bytes/bytes.ts";
 import { withNotBefore } from "../../../core/log/job_headers.ts";
 import type { NewRecord, RecordHeader } from "../../../core/log/record.ts";
 import type { RecordBuilder } from "../../../net/client/mod.ts";

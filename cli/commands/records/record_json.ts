@@ -3,7 +3,7 @@
  * --json-input`. Valid UTF-8 is written as a string, and other bytes as base64
  * in a field with the suffix "_base64", so every record survives a round trip.
  */
-import { concatBytes, EMPTY_BYTES } from "../../../core/bytes.ts";
+import { concatBytes, EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { PROPOSAL_BYTES_MAX } from "../../../core/limits.ts";
 import {

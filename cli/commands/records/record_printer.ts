@@ -2,7 +2,7 @@
  * Prints consumed records to stdout as lines, raw bytes, JSON or a custom
  * format.
  */
-import { concatBytes, equalBytes } from "../../../core/bytes.ts";
+import { concatBytes, equalBytes } from "../../../core/bytes/bytes.ts";
 import { RecordCursor } from "../../../core/log/record_walk.ts";
 import type { AppendTimes, ConsumeBatch } from "../../../net/client/mod.ts";
 import { writeOut } from "../../terminal/output.ts";

@@ -2,14 +2,14 @@
  * Detects the format of an input from its first bytes. This happens before any
  * line is appended, because records cannot be changed afterwards.
  */
-import { concatBytes } from "../../../core/bytes.ts";
+import { concatBytes } from "../../../core/bytes/bytes.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import {
   byteOrderMarkLength,
   detectFileFormat,
   isBinary,
   SIGNATURE_BYTES_MAX,
-} from "../../../core/text_format.ts";
+} from "../../../core/text/text_format.ts";
 import { type Line, LineSplitter } from "./line_splitter.ts";
 
 const NEWLINE = 10;

@@ -5,7 +5,7 @@
  */
 import { Buffer } from "node:buffer";
 import type { AnyCommand } from "../../options/commander.ts";
-import { readUtf8 } from "../../../core/text_format.ts";
+import { readUtf8 } from "../../../core/text/text_format.ts";
 import { KeyOperation } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { standardInput } from "../../../net/os/terminal.ts";
 import { withClient } from "../../shared/connection.ts";

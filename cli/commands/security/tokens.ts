@@ -2,7 +2,7 @@
  * `proglog tokens`: manages bearer tokens for clients without a certificate.
  * Agents started with --tokens-file reload the file when it changes.
  */
-import { DAY_MS } from "../../../core/time.ts";
+import { DAY_MS } from "../../../core/timing/time.ts";
 import type { AnyCommand, Command } from "../../options/commander.ts";
 import { join } from "node:path";
 import {

@@ -3,7 +3,7 @@
  * ones have left the disks.
  */
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import { formatSize } from "../../../core/units.ts";
+import { formatSize } from "../../../core/text/units.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import {
   addClientOptions,

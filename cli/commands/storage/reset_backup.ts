@@ -1,5 +1,5 @@
 /** `proglog storage reset-backup`: frees a full archive by starting its backup again. */
-import { formatSize } from "../../../core/units.ts";
+import { formatSize } from "../../../core/text/units.ts";
 import type { ResetBackup } from "../../../net/client/mod.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import {

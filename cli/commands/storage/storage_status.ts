@@ -1,7 +1,12 @@
 /** `proglog storage status`: shows the segments, packs and archive of all nodes. */
 import { ProglogError } from "../../../core/errors.ts";
-import { DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS } from "../../../core/time.ts";
-import { formatDuration, formatSize } from "../../../core/units.ts";
+import {
+  DAY_MS,
+  HOUR_MS,
+  MINUTE_MS,
+  SECOND_MS,
+} from "../../../core/timing/time.ts";
+import { formatDuration, formatSize } from "../../../core/text/units.ts";
 import type { StorageStatus } from "../../../net/rpc/gen/proglog/v1/storage_pb.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import {

@@ -1,5 +1,5 @@
 /** `proglog storage verify`: checks that the archive can restore the cluster. */
-import { formatSize } from "../../../core/units.ts";
+import { formatSize } from "../../../core/text/units.ts";
 import type { AcceptedLoss, ArchiveReport } from "../../../net/client/mod.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import {

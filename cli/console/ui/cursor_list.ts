@@ -2,7 +2,7 @@
  * Polls the cursors (stored consumer positions) of all logs, and sorts them by
  * how soon they will lose records to retention.
  */
-import { HOUR_MS } from "../../../core/time.ts";
+import { HOUR_MS } from "../../../core/timing/time.ts";
 import { call } from "./api.ts";
 import type { Cursor } from "./messages.ts";
 import { type PollState, usePolling } from "./polling.ts";

@@ -2,7 +2,7 @@
 import {
   formatDuration as formatLongDuration,
   formatSize,
-} from "../../../core/units.ts";
+} from "../../../core/text/units.ts";
 
 /** Formats a rounded number with thousands separators. */
 export function formatCount(value: number): string {

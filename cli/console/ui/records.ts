@@ -2,7 +2,7 @@
  * The record browser of a log: the start position, the filters and the results.
  */
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
-import { HOUR_MS } from "../../../core/time.ts";
+import { HOUR_MS } from "../../../core/timing/time.ts";
 import {
   type Query,
   type ReadProgress,

@@ -2,7 +2,7 @@
  * Formats the slowly changing properties of a cluster: versions, certificate
  * expiry and retention.
  */
-import { DAY_MS } from "../../../core/time.ts";
+import { DAY_MS } from "../../../core/timing/time.ts";
 import type { LogInfo, NodeStatus } from "./messages.ts";
 import { formatBytes, formatDuration, pluralize } from "./format.ts";
 

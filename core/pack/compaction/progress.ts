@@ -12,7 +12,7 @@
  * 1. No two records before `cleanOffset` have the same key.
  * 2. Every tombstone before `cleanOffset` is in one of the `tombstones` ranges.
  */
-import type { ByteReader, ByteWriter } from "../../byte_codec.ts";
+import type { ByteReader, ByteWriter } from "../../bytes/byte_codec.ts";
 import type { OffsetRange } from "../run.ts";
 
 /** Maximum number of tombstone ranges per log. */

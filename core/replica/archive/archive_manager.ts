@@ -10,7 +10,7 @@ import type {
 } from "../../archive/types.ts";
 import { getObjectName } from "../../archive/objects.ts";
 import { verifyArchive } from "../../archive/verify.ts";
-import { SECOND_MS } from "../../time.ts";
+import { SECOND_MS } from "../../timing/time.ts";
 import type { SegmentReclaimer } from "../segment_reclaimer.ts";
 import { ArchiveHandover, type HandoverParts } from "./handover.ts";
 import { LeaderTasks, type LeaderTasksParts } from "./leader_tasks.ts";

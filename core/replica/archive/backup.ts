@@ -27,7 +27,7 @@ import {
 } from "../../archive/objects.ts";
 import type { ArchiveCounters } from "../../archive/types.ts";
 import { assert } from "../../assert.ts";
-import { EMPTY_BYTES } from "../../bytes.ts";
+import { EMPTY_BYTES } from "../../bytes/bytes.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import type { Log } from "../../log/log.ts";
 import { isStoreFull } from "../../object_store.ts";

@@ -3,7 +3,7 @@
  * pin segments, so any read may find that its entries have been dropped.
  */
 import { describeLastEntry, type IndexRange } from "../../archive/objects.ts";
-import { concatBytes } from "../../bytes.ts";
+import { concatBytes } from "../../bytes/bytes.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { isCold } from "../../cold_read.ts";

@@ -6,7 +6,7 @@
  */
 import { isProglogError } from "../../errors.ts";
 import { type NodeId, voterIds } from "../../raft/configuration.ts";
-import { HOUR_MS, MINUTE_MS, SECOND_MS } from "../../time.ts";
+import { HOUR_MS, MINUTE_MS, SECOND_MS } from "../../timing/time.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
 import type { PackStorage } from "../packs/pack_storage.ts";
 import type { StorageReports } from "../storage_reports.ts";

@@ -10,7 +10,7 @@ import {
   sourceKey,
 } from "../../archive/owner_objects.ts";
 import type { BorrowedPacks } from "../../archive/survey.ts";
-import { EMPTY_BYTES } from "../../bytes.ts";
+import { EMPTY_BYTES } from "../../bytes/bytes.ts";
 import { isProglogError } from "../../errors.ts";
 import { deleteObjects } from "../../object_store.ts";
 import { isDamageError } from "../errors.ts";

@@ -12,7 +12,7 @@ import {
 import { explainDamage } from "../../archive/restore_errors.ts";
 import { planRestore } from "../../archive/restore_plan.ts";
 import { type Survey, Surveyor } from "../../archive/survey.ts";
-import { EMPTY_BYTES } from "../../bytes.ts";
+import { EMPTY_BYTES } from "../../bytes/bytes.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { ProglogError } from "../../errors.ts";
 import type { Log } from "../../log/log.ts";

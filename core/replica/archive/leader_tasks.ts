@@ -4,7 +4,7 @@
  * them.
  */
 import type { ArchiveStatus } from "../../archive/types.ts";
-import { SECOND_MS } from "../../time.ts";
+import { SECOND_MS } from "../../timing/time.ts";
 import { getElectionTimeoutMs } from "../election_timeout.ts";
 import type {
   Task,

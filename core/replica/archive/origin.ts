@@ -10,7 +10,7 @@
  * is none. Numbers are varints, and the prefix has a one-byte length.
  */
 import type { Head } from "../../archive/owner_objects.ts";
-import { readWholeFile, replaceFileDurably } from "../../directories.ts";
+import { readWholeFile, replaceFileDurably } from "../../disk/directories.ts";
 import { openEnvelope, sealEnvelope } from "../../envelope.ts";
 import { isProglogError } from "../../errors.ts";
 import type { Log } from "../../log/log.ts";

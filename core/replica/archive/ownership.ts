@@ -7,7 +7,7 @@ import {
   type Hold,
   sourceKey,
 } from "../../archive/owner_objects.ts";
-import { EMPTY_BYTES } from "../../bytes.ts";
+import { EMPTY_BYTES } from "../../bytes/bytes.ts";
 import { FEATURES } from "../../cluster/feature_levels.ts";
 import { generateClusterId } from "../../cluster/node_identity.ts";
 import {

@@ -4,7 +4,7 @@ import type { Sections } from "../../cluster/sections.ts";
 import type { Term } from "../../ids.ts";
 import type { ArchiveAddress, ObjectStore } from "../../object_store.ts";
 import type { Pause } from "../../pack/run.ts";
-import { SECOND_MS, sleep } from "../../time.ts";
+import { SECOND_MS, sleep } from "../../timing/time.ts";
 import { notLeaderError } from "../errors.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
 import { createPause } from "../packs/pacer.ts";

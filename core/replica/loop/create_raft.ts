@@ -1,5 +1,5 @@
 /** Creates the Raft state machine of a replica from its recovered state. */
-import { concatBytes } from "../../bytes.ts";
+import { concatBytes } from "../../bytes/bytes.ts";
 import { Raft, type RaftOptions } from "../../raft/raft.ts";
 import type { ReplicaRaft } from "./ready_worker.ts";
 import type { Recovered } from "../stored/recover.ts";

@@ -7,7 +7,7 @@
  */
 import { assert } from "../../assert.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
-import { crc32 } from "../../crc32.ts";
+import { crc32 } from "../../bytes/crc32.ts";
 import type { LogIndex } from "../../ids.ts";
 import type { Attachment } from "../../raft/codec.ts";
 import type { NodeId } from "../../raft/configuration.ts";

@@ -5,7 +5,7 @@
  * the installer waits for space, since the replica cannot proceed without it.
  */
 import { assert } from "../../assert.ts";
-import { concatBytes } from "../../bytes.ts";
+import { concatBytes } from "../../bytes/bytes.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import type { Log } from "../../log/log.ts";
 import { SEGMENT_HEADER_BYTES } from "../../log/segment_header.ts";

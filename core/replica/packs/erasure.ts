@@ -8,9 +8,14 @@
  * replicated state may not change, because that would raise the feature level.
  * Each node then notes in its file "first_deletion" when it first saw a deletion.
  */
-import { allocateWindow, byteWindow, readU64, writeU64 } from "../../bytes.ts";
+import {
+  allocateWindow,
+  byteWindow,
+  readU64,
+  writeU64,
+} from "../../bytes/bytes.ts";
 import type { Sections } from "../../cluster/sections.ts";
-import { readWholeFile, replaceFileDurably } from "../../directories.ts";
+import { readWholeFile, replaceFileDurably } from "../../disk/directories.ts";
 import { isProglogError } from "../../errors.ts";
 import type { Log } from "../../log/log.ts";
 import type { ReplicaOptions } from "../types.ts";

@@ -4,7 +4,7 @@
  * cheap to repeat, and only waits like any other failed task. Each kind of job has
  * its own delay, so that the others continue.
  */
-import { backoffMs } from "../../backoff.ts";
+import { backoffMs } from "../../timing/backoff.ts";
 import type { ProglogError } from "../../errors.ts";
 import { getElectionTimeoutMs } from "../election_timeout.ts";
 import type { ReplicaOptions } from "../types.ts";

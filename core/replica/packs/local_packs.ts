@@ -4,7 +4,7 @@
  * copies from peers. A pack is dead if all its records have been deleted.
  */
 import type { Sections } from "../../cluster/sections.ts";
-import { crc32 } from "../../crc32.ts";
+import { crc32 } from "../../bytes/crc32.ts";
 import { isProglogError, type ProglogError } from "../../errors.ts";
 import { Manifest, type Pack } from "../../pack/manifest.ts";
 import { LOCAL } from "../../pack/names.ts";
@@ -16,8 +16,8 @@ import {
   type Usages,
   UsageTracker,
 } from "../../pack/usage_tracker.ts";
-import { sleep } from "../../time.ts";
-import { TimeSlicer } from "../../time_slicer.ts";
+import { sleep } from "../../timing/time.ts";
+import { TimeSlicer } from "../../timing/time_slicer.ts";
 import type { DiskSpace } from "../disk_space.ts";
 import type { Checkpoints } from "../stored/checkpoints.ts";
 import type { Task, TaskScheduler } from "../tasks/scheduler.ts";

@@ -8,12 +8,12 @@
  * 1. A part is durable before any file lists it.
  * 2. A part is removed only when no file can list it, even after a crash.
  */
-import { concatBytes, equalBytes } from "../../bytes.ts";
+import { concatBytes, equalBytes } from "../../bytes/bytes.ts";
 import {
   makeDirectoryDurably,
   readWholeFile,
   replaceFileDurably,
-} from "../../directories.ts";
+} from "../../disk/directories.ts";
 import type { Disk } from "../../env.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
 import type { EncodedManifest } from "../../pack/manifest_codec.ts";

@@ -8,7 +8,7 @@
  * 2. The index of the manifest never decreases.
  */
 import type { Sections } from "../../cluster/sections.ts";
-import { EMPTY_BYTES } from "../../bytes.ts";
+import { EMPTY_BYTES } from "../../bytes/bytes.ts";
 import type { Disk } from "../../env.ts";
 import { isProglogError } from "../../errors.ts";
 import type { LogIndex } from "../../ids.ts";

@@ -4,7 +4,7 @@
  */
 import type { Clock, Scheduler } from "../../env.ts";
 import type { Pause } from "../../pack/run.ts";
-import { sleep } from "../../time.ts";
+import { sleep } from "../../timing/time.ts";
 
 /** The time for which a task runs before it yields. */
 const SLICE_MS = 3;

@@ -3,7 +3,7 @@
  * final name only once it is complete and durable. Listing a large directory blocks
  * the event loop, so a replica lists it only once.
  */
-import { makeDirectoryDurably } from "../../directories.ts";
+import { makeDirectoryDurably } from "../../disk/directories.ts";
 import type { Disk } from "../../env.ts";
 import { isProglogError } from "../../errors.ts";
 import type { ByteRange } from "../../object_store.ts";

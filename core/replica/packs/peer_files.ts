@@ -2,8 +2,8 @@
  * Copies packs, manifests and their parts between the nodes of a group, in chunks. The
  * messages are those of repair/messages.ts, and may be lost.
  */
-import { concatBytes, EMPTY_BYTES } from "../../bytes.ts";
-import { crc32 } from "../../crc32.ts";
+import { concatBytes, EMPTY_BYTES } from "../../bytes/bytes.ts";
+import { crc32 } from "../../bytes/crc32.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
 import type { ByteRange } from "../../object_store.ts";
 import type { PackSource } from "../../pack/block_cache.ts";

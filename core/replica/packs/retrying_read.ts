@@ -3,11 +3,11 @@
  * makes many reads, and starts again if one fails, so without retries a steady
  * rate of errors would prevent it from ever finishing.
  */
-import { type Backoff, backoffMs } from "../../backoff.ts";
+import { type Backoff, backoffMs } from "../../timing/backoff.ts";
 import { isProglogError } from "../../errors.ts";
 import type { PackSource } from "../../pack/block_cache.ts";
 import type { Pause } from "../../pack/run.ts";
-import { sleep } from "../../time.ts";
+import { sleep } from "../../timing/time.ts";
 import type { ReplicaEnvironment } from "../types.ts";
 
 /** Maximum number of attempts of one read. After that, its task fails. */

@@ -3,7 +3,7 @@
  * commands. Each entry also holds the requests that wait for its outcome.
  */
 import { assert } from "../../assert.ts";
-import { EMPTY_BYTES } from "../../bytes.ts";
+import { EMPTY_BYTES } from "../../bytes/bytes.ts";
 import { encodeCommand } from "../../cluster/command_codec.ts";
 import type { Accepted, Proposal } from "../../cluster/proposal.ts";
 import { encodeMarks } from "../../cluster/producer_table.ts";
@@ -12,7 +12,7 @@ import type {
   CommandResult,
   ProducerMark,
 } from "../../cluster/replicated_state.ts";
-import { deferred } from "../../deferred.ts";
+import { deferred } from "../../timing/deferred.ts";
 import type { ProglogError } from "../../errors.ts";
 import {
   LOG_START,

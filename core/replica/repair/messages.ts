@@ -27,7 +27,7 @@
 import { logIndex, term } from "../../ids.ts";
 import type { LogIndex } from "../../ids.ts";
 import type { DamageAnchor } from "../../log/damage.ts";
-import { ByteReader, ByteWriter } from "../../byte_codec.ts";
+import { ByteReader, ByteWriter } from "../../bytes/byte_codec.ts";
 import type { NodeId } from "../../raft/configuration.ts";
 
 const VERSION_BYTE = 0xe1;

@@ -6,7 +6,7 @@
  * The base snapshot is the replicated state at the start of the log. A live
  * record is one that has not been deleted.
  */
-import { EMPTY_BYTES } from "../../bytes.ts";
+import { EMPTY_BYTES } from "../../bytes/bytes.ts";
 import { type AppliedState, encodeState } from "../../cluster/applied_state.ts";
 import { type Cold, isCold } from "../../cold_read.ts";
 import type { LogIndex } from "../../ids.ts";

@@ -18,7 +18,7 @@ import { type LogIndex, logIndex, type LogPoint } from "../../ids.ts";
 import { damagedRangeError } from "../../log/log_errors.ts";
 import type { Log } from "../../log/log.ts";
 import type { NodeId } from "../../raft/configuration.ts";
-import { sleep } from "../../time.ts";
+import { sleep } from "../../timing/time.ts";
 import type { Task, TaskScheduler } from "../tasks/scheduler.ts";
 import type { ReplicaNetwork, ReplicaWatcher } from "../types.ts";
 import { encodeRepairMessage, type RepairResponse } from "./messages.ts";

@@ -23,7 +23,7 @@ import type { DamagedRange } from "../../log/damage.ts";
 import type { Log } from "../../log/log.ts";
 import { voterIds } from "../../raft/configuration.ts";
 import type { Abstention } from "../../raft/state.ts";
-import { sleep } from "../../time.ts";
+import { sleep } from "../../timing/time.ts";
 import type { PendingEntries } from "../stored/pending_entries.ts";
 import { Replay } from "../stored/replay.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";

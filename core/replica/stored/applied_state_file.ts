@@ -8,7 +8,7 @@ import {
   decodeState,
   encodeState,
 } from "../../cluster/applied_state.ts";
-import { readWholeFile, replaceFileDurably } from "../../directories.ts";
+import { readWholeFile, replaceFileDurably } from "../../disk/directories.ts";
 import type { Disk } from "../../env.ts";
 
 /**

@@ -8,13 +8,13 @@
 import { assert } from "../../assert.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { isCold } from "../../cold_read.ts";
-import { makeDirectoryDurably } from "../../directories.ts";
+import { makeDirectoryDurably } from "../../disk/directories.ts";
 import type { DiskFile } from "../../env.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
 import { type LogId, type LogIndex, logIndex } from "../../ids.ts";
 import { decodeEntries } from "../../log/entry.ts";
 import type { Log } from "../../log/log.ts";
-import { sleep } from "../../time.ts";
+import { sleep } from "../../timing/time.ts";
 import type { DiskSpace } from "../disk_space.ts";
 import type { ReplicaOptions } from "../types.ts";
 import {

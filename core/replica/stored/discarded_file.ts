@@ -10,15 +10,20 @@
  *   16     entries, as in a segment but without damaged ones
  *          names: a JSON object of log names by log ID, up to the end of the file
  */
-import { allocateWindow, byteWindow, readU64, writeU64 } from "../../bytes.ts";
-import { crc32 } from "../../crc32.ts";
-import { readWholeFile } from "../../directories.ts";
+import {
+  allocateWindow,
+  byteWindow,
+  readU64,
+  writeU64,
+} from "../../bytes/bytes.ts";
+import { crc32 } from "../../bytes/crc32.ts";
+import { readWholeFile } from "../../disk/directories.ts";
 import type { Disk } from "../../env.ts";
 import { ProglogError } from "../../errors.ts";
 import {
   detectOtherVersion,
   unsupportedVersionError,
-} from "../../format_version.ts";
+} from "../../bytes/format_version.ts";
 import type { LogPoint } from "../../ids.ts";
 import { checkEntry, type Entry, toEntry } from "../../log/entry.ts";
 

@@ -7,7 +7,7 @@
  */
 import { type AppliedState, emptyState } from "../../cluster/applied_state.ts";
 import { Sections } from "../../cluster/sections.ts";
-import { makeDirectoryDurably } from "../../directories.ts";
+import { makeDirectoryDurably } from "../../disk/directories.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
 import { type LogIndex, logIndex, term } from "../../ids.ts";
 import type { DamagedRange } from "../../log/damage.ts";

@@ -14,7 +14,7 @@ import { ProglogError } from "../../errors.ts";
 import { damagedRangeError } from "../../log/log_errors.ts";
 import type { Log } from "../../log/log.ts";
 import type { ConfigurationEntry } from "../../raft/configuration.ts";
-import { sleep } from "../../time.ts";
+import { sleep } from "../../timing/time.ts";
 import { BASE_FILE_NAME, saveState } from "./applied_state_file.ts";
 import type { EndOffsetTracker } from "./end_offsets.ts";
 import { Replay } from "./replay.ts";

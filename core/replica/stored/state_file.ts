@@ -17,8 +17,8 @@
  * saw.
  */
 import { assert } from "../../assert.ts";
-import { allocateWindow } from "../../bytes.ts";
-import { replaceFileDurably } from "../../directories.ts";
+import { allocateWindow } from "../../bytes/bytes.ts";
+import { replaceFileDurably } from "../../disk/directories.ts";
 import type { Disk, DiskFile } from "../../env.ts";
 import {
   decodeHint,
@@ -32,7 +32,7 @@ import {
   SLOT_MAGIC,
 } from "../../cluster/state_slot.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
-import { unsupportedVersionError } from "../../format_version.ts";
+import { unsupportedVersionError } from "../../bytes/format_version.ts";
 import { type LogIndex, logIndex, type Term, term } from "../../ids.ts";
 import { coalesceCalls } from "../../log/log_writer.ts";
 import type { NodeId } from "../../raft/configuration.ts";

@@ -11,9 +11,9 @@
  *    may be waiting for a write to the disk. All other waits have deadlines.
  */
 import { assert } from "../../assert.ts";
-import { backoffMs } from "../../backoff.ts";
+import { backoffMs } from "../../timing/backoff.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
-import { MINUTE_MS } from "../../time.ts";
+import { MINUTE_MS } from "../../timing/time.ts";
 import { getElectionTimeoutMs } from "../election_timeout.ts";
 import type { ReplicaOptions } from "../types.ts";
 

@@ -3,7 +3,7 @@
  * directly to its originator. Internal queries (`_serf_...`) are handled by the
  * node, and all others are passed to the application as events.
  */
-import { EMPTY_BYTES } from "../../bytes.ts";
+import { EMPTY_BYTES } from "../../bytes/bytes.ts";
 import {
   DEFERRED_QUERIES_MAX,
   QUERY_BYTES_MAX,

@@ -7,7 +7,7 @@ import {
   type RecentEvents,
   type UserEvent,
 } from "../wire/serf_messages.ts";
-import { crc32 } from "../../crc32.ts";
+import { crc32 } from "../../bytes/crc32.ts";
 import {
   USER_EVENT_BYTES_MAX,
   USER_EVENT_RECEIVED_BYTES_MAX,

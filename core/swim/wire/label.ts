@@ -4,7 +4,7 @@
  * one-byte length and the label.
  */
 import { assert } from "../../assert.ts";
-import { EMPTY_BYTES, equalBytes } from "../../bytes.ts";
+import { EMPTY_BYTES, equalBytes } from "../../bytes/bytes.ts";
 import { MESSAGE_TYPE } from "./swim_messages.ts";
 
 const LABEL_BYTES_MAX = 255;

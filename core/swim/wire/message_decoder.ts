@@ -4,7 +4,7 @@
  * Byte fields are views into the packet, so callers must copy those that they
  * keep.
  */
-import { EMPTY_BYTES } from "../../bytes.ts";
+import { EMPTY_BYTES } from "../../bytes/bytes.ts";
 import { META_BYTES_MAX, NAME_BYTES_MAX } from "../swim_limits.ts";
 import {
   type Accusation,

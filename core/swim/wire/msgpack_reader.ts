@@ -4,7 +4,7 @@
  * all later reads return zero values. Byte strings are returned as views, and
  * skipped values are not materialized.
  */
-import { EMPTY_BYTES } from "../../bytes.ts";
+import { EMPTY_BYTES } from "../../bytes/bytes.ts";
 import { MSGPACK_NESTING_MAX } from "../swim_limits.ts";
 
 /**

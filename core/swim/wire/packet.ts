@@ -6,7 +6,7 @@
  * Decoding never throws, and its nesting depth and expanded size are limited.
  * Parts that cannot be decoded are dropped and reported.
  */
-import { concatBytes } from "../../bytes.ts";
+import { concatBytes } from "../../bytes/bytes.ts";
 import {
   PACKET_EXPANDED_BYTES_MAX,
   PACKET_MESSAGES_MAX,
@@ -24,7 +24,7 @@ import {
   SEAL_OVERHEAD_BYTES,
   sealPacket,
 } from "./seal.ts";
-import { crc32 } from "../../crc32.ts";
+import { crc32 } from "../../bytes/crc32.ts";
 
 /**
  * The label and encryption settings for all packets and streams of a cluster.

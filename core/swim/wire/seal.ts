@@ -8,7 +8,7 @@
  * The associated data is the label, preceded in streams by the five header
  * bytes.
  */
-import { concatBytes } from "../../bytes.ts";
+import { concatBytes } from "../../bytes/bytes.ts";
 import { STREAM_BYTES_MAX } from "../swim_limits.ts";
 import { MESSAGE_TYPE } from "./swim_messages.ts";
 

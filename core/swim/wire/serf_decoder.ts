@@ -3,7 +3,7 @@
  * Lamport time of 2^53 or more is treated as malformed, since it could only be
  * an attempt to overflow the clock.
  */
-import { EMPTY_BYTES } from "../../bytes.ts";
+import { EMPTY_BYTES } from "../../bytes/bytes.ts";
 import { NAME_BYTES_MAX } from "../swim_limits.ts";
 import { PORT_MAX, U32_MAX } from "./message_decoder.ts";
 import { decodeTypedMessage, type MsgpackReader } from "./msgpack_reader.ts";

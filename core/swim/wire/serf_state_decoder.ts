@@ -2,7 +2,7 @@
  * Decodes Serf's part of a push/pull message. The input is untrusted and can be
  * megabytes long, so every count is checked against a limit before it is used.
  */
-import { EMPTY_BYTES } from "../../bytes.ts";
+import { EMPTY_BYTES } from "../../bytes/bytes.ts";
 import {
   EVENT_RING_SLOT_MESSAGES_MAX,
   NAME_BYTES_MAX,

@@ -7,9 +7,9 @@
 import { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import { formatEndpoint, parseEndpoint } from "../../../core/address.ts";
-import { type Backoff, backoffMs } from "../../../core/backoff.ts";
+import { type Backoff, backoffMs } from "../../../core/timing/backoff.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { sleep } from "../../../core/time.ts";
+import { sleep } from "../../../core/timing/time.ts";
 import { readCertificateFiles } from "../../auth/certificate_files.ts";
 import { isLoopback } from "../../auth/loopback.ts";
 import {

@@ -4,7 +4,7 @@
  *   FORMAT CRC\n     the CRC-32 of the body, as 8 hexadecimal digits
  *   BODY
  */
-import { crc32 } from "../../../core/crc32.ts";
+import { crc32 } from "../../../core/bytes/crc32.ts";
 import type { Disk } from "../../../core/env.ts";
 
 const FILE_BYTES_MAX = 64 * 1024;

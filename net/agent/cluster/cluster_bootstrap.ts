@@ -4,8 +4,8 @@
  * logs the reason for waiting.
  */
 import { findCommonLevel } from "../../../core/cluster/feature_levels.ts";
-import { toNodeViews } from "../../../core/cluster/node_view.ts";
-import type { PeerConnections } from "../../../core/cluster/reconcile_types.ts";
+import { toNodeViews } from "../../../core/membership/node_view.ts";
+import type { PeerConnections } from "../../../core/membership/reconcile_types.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type { MemberView } from "../../../core/swim/serf/events.ts";
 import type { Tags } from "../../../core/swim/wire/tags.ts";

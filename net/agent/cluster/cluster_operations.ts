@@ -2,14 +2,14 @@
  * Implements the cluster operations that run on the leader's replica:
  * transferring leadership, stepping down, and removing a member.
  */
-import type { GossipLiveness } from "../../../core/cluster/node_view.ts";
+import type { GossipLiveness } from "../../../core/membership/node_view.ts";
 import { type Plan, throwIfRejected } from "../../../core/cluster/plan.ts";
 import {
   findRemovalTarget,
   planRemoval,
   planStop,
   type RemovalPlan,
-} from "../../../core/cluster/removal.ts";
+} from "../../../core/membership/removal.ts";
 import type { ReplicaStatus } from "../../../core/cluster/replica_status.ts";
 import {
   CONTACT_TIMEOUT_MS,
@@ -22,7 +22,7 @@ import {
   voterIds,
 } from "../../../core/raft/configuration.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
-import { sleep } from "../../../core/time.ts";
+import { sleep } from "../../../core/timing/time.ts";
 import type { RemovalRequest } from "../../service/node.ts";
 import type { Host } from "../host.ts";
 

@@ -11,7 +11,7 @@
  * The file is replaced atomically, one second after the addresses change.
  */
 import { isDialable } from "../../../core/address.ts";
-import { replaceFileDurably } from "../../../core/directories.ts";
+import { replaceFileDurably } from "../../../core/disk/directories.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type { Host } from "../host.ts";
 import { encodeCheckedText, readCheckedText } from "./checked_text_file.ts";

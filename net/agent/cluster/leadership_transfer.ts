@@ -2,7 +2,7 @@
  * Transfers leadership at the beginning of a shutdown, while this node still
  * serves calls and gossip still reports it as alive.
  */
-import { toNodeViews } from "../../../core/cluster/node_view.ts";
+import { toNodeViews } from "../../../core/membership/node_view.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type { MemberView } from "../../../core/swim/serf/events.ts";
 import type { Replica } from "../../../core/replica/replica.ts";

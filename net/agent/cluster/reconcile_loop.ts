@@ -4,17 +4,17 @@
  * change that it returns. Every node runs the loop to track how long members
  * have been absent, but only the leader makes changes.
  */
-import { reconcile } from "../../../core/cluster/reconcile.ts";
+import { reconcile } from "../../../core/membership/reconcile.ts";
 import {
   INITIAL_RECONCILE_STATE,
   withAcceptedChange,
-} from "../../../core/cluster/reconcile_state.ts";
+} from "../../../core/membership/reconcile_state.ts";
 import {
   type Finding,
   type PeerConnections,
   RECONCILE_CONFIG_DEFAULT,
   type ReconcileState,
-} from "../../../core/cluster/reconcile_types.ts";
+} from "../../../core/membership/reconcile_types.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import {
   type Configuration,
@@ -22,9 +22,9 @@ import {
   findMember,
   type NodeId,
 } from "../../../core/raft/configuration.ts";
-import { toNodeViews } from "../../../core/cluster/node_view.ts";
+import { toNodeViews } from "../../../core/membership/node_view.ts";
 import type { MemberView } from "../../../core/swim/serf/events.ts";
-import { alignDelayToSecond } from "../../../core/whole_second.ts";
+import { alignDelayToSecond } from "../../../core/timing/whole_second.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import type { Host } from "../host.ts";
 

@@ -8,7 +8,7 @@
  *   proglog-first-voters 1 CRC\n     CRC-32 of the rest, as 8 hex digits
  *   {"expectedCount":N,"voters":[{"id":ID,"name":NAME},...]}\n
  */
-import { replaceFileDurably } from "../../../core/directories.ts";
+import { replaceFileDurably } from "../../../core/disk/directories.ts";
 import type { Disk } from "../../../core/env.ts";
 import type { Host } from "../host.ts";
 import type { VoterChoice } from "./bootstrap_rules.ts";

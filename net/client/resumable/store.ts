@@ -9,7 +9,7 @@ import {
   milliseconds,
   optional,
   text,
-} from "../../../core/arguments.ts";
+} from "../../../core/text/arguments.ts";
 import type { Scheduler } from "../../../core/env.ts";
 import { quoteName } from "../../../core/names.ts";
 import { rejectionError, ResumableStoreError } from "./errors.ts";

@@ -3,9 +3,9 @@
  * between agents. Each request concerns one answer, a stored stream of AI model
  * output. All requests are idempotent, so they are safe to retry.
  */
-import { type Backoff, backoffMs } from "../../../core/backoff.ts";
+import { type Backoff, backoffMs } from "../../../core/timing/backoff.ts";
 import type { Random, Scheduler } from "../../../core/env.ts";
-import { sleep } from "../../../core/time.ts";
+import { sleep } from "../../../core/timing/time.ts";
 import { type Rejection, REJECTIONS, ResumableStoreError } from "./errors.ts";
 import { toLogName } from "./names.ts";
 

@@ -2,7 +2,7 @@
  * Writes one answer, a stored stream of AI model output. Appends are ordered
  * and idempotent, and heartbeats show the agents that the writer is alive.
  */
-import { bytes } from "../../../core/arguments.ts";
+import { bytes } from "../../../core/text/arguments.ts";
 import type { Scheduler } from "../../../core/env.ts";
 import { rejectionError } from "./errors.ts";
 import type { AnswerResponse, Sender } from "./transport.ts";

@@ -5,7 +5,7 @@
  */
 import { getHeader } from "../../protocol/http/response.ts";
 import type { HttpHead } from "../../protocol/http/types.ts";
-import { trimBlanks } from "../../../core/field_text.ts";
+import { trimBlanks } from "../../../core/text/field_text.ts";
 
 /** The encoding of a message. */
 export type MessageEncoding = "json" | "proto";

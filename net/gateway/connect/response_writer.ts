@@ -4,7 +4,7 @@
  */
 import { Buffer } from "node:buffer";
 import { unreachable } from "../../../core/assert.ts";
-import { sleep } from "../../../core/time.ts";
+import { sleep } from "../../../core/timing/time.ts";
 import type { CallCounts } from "../../protocol/grpc/call_times.ts";
 import {
   frameMessage,

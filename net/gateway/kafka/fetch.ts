@@ -1,6 +1,6 @@
 /** Serves Fetch. Every fetch is a full one: fetch sessions are not supported. */
 import { isProglogError, type ProglogError } from "../../../core/errors.ts";
-import { sleep } from "../../../core/time.ts";
+import { sleep } from "../../../core/timing/time.ts";
 import { KAFKA_ERROR } from "../../protocol/kafka/error_codes.ts";
 import { FETCH } from "../../protocol/kafka/messages/records.ts";
 import {

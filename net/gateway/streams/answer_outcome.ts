@@ -8,7 +8,7 @@
  * stream, NAME.error. This file translates between the two formats in both
  * directions.
  */
-import { concatBytes } from "../../../core/bytes.ts";
+import { concatBytes } from "../../../core/bytes/bytes.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { isLogName } from "../../../core/names.ts";
 import { sendResponse } from "../../protocol/http/response.ts";

@@ -8,7 +8,7 @@
  * The suffix is not valid in a log name, so an older agent rejects these requests
  * instead of executing them without their conditions.
  */
-import { concatBytes } from "../../../core/bytes.ts";
+import { concatBytes } from "../../../core/bytes/bytes.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { isLogName, LOG_NAME_BYTES_MAX } from "../../../core/names.ts";
 import { sendResponse } from "../../protocol/http/response.ts";

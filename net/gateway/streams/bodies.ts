@@ -2,8 +2,8 @@
  * Converts between HTTP bodies and the messages of a stream. JSON streams
  * preserve the boundaries of values, and all other streams concatenate bytes.
  */
-import { concatBytes } from "../../../core/bytes.ts";
-import { byteOrderMarkLength } from "../../../core/text_format.ts";
+import { concatBytes } from "../../../core/bytes/bytes.ts";
+import { byteOrderMarkLength } from "../../../core/text/text_format.ts";
 import { checkElementCount, splitValues } from "../../rpc/json_scanner.ts";
 import { HttpError, isJson } from "./headers.ts";
 

@@ -3,7 +3,7 @@
  * Readers at the same position receive the same batch object from the service,
  * so each batch is encoded only once.
  */
-import { EMPTY_BYTES, equalBytes } from "../../../core/bytes.ts";
+import { EMPTY_BYTES, equalBytes } from "../../../core/bytes/bytes.ts";
 import type { Scheduler } from "../../../core/env.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { decodeRecords } from "../../../core/log/record_walk.ts";

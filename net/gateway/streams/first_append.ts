@@ -3,7 +3,7 @@
  * a second step, which may fail. A label therefore identifies the request, so that
  * a retry can complete it.
  */
-import { crc32 } from "../../../core/crc32.ts";
+import { crc32 } from "../../../core/bytes/crc32.ts";
 import type { Append, StreamSettings } from "./store.ts";
 
 /**

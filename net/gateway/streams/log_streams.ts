@@ -3,7 +3,7 @@
  * node can therefore serve a stream, with the caller's permissions.
  * stream_writer.ts implements the appends.
  */
-import { equalBytes } from "../../../core/bytes.ts";
+import { equalBytes } from "../../../core/bytes/bytes.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { decodeRecords } from "../../../core/log/record_walk.ts";
 import type {

@@ -2,8 +2,8 @@
  * Formats server-sent events: a data event for each batch of messages, and a
  * control event with the next offset.
  */
-import { toBase64 } from "../../../core/base64.ts";
-import { concatBytes } from "../../../core/bytes.ts";
+import { toBase64 } from "../../../core/bytes/base64.ts";
+import { concatBytes } from "../../../core/bytes/bytes.ts";
 import { mediaType } from "../../service/streams/stream_labels.ts";
 import { joinMessages } from "./bodies.ts";
 import { formatOffset, isJson } from "./headers.ts";

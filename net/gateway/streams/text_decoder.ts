@@ -3,7 +3,7 @@
  * UTF-8 character or a CRLF between two messages, but an event carries only complete
  * characters. Each character is therefore sent with the message that completes it.
  */
-import { concatBytes, EMPTY_BYTES } from "../../../core/bytes.ts";
+import { concatBytes, EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
 import type { StreamStore } from "./store.ts";
 
 /** An incomplete UTF-8 character has at most this many bytes. */

@@ -3,7 +3,7 @@
  * calls or plain HTTP requests, and the settings and hooks that all connections
  * of a server share.
  */
-import type { BufferPool } from "../../../core/buffer_pool.ts";
+import type { BufferPool } from "../../../core/bytes/buffer_pool.ts";
 import type { HeaderList, ServerSession } from "../http2/mod.ts";
 import type { MemoryShare } from "../../transport/memory_budget.ts";
 import type { ResponseBudget } from "./response_budget.ts";

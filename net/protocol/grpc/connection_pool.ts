@@ -3,7 +3,7 @@
  * one is dialled when all are full. Concurrent callers share one dial. The pool
  * is used by the client and by nodes that forward requests to the leader.
  */
-import { deferred } from "../../../core/deferred.ts";
+import { deferred } from "../../../core/timing/deferred.ts";
 import type { ProglogError } from "../../../core/errors.ts";
 import type { GrpcClient } from "./grpc_client.ts";
 

@@ -3,7 +3,7 @@
  * server's first SETTINGS frame arrives, so a rejected client certificate fails
  * the dial rather than the first call.
  */
-import { deferred } from "../../../core/deferred.ts";
+import { deferred } from "../../../core/timing/deferred.ts";
 import { formatEndpoint } from "../../../core/address.ts";
 import type { Socket } from "node:net";
 import type { Trace } from "../../../core/trace.ts";

@@ -9,11 +9,11 @@
  *
  * A message that arrives within one chunk is returned as a view, without a copy.
  */
-import { deferred } from "../../../core/deferred.ts";
+import { deferred } from "../../../core/timing/deferred.ts";
 import {
   allocateReleasable,
   releaseBytes,
-} from "../../../core/releasable_bytes.ts";
+} from "../../../core/bytes/releasable_bytes.ts";
 import type { HeaderList, ServerSession } from "../http2/mod.ts";
 import type { CallCounts } from "./call_times.ts";
 import {

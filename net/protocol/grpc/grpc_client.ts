@@ -3,7 +3,7 @@
  * connection. It does not retry. Every failure is a `StatusError`, whose
  * `outcome` indicates whether the server may have processed the call.
  */
-import { EMPTY_BYTES } from "../../../core/bytes.ts";
+import { EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
 import type { Clock } from "../../../core/env.ts";
 import type { ProglogError } from "../../../core/errors.ts";
 import { serverFields, type Trace } from "../../../core/trace.ts";
@@ -29,7 +29,7 @@ import {
 } from "./framing.ts";
 import { formatTimeout } from "./request_head.ts";
 import { STATUS, StatusError } from "./status.ts";
-import { deferred } from "../../../core/deferred.ts";
+import { deferred } from "../../../core/timing/deferred.ts";
 import type { MessageSink } from "./types.ts";
 
 /**

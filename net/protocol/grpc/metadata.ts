@@ -3,7 +3,7 @@
  * Values are stored in wire format, so metadata that is never read is never
  * decoded.
  */
-import { fromBase64, toBase64 } from "../../../core/base64.ts";
+import { fromBase64, toBase64 } from "../../../core/bytes/base64.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { HeaderField, HeaderList } from "../http2/mod.ts";
 

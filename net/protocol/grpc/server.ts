@@ -2,7 +2,7 @@
  * The gRPC server, which owns the methods and the connections. It does no I/O
  * itself: `createGrpcHandler` connects it to the sockets of a listener.
  */
-import { BufferPool } from "../../../core/buffer_pool.ts";
+import { BufferPool } from "../../../core/bytes/buffer_pool.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import {
   createServerConnection,

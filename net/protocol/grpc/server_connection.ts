@@ -5,7 +5,7 @@
  * its output.
  */
 import { unreachable } from "../../../core/assert.ts";
-import type { BufferPool } from "../../../core/buffer_pool.ts";
+import type { BufferPool } from "../../../core/bytes/buffer_pool.ts";
 import type { ProglogError } from "../../../core/errors.ts";
 import {
   type HeaderList,

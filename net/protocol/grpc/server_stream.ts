@@ -3,7 +3,7 @@
  * sends the response. A call ends exactly once: with a status, by cancellation or at
  * its deadline.
  */
-import type { BufferPool } from "../../../core/buffer_pool.ts";
+import type { BufferPool } from "../../../core/bytes/buffer_pool.ts";
 import { type Outcome, ProglogError } from "../../../core/errors.ts";
 import { type HeaderList, NO_ERROR, type ServerSession } from "../http2/mod.ts";
 import type { CallCounts, CountedMethod } from "./call_times.ts";

@@ -3,7 +3,7 @@
  * trailers `grpc-status`, `grpc-message` and `grpc-status-details-bin`. Details
  * are treated as opaque bytes.
  */
-import { fromBase64, toBase64 } from "../../../core/base64.ts";
+import { fromBase64, toBase64 } from "../../../core/bytes/base64.ts";
 import type { Outcome } from "../../../core/errors.ts";
 import type { HeaderField, HeaderList } from "../http2/mod.ts";
 import { Metadata } from "./metadata.ts";

@@ -3,7 +3,7 @@
  * deadlines and cancellation. They do not expose HTTP/2 or sockets, so other
  * protocols and tests can call a handler in process.
  */
-import type { BufferPool } from "../../../core/buffer_pool.ts";
+import type { BufferPool } from "../../../core/bytes/buffer_pool.ts";
 import type { Trace } from "../../../core/trace.ts";
 import type { Metadata } from "./metadata.ts";
 

@@ -3,7 +3,7 @@
  * chunks, so that the caller can stop at its size limit.
  */
 import { createGunzip, createInflate } from "node:zlib";
-import { trimBlanks } from "../../../core/field_text.ts";
+import { trimBlanks } from "../../../core/text/field_text.ts";
 import { readGzipSize } from "../grpc/compression.ts";
 import type { HeaderList } from "../http2/types.ts";
 

@@ -3,7 +3,7 @@
  * stream of a gRPC `ServerConnection`, so it has the same concurrency, time and
  * memory limits as a gRPC call.
  */
-import { EMPTY_BYTES } from "../../../core/bytes.ts";
+import { EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
 import {
   CHECK_INTERVAL_MS,
   type ConnectionHost,
@@ -16,7 +16,7 @@ import { END_STREAM, MORE_FOLLOWS } from "../grpc/framing.ts";
 import { STATUS, StatusError } from "../grpc/status.ts";
 import { StreamLifecycle } from "../grpc/stream_lifecycle.ts";
 import type { ResponseReservation } from "../grpc/types.ts";
-import { isFieldValue } from "../../../core/field_text.ts";
+import { isFieldValue } from "../../../core/text/field_text.ts";
 import { type HeaderList, INTERNAL_ERROR } from "../http2/mod.ts";
 import { getHeader, sendResponse, sendText, splitTarget } from "./response.ts";
 import {

@@ -4,7 +4,7 @@
  * limits of an HTTP/1.1 connection.
  */
 import { Buffer } from "node:buffer";
-import { trimBlanks } from "../../../core/field_text.ts";
+import { trimBlanks } from "../../../core/text/field_text.ts";
 import type { HeaderField, HeaderList } from "../http2/types.ts";
 
 // The limits that apply to every HTTP version are in net/protocol/grpc.

@@ -9,7 +9,7 @@
  */
 import { Buffer } from "node:buffer";
 import { STATUS_CODES } from "node:http";
-import { EMPTY_BYTES } from "../../../core/bytes.ts";
+import { EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
 import type { HeaderList, Http2Event, ServerSession } from "../http2/types.ts";
 import {
   ADVERTISED_IDLE_SECONDS,

@@ -7,7 +7,7 @@
  * Invariant: when `next` needs more input, at most one head or one line is
  * buffered.
  */
-import { concatBytes, EMPTY_BYTES } from "../../../core/bytes.ts";
+import { concatBytes, EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
 import {
   decodeLatin1,
   HEAD_BYTES_MAX,

@@ -12,7 +12,7 @@
  *   | payload (length bytes) ...                                    |
  *   +---------------------------------------------------------------+
  */
-import { EMPTY_BYTES } from "../../../core/bytes.ts";
+import { EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
 import type { ErrorCode } from "./types.ts";
 
 export const FRAME_HEADER_BYTES = 9;

@@ -3,7 +3,7 @@
  * 6). It checks the preface and the size and order of frames, strips padding and
  * reassembles header blocks. Rules that depend on stream state are left to the handler.
  */
-import { concatBytes, EMPTY_BYTES } from "../../../core/bytes.ts";
+import { concatBytes, EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
 import {
   ACK,
   CONTINUATION,

@@ -2,7 +2,7 @@
  * Validates the field sections of requests, responses and trailers (RFC 9113
  * section 8). A malformed section is a stream error.
  */
-import { isBlank } from "../../../core/field_text.ts";
+import { isBlank } from "../../../core/text/field_text.ts";
 import type { HeaderField, HeaderList } from "./types.ts";
 
 /** The role of a field section in an HTTP message. */

@@ -8,7 +8,7 @@
  */
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import { MINUTE_MS } from "../../../core/time.ts";
+import { MINUTE_MS } from "../../../core/timing/time.ts";
 import type { OutputState, WireProtocol } from "../../transport/types.ts";
 import { encodeFrame, FrameReader, type PartialMessage } from "./frame.ts";
 import type { RequestMemory, Reservation } from "./request_memory.ts";

@@ -3,7 +3,7 @@
  *
  *     | size: int32, big-endian | message: `size` bytes |
  */
-import { EMPTY_BYTES } from "../../../core/bytes.ts";
+import { EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
 import { ProglogError } from "../../../core/errors.ts";
 
 const SIZE_BYTES = 4;

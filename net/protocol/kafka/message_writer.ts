@@ -2,7 +2,7 @@
  * Writes the primitive values of a Kafka message. Large byte strings, such as
  * record batches, are referenced instead of copied.
  */
-import { varintLength, writeVarint } from "../../../core/bytes.ts";
+import { varintLength, writeVarint } from "../../../core/bytes/bytes.ts";
 import type { MessageVersion } from "./message_reader.ts";
 
 const INITIAL_BYTES = 256;

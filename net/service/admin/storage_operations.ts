@@ -7,7 +7,7 @@ import {
   type StorageSettings,
 } from "../../../core/cluster/storage_state.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { DAY_MS, SECOND_MS } from "../../../core/time.ts";
+import { DAY_MS, SECOND_MS } from "../../../core/timing/time.ts";
 import * as api from "../../rpc/gen/proglog/v1/storage_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
 import { noSuchLogError } from "../barriers.ts";

@@ -10,7 +10,7 @@ import type { LogId } from "../../../core/ids.ts";
 import type { GroupError, MemberClaim } from "../../../core/kafka/types.ts";
 import { COMMIT_METADATA_BYTES_MAX } from "../../../core/limits.ts";
 import { quoteName } from "../../../core/names.ts";
-import { HOUR_MS } from "../../../core/time.ts";
+import { HOUR_MS } from "../../../core/timing/time.ts";
 import { leaderBarrier } from "../barriers.ts";
 import type { Group } from "../group.ts";
 import type { Call } from "../types.ts";

@@ -7,7 +7,7 @@ import type {
   Generation,
   StoredGroup,
 } from "../../../core/cluster/consumer_group_types.ts";
-import { timerSlackMs } from "../../../core/coalescing_scheduler.ts";
+import { timerSlackMs } from "../../../core/timing/coalescing_scheduler.ts";
 import type { Clock, Random, Scheduler } from "../../../core/env.ts";
 import { isProglogError, type ProglogError } from "../../../core/errors.ts";
 import {

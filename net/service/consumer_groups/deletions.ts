@@ -1,10 +1,10 @@
 /** Deletes consumer groups and their offsets on the leader, on request or by expiry. */
-import { ByteReader } from "../../../core/byte_codec.ts";
+import { ByteReader } from "../../../core/bytes/byte_codec.ts";
 import type { StoredMember } from "../../../core/cluster/consumer_group_types.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { quoteName } from "../../../core/names.ts";
-import { DAY_MS } from "../../../core/time.ts";
+import { DAY_MS } from "../../../core/timing/time.ts";
 import type { Group } from "../group.ts";
 import type { Call } from "../types.ts";
 import {

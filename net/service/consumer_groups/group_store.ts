@@ -12,7 +12,7 @@ import type {
 } from "../../../core/cluster/consumer_group_types.ts";
 import { CONSUMER_GROUPS } from "../../../core/cluster/consumer_groups.ts";
 import { FEATURES } from "../../../core/cluster/feature_levels.ts";
-import { crc32 } from "../../../core/crc32.ts";
+import { crc32 } from "../../../core/bytes/crc32.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import {
   COMMAND_BYTES_MAX,

@@ -5,7 +5,7 @@
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import type { GroupReplica, ServedLog } from "../replica.ts";
 import { LeaderQueues } from "../queues/leader_queues.ts";
-import { TimeSlicer } from "../../../core/time_slicer.ts";
+import { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import { CommitQueue } from "./commit_queue.ts";
 import { Leases } from "./leases.ts";
 

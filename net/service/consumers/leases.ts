@@ -11,7 +11,7 @@
  *    reacquire it sooner.
  */
 import type { Clock, Scheduler } from "../../../core/env.ts";
-import { ByteReader } from "../../../core/byte_codec.ts";
+import { ByteReader } from "../../../core/bytes/byte_codec.ts";
 import {
   type CursorRef,
   encodeCursorCommand,

@@ -4,10 +4,10 @@
  * rejected with a retry delay. Streams and prepaid requests are throttled instead.
  * Forwarded calls are exempt, because the forwarding node has counted them.
  */
-import { RateLimiter } from "../../../core/rate_limiter.ts";
+import { RateLimiter } from "../../../core/timing/rate_limiter.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { sleep } from "../../../core/time.ts";
+import { sleep } from "../../../core/timing/time.ts";
 import type { Call, Caller } from "../types.ts";
 import { DEFAULT_SUBJECT, findLimit, type LimitRule } from "./limit_rules.ts";
 

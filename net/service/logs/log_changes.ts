@@ -1,5 +1,5 @@
 /** Creates, describes, alters, deletes and renames a log on the leader. */
-import { ByteReader } from "../../../core/byte_codec.ts";
+import { ByteReader } from "../../../core/bytes/byte_codec.ts";
 import { checkLogCommand } from "../../../core/cluster/compaction_rules.ts";
 import { COMPACTION_LABELS } from "../../../core/cluster/compaction_settings.ts";
 import { FEATURES } from "../../../core/cluster/feature_levels.ts";

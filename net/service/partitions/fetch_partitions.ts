@@ -1,5 +1,5 @@
 /** Reads several partitions on the leader, and waits for records if necessary. */
-import type { BufferSource } from "../../../core/buffer_pool.ts";
+import type { BufferSource } from "../../../core/bytes/buffer_pool.ts";
 import { isCold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";

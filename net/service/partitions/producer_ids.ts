@@ -6,7 +6,7 @@
  * ```
  */
 import type { Clock, Random } from "../../../core/env.ts";
-import { SECOND_MS } from "../../../core/time.ts";
+import { SECOND_MS } from "../../../core/timing/time.ts";
 
 const RANDOM_BITS = 31n;
 

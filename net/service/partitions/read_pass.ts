@@ -2,7 +2,7 @@
  * Reads the available records of several partitions into one response. A pass is
  * synchronous, so a fetch holds no records while it waits.
  */
-import type { BufferSource } from "../../../core/buffer_pool.ts";
+import type { BufferSource } from "../../../core/bytes/buffer_pool.ts";
 import type { TopicSettings } from "../../../core/cluster/topics.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";

@@ -2,7 +2,7 @@
 import {
   type BufferSource,
   POOLED_BYTES_MIN,
-} from "../../../core/buffer_pool.ts";
+} from "../../../core/bytes/buffer_pool.ts";
 import { CONSUME_BATCH_BYTES_MAX } from "../../../core/limits.ts";
 
 /** The size of the largest read, with room for the entries that precede it. */

@@ -18,7 +18,7 @@ import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { encodeRecords, type NewRecord } from "../../../core/log/record.ts";
-import { concatBytes } from "../../../core/bytes.ts";
+import { concatBytes } from "../../../core/bytes/bytes.ts";
 import { leaderAccessContext } from "../leader_reads.ts";
 import type { Call } from "../types.ts";
 import { changeCursor } from "../consumers/cursor_changes.ts";

@@ -20,7 +20,7 @@ import { offset as toOffset } from "../../../core/ids.ts";
 import { QUEUE_WAITING_JOBS_MAX } from "../../../core/limits.ts";
 import { findLostRange } from "../../../core/pack/lost_records.ts";
 import type { OffsetRange } from "../../../core/pack/run.ts";
-import { sleep } from "../../../core/time.ts";
+import { sleep } from "../../../core/timing/time.ts";
 import { waitForRead } from "../cold_reads.ts";
 import { readSingleRecord, type ServedLog } from "../replica.ts";
 import type { RecordBatch } from "../types.ts";

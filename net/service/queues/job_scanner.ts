@@ -5,7 +5,7 @@
 import type { JobDispatcher } from "../../../core/cluster/job_dispatcher.ts";
 import type { QueueState } from "../../../core/cluster/queues.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
-import { crc32 } from "../../../core/crc32.ts";
+import { crc32 } from "../../../core/bytes/crc32.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { offset as toOffset } from "../../../core/ids.ts";
 import { parseNotBefore } from "../../../core/log/job_headers.ts";

@@ -2,7 +2,7 @@
  * Finds, creates and reconfigures the queue that a request names. It runs on
  * the leader.
  */
-import { ByteReader } from "../../../core/byte_codec.ts";
+import { ByteReader } from "../../../core/bytes/byte_codec.ts";
 import { formatGapsConflict } from "../../../core/cluster/compaction_rules.ts";
 import { mayHaveGaps } from "../../../core/cluster/compaction_settings.ts";
 import {

@@ -9,7 +9,7 @@ import {
   requiresJobHistory,
   withoutJobHistory,
 } from "../../../core/cluster/queue_commands.ts";
-import { deferred } from "../../../core/deferred.ts";
+import { deferred } from "../../../core/timing/deferred.ts";
 import type { Clock } from "../../../core/env.ts";
 import { isProglogError, type ProglogError } from "../../../core/errors.ts";
 import { COMMAND_BYTES_MAX } from "../../../core/limits.ts";

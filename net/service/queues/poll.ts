@@ -1,6 +1,6 @@
 /** Serves workers that poll for jobs with unary requests, on the leader. */
 import { type Cold, isCold } from "../../../core/cold_read.ts";
-import { deferred } from "../../../core/deferred.ts";
+import { deferred } from "../../../core/timing/deferred.ts";
 import type { Call } from "../types.ts";
 import { openLog } from "../consumers/open_cursor.ts";
 import { parseName } from "../guard.ts";

@@ -10,7 +10,7 @@ import {
   RecordCursor,
 } from "../../../core/log/record_walk.ts";
 import { readUnlessLost } from "../../../core/pack/lost_records.ts";
-import type { TimeSlicer } from "../../../core/time_slicer.ts";
+import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import { type ReadContext, waitForRead } from "../cold_reads.ts";
 import { readSingleRecord, type ServedLog } from "../replica.ts";
 

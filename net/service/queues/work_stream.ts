@@ -1,5 +1,5 @@
 /** Serves the stream on which one worker receives jobs and sends results. */
-import { deferred } from "../../../core/deferred.ts";
+import { deferred } from "../../../core/timing/deferred.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { repeatOnLeader } from "../leader_reads.ts";
 import type { Call, RequestStream, Sink } from "../types.ts";

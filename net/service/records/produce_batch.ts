@@ -2,7 +2,7 @@
  * Combines small produce requests from the same caller to the same log, so that
  * they need only one proposal or one message to the leader.
  */
-import { concatBytes } from "../../../core/bytes.ts";
+import { concatBytes } from "../../../core/bytes/bytes.ts";
 import { checkRecords } from "../../../core/log/record_walk.ts";
 import type { Group } from "../group.ts";
 import type { ProduceResponse } from "../types.ts";

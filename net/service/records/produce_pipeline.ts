@@ -17,7 +17,7 @@ import {
   leaderConnectionLostError,
   toCallerError,
 } from "../../../core/outcomes.ts";
-import { releaseBytes } from "../../../core/releasable_bytes.ts";
+import { releaseBytes } from "../../../core/bytes/releasable_bytes.ts";
 import { Log } from "../../rpc/gen/log/v1/log_pb.ts";
 import type { Forwarder, LeaderTask } from "../forward.ts";
 import type { ForwardedCall, ForwardedStream } from "../leader_transport.ts";

@@ -5,7 +5,7 @@
  */
 import { type Offset, offset } from "../../../core/ids.ts";
 import { offsetAfter, recordOffset } from "../../../core/log/batch_offsets.ts";
-import type { TimeSlicer } from "../../../core/time_slicer.ts";
+import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import { type ReadContext, readWhenWarm } from "../cold_reads.ts";
 import type { ServedLog } from "../replica.ts";
 import type { RecordBatch } from "../types.ts";

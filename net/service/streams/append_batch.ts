@@ -4,7 +4,7 @@
  * needs the header with the append state, which can be several kilobytes if the
  * stream has many producers.
  */
-import { concatBytes } from "../../../core/bytes.ts";
+import { concatBytes } from "../../../core/bytes/bytes.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
 import {

@@ -23,7 +23,7 @@ import {
 import { offset } from "../../../core/ids.ts";
 import { REQUEST_OVERHEAD_BYTES } from "../../../core/limits.ts";
 import { toCallerError } from "../../../core/outcomes.ts";
-import { sleep } from "../../../core/time.ts";
+import { sleep } from "../../../core/timing/time.ts";
 import type { Trace } from "../../../core/trace.ts";
 import { leaderBarrier } from "../barriers.ts";
 import type { Group } from "../group.ts";

@@ -5,7 +5,7 @@ import {
 } from "../../../core/cluster/compaction_rules.ts";
 import { LIFETIME_LABELS } from "../../../core/cluster/log_lifetime.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { isFieldValue, trimBlanks } from "../../../core/field_text.ts";
+import { isFieldValue, trimBlanks } from "../../../core/text/field_text.ts";
 import type { LogInfo } from "../logs/log_info.ts";
 import type { StreamOwner } from "./types.ts";
 

@@ -5,7 +5,7 @@ import {
   isProglogError,
   ProglogError,
 } from "../../../core/errors.ts";
-import { normalizeLines, readUtf8 } from "../../../core/text_format.ts";
+import { normalizeLines, readUtf8 } from "../../../core/text/text_format.ts";
 import { getSystemCode } from "../../os/system_error.ts";
 import { withDeadline } from "../deadline.ts";
 import type { StoreContext } from "../types.ts";

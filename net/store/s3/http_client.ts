@@ -5,7 +5,7 @@
  */
 import * as http from "node:http";
 import * as https from "node:https";
-import { concatBytes } from "../../../core/bytes.ts";
+import { concatBytes } from "../../../core/bytes/bytes.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { getSystemCode } from "../../os/system_error.ts";
 import { type Deadline, withDeadline } from "../deadline.ts";

@@ -5,7 +5,7 @@
  */
 import { createHash } from "node:crypto";
 import { setImmediate } from "node:timers/promises";
-import { type Backoff, backoffMs } from "../../../core/backoff.ts";
+import { type Backoff, backoffMs } from "../../../core/timing/backoff.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type {
   ByteRange,

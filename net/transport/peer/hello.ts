@@ -13,7 +13,7 @@
  * dialling node. The first five fields of the hello are the same in every version, so
  * a node can identify the sender even if it does not support the version.
  */
-import { ByteReader, ByteWriter } from "../../../core/byte_codec.ts";
+import { ByteReader, ByteWriter } from "../../../core/bytes/byte_codec.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { type Lane, LANES } from "./link_limits.ts";
 

@@ -6,8 +6,8 @@
  */
 import type { Socket } from "node:net";
 import { assert } from "../../../core/assert.ts";
-import { backoffMs } from "../../../core/backoff.ts";
-import { EMPTY_BYTES } from "../../../core/bytes.ts";
+import { backoffMs } from "../../../core/timing/backoff.ts";
+import { EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
 import type { Clock, Random, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { SocketPump } from "../socket_pump.ts";

@@ -17,7 +17,7 @@
  *
  * There is no checksum, because TLS protects the integrity of the bytes.
  */
-import { concatBytes, EMPTY_BYTES } from "../../../core/bytes.ts";
+import { concatBytes, EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { FRAME_PAYLOAD_MAX_BYTES } from "./link_limits.ts";
 

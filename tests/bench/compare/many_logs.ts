@@ -2,7 +2,7 @@
  * Fills the data directory of a stopped single-node agent through the replica,
  * which is several times faster than through the network.
  */
-import { ByteReader } from "../../../core/byte_codec.ts";
+import { ByteReader } from "../../../core/bytes/byte_codec.ts";
 import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
 import { LOGS } from "../../../core/cluster/logs.ts";
 import type { LogId } from "../../../core/ids.ts";

@@ -1,6 +1,6 @@
 /** The worker of manifest_bench.ts, which runs and measures one replica. */
 import { randomBytes } from "node:crypto";
-import { concatBytes } from "../../../core/bytes.ts";
+import { concatBytes } from "../../../core/bytes/bytes.ts";
 import { COMPACTION_LABELS } from "../../../core/cluster/compaction_settings.ts";
 import {
   FEATURES,

@@ -1,6 +1,6 @@
 /** Tests the console's cluster summary, retention text and sorting of logs. */
 import assert from "node:assert/strict";
-import { DAY_MS } from "../../../core/time.ts";
+import { DAY_MS } from "../../../core/timing/time.ts";
 import {
   formatRetention,
   summarizeCluster,

@@ -9,7 +9,7 @@ import { gzipSync } from "node:zlib";
 import {
   followFile,
   type FollowOptions,
-} from "../../../cli/commands/records/produce_follow.ts";
+} from "../../../cli/commands/records/follow/produce_follow.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { decodeRecords } from "../../../net/client/mod.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";

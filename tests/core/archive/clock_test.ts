@@ -1,6 +1,6 @@
 /** Tests that sweeps and restores do not trust a wall clock that has jumped. */
 import assert from "node:assert/strict";
-import { DAY_MS, HOUR_MS } from "../../../core/time.ts";
+import { DAY_MS, HOUR_MS } from "../../../core/timing/time.ts";
 import { ArchiveWorld } from "./archive_world.ts";
 
 /** Appends records while the clock is wrong by `aheadMs`. */

@@ -1,7 +1,7 @@
 /** Tests a cluster whose disks fill up while its archive is unavailable. */
 import assert from "node:assert/strict";
 import { isProglogError } from "../../../core/errors.ts";
-import { Reserve } from "../../../core/reserve.ts";
+import { Reserve } from "../../../core/disk/reserve.ts";
 import { ArchiveWorld, CLUSTER } from "./archive_world.ts";
 
 const DISK_BYTES = 60_000;

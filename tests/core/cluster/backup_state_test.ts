@@ -3,7 +3,7 @@
  * versions are modeled here; tests/compat/backup_test.ts runs the real ones.
  */
 import assert from "node:assert/strict";
-import { concatBytes } from "../../../core/bytes.ts";
+import { concatBytes } from "../../../core/bytes/bytes.ts";
 import {
   completeUploadedState,
   decodeBackupState,

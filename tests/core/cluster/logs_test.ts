@@ -1,6 +1,6 @@
 /** Tests how commands and records change the logs section, and its limits. */
 import assert from "node:assert/strict";
-import { ByteReader } from "../../../core/byte_codec.ts";
+import { ByteReader } from "../../../core/bytes/byte_codec.ts";
 import {
   encodeLogCommand,
   type LogChange,

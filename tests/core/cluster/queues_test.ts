@@ -1,6 +1,6 @@
 /** Tests the work queue section, its command codec and OffsetRuns. */
 import assert from "node:assert/strict";
-import { ByteReader, ByteWriter } from "../../../core/byte_codec.ts";
+import { ByteReader, ByteWriter } from "../../../core/bytes/byte_codec.ts";
 import { encodeCursorCommand } from "../../../core/cluster/cursor_commands.ts";
 import { CURSORS } from "../../../core/cluster/cursors.ts";
 import { OffsetRuns } from "../../../core/cluster/offset_runs.ts";

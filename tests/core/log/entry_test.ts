@@ -4,7 +4,7 @@
  */
 
 import assert from "node:assert/strict";
-import { allocateWindow, byteWindow } from "../../../core/bytes.ts";
+import { allocateWindow, byteWindow } from "../../../core/bytes/bytes.ts";
 import {
   type LogId,
   logIndex,

@@ -3,8 +3,8 @@
  * unmodified.
  */
 import assert from "node:assert/strict";
-import { byteWindow } from "../../../core/bytes.ts";
-import { crc32 } from "../../../core/crc32.ts";
+import { byteWindow } from "../../../core/bytes/bytes.ts";
+import { crc32 } from "../../../core/bytes/crc32.ts";
 import { stampLocation } from "../../../core/log/entry.ts";
 import { SEGMENT_HEADER_BYTES } from "../../../core/log/segment_header.ts";
 import { verifyLogFiles } from "../../../core/log/verify.ts";

@@ -4,7 +4,7 @@
  */
 
 import assert from "node:assert/strict";
-import { concatBytes } from "../../../core/bytes.ts";
+import { concatBytes } from "../../../core/bytes/bytes.ts";
 import { encodeRecords, type NewRecord } from "../../../core/log/record.ts";
 import {
   checkRecords,

@@ -1,6 +1,6 @@
 /** Tests the per-log end offsets and sizes that a segment index keeps. */
 import assert from "node:assert/strict";
-import { byteWindow } from "../../../core/bytes.ts";
+import { byteWindow } from "../../../core/bytes/bytes.ts";
 import type { LogId, LogIndex, Offset, Term } from "../../../core/ids.ts";
 import type { EntryHeader } from "../../../core/log/entry.ts";
 import { NO_RUNS, RunSearch } from "../../../core/log/index_search.ts";

@@ -3,7 +3,7 @@
  * entries whose headers show that a damaged entry had been synced.
  */
 import assert from "node:assert/strict";
-import { byteWindow } from "../../../core/bytes.ts";
+import { byteWindow } from "../../../core/bytes/bytes.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { logIndex, offset, term } from "../../../core/ids.ts";
 import { ENTRY_HEADER_BYTES, stampLocation } from "../../../core/log/entry.ts";

@@ -1,6 +1,6 @@
 /** Tests the mark of a write that a kill has interrupted. */
 import assert from "node:assert/strict";
-import { byteWindow } from "../../../core/bytes.ts";
+import { byteWindow } from "../../../core/bytes/bytes.ts";
 import { ENTRY_MAGIC } from "../../../core/log/entry.ts";
 import {
   isUnfinishedWrite,

@@ -7,7 +7,7 @@ import { encodeMessage } from "../../../core/raft/codec.ts";
 import { GroupSet } from "../../../core/node/group_set.ts";
 import { NodeMemory } from "../../../core/replica/node_memory.ts";
 import { Replica } from "../../../core/replica/replica.ts";
-import { concatBytes } from "../../../core/bytes.ts";
+import { concatBytes } from "../../../core/bytes/bytes.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
 import { untilLeader } from "../../support/log_service.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";

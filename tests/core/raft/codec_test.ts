@@ -3,7 +3,7 @@
  * damaged bytes either decode to another valid message or throw `corrupt`.
  */
 import assert from "node:assert/strict";
-import { concatBytes } from "../../../core/bytes.ts";
+import { concatBytes } from "../../../core/bytes/bytes.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { logIndex, term } from "../../../core/ids.ts";
 import {

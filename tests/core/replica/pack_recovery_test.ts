@@ -7,7 +7,7 @@ import {
 import { encodeStorageCommand } from "../../../core/cluster/storage_state.ts";
 import { whenWarm } from "../../../core/cold_read.ts";
 import { offset } from "../../../core/ids.ts";
-import { sleep } from "../../../core/time.ts";
+import { sleep } from "../../../core/timing/time.ts";
 import {
   createLog,
   encodeValues,

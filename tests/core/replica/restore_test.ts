@@ -3,7 +3,7 @@
  * records.
  */
 import assert from "node:assert/strict";
-import { ByteReader } from "../../../core/byte_codec.ts";
+import { ByteReader } from "../../../core/bytes/byte_codec.ts";
 import { encodeCursorCommand } from "../../../core/cluster/cursor_commands.ts";
 import { CURSORS } from "../../../core/cluster/cursors.ts";
 import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { isCold } from "../../../core/cold_read.ts";
-import { deferred } from "../../../core/deferred.ts";
+import { deferred } from "../../../core/timing/deferred.ts";
 import { offset } from "../../../core/ids.ts";
 import { MemoryPageCache } from "../../support/memory_page_cache.ts";
 import { readValues, ReplicaWorld } from "./support/replica_world.ts";

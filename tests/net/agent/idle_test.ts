@@ -1,7 +1,7 @@
 /** Tests how often periodic work wakes an idle agent. */
 import assert from "node:assert/strict";
-import { CoalescingScheduler } from "../../../core/coalescing_scheduler.ts";
-import { createSecondAlignedScheduler } from "../../../core/whole_second.ts";
+import { CoalescingScheduler } from "../../../core/timing/coalescing_scheduler.ts";
+import { createSecondAlignedScheduler } from "../../../core/timing/whole_second.ts";
 import { StallMonitor } from "../../../net/agent/stall_monitor.ts";
 import { watchFiles } from "../../../net/auth/file_watch.ts";
 import { createLogger } from "../../../net/telemetry/logger.ts";

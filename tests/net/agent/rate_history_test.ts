@@ -1,7 +1,7 @@
 /** Tests the periodic sampling of throughput and latency. */
 import assert from "node:assert/strict";
 import { Histogram } from "../../../core/histogram.ts";
-import { CoalescingScheduler } from "../../../core/coalescing_scheduler.ts";
+import { CoalescingScheduler } from "../../../core/timing/coalescing_scheduler.ts";
 import {
   RateHistory,
   SAMPLE_INTERVAL_MS,

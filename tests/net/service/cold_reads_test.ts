@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
 import { LOGS } from "../../../core/cluster/logs.ts";
-import { deferred } from "../../../core/deferred.ts";
+import { deferred } from "../../../core/timing/deferred.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { encodeLetter } from "../../../core/log/dead_letter.ts";
 import { encodeRecords } from "../../../core/log/record.ts";

@@ -7,7 +7,7 @@ import { Metadata } from "../../../net/protocol/grpc/metadata.ts";
 import { Start } from "../../../net/rpc/gen/log/v1/log_pb.ts";
 import { Admin } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { Logs } from "../../../net/rpc/gen/proglog/v1/logs_pb.ts";
-import { apiMethods } from "../../../net/rpc/methods.ts";
+import { apiMethods } from "../../../net/gateway/grpc/methods.ts";
 import { DEFAULT_SUBJECT } from "../../../net/service/limits/limit_rules.ts";
 import { SubjectLimits } from "../../../net/service/limits/subject_limits.ts";
 import { MemoryCluster } from "../../support/memory_cluster.ts";

@@ -10,7 +10,7 @@ import { makeGrpcPair } from "../../support/grpc_pair.ts";
 import {
   forwardingMetadata,
   withClockProbe,
-} from "../../../net/rpc/grpc_transport.ts";
+} from "../../../net/gateway/grpc/grpc_transport.ts";
 import { Gate } from "../../../net/service/gate.ts";
 import { LateCallDetector } from "../../../net/service/late_calls.ts";
 

@@ -27,7 +27,7 @@ import {
   ReplicaWorld,
   type WorldNode,
 } from "../../core/replica/support/replica_world.ts";
-import { apiMethods } from "../../../net/rpc/methods.ts";
+import { apiMethods } from "../../../net/gateway/grpc/methods.ts";
 import {
   createTestCall,
   createTestNode,

@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import type { AddressInfo } from "node:net";
 import net from "node:net";
-import { BufferPool } from "../../../core/buffer_pool.ts";
+import { BufferPool } from "../../../core/bytes/buffer_pool.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import {
   SERVER_PUMP_LIMITS,

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
-import { BufferPool } from "../../../core/buffer_pool.ts";
+import { BufferPool } from "../../../core/bytes/buffer_pool.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import {
   coalesceWrites,

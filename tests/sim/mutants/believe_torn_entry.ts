@@ -2,8 +2,8 @@
  * The faulty recovery step that the mutant "trust_torn_tail" inserts into the
  * log engine.
  */
-import { byteWindow } from "../../../core/bytes.ts";
-import { crc32 } from "../../../core/crc32.ts";
+import { byteWindow } from "../../../core/bytes/bytes.ts";
+import { crc32 } from "../../../core/bytes/crc32.ts";
 import {
   ENTRY_HEADER_BYTES,
   peekEntryLength,

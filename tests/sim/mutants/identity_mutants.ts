@@ -53,11 +53,11 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
   {
     name: "miss_duplicate_node_id_in_gossip",
     edits: [{
-      file: "core/cluster/duplicate_node.ts",
+      file: "core/membership/duplicate_node.ts",
       find: "    id === self.id && name !== self.name &&",
       replace: "    id !== self.id && name === self.name &&",
     }],
-    killers: [NODES, test("tests/core/cluster/advertised_members_test.ts")],
+    killers: [NODES, test("tests/core/membership/advertised_members_test.ts")],
   },
   {
     name: "accept_links_with_duplicate_node_id",
@@ -102,12 +102,12 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
   {
     name: "replace_member_with_foreign_node",
     edits: [{
-      file: "core/cluster/reconcile.ts",
+      file: "core/membership/reconcile.ts",
       find:
         "    isSameCluster(context, node) && node.name === member.name &&\n",
       replace: "    node.name === member.name &&\n",
     }],
-    killers: [test("tests/core/cluster/reconcile_test.ts")],
+    killers: [test("tests/core/membership/reconcile_test.ts")],
   },
   {
     name: "serve_request_for_another_cluster",

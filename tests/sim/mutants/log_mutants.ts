@@ -106,7 +106,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
   {
     name: "directory_names_not_synced",
     edits: [{
-      file: "core/directories.ts",
+      file: "core/disk/directories.ts",
       find: "    await disk.syncDirectory(parentDirectory(directory));\n",
       replace: "",
     }],

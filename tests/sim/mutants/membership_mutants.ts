@@ -1,7 +1,7 @@
 /** Mutants of membership reconciliation and peer addresses. */
 import type { Mutant, TestKiller } from "./mutant.ts";
 
-const RECONCILE = test("tests/core/cluster/reconcile_test.ts");
+const RECONCILE = test("tests/core/membership/reconcile_test.ts");
 
 function test(file: string): TestKiller {
   return { kind: "test", file };
@@ -11,11 +11,11 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
   {
     name: "remove_member_in_raft_contact",
     edits: [{
-      file: "core/cluster/reconcile.ts",
+      file: "core/membership/reconcile.ts",
       find: "  if (context.isInContact(member.id)) {\n",
       replace: "  if (context.isInContact(member.id) && !isLeaving) {\n",
     }, {
-      file: "core/cluster/reconcile.ts",
+      file: "core/membership/reconcile.ts",
       find: "    silenceMs(context, member) >= noContactThresholdMs\n",
       replace: "    silenceMs(context, member) >= 0 * noContactThresholdMs\n",
     }],
@@ -24,7 +24,7 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
   {
     name: "trust_leave_reported_by_gossip",
     edits: [{
-      file: "core/cluster/reconcile.ts",
+      file: "core/membership/reconcile.ts",
       find: "  const leftAtMs = context.peers.leftAtMs(member.id);\n",
       replace:
         '  const leftAtMs = node?.status === "left" ? node.sinceMs : undefined;\n',
@@ -34,7 +34,7 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
   {
     name: "remove_below_three_voters",
     edits: [{
-      file: "core/cluster/removal.ts",
+      file: "core/membership/removal.ts",
       find: "const AUTOMATIC_VOTERS_MIN = 3;",
       replace: "const AUTOMATIC_VOTERS_MIN = 1;",
     }],
@@ -49,12 +49,12 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
       replace:
         "  return (id) => isInContact(id) || leaving.has(id) && id === leader.id;",
     }],
-    killers: [RECONCILE, test("tests/core/cluster/removal_test.ts")],
+    killers: [RECONCILE, test("tests/core/membership/removal_test.ts")],
   },
   {
     name: "change_address_without_connection",
     edits: [{
-      file: "core/cluster/reconcile.ts",
+      file: "core/membership/reconcile.ts",
       find: "  if (!isConnectedAtNewAddress) return NO_CHANGE;\n",
       replace:
         '  if (!isConnectedAtNewAddress && id === "") return NO_CHANGE;\n',
@@ -64,7 +64,7 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
   {
     name: "add_unauthenticated_node",
     edits: [{
-      file: "core/cluster/reconcile.ts",
+      file: "core/membership/reconcile.ts",
       find: "  if (peers.isAuthenticated(id)) return undefined;\n",
       replace:
         '  if (peers.isAuthenticated(id) || id !== "") return undefined;\n',
@@ -74,11 +74,11 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
   {
     name: "prefer_gossip_address_of_failed_node",
     edits: [{
-      file: "core/cluster/peer_addresses.ts",
+      file: "core/membership/peer_addresses.ts",
       find: '  const ordered = node.status === "alive"\n',
       replace: '  const ordered = node.status !== "leaving"\n',
     }],
-    killers: [test("tests/core/cluster/peer_addresses_test.ts")],
+    killers: [test("tests/core/membership/peer_addresses_test.ts")],
   },
   {
     name: "ignore_stored_gossip_addresses",

@@ -11,7 +11,7 @@ import type { SimNode } from "./sim_node.ts";
 
 /**
  * With fewer live voters, a departed one is not removed (see
- * core/cluster/removal.ts).
+ * core/membership/removal.ts).
  */
 const VOTERS_MIN = 3;
 

@@ -14,7 +14,7 @@ import {
 } from "../../../net/transport/peer/incoming_links.ts";
 import type { Links } from "../../../net/agent/cluster_part.ts";
 import type { PeerLinksOptions } from "../../../net/transport/peer/peer_links.ts";
-import { concatBytes } from "../../../core/bytes.ts";
+import { concatBytes } from "../../../core/bytes/bytes.ts";
 import { fail } from "../world/fail.ts";
 import type { ProcessInstance, Wire } from "./wire.ts";
 

@@ -9,7 +9,7 @@
  */
 import type { SectionDefinition } from "../../../core/cluster/replicated_state.ts";
 import { isProglogError, outcomeOf } from "../../../core/errors.ts";
-import { byteWindow } from "../../../core/bytes.ts";
+import { byteWindow } from "../../../core/bytes/bytes.ts";
 import {
   REGISTER,
   registerSection,

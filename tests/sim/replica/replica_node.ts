@@ -3,11 +3,11 @@
  * and Raft are real. Time is virtual, and the in-memory disk can lose or tear
  * writes and fill up.
  */
-import { concatBytes } from "../../../core/bytes.ts";
+import { concatBytes } from "../../../core/bytes/bytes.ts";
 import type { SectionDefinition } from "../../../core/cluster/replicated_state.ts";
 import { decodeState } from "../../../core/cluster/applied_state.ts";
 import type { SectionOptions } from "../../../core/cluster/sections.ts";
-import { Reserve } from "../../../core/reserve.ts";
+import { Reserve } from "../../../core/disk/reserve.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import {
   FEATURES,

@@ -14,7 +14,7 @@ import { isProglogError } from "../../../core/errors.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
 import { isArchived, packKey } from "../../../core/pack/names.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
-import { DAY_MS, HOUR_MS } from "../../../core/time.ts";
+import { DAY_MS, HOUR_MS } from "../../../core/timing/time.ts";
 import type { MemoryDisk } from "../../support/memory_disk.ts";
 import { TWIN_PREFIX } from "../world/archive.ts";
 import { fail } from "../world/fail.ts";

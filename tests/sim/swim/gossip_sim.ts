@@ -8,7 +8,7 @@ import {
 } from "../../../core/swim/swim_timings.ts";
 import { SERF_TIMINGS } from "../../../core/swim/serf/context.ts";
 import type { GossipEvent } from "../../../core/swim/serf/events.ts";
-import { crc32 } from "../../../core/crc32.ts";
+import { crc32 } from "../../../core/bytes/crc32.ts";
 import { type Endpoint, formatEndpoint } from "../../../core/address.ts";
 import {
   type GossipEnvironment,

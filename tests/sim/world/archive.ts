@@ -3,7 +3,7 @@
  * to packs and the loss of other objects. It checks that no key is ever written with
  * two different contents, that no prefix gets two histories, and that held packs stay.
  */
-import { crc32 } from "../../../core/crc32.ts";
+import { crc32 } from "../../../core/bytes/crc32.ts";
 import type {
   ArchiveAddress,
   ObjectStore,

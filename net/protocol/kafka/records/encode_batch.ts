@@ -4,7 +4,7 @@
  * input, and batch_format.ts the output.
  */
 import { assert } from "../../../../core/assert.ts";
-import { EMPTY_BYTES } from "../../../../core/bytes.ts";
+import { EMPTY_BYTES } from "../../../../core/bytes/bytes.ts";
 import {
   HEADER_NAME_TAG,
   HEADER_NULL_TAG,
@@ -18,7 +18,7 @@ import {
   WIRE_BYTES,
   WIRE_FIXED64,
   WIRE_VARINT,
-} from "../../../../core/wire_reader.ts";
+} from "../../../../core/bytes/wire_reader.ts";
 import {
   ATTRIBUTES_AT,
   BASE_OFFSET_AT,

@@ -6,7 +6,7 @@
  *   { length (4, big-endian), raw block }...
  */
 import { snappyUncompressor } from "hysnappy";
-import { concatBytes } from "../../../../core/bytes.ts";
+import { concatBytes } from "../../../../core/bytes/bytes.ts";
 import { invalidBatchError } from "./batch_format.ts";
 import {
   chargeBudget,

@@ -1,6 +1,6 @@
 /** Decompresses gzip (RFC 1952) and Zstandard (RFC 8878) with `node:zlib`. */
 import * as zlib from "node:zlib";
-import { concatBytes } from "../../../../core/bytes.ts";
+import { concatBytes } from "../../../../core/bytes/bytes.ts";
 import { invalidBatchError } from "./batch_format.ts";
 import {
   budgetError,

@@ -1,7 +1,7 @@
 /** Tests that backups, restores and `logs delete` treat a topic as a whole. */
 import assert from "node:assert/strict";
 import { Sections } from "../../../../core/cluster/sections.ts";
-import { concatBytes } from "../../../../core/bytes.ts";
+import { concatBytes } from "../../../../core/bytes/bytes.ts";
 import { TestCluster } from "../../support/cluster.ts";
 
 /** Returns the number of partitions and the configuration of a topic. */

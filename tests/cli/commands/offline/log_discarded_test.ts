@@ -1,7 +1,7 @@
 /** Tests of `proglog log discarded` on real files. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { allocateWindow, concatBytes } from "../../../../core/bytes.ts";
+import { allocateWindow, concatBytes } from "../../../../core/bytes/bytes.ts";
 import { type LogId, logIndex, offset, term } from "../../../../core/ids.ts";
 import {
   encodeEntry,

@@ -1,6 +1,6 @@
 /** Helpers that create, fill and read a log on an in-memory disk. */
 
-import { allocateWindow } from "../../../../core/bytes.ts";
+import { allocateWindow } from "../../../../core/bytes/bytes.ts";
 import {
   DEFAULT_LOG_ID,
   type LogId,

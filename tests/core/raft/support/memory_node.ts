@@ -2,7 +2,7 @@
  * A Raft runtime for tests, with an in-memory log. It follows the processing
  * order in core/raft/ready.ts, and the test decides when each sync completes.
  */
-import { crc32 } from "../../../../core/crc32.ts";
+import { crc32 } from "../../../../core/bytes/crc32.ts";
 import type { Random } from "../../../../core/env.ts";
 import { type LogIndex, logIndex } from "../../../../core/ids.ts";
 import type { RaftConfig } from "../../../../core/raft/config.ts";

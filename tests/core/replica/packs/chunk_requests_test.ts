@@ -1,6 +1,6 @@
 /** Tests requests for chunks over slow and lossy links. */
 import assert from "node:assert/strict";
-import { concatBytes } from "../../../../core/bytes.ts";
+import { concatBytes } from "../../../../core/bytes/bytes.ts";
 import { ChunkRequests } from "../../../../core/replica/packs/chunk_requests.ts";
 import { decodeRepairMessage } from "../../../../core/replica/repair/messages.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { COMPACTION_LABELS } from "../../../../core/cluster/compaction_settings.ts";
 import { whenWarm } from "../../../../core/cold_read.ts";
 import { offset } from "../../../../core/ids.ts";
-import { DAY_MS } from "../../../../core/time.ts";
+import { DAY_MS } from "../../../../core/timing/time.ts";
 import { CLUSTER } from "../../archive/archive_world.ts";
 import { encodePairs } from "../../pack/support/compacted_logs.ts";
 import { createLog } from "../support/replica_world.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { encodeStorageCommand } from "../../../../core/cluster/storage_state.ts";
 import { ErasureSchedule } from "../../../../core/replica/packs/erasure.ts";
-import { DAY_MS } from "../../../../core/time.ts";
+import { DAY_MS } from "../../../../core/timing/time.ts";
 import { ArchiveWorld, CLUSTER } from "../../archive/archive_world.ts";
 import { packName } from "../../archive/listed_objects.ts";
 import {

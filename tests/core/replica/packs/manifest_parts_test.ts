@@ -1,7 +1,7 @@
 /** Tests how replicas write, store, fetch and repair manifests that have parts. */
 import assert from "node:assert/strict";
 import { readManifest } from "../../../../core/archive/manifests.ts";
-import { makeDirectoryDurably } from "../../../../core/directories.ts";
+import { makeDirectoryDurably } from "../../../../core/disk/directories.ts";
 import { Sections } from "../../../../core/cluster/sections.ts";
 import { logIndex, term } from "../../../../core/ids.ts";
 import { verifyPackFiles } from "../../../../core/node/inspect_packs.ts";

@@ -1,6 +1,6 @@
 /** Tests the directory of local packs. */
 import assert from "node:assert/strict";
-import { makeDirectoryDurably } from "../../../../core/directories.ts";
+import { makeDirectoryDurably } from "../../../../core/disk/directories.ts";
 import { PackFiles } from "../../../../core/replica/packs/pack_files.ts";
 import { MemoryDisk } from "../../../support/memory_disk.ts";
 

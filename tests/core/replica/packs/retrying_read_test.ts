@@ -4,7 +4,7 @@ import { type ErrorCode, ProglogError } from "../../../../core/errors.ts";
 import type { Pack } from "../../../../core/pack/manifest.ts";
 import { NO_PAUSE, type Pause } from "../../../../core/pack/run.ts";
 import { withRetries } from "../../../../core/replica/packs/retrying_read.ts";
-import { sleep } from "../../../../core/time.ts";
+import { sleep } from "../../../../core/timing/time.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
 

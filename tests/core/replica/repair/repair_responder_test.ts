@@ -2,7 +2,7 @@
  * Tests the encoding of repair messages and the responses to repair requests.
  */
 import assert from "node:assert/strict";
-import { concatBytes } from "../../../../core/bytes.ts";
+import { concatBytes } from "../../../../core/bytes/bytes.ts";
 import { logIndex, term } from "../../../../core/ids.ts";
 import type { RepairResponse } from "../../../../core/replica/repair/messages.ts";
 import { RepairResponder } from "../../../../core/replica/repair/repair.ts";

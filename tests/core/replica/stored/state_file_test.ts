@@ -1,6 +1,6 @@
 /** Tests the state file against torn writes and bit rot. */
 import assert from "node:assert/strict";
-import { makeDirectoryDurably } from "../../../../core/directories.ts";
+import { makeDirectoryDurably } from "../../../../core/disk/directories.ts";
 import { isProglogError } from "../../../../core/errors.ts";
 import { logIndex, type Term, term } from "../../../../core/ids.ts";
 import {

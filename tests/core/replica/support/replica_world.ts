@@ -4,7 +4,7 @@
  * decoded as on a real network.
  */
 import type { Random } from "../../../../core/env.ts";
-import { concatBytes } from "../../../../core/bytes.ts";
+import { concatBytes } from "../../../../core/bytes/bytes.ts";
 import {
   encodeLogCommand,
   type LogChange,
@@ -34,7 +34,7 @@ import { SUPPORTED_LEVEL } from "../../../../core/cluster/feature_levels.ts";
 import { isCold } from "../../../../core/cold_read.ts";
 import type { PackOptions } from "../../../../core/replica/packs/types.ts";
 import { SYNC_COMPRESSION } from "../../../support/sync_compression.ts";
-import { Reserve } from "../../../../core/reserve.ts";
+import { Reserve } from "../../../../core/disk/reserve.ts";
 import { assertWarm } from "../../../support/cold_reads.ts";
 import { deleteLocally } from "../../../support/local_deletion.ts";
 import { MemoryDisk } from "../../../support/memory_disk.ts";

@@ -6,7 +6,7 @@ import {
   type TaskDefinition,
   TaskScheduler,
 } from "../../../../core/replica/tasks/scheduler.ts";
-import { MINUTE_MS, sleep } from "../../../../core/time.ts";
+import { MINUTE_MS, sleep } from "../../../../core/timing/time.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
 

@@ -1,8 +1,8 @@
 /** Tests that a node's agreement to the initial voters survives a restart. */
 import assert from "node:assert/strict";
-import { makeDirectoryDurably } from "../../../../core/directories.ts";
+import { makeDirectoryDurably } from "../../../../core/disk/directories.ts";
 import type { MemberView } from "../../../../core/swim/serf/events.ts";
-import { createNodeTags } from "../../../../core/cluster/node_view.ts";
+import { createNodeTags } from "../../../../core/membership/node_view.ts";
 import {
   computeVoterChecksum,
   TAG_EXPECT,

@@ -1,6 +1,6 @@
 /** Tests the leadership transfer at shutdown and its log output. */
 import assert from "node:assert/strict";
-import { createNodeTags } from "../../../../core/cluster/node_view.ts";
+import { createNodeTags } from "../../../../core/membership/node_view.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import type {
   MemberStatus,

@@ -1,7 +1,7 @@
 /** Tests compressed and base64-encoded requests in Connect and gRPC-Web. */
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
-import { concatBytes } from "../../../../core/bytes.ts";
+import { concatBytes } from "../../../../core/bytes/bytes.ts";
 import { frameMessage } from "../../../../net/protocol/grpc/framing.ts";
 import { agentOptions, withAgent } from "../../../support/agent_in_process.ts";
 

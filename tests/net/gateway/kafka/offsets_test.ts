@@ -1,7 +1,7 @@
 /** Tests the APIs for committed offsets and for administering groups on an agent. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { HOUR_MS } from "../../../../core/time.ts";
+import { HOUR_MS } from "../../../../core/timing/time.ts";
 import { initSecurityFiles } from "../../../../net/auth/pki.ts";
 import { issueToken } from "../../../../net/auth/tokens.ts";
 import type { ProglogClient } from "../../../../net/client/mod.ts";

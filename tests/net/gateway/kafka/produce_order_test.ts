@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
-import { concatBytes } from "../../../../core/bytes.ts";
+import { concatBytes } from "../../../../core/bytes/bytes.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import { PENDING_BYTES_MAX } from "../../../../core/limits.ts";
 import { NodeMemory } from "../../../../core/replica/node_memory.ts";

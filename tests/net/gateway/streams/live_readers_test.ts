@@ -9,7 +9,7 @@ import {
   CallCounts,
   TurnClock,
 } from "../../../../net/protocol/grpc/call_times.ts";
-import { serviceHooks } from "../../../../net/rpc/server_hooks.ts";
+import { serviceHooks } from "../../../../net/gateway/grpc/server_hooks.ts";
 import { LiveReaders } from "../../../../net/service/limits/live_readers.ts";
 import { SubjectLimits } from "../../../../net/service/limits/subject_limits.ts";
 import { fakeGroup } from "../../../support/fake_cluster.ts";

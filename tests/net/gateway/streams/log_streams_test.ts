@@ -13,7 +13,7 @@ import { LogStreamStore } from "../../../../net/gateway/streams/log_streams.ts";
 import { agentOptions, withAgent } from "../../../support/agent_in_process.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
 import type { LogCalls } from "../../../../net/gateway/streams/log_calls.ts";
-import { getCodec } from "../../../../net/rpc/codecs.ts";
+import { getCodec } from "../../../../net/gateway/grpc/codecs.ts";
 import { Log } from "../../../../net/rpc/gen/log/v1/log_pb.ts";
 import { Logs } from "../../../../net/rpc/gen/proglog/v1/logs_pb.ts";
 import {

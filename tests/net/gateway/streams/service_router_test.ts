@@ -8,7 +8,7 @@ import {
   TurnClock,
 } from "../../../../net/protocol/grpc/call_times.ts";
 import { STATUS } from "../../../../net/protocol/grpc/status.ts";
-import { serviceHooks } from "../../../../net/rpc/server_hooks.ts";
+import { serviceHooks } from "../../../../net/gateway/grpc/server_hooks.ts";
 import { CLIENT } from "../../../support/memory_cluster.ts";
 import {
   createTestNode,

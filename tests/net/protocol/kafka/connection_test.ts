@@ -1,6 +1,6 @@
 /** Tests the order of requests and responses, and the limits of a connection. */
 import assert from "node:assert/strict";
-import { concatBytes } from "../../../../core/bytes.ts";
+import { concatBytes } from "../../../../core/bytes/bytes.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import {
   IDLE_TIMEOUT_MS,

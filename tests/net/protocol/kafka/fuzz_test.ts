@@ -1,6 +1,6 @@
 /** Feeds seeded random input to the frame reader, the header and every request table. */
 import assert from "node:assert/strict";
-import { concatBytes } from "../../../../core/bytes.ts";
+import { concatBytes } from "../../../../core/bytes/bytes.ts";
 import { isProglogError } from "../../../../core/errors.ts";
 import {
   encodeFrame,

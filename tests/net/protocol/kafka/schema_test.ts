@@ -1,6 +1,6 @@
 /** Tests the field types against bytes written out from the protocol guide. */
 import assert from "node:assert/strict";
-import { concatBytes } from "../../../../core/bytes.ts";
+import { concatBytes } from "../../../../core/bytes/bytes.ts";
 import {
   ELEMENTS_MAX,
   MessageReader,

@@ -22,9 +22,9 @@ import type { GrpcClient } from "../../../../net/protocol/grpc/grpc_client.ts";
 import type { Peer } from "../../../../net/protocol/grpc/types.ts";
 import type { HttpRouter } from "../../../../net/protocol/http/types.ts";
 import { getStatusName } from "../../../../net/rpc/error_status.ts";
-import { GrpcTransport } from "../../../../net/rpc/grpc_transport.ts";
-import { apiMethods } from "../../../../net/rpc/methods.ts";
-import { serviceHooks } from "../../../../net/rpc/server_hooks.ts";
+import { GrpcTransport } from "../../../../net/gateway/grpc/grpc_transport.ts";
+import { apiMethods } from "../../../../net/gateway/grpc/methods.ts";
+import { serviceHooks } from "../../../../net/gateway/grpc/server_hooks.ts";
 import { LOCAL_LEADER } from "../../../../net/service/forward.ts";
 import { AclGuard } from "../../../../net/service/guard.ts";
 import {

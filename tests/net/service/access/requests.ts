@@ -5,7 +5,7 @@ import {
   type JsonValue,
   toBinary,
 } from "@bufbuild/protobuf";
-import { concatBytes } from "../../../../core/bytes.ts";
+import { concatBytes } from "../../../../core/bytes/bytes.ts";
 import { isProglogError } from "../../../../core/errors.ts";
 import {
   STATUS,

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { NO_EFFECT } from "../../../../core/cluster/plan.ts";
-import type { RemovalPlan } from "../../../../core/cluster/removal.ts";
+import type { RemovalPlan } from "../../../../core/membership/removal.ts";
 import type { VoterSet } from "../../../../core/cluster/voter_set.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import { logIndex, term } from "../../../../core/ids.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
 import { Storage } from "../../../../net/rpc/gen/proglog/v1/storage_pb.ts";
-import { apiMethods } from "../../../../net/rpc/methods.ts";
+import { apiMethods } from "../../../../net/gateway/grpc/methods.ts";
 import { methodPath } from "../../../../net/rpc/protobuf.ts";
 import {
   readLeaderProbe,

@@ -3,7 +3,7 @@
  * The group simulator covers the rest.
  */
 import assert from "node:assert/strict";
-import { CoalescingScheduler } from "../../../../core/coalescing_scheduler.ts";
+import { CoalescingScheduler } from "../../../../core/timing/coalescing_scheduler.ts";
 import { Coordinator } from "../../../../net/service/consumer_groups/coordinator.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";

@@ -23,7 +23,7 @@ import {
   CONSUMER_GROUP_BYTES_MAX,
 } from "../../../../core/limits.ts";
 import { isLogName } from "../../../../core/names.ts";
-import { DAY_MS, HOUR_MS } from "../../../../core/time.ts";
+import { DAY_MS, HOUR_MS } from "../../../../core/timing/time.ts";
 import { expireGroups } from "../../../../net/service/consumer_groups/deletions.ts";
 import {
   saveGeneration,

@@ -21,7 +21,7 @@ import {
   text,
   withJobsLog,
 } from "../../../support/queue_fixture.ts";
-import { apiMethods } from "../../../../net/rpc/methods.ts";
+import { apiMethods } from "../../../../net/gateway/grpc/methods.ts";
 import {
   createTestCall,
   createTestNode,

@@ -1,7 +1,7 @@
 /** Tests the back-pressure and the order of failures in a produce stream on the leader. */
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
-import { allocateReleasable } from "../../../../core/releasable_bytes.ts";
+import { allocateReleasable } from "../../../../core/bytes/releasable_bytes.ts";
 import { ProducePipeline } from "../../../../net/service/records/produce_pipeline.ts";
 import type { ProduceResponse } from "../../../../net/service/types.ts";
 import {

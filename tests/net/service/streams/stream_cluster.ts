@@ -8,9 +8,9 @@ import { toGroupReplica } from "../../../../net/agent/group_part.ts";
 import { bindLogCalls } from "../../../../net/gateway/streams/log_calls.ts";
 import { LogStreamStore } from "../../../../net/gateway/streams/log_streams.ts";
 import { StreamCache } from "../../../../net/gateway/streams/stream_cache.ts";
-import { getCodec } from "../../../../net/rpc/codecs.ts";
+import { getCodec } from "../../../../net/gateway/grpc/codecs.ts";
 import { Log } from "../../../../net/rpc/gen/log/v1/log_pb.ts";
-import { apiMethods } from "../../../../net/rpc/methods.ts";
+import { apiMethods } from "../../../../net/gateway/grpc/methods.ts";
 import { methodPath } from "../../../../net/rpc/protobuf.ts";
 import { LOCAL_LEADER } from "../../../../net/service/forward.ts";
 import {

@@ -1,6 +1,6 @@
 /** Tests the peer protocol's framing, send queue and handshake encoding. */
 import assert from "node:assert/strict";
-import { concatBytes } from "../../../../core/bytes.ts";
+import { concatBytes } from "../../../../core/bytes/bytes.ts";
 import { isProglogError } from "../../../../core/errors.ts";
 import {
   encodeFrame,

@@ -3,7 +3,7 @@
  * Kafka admin client, and reads their settings with the production client.
  */
 import { isProglogError } from "../../../../core/errors.ts";
-import { DAY_MS } from "../../../../core/time.ts";
+import { DAY_MS } from "../../../../core/timing/time.ts";
 import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
 import { DELETE_RECORDS } from "../../../../net/protocol/kafka/messages/records.ts";
 import {

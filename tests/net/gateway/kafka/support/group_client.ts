@@ -1,7 +1,7 @@
 /** The requests of a Kafka consumer group, for tests of offsets and administration. */
 import assert from "node:assert/strict";
 import { MessageWriter } from "../../../../../net/protocol/kafka/message_writer.ts";
-import { concatBytes } from "../../../../../core/bytes.ts";
+import { concatBytes } from "../../../../../core/bytes/bytes.ts";
 import {
   DELETE_GROUPS,
   JOIN_GROUP,

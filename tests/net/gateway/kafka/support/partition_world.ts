@@ -2,7 +2,7 @@
  * Runs the Kafka handlers for records on a cluster of real replicas, on virtual
  * time and without sockets.
  */
-import { concatBytes } from "../../../../../core/bytes.ts";
+import { concatBytes } from "../../../../../core/bytes/bytes.ts";
 import { ProglogError } from "../../../../../core/errors.ts";
 import { encodeRecords } from "../../../../../core/log/record.ts";
 import { decodeRecords } from "../../../../../core/log/record_walk.ts";

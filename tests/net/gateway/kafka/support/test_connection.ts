@@ -1,6 +1,6 @@
 /** A producer's connection to a `KafkaServer`, over an in-memory socket. */
 import { EventEmitter } from "node:events";
-import { concatBytes } from "../../../../../core/bytes.ts";
+import { concatBytes } from "../../../../../core/bytes/bytes.ts";
 import type { KafkaServer } from "../../../../../net/gateway/kafka/server.ts";
 import {
   encodeFrame,

@@ -1,0 +1,173 @@
+/**
+ * Finds where to resume a followed file when the destination log was restored,
+ * copied or renamed. Such a log has no position file of its own, so the
+ * position file of the original log is used.
+ *
+ * A log stores the last epoch of each producer, and keeps it across backups and
+ * renames. The epoch grows with the bytes read from the file, so it shows which
+ * lines the log contains, even if the backup is older than the position file.
+ */
+import { statSync } from "node:fs";
+import { isProglogError } from "../../../../core/errors.ts";
+import {
+  type ProglogClient,
+  RecordBuilder,
+} from "../../../../net/client/mod.ts";
+import { toFileInfo } from "./file_content.ts";
+import { encodeProduceRequest } from "../../../../net/rpc/log_messages.ts";
+import { hashValue, type PositionFile } from "./follow_position.ts";
+import type { FollowState, FollowTarget } from "./follow_position_format.ts";
+
+/**
+ * A sequence number that `produce --follow` never reaches, so a request with it
+ * is always rejected.
+ */
+const PROBE_SEQUENCE = 2 ** 40;
+
+/** Adopts the position that was saved for the original log, if there is one. */
+export async function recoverPosition(
+  client: ProglogClient,
+  { position, target, warn }: {
+    readonly position: PositionFile;
+    readonly target: FollowTarget;
+    readonly warn: (message: string) => void;
+  },
+): Promise<void> {
+  const { file, log } = target;
+  const hasNoPosition = position.state.epoch === 0;
+  const states = position.findNewerStates().filter((state) =>
+    belongsToFile(state, file)
+  );
+  for (const state of states) {
+    const epoch = await probeLastEpoch(client, { log, state });
+    const isCopiedLog = epoch === undefined && hasNoPosition &&
+      await hasLastRecord(client, { log, state });
+    if (epoch === undefined && !isCopiedLog) continue;
+    const result = epoch === undefined
+      ? { state, isExact: true }
+      : rewind(state, epoch);
+    position.restartFrom(result.state);
+    warn(`log "${log}" already has lines of ${file}; continuing after them`);
+    if (result.isExact) return;
+    return warn(
+      `lines are missing: log "${log}" lacks lines that were appended after its backup, and their position is no longer known`,
+    );
+  }
+  if (
+    hasNoPosition && states.some((state) => (state.target?.log ?? log) === log)
+  ) {
+    warn(
+      `lines may be repeated: the saved position of ${file} belongs to another cluster or log; starting at the beginning`,
+    );
+  }
+}
+
+/**
+ * Reports whether a state belongs to `file`. Version 1 states are matched by
+ * inode.
+ */
+function belongsToFile(
+  { target, rotation }: FollowState,
+  file: string,
+): boolean {
+  if (target !== undefined) return true;
+  const stats = statSync(file, { throwIfNoEntry: false });
+  return stats !== undefined && rotation.files[0]?.id === toFileInfo(stats).id;
+}
+
+interface LogAndState {
+  readonly log: string;
+  readonly state: FollowState;
+}
+
+/**
+ * Returns the last epoch that the log has stored for the producer of `state`,
+ * or undefined if the log does not know the producer. It sends a produce
+ * request that is always rejected: with `fenced` if the producer is known, and
+ * otherwise with `out_of_order`. This needs only the permission to produce.
+ */
+async function probeLastEpoch(
+  client: ProglogClient,
+  { log, state }: LogAndState,
+): Promise<number | undefined> {
+  const builder = new RecordBuilder();
+  builder.add("probe");
+  const request = encodeProduceRequest({
+    log,
+    records: builder.take().records,
+    producerId: BigInt(state.producerId),
+    producerEpoch: 0,
+    sequence: PROBE_SEQUENCE,
+  });
+  try {
+    await client.proxyUnary("/log.v1.Log/Produce", request, {
+      isRepeatable: "yes",
+    });
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    if (error.code === "fenced") return Number(error.details["epoch"]);
+    if (error.code !== "out_of_order") throw error;
+  }
+  return undefined;
+}
+
+/**
+ * Reports whether the log contains `state.lastRecord` at the recorded offset.
+ */
+async function hasLastRecord(
+  client: ProglogClient,
+  { log, state: { lastRecord } }: LogAndState,
+): Promise<boolean> {
+  if (lastRecord === undefined) return false;
+  const { offset, digest } = lastRecord;
+  try {
+    const range = { log, offset, consistency: "linearizable" } as const;
+    for await (const { value } of client.records(range)) {
+      return hashValue(value) === digest;
+    }
+  } catch (error) {
+    const isUnreadable = isProglogError(error, "offset_out_of_range") ||
+      isProglogError(error, "permission_denied");
+    if (!isUnreadable) throw error;
+  }
+  return false;
+}
+
+/**
+ * Rewinds `state` to just after the batch that was sent with `epoch`. `isExact`
+ * is false if the history does not reach back that far, or refers to a file
+ * that is no longer tracked.
+ */
+function rewind(
+  state: FollowState,
+  epoch: number,
+): { readonly state: FollowState; readonly isExact: boolean } {
+  if (epoch >= state.epoch) {
+    const [pending, ...deferred] = state.deferred;
+    return { state: { ...state, pending, deferred }, isExact: true };
+  }
+  const lacksOnlyPending = state.pending !== undefined &&
+    epoch === state.previousEpoch;
+  if (lacksOnlyPending || state.history.length === 0) {
+    return { state, isExact: lacksOnlyPending };
+  }
+  const positions = new Map<number, number>();
+  let oldestEpoch = state.epoch;
+  for (
+    const { key, start, end, epoch: spanEpoch } of state.history.toReversed()
+  ) {
+    if (spanEpoch <= epoch) break;
+    oldestEpoch = spanEpoch - (end - start);
+    positions.set(key, start + Math.max(0, epoch - oldestEpoch));
+  }
+  const files = state.rotation.files.map((file) => ({
+    ...file,
+    rewindTo: positions.get(file.key) ?? file.rewindTo,
+  }));
+  const isTracked = (key: number) => files.some((file) => file.key === key);
+  const rotation = { ...state.rotation, files };
+  return {
+    state: { ...state, rotation, pending: undefined, lastRecord: undefined },
+    isExact: oldestEpoch <= epoch && [...positions.keys()].every(isTracked),
+  };
+}

@@ -1,0 +1,307 @@
+/**
+ * `proglog produce --follow FILE`: appends each line of a file to a log exactly
+ * once and in order, across rotations of the file, outages of the cluster and
+ * restarts of this process.
+ */
+import { resolve } from "node:path";
+import type { Clock, Scheduler } from "../../../../core/env.ts";
+import {
+  isProglogError,
+  outcomeOf,
+  ProglogError,
+} from "../../../../core/errors.ts";
+import { sleep } from "../../../../core/timing/time.ts";
+import {
+  type Accepted,
+  decodeRecords,
+  type EncodedRecords,
+  type ProglogClient,
+} from "../../../../net/client/mod.ts";
+import { clusterReplacedError } from "../../../../net/client/retry.ts";
+import { createClock, createScheduler } from "../../../../net/os/clock.ts";
+import { pathExists } from "../../../../net/os/files.ts";
+import { getEnv } from "../../../../net/os/process.ts";
+import { checkFollowable, RotatingFile } from "./rotating_file.ts";
+import { stateDirectory } from "../../../options/data_directory.ts";
+import { LineReader } from "./follow_lines.ts";
+import { PositionFile } from "./follow_position.ts";
+import { recoverPosition } from "./follow_recovery.ts";
+import { printNotice } from "../../../terminal/output.ts";
+import type { LineFormat } from "../produce_options.ts";
+
+/** The arguments of {@link followFile}. */
+export interface FollowOptions extends LineFormat {
+  readonly file: string;
+  readonly log: string;
+  readonly batchCountMax: number;
+  /** The line delimiter; undefined for text lines. */
+  readonly delimiter: Uint8Array | undefined;
+  /** How long to retry at startup if no agent is reachable. */
+  readonly timeoutMs: number;
+  /** A signal that stops the follower without an error. */
+  readonly signal: AbortSignal;
+  /** Called for each acknowledged batch, in order. */
+  readonly report: (accepted: Accepted) => void;
+}
+
+/** The dependencies of a follower. Tests replace them. */
+export interface FollowEnvironment {
+  readonly clock: Clock;
+  readonly scheduler: Scheduler;
+  /** The directory under which the directory of position files is created. */
+  readonly stateDirectory: string;
+  readonly warn: (message: string) => void;
+}
+
+const POLL_INTERVAL_MS = 250;
+/** How long a follower that is stopping waits for the response to a request in flight. */
+const STOP_GRACE_MS = 1_000;
+/** The number of bytes of a skipped line to quote in the warning. */
+const QUOTED_BYTES = 40;
+
+/** Follows a file until the signal aborts, or until an error that a retry cannot fix. */
+export async function followFile(
+  client: ProglogClient,
+  options: FollowOptions,
+  env: FollowEnvironment = createDefaultEnvironment(),
+): Promise<void> {
+  const file = resolve(options.file);
+  checkFollowable(file);
+  if (!pathExists(file)) {
+    const note = /[*?]/.test(file)
+      ? " (--follow does not expand patterns)"
+      : "";
+    env.warn(`${file} does not exist yet: waiting for it${note}`);
+  }
+  const context = { ...options, ...env, file, client };
+  const clusterId = await fetchClusterId(context);
+  if (clusterId === undefined) return;
+  const target = { file, log: options.log, clusterId };
+  const position = new PositionFile(target, env.stateDirectory);
+  try {
+    const recovery = { position, target, warn: env.warn };
+    await retry(context, () => recoverPosition(client, recovery));
+    if (!options.signal.aborted) await new Follower(context, position).run();
+  } finally {
+    position.close();
+  }
+}
+
+function createDefaultEnvironment(): FollowEnvironment {
+  return {
+    clock: createClock(),
+    scheduler: createScheduler(),
+    stateDirectory: stateDirectory(getEnv),
+    warn: printNotice,
+  };
+}
+
+type Context = FollowOptions & FollowEnvironment & {
+  readonly client: ProglogClient;
+};
+
+/**
+ * Reads batches of lines, saves each in the position file, and sends it. At
+ * most one batch is in flight.
+ */
+class Follower {
+  readonly #context: Context;
+  readonly #position: PositionFile;
+  readonly #source: RotatingFile;
+  readonly #lineReader: LineReader;
+  #hasAppended = false;
+
+  constructor(context: Context, position: PositionFile) {
+    const { file, clock, warn } = context;
+    this.#context = context;
+    this.#position = position;
+    const state = position.state.rotation;
+    this.#source = new RotatingFile(file, { state, clock, warn });
+    this.#lineReader = new LineReader(this.#source, context);
+  }
+
+  async run(): Promise<void> {
+    const context = this.#context;
+    try {
+      while (!context.signal.aborted) {
+        this.#source.poll();
+        const pending = this.#position.pending ?? this.#nextBatch();
+        // Do not save after skipping bytes: after a crash, they are simply
+        // skipped again.
+        if (pending !== "skipped") this.#save();
+        if (typeof pending === "object") await this.#send(pending);
+        else {
+          const delayMs = pending === "idle" ? POLL_INTERVAL_MS : 0;
+          await sleep(context.scheduler, delayMs, context.signal);
+        }
+      }
+      this.#save();
+    } finally {
+      this.#source.close();
+    }
+  }
+
+  #nextBatch(): EncodedRecords | "skipped" | "idle" {
+    const result = this.#lineReader.next();
+    if (typeof result === "string") return result;
+    this.#position.setPending(result.records, result.span);
+    return result.records;
+  }
+
+  #save(): void {
+    this.#position.save(this.#source.state);
+  }
+
+  async #send(batch: EncodedRecords): Promise<void> {
+    const { client, log, report, warn } = this.#context;
+    const position = this.#position;
+    const append = async () => {
+      const producer = client.producer({ log, identity: position.identity });
+      const sent = producer.send(batch);
+      return (await Promise.all([sent, producer.close()]))[0];
+    };
+    // Keep polling during an outage. A poll opens each new file, so its lines
+    // stay readable even if a later rotation deletes it.
+    const whileWaiting = () => {
+      this.#source.poll();
+      this.#save();
+    };
+    let accepted: Accepted | undefined;
+    try {
+      accepted = await retry(this.#context, append, whileWaiting);
+    } catch (error) {
+      if (!isProglogError(error)) throw error;
+      if (error.code === "too_large") {
+        return this.#splitOrSkip(batch, error.message);
+      }
+      if (error.code !== "fenced") throw this.#explainError(error);
+      warn(
+        `lines may be repeated: log "${log}" has later lines than the position file, which may be an old copy`,
+      );
+      return position.restartFrom(position.state);
+    }
+    if (accepted === undefined) return;
+    this.#hasAppended = true;
+    position.acknowledge(batch, accepted);
+    report(accepted);
+  }
+
+  /**
+   * Returns a more specific error if the cluster was replaced, or the log was
+   * deleted or renamed, while the follower was running. Otherwise returns
+   * `error`.
+   */
+  #explainError(error: ProglogError): ProglogError {
+    const { code, details } = error;
+    if (code === "wrong_cluster") return clusterReplacedError(error);
+    if (!this.#hasAppended || details["kind"] !== "unknown_log") return error;
+    const { file, log } = this.#context;
+    return new ProglogError(
+      code,
+      `Cannot continue appending ${file}: the log "${log}" was deleted or renamed`,
+      { details, cause: error },
+    );
+  }
+
+  /** Splits a batch that the agent rejected as too large, or skips its only line. */
+  #splitOrSkip(batch: EncodedRecords, reason: string): void {
+    const [record, ...others] = decodeRecords(batch.records);
+    if (record === undefined || others.length > 0) {
+      return this.#position.splitPending(batch);
+    }
+    const { value } = record;
+    const preview = new TextDecoder().decode(value.subarray(0, QUOTED_BYTES));
+    this.#context.warn(
+      `skipped a line of ${value.length} bytes in ${this.#context.file} that starts with "${preview}". ${reason}`,
+    );
+    this.#position.dropPending();
+  }
+}
+
+/**
+ * Returns the ID of the cluster, which selects the position file, or undefined
+ * if the signal is aborted. Retries unreachable agents until the timeout, and
+ * waits indefinitely for agents that have not formed a cluster yet.
+ */
+async function fetchClusterId(context: Context): Promise<string | undefined> {
+  const { client, clock, signal, timeoutMs } = context;
+  let deadlineMs = clock.monotonicMs() + timeoutMs;
+  while (!signal.aborted) {
+    try {
+      await awaitWithStopGrace(context, client.servers());
+      if (client.clusterId !== undefined) return client.clusterId;
+      deadlineMs = clock.monotonicMs() + timeoutMs;
+    } catch (error) {
+      if (!isTransient(error) || clock.monotonicMs() >= deadlineMs) throw error;
+    }
+    await sleep(context.scheduler, POLL_INTERVAL_MS, context.signal);
+  }
+  return undefined;
+}
+
+/**
+ * Retries an idempotent call after transient errors. Returns undefined if the
+ * signal is aborted.
+ */
+async function retry<T>(
+  context: Context,
+  call: () => Promise<T>,
+  whileWaiting?: () => void,
+): Promise<T | undefined> {
+  let isReported = false;
+  while (!context.signal.aborted) {
+    try {
+      return await awaitWithStopGrace(context, call(), whileWaiting);
+    } catch (error) {
+      if (!isProglogError(error) || !isTransient(error)) throw error;
+      // Warn only about a full disk: the client already warns about unreachable
+      // agents.
+      if (error.code === "disk_full" && !isReported) {
+        context.warn(`${error.message}. Retrying`);
+        isReported = true;
+      }
+    }
+    await sleep(context.scheduler, POLL_INTERVAL_MS, context.signal);
+    whileWaiting?.();
+  }
+  return undefined;
+}
+
+function isTransient(error: unknown): boolean {
+  if (!isProglogError(error)) return false;
+  // An error with a path comes from writing the local position file, and is
+  // fatal.
+  if (error.code === "disk_full") return !("path" in error.details);
+  return outcomeOf(error) === "unknown" ||
+    ["unavailable", "overloaded", "not_leader"].includes(error.code);
+}
+
+/**
+ * Waits for `call`, and runs `whileWaiting` at each poll interval. Returns
+ * undefined if the call is still in flight `STOP_GRACE_MS` after the signal is
+ * aborted.
+ */
+async function awaitWithStopGrace<T>(
+  { scheduler, signal }: Context,
+  call: Promise<T>,
+  whileWaiting?: () => void,
+): Promise<T | undefined> {
+  const interruption = Promise.withResolvers<undefined>();
+  let graceMs = STOP_GRACE_MS;
+  const tick = () => {
+    if (signal.aborted) graceMs -= POLL_INTERVAL_MS;
+    if (graceMs <= 0) return interruption.resolve(undefined);
+    cancel = scheduler.after(POLL_INTERVAL_MS, tick);
+    try {
+      whileWaiting?.();
+    } catch (error) {
+      interruption.reject(error);
+    }
+  };
+  let cancel = scheduler.after(POLL_INTERVAL_MS, tick);
+  try {
+    return await Promise.race([call, interruption.promise]);
+  } finally {
+    cancel();
+  }
+}

@@ -1,0 +1,275 @@
+/**
+ * Validates the arguments of public functions at run time. JavaScript callers
+ * have no type checker, and invalid values must not be stored or sent. Each
+ * check is named after the type it accepts, so that checks compose into schemas
+ * such as `optional(listOf(text))`. A failed check throws `invalid_argument`
+ * with the argument's name and the value or type received.
+ */
+import { ProglogError } from "../errors.ts";
+import { quoteName } from "../names.ts";
+import {
+  checkUnknownOptions,
+  type UnknownOptionPolicy,
+} from "./unknown_options.ts";
+
+/**
+ * An integer from 0 to 2^53 - 1, given as a number, a bigint or a string of
+ * digits. Database drivers often return large integers as strings.
+ */
+export type WholeNumber = number | bigint | string;
+
+/** A string, which is encoded as UTF-8, or any buffer or buffer view. */
+export type Bytes = string | ArrayBufferLike | ArrayBufferView;
+
+const utf8Encoder = new TextEncoder();
+
+/**
+ * A function that validates an argument and returns it in canonical form, or
+ * throws `invalid_argument`.
+ */
+export type Check<T> = (value: unknown, name: string) => T;
+
+/**
+ * One check per option of `T`, so that the compiler reports a missing check.
+ */
+export type Checks<T> = {
+  readonly [Name in keyof T]-?: Check<T[Name] | undefined>;
+};
+
+/** The checks of a function's options, by option name. */
+export type OptionChecks = Readonly<Record<string, Check<unknown>>>;
+
+/** The validated options that result from the checks in `C`. */
+export type CheckedOptions<C> = {
+  readonly [Name in keyof C]: C[Name] extends Check<infer T> ? T : never;
+};
+
+/**
+ * Returns an `invalid_argument` error such as "Invalid log: expected a string,
+ * got a number".
+ */
+export function invalidArgumentError(
+  name: string,
+  { actual, expected }: { readonly actual: string; readonly expected: string },
+): ProglogError {
+  return new ProglogError(
+    "invalid_argument",
+    `Invalid ${name}: expected ${expected}, got ${actual}`,
+    { details: { argument: name } },
+  );
+}
+
+/**
+ * Describes the type of a value without revealing its content, as in "a
+ * number", "null" or "a Date".
+ */
+export function describeType(value: unknown): string {
+  if (value === undefined || value === null) return `${value}`;
+  if (typeof value !== "object") return `a ${typeof value}`;
+  if (Array.isArray(value)) return "an array";
+  const { name = "Object" } = value.constructor ?? {};
+  if (name === "Object") return "an object";
+  return /^[AEIOU]/i.test(name) ? `an ${name}` : `a ${name}`;
+}
+
+function wrongTypeError(value: unknown, name: string, expected: string): Error {
+  return invalidArgumentError(name, { actual: describeType(value), expected });
+}
+
+/** Checks that `value` is a string. */
+export function text(value: unknown, name: string): string {
+  if (typeof value === "string") return value;
+  throw wrongTypeError(value, name, "a string");
+}
+
+/** Checks that `value` is a boolean. */
+export function flag(value: unknown, name: string): boolean {
+  if (typeof value === "boolean") return value;
+  throw wrongTypeError(value, name, "true or false");
+}
+
+/** Checks that `value` is a `WholeNumber` and converts it to a number. */
+export function wholeNumber(value: unknown, name: string): number {
+  const isDigits = typeof value === "string" && /^\d+$/.test(value);
+  const number = isDigits || typeof value === "bigint" ? Number(value) : value;
+  if (Number.isSafeInteger(number) && Number(number) >= 0) {
+    return Number(number);
+  }
+  const isPrintable = ["number", "bigint", "string"].includes(typeof value);
+  throw invalidArgumentError(name, {
+    actual: isPrintable
+      ? quoteName(`${value}`).slice(1, -1)
+      : describeType(value),
+    expected: `a whole number from 0 to ${Number.MAX_SAFE_INTEGER}`,
+  });
+}
+
+/** Checks that `value` is a non-negative number. Infinity means no limit. */
+export function limit(value: unknown, name: string): number {
+  if (typeof value === "number" && value >= 0) return value;
+  throw invalidArgumentError(name, {
+    actual: typeof value === "number" ? `${value}` : describeType(value),
+    expected: "a number from 0 to Infinity",
+  });
+}
+
+/** Checks that `value` is a duration in milliseconds from 0 to `maxMs`. */
+export function milliseconds(
+  value: unknown,
+  name: string,
+  maxMs = Number.MAX_SAFE_INTEGER,
+): number {
+  if (typeof value === "number" && value >= 0 && value <= maxMs) return value;
+  throw invalidArgumentError(name, {
+    actual: typeof value === "number" ? `${value}` : describeType(value),
+    expected: `a number of milliseconds from 0 to ${maxMs}`,
+  });
+}
+
+/** Returns a check that accepts only the listed values. */
+export function oneOf<T extends string | number>(
+  choices: readonly T[],
+): Check<T> {
+  return (value, name) => {
+    const match = choices.find((choice) => choice === value);
+    if (match !== undefined) return match;
+    throw invalidArgumentError(name, {
+      actual: typeof value === "string"
+        ? quoteName(value)
+        : describeType(value),
+      expected: choices.map((choice) => JSON.stringify(choice)).join(" or "),
+    });
+  };
+}
+
+/** Returns a check that accepts any function. The signature is not verified. */
+export function callback<T>(): Check<T> {
+  return (value, name) => {
+    if (typeof value === "function") return value as T;
+    throw wrongTypeError(value, name, "a function");
+  };
+}
+
+/** Checks that `value` is an `AbortSignal`. */
+export function abortSignal(value: unknown, name: string): AbortSignal {
+  // Avoid instanceof: the signal may come from another realm, as in some test
+  // runners.
+  if (typeof value === "object" && value !== null && "aborted" in value) {
+    return value as AbortSignal;
+  }
+  throw wrongTypeError(value, name, "an AbortSignal");
+}
+
+/**
+ * Wraps a check so that it also accepts undefined and null, returning undefined
+ * for both.
+ */
+export function optional<T>(check: Check<T>): Check<T | undefined> {
+  return (value, name) =>
+    value === undefined || value === null ? undefined : check(value, name);
+}
+
+/** Returns a check for an array whose elements all pass `check`. */
+export function listOf<T>(check: Check<T>): Check<T[]> {
+  return (value, name) => {
+    if (!Array.isArray(value)) throw wrongTypeError(value, name, "an array");
+    return value.map((item, index) => check(item, `${name}[${index}]`));
+  };
+}
+
+/**
+ * Returns a check for a string-keyed object, such as a set of labels, whose
+ * values all pass `check`.
+ */
+export function mapOf<T>(check: Check<T>): Check<Record<string, T>> {
+  return (value, name) => {
+    const entries = Object.entries(requireObject(value, name, "an object"));
+    return Object.fromEntries(
+      entries.map(([key, item]) => [key, check(item, `${name}.${key}`)]),
+    );
+  };
+}
+
+/** Configures how `parseOptions` treats an options argument. */
+export interface OptionsPolicy<Option extends string = string>
+  extends UnknownOptionPolicy<Option> {
+  /** The argument's name in error messages. Defaults to "options". */
+  readonly name?: string;
+}
+
+/**
+ * Validates the options object `value` and returns the result. `value` may be
+ * undefined or null if no option is required. Calls `policy.warn` for each
+ * unknown option that is ignored.
+ */
+export function parseOptions<C extends OptionChecks>(
+  value: unknown,
+  checks: C,
+  policy: OptionsPolicy & { readonly warn: (message: string) => void },
+): CheckedOptions<C> {
+  const { name = "options", warn } = policy;
+  const knownNames = Object.keys(checks);
+  const expected = `an object with ${knownNames.join(", ")}`;
+  const options = requireObject(value ?? {}, name, expected);
+  for (const warning of checkUnknownOptions(options, knownNames, policy)) {
+    warn(warning);
+  }
+  return Object.fromEntries(
+    knownNames.map((key) => [key, checks[key]?.(options[key], key)]),
+  ) as CheckedOptions<C>;
+}
+
+function requireObject(
+  value: unknown,
+  name: string,
+  expected: string,
+): Record<string, unknown> {
+  if (typeof value === "object" && value !== null && !Array.isArray(value)) {
+    return value as Record<string, unknown>;
+  }
+  throw wrongTypeError(value, name, expected);
+}
+
+/**
+ * Converts a string, buffer or view to a Uint8Array. Returns undefined for any
+ * other value and for a detached buffer.
+ */
+export function tryToBytes(value: unknown): Uint8Array | undefined {
+  if (value instanceof Uint8Array && value.length > 0) return value;
+  if (typeof value === "string") return utf8Encoder.encode(value);
+  // Avoid instanceof: the buffer may come from another realm, as in some test
+  // runners.
+  if (ArrayBuffer.isView(value)) {
+    const { buffer, byteOffset, byteLength } = value;
+    if (isDetached(buffer)) return undefined;
+    return new Uint8Array(buffer, byteOffset, byteLength);
+  }
+  const kind = Object.prototype.toString.call(value);
+  if (!/^\[object (Shared)?ArrayBuffer\]$/.test(kind)) return undefined;
+  const buffer = value as ArrayBufferLike;
+  if (isDetached(buffer)) return undefined;
+  return new Uint8Array(buffer, 0, buffer.byteLength);
+}
+
+/** Reports whether a buffer was transferred, after which it appears empty. */
+function isDetached(buffer: ArrayBufferLike): boolean {
+  return "detached" in buffer && buffer.detached;
+}
+
+/**
+ * Checks that `value` is `Bytes` and converts it. Hot paths call `tryToBytes`
+ * instead.
+ */
+export function bytes(value: unknown, name: string): Uint8Array {
+  const converted = tryToBytes(value);
+  if (converted !== undefined) return converted;
+  throw invalidBytesError(value, name);
+}
+
+/** Returns the error for a value that `tryToBytes` could not convert. */
+export function invalidBytesError(value: unknown, name: string): ProglogError {
+  const actual = ArrayBuffer.isView(value) || value instanceof ArrayBuffer
+    ? "a detached buffer"
+    : describeType(value);
+  return invalidArgumentError(name, { actual, expected: "a string or bytes" });
+}

@@ -1,0 +1,118 @@
+/**
+ * Handles unknown properties in the options passed to public functions.
+ * TypeScript allows extra properties, so most are ignored with a warning. A
+ * property is rejected only if ignoring it could destroy data or remove a
+ * protection that the caller asked for.
+ */
+import { ProglogError } from "../errors.ts";
+import { quoteName } from "../names.ts";
+import { findClosestMatch } from "./closest_match.ts";
+
+/** The policy for unknown properties in one argument of a function. */
+export interface UnknownOptionPolicy<Option extends string = string> {
+  /** The function's name in messages, such as "logs.create()". */
+  readonly call: string;
+  /**
+   * The additional properties that are accepted without a warning, such as the
+   * fields of a result that callers pass back. Use "all" if the argument is a
+   * data object and not a set of options; then only likely typos are reported.
+   */
+  readonly extras?: readonly string[] | "all";
+  /** Options whose default is unsafe. A misspelling of one is an error. */
+  readonly critical?: readonly Option[];
+  /**
+   * Whether the call destroys data. If so, an unknown option that requests a
+   * dry run is an error.
+   */
+  readonly isDestructive?: boolean;
+}
+
+/**
+ * Checks the properties of `options` that are not in `knownNames` and returns
+ * the warnings for them. Throws `invalid_argument` for one that is unsafe to
+ * ignore.
+ */
+export function checkUnknownOptions(
+  options: Readonly<Record<string, unknown>>,
+  knownNames: readonly string[],
+  policy: UnknownOptionPolicy,
+): string[] {
+  const { call, extras = [], critical = [], isDestructive } = policy;
+  const isAbsent = (option: string) => (options[option] ?? null) === null;
+  const warnings: string[] = [];
+  for (const name of Object.keys(options)) {
+    if (knownNames.includes(name) || isAbsent(name)) continue;
+    if (extras !== "all" && extras.includes(name)) continue;
+    if (isDestructive && requestsDryRun(name, options[name])) {
+      throw unknownOptionError(
+        name,
+        call,
+        "it does not make the call a dry run",
+      );
+    }
+    const intended = knownNames.find((option) =>
+      isAbsent(option) && isTypo(name, option)
+    );
+    if (intended !== undefined && critical.includes(intended)) {
+      throw unknownOptionError(name, call, `did you mean "${intended}"?`);
+    }
+    if (extras === "all" && intended === undefined) continue;
+    const similar = intended ??
+      findClosestMatch(name, knownNames.filter(isAbsent));
+    const hint = similar === undefined ? "" : `; did you mean "${similar}"?`;
+    warnings.push(
+      `${call} ignores the unknown option ${quoteName(name)}${hint}`,
+    );
+  }
+  return warnings;
+}
+
+function unknownOptionError(
+  name: string,
+  call: string,
+  hint: string,
+): ProglogError {
+  return new ProglogError(
+    "invalid_argument",
+    `Unknown option ${quoteName(name)} for ${call}; ${hint}`,
+    { details: { argument: name } },
+  );
+}
+
+/** Common names of a dry-run flag, in normalized form. */
+const DRY_RUN_FLAG =
+  /dryrun|^(is)?(dry|preview|simulate|pretend|whatif|noop|(plan|check|test|validate)(only)?)$/;
+
+/**
+ * Reports whether an option requests a dry run: `dryRun: true` or a synonym, or
+ * any option with the value "dry_run".
+ */
+function requestsDryRun(name: string, value: unknown): boolean {
+  if (typeof value === "string" && normalize(value) === "dryrun") return true;
+  const isEnabled = ["true", "1", "yes", "on"].includes(
+    typeof value === "object" ? "" : String(value).toLowerCase(),
+  );
+  return isEnabled &&
+    (DRY_RUN_FLAG.test(normalize(name)) || isTypo(name, "dryRun"));
+}
+
+/**
+ * Reports whether two names differ only in case, in separators, and by at most
+ * one inserted, deleted, replaced or transposed letter.
+ */
+function isTypo(name: string, option: string): boolean {
+  const [a, b] = [normalize(name), normalize(option)];
+  if (a === b) return true;
+  let at = 0;
+  while (a[at] === b[at]) at += 1;
+  const matchesAfterSkipping = (skipA: number, skipB: number) =>
+    a.slice(at + skipA) === b.slice(at + skipB);
+  const isTransposed = a[at] === b[at + 1] && a[at + 1] === b[at];
+  return matchesAfterSkipping(1, 0) || matchesAfterSkipping(0, 1) ||
+    matchesAfterSkipping(1, 1) ||
+    (isTransposed && matchesAfterSkipping(2, 2));
+}
+
+function normalize(name: string): string {
+  return name.toLowerCase().replaceAll(/[-_ ]/g, "");
+}

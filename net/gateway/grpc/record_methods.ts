@@ -1,0 +1,227 @@
+/**
+ * The gRPC handlers of the methods that carry records. Records pass through in
+ * their stored encoding, and the other fields of a response are written in
+ * front of them.
+ */
+import { concatBytes } from "../../../core/bytes/bytes.ts";
+import { RecordCursor } from "../../../core/log/record_walk.ts";
+import { PREFIX_SIZE_BYTES } from "../../protocol/grpc/framing.ts";
+import type {
+  MessageSink,
+  MethodHandler,
+  ServerCall,
+} from "../../protocol/grpc/types.ts";
+import type { SubscribeEvent } from "../../service/consumers/subscribe.ts";
+import { batchRecords } from "../../service/records/record_batch.ts";
+import type { Service } from "../../service/service.ts";
+import type {
+  FetchRequest,
+  FetchResponse,
+  Selection,
+} from "../../service/types.ts";
+import { SMALL_REQUEST_BYTES_MAX } from "../../rpc/codec.ts";
+import { PRODUCE_CODEC, SUBSCRIBE_CODEC } from "./codecs.ts";
+import { decodeGetRequest, encodeGetResponse } from "./get_codec.ts";
+import { Log } from "../../rpc/gen/log/v1/log_pb.ts";
+import { Consumers } from "../../rpc/gen/proglog/v1/consumers_pb.ts";
+import {
+  decodeOrReject,
+  decodeStream,
+  type MethodEntry,
+  toSink,
+  unaryHandler,
+} from "./handlers.ts";
+import {
+  decodeConsumeRequest,
+  encodeConsumeHead,
+  encodeConsumeRecord,
+  encodeSelection,
+  prependConsumeHead,
+} from "../../rpc/log_messages.ts";
+import { methodPath } from "../../rpc/protobuf.ts";
+
+/** Returns the handlers of Produce, Consume, their streams, Get and Subscribe. */
+export function recordMethods(service: Service): MethodEntry[] {
+  const { method } = Log;
+  const produce = unaryHandler(service, service.records.produce, {
+    method: method.produce,
+    codec: PRODUCE_CODEC,
+  });
+  return [
+    [methodPath(method.produce), { kind: "unary", handle: produce }],
+    [methodPath(method.produceStream), produceStreamHandler(service)],
+    [methodPath(method.consume), consumeHandler(service)],
+    [methodPath(method.consumeStream), consumeStreamHandler(service)],
+    [methodPath(method.get), getHandler(service)],
+    [methodPath(Consumers.method.subscribe), subscribeHandler(service)],
+  ];
+}
+
+function produceStreamHandler({ records }: Service): MethodHandler {
+  return {
+    kind: "bidi",
+    handle: (messages, sink, call) =>
+      records.produceStream(
+        call,
+        decodeStream(messages, PRODUCE_CODEC),
+        toSink(sink, (responses) =>
+          sink.sendAll(responses.map(PRODUCE_CODEC.encodeResponse))),
+      ),
+  };
+}
+
+function consumeHandler(service: Service): MethodHandler {
+  return {
+    kind: "unary",
+    requestBytesMax: SMALL_REQUEST_BYTES_MAX,
+    handle: async (message, call) => {
+      const request = await decodeOrReject(service, call, {
+        method: Log.method.consume,
+        message,
+        decode: decodeFetchRequest,
+      });
+      const response = await service.records.fetch(call, request);
+      if (request.batchBytesMax === 0) {
+        return encodeSingleRecord(response, call);
+      }
+      return response.selection === undefined
+        ? response.batch.buffer.subarray(prependFields(response))
+        : encodeSparseBatch(response, response.selection);
+    },
+  };
+}
+
+function consumeStreamHandler(service: Service): MethodHandler {
+  return {
+    kind: "server_stream",
+    requestBytesMax: SMALL_REQUEST_BYTES_MAX,
+    handle: async (message, sink, call) => {
+      const request = await decodeOrReject(service, call, {
+        method: Log.method.consumeStream,
+        message,
+        decode: decodeFetchRequest,
+      });
+      const send = (response: FetchResponse) =>
+        request.batchBytesMax === 0
+          ? sink.send(encodeSingleRecord(response, call))
+          : sendBatch(sink, response, call);
+      await service.records.fetchStream(call, request, toSink(sink, send));
+    },
+  };
+}
+
+function getHandler(service: Service): MethodHandler {
+  return {
+    kind: "unary",
+    requestBytesMax: SMALL_REQUEST_BYTES_MAX,
+    handle: async (message, call) => {
+      const request = await decodeOrReject(service, call, {
+        method: Log.method.get,
+        message,
+        decode: decodeGetRequest,
+      });
+      return encodeGetResponse(await service.records.get(call, request));
+    },
+  };
+}
+
+function subscribeHandler({ cursors }: Service): MethodHandler {
+  return {
+    kind: "bidi",
+    handle: (messages, sink, call) => {
+      const send = (event: SubscribeEvent) =>
+        "batch" in event
+          ? sendBatch(sink, event, call)
+          : sink.send(SUBSCRIBE_CODEC.encodeResponse(event));
+      return cursors.subscribe(
+        call,
+        decodeStream(messages, SUBSCRIBE_CODEC, SMALL_REQUEST_BYTES_MAX),
+        toSink(sink, send),
+      );
+    },
+  };
+}
+
+/**
+ * Decodes a ConsumeRequest. A JSON response with a single record includes that
+ * record's append time, so exact append times are requested in that case.
+ */
+function decodeFetchRequest(
+  message: Uint8Array,
+  call: ServerCall,
+): FetchRequest {
+  const request = decodeConsumeRequest(message);
+  return call.showsUnsetFields && request.batchBytesMax === 0
+    ? { ...request, appendTimes: "all" }
+    : request;
+}
+
+/**
+ * Sends a batch without copying it. If its buffer is pooled, the connection
+ * returns it to the pool after the write.
+ */
+function sendBatch(
+  sink: MessageSink,
+  response: FetchResponse,
+  { buffers }: ServerCall,
+): boolean {
+  if (response.selection !== undefined) {
+    return sink.send(encodeSparseBatch(response, response.selection));
+  }
+  const { buffer } = response.batch;
+  const start = prependFields(response);
+  if (response.isPooled) {
+    buffers?.lend(buffer.subarray(start - PREFIX_SIZE_BYTES));
+  }
+  return sink.sendWithHeadroom(buffer, start);
+}
+
+function encodeSparseBatch(
+  { batch, nextOffset, logId }: FetchResponse,
+  selection: Selection,
+): Uint8Array {
+  return concatBytes([
+    encodeConsumeHead({ ...batch, nextOffset, logId }),
+    batchRecords(batch),
+    encodeSelection(selection),
+  ]);
+}
+
+/**
+ * Writes a response's remaining fields in front of its records, and returns the
+ * position at which the message starts.
+ */
+function prependFields({ batch, nextOffset, logId }: FetchResponse): number {
+  const { buffer, baseOffset, count, appendTimeMs, recordsStart } = batch;
+  const fields = {
+    baseOffset,
+    count,
+    appendTimeMs,
+    nextOffset,
+    logId,
+    recordsStart,
+  };
+  return prependConsumeHead(buffer, fields);
+}
+
+/**
+ * Encodes a response in the single-record form, which has only the field
+ * `record`. In JSON the other fields would appear as zeros, so they are filled
+ * in for JSON calls.
+ */
+function encodeSingleRecord(
+  { batch, nextOffset, logId }: FetchResponse,
+  call: ServerCall,
+): Uint8Array {
+  const { buffer, recordsStart, baseOffset, appendTimeMs } = batch;
+  const cursor = new RecordCursor(buffer, {
+    from: recordsStart,
+    end: buffer.length,
+  });
+  cursor.next();
+  const record = buffer.subarray(cursor.bodyStart, cursor.end);
+  const message = encodeConsumeRecord({ record, offset: baseOffset });
+  if (!call.showsUnsetFields) return message;
+  const fields = { baseOffset, count: 0, appendTimeMs, nextOffset, logId };
+  return concatBytes([message, encodeConsumeHead(fields)]);
+}

@@ -25,7 +25,7 @@ import {
   type LeaderLocation,
   LOCAL_LEADER,
 } from "../service/forward.ts";
-import { Group } from "../service/group.ts";
+import { RaftGroup } from "../service/raft_group.ts";
 import type { Guard } from "../service/guard.ts";
 import type {
   GroupStatus,
@@ -99,7 +99,7 @@ export interface AgentNodeOptions extends NodeParts {
 export class AgentNode implements Node, LeaderFinder {
   readonly guard: Guard;
   readonly nodeId: string;
-  readonly #group: Group;
+  readonly #group: RaftGroup;
   readonly #stopGroupExpiry: () => void;
   readonly #options: AgentNodeOptions;
   /** The replica of group 0, which holds the membership and all logs. */
@@ -120,7 +120,7 @@ export class AgentNode implements Node, LeaderFinder {
       clock: host.clock,
       timeoutMs: LEADER_CONNECT_TIMEOUT_MS,
     });
-    this.#group = new Group({
+    this.#group = new RaftGroup({
       ...host,
       replica: groups.group,
       log: groupZero.findLog,
@@ -158,7 +158,7 @@ export class AgentNode implements Node, LeaderFinder {
   }
 
   /** Returns the group of a log. One group holds all logs. */
-  groupFor(_log: string): Group {
+  groupFor(_log: string): RaftGroup {
     return this.#group;
   }
 

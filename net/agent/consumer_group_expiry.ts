@@ -2,14 +2,14 @@
 import { isProglogError } from "../../core/errors.ts";
 import { MINUTE_MS } from "../../core/timing/time.ts";
 import { expireGroups } from "../service/consumer_groups/deletions.ts";
-import type { Group } from "../service/group.ts";
+import type { RaftGroup } from "../service/raft_group.ts";
 import type { Host } from "./host.ts";
 
 const INTERVAL_MS = 10 * MINUTE_MS;
 
 /** Starts the expiry of consumer groups, and returns a function that stops it. */
 export function startGroupExpiry(
-  group: Group,
+  group: RaftGroup,
   { scheduler, logger }: Pick<Host, "scheduler" | "logger">,
 ): () => void {
   const run = async (): Promise<void> => {

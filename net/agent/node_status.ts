@@ -61,7 +61,7 @@ export async function getNodeStatus(
       ...replica.stats,
       discarded: replica.discarded,
       oldestRecordMs: oldestTimesMs[index] ?? 0,
-      ledForMs: groups.leaderTenureMs,
+      ledForMs: groups.ledForMs,
     })),
   };
 }

@@ -15,14 +15,14 @@ import { findClosestMatch } from "../../core/text/closest_match.ts";
 import type { Call, Caller, Consistency } from "./types.ts";
 import type { Guard } from "./guard.ts";
 import type { ServedLog } from "./replica.ts";
-import type { Group } from "./group.ts";
+import type { RaftGroup } from "./raft_group.ts";
 
 /**
  * Resolves when this leader has applied everything that was acknowledged before
  * the call. Rejects with `not_leader` on a follower.
  */
 export async function leaderBarrier(
-  group: Pick<Group, "log" | "replica">,
+  group: Pick<RaftGroup, "log" | "replica">,
   { signal }: Pick<Call, "signal">,
 ): Promise<void> {
   // A leader is fenced if its identity is in use elsewhere. It skips the
@@ -40,7 +40,7 @@ export async function leaderBarrier(
 export async function readBarrier(
   log: ServedLog,
   consistency: Exclude<Consistency, "local">,
-  { forwarder, signal }: Pick<Group, "forwarder"> & Pick<Call, "signal">,
+  { forwarder, signal }: Pick<RaftGroup, "forwarder"> & Pick<Call, "signal">,
 ): Promise<void> {
   try {
     await log.readBarrier(consistency, signal);
@@ -62,7 +62,7 @@ export async function readBarrier(
  * `not_found`, because it may have just been created.
  */
 export async function findLogAfterBarrier(
-  group: Group,
+  group: RaftGroup,
   name: string,
   { peer, signal }: Pick<Call, "peer" | "signal">,
 ): Promise<ServedLog> {
@@ -77,7 +77,7 @@ export async function findLogAfterBarrier(
 
 /** Resolves when this node has applied every acknowledged change to a log's name. */
 export async function logNameBarrier(
-  group: Group,
+  group: RaftGroup,
   signal: AbortSignal,
 ): Promise<void> {
   const defaultLog = group.log(DEFAULT_LOG);
@@ -109,7 +109,7 @@ function throwNotDone(error: unknown): never {
  * authorized.
  */
 export function findLog(
-  group: Group,
+  group: RaftGroup,
   name: string,
   caller: Caller,
 ): ServedLog {
@@ -139,7 +139,7 @@ const COMPARED_CHARS_MAX = 40;
  * the caller may read that log.
  */
 export function noSuchLogError(
-  { replica, guard }: Group,
+  { replica, guard }: RaftGroup,
   name: string,
   caller: Caller,
 ): ProglogError {

@@ -13,7 +13,7 @@ import type { Repeatable } from "../../core/outcomes.ts";
 import type { ApiMethod, Fields, Plain } from "../rpc/types.ts";
 import { leaderBarrier } from "./barriers.ts";
 import { waitForRead } from "./cold_reads.ts";
-import type { Group } from "./group.ts";
+import type { RaftGroup } from "./raft_group.ts";
 import type { OpenStreams } from "./limits/open_streams.ts";
 import type {
   Account,
@@ -83,7 +83,7 @@ export interface LeaderSpec<Request, Response>
    * authorized again, and is retried.
    */
   readonly execute: (
-    group: Group,
+    group: RaftGroup,
     call: Call,
     request: Request,
   ) => Response | Cold | Promise<Response | Cold>;

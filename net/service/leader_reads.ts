@@ -3,7 +3,7 @@ import { type Cold, isCold } from "../../core/cold_read.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { leaderBarrier } from "./barriers.ts";
 import { type ReadContext, waitForRead } from "./cold_reads.ts";
-import type { Group } from "./group.ts";
+import type { RaftGroup } from "./raft_group.ts";
 import { ReadAccess } from "./read_access.ts";
 import type { Call } from "./types.ts";
 
@@ -13,7 +13,7 @@ import type { Call } from "./types.ts";
  * leadership during a wait.
  */
 export async function repeatOnLeader<T>(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   attempt: () => T | Cold | Promise<T | Cold>,
 ): Promise<T> {
@@ -27,7 +27,7 @@ export async function repeatOnLeader<T>(
 
 /** Returns a read context that fails once this node is no longer the leader. */
 export function leaderContext(
-  { replica }: Pick<Group, "replica">,
+  { replica }: Pick<RaftGroup, "replica">,
   call: Pick<Call, "signal" | "deadlineMs">,
 ): Required<ReadContext> {
   return {
@@ -50,7 +50,7 @@ export function leaderContext(
  * under its name.
  */
 export function leaderAccessContext(
-  group: Group,
+  group: RaftGroup,
   logName: string,
   call: Call,
 ): Required<ReadContext> {

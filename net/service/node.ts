@@ -12,7 +12,7 @@ import type {
   KeyOperation,
   KeyReport,
 } from "../../core/swim/wire/serf_keys.ts";
-import type { Group } from "./group.ts";
+import type { RaftGroup } from "./raft_group.ts";
 import type { Guard } from "./guard.ts";
 
 export { ANY_LOG } from "./guard.ts";
@@ -32,7 +32,7 @@ export interface Node {
    * Returns the Raft group that holds a log, or would hold it if it existed.
    * `ANY_LOG` selects the group that holds the cluster's own state.
    */
-  groupFor(log: string): Group;
+  groupFor(log: string): RaftGroup;
   /** Returns the nodes that serve clients. */
   servers(): readonly ServerInfo[];
   /**

@@ -10,7 +10,7 @@ import {
   possiblyHiddenLogError,
 } from "./barriers.ts";
 import type { Call, Caller } from "./types.ts";
-import type { Group } from "./group.ts";
+import type { RaftGroup } from "./raft_group.ts";
 
 /**
  * The access of one stream to one log. It is cheap to check before each batch,
@@ -18,7 +18,7 @@ import type { Group } from "./group.ts";
  * name of a log has changed.
  */
 export class ReadAccess {
-  readonly #group: Group;
+  readonly #group: RaftGroup;
   readonly #name: string;
   readonly #call: Call;
   /**
@@ -29,7 +29,7 @@ export class ReadAccess {
   #generation: number;
 
   /** @param name A log that the caller has just been authorized to read. */
-  constructor(group: Group, name: string, call: Call) {
+  constructor(group: RaftGroup, name: string, call: Call) {
     this.#group = group;
     this.#name = name;
     this.#call = call;
@@ -69,7 +69,7 @@ export interface ExpectedLog {
 
 /** Throws `not_found` if the expected log was renamed or deleted. */
 export function checkLogId(
-  { replica, guard }: Group,
+  { replica, guard }: RaftGroup,
   { name, id }: ExpectedLog,
   caller: Caller,
 ): void {
@@ -89,7 +89,7 @@ export function checkLogId(
 
 /** Like `checkLogId`, on a node that may not have applied the log's creation yet. */
 export async function confirmLogId(
-  group: Group,
+  group: RaftGroup,
   expected: ExpectedLog,
   { peer, signal }: Pick<Call, "peer" | "signal">,
 ): Promise<void> {

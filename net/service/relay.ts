@@ -2,7 +2,7 @@
 import { ProglogError } from "../../core/errors.ts";
 import type { ApiMethod } from "../rpc/types.ts";
 import { leaderBarrier } from "./barriers.ts";
-import type { Group } from "./group.ts";
+import type { RaftGroup } from "./raft_group.ts";
 import type { ForwardedStream } from "./leader_transport.ts";
 import { ReadAccess } from "./read_access.ts";
 import type { Call, Sink } from "./types.ts";
@@ -23,7 +23,7 @@ export interface OpenedStream<Request, Response> {
  * opens a new one. Throws `unavailable` if no leader is known.
  */
 export async function routeStream<Request, Response>(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   stream: OpenedStream<Request, Response>,
 ): Promise<"local" | "relayed"> {
@@ -40,7 +40,7 @@ export async function routeStream<Request, Response>(
 }
 
 async function relay<Request, Response>(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   stream: OpenedStream<Request, Response> & { readonly address: string },
 ): Promise<void> {

@@ -30,7 +30,7 @@ import {
   type LeaderLocation,
   LOCAL_LEADER,
 } from "../../net/service/forward.ts";
-import type { Group } from "../../net/service/group.ts";
+import type { RaftGroup } from "../../net/service/raft_group.ts";
 import type { Service } from "../../net/service/service.ts";
 import { createTestNode, createTestService } from "./test_service.ts";
 
@@ -152,7 +152,7 @@ export class MemoryNode {
   }
 
   /** The node's only group. */
-  get group(): Group {
+  get group(): RaftGroup {
     return this.backend.groupFor(ANY_LOG);
   }
 

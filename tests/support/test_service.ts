@@ -4,7 +4,10 @@ import { ProglogError } from "../../core/errors.ts";
 import { Metadata } from "../../net/protocol/grpc/metadata.ts";
 import { GrpcTransport } from "../../net/gateway/grpc/grpc_transport.ts";
 import { LOCAL_LEADER } from "../../net/service/forward.ts";
-import { Group, type GroupOptions } from "../../net/service/group.ts";
+import {
+  RaftGroup,
+  type RaftGroupOptions,
+} from "../../net/service/raft_group.ts";
 import { createAllowAllGuard } from "../../net/service/guard.ts";
 import { LiveReaders } from "../../net/service/limits/live_readers.ts";
 import { OpenStreams } from "../../net/service/limits/open_streams.ts";
@@ -44,11 +47,11 @@ export function createTestService(
 /** Returns a node with one group. By default it leads, has no logs, and permits everything. */
 export function createTestNode(
   name: string,
-  options: TestTime & Partial<GroupOptions>,
+  options: TestTime & Partial<RaftGroupOptions>,
 ): Node {
   const noPeer = () =>
     Promise.reject(new ProglogError("unavailable", "There is no other node"));
-  const group = new Group({
+  const group = new RaftGroup({
     replica: fakeGroup(),
     log: () => undefined,
     guard: createAllowAllGuard(),

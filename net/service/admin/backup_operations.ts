@@ -13,7 +13,7 @@ import * as api from "../../rpc/gen/proglog/v1/backups_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
 import { findLog } from "../barriers.ts";
 import type { Dispatcher, StreamOperation } from "../dispatcher.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import type { Node } from "../node.ts";
 import { readWithReservation } from "../records/fetch.ts";
 import { waitForCapacity } from "../records/fetch_stream.ts";
@@ -106,7 +106,7 @@ function inferClientLevel({ metadata, peerWindowBytes }: Call): number {
 }
 
 /** Waits until this node has applied everything that was acknowledged before the call. */
-async function catchUp(group: Group, call: Call): Promise<void> {
+async function catchUp(group: RaftGroup, call: Call): Promise<void> {
   const log = findLog(group, DEFAULT_LOG, call.peer);
   await log.readBarrier("linearizable", call.signal);
 }
@@ -117,7 +117,7 @@ async function catchUp(group: Group, call: Call): Promise<void> {
  * gaps can read a compacted log up to the first gap.
  */
 async function sendRange(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   { node, range, sink }: {
     readonly node: Node;

@@ -14,7 +14,7 @@ import { checkRecords } from "../../../core/log/record_walk.ts";
 import * as api from "../../rpc/gen/proglog/v1/backups_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
 import { always, type ApiOperation, type Dispatcher } from "../dispatcher.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import { type RunProposal, toRunProposals } from "../records/sparse_append.ts";
 import { executeCommand, type ServedLog } from "../replica.ts";
 import type { Call } from "../types.ts";
@@ -72,7 +72,7 @@ export function restoreOperations(dispatcher: Dispatcher): RestoreOperations {
 }
 
 async function execute(
-  { replica }: Group,
+  { replica }: RaftGroup,
   command: RestoreCommand,
 ): Promise<Record<never, never>> {
   const bytes = encodeRestoreCommand(command);
@@ -81,7 +81,7 @@ async function execute(
 }
 
 async function restoreRecords(
-  group: Group,
+  group: RaftGroup,
   { backupId, records }: Plain<api.RestoreRecordsRequest>,
 ): Promise<Fields<api.RestoreRecordsResponse>> {
   const { restored, logs } = group.replica;

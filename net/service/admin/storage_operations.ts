@@ -17,7 +17,7 @@ import {
   type Dispatcher,
   type StreamOperation,
 } from "../dispatcher.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import { executeCommand } from "../replica.ts";
 import type { Call } from "../types.ts";
 import { adminOperation, authorizeAdmin } from "./admin_access.ts";
@@ -157,7 +157,7 @@ export function storageOperations(
 }
 
 async function acceptLoss(
-  group: Group,
+  group: RaftGroup,
   { storage, call }: StorageContext,
   { log, dryRun }: Plain<api.AcceptLossRequest>,
 ): Promise<Fields<api.AcceptLossResponse>> {

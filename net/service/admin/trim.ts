@@ -12,7 +12,7 @@ import {
 import type { Fields, Plain } from "../../rpc/types.ts";
 import { findLogAfterBarrier } from "../barriers.ts";
 import { runOnLeader } from "../dispatcher.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import { parseLogName } from "../guard.ts";
 import { withCursors } from "../logs/log_plans.ts";
 import type { Node } from "../node.ts";
@@ -53,7 +53,7 @@ export async function trim(
 }
 
 async function trimOnLeader(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   request: Plain<TrimRequest>,
 ): Promise<Fields<TrimResponse> | Cold> {
@@ -84,7 +84,7 @@ async function trimOnLeader(
  * in the future, which would delete every record.
  */
 function resolveTrimOffset(
-  { consumers: { clock } }: Group,
+  { consumers: { clock } }: RaftGroup,
   log: ServedLog,
   { beforeOffset, beforeTimeMs }: Plain<TrimRequest>,
 ): Offset | Cold {

@@ -12,7 +12,7 @@ import { COMMIT_METADATA_BYTES_MAX } from "../../../core/limits.ts";
 import { quoteName } from "../../../core/names.ts";
 import { HOUR_MS } from "../../../core/timing/time.ts";
 import { leaderBarrier } from "../barriers.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import type { Call } from "../types.ts";
 import {
   checkStateComplete,
@@ -49,12 +49,13 @@ export type CommitFailure =
 
 /** Commits offsets, and returns the outcome of each in the order of the request. */
 export async function commitOffsets(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   { groupId, claim, offsets }: CommitOffsetsRequest,
 ): Promise<readonly CommitFailure[]> {
-  const tenure = group.tenure.confirmed ?? await group.tenure.confirm();
-  tenure.throwIfAborted();
+  const leaderTerm = group.leaderTerm.confirmed ??
+    await group.leaderTerm.confirm();
+  leaderTerm.throwIfAborted();
   checkStateComplete(group);
   authorizeGroup(group, call.peer, groupId);
   const resolver = new PartitionResolver(group, call.peer);
@@ -65,7 +66,7 @@ export async function commitOffsets(
   }
   const identity = identifyGroup(group, call.peer, groupId);
   const valid = checked.flatMap((item) => "failure" in item ? [] : item);
-  const results = await store(group, call, { identity, valid, tenure });
+  const results = await store(group, call, { identity, valid, leaderTerm });
   const failures = new Map<OffsetResult, CommitFailure>();
   for (const result of new Set(results.values())) {
     failures.set(result, toFailure(result, { groupId, resolver }));
@@ -94,12 +95,12 @@ function checkOffset(
 
 /** Writes the offsets that change the state, and returns their results. */
 async function store(
-  group: Group,
+  group: RaftGroup,
   call: Call,
-  { identity, valid, tenure }: {
+  { identity, valid, leaderTerm }: {
     readonly identity: GroupIdentity;
     readonly valid: readonly CommittedOffset[];
-    readonly tenure: AbortSignal;
+    readonly leaderTerm: AbortSignal;
   },
 ): Promise<ReadonlyMap<LogId, OffsetResult>> {
   // If a request names a partition twice, the last offset applies.
@@ -111,7 +112,7 @@ async function store(
     return new Map();
   }
   const commit = { group: identity, offsets };
-  const results = await group.offsetWriter.write(commit, tenure);
+  const results = await group.offsetWriter.write(commit, leaderTerm);
   const byLog = new Map<LogId, OffsetResult>();
   for (const [index, { logId }] of offsets.entries()) {
     byLog.set(logId, results[index] ?? "done");
@@ -122,7 +123,7 @@ async function store(
 }
 
 function omitUnchanged(
-  { replica: { consumerGroups, cursors }, offsetWriter, consumers }: Group,
+  { replica: { consumerGroups, cursors }, offsetWriter, consumers }: RaftGroup,
   { id, cursorName: name }: GroupIdentity,
   offsets: readonly CommittedOffset[],
 ): readonly CommittedOffset[] {

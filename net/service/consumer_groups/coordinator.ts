@@ -1,7 +1,7 @@
 /**
  * Runs the state machines of the consumer groups on the leader. It gives them
  * requests and timers, stores their generations, and bounds their total memory.
- * The machines exist for one tenure; the next leader loads the stored generations.
+ * The machines exist for one term; the next leader loads the stored generations.
  */
 import type {
   Generation,
@@ -26,7 +26,7 @@ import type {
   SyncResponse,
 } from "../../../core/kafka/types.ts";
 import type { GroupReplica } from "../replica.ts";
-import type { Tenure } from "../tenure.ts";
+import type { LeaderTerm } from "../leader_term.ts";
 import { CoordinatorBudget } from "./coordinator_budget.ts";
 
 export type { GroupDescription, GroupError };
@@ -46,7 +46,7 @@ export interface GenerationStore {
 /** The dependencies of a `Coordinator`. */
 export interface CoordinatorOptions {
   readonly replica: Pick<GroupReplica, "isLeader" | "isSkippingCommands">;
-  readonly tenure: Pick<Tenure, "confirm" | "confirmed">;
+  readonly leaderTerm: Pick<LeaderTerm, "confirm" | "confirmed">;
   readonly store: GenerationStore;
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly scheduler: Scheduler;
@@ -67,7 +67,7 @@ interface ActiveGroup {
 const LOAD_RETRY_MS = 1_000;
 
 /**
- * The coordinator of all consumer groups. Until the tenure is confirmed, it has no
+ * The coordinator of all consumer groups. Until the term is confirmed, it has no
  * groups and rejects requests with `not_coordinator`. It does not authorize them.
  */
 export class Coordinator {
@@ -76,8 +76,8 @@ export class Coordinator {
   readonly #budget = new CoordinatorBudget();
   readonly #joins = new Map<number, (response: JoinResponse) => void>();
   readonly #syncs = new Map<number, (response: SyncResponse) => void>();
-  /** The tenure in which the groups were loaded. */
-  #tenure: AbortSignal | undefined;
+  /** The term in which the groups were loaded. */
+  #leaderTerm: AbortSignal | undefined;
   #nextTicket = 0;
   #cancelLoadRetry: (() => void) | undefined;
   #isClosed = false;
@@ -92,9 +92,9 @@ export class Coordinator {
    */
   leaderChanged(): void {
     this.#cancelLoadRetry?.();
-    const { replica, tenure } = this.#options;
+    const { replica, leaderTerm } = this.#options;
     if (this.#isClosed || !replica.isLeader) return;
-    tenure.confirm().then(() => {
+    leaderTerm.confirm().then(() => {
       if (!this.#load()) this.#retryLoad();
     }, (error) => {
       if (!isProglogError(error)) throw error;
@@ -203,14 +203,14 @@ export class Coordinator {
     return this.#options.clock.monotonicMs();
   }
 
-  /** Loads the stored groups once per tenure. Reports whether this node coordinates. */
+  /** Loads the stored groups once per term. Reports whether this node coordinates. */
   #load(): boolean {
-    const { tenure: { confirmed }, replica, store } = this.#options;
+    const { leaderTerm: { confirmed }, replica, store } = this.#options;
     if (confirmed === undefined || this.#isClosed) return false;
-    if (confirmed === this.#tenure) return true;
+    if (confirmed === this.#leaderTerm) return true;
     // A stale generation would be continued with IDs that are already in use.
     if (replica.isSkippingCommands) return false;
-    this.#tenure = confirmed;
+    this.#leaderTerm = confirmed;
     confirmed.addEventListener("abort", () => this.#unload(), { once: true });
     for (const { id, owner, generation } of store.values()) {
       if (generation?.members.length) this.#flush(this.#activate(id, owner));

@@ -5,7 +5,7 @@ import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { quoteName } from "../../../core/names.ts";
 import { DAY_MS } from "../../../core/timing/time.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import type { Call } from "../types.ts";
 import {
   currentMembers,
@@ -36,7 +36,7 @@ export type DeletionFailure = ProglogError | "subscribed" | undefined;
 
 /** Deletes a group and its offsets. Throws `not_found`, or `conflict` if it has members. */
 export async function deleteGroup(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   groupId: string,
 ): Promise<void> {
@@ -60,7 +60,7 @@ export async function deleteGroup(
  * are not consumers.
  */
 export async function deleteOffsets(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   { groupId, partitions }: DeleteOffsetsRequest,
 ): Promise<readonly DeletionFailure[]> {
@@ -91,18 +91,20 @@ export async function deleteOffsets(
  * Deletes the groups that have been idle for `GROUP_RETENTION_MS`, and returns
  * their IDs. It does nothing on a follower. Rejects like `GroupReplica.execute`.
  */
-export async function expireGroups(group: Group): Promise<readonly string[]> {
+export async function expireGroups(
+  group: RaftGroup,
+): Promise<readonly string[]> {
   const { replica, consumers: { timeSlicer } } = group;
   const { consumerGroups, expiryClock } = replica;
   if (consumerGroups.size === 0 || !replica.isLeader) return [];
-  const tenure = await group.tenure.confirm();
+  const leaderTerm = await group.leaderTerm.confirm();
   const nowMs = Math.floor(expiryClock.nowMs(GROUP_RETENTION_MS));
   const idleBeforeMs = Math.max(1, nowMs - GROUP_RETENTION_MS);
   const expiredIds: string[] = [];
   const all = [...consumerGroups.values()];
   for (const chunk of toChunks(all, EXPIRED_GROUPS_PER_COMMAND)) {
     await timeSlicer.yieldIfDue();
-    tenure.throwIfAborted();
+    leaderTerm.throwIfAborted();
     const idle = chunk.filter((stored) =>
       consumerGroups.isIdle(stored, idleBeforeMs) &&
       currentMembers(group, stored.id).length === 0
@@ -119,7 +121,7 @@ export async function expireGroups(group: Group): Promise<readonly string[]> {
 }
 
 async function removeOffsets(
-  group: Group,
+  group: RaftGroup,
   groupId: string,
   allLogIds: readonly LogId[],
 ): Promise<void> {
@@ -135,7 +137,7 @@ async function removeOffsets(
 
 /** Returns a function that ends the native leases on cursors after their deletion. */
 function prepareNotification(
-  { replica, consumers }: Group,
+  { replica, consumers }: RaftGroup,
   groupId: string,
   logIds: readonly LogId[],
 ): () => void {
@@ -146,7 +148,7 @@ function prepareNotification(
 }
 
 /** Removes a deleted group from the coordinator, unless a member has joined since. */
-function forgetIfDeleted(group: Group, groupId: string): void {
+function forgetIfDeleted(group: RaftGroup, groupId: string): void {
   if (group.replica.consumerGroups.get(groupId) !== undefined) return;
   group.coordinator.forget(groupId);
 }

@@ -1,7 +1,7 @@
 /** Reads the committed offsets of consumer groups on the leader. */
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { isDenial } from "../dispatcher.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import type { Call, Caller } from "../types.ts";
 import {
   groupBarrier,
@@ -35,7 +35,7 @@ export type FetchedOffsets = readonly FetchedOffset[] | ProglogError;
  * does not exist has no offsets.
  */
 export async function fetchOffsets(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   queries: readonly OffsetsQuery[],
 ): Promise<readonly FetchedOffsets[]> {
@@ -47,7 +47,7 @@ export async function fetchOffsets(
 }
 
 function readOffsets(
-  group: Group,
+  group: RaftGroup,
   { groupId, partitions }: OffsetsQuery,
   { caller, resolver }: {
     readonly caller: Caller;
@@ -79,7 +79,10 @@ function readOffsets(
 }
 
 /** Returns the partitions in which a group has an offset. */
-function listPartitions({ replica }: Group, groupId: string): PartitionRef[] {
+function listPartitions(
+  { replica }: RaftGroup,
+  groupId: string,
+): PartitionRef[] {
   const logIds = replica.consumerGroups.get(groupId)?.offsets.keys() ?? [];
   return [...logIds].flatMap((logId) => {
     const found = replica.topics.findByLog(logId);

@@ -5,7 +5,7 @@ import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { quoteName } from "../../../core/names.ts";
 import { leaderBarrier } from "../barriers.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import type { Call, Caller } from "../types.ts";
 
 /** A partition of a topic. */
@@ -19,7 +19,7 @@ export interface PartitionRef {
  * that it refers to. A consumer that is wrongly told "no commit" or "out of range"
  * resets its position.
  */
-export function checkStateComplete({ replica }: Group): void {
+export function checkStateComplete({ replica }: RaftGroup): void {
   if (!replica.isSkippingCommands && !replica.restored.isInProgress) return;
   const reason = replica.isSkippingCommands
     ? "damaged entries on this node may hide commits"
@@ -36,23 +36,24 @@ export function checkStateComplete({ replica }: Group): void {
  * these groups had in flight. Rejects with `not_leader` or `unavailable`.
  */
 export async function groupBarrier(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   groupIds: readonly string[] = [],
 ): Promise<void> {
-  const tenure = group.tenure.confirmed ?? await group.tenure.confirm();
+  const leaderTerm = group.leaderTerm.confirmed ??
+    await group.leaderTerm.confirm();
   const writes = groupIds.flatMap((id) => group.offsetWriter.pending(id) ?? []);
   await Promise.all([leaderBarrier(group, call), ...writes]);
-  tenure.throwIfAborted();
+  leaderTerm.throwIfAborted();
   checkStateComplete(group);
 }
 
 /** Returns the current members of a group. */
 export function currentMembers(
-  group: Group,
+  group: RaftGroup,
   groupId: string,
 ): readonly StoredMember[] {
-  const source = group.tenure.confirmed === undefined
+  const source = group.leaderTerm.confirmed === undefined
     ? group.replica.consumerGroups.get(groupId)?.generation
     : group.coordinator.describe(groupId);
   return source?.members ?? [];
@@ -66,12 +67,12 @@ export function noSuchGroupError(groupId: string): ProglogError {
 
 /** Finds the logs of the partitions of one request. It authorizes each topic once. */
 export class PartitionResolver {
-  readonly #group: Group;
+  readonly #group: RaftGroup;
   readonly #caller: Caller;
   readonly #topics = new Map<string, Topic | ProglogError | undefined>();
   #notFound: ProglogError | undefined;
 
-  constructor(group: Group, caller: Caller) {
+  constructor(group: RaftGroup, caller: Caller) {
     this.#group = group;
     this.#caller = caller;
   }

@@ -5,7 +5,7 @@
 import { isProglogError, type ProglogError } from "../../../core/errors.ts";
 import type { GroupDescription } from "../../../core/kafka/types.ts";
 import type { Dispatcher, UnaryOperation } from "../dispatcher.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import { isPermitted } from "../logs/log_access.ts";
 import { ANY_LOG } from "../node.ts";
 import type { Call } from "../types.ts";
@@ -100,7 +100,7 @@ export function consumerGroupOperations(
 }
 
 async function describeGroups(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   groupIds: readonly string[],
 ): Promise<readonly DescribedGroup[]> {
@@ -117,7 +117,7 @@ async function describeGroups(
 }
 
 async function listGroups(
-  group: Group,
+  group: RaftGroup,
   call: Call,
 ): Promise<readonly GroupSummary[]> {
   const { guard, replica } = group;

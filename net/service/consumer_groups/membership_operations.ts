@@ -89,7 +89,9 @@ function onCoordinator<Request extends { readonly groupId: string }, Response>(
       throw new ProglogError("invalid_argument", "The group ID is empty");
     }
     const group = dispatcher.node.groupFor(ANY_LOG);
-    if (group.tenure.confirmed === undefined) await group.tenure.confirm();
+    if (group.leaderTerm.confirmed === undefined) {
+      await group.leaderTerm.confirm();
+    }
     checkStateComplete(group);
     // No `await` may follow this check, or two subjects could both create the group.
     authorizeGroup(group, call.peer, request.groupId);

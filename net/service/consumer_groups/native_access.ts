@@ -3,7 +3,7 @@ import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
 import type { StoredGroup } from "../../../core/cluster/consumer_group_types.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import { authorizeOwner } from "../guard.ts";
 import type { Caller } from "../types.ts";
 import { currentMembers } from "./group_access.ts";
@@ -14,7 +14,7 @@ import { currentMembers } from "./group_access.ts";
  * and `conflict` while it has members.
  */
 export function checkGroupCursorAccess(
-  group: Group,
+  group: RaftGroup,
   caller: Caller,
   cursor: CursorRef,
 ): void {
@@ -31,7 +31,7 @@ export function checkGroupCursorAccess(
  * `permission_denied` if the caller may not act for that owner.
  */
 export function resolveCursorCreator(
-  group: Group,
+  group: RaftGroup,
   caller: Caller,
   cursor: CursorRef,
 ): string | undefined {
@@ -42,7 +42,7 @@ export function resolveCursorCreator(
 }
 
 /** Throws `conflict` if a cursor belongs to a consumer group. */
-export function checkNotGroupCursor(group: Group, cursor: CursorRef): void {
+export function checkNotGroupCursor(group: RaftGroup, cursor: CursorRef): void {
   const stored = findOwningGroup(group, cursor);
   if (stored === undefined) return;
   throw conflictError(cursor, stored, "it cannot be a work queue");
@@ -53,7 +53,7 @@ export function checkNotGroupCursor(group: Group, cursor: CursorRef): void {
  * the name of a group's cursors belongs to its native readers.
  */
 function findOwningGroup(
-  { replica }: Group,
+  { replica }: RaftGroup,
   cursor: CursorRef,
 ): StoredGroup | undefined {
   const stored = replica.consumerGroups.findByCursorName(cursor.name);
@@ -62,7 +62,7 @@ function findOwningGroup(
 }
 
 function authorizeGroupOwner(
-  { guard, replica }: Group,
+  { guard, replica }: RaftGroup,
   caller: Caller,
   { cursor, stored }: {
     readonly cursor: CursorRef;

@@ -39,7 +39,7 @@ interface Slice extends GroupCommit {
 
 interface QueuedSlice extends Slice {
   /** The leadership under which the commit was accepted. */
-  readonly tenure: AbortSignal;
+  readonly leaderTerm: AbortSignal;
   readonly written: PromiseWithResolvers<readonly OffsetResult[]>;
 }
 
@@ -70,7 +70,7 @@ export class OffsetWriter {
    */
   write(
     { group, offsets }: GroupCommit,
-    tenure: AbortSignal,
+    leaderTerm: AbortSignal,
   ): Promise<readonly OffsetResult[]> {
     if (this.#queuedBytes >= QUEUED_BYTES_MAX) {
       throw new ProglogError(
@@ -80,7 +80,7 @@ export class OffsetWriter {
     }
     const writes = split(group, offsets).map((slice) => {
       const written = Promise.withResolvers<readonly OffsetResult[]>();
-      this.#queue.push({ ...slice, tenure, written });
+      this.#queue.push({ ...slice, leaderTerm, written });
       this.#queuedBytes += slice.sizeBytes;
       return written.promise;
     });
@@ -120,11 +120,11 @@ export class OffsetWriter {
 
   async #writeBatch(batch: readonly QueuedSlice[]): Promise<void> {
     await requireGroupFeature(this.#replica);
-    // Another leader may have accepted newer commits since a tenure ended.
-    for (const { tenure, written } of batch) {
-      if (tenure.aborted) written.reject(tenure.reason);
+    // Another leader may have accepted newer commits since a term ended.
+    for (const { leaderTerm, written } of batch) {
+      if (leaderTerm.aborted) written.reject(leaderTerm.reason);
     }
-    const commits = batch.filter(({ tenure }) => !tenure.aborted);
+    const commits = batch.filter(({ leaderTerm }) => !leaderTerm.aborted);
     if (commits.length === 0) return;
     const codes = await changeGroups(this.#replica, {
       kind: "commit",

@@ -27,7 +27,7 @@ import {
   checkGroupCursorAccess,
   resolveCursorCreator,
 } from "../consumer_groups/native_access.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import { authorizeOwner } from "../guard.ts";
 import { repeatOnLeader } from "../leader_reads.ts";
 import { planReport } from "../plan_report.ts";
@@ -63,7 +63,7 @@ export interface CommitRequest {
  * number of unprocessed bytes that retention must keep for it.
  */
 export async function putCursor(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   request: Plain<PutCursorRequest>,
 ): Promise<CursorInfo | Cold> {
@@ -106,7 +106,7 @@ export async function putCursor(
 
 /** Commits the position of a cursor. Throws `fenced` if another reader has the lease. */
 export async function commitCursor(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   { log, name, nextOffset: offset, epoch, durable }: CommitRequest,
 ): Promise<Record<never, never>> {
@@ -132,7 +132,7 @@ export async function commitCursor(
 
 /** Moves a cursor, which ends its lease. */
 export async function resetCursor(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   request: Plain<ResetRequest>,
 ): Promise<Fields<ResetResponse> | Cold> {
@@ -154,7 +154,7 @@ export async function resetCursor(
 
 /** Deletes a cursor, and returns its last state. */
 export async function deleteCursor(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   request: Plain<DeleteCursorRequest>,
 ): Promise<Fields<DeleteCursorResponse> | Cold> {
@@ -172,7 +172,7 @@ export async function deleteCursor(
 
 /** Returns the description of a cursor, or `Cold`. Throws `not_found`. */
 export function describeCursor(
-  group: Group,
+  group: RaftGroup,
   openedLog: OpenedLog,
   name: string,
 ): CursorInfo | Cold {
@@ -202,7 +202,7 @@ export function describeCursor(
 
 /** Executes a command after all pending commits, and notifies the cursor's readers. */
 export async function changeCursor(
-  { replica, consumers: { commits, leases, queues } }: Group,
+  { replica, consumers: { commits, leases, queues } }: RaftGroup,
   command: Exclude<CursorCommand, { kind: "commit" }>,
 ): Promise<void> {
   commits.flush();
@@ -220,7 +220,7 @@ export async function changeCursor(
 }
 
 /** Throws `conflict` if a cursor is a work queue. */
-export function checkNotQueue({ replica }: Group, cursor: CursorRef): void {
+export function checkNotQueue({ replica }: RaftGroup, cursor: CursorRef): void {
   if (replica.queues.get(cursor) === undefined) return;
   throw new ProglogError(
     "conflict",
@@ -249,7 +249,7 @@ export function checkCommitOffset(
 }
 
 function requireCursor(
-  group: Group,
+  group: RaftGroup,
   openedLog: OpenedLog,
   name: string,
 ): CursorState {
@@ -263,7 +263,7 @@ function requireCursor(
 }
 
 function authorizeCursorOwner(
-  { guard }: Group,
+  { guard }: RaftGroup,
   call: Call,
   { openedLog, cursor }: {
     readonly openedLog: OpenedLog;

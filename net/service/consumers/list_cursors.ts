@@ -8,7 +8,7 @@ import type { LogId } from "../../../core/ids.ts";
 import type { ListCursorsRequest } from "../../rpc/gen/proglog/v1/consumers_pb.ts";
 import type { Plain } from "../../rpc/types.ts";
 import { readWhenWarm } from "../cold_reads.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import { leaderContext } from "../leader_reads.ts";
 import { isPermitted } from "../logs/log_access.ts";
 import type { Call } from "../types.ts";
@@ -39,7 +39,7 @@ interface Match {
 
 /** Returns one page of the cursors of a log, or of all logs if none is named. */
 export async function listCursors(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   request: Plain<ListCursorsRequest>,
 ): Promise<CursorPage> {
@@ -69,7 +69,7 @@ export async function listCursors(
 
 /** Returns the first `limit` visible cursors after the page token, in order. */
 async function findMatches(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   { log: logFilter, page, limit }: Plain<ListCursorsRequest>,
 ): Promise<Match[]> {
@@ -109,7 +109,7 @@ function sortAndTruncate(matches: readonly Match[], count: number): Match[] {
 }
 
 async function yieldIfDue(
-  { consumers: { timeSlicer } }: Group,
+  { consumers: { timeSlicer } }: RaftGroup,
   call: Call,
   visitedCount: number,
 ): Promise<void> {
@@ -121,6 +121,6 @@ async function yieldIfDue(
   call.signal.throwIfAborted();
 }
 
-function mayRead({ guard }: Group, call: Call, log: string): boolean {
+function mayRead({ guard }: RaftGroup, call: Call, log: string): boolean {
   return isPermitted(guard, call.peer, { log, actions: ["consume"] });
 }

@@ -10,7 +10,7 @@ import { isLogName, quoteName } from "../../../core/names.ts";
 import type { Call, Start } from "../types.ts";
 import { findLog } from "../barriers.ts";
 import type { ServedLog } from "../replica.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import { leaderAccessContext } from "../leader_reads.ts";
 import { resolveStart } from "../records/fetch.ts";
 import { findTailOffset } from "../records/tail_search.ts";
@@ -37,7 +37,7 @@ export interface OpenedLog {
  * `permission_denied`.
  */
 export function authorizeRead(
-  { guard }: Pick<Group, "guard">,
+  { guard }: Pick<RaftGroup, "guard">,
   requestedName: string,
   call: Call,
 ): string {
@@ -51,7 +51,7 @@ export function authorizeRead(
  * `not_found`.
  */
 export function openLog(
-  group: Group,
+  group: RaftGroup,
   requestedName: string,
   call: Call,
 ): OpenedLog {
@@ -90,7 +90,7 @@ export interface RequestedPosition {
  * offset. Returns undefined for any other position, which needs no search.
  */
 export function searchTailPosition(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   request: RequestedPosition & { readonly log: string },
 ): Promise<RequestedPosition> | undefined {

@@ -20,7 +20,7 @@ import {
   checkGroupCursorAccess,
   resolveCursorCreator,
 } from "../consumer_groups/native_access.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import { parseName } from "../guard.ts";
 import { repeatOnLeader } from "../leader_reads.ts";
 import type { Node } from "../node.ts";
@@ -117,7 +117,7 @@ export async function subscribe(
 
 /** Returns the cursor that a request names, and creates it if necessary. */
 async function ensureCursor(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   { log, open }: { readonly log: OpenedLog; readonly open: OpenRequest },
 ): Promise<CursorRef | Cold> {
@@ -140,7 +140,7 @@ async function ensureCursor(
 }
 
 interface SubscriptionOptions {
-  readonly group: Group;
+  readonly group: RaftGroup;
   readonly log: OpenedLog;
   readonly open: OpenRequest;
   readonly cursor: CursorRef;

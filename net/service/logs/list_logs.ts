@@ -8,7 +8,7 @@ import {
   LogOrder,
 } from "../../rpc/gen/proglog/v1/logs_pb.ts";
 import type { Plain } from "../../rpc/types.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import type { Call } from "../types.ts";
 import { isPermitted, VIEW_ACTIONS } from "./log_access.ts";
 import { describeLog, type LogInfo } from "./log_info.ts";
@@ -31,7 +31,7 @@ export interface LogPage {
  * more than one page.
  */
 export async function listLogs(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   request: Plain<ListLogsRequest>,
 ): Promise<LogPage> {
@@ -55,7 +55,7 @@ export async function listLogs(
 
 /** Returns the largest or the most recently written logs, in descending order. */
 async function findTopLogs(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   { prefix, limit, order }: Plain<ListLogsRequest>,
 ): Promise<LogState[]> {
@@ -80,7 +80,7 @@ async function findTopLogs(
 
 /** Yields the logs with a prefix whose names sort after `page`, in name order. */
 async function* scanLogs(
-  { replica: { logs }, consumers: { timeSlicer } }: Group,
+  { replica: { logs }, consumers: { timeSlicer } }: RaftGroup,
   call: Call,
   { prefix, page }: { readonly prefix: string; readonly page: string },
 ): AsyncGenerator<LogState, void, undefined> {
@@ -107,6 +107,10 @@ async function* scanLogs(
   }
 }
 
-function isVisible({ guard }: Group, call: Call, { name }: LogState): boolean {
+function isVisible(
+  { guard }: RaftGroup,
+  call: Call,
+  { name }: LogState,
+): boolean {
   return isPermitted(guard, call.peer, { log: name, actions: VIEW_ACTIONS });
 }

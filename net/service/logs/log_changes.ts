@@ -22,7 +22,7 @@ import type { Cold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { noSuchLogError, wrongLogIdError } from "../barriers.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import { parseLogName, parseNewLogName } from "../guard.ts";
 import { type PlanReport, planReport } from "../plan_report.ts";
 import { executeCommand } from "../replica.ts";
@@ -99,7 +99,7 @@ export interface DeletedLog {
 
 /** Creates a log, replacing an expired one of the same name. Throws `already_exists`. */
 export async function createLog(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   request: CreateLogRequest,
 ): Promise<LogInfo> {
@@ -120,7 +120,7 @@ export async function createLog(
 
 /** Returns the description of a log. Throws `not_found`. */
 export async function getLog(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   request: DescribeLogRequest,
 ): Promise<LogInfo> {
@@ -135,7 +135,7 @@ export async function getLog(
 
 /** Changes the settings of a log. Throws `not_found` or `invalid_argument`. */
 export async function alterLog(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   request: AlterLogRequest,
 ): Promise<AlteredLog> {
@@ -161,7 +161,7 @@ export async function alterLog(
 
 /** Alters the other partitions of a topic. A repeated request completes a failed one. */
 async function extendPartitions(
-  group: Group,
+  group: RaftGroup,
   effect: TopicEffect,
 ): Promise<void> {
   let inFlight: Promise<unknown>[] = [];
@@ -176,7 +176,7 @@ async function extendPartitions(
 
 /** Deletes a log with its cursors and queues. Throws `not_found`. */
 export async function deleteLog(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   request: DeleteLogRequest,
 ): Promise<DeletedLog> {
@@ -196,7 +196,7 @@ export async function deleteLog(
 }
 
 async function deleteWholeTopic(
-  group: Group,
+  group: RaftGroup,
   log: LogState,
   request: DeleteLogRequest,
 ): Promise<DeletedLog> {
@@ -211,7 +211,7 @@ async function deleteWholeTopic(
 
 /** Renames a log and its dead-letter log. Throws `not_found` or `already_exists`. */
 export async function handleRename(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   request: RenameLogRequest,
 ): Promise<LogInfo | Cold> {
@@ -230,7 +230,7 @@ export async function handleRename(
 
 /** Returns a log. Throws `not_found` if it is missing, has expired or has another ID. */
 function requireLog(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   request: Pick<DeleteLogRequest, "name" | "expectLogId">,
 ): LogState {
@@ -245,20 +245,23 @@ function requireLog(
 }
 
 function findByName(
-  { replica: { logs } }: Group,
+  { replica: { logs } }: RaftGroup,
   name: string,
 ): LogState | undefined {
   const id = logs.findId(name);
   return id === undefined ? undefined : logs.get(id);
 }
 
-function describeById(group: Group, id: LogId): LogInfo {
+function describeById(group: RaftGroup, id: LogId): LogInfo {
   const log = group.replica.logs.get(id);
   if (log !== undefined) return describeLog(log);
   throw new ProglogError("not_found", "The log was deleted during the request");
 }
 
-async function execute(group: Group, command: LogCommand): Promise<Uint8Array> {
+async function execute(
+  group: RaftGroup,
+  command: LogCommand,
+): Promise<Uint8Array> {
   checkRules(group, command);
   if (
     "change" in command && command.change.labels?.get(COMPACTION_LABELS.mode)
@@ -275,7 +278,7 @@ async function execute(group: Group, command: LogCommand): Promise<Uint8Array> {
 const COMPACTION_FEATURE = { ...FEATURES.packs, name: "compaction" };
 
 /** Throws `invalid_argument` if a command breaks a rule of compaction or topics. */
-function checkRules({ replica }: Group, command: LogCommand): void {
+function checkRules({ replica }: RaftGroup, command: LogCommand): void {
   const message = checkLogCommand(replica, command) ??
     checkPartitionCommand(replica.topics, command);
   if (message !== undefined) {

@@ -28,19 +28,19 @@ import {
 import { isInternalCursor } from "../../../core/cluster/dead_letter_log.ts";
 import type { Topic } from "../../../core/cluster/topics.ts";
 import { readWhenWarm } from "../cold_reads.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import { leaderContext } from "../leader_reads.ts";
 import type { Call } from "../types.ts";
 
 /** Returns a log with its cursors, except for internal ones. */
-export function withCursors(group: Group, log: LogState): LogWithCursors {
+export function withCursors(group: RaftGroup, log: LogState): LogWithCursors {
   const cursors = [...group.replica.cursors.values()]
     .filter((cursor) => cursor.logId === log.id && !isInternalCursor(cursor));
   return { log, cursors };
 }
 
 /** Returns the plan for deleting all logs of a topic. */
-export function planWholeTopic({ replica }: Group, topic: Topic): Plan {
+export function planWholeTopic({ replica }: RaftGroup, topic: Topic): Plan {
   const cursorsByLog = Map.groupBy(
     [...replica.cursors.values()].filter((cursor) => !isInternalCursor(cursor)),
     ({ logId }) => logId,
@@ -67,7 +67,7 @@ const EXPIRY_IN_PAST: PlanRejection = {
  * limits delete.
  */
 export async function planAlteration(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   log: LogState,
   requestedChange: LogChange,

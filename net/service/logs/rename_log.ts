@@ -24,7 +24,7 @@ import { DEFAULT_LOG } from "../../../core/names.ts";
 import { readUnlessLost } from "../../../core/pack/lost_records.ts";
 import { executeCommand, readSingleRecord } from "../replica.ts";
 import type { Caller } from "../types.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 
 /**
  * The label that holds the former name of a dead-letter log that was renamed
@@ -45,7 +45,7 @@ export interface RenameOptions {
  * command. If it returns `Cold`, it has changed nothing.
  */
 export async function renameLog(
-  group: Group,
+  group: RaftGroup,
   id: LogId,
   options: RenameOptions,
 ): Promise<Cold | undefined> {
@@ -95,7 +95,7 @@ export async function renameLog(
  * other request.
  */
 export async function completeDeadLetterLogRename(
-  group: Group,
+  group: RaftGroup,
   { name, newName, caller }: RenameOptions,
 ): Promise<LogId | undefined> {
   if (!name.endsWith(DEAD_LETTER_LOG_SUFFIX)) return undefined;
@@ -125,7 +125,7 @@ export async function completeDeadLetterLogRename(
  * Returns the dead-letter log to rename together with a log, if there is one.
  */
 function findDeadLetterLogToRename(
-  group: Group,
+  group: RaftGroup,
   id: LogId,
   { name, newName, caller }: RenameOptions,
 ): LogState | undefined | Cold {
@@ -149,7 +149,7 @@ function findDeadLetterLogToRename(
 
 /** Reports whether the first record of a log is a dead letter, or returns `Cold`. */
 export function startsWithDeadLetter(
-  group: Group,
+  group: RaftGroup,
   { name }: LogState,
 ): boolean | Cold {
   const log = group.log(name);
@@ -162,7 +162,7 @@ export function startsWithDeadLetter(
 }
 
 function renameDeadLetterLog(
-  group: Group,
+  group: RaftGroup,
   deadLetterLog: LogState,
   { newName }: RenameOptions,
 ): Promise<void> {
@@ -174,7 +174,7 @@ function renameDeadLetterLog(
 }
 
 async function renameAndLabel(
-  group: Group,
+  group: RaftGroup,
   id: LogId,
   { name, formerName }: { readonly name: string; readonly formerName: string },
 ): Promise<void> {
@@ -192,7 +192,7 @@ function labelCommand(id: LogId, formerName: string): LogCommand {
   return { kind: "alter", id, change: { labels } };
 }
 
-async function execute(group: Group, command: LogCommand): Promise<void> {
+async function execute(group: RaftGroup, command: LogCommand): Promise<void> {
   const bytes = encodeLogCommand(command);
   await executeCommand(group.replica, { section: LOGS, bytes });
   if (command.kind === "rename") group.consumers.queues.logChanged(command.id);

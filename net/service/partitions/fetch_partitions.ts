@@ -4,7 +4,7 @@ import { isCold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { offsetAfter } from "../../../core/log/batch_offsets.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import type { Call } from "../types.ts";
 import {
   confirmState,
@@ -62,7 +62,7 @@ export interface Fetched {
 
 /** A fetch and its dependencies. */
 export interface FetchTask {
-  readonly group: Group;
+  readonly group: RaftGroup;
   readonly call: Call;
   readonly request: FetchPartitionsRequest;
   readonly history: FetchHistory;
@@ -102,7 +102,9 @@ export class PartitionFetch {
       if (call.isClosed) {
         throw new ProglogError("cancelled", "The fetch was cancelled");
       }
-      if (group.tenure.confirmed === undefined) await group.tenure.confirm();
+      if (group.leaderTerm.confirmed === undefined) {
+        await group.leaderTerm.confirm();
+      }
       const reservation = await call.reserveResponse?.(bytesMax);
       let step: Outcome<Fetched>[] | Promise<void>;
       try {
@@ -234,14 +236,14 @@ export class PartitionFetch {
     cursors: readonly PartitionCursor[],
     missingBytes: number,
   ): Promise<void> {
-    const { group: { replica, tenure }, call, meter } = this.#task;
+    const { group: { replica, leaderTerm }, call, meter } = this.#task;
     const { nameChangeCount } = replica.logs;
     const untilMs = this.#deadlineMs;
     while (missingBytes > 0 && this.#nowMs < untilMs) {
       if (!cursors.some(hasRecords)) {
         await this.#wait({ cursors, loads: [], untilMs });
       }
-      if (call.isClosed || tenure.confirmed === undefined) return;
+      if (call.isClosed || leaderTerm.confirmed === undefined) return;
       if (replica.logs.nameChangeCount !== nameChangeCount) return;
       for (const cursor of cursors) {
         if (missingBytes <= 0 || !hasRecords(cursor)) continue;
@@ -264,9 +266,11 @@ export class PartitionFetch {
     readonly loads: readonly Promise<void>[];
     readonly untilMs: number;
   }): Promise<void> {
-    const { group: { replica, tenure, consumers }, call } = this.#task;
-    const tenureSignal = tenure.confirmed;
-    if (tenureSignal === undefined || call.isClosed) return Promise.resolve();
+    const { group: { replica, leaderTerm, consumers }, call } = this.#task;
+    const leaderTermSignal = leaderTerm.confirmed;
+    if (leaderTermSignal === undefined || call.isClosed) {
+      return Promise.resolve();
+    }
     const logIds = new Set<LogId>();
     for (const { partition } of cursors) logIds.add(partition.logId);
     const { nameChangeCount } = replica.logs;
@@ -274,7 +278,7 @@ export class PartitionFetch {
       const wake = (): void => {
         cancelTimer();
         stopWatching();
-        tenureSignal.removeEventListener("abort", wake);
+        leaderTermSignal.removeEventListener("abort", wake);
         call.signal.removeEventListener("abort", wake);
         resolve();
       };
@@ -286,7 +290,7 @@ export class PartitionFetch {
           !logIds.isDisjointFrom(changed);
         if (isAffected) wake();
       });
-      tenureSignal.addEventListener("abort", wake);
+      leaderTermSignal.addEventListener("abort", wake);
       call.signal.addEventListener("abort", wake);
       for (const load of loads) void load.then(wake);
     });

@@ -5,7 +5,7 @@ import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { isLogName, quoteName } from "../../../core/names.ts";
 import { logNameBarrier, possiblyHiddenLogError } from "../barriers.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import type { ServedLog } from "../replica.ts";
 import type { Call } from "../types.ts";
 
@@ -36,14 +36,14 @@ export function toFailure(error: unknown): ProglogError {
  * topic. It caches the last topic, so it must not be kept across a wait.
  */
 export class PartitionLookup {
-  readonly #group: Group;
+  readonly #group: RaftGroup;
   readonly #call: Call;
   readonly #action: Action;
   #name: string | undefined;
   #topic: Outcome<Topic> | undefined;
   #notFoundError: ProglogError | undefined;
 
-  constructor(group: Group, call: Call, action: Action) {
+  constructor(group: RaftGroup, call: Call, action: Action) {
     this.#group = group;
     this.#call = call;
     this.#action = action;
@@ -92,7 +92,10 @@ export class PartitionLookup {
  * call, and still leads. It must precede a response that a partition or an offset
  * does not exist. Rejects with `not_leader`.
  */
-export async function confirmState(group: Group, call: Call): Promise<void> {
+export async function confirmState(
+  group: RaftGroup,
+  call: Call,
+): Promise<void> {
   try {
     await logNameBarrier(group, call.signal);
   } catch (error) {
@@ -100,7 +103,7 @@ export async function confirmState(group: Group, call: Call): Promise<void> {
     const options = { outcome: "not_done", cause } as const;
     throw new ProglogError("not_leader", cause.message, options);
   }
-  await group.tenure.confirm();
+  await group.leaderTerm.confirm();
 }
 
 /**
@@ -108,14 +111,16 @@ export async function confirmState(group: Group, call: Call): Promise<void> {
  * with `not_leader`.
  */
 export async function findPartitions(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   { action, names }: {
     readonly action: Action;
     readonly names: readonly PartitionName[];
   },
 ): Promise<Outcome<Partition>[]> {
-  if (group.tenure.confirmed === undefined) await group.tenure.confirm();
+  if (group.leaderTerm.confirmed === undefined) {
+    await group.leaderTerm.confirm();
+  }
   const lookup = new PartitionLookup(group, call, action);
   const partitions = names.map((name) => lookup.find(name));
   if (!lookup.hasMissed) return partitions;

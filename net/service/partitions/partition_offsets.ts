@@ -1,7 +1,7 @@
 /** Finds offsets in partitions, and deletes the records before an offset. */
 import { ProglogError } from "../../../core/errors.ts";
 import { offset } from "../../../core/ids.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import { findByRecordTime } from "../records/record_time_search.ts";
 import { hasDeletePolicy } from "../topics/config_mapping.ts";
 import type { Call } from "../types.ts";
@@ -36,7 +36,7 @@ export interface FoundOffset {
  * Rejects with `not_leader`.
  */
 export async function findOffsets(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   queries: readonly OffsetQuery[],
 ): Promise<Outcome<FoundOffset | undefined>[]> {
@@ -84,7 +84,7 @@ const CONCURRENT_TRIMS_MAX = 64;
  * partition. Rejects with `not_leader`.
  */
 export async function trimPartitions(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   { trims, trim }: {
     readonly trims: readonly PartitionTrim[];
@@ -120,7 +120,7 @@ export async function trimPartitions(
  * throws if the partition is only compacted, because each of its keys is needed.
  */
 export async function trimLog(
-  { replica: { logs, topics } }: Group,
+  { replica: { logs, topics } }: RaftGroup,
   { partition: { log, logId }, log: name, beforeOffset }: LogTrim,
 ): Promise<number> {
   const [found, settings] = [topics.findByLog(logId), logs.settings(logId)];

@@ -8,7 +8,7 @@ import { withOutcome } from "../../../core/errors.ts";
 import { Log } from "../../rpc/gen/log/v1/log_pb.ts";
 import { Admin } from "../../rpc/gen/proglog/v1/admin_pb.ts";
 import { always, type Dispatcher, type UnaryOperation } from "../dispatcher.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import type { PrepaidQuota } from "../limits/subject_limits.ts";
 import { ANY_LOG } from "../node.ts";
 import {
@@ -68,7 +68,7 @@ const READ_SPEC = { method: Log.method.consume, servesRecords: true };
 export function partitionOperations(
   dispatcher: Dispatcher,
 ): PartitionOperations {
-  const getGroup = (): Group => dispatcher.node.groupFor(ANY_LOG);
+  const getGroup = (): RaftGroup => dispatcher.node.groupFor(ANY_LOG);
   const trim = dispatcher.unary(
     { method: Admin.method.trim, isUnlimited: true, isAudited: always },
     (_call, request: LogTrim) => trimLog(getGroup(), request),

@@ -9,7 +9,7 @@ import { ProglogError } from "../../../core/errors.ts";
 import { type LogId, offset } from "../../../core/ids.ts";
 import { CONSUME_BATCH_BYTES_MAX } from "../../../core/limits.ts";
 import { offsetAfter } from "../../../core/log/batch_offsets.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import { limitChunk } from "../records/gaps.ts";
 import type { RecordBatch } from "../types.ts";
 import { type Outcome, type Partition, toFailure } from "./partition_lookup.ts";
@@ -57,7 +57,7 @@ export class FetchHistory {
 
 /** The dependencies and the limit of a `ReadPass`. */
 export interface ReadPassOptions {
-  readonly group: Group;
+  readonly group: RaftGroup;
   readonly meter: WorkMeter;
   readonly buffers: BufferSource;
   readonly encoder: RecordEncoder;

@@ -8,7 +8,7 @@ import type { TopicSettings } from "../../../core/cluster/topics.ts";
 import { isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { PROPOSAL_BYTES_MAX } from "../../../core/limits.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import {
   checkCompactedRecords,
   findKeylessRecords,
@@ -72,7 +72,7 @@ export type PendingWrite = Outcome<Promise<Outcome<Written>>>;
 
 /** A request that holds the lock of its lane. */
 export interface WriteTask {
-  readonly group: Group;
+  readonly group: RaftGroup;
   readonly call: Call;
   readonly request: WriteRequest;
   readonly lane: WriteLane;
@@ -163,7 +163,7 @@ function startWrite(
 
 /** Checks a batch for a compacted log. The error identifies the records without a key. */
 function checkKeys(
-  group: Group,
+  group: RaftGroup,
   name: string,
   records: Uint8Array,
 ): ProglogError | undefined {
@@ -225,7 +225,7 @@ function propose(
     return error;
   };
   // Until a new leader is confirmed, the batches of its last term may still fail.
-  const error = lane.checkBlocked(write) ?? group.tenure.checkConfirmed();
+  const error = lane.checkBlocked(write) ?? group.leaderTerm.checkConfirmed();
   if (error !== undefined) return Promise.resolve(fail(error));
   const producer = toProducerRequest(write, lane);
   let isQueued = false;

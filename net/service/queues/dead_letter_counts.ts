@@ -8,7 +8,7 @@ import { isProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { QUEUE_COUNT_MAX } from "../../../core/limits.ts";
 import { isLogName } from "../../../core/names.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import { DeadLetterLog } from "./dead_letter_log.ts";
 
 /**
@@ -37,10 +37,10 @@ interface QueueName {
 
 /** A cache of the number of unresolved dead letters per queue. */
 export class DeadLetterCounts {
-  readonly #group: Group;
+  readonly #group: RaftGroup;
   readonly #tallies = new Map<LogId, Tally>();
 
-  constructor(group: Group) {
+  constructor(group: RaftGroup) {
     this.#group = group;
   }
 

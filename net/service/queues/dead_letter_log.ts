@@ -34,7 +34,7 @@ import {
   type GroupReplica,
   type ServedLog,
 } from "../replica.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import {
   type ScanContext,
   type ScanRange,
@@ -67,7 +67,7 @@ export class DeadLetterLog {
   readonly #createdBy: string;
   readonly #context: ScanContext;
 
-  constructor(group: Group, state: LogState, context: ReadContext) {
+  constructor(group: RaftGroup, state: LogState, context: ReadContext) {
     const log = group.log(state.name);
     if (log === undefined) {
       throw new ProglogError("not_found", `Log "${state.name}" was deleted`);

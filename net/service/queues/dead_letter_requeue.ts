@@ -26,7 +26,7 @@ import { openLog } from "../consumers/open_cursor.ts";
 import { executeCommand } from "../replica.ts";
 import { parseLogName } from "../guard.ts";
 import { startsWithDeadLetter } from "../logs/rename_log.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import type { PageRange } from "./job_inspector.ts";
 import { DeadLetterLog, type StoredDeadLetter } from "./dead_letter_log.ts";
 
@@ -56,14 +56,14 @@ export class DeadLetterLocks {
 /** Jobs that are appended to one log together. */
 export class JobBatch {
   readonly logName: string;
-  readonly #group: Group;
+  readonly #group: RaftGroup;
   readonly #call: Call;
   readonly #log;
   #records: Uint8Array[] = [];
   #sizeBytes = 0;
 
   /** Opens a log for appending. Throws `permission_denied` or `not_found`. */
-  constructor(group: Group, logName: string, call: Call) {
+  constructor(group: RaftGroup, logName: string, call: Call) {
     group.guard.authorize(call.peer, parseLogName(logName), "produce");
     const log = group.log(parseLogName(logName));
     if (log === undefined) {
@@ -132,7 +132,7 @@ export interface RequeueResult {
  * past it.
  */
 export async function requeueLetters(
-  group: Group,
+  group: RaftGroup,
   { log, range, call, locks }: {
     readonly log: string;
     readonly range: PageRange | undefined;
@@ -157,7 +157,7 @@ export async function requeueLetters(
  * Returns the log itself if it holds dead letters, or else its dead-letter log.
  */
 function resolveDeadLetterLog(
-  group: Group,
+  group: RaftGroup,
   log: LogState,
 ): LogState | undefined | Cold {
   const hasDeadLetters = log.name.endsWith(DEAD_LETTER_LOG_SUFFIX) ||
@@ -170,7 +170,7 @@ function resolveDeadLetterLog(
 }
 
 async function requeueBatch(
-  group: Group,
+  group: RaftGroup,
   { deadLetterLog, end, call }: {
     readonly deadLetterLog: DeadLetterLog;
     readonly end: number;
@@ -227,7 +227,7 @@ function requeueError(
  * after, if that exists.
  */
 function findParentLog(
-  group: Group,
+  group: RaftGroup,
   { name }: DeadLetterLog,
 ): LogState | undefined {
   const { logs, queues } = group.replica;
@@ -244,7 +244,7 @@ function findParentLog(
  * copied from another log.
  */
 function findTargetLog(
-  { replica: { logs, queues } }: Group,
+  { replica: { logs, queues } }: RaftGroup,
   letter: StoredDeadLetter,
   parentLog: LogState | undefined,
 ): string {
@@ -259,7 +259,7 @@ function findTargetLog(
  * any 0.2.0 client that is reading from the cursor.
  */
 async function moveCursor(
-  group: Group,
+  group: RaftGroup,
   { deadLetterLog, offset, call }: {
     readonly deadLetterLog: DeadLetterLog;
     readonly offset: number;

@@ -11,7 +11,7 @@ import {
 } from "../../rpc/gen/proglog/v1/queues_pb.ts";
 import type { Plain } from "../../rpc/types.ts";
 import { authorizeOwner } from "../guard.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import { JobInspector } from "./job_inspector.ts";
 import type { DeadLetterLog, StoredDeadLetter } from "./dead_letter_log.ts";
 import { type DeadLetterLocks, JobBatch } from "./dead_letter_requeue.ts";
@@ -39,13 +39,13 @@ export interface JobChangeOptions {
 
 /** One RetryJobs or DiscardJobs request. */
 export class JobChange {
-  readonly #group: Group;
+  readonly #group: RaftGroup;
   readonly #options: JobChangeOptions;
   readonly #inspector: JobInspector;
   readonly #changed: ChangedJob[] = [];
   readonly #skipped: { offset: number; reason: string }[] = [];
 
-  constructor(group: Group, options: JobChangeOptions) {
+  constructor(group: RaftGroup, options: JobChangeOptions) {
     this.#group = group;
     this.#options = options;
     this.#inspector = new JobInspector(group, options.request, options.call);

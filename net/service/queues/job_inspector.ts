@@ -18,7 +18,7 @@ import {
   openLog,
 } from "../consumers/open_cursor.ts";
 import { JobState } from "../../rpc/gen/proglog/v1/queues_pb.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import { DeadLetterLog, type StoredDeadLetter } from "./dead_letter_log.ts";
 import {
   readRecord,
@@ -67,13 +67,13 @@ interface Visit {
 export class JobInspector {
   readonly openedLog: OpenedLog;
   readonly queue: QueueState;
-  readonly #group: Group;
+  readonly #group: RaftGroup;
   readonly #call: Call;
   readonly #context: ScanContext;
 
   /** Opens a queue. Throws `permission_denied` or `not_found`. */
   constructor(
-    group: Group,
+    group: RaftGroup,
     name: { readonly log: string; readonly queue: string },
     call: Call,
   ) {

@@ -24,7 +24,7 @@ import {
   type UnaryOperation,
   unlessDryRun,
 } from "../dispatcher.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import { JobChange } from "./job_changes.ts";
 import {
   type InspectedJob,
@@ -108,7 +108,7 @@ export function jobOperations(dispatcher: Dispatcher): JobOperations {
 }
 
 async function getJob(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   request: Plain<GetJobRequest>,
 ): Promise<Fields<JobInfo>> {
@@ -120,7 +120,7 @@ async function getJob(
 }
 
 async function listJobs(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   request: Plain<ListJobsRequest>,
 ): Promise<Fields<ListJobsResponse>> {

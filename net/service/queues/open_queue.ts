@@ -23,7 +23,7 @@ import type { QueueOptions as QueueOptionsMessage } from "../../rpc/gen/proglog/
 import { executeCommand } from "../replica.ts";
 import { authorizeOwner } from "../guard.ts";
 import { checkNotGroupCursor } from "../consumer_groups/native_access.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import type { LeaderQueue } from "./leader_queue.ts";
 
 /** The name and the settings of a queue, as specified in a request. */
@@ -31,7 +31,7 @@ export type QueueOptions = Plain<QueueOptionsMessage>;
 
 /** Returns the state of an existing queue. Throws `not_found`. */
 export function findQueue(
-  group: Group,
+  group: RaftGroup,
   openedLog: OpenedLog,
   name: string,
 ): QueueState {
@@ -46,7 +46,7 @@ export function findQueue(
 
 /** Throws `permission_denied` unless the caller created the queue or is an admin. */
 export function authorizeQueue(
-  { guard, replica }: Group,
+  { guard, replica }: RaftGroup,
   { name: log }: OpenedLog,
   { state, call }: { readonly state: QueueState; readonly call: Call },
 ): void {
@@ -74,7 +74,7 @@ export function requireOptions(
  * options. If it returns `Cold`, it has changed nothing.
  */
 export async function openQueue(
-  group: Group,
+  group: RaftGroup,
   openedLog: OpenedLog,
   { options, call }: {
     readonly options: QueueOptions;
@@ -148,7 +148,7 @@ function changedSettings(
 }
 
 function checkCursorNotLeased(
-  group: Group,
+  group: RaftGroup,
   { state }: OpenedLog,
   name: string,
 ): void {

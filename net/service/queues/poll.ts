@@ -4,7 +4,7 @@ import { deferred } from "../../../core/timing/deferred.ts";
 import type { Call } from "../types.ts";
 import { openLog } from "../consumers/open_cursor.ts";
 import { parseName } from "../guard.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import {
   clampCapacity,
   clampLeaseMs,
@@ -26,7 +26,7 @@ const WAIT_MAX_MS = 60_000;
 
 /** Waits for jobs, and extends the leases of those that the worker still holds. */
 export async function takeJobs(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   request: TakeJobsRequest,
 ): Promise<WorkerUpdate | Cold> {
@@ -132,7 +132,7 @@ class Poll implements WorkerLink {
 
 /** Stores the results of jobs, and resolves when they are durable. */
 export async function settleJobs(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   request: SettleJobsRequest,
 ): Promise<WorkerUpdate> {

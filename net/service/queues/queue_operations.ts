@@ -26,7 +26,7 @@ import type {
   UnaryOperation,
 } from "../dispatcher.ts";
 import { ANY_LOG } from "../node.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import {
   responseBytes,
   type SettleJobsRequest,
@@ -118,7 +118,7 @@ export function queueOperations(dispatcher: Dispatcher): QueueOperations {
 
 /** Creates or changes a queue, and imports the progress that the request carries. */
 async function putQueue(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   request: Plain<PutQueueRequest>,
 ): Promise<Record<never, never> | Cold> {
@@ -176,7 +176,7 @@ function parseProgress(
  * filtered out or the caller may not read its log.
  */
 async function describeQueue(
-  group: Group,
+  group: RaftGroup,
   state: QueueState,
   { call, logFilter }: {
     readonly call: Call;
@@ -205,7 +205,7 @@ async function describeQueue(
 
 /** Returns the log of a queue, or undefined if the listing omits the queue. */
 function findListedLog(
-  group: Group,
+  group: RaftGroup,
   state: QueueState,
   { call, logFilter }: {
     readonly call: Call;
@@ -227,7 +227,7 @@ function findListedLog(
 }
 
 /** Returns the settings and statistics of a queue, or `Cold`. */
-function describeWithStats({ replica }: Group, input: QueueStatsInput) {
+function describeWithStats({ replica }: RaftGroup, input: QueueStatsInput) {
   const stats = computeQueueStats(input);
   if (isCold(stats)) return stats;
   const heldMs = retentionHeldMs(replica, input);

@@ -8,7 +8,7 @@ import { Queues } from "../../rpc/gen/proglog/v1/queues_pb.ts";
 import type { Node } from "../node.ts";
 import { parseName } from "../guard.ts";
 import { routeStream } from "../relay.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import { checkLogId, ReadAccess } from "../read_access.ts";
 import {
   clampCapacity,
@@ -68,7 +68,7 @@ export async function serveWorkStream(
  * log under `name`. After a rename or deletion, the error is `not_found`.
  */
 export function createAccessCheck(
-  group: Group,
+  group: RaftGroup,
   { name, queue, call }: {
     readonly name: string;
     readonly queue: LeaderQueue;

@@ -2,14 +2,14 @@
 import { isCompacted } from "../../../core/cluster/compaction_settings.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { RecordCursor } from "../../../core/log/record_walk.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 
 /**
  * Returns an error if a log is compacted and one of the valid, encoded records
  * has no key or is a tombstone with a value. Otherwise returns undefined.
  */
 export function checkCompactedRecords(
-  { replica: { logs } }: Pick<Group, "replica">,
+  { replica: { logs } }: Pick<RaftGroup, "replica">,
   log: string,
   records: Uint8Array,
 ): ProglogError | undefined {

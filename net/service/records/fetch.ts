@@ -10,7 +10,7 @@ import { type Offset, offset } from "../../../core/ids.ts";
 import { CONSUME_BATCH_BYTES_MAX } from "../../../core/limits.ts";
 import { findLog, findLogAfterBarrier, readBarrier } from "../barriers.ts";
 import { waitForRead } from "../cold_reads.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import { parseLogName } from "../guard.ts";
 import type { Node } from "../node.ts";
 import { checkLogId, confirmLogId, ReadAccess } from "../read_access.ts";
@@ -35,7 +35,7 @@ export const NO_END = offset(Number.MAX_SAFE_INTEGER);
  * level.
  */
 export interface ReadableLog {
-  readonly group: Group;
+  readonly group: RaftGroup;
   readonly name: string;
   readonly log: ServedLog;
 }

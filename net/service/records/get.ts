@@ -5,7 +5,7 @@ import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
 import { decodeRecord } from "../../../core/log/record_walk.ts";
 import { findLog, findLogAfterBarrier, readBarrier } from "../barriers.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import { parseLogName } from "../guard.ts";
 import type { Node } from "../node.ts";
 import { ReadAccess } from "../read_access.ts";
@@ -64,7 +64,7 @@ export async function getRecord(
   return { record, offset, appendTimeMs };
 }
 
-function isCompactedLog({ replica }: Group, { id }: ServedLog): boolean {
+function isCompactedLog({ replica }: RaftGroup, { id }: ServedLog): boolean {
   const settings = replica.logs.settings(id ?? DEFAULT_LOG_ID);
   return settings !== undefined && isCompacted(settings);
 }

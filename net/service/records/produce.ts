@@ -14,7 +14,7 @@ import {
   wrongLogIdError,
 } from "../barriers.ts";
 import type { LeaderTask } from "../forward.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import { parseLogName } from "../guard.ts";
 import type { Node } from "../node.ts";
 import type { Call, ProduceRequest, ProduceResponse } from "../types.ts";
@@ -29,7 +29,7 @@ export type CallContext = Pick<Call, "peer" | "isClosed" | "signal">;
 /** An authorized append, with the group that runs it. */
 export interface ProduceTask
   extends LeaderTask<ProduceRequest, ProduceResponse> {
-  readonly group: Group;
+  readonly group: RaftGroup;
 }
 
 /** Encoded records that have passed validation. */
@@ -72,7 +72,7 @@ export function authorizeProduce(
 
 /** Appends records on the leader, and resolves when they are committed. */
 export function append(
-  group: Group,
+  group: RaftGroup,
   call: CallContext,
   options: AppendOptions,
 ): Promise<ProduceResponse> {
@@ -83,7 +83,7 @@ export function append(
 }
 
 async function appendNow(
-  group: Group,
+  group: RaftGroup,
   call: CallContext,
   { log: name, isRepeatable, input, trace }: AppendOptions,
 ): Promise<ProduceResponse> {

@@ -4,7 +4,7 @@
  */
 import { concatBytes } from "../../../core/bytes/bytes.ts";
 import { checkRecords } from "../../../core/log/record_walk.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import type { ProduceResponse } from "../types.ts";
 import { checkCompactedRecords } from "./compacted_records.ts";
 import {
@@ -43,7 +43,7 @@ export function batchableRecords(
 
 /** The records of several requests, which are appended as one. */
 export class ProduceBatch {
-  readonly #group: Group;
+  readonly #group: RaftGroup;
   readonly #log: string;
   readonly #records: Uint8Array[] = [];
   readonly #counts: number[] = [];

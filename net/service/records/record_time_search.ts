@@ -11,7 +11,7 @@ import { offsetAfter, recordOffset } from "../../../core/log/batch_offsets.ts";
 import { NO_TIMESTAMP_FLAG } from "../../../core/log/record.ts";
 import { RecordCursor } from "../../../core/log/record_walk.ts";
 import { readWhenWarm } from "../cold_reads.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import type { GroupReplica, ServedLog } from "../replica.ts";
 import type { Call, RecordBatch } from "../types.ts";
 import { extendEnd } from "./gaps.ts";
@@ -26,7 +26,7 @@ import {
 /** The target size of one read. */
 const READ_BYTES = 256 * 1024;
 
-type SearchedGroup = Pick<Group, "replica" | "consumers" | "recordTimes">;
+type SearchedGroup = Pick<RaftGroup, "replica" | "consumers" | "recordTimes">;
 type SearchCall = Pick<Call, "signal" | "deadlineMs">;
 type OffsetRange = Pick<TimeRange, "fromOffset" | "endOffset">;
 

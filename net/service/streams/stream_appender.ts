@@ -26,7 +26,7 @@ import { toCallerError } from "../../../core/outcomes.ts";
 import { sleep } from "../../../core/timing/time.ts";
 import type { Trace } from "../../../core/trace.ts";
 import { leaderBarrier } from "../barriers.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import { describeLog, type LogInfo } from "../logs/log_info.ts";
 import { cancelledError } from "../records/produce.ts";
 import { batchRecords } from "../records/record_batch.ts";
@@ -94,7 +94,7 @@ interface BatchPlan {
 
 /** The queues of appends to the streams of one group. */
 export class StreamAppender {
-  readonly #group: Group;
+  readonly #group: RaftGroup;
   /** The waiting appends of each stream that has a batch in progress. */
   readonly #queues = new Map<string, PendingAppend[]>();
   readonly #tails = new StateCache<StreamTail>();
@@ -102,7 +102,7 @@ export class StreamAppender {
   readonly #signal = new AbortController().signal;
   #bytes = 0;
 
-  constructor(group: Group) {
+  constructor(group: RaftGroup) {
     this.#group = group;
   }
 

@@ -2,7 +2,7 @@
 import type { Action } from "../../../core/actions.ts";
 import { Logs } from "../../rpc/gen/proglog/v1/logs_pb.ts";
 import type { Dispatcher, UnaryOperation } from "../dispatcher.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import { parseLogName } from "../guard.ts";
 import type { Call } from "../types.ts";
 import { appendRequestBytes } from "./append_batch.ts";
@@ -38,8 +38,8 @@ export interface StreamOperations {
 export function streamOperations(dispatcher: Dispatcher): StreamOperations {
   const { node } = dispatcher;
   const method = Logs.method.appendToStream;
-  const appenders = new Map<Group, StreamAppender>();
-  const getAppender = (group: Group): StreamAppender => {
+  const appenders = new Map<RaftGroup, StreamAppender>();
+  const getAppender = (group: RaftGroup): StreamAppender => {
     if (!appenders.has(group)) appenders.set(group, new StreamAppender(group));
     return appenders.get(group)!;
   };

@@ -4,7 +4,7 @@
  * together could delay its heartbeats long enough to cause an election.
  */
 import { ProglogError } from "../../../core/errors.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import type { Call } from "../types.ts";
 
 /** The number of partitions up to which changes run concurrently. */
@@ -19,7 +19,7 @@ interface Change {
 }
 
 type Execute<Request, Response> = (
-  group: Group,
+  group: RaftGroup,
   call: Call,
   request: Request,
 ) => Promise<Response>;

@@ -29,7 +29,7 @@ import {
 import * as api from "../../rpc/gen/proglog/v1/topics_pb.ts";
 import type { Plain } from "../../rpc/types.ts";
 import { noSuchLogError } from "../barriers.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import { executeCommand } from "../replica.ts";
 import type { Call } from "../types.ts";
 import {
@@ -50,7 +50,7 @@ const CONFIGURE_ATTEMPTS_MAX = 16;
 
 /** Creates a topic, replacing an expired log of the same name. Throws `already_exists`. */
 export async function createTopic(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   request: Plain<api.CreateTopicRequest>,
 ): Promise<TopicInfo> {
@@ -103,7 +103,7 @@ function parseConfigs(values: Readonly<Record<string, string>>): TopicConfigs {
  * apply to them, so the caller must administer each one.
  */
 export async function adoptTopic(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   { name, partitionCount, configs }: Plain<api.AdoptTopicRequest>,
 ): Promise<TopicInfo> {
@@ -134,7 +134,7 @@ export async function adoptTopic(
 
 /** Adds partitions. Throws `conflict` if the topic already has that many. */
 export async function growTopic(
-  group: Group,
+  group: RaftGroup,
   call: Call,
   { name, partitionCount, dryRun }: Plain<api.GrowTopicRequest>,
 ): Promise<TopicInfo> {
@@ -155,7 +155,7 @@ export async function growTopic(
 
 /** Changes the configuration of a topic. Throws `not_found` or `invalid_argument`. */
 export async function configureTopic(
-  group: Group,
+  group: RaftGroup,
   _call: Call,
   { name, changes, replace, dryRun }: Plain<api.ConfigureTopicRequest>,
 ): Promise<TopicInfo> {
@@ -190,7 +190,7 @@ export async function configureTopic(
 
 /** Deletes a topic. Throws `not_found`. */
 export async function deleteTopic(
-  group: Group,
+  group: RaftGroup,
   _call: Call,
   { name, expectId, dryRun }: Plain<api.DeleteTopicRequest>,
 ): Promise<TopicInfo> {
@@ -208,7 +208,7 @@ export async function deleteTopic(
  * Raises the feature level if that is allowed. Only then is the time of a deletion
  * recorded, which lets idempotent producers continue in a recreated topic.
  */
-async function tryRaiseLevel({ replica }: Group): Promise<void> {
+async function tryRaiseLevel({ replica }: RaftGroup): Promise<void> {
   try {
     await replica.featureGate.require(FEATURES.topics);
   } catch (error) {
@@ -220,7 +220,7 @@ async function tryRaiseLevel({ replica }: Group): Promise<void> {
 
 /** Deletes the logs of a topic, and ends the leases and queues of their consumers. */
 export async function removeTopic(
-  { replica, consumers }: Group,
+  { replica, consumers }: RaftGroup,
   { logIds }: Topic,
 ): Promise<void> {
   const ids = new Set(logIds);
@@ -241,7 +241,7 @@ export async function removeTopic(
 
 /** Returns the description of a topic that exists. */
 export function describeTopic(
-  { replica }: Group,
+  { replica }: RaftGroup,
   { name, logIds, configs }: Topic,
 ): TopicInfo {
   const id = logIds[0]!;
@@ -256,24 +256,27 @@ export function describeTopic(
 }
 
 /** Returns a topic. Throws `not_found` if it is missing or has expired. */
-export function requireTopic(group: Group, name: string): Topic {
+export function requireTopic(group: RaftGroup, name: string): Topic {
   const topic = findLiveTopic(group, name);
   if (topic === undefined) throw noSuchTopicError(name);
   return topic;
 }
 
 /** Returns a topic, or undefined if it is missing or has expired. */
-export function findLiveTopic(group: Group, name: string): Topic | undefined {
+export function findLiveTopic(
+  group: RaftGroup,
+  name: string,
+): Topic | undefined {
   const topic = group.replica.topics.find(name);
   return topic && hasTopicExpired(group, topic) ? undefined : topic;
 }
 
-function hasTopicExpired({ replica }: Group, topic: Topic): boolean {
+function hasTopicExpired({ replica }: RaftGroup, topic: Topic): boolean {
   return hasExpired(replica.logs.get(topic.logIds[0]!)!, replica.expiryClock);
 }
 
 /** Throws the error with which the state machine would reject a command now. */
-function check({ replica }: Group, command: TopicCommand): void {
+function check({ replica }: RaftGroup, command: TopicCommand): void {
   const rejection = replica.topics.check(command);
   if (rejection === undefined) return;
   throw new ProglogError(rejection.reason, rejection.message);

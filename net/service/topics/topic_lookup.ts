@@ -7,7 +7,7 @@ import type { Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { logNameBarrier } from "../barriers.ts";
-import type { Group } from "../group.ts";
+import type { RaftGroup } from "../raft_group.ts";
 import { TurnBudget } from "../limits/turn_budget.ts";
 import { authorizeAny, isPermitted, VIEW_ACTIONS } from "../logs/log_access.ts";
 import { ANY_LOG, type Node } from "../node.ts";
@@ -93,7 +93,7 @@ export class TopicLookup {
    * does so for known topics too, because a stale partition count would make a
    * producer send keys to the wrong partitions.
    */
-  async #catchUp(group: Group): Promise<boolean> {
+  async #catchUp(group: RaftGroup): Promise<boolean> {
     if (group.forwarder.leaders.leader() === undefined) return false;
     const timeout = new AbortController();
     const cancel = this.#scheduler.after(
@@ -112,7 +112,7 @@ export class TopicLookup {
   }
 }
 
-function describeRef(group: Group, call: Call, ref: TopicRef): TopicInfo {
+function describeRef(group: RaftGroup, call: Call, ref: TopicRef): TopicInfo {
   const name = typeof ref === "string" ? ref : findName(group, ref);
   checkTopicName(name);
   authorizeAny(group.guard, call.peer, { log: name, actions: VIEW_ACTIONS });
@@ -121,7 +121,7 @@ function describeRef(group: Group, call: Call, ref: TopicRef): TopicInfo {
   return describeTopic(group, topic);
 }
 
-function findName({ replica }: Group, id: number): string {
+function findName({ replica }: RaftGroup, id: number): string {
   const found = replica.topics.findByLog(id as LogId);
   if (found?.partition === 0) return found.topic.name;
   throw new ProglogError("not_found", "There is no topic with this ID");

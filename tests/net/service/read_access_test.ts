@@ -8,7 +8,7 @@ import {
   confirmLogId,
   ReadAccess,
 } from "../../../net/service/read_access.ts";
-import type { Group } from "../../../net/service/group.ts";
+import type { RaftGroup } from "../../../net/service/raft_group.ts";
 import { createTestCall } from "../../support/test_service.ts";
 
 Deno.test("ReadAccess detects the deletion of a log that this node learned of after the stream opened", () => {
@@ -21,7 +21,7 @@ Deno.test("ReadAccess detects the deletion of a log that this node learned of af
   const group = {
     guard: createAllowAllGuard(),
     replica: { logs },
-  } as unknown as Group;
+  } as unknown as RaftGroup;
   const access = new ReadAccess(group, "new", createTestCall());
   ids.set("new", 7);
   logs.nameChangeCount += 1;
@@ -36,7 +36,10 @@ Deno.test("checkLogId() reveals the new name of a log only to a caller that may 
   const authorize = ({ subject }) => {
     if (subject !== "root") throw new ProglogError("permission_denied", "No");
   };
-  const group = { guard: { authorize }, replica: { logs } } as unknown as Group;
+  const group = {
+    guard: { authorize },
+    replica: { logs },
+  } as unknown as RaftGroup;
   const check = (subject) => () =>
     checkLogId(group, { name: "a", id: 7 }, {
       subject,
@@ -55,7 +58,7 @@ Deno.test("confirmLogId() lets a lagging node catch up before it rejects an ID",
   const group = {
     log: () => ({ readBarrier }),
     replica: { logs: { findId: () => id, get: () => undefined } },
-  } as unknown as Group;
+  } as unknown as RaftGroup;
   const call = createTestCall();
   await confirmLogId(group, { name: "a", id: 7 }, call);
   await assert.rejects(confirmLogId(group, { name: "a", id: 5 }, call), {

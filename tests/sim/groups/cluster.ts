@@ -8,7 +8,7 @@ import {
   Coordinator,
   type GenerationStore,
 } from "../../../net/service/consumer_groups/coordinator.ts";
-import { Tenure } from "../../../net/service/tenure.ts";
+import { LeaderTerm } from "../../../net/service/leader_term.ts";
 import { GROUP_ID, type World } from "./options.ts";
 
 /** The longest time without a leader. It exceeds the shortest session timeout. */
@@ -16,7 +16,7 @@ export const ELECTION_MAX_MS = 3_000;
 
 interface SimNode {
   readonly replica: { isLeader: boolean };
-  readonly tenure: Tenure;
+  readonly leaderTerm: LeaderTerm;
   readonly coordinator: Coordinator;
 }
 
@@ -99,24 +99,24 @@ export class SimCluster implements GenerationStore {
   }
 
   #setLeading(isLeader: boolean): void {
-    const { replica, tenure, coordinator } = this.#leader;
+    const { replica, leaderTerm, coordinator } = this.#leader;
     replica.isLeader = isLeader;
-    tenure.leaderChanged();
+    leaderTerm.leaderChanged();
     coordinator.leaderChanged();
   }
 
   #createNode(): SimNode {
     const { events, random } = this.#world;
     const replica = { isLeader: false, isSkippingCommands: false };
-    const tenure = new Tenure({ replica, log: () => undefined });
+    const leaderTerm = new LeaderTerm({ replica, log: () => undefined });
     const coordinator = new Coordinator({
       replica,
-      tenure,
+      leaderTerm,
       store: this,
       clock: { monotonicMs: () => events.nowMs },
       scheduler: events,
       random: random.fork(),
     });
-    return { replica, tenure, coordinator };
+    return { replica, leaderTerm, coordinator };
   }
 }

@@ -299,10 +299,10 @@ testBroker("no batch overtakes one of an earlier term", async (broker) => {
 });
 
 testSingle("a deferred batch needs a confirmed leader", async (broker) => {
-  const { producePauses, tenure } = broker.group;
+  const { producePauses, leaderTerm } = broker.group;
   producePauses.pause("a");
   const response = broker.startProduce("a", batchOf(["1"]));
   await broker.world.time.run(100);
-  tenure.close();
+  leaderTerm.close();
   assert.deepEqual(await broker.settled(response), [NOT_LEADER, -1]);
 });

@@ -133,8 +133,8 @@ export class AccessCluster {
     const { world, leader: deposed } = this;
     const { nodeId } = deposed.replica;
     const others = world.getFollowers(world.node(nodeId));
-    // Without a confirmed tenure, the first barrier would hide a missing one.
-    await this.settled(deposed.group.tenure.confirm());
+    // Without a confirmed term, the first barrier would hide a missing one.
+    await this.settled(deposed.group.leaderTerm.confirm());
     await world.converge();
     world.isolate(nodeId);
     for (const { replica } of others) replica.reportPeerLost(nodeId, "ended");

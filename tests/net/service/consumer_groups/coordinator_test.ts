@@ -33,7 +33,7 @@ Deno.test("Coordinator ends a session on time although timers are coalesced", as
   const confirmed = new AbortController().signal;
   const coordinator = new Coordinator({
     replica: { isLeader: true },
-    tenure: { confirmed, confirm: () => Promise.resolve(confirmed) },
+    leaderTerm: { confirmed, confirm: () => Promise.resolve(confirmed) },
     store: {
       values: () => [stored],
       get: () => stored,
@@ -60,7 +60,7 @@ Deno.test("Coordinator rejects the commit of a member of a deleted or empty grou
   const empty = { id: "empty", owner: "", generation: undefined };
   const coordinator = new Coordinator({
     replica: { isLeader: true },
-    tenure: { confirmed, confirm: () => Promise.resolve(confirmed) },
+    leaderTerm: { confirmed, confirm: () => Promise.resolve(confirmed) },
     store: {
       values: () => [empty],
       get: (id) => id === empty.id ? empty : undefined,

@@ -149,7 +149,7 @@ Deno.test("fetchOffsets() fails on a follower and on a node that skips commands"
   );
 });
 
-Deno.test("commitOffsets() does not propose a commit of an earlier tenure", async () => {
+Deno.test("commitOffsets() does not propose a commit of an earlier term", async () => {
   const leader = new Leader();
   const proposing = Promise.withResolvers<void>();
   const raised = Promise.withResolvers<void>();
@@ -159,7 +159,7 @@ Deno.test("commitOffsets() does not propose a commit of an earlier tenure", asyn
   };
   const commit = leader.commit("g", 1);
   await proposing.promise;
-  leader.group.tenure.close();
+  leader.group.leaderTerm.close();
   raised.resolve();
   await assert.rejects(commit, { code: "not_leader" });
   assert.deepEqual(leader.commands, []);

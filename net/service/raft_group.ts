@@ -13,10 +13,10 @@ import { CatchUpPacer } from "./records/catch_up_pacer.ts";
 import { ProducePauses } from "./records/produce_pauses.ts";
 import { RecordTimeIndexes } from "./records/record_time_index.ts";
 import type { GroupReplica, ServedLog } from "./replica.ts";
-import { Tenure } from "./tenure.ts";
+import { LeaderTerm } from "./leader_term.ts";
 
-/** The dependencies and settings of a `Group`. */
-export interface GroupOptions {
+/** The dependencies and settings of a `RaftGroup`. */
+export interface RaftGroupOptions {
   readonly replica: GroupReplica;
   /** Returns a log of the group, or undefined if it does not exist. */
   readonly log: (name: string) => ServedLog | undefined;
@@ -36,7 +36,7 @@ export interface GroupOptions {
  * The local replica of a group, the route to its leader, and the leader's
  * in-memory state about consumers.
  */
-export class Group {
+export class RaftGroup {
   readonly replica: GroupReplica;
   /** Returns a log of the group, or undefined if it does not exist. */
   readonly log: (name: string) => ServedLog | undefined;
@@ -53,11 +53,11 @@ export class Group {
   readonly catchUpPacer: CatchUpPacer;
   readonly producePauses: ProducePauses;
   readonly recordTimes: RecordTimeIndexes = new RecordTimeIndexes();
-  readonly tenure: Tenure;
+  readonly leaderTerm: LeaderTerm;
   readonly coordinator: Coordinator;
   readonly offsetWriter: OffsetWriter;
 
-  constructor(options: GroupOptions) {
+  constructor(options: RaftGroupOptions) {
     this.replica = options.replica;
     this.log = options.log;
     this.guard = options.guard;
@@ -69,18 +69,18 @@ export class Group {
     this.forwarder = new Forwarder(options);
     this.catchUpPacer = new CatchUpPacer(options);
     this.producePauses = new ProducePauses(options.scheduler);
-    this.tenure = new Tenure(options);
+    this.leaderTerm = new LeaderTerm(options);
     this.offsetWriter = new OffsetWriter(options.replica);
     this.coordinator = new Coordinator({
       ...options,
-      tenure: this.tenure,
+      leaderTerm: this.leaderTerm,
       store: generationStore(options.replica),
     });
   }
 
   /** Must be called whenever the group's leader may have changed. */
   leaderChanged(): void {
-    this.tenure.leaderChanged();
+    this.leaderTerm.leaderChanged();
     this.coordinator.leaderChanged();
     this.forwarder.leaderChanged();
     this.consumers.leaderChanged();
@@ -89,7 +89,7 @@ export class Group {
 
   /** Ends all leases and queues, and closes the connections to the leader. */
   close(): void {
-    this.tenure.close();
+    this.leaderTerm.close();
     this.coordinator.close();
     this.consumers.close();
     this.forwarder.close();

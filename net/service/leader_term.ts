@@ -7,26 +7,26 @@ import { ProglogError } from "../../core/errors.ts";
 import { DEFAULT_LOG } from "../../core/names.ts";
 import type { GroupReplica, ServedLog } from "./replica.ts";
 
-/** The dependencies of a `Tenure`. */
-export interface TenureOptions {
+/** The dependencies of a `LeaderTerm`. */
+export interface LeaderTermOptions {
   readonly replica: Pick<GroupReplica, "isLeader">;
   readonly log: (name: string) => Pick<ServedLog, "readBarrier"> | undefined;
 }
 
-/** One uninterrupted period of leadership. */
-interface Period {
+/** The state of one uninterrupted term of leadership. */
+interface Term {
   readonly ended: AbortController;
   /** The read barrier that is in flight, if any. */
   barrier: Promise<AbortSignal> | undefined;
   isConfirmed: boolean;
 }
 
-/** The current period in which this node leads a Raft group. */
-export class Tenure {
-  readonly #options: TenureOptions;
-  #period: Period | undefined;
+/** The current term in which this node leads a Raft group. */
+export class LeaderTerm {
+  readonly #options: LeaderTermOptions;
+  #term: Term | undefined;
 
-  constructor(options: TenureOptions) {
+  constructor(options: LeaderTermOptions) {
     this.#options = options;
   }
 
@@ -35,9 +35,9 @@ export class Tenure {
    * unless this node leads and has passed a read barrier since it began to.
    */
   get confirmed(): AbortSignal | undefined {
-    const period = this.#period;
-    return period?.isConfirmed && this.#options.replica.isLeader
-      ? period.ended.signal
+    const term = this.#term;
+    return term?.isConfirmed && this.#options.replica.isLeader
+      ? term.ended.signal
       : undefined;
   }
 
@@ -55,12 +55,12 @@ export class Tenure {
     if (!this.#options.replica.isLeader) {
       return Promise.reject(notLeaderError());
     }
-    const period = this.#period ??= {
+    const term = this.#term ??= {
       ended: new AbortController(),
       barrier: undefined,
       isConfirmed: false,
     };
-    return period.barrier ??= this.#passBarrier(period);
+    return term.barrier ??= this.#passBarrier(term);
   }
 
   /** Must be called whenever this node may have lost leadership. */
@@ -68,23 +68,23 @@ export class Tenure {
     if (!this.#options.replica.isLeader) this.close();
   }
 
-  /** Ends the current period. */
+  /** Ends the current term. */
   close(): void {
-    this.#period?.ended.abort(notLeaderError());
-    this.#period = undefined;
+    this.#term?.ended.abort(notLeaderError());
+    this.#term = undefined;
   }
 
-  async #passBarrier(period: Period): Promise<AbortSignal> {
-    const { signal } = period.ended;
+  async #passBarrier(term: Term): Promise<AbortSignal> {
+    const { signal } = term.ended;
     try {
       await this.#options.log(DEFAULT_LOG)?.readBarrier("leader", signal);
     } catch (cause) {
       if (!(cause instanceof ProglogError)) throw cause;
-      period.barrier = undefined;
+      term.barrier = undefined;
       throw notLeaderError(cause);
     }
     signal.throwIfAborted();
-    period.isConfirmed = true;
+    term.isConfirmed = true;
     return signal;
   }
 }

@@ -7,17 +7,51 @@ import { enumDesc, fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf
 import type { Message } from "@bufbuild/protobuf";
 
 export const file_proglog_v1_topics: GenFile = /*@__PURE__*/
-  fileDesc("Chdwcm9nbG9nL3YxL3RvcGljcy5wcm90bxIKcHJvZ2xvZy52MSKjAQoJVG9waWNJbmZvEgwKBG5hbWUYASABKAkSCgoCaWQYAiABKA0SFwoPcGFydGl0aW9uX2NvdW50GAMgASgNEjMKB2NvbmZpZ3MYBCADKAsyIi5wcm9nbG9nLnYxLlRvcGljSW5mby5Db25maWdzRW50cnkaLgoMQ29uZmlnc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiugEKEkNyZWF0ZVRvcGljUmVxdWVzdBIMCgRuYW1lGAEgASgJEhcKD3BhcnRpdGlvbl9jb3VudBgCIAEoDRI8Cgdjb25maWdzGAMgAygLMisucHJvZ2xvZy52MS5DcmVhdGVUb3BpY1JlcXVlc3QuQ29uZmlnc0VudHJ5Eg8KB2RyeV9ydW4YBCABKAgaLgoMQ29uZmlnc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEipwEKEUFkb3B0VG9waWNSZXF1ZXN0EgwKBG5hbWUYASABKAkSFwoPcGFydGl0aW9uX2NvdW50GAIgASgNEjsKB2NvbmZpZ3MYAyADKAsyKi5wcm9nbG9nLnYxLkFkb3B0VG9waWNSZXF1ZXN0LkNvbmZpZ3NFbnRyeRouCgxDb25maWdzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASIkChREZXNjcmliZVRvcGljUmVxdWVzdBIMCgRuYW1lGAEgASgJIkoKEEdyb3dUb3BpY1JlcXVlc3QSDAoEbmFtZRgBIAEoCRIXCg9wYXJ0aXRpb25fY291bnQYAiABKA0SDwoHZHJ5X3J1bhgDIAEoCCJaCgxDb25maWdDaGFuZ2USCwoDa2V5GAEgASgJEi4KCW9wZXJhdGlvbhgCIAEoDjIbLnByb2dsb2cudjEuQ29uZmlnT3BlcmF0aW9uEg0KBXZhbHVlGAMgASgJInIKFUNvbmZpZ3VyZVRvcGljUmVxdWVzdBIMCgRuYW1lGAEgASgJEikKB2NoYW5nZXMYAiADKAsyGC5wcm9nbG9nLnYxLkNvbmZpZ0NoYW5nZRIPCgdyZXBsYWNlGAMgASgIEg8KB2RyeV9ydW4YBCABKAgiRgoSRGVsZXRlVG9waWNSZXF1ZXN0EgwKBG5hbWUYASABKAkSEQoJZXhwZWN0X2lkGAIgASgNEg8KB2RyeV9ydW4YAyABKAgqhAEKD0NvbmZpZ09wZXJhdGlvbhIYChRDT05GSUdfT1BFUkFUSU9OX1NFVBAAEhsKF0NPTkZJR19PUEVSQVRJT05fREVMRVRFEAESGwoXQ09ORklHX09QRVJBVElPTl9BUFBFTkQQAhIdChlDT05GSUdfT1BFUkFUSU9OX1NVQlRSQUNUEAMykgMKBlRvcGljcxI/CgZDcmVhdGUSHi5wcm9nbG9nLnYxLkNyZWF0ZVRvcGljUmVxdWVzdBoVLnByb2dsb2cudjEuVG9waWNJbmZvEkMKCERlc2NyaWJlEiAucHJvZ2xvZy52MS5EZXNjcmliZVRvcGljUmVxdWVzdBoVLnByb2dsb2cudjEuVG9waWNJbmZvEjsKBEdyb3cSHC5wcm9nbG9nLnYxLkdyb3dUb3BpY1JlcXVlc3QaFS5wcm9nbG9nLnYxLlRvcGljSW5mbxJFCglDb25maWd1cmUSIS5wcm9nbG9nLnYxLkNvbmZpZ3VyZVRvcGljUmVxdWVzdBoVLnByb2dsb2cudjEuVG9waWNJbmZvEj8KBkRlbGV0ZRIeLnByb2dsb2cudjEuRGVsZXRlVG9waWNSZXF1ZXN0GhUucHJvZ2xvZy52MS5Ub3BpY0luZm8SPQoFQWRvcHQSHS5wcm9nbG9nLnYxLkFkb3B0VG9waWNSZXF1ZXN0GhUucHJvZ2xvZy52MS5Ub3BpY0luZm9CHloccHJvZ2xvZy9wcm9nbG9nL3YxO3Byb2dsb2d2MWIGcHJvdG8z");
+  fileDesc("Chdwcm9nbG9nL3YxL3RvcGljcy5wcm90bxIKcHJvZ2xvZy52MSKRAgoJVG9waWNJbmZvEgwKBG5hbWUYASABKAkSCgoCaWQYAiABKA0SFwoPcGFydGl0aW9uX2NvdW50GAMgASgNEjMKB2NvbmZpZ3MYBCADKAsyIi5wcm9nbG9nLnYxLlRvcGljSW5mby5Db25maWdzRW50cnkSFAoMcmVjb3JkX2NvdW50GAUgASgEEhIKCnNpemVfYnl0ZXMYBiABKAQSEwoLYXBwZW5kZWRfbXMYByABKAQSLQoKcGFydGl0aW9ucxgIIAMoCzIZLnByb2dsb2cudjEuUGFydGl0aW9uSW5mbxouCgxDb25maWdzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKUAQoNUGFydGl0aW9uSW5mbxIRCglwYXJ0aXRpb24YASABKA0SCwoDbG9nGAIgASgJEg4KBmxvZ19pZBgDIAEoDRIVCg1sb3dlc3Rfb2Zmc2V0GAQgASgEEhMKC25leHRfb2Zmc2V0GAUgASgEEhIKCnNpemVfYnl0ZXMYBiABKAQSEwoLYXBwZW5kZWRfbXMYByABKAQiQAoRTGlzdFRvcGljc1JlcXVlc3QSDgoGcHJlZml4GAEgASgJEgwKBHBhZ2UYAiABKAkSDQoFbGltaXQYAyABKA0iTgoSTGlzdFRvcGljc1Jlc3BvbnNlEiUKBnRvcGljcxgBIAMoCzIVLnByb2dsb2cudjEuVG9waWNJbmZvEhEKCW5leHRfcGFnZRgCIAEoCSK6AQoSQ3JlYXRlVG9waWNSZXF1ZXN0EgwKBG5hbWUYASABKAkSFwoPcGFydGl0aW9uX2NvdW50GAIgASgNEjwKB2NvbmZpZ3MYAyADKAsyKy5wcm9nbG9nLnYxLkNyZWF0ZVRvcGljUmVxdWVzdC5Db25maWdzRW50cnkSDwoHZHJ5X3J1bhgEIAEoCBouCgxDb25maWdzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASKnAQoRQWRvcHRUb3BpY1JlcXVlc3QSDAoEbmFtZRgBIAEoCRIXCg9wYXJ0aXRpb25fY291bnQYAiABKA0SOwoHY29uZmlncxgDIAMoCzIqLnByb2dsb2cudjEuQWRvcHRUb3BpY1JlcXVlc3QuQ29uZmlnc0VudHJ5Gi4KDENvbmZpZ3NFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIkAKFERlc2NyaWJlVG9waWNSZXF1ZXN0EgwKBG5hbWUYASABKAkSGgoSaW5jbHVkZV9wYXJ0aXRpb25zGAIgASgIIkoKEEdyb3dUb3BpY1JlcXVlc3QSDAoEbmFtZRgBIAEoCRIXCg9wYXJ0aXRpb25fY291bnQYAiABKA0SDwoHZHJ5X3J1bhgDIAEoCCJaCgxDb25maWdDaGFuZ2USCwoDa2V5GAEgASgJEi4KCW9wZXJhdGlvbhgCIAEoDjIbLnByb2dsb2cudjEuQ29uZmlnT3BlcmF0aW9uEg0KBXZhbHVlGAMgASgJInIKFUNvbmZpZ3VyZVRvcGljUmVxdWVzdBIMCgRuYW1lGAEgASgJEikKB2NoYW5nZXMYAiADKAsyGC5wcm9nbG9nLnYxLkNvbmZpZ0NoYW5nZRIPCgdyZXBsYWNlGAMgASgIEg8KB2RyeV9ydW4YBCABKAgiRgoSRGVsZXRlVG9waWNSZXF1ZXN0EgwKBG5hbWUYASABKAkSEQoJZXhwZWN0X2lkGAIgASgNEg8KB2RyeV9ydW4YAyABKAgqhAEKD0NvbmZpZ09wZXJhdGlvbhIYChRDT05GSUdfT1BFUkFUSU9OX1NFVBAAEhsKF0NPTkZJR19PUEVSQVRJT05fREVMRVRFEAESGwoXQ09ORklHX09QRVJBVElPTl9BUFBFTkQQAhIdChlDT05GSUdfT1BFUkFUSU9OX1NVQlRSQUNUEAMy2QMKBlRvcGljcxI/CgZDcmVhdGUSHi5wcm9nbG9nLnYxLkNyZWF0ZVRvcGljUmVxdWVzdBoVLnByb2dsb2cudjEuVG9waWNJbmZvEkUKBExpc3QSHS5wcm9nbG9nLnYxLkxpc3RUb3BpY3NSZXF1ZXN0Gh4ucHJvZ2xvZy52MS5MaXN0VG9waWNzUmVzcG9uc2USQwoIRGVzY3JpYmUSIC5wcm9nbG9nLnYxLkRlc2NyaWJlVG9waWNSZXF1ZXN0GhUucHJvZ2xvZy52MS5Ub3BpY0luZm8SOwoER3JvdxIcLnByb2dsb2cudjEuR3Jvd1RvcGljUmVxdWVzdBoVLnByb2dsb2cudjEuVG9waWNJbmZvEkUKCUNvbmZpZ3VyZRIhLnByb2dsb2cudjEuQ29uZmlndXJlVG9waWNSZXF1ZXN0GhUucHJvZ2xvZy52MS5Ub3BpY0luZm8SPwoGRGVsZXRlEh4ucHJvZ2xvZy52MS5EZWxldGVUb3BpY1JlcXVlc3QaFS5wcm9nbG9nLnYxLlRvcGljSW5mbxI9CgVBZG9wdBIdLnByb2dsb2cudjEuQWRvcHRUb3BpY1JlcXVlc3QaFS5wcm9nbG9nLnYxLlRvcGljSW5mb0IeWhxwcm9nbG9nL3Byb2dsb2cvdjE7cHJvZ2xvZ3YxYgZwcm90bzM");
 
 export type TopicInfo = Message<"proglog.v1.TopicInfo"> & {
   name: string;
   id: number;
   partitionCount: number;
   configs: { [key: string]: string };
+  recordCount: bigint;
+  sizeBytes: bigint;
+  appendedMs: bigint;
+  partitions: PartitionInfo[];
 };
 
 export const TopicInfoSchema: GenMessage<TopicInfo> = /*@__PURE__*/
   messageDesc(file_proglog_v1_topics, 0);
+
+export type PartitionInfo = Message<"proglog.v1.PartitionInfo"> & {
+  partition: number;
+  log: string;
+  logId: number;
+  lowestOffset: bigint;
+  nextOffset: bigint;
+  sizeBytes: bigint;
+  appendedMs: bigint;
+};
+
+export const PartitionInfoSchema: GenMessage<PartitionInfo> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_topics, 1);
+
+export type ListTopicsRequest = Message<"proglog.v1.ListTopicsRequest"> & {
+  prefix: string;
+  page: string;
+  limit: number;
+};
+
+export const ListTopicsRequestSchema: GenMessage<ListTopicsRequest> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_topics, 2);
+
+export type ListTopicsResponse = Message<"proglog.v1.ListTopicsResponse"> & {
+  topics: TopicInfo[];
+  nextPage: string;
+};
+
+export const ListTopicsResponseSchema: GenMessage<ListTopicsResponse> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_topics, 3);
 
 export type CreateTopicRequest = Message<"proglog.v1.CreateTopicRequest"> & {
   name: string;
@@ -27,7 +61,7 @@ export type CreateTopicRequest = Message<"proglog.v1.CreateTopicRequest"> & {
 };
 
 export const CreateTopicRequestSchema: GenMessage<CreateTopicRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_topics, 1);
+  messageDesc(file_proglog_v1_topics, 4);
 
 export type AdoptTopicRequest = Message<"proglog.v1.AdoptTopicRequest"> & {
   name: string;
@@ -36,14 +70,15 @@ export type AdoptTopicRequest = Message<"proglog.v1.AdoptTopicRequest"> & {
 };
 
 export const AdoptTopicRequestSchema: GenMessage<AdoptTopicRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_topics, 2);
+  messageDesc(file_proglog_v1_topics, 5);
 
 export type DescribeTopicRequest = Message<"proglog.v1.DescribeTopicRequest"> & {
   name: string;
+  includePartitions: boolean;
 };
 
 export const DescribeTopicRequestSchema: GenMessage<DescribeTopicRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_topics, 3);
+  messageDesc(file_proglog_v1_topics, 6);
 
 export type GrowTopicRequest = Message<"proglog.v1.GrowTopicRequest"> & {
   name: string;
@@ -52,7 +87,7 @@ export type GrowTopicRequest = Message<"proglog.v1.GrowTopicRequest"> & {
 };
 
 export const GrowTopicRequestSchema: GenMessage<GrowTopicRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_topics, 4);
+  messageDesc(file_proglog_v1_topics, 7);
 
 export type ConfigChange = Message<"proglog.v1.ConfigChange"> & {
   key: string;
@@ -61,7 +96,7 @@ export type ConfigChange = Message<"proglog.v1.ConfigChange"> & {
 };
 
 export const ConfigChangeSchema: GenMessage<ConfigChange> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_topics, 5);
+  messageDesc(file_proglog_v1_topics, 8);
 
 export type ConfigureTopicRequest = Message<"proglog.v1.ConfigureTopicRequest"> & {
   name: string;
@@ -71,7 +106,7 @@ export type ConfigureTopicRequest = Message<"proglog.v1.ConfigureTopicRequest"> 
 };
 
 export const ConfigureTopicRequestSchema: GenMessage<ConfigureTopicRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_topics, 6);
+  messageDesc(file_proglog_v1_topics, 9);
 
 export type DeleteTopicRequest = Message<"proglog.v1.DeleteTopicRequest"> & {
   name: string;
@@ -80,7 +115,7 @@ export type DeleteTopicRequest = Message<"proglog.v1.DeleteTopicRequest"> & {
 };
 
 export const DeleteTopicRequestSchema: GenMessage<DeleteTopicRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_topics, 7);
+  messageDesc(file_proglog_v1_topics, 10);
 
 export enum ConfigOperation {
   SET = 0,
@@ -97,6 +132,11 @@ export const Topics: GenService<{
     methodKind: "unary";
     input: typeof CreateTopicRequestSchema;
     output: typeof TopicInfoSchema;
+  },
+  list: {
+    methodKind: "unary";
+    input: typeof ListTopicsRequestSchema;
+    output: typeof ListTopicsResponseSchema;
   },
   describe: {
     methodKind: "unary";

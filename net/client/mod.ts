@@ -36,6 +36,15 @@ export type {
   LogInfo,
   LogRetention,
 } from "./logs.ts";
+export { Topics } from "./topics.ts";
+export type {
+  ChangedTopic,
+  NewTopic,
+  PartitionInfo,
+  TopicChanges,
+  TopicDefinition,
+  TopicInfo,
+} from "./topics.ts";
 export { Storage } from "./storage.ts";
 export type {
   AcceptedLoss,

@@ -117,6 +117,7 @@ function topicMethods(binder: Binder, { topics }: Service): MethodEntry[] {
   const { method } = Topics;
   return [
     binder.unary(method.create, topics.create),
+    binder.unary(method.list, topics.listPage),
     binder.unary(method.describe, topics.describe),
     binder.unary(method.grow, topics.grow),
     binder.unary(method.configure, topics.configure),

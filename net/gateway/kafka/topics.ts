@@ -161,7 +161,8 @@ async function grow(
   try {
     if (assignments !== null && assignments.length > 0) {
       const added = partitionCount -
-        (await topics.describe(call, { name })).partitionCount;
+        (await topics.describe(call, { name, includePartitions: false }))
+          .partitionCount;
       const problem = added > 0 && added !== assignments.length
         ? invalidAssignment(`expected one for each of ${added} new partitions`)
         : checkReplicas(view, assignments);

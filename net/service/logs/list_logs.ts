@@ -79,7 +79,7 @@ async function findTopLogs(
 }
 
 /** Yields the logs with a prefix whose names sort after `page`, in name order. */
-async function* scanLogs(
+export async function* scanLogs(
   { replica: { logs }, consumers: { timeSlicer } }: RaftGroup,
   call: Call,
   { prefix, page }: { readonly prefix: string; readonly page: string },

@@ -39,8 +39,16 @@ import {
   toPartialLogChange,
 } from "./config_mapping.ts";
 
-/** The description of a topic. */
-export type TopicInfo = Plain<api.TopicInfo>;
+/** The description of a topic, without its records. */
+export type TopicInfo = Pick<
+  Plain<api.TopicInfo>,
+  "name" | "id" | "partitionCount" | "configs"
+>;
+
+/** A request to change the configuration of a topic. */
+export type ConfigureRequest =
+  & Omit<Plain<api.ConfigureTopicRequest>, "includePlan">
+  & { readonly includePlan?: boolean };
 
 /** Maximum length of a new topic's name. It leaves room for the last partition. */
 const TOPIC_NAME_CHARS_MAX = LOG_NAME_BYTES_MAX -
@@ -157,7 +165,7 @@ export async function growTopic(
 export async function configureTopic(
   group: RaftGroup,
   _call: Call,
-  { name, changes, replace, dryRun }: Plain<api.ConfigureTopicRequest>,
+  { name, changes, replace, dryRun }: ConfigureRequest,
 ): Promise<TopicInfo> {
   for (let attempt = 1;; attempt++) {
     const topic = requireTopic(group, name);

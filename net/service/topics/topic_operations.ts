@@ -6,6 +6,7 @@ import * as api from "../../rpc/gen/proglog/v1/topics_pb.ts";
 import type { Plain } from "../../rpc/types.ts";
 import {
   always,
+  type ApiOperation,
   type Dispatcher,
   type UnaryOperation,
   unlessDryRun,
@@ -17,14 +18,14 @@ import { LargeChanges } from "./large_changes.ts";
 import {
   adoptTopic,
   checkTopicName,
+  type ConfigureRequest,
   configureTopic,
   createTopic,
   deleteTopic,
-  describeTopic,
   growTopic,
-  requireTopic,
   type TopicInfo,
 } from "./topic_changes.ts";
+import { inspectTopic, listTopics } from "./topic_listing.ts";
 import {
   type LookupResult,
   TopicLookup,
@@ -36,9 +37,14 @@ type TopicOperation<Request> = UnaryOperation<Plain<Request>, TopicInfo>;
 /** The operations on topics. Those that return one topic run on the leader. */
 export interface TopicOperations {
   readonly create: TopicOperation<api.CreateTopicRequest>;
-  readonly describe: TopicOperation<api.DescribeTopicRequest>;
+  readonly describe: UnaryOperation<Plain<api.DescribeTopicRequest>, TopicInfo>;
+  /** Lists one page of topics with their totals, on the leader. */
+  readonly listPage: ApiOperation<
+    api.ListTopicsRequest,
+    api.ListTopicsResponse
+  >;
   readonly grow: TopicOperation<api.GrowTopicRequest>;
-  readonly configure: TopicOperation<api.ConfigureTopicRequest>;
+  readonly configure: UnaryOperation<ConfigureRequest, TopicInfo>;
   readonly delete: TopicOperation<api.DeleteTopicRequest>;
   readonly adopt: TopicOperation<api.AdoptTopicRequest>;
   /** Describes topics on this node, as `TopicLookup.find` does. */
@@ -79,7 +85,7 @@ export function topicOperations(
     grow: dispatcher.onLeader<Plain<api.GrowTopicRequest>, TopicInfo>(
       { ...change, method: method.grow, execute: large.serialize(growTopic) },
     ),
-    configure: dispatcher.onLeader<Plain<api.ConfigureTopicRequest>, TopicInfo>(
+    configure: dispatcher.onLeader<ConfigureRequest, TopicInfo>(
       {
         ...change,
         method: method.configure,
@@ -105,8 +111,13 @@ export function topicOperations(
       ...read,
       isRepeatable: "yes",
       authorize: needs(VIEW_ACTIONS),
-      execute: (group, _call, { name }) =>
-        describeTopic(group, requireTopic(group, name)),
+      execute: inspectTopic,
+    }),
+    listPage: dispatcher.onLeader({
+      method: method.list,
+      isRepeatable: "yes",
+      authorize: () => ANY_LOG,
+      execute: listTopics,
     }),
     find: dispatcher.unary(read, (call, refs) => lookup.find(call, refs)),
     list: dispatcher.unary(read, (call) => lookup.list(call)),

@@ -378,6 +378,7 @@ function topicOperations(): Operation[] {
       has("create", name),
       "leader",
     ),
+    row(rpc(method.list), canSee(name), "leader", { setup, lists: name }),
     row(rpc(method.describe, { name }), canSee(name), "leader", { setup }),
     ...changeRequests.flatMap(([method, fields]) => [
       row(rpc(method, fields), admin, "leader", { setup }),

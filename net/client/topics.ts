@@ -1,0 +1,314 @@
+/**
+ * The topic management API of the client: list, create, describe, set, grow and
+ * delete. A topic is a list of logs, one for each partition.
+ */
+import {
+  type Checks,
+  flag,
+  invalidArgumentError,
+  listOf,
+  mapOf,
+  optional,
+  text,
+  type WholeNumber,
+  wholeNumber,
+} from "../../core/text/arguments.ts";
+import { ProglogError } from "../../core/errors.ts";
+import { PARTITION_COUNT_MAX } from "../../core/limits.ts";
+import { readOptions } from "../os/options.ts";
+import { Logs } from "../rpc/gen/proglog/v1/logs_pb.ts";
+import {
+  ConfigOperation,
+  type PartitionInfo as WirePartition,
+  type TopicInfo as WireTopic,
+  Topics as Service,
+} from "../rpc/gen/proglog/v1/topics_pb.ts";
+import { fromWirePlan, isDryRun, type Mode, type Plan } from "./plan.ts";
+import type { LeaderCall } from "./unary.ts";
+
+/** The name, partition count and configuration of a topic. */
+export interface TopicDefinition {
+  /** The name of the topic, which is also that of the log of partition 0. */
+  readonly name: string;
+  /**
+   * The ID of the log of partition 0. A topic that is deleted and created again
+   * has another ID. It is 0 after a dry run of {@link Topics.create}.
+   */
+  readonly id: number;
+  /** The number of partitions. */
+  readonly partitionCount: number;
+  /** The configuration by Kafka's keys, such as "retention.ms", without default values. */
+  readonly configs: Readonly<Record<string, string>>;
+}
+
+/** A topic with the totals of its partitions, as reported by the leader. */
+export interface TopicInfo extends TopicDefinition {
+  /** The number of records. In a compacted topic it is an upper bound. */
+  readonly recordCount: number;
+  /** Approximate size of the records on one node's disk, in bytes. */
+  readonly sizeBytes: number;
+  /**
+   * The time of the last append, in milliseconds since the Unix epoch; undefined
+   * if there was none.
+   */
+  readonly appendedMs: number | undefined;
+  /** The partitions in order. It is empty unless {@link Topics.describe} requests them. */
+  readonly partitions: readonly PartitionInfo[];
+}
+
+/** The state of one partition of a topic. */
+export interface PartitionInfo {
+  /** The number of the partition, starting at 0. */
+  readonly partition: number;
+  /** The name of the partition's log. */
+  readonly log: string;
+  /** The ID of the partition's log. */
+  readonly logId: number;
+  /** The offset of the oldest retained record. */
+  readonly lowestOffset: number;
+  /** The offset that the next record will get. */
+  readonly nextOffset: number;
+  /** Approximate size of the records on one node's disk, in bytes. */
+  readonly sizeBytes: number;
+  /**
+   * The time of the last append, in milliseconds since the Unix epoch; undefined
+   * if there was none.
+   */
+  readonly appendedMs: number | undefined;
+}
+
+/** The settings of a new topic. */
+export interface NewTopic {
+  /** The number of partitions, from 1 to 10,000. Defaults to 1. */
+  readonly partitionCount?: WholeNumber;
+  /** The configuration by Kafka's keys, such as `{ "cleanup.policy": "compact" }`. */
+  readonly configs?: Readonly<Record<string, string>>;
+}
+
+/** A change to the configuration of a topic. Omitted keys keep their value. */
+export interface TopicChanges {
+  /** The new values by Kafka's keys, such as `{ "retention.ms": "86400000" }`. */
+  readonly configs?: Readonly<Record<string, string>>;
+  /** The keys that return to their default values. */
+  readonly unset?: readonly string[];
+}
+
+/** The result of {@link Topics.set}. */
+export interface ChangedTopic {
+  /** The topic after the change, or as it would be in a dry run. */
+  readonly topic: TopicDefinition;
+  /** The records that the new configuration deletes, or would delete in a dry run. */
+  readonly plan: Plan;
+}
+
+const NEW_TOPIC_CHECKS = {
+  partitionCount: optional(checkPartitionCount),
+  configs: optional(mapOf(text)),
+} satisfies Checks<NewTopic>;
+
+const CHANGES_CHECKS = {
+  configs: optional(mapOf(text)),
+  unset: optional(listOf(text)),
+} satisfies Checks<TopicChanges>;
+
+const LIST_CHECKS = { prefix: optional(text) };
+const DESCRIBE_CHECKS = { partitions: optional(flag) };
+
+/**
+ * Manages the topics of a cluster. Available as `ProglogClient.topics`. A log that
+ * is not a partition of another topic is a topic with one partition.
+ */
+export class Topics {
+  readonly #callLeader: LeaderCall;
+
+  /**
+   * Use `ProglogClient.topics` instead.
+   * @internal
+   */
+  constructor(callLeader: LeaderCall) {
+    this.#callLeader = callLeader;
+  }
+
+  /**
+   * Yields the topics that the caller may access, ordered by name. If `prefix` is
+   * set, only names that start with it are listed.
+   */
+  async *list(options: { prefix?: string } = {}): AsyncGenerator<TopicInfo> {
+    const { prefix = "" } = readOptions(options, LIST_CHECKS, {
+      call: "topics.list()",
+    });
+    for (let page = "";;) {
+      const request = { prefix, page };
+      const response = await this.#callLeader(Service.method.list, request);
+      yield* response.topics.map(toTopicInfo);
+      page = response.nextPage;
+      if (page === "") return;
+    }
+  }
+
+  /**
+   * Creates a topic with the logs of all its partitions.
+   *
+   * @param name Up to 195 letters, digits and the characters `._-`.
+   * @param mode Pass "dry_run" to check the request without applying it.
+   * @throws {ProglogError} `already_exists` if a topic or a log has this name.
+   */
+  async create(
+    name: string,
+    settings: NewTopic = {},
+    mode: Mode = "do",
+  ): Promise<TopicDefinition> {
+    const { partitionCount = 1, configs = {} } = readOptions(
+      settings,
+      NEW_TOPIC_CHECKS,
+      {
+        call: "topics.create()",
+        name: "settings",
+        critical: ["partitionCount", "configs"],
+      },
+    );
+    return toDefinition(
+      await this.#callLeader(Service.method.create, {
+        name: text(name, "name"),
+        partitionCount,
+        configs,
+        dryRun: isDryRun(mode),
+      }),
+    );
+  }
+
+  /**
+   * Returns the configuration and the totals of a topic. If `partitions` is set,
+   * it also returns the state of each partition.
+   *
+   * @throws {ProglogError} `not_found` if the topic does not exist.
+   */
+  async describe(
+    name: string,
+    options: { partitions?: boolean } = {},
+  ): Promise<TopicInfo> {
+    const { partitions = false } = readOptions(options, DESCRIBE_CHECKS, {
+      call: "topics.describe()",
+    });
+    const request = { name: text(name, "name"), includePartitions: partitions };
+    const response = await this.#callLeader(Service.method.describe, request);
+    if (response.recordCount !== undefined) return toTopicInfo(response);
+    throw olderLeaderError(`describe topic "${name}"`);
+  }
+
+  /**
+   * Changes the configuration of a topic in all its partitions. Lowering a
+   * retention limit can delete records.
+   *
+   * @param mode Pass "dry_run" to preview the change without applying it.
+   * @throws {ProglogError} `not_found` if the topic does not exist.
+   */
+  async set(
+    name: string,
+    changes: TopicChanges,
+    mode: Mode = "do",
+  ): Promise<ChangedTopic> {
+    const dryRun = isDryRun(mode);
+    const { configs = {}, unset = [] } = readOptions(changes, CHANGES_CHECKS, {
+      call: "topics.set()",
+      name: "changes",
+      isDestructive: !dryRun,
+    });
+    // An older leader would apply the change without reporting what it deletes.
+    await this.describe(name);
+    const response = await this.#callLeader(Service.method.configure, {
+      name,
+      changes: [
+        ...unset.map((key) => ({ key, operation: ConfigOperation.DELETE })),
+        ...Object.entries(configs).map(([key, value]) => ({ key, value })),
+      ],
+      dryRun,
+      includePlan: true,
+    });
+    return { topic: toDefinition(response), plan: fromWirePlan(response.plan) };
+  }
+
+  /**
+   * Adds partitions to a topic. Existing records do not move, so a key may map to
+   * another partition afterwards. Partitions cannot be removed.
+   *
+   * @param partitionCount The new total number of partitions.
+   * @param mode Pass "dry_run" to check the request without applying it.
+   * @throws {ProglogError} `not_found` if the topic does not exist, or `conflict`
+   *   if it already has that many partitions.
+   */
+  async grow(
+    name: string,
+    partitionCount: WholeNumber,
+    mode: Mode = "do",
+  ): Promise<TopicDefinition> {
+    return toDefinition(
+      await this.#callLeader(Service.method.grow, {
+        name: text(name, "name"),
+        partitionCount: checkPartitionCount(partitionCount, "partitionCount"),
+        dryRun: isDryRun(mode),
+      }),
+    );
+  }
+
+  /**
+   * Deletes all partitions of a topic, with their records and cursors.
+   *
+   * @param mode Pass "dry_run" to preview the change without applying it.
+   * @returns What the deletion changed, or would change.
+   * @throws {ProglogError} `not_found` if the topic does not exist.
+   */
+  async delete(name: string, mode: Mode = "do"): Promise<Plan> {
+    const response = await this.#callLeader(Logs.method.delete, {
+      name: text(name, "name"),
+      dryRun: isDryRun(mode),
+      wholeTopic: true,
+    });
+    return fromWirePlan(response.plan);
+  }
+}
+
+function checkPartitionCount(value: unknown, name: string): number {
+  const count = wholeNumber(value, name);
+  if (count >= 1 && count <= PARTITION_COUNT_MAX) return count;
+  throw invalidArgumentError(name, {
+    actual: `${count}`,
+    expected: `1 to ${PARTITION_COUNT_MAX} partitions`,
+  });
+}
+
+function olderLeaderError(action: string): ProglogError {
+  return new ProglogError(
+    "invalid_argument",
+    `Cannot ${action}: the leader runs a version before 0.6.0`,
+    { details: { kind: "older_agent" }, outcome: "not_done" },
+  );
+}
+
+function toDefinition(
+  { name, id, partitionCount, configs }: WireTopic,
+): TopicDefinition {
+  return { name, id, partitionCount, configs };
+}
+
+function toTopicInfo(topic: WireTopic): TopicInfo {
+  return {
+    ...toDefinition(topic),
+    recordCount: Number(topic.recordCount),
+    sizeBytes: Number(topic.sizeBytes),
+    appendedMs: Number(topic.appendedMs) || undefined,
+    partitions: topic.partitions.map(toPartitionInfo),
+  };
+}
+
+function toPartitionInfo(partition: WirePartition): PartitionInfo {
+  return {
+    partition: partition.partition,
+    log: partition.log,
+    logId: partition.logId,
+    lowestOffset: Number(partition.lowestOffset),
+    nextOffset: Number(partition.nextOffset),
+    sizeBytes: Number(partition.sizeBytes),
+    appendedMs: Number(partition.appendedMs) || undefined,
+  };
+}

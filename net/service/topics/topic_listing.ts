@@ -1,0 +1,88 @@
+/** Lists and describes topics on the leader, with the totals of their partitions. */
+import type { LogState } from "../../../core/cluster/logs.ts";
+import type { Topic } from "../../../core/cluster/topics.ts";
+import type * as api from "../../rpc/gen/proglog/v1/topics_pb.ts";
+import type { Fields, Plain } from "../../rpc/types.ts";
+import { scanLogs } from "../logs/list_logs.ts";
+import { isPermitted, VIEW_ACTIONS } from "../logs/log_access.ts";
+import type { RaftGroup } from "../raft_group.ts";
+import type { Call } from "../types.ts";
+import {
+  describeTopic,
+  findLiveTopic,
+  requireTopic,
+  type TopicInfo,
+} from "./topic_changes.ts";
+
+const PAGE_SIZE_MAX = 1_000;
+/** Maximum number of configuration keys on a page, so that it fits into one message. */
+const PAGE_CONFIGS_MAX = 4_000;
+
+/** Returns one page of the topics that the caller may see, ordered by name. */
+export async function listTopics(
+  group: RaftGroup,
+  call: Call,
+  request: Plain<api.ListTopicsRequest>,
+): Promise<Fields<api.ListTopicsResponse>> {
+  const limit = Math.min(request.limit || PAGE_SIZE_MAX, PAGE_SIZE_MAX);
+  const topics: Fields<api.TopicInfo>[] = [];
+  let configCount = 0;
+  for await (const { name } of scanLogs(group, call, request)) {
+    const topic = findLiveTopic(group, name);
+    const access = { log: name, actions: VIEW_ACTIONS };
+    if (!topic || !isPermitted(group.guard, call.peer, access)) continue;
+    if (topics.length === limit || configCount >= PAGE_CONFIGS_MAX) {
+      return { topics, nextPage: topics.at(-1)!.name };
+    }
+    const info = describeTopic(group, topic);
+    topics.push({ ...info, ...sumPartitions(partitionLogs(group, topic)) });
+    configCount += Object.keys(info.configs).length;
+  }
+  return { topics, nextPage: "" };
+}
+
+/** Describes a topic with its totals, and on request its partitions. Throws `not_found`. */
+export function inspectTopic(
+  group: RaftGroup,
+  _call: Call,
+  { name, includePartitions }: Plain<api.DescribeTopicRequest>,
+): TopicInfo & Fields<api.TopicInfo> {
+  const topic = requireTopic(group, name);
+  const logs = partitionLogs(group, topic);
+  return {
+    ...describeTopic(group, topic),
+    ...sumPartitions(logs),
+    partitions: includePartitions ? logs.map(describePartition) : [],
+  };
+}
+
+function partitionLogs({ replica }: RaftGroup, topic: Topic): LogState[] {
+  return topic.logIds.map((id) => replica.logs.get(id)!);
+}
+
+function sumPartitions(
+  logs: readonly LogState[],
+): Record<"recordCount" | "sizeBytes" | "appendedMs", number> {
+  const totals = { recordCount: 0, sizeBytes: 0, appendedMs: 0 };
+  for (const log of logs) {
+    totals.recordCount += log.nextOffset - log.startOffset;
+    totals.sizeBytes += log.sizeBytes;
+    totals.appendedMs = Math.max(totals.appendedMs, log.appendedMs);
+  }
+  return totals;
+}
+
+function describePartition(
+  { name, id, startOffset, nextOffset, sizeBytes, appendedMs }: LogState,
+  partition: number,
+): Fields<api.PartitionInfo> {
+  return {
+    partition,
+    log: name,
+    logId: id,
+    lowestOffset: startOffset,
+    nextOffset,
+    sizeBytes,
+    appendedMs,
+  };
+}

@@ -1,10 +1,12 @@
 /** Helpers for the client's unary gRPC calls. */
+import type { Repeatable } from "../../core/outcomes.ts";
 import type {
   DescMessage,
   DescMethodUnary,
   MessageInitShape,
   MessageShape,
 } from "../rpc/protobuf.ts";
+import type { CallKind } from "./endpoints.ts";
 
 /**
  * Makes `$typeName` non-enumerable in a protobuf message and its nested
@@ -30,3 +32,26 @@ export type LeaderCall = <I extends DescMessage, O extends DescMessage>(
   method: DescMethodUnary<I, O>,
   request: MessageInitShape<I>,
 ) => Promise<MessageShape<O>>;
+
+/** How a unary call is routed, and whether it may be retried. */
+export interface CallPolicy {
+  readonly kind: CallKind;
+  readonly isRepeatable: Repeatable;
+}
+
+/** A call to the leader that must not be applied twice. */
+export const LEADER_ONCE: CallPolicy = { kind: "write", isRepeatable: "no" };
+/** A call to the leader that has the same effect if it is applied twice. */
+export const LEADER_REPEATABLE: CallPolicy = {
+  kind: "write",
+  isRepeatable: "yes",
+};
+/** A read that any server can serve. */
+export const READ: CallPolicy = { kind: "read", isRepeatable: "yes" };
+/** A call to an agent in `addresses` that must not be applied twice. */
+export const NODE_ONCE: CallPolicy = { kind: "node", isRepeatable: "no" };
+/** A call to an agent in `addresses` that is safe to repeat. */
+export const NODE_REPEATABLE: CallPolicy = {
+  kind: "node",
+  isRepeatable: "yes",
+};

@@ -18,9 +18,11 @@ import { type Logs, tryDecodeLogCommand } from "./logs.ts";
 import { findOpenedQueueLogId } from "./queue_commands.ts";
 import { QUEUES, type Queues } from "./queues.ts";
 import type { Command } from "./replicated_state.ts";
+import { checkLabelValue } from "./setting_rules.ts";
+import { LOG_SETTINGS } from "./setting_table.ts";
 
 /** The label that makes a log a Durable Stream. */
-export const STREAM_TYPE_LABEL = "stream.type";
+export const STREAM_TYPE_LABEL: string = LOG_SETTINGS.streamType.label;
 
 /** The parts of the replicated state that the rules read. */
 export interface CompactionRuleState {
@@ -117,22 +119,21 @@ function checkChange(log: ChangedLog, change: LogChange): string | undefined {
   return queue && `${action}: it has the work queue "${queue}"`;
 }
 
+/**
+ * Checks the three labels that replicas have always validated. Only the leader
+ * validates other labels, so that old entries replay unchanged.
+ */
 function checkLabelValues(
   name: string,
   { labels }: LogChange,
   after: LogSettings,
 ): string | undefined {
-  const { mode, tombstoneAgeMs, lagMs } = COMPACTION_LABELS;
-  if (labels?.get(mode) && !mayHaveGaps(after)) {
-    return `Invalid value of the label "${mode}": use "on" or "off"`;
-  }
-  for (const label of [tombstoneAgeMs, lagMs]) {
-    const value = labels?.get(label);
-    if (!value) continue;
-    if (!/^\d{1,15}$/.test(value)) {
-      return `Invalid value of the label "${label}": use a whole number of milliseconds with up to 15 digits`;
-    }
-    if (!mayHaveGaps(after)) {
+  const { compactionMode, tombstoneAgeMs, lagMs } = LOG_SETTINGS;
+  for (const setting of [compactionMode, tombstoneAgeMs, lagMs]) {
+    const value = labels?.get(setting.label);
+    const problem = checkLabelValue(setting, value);
+    if (problem !== undefined) return problem;
+    if (value && !mayHaveGaps(after)) {
       return `Cannot set the tombstone age or the compaction lag of log "${name}": it is not compacted`;
     }
   }

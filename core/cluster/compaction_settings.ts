@@ -1,32 +1,25 @@
 /**
  * Reads the compaction settings of a log from its labels. Compaction keeps the
  * newest record of each key and removes the others, which leaves gaps between
- * the offsets. The label names and values are permanent.
+ * the offsets.
  */
-import { DAY_MS } from "../timing/time.ts";
 import type { LogSettings } from "./log_settings.ts";
+import {
+  type CompactionDuration,
+  LOG_SETTINGS,
+  mapCompactionDurations,
+} from "./setting_table.ts";
 
 /** The labels that hold the compaction settings of a log. */
-export const COMPACTION_LABELS = {
-  /**
-   * "on", or "off" for a log that is no longer compacted but may still have
-   * gaps. The label must never be removed.
-   */
-  mode: "proglog.compact",
-  tombstoneAgeMs: "proglog.tombstone-age-ms",
-  lagMs: "proglog.compact-lag-ms",
-} as const;
+export const COMPACTION_LABELS: Readonly<
+  Record<"mode" | keyof Compaction, string>
+> = {
+  mode: LOG_SETTINGS.compactionMode.label,
+  ...mapCompactionDurations(({ label }) => label),
+};
 
-/** The default of `Compaction.tombstoneAgeMs`. */
-export const TOMBSTONE_AGE_DEFAULT_MS = DAY_MS;
-
-/** The settings of a compacted log. */
-export interface Compaction {
-  /** The minimum time for which a tombstone is kept after it was first compacted. */
-  readonly tombstoneAgeMs: number;
-  /** The minimum age of a record before it is compacted. */
-  readonly lagMs: number;
-}
+/** The durations of a compacted log, in milliseconds. `LOG_SETTINGS` describes them. */
+export type Compaction = Readonly<Record<CompactionDuration["name"], number>>;
 
 type Labeled = Pick<LogSettings, "labels">;
 
@@ -42,19 +35,11 @@ export function getCompaction(log: Labeled): Compaction | undefined {
 
 /** Returns the compaction settings of a log, whether or not they are in effect. */
 export function readCompactionLabels({ labels }: Labeled): Compaction {
-  const read = (label: string, defaultMs: number): number => {
+  return mapCompactionDurations(({ label, format, defaultMs }) => {
     const value = labels.get(label);
-    if (value === undefined) return defaultMs;
     // An invalid value must not cause a deletion.
-    return /^\d{1,15}$/.test(value) ? Number(value) : Infinity;
-  };
-  return {
-    tombstoneAgeMs: read(
-      COMPACTION_LABELS.tombstoneAgeMs,
-      TOMBSTONE_AGE_DEFAULT_MS,
-    ),
-    lagMs: read(COMPACTION_LABELS.lagMs, 0),
-  };
+    return value === undefined ? defaultMs : format.parse(value) ?? Infinity;
+  });
 }
 
 /** Reports whether a log is or was compacted, so that its offsets may have gaps. */

@@ -42,12 +42,13 @@ import type {
   ReplicatedState,
   SectionTag,
 } from "./replicated_state.ts";
+import { findLabelSetting, LOG_SETTINGS } from "./setting_table.ts";
 
 /** The tag of this section. It is permanent. */
 export const FEATURE_LEVEL = 6;
 
-const LEVEL_LABEL = "proglog.feature-level";
-const PIN_LABEL = "proglog.feature-level-pin";
+const LEVEL_LABEL = LOG_SETTINGS.featureLevel.label;
+const PIN_LABEL = LOG_SETTINGS.featureLevelPin.label;
 const INITIAL_LEVEL_PREFIX = "new:";
 const QUEUES_LEVEL_LABEL_VALUE = `${FEATURES.queues.level}`;
 
@@ -241,7 +242,7 @@ export function isReservedLabel(
   key: string,
 ): boolean {
   return log.id === DEFAULT_LOG_ID &&
-    (key === LEVEL_LABEL || key === PIN_LABEL);
+    findLabelSetting(key)?.permission === "internal";
 }
 
 /** Returns the labels of a log without the reserved ones. */

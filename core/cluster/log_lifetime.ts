@@ -4,33 +4,14 @@
  * expiry time.
  */
 import type { LogState } from "./logs.ts";
+import { LOG_SETTINGS } from "./setting_table.ts";
 
 /** The names of the labels that control expiry. */
 export const LIFETIME_LABELS = {
-  /** The idle TTL in seconds. */
-  ttl: "stream.ttl",
-  /** The expiry time in milliseconds since the Unix epoch. */
-  expiresAtMs: "stream.ends-ms",
-  /** The time of the last read in milliseconds since the Unix epoch. */
-  lastUsedAtMs: "stream.used-ms",
+  ttl: LOG_SETTINGS.ttl.label,
+  expiresAtMs: LOG_SETTINGS.expiresAtMs.label,
+  lastUsedAtMs: LOG_SETTINGS.lastUsedAtMs.label,
 } as const;
-
-/**
- * Prefixes of the labels used by HTTP streams (net/gateway/streams) and by
- * `proglog copy` (cli/commands/copy).
- */
-const WRITER_LABEL_PREFIXES: readonly string[] = ["stream.", "copy."];
-const EXPIRY_LABELS: readonly string[] = Object.values(LIFETIME_LABELS);
-
-/**
- * Reports whether a client needs only write permission on a log to set this
- * label. The expiry labels are excluded, because they cause the log to be
- * deleted.
- */
-export function isWriterLabel(label: string): boolean {
-  return !EXPIRY_LABELS.includes(label) &&
-    WRITER_LABEL_PREFIXES.some((prefix) => label.startsWith(prefix));
-}
 
 /** Fraction of the TTL that must pass before another read is recorded. */
 const REFRESH_FRACTION = 1 / 16;
@@ -44,17 +25,17 @@ export interface GuardedClock {
 
 /** Reports whether a log has expired, so that it is hidden and may be deleted. */
 export function hasExpired(log: LogUsage, clock: GuardedClock): boolean {
-  const expiresAtMs = log.labels.get(LIFETIME_LABELS.expiresAtMs);
+  const expiresAtMs = readNumber(log, "expiresAtMs");
   const lifetimeMs = expiresAtMs === undefined
     ? parseTtlMs(log)
-    : Math.max(0, Number(expiresAtMs) - log.createdMs);
+    : Math.max(0, expiresAtMs - log.createdMs);
   return lifetimeMs !== undefined && isExpired(log, clock.nowMs(lifetimeMs));
 }
 
 /** Reports whether a log is expired at a time. A fixed expiry time overrides the TTL. */
 export function isExpired(log: LogUsage, nowMs: number): boolean {
-  const expiresAtMs = log.labels.get(LIFETIME_LABELS.expiresAtMs);
-  if (expiresAtMs !== undefined) return nowMs >= Number(expiresAtMs);
+  const expiresAtMs = readNumber(log, "expiresAtMs");
+  if (expiresAtMs !== undefined) return nowMs >= expiresAtMs;
   const ttlMs = parseTtlMs(log);
   return ttlMs !== undefined && nowMs >= lastUsedAtMs(log) + ttlMs;
 }
@@ -69,12 +50,25 @@ export function shouldRecordUse(log: LogUsage, nowMs: number): boolean {
     nowMs > lastUsedAtMs(log) + ttlMs * REFRESH_FRACTION;
 }
 
-function parseTtlMs({ labels }: LogUsage): number | undefined {
-  const ttlSeconds = labels.get(LIFETIME_LABELS.ttl);
-  return ttlSeconds === undefined ? undefined : Number(ttlSeconds) * 1_000;
+function parseTtlMs(log: LogUsage): number | undefined {
+  const ttlSeconds = readNumber(log, "ttl");
+  return ttlSeconds === undefined ? undefined : ttlSeconds * 1_000;
 }
 
-function lastUsedAtMs({ labels, createdMs, appendedMs }: LogUsage): number {
-  const lastReadMs = Number(labels.get(LIFETIME_LABELS.lastUsedAtMs) ?? 0);
-  return Math.max(createdMs, appendedMs, lastReadMs);
+function lastUsedAtMs(log: LogUsage): number {
+  const lastReadMs = readNumber(log, "lastUsedAtMs") ?? 0;
+  return Math.max(log.createdMs, log.appendedMs, lastReadMs);
+}
+
+/**
+ * Returns the value of an expiry label, or undefined if it is not set. An invalid
+ * value is NaN. Every comparison with it is false, so it never causes a deletion.
+ */
+function readNumber(
+  { labels }: LogUsage,
+  name: keyof typeof LIFETIME_LABELS,
+): number | undefined {
+  const { label, format } = LOG_SETTINGS[name];
+  const text = labels.get(label);
+  return text === undefined ? undefined : format.parse(text) ?? NaN;
 }

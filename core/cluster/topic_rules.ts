@@ -23,6 +23,7 @@ import {
 } from "./log_settings.ts";
 import type { Logs } from "./logs.ts";
 import type { CommandResult } from "./replicated_state.ts";
+import { inheritLabels, inheritLimits } from "./setting_rules.ts";
 import type { TopicCommand, TopicConfigs } from "./topic_commands.ts";
 
 /** The fields of a topic that the rules read. */
@@ -58,12 +59,8 @@ export function partitionLogName(topic: string, partition: number): string {
 
 /** Returns the settings that a new partition inherits from partition 0. */
 export function inheritSettings(first: LogSettings): LogChange {
-  const inherited: readonly string[] = Object.values(COMPACTION_LABELS);
-  return {
-    retentionBytes: first.retentionBytes,
-    retentionMs: first.retentionMs,
-    labels: new Map([...first.labels].filter(([k]) => inherited.includes(k))),
-  };
+  const labels = new Map(inheritLabels("partition", first.labels));
+  return { ...inheritLimits("partition", first), labels };
 }
 
 /** Returns the total length of the keys and values of a configuration. */

@@ -3,6 +3,10 @@
  * and delete.
  */
 import {
+  COMPACTION_DURATIONS,
+  mapClientDurations,
+} from "../../core/cluster/setting_table.ts";
+import {
   type Check,
   type Checks,
   flag,
@@ -16,6 +20,7 @@ import {
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { readOptions } from "../os/options.ts";
 import {
+  type Compaction as WireCompaction,
   type LogInfo as WireLog,
   Logs as Service,
 } from "../rpc/gen/proglog/v1/logs_pb.ts";
@@ -75,8 +80,7 @@ const CHANGES_CHECKS = {
   retentionMs: optional(checkRetention),
   labels: optional(mapOf(text)),
   compact: optional(flag),
-  tombstoneAgeMs: optional(wholeNumber),
-  compactLagMs: optional(wholeNumber),
+  ...mapClientDurations(() => optional(wholeNumber)),
 } satisfies Checks<LogChanges>;
 /**
  * The fields of `LogInfo` that are not settings. They are ignored without a
@@ -332,17 +336,14 @@ function toWireSettings(changes: ReturnType<typeof checkChanges>) {
   };
 }
 
-function toWireCompaction(
-  { compact, tombstoneAgeMs, compactLagMs }: ReturnType<typeof checkChanges>,
-) {
-  if ((compact ?? tombstoneAgeMs ?? compactLagMs) === undefined) return {};
-  const compaction = {
-    ...(compact !== undefined && { enabled: compact }),
-    ...(tombstoneAgeMs !== undefined &&
-      { tombstoneAgeMs: BigInt(tombstoneAgeMs) }),
-    ...(compactLagMs !== undefined && { lagMs: BigInt(compactLagMs) }),
-  };
-  return { compaction };
+function toWireCompaction(changes: ReturnType<typeof checkChanges>) {
+  const compaction: Omit<WireCompaction, `$${string}`> = {};
+  if (changes.compact !== undefined) compaction.enabled = changes.compact;
+  for (const { name, clientField } of COMPACTION_DURATIONS) {
+    const durationMs = changes[clientField];
+    if (durationMs !== undefined) compaction[name] = BigInt(durationMs);
+  }
+  return Object.keys(compaction).length === 0 ? {} : { compaction };
 }
 
 /**
@@ -375,8 +376,7 @@ function toLogInfo(log: WireLog): LogInfo {
     labels: log.settings?.labels ?? {},
     ...(compaction && {
       compact: compaction.enabled ?? false,
-      tombstoneAgeMs: Number(compaction.tombstoneAgeMs),
-      compactLagMs: Number(compaction.lagMs),
+      ...mapClientDurations(({ name }) => Number(compaction[name])),
     }),
   };
 }

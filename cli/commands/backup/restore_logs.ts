@@ -10,6 +10,10 @@ import {
   batchRecordCount,
 } from "../../../core/cluster/backup_codec.ts";
 import { mayHaveGaps } from "../../../core/cluster/compaction_settings.ts";
+import {
+  inheritLabels,
+  inheritLimits,
+} from "../../../core/cluster/setting_rules.ts";
 import { partitionLogName } from "../../../core/cluster/topic_rules.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
@@ -19,12 +23,11 @@ import { findLog } from "../copy/copy_side.ts";
 import {
   CopyTarget,
   formatPosition,
-  isPositionLabel,
   positionLabel,
   readPositions,
 } from "../copy/copy_target.ts";
 import { allowsGaps, findRecord, isCopyOf } from "../copy/same_offsets.ts";
-import { isOffsetLabel, streamLabels } from "../copy/stream_metadata.ts";
+import { streamLabels } from "../copy/stream_metadata.ts";
 import type { BackupDisk } from "./backup_file.ts";
 import {
   type BackupContents,
@@ -187,13 +190,10 @@ async function openRestoreTarget(
 ): Promise<CopyTarget> {
   const source = toSourceId(contents, log);
   const { retentionBytes = "default", retentionMs = "default" } = log;
-  const labels = [...log.labels].filter(([label]) =>
-    !isPositionLabel(label) && !isOffsetLabel(label)
-  );
+  const labels = inheritLabels("restore", log.labels);
   const side = { client, log: name };
   const info = await findLog(side) ?? await client.logs.create(name, {
-    retentionBytes,
-    retentionMs,
+    ...inheritLimits("restore", { retentionBytes, retentionMs }),
     labels: {
       ...Object.fromEntries(labels),
       ...streamLabels(Object.fromEntries(log.labels), log.firstOffset),

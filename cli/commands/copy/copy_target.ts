@@ -11,6 +11,7 @@
  * Invariant: below `#endOffset`, the target contains exactly the source records
  * below `#nextSourceOffset`.
  */
+import { LOG_SETTINGS } from "../../../core/cluster/setting_table.ts";
 import {
   isProglogError,
   outcomeOf,
@@ -58,7 +59,7 @@ const UNKNOWN_OUTCOMES_MAX = 3;
  * The prefix of position labels. Setting such a label requires only the
  * permission to produce.
  */
-const POSITION_LABEL_PREFIX = "copy.";
+const POSITION_LABEL_PREFIX = LOG_SETTINGS.copyPositions.label;
 /** The last word of the position label of a copy that keeps offsets. */
 const KEEPS_OFFSETS = "same-offsets";
 
@@ -68,7 +69,7 @@ export function positionLabel(source: string): string {
 }
 
 /** Reports whether a label holds the position of a copy. */
-export function isPositionLabel(label: string): boolean {
+function isPositionLabel(label: string): boolean {
   return label.startsWith(POSITION_LABEL_PREFIX);
 }
 

@@ -1,11 +1,14 @@
 /** Prepares the target of a copy: resumes an earlier copy, or starts a new one. */
-import { COMPACTION_LABELS } from "../../../core/cluster/compaction_settings.ts";
+import {
+  inheritLabels,
+  inheritLimits,
+} from "../../../core/cluster/setting_rules.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { LOG_LABELS_MAX } from "../../../core/limits.ts";
 import { recordOffset } from "../../../core/log/batch_offsets.ts";
 import type { CursorPosition, LogInfo } from "../../../net/client/mod.ts";
 import { type CopySide, type DescribedSide, findLog } from "./copy_side.ts";
-import { CopyTarget, isPositionLabel, readPositions } from "./copy_target.ts";
+import { CopyTarget, readPositions } from "./copy_target.ts";
 import { findRestoredPosition } from "./restored_source.ts";
 import { allowsGaps } from "./same_offsets.ts";
 import { streamLabels } from "./stream_metadata.ts";
@@ -75,20 +78,11 @@ export async function openTarget(
   });
 }
 
-/**
- * Creates the target with the user-defined labels of the source. Expiry and
- * retention are not copied.
- */
+/** Creates the target with the settings that a copy inherits from its source. */
 async function createTarget(
   { source, target: { client, log }, onWarning }: OpenTargetOptions,
 ): Promise<LogInfo> {
-  const labels = Object.entries(source.info.labels).filter(([label]) =>
-    !isPositionLabel(label) && !label.startsWith("stream.")
-  );
-  // The compaction settings go first, so that they are never omitted.
-  labels.sort(([a], [b]) =>
-    Number(isCompactionLabel(b)) - Number(isCompactionLabel(a))
-  );
+  const labels = inheritLabels("copy", Object.entries(source.info.labels));
   const omittedLabels = labels.splice(USER_LABELS_MAX).map(([label]) => label);
   if (omittedLabels.length > 0) {
     onWarning(
@@ -97,16 +91,13 @@ async function createTarget(
   }
   try {
     return await client.logs.create(log, {
+      ...inheritLimits("copy", source.info),
       labels: Object.fromEntries(labels),
     });
   } catch (error) {
     if (!isProglogError(error, "already_exists")) throw error;
     return await client.logs.describe(log);
   }
-}
-
-function isCompactionLabel(label: string): boolean {
-  return Object.values<string>(COMPACTION_LABELS).includes(label);
 }
 
 /** Returns the source offset at which a new copy starts. */

@@ -3,6 +3,7 @@
  * is copied. The metadata contains offsets, and a record may have a different
  * offset in the target log.
  */
+import { LOG_SETTINGS } from "../../../core/cluster/setting_table.ts";
 import type { RecordHeader } from "../../../core/log/record.ts";
 
 type Labels = Readonly<Record<string, string>>;
@@ -12,13 +13,13 @@ type Labels = Readonly<Record<string, string>>;
  * field is the end offset of a closed stream.
  */
 const STATE_HEADER = "durable-stream";
-const TYPE_LABEL = "stream.type";
-const FROM_LABEL = "stream.from";
+const TYPE_LABEL = LOG_SETTINGS.streamType.label;
+const FROM_LABEL = LOG_SETTINGS.streamFrom.label;
 /**
  * The label that stores the end offset of a closed stream, even after its
  * records are deleted.
  */
-export const CLOSED_LABEL = "stream.closed";
+export const CLOSED_LABEL: string = LOG_SETTINGS.streamClosed.label;
 
 /**
  * Returns the stream labels for an empty target log, or no labels if the source
@@ -39,14 +40,6 @@ export function streamLabels(
     // copied.
     ...(end <= 0 && { [CLOSED_LABEL]: "0" }),
   };
-}
-
-/**
- * Reports whether the value of a label is an offset, which is valid only in the
- * log that has the label.
- */
-export function isOffsetLabel(label: string): boolean {
-  return label === FROM_LABEL || label === CLOSED_LABEL;
 }
 
 /**

@@ -1,6 +1,7 @@
 /**
  * `proglog logs`: lists, creates, describes, changes, renames and deletes logs.
  */
+import { validateLabels } from "../../../core/cluster/setting_rules.ts";
 import { formatDuration, formatSize } from "../../../core/text/units.ts";
 import {
   addOptions,
@@ -18,6 +19,7 @@ import { outputWidth } from "../../../net/os/terminal.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   compactionOptions,
+  compactionToJson,
   formatCompaction,
   isCompactionLabel,
   mayCompactMore,
@@ -32,7 +34,7 @@ import {
   listOption,
   readClientOptions,
 } from "../../options/options.ts";
-import { printEscaped, printJson } from "../../terminal/output.ts";
+import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import {
   addPlanOptions,
   confirmPlan,
@@ -93,6 +95,9 @@ function createCommand(): AnyCommand {
       options,
       ({ logs }) => logs.create(name, changes),
     );
+    for (const warning of validateLabels(values.label).warnings) {
+      printNotice(warning);
+    }
     if (options.json) printJson(logToJson(log));
     else for (const line of formatLogDetails(log)) printEscaped(line);
   });
@@ -369,11 +374,7 @@ function logToJson(log: LogInfo) {
     retention_bytes: toJsonLimit(log.retentionBytes),
     retention_ms: toJsonLimit(log.retentionMs),
     labels: log.labels,
-    ...(log.compact !== undefined && {
-      compact: log.compact,
-      tombstone_age_ms: log.tombstoneAgeMs,
-      compact_lag_ms: log.compactLagMs,
-    }),
+    ...compactionToJson(log),
   };
 }
 

@@ -17,6 +17,7 @@ import {
 import { LOGS, type LogState } from "../../../core/cluster/logs.ts";
 import { throwIfRejected } from "../../../core/cluster/plan.ts";
 import { planDeletion } from "../../../core/cluster/plan_records.ts";
+import { validateLabels } from "../../../core/cluster/setting_rules.ts";
 import { checkPartitionCommand } from "../../../core/cluster/topic_rules.ts";
 import type { Cold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -277,9 +278,11 @@ async function execute(
 /** Compaction happens in packs, so it needs their feature level. */
 const COMPACTION_FEATURE = { ...FEATURES.packs, name: "compaction" };
 
-/** Throws `invalid_argument` if a command breaks a rule of compaction or topics. */
+/** Throws `invalid_argument` if a command breaks a rule of settings, compaction or topics. */
 function checkRules({ replica }: RaftGroup, command: LogCommand): void {
-  const message = checkLogCommand(replica, command) ??
+  const labels = "change" in command ? command.change.labels : undefined;
+  const message = validateLabels(labels).errors[0] ??
+    checkLogCommand(replica, command) ??
     checkPartitionCommand(replica.topics, command);
   if (message !== undefined) {
     throw new ProglogError("invalid_argument", message);

@@ -3,6 +3,7 @@
  * settings in the API.
  */
 import {
+  type Compaction,
   COMPACTION_LABELS,
   isCompacted,
   mayHaveGaps,
@@ -11,6 +12,10 @@ import {
 import { visibleLabels } from "../../../core/cluster/feature_state.ts";
 import type { LogChange } from "../../../core/cluster/log_commands.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
+import {
+  COMPACTION_DURATIONS,
+  mapCompactionDurations,
+} from "../../../core/cluster/setting_table.ts";
 
 /**
  * The settings of a log. A retention limit of 0 means unlimited, and undefined
@@ -26,11 +31,9 @@ export interface LogSettings {
 }
 
 /** The compaction settings of a log. In a request, undefined keeps a value. */
-export interface CompactionSettings {
-  readonly enabled?: boolean | undefined;
-  readonly tombstoneAgeMs?: number | undefined;
-  readonly lagMs?: number | undefined;
-}
+export type CompactionSettings =
+  & { readonly enabled?: boolean | undefined }
+  & { readonly [Name in keyof Compaction]?: number | undefined };
 
 /** The state and settings of a log. Times are milliseconds since the epoch. */
 export interface LogInfo {
@@ -70,11 +73,12 @@ export function describeLog(log: LogState): LogInfo {
 }
 
 function describeCompaction(log: LogState): CompactionSettings {
-  const { tombstoneAgeMs, lagMs } = readCompactionLabels(log);
+  const durations = readCompactionLabels(log);
   return {
     enabled: isCompacted(log),
-    tombstoneAgeMs: Math.min(tombstoneAgeMs, Number.MAX_SAFE_INTEGER),
-    lagMs: Math.min(lagMs, Number.MAX_SAFE_INTEGER),
+    ...mapCompactionDurations(({ name }) =>
+      Math.min(durations[name], Number.MAX_SAFE_INTEGER)
+    ),
   };
 }
 
@@ -91,17 +95,18 @@ export function toLogChange(
   if (settings === undefined) return {};
   const { retentionBytes, retentionMs, compaction = {} } = settings;
   const labels = new Map(Object.entries(settings.labels));
-  const { enabled, tombstoneAgeMs, lagMs } = compaction;
+  const { enabled } = compaction;
   const { mode } = COMPACTION_LABELS;
   // A log that was never compacted needs no label to disable compaction.
   const hasMode = labels.has(mode) || (log !== undefined && mayHaveGaps(log));
   if (enabled || (enabled === false && hasMode)) {
     labels.set(mode, enabled ? "on" : "off");
   }
-  if (tombstoneAgeMs !== undefined) {
-    labels.set(COMPACTION_LABELS.tombstoneAgeMs, `${tombstoneAgeMs}`);
+  for (const { name, label } of COMPACTION_DURATIONS) {
+    if (compaction[name] !== undefined) {
+      labels.set(label, `${compaction[name]}`);
+    }
   }
-  if (lagMs !== undefined) labels.set(COMPACTION_LABELS.lagMs, `${lagMs}`);
   return {
     retentionBytes: retentionBytes === 0 ? Infinity : retentionBytes,
     retentionMs: retentionMs === 0 ? Infinity : retentionMs,

@@ -1,6 +1,6 @@
 /** The operations that manage logs, and the permissions that they need. */
 import type { Action } from "../../../core/actions.ts";
-import { isWriterLabel } from "../../../core/cluster/log_lifetime.ts";
+import { isProducerChange } from "../../../core/cluster/setting_rules.ts";
 import {
   type ListLogsRequest,
   Logs,
@@ -31,7 +31,7 @@ import {
   handleRename,
   type RenameLogRequest,
 } from "./log_changes.ts";
-import type { LogInfo } from "./log_info.ts";
+import { type LogInfo, toLogChange } from "./log_info.ts";
 
 /** The operations on logs. All of them run on the leader. */
 export interface LogOperations {
@@ -102,11 +102,8 @@ export function logOperations(dispatcher: Dispatcher): LogOperations {
  */
 function alterActions(request: AlterLogRequest): readonly Action[] {
   const { settings, defaultBytes, defaultMs } = request;
-  const changesRetention = defaultBytes || defaultMs ||
-    settings?.retentionBytes !== undefined ||
-    settings?.retentionMs !== undefined || settings?.compaction !== undefined;
-  const labels = Object.keys(settings?.labels ?? {});
-  return !changesRetention && labels.every(isWriterLabel)
+  const needsAdmin = defaultBytes || defaultMs || settings?.compaction;
+  return !needsAdmin && isProducerChange(toLogChange(settings))
     ? ["produce", "admin"]
     : ["admin"];
 }

@@ -26,6 +26,8 @@ import {
   planTrim,
 } from "../../../core/cluster/plan_records.ts";
 import { isInternalCursor } from "../../../core/cluster/dead_letter_log.ts";
+import { validateLabels } from "../../../core/cluster/setting_rules.ts";
+import { COMPACTION_DURATIONS } from "../../../core/cluster/setting_table.ts";
 import type { Topic } from "../../../core/cluster/topics.ts";
 import { readWhenWarm } from "../cold_reads.ts";
 import type { RaftGroup } from "../raft_group.ts";
@@ -83,7 +85,10 @@ export async function planAlteration(
     };
   }
   const { retentionBytes, retentionMs } = requestedChange;
-  const remarks = describeCompactionEffect(log, alteredLog);
+  const remarks = [
+    ...validateLabels(requestedChange.labels).warnings,
+    ...describeCompactionEffect(log, alteredLog),
+  ];
   // A log that is no longer compacted inherits the limits of the agents.
   const changesLimits = (retentionBytes ?? retentionMs) !== undefined ||
     (isCompacted(log) && !isCompacted(alteredLog));
@@ -125,7 +130,8 @@ function describeCompactionEffect(before: LogState, after: LogState): string[] {
       `compaction will delete every record of ${name} that a newer one with the same key replaces, whether or not it was read`,
     ];
   }
-  const isSooner = next.lagMs < previous.lagMs ||
-    next.tombstoneAgeMs < previous.tombstoneAgeMs;
+  const isSooner = COMPACTION_DURATIONS.some((duration) =>
+    next[duration.name] < previous[duration.name]
+  );
   return isSooner ? [`compaction will delete records of ${name} sooner`] : [];
 }

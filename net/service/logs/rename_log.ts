@@ -15,6 +15,7 @@ import {
   type LogCommand,
 } from "../../../core/cluster/log_commands.ts";
 import { LOGS, type LogState } from "../../../core/cluster/logs.ts";
+import { LOG_SETTINGS } from "../../../core/cluster/setting_table.ts";
 import { type Cold, isCold, whenWarm } from "../../../core/cold_read.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
@@ -26,11 +27,7 @@ import { executeCommand, readSingleRecord } from "../replica.ts";
 import type { Caller } from "../types.ts";
 import type { RaftGroup } from "../raft_group.ts";
 
-/**
- * The label that holds the former name of a dead-letter log that was renamed
- * together with its parent log. The key is stored on disk, and must not change.
- */
-const FORMER_NAME_LABEL = "dead.former-name";
+const FORMER_NAME_LABEL = LOG_SETTINGS.formerName.label;
 
 /** A request to rename a log. */
 export interface RenameOptions {

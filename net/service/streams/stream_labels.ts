@@ -4,8 +4,12 @@ import {
   STREAM_TYPE_LABEL,
 } from "../../../core/cluster/compaction_rules.ts";
 import { LIFETIME_LABELS } from "../../../core/cluster/log_lifetime.ts";
+import {
+  LOG_SETTINGS,
+  WHOLE_NUMBER,
+} from "../../../core/cluster/setting_table.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { isFieldValue, trimBlanks } from "../../../core/text/field_text.ts";
+import { trimBlanks } from "../../../core/text/field_text.ts";
 import type { LogInfo } from "../logs/log_info.ts";
 import type { StreamOwner } from "./types.ts";
 
@@ -13,20 +17,12 @@ import type { StreamOwner } from "./types.ts";
 export const LABELS = {
   ...LIFETIME_LABELS,
   type: STREAM_TYPE_LABEL,
-  /** The expiry time exactly as the client sent it. */
-  expiresAt: "stream.expires-at",
-  /**
-   * The offset after the last message of a closed stream. It outlives the
-   * closing record.
-   */
-  closed: "stream.closed",
-  /** The offset at which an existing log became a stream. */
-  from: "stream.from",
-  /** A checksum of the request that created the stream, if it had messages or closed it. */
-  firstAppend: "stream.first-append",
-  /** This label and the next hold the fields of `StreamOwner`. */
-  generation: "stream.generation",
-  writerTimeoutMs: "stream.writer-timeout-ms",
+  expiresAt: LOG_SETTINGS.streamExpiresAt.label,
+  closed: LOG_SETTINGS.streamClosed.label,
+  from: LOG_SETTINGS.streamFrom.label,
+  firstAppend: LOG_SETTINGS.streamFirstAppend.label,
+  generation: LOG_SETTINGS.streamGeneration.label,
+  writerTimeoutMs: LOG_SETTINGS.streamWriterTimeoutMs.label,
 } as const;
 const DEFAULT_CONTENT_TYPE = "application/octet-stream";
 
@@ -83,7 +79,7 @@ export function findContentType({ settings }: LogInfo): string | undefined {
  */
 export function servedContentType(log: LogInfo): string {
   const type = findContentType(log) ?? "";
-  return type !== "" && isFieldValue(type) ? type : DEFAULT_CONTENT_TYPE;
+  return LOG_SETTINGS.streamType.format.parse(type) ?? DEFAULT_CONTENT_TYPE;
 }
 
 /** Returns the value of a label, or undefined if it is not a whole number. */
@@ -92,7 +88,7 @@ export function parseNumericLabel(
   label: string,
 ): number | undefined {
   const text = log.settings?.labels[label] ?? "";
-  return /^\d{1,15}$/.test(text) ? Number(text) : undefined;
+  return WHOLE_NUMBER.parse(text);
 }
 
 /**
@@ -110,5 +106,5 @@ export function mediaType(contentType: string): string {
 
 /** Reports whether `text` is valid as the generation of a stream's owner. */
 export function isGeneration(text: string): boolean {
-  return /^[0-9a-z]{1,64}$/.test(text);
+  return LOG_SETTINGS.streamGeneration.format.parse(text) !== undefined;
 }

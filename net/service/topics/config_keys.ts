@@ -3,7 +3,7 @@
  * values. config_mapping.ts applies some of them to logs, and the others are only
  * stored.
  */
-import { TOMBSTONE_AGE_DEFAULT_MS } from "../../../core/cluster/compaction_settings.ts";
+import { COMPACTION_DURATIONS } from "../../../core/cluster/setting_table.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
 
@@ -30,65 +30,71 @@ const REPLICA_LIST: ConfigKey = {
     value === "*" || splitList(value).every((item) => /^\d+:\d+$/.test(item)),
 };
 
+/** The keys that a topic accepts, except for the compaction durations. */
+const OTHER_KEYS: Readonly<Record<string, ConfigKey>> = {
+  "cleanup.policy": {
+    type: "list",
+    defaultValue: "delete",
+    expected: '"delete", "compact" or both',
+    isValid: (value) =>
+      value !== "" &&
+      splitList(value).every((item) => /^(delete|compact)$/.test(item)),
+  },
+  "compression.gzip.level": int(-1n, { min: -1n, max: 9n }),
+  "compression.lz4.level": int(9n, { min: 1n, max: 17n }),
+  "compression.type": oneOf(
+    ["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"],
+  ),
+  "compression.zstd.level": int(3n, { min: -131_072n, max: 22n }),
+  "file.delete.delay.ms": long(60_000n),
+  "flush.messages": long(1n, { min: 1n }),
+  "flush.ms": long(0n),
+  "follower.replication.throttled.replicas": REPLICA_LIST,
+  "index.interval.bytes": int(4_096n),
+  "leader.replication.throttled.replicas": REPLICA_LIST,
+  "local.retention.bytes": long(-2n, { min: -2n }),
+  "local.retention.ms": long(-2n, { min: -2n }),
+  "max.compaction.lag.ms": long(LONG_MAX, { min: 1n }),
+  "max.message.bytes": int(1_048_588n),
+  "message.downconversion.enable": boolean("false"),
+  "message.format.version": {
+    type: "string",
+    defaultValue: "3.0-IV1",
+    expected: "a Kafka version",
+    isValid: (value) => /^\d+(\.\d+){1,3}(-IV\d+)?$/.test(value),
+  },
+  "message.timestamp.after.max.ms": long(LONG_MAX),
+  "message.timestamp.before.max.ms": long(LONG_MAX),
+  "message.timestamp.difference.max.ms": long(LONG_MAX),
+  "message.timestamp.type": oneOf(["CreateTime", "LogAppendTime"]),
+  "min.cleanable.dirty.ratio": {
+    type: "double",
+    defaultValue: "0.5",
+    expected: "a number from 0 to 1",
+    isValid: (value) => /^[\d.][\d.eE+-]*$/.test(value) && Number(value) <= 1,
+  },
+  "min.insync.replicas": int(1n, { min: 1n }),
+  "preallocate": boolean("false"),
+  "remote.log.copy.disable": boolean("false"),
+  "remote.log.delete.on.disable": boolean("false"),
+  "remote.storage.enable": boolean("false"),
+  "retention.bytes": long(-1n, { min: LONG_MIN }),
+  "retention.ms": long(-1n, { min: -1n }),
+  "segment.bytes": int(1_073_741_824n, { min: 14n }),
+  "segment.index.bytes": int(10_485_760n, { min: 4n }),
+  "segment.jitter.ms": long(0n),
+  "segment.ms": long(604_800_000n, { min: 1n }),
+  "unclean.leader.election.enable": boolean("false"),
+};
+
 /** All keys that a topic accepts, in alphabetical order. */
 export const CONFIG_KEYS: ReadonlyMap<string, ConfigKey> = new Map(
-  Object.entries<ConfigKey>({
-    "cleanup.policy": {
-      type: "list",
-      defaultValue: "delete",
-      expected: '"delete", "compact" or both',
-      isValid: (value) =>
-        value !== "" &&
-        splitList(value).every((item) => /^(delete|compact)$/.test(item)),
-    },
-    "compression.gzip.level": int(-1n, { min: -1n, max: 9n }),
-    "compression.lz4.level": int(9n, { min: 1n, max: 17n }),
-    "compression.type": oneOf(
-      ["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"],
+  [
+    ...Object.entries(OTHER_KEYS),
+    ...COMPACTION_DURATIONS.map(({ kafkaKey, defaultMs }) =>
+      [kafkaKey, long(BigInt(defaultMs))] as const
     ),
-    "compression.zstd.level": int(3n, { min: -131_072n, max: 22n }),
-    "delete.retention.ms": long(BigInt(TOMBSTONE_AGE_DEFAULT_MS)),
-    "file.delete.delay.ms": long(60_000n),
-    "flush.messages": long(1n, { min: 1n }),
-    "flush.ms": long(0n),
-    "follower.replication.throttled.replicas": REPLICA_LIST,
-    "index.interval.bytes": int(4_096n),
-    "leader.replication.throttled.replicas": REPLICA_LIST,
-    "local.retention.bytes": long(-2n, { min: -2n }),
-    "local.retention.ms": long(-2n, { min: -2n }),
-    "max.compaction.lag.ms": long(LONG_MAX, { min: 1n }),
-    "max.message.bytes": int(1_048_588n),
-    "message.downconversion.enable": boolean("false"),
-    "message.format.version": {
-      type: "string",
-      defaultValue: "3.0-IV1",
-      expected: "a Kafka version",
-      isValid: (value) => /^\d+(\.\d+){1,3}(-IV\d+)?$/.test(value),
-    },
-    "message.timestamp.after.max.ms": long(LONG_MAX),
-    "message.timestamp.before.max.ms": long(LONG_MAX),
-    "message.timestamp.difference.max.ms": long(LONG_MAX),
-    "message.timestamp.type": oneOf(["CreateTime", "LogAppendTime"]),
-    "min.cleanable.dirty.ratio": {
-      type: "double",
-      defaultValue: "0.5",
-      expected: "a number from 0 to 1",
-      isValid: (value) => /^[\d.][\d.eE+-]*$/.test(value) && Number(value) <= 1,
-    },
-    "min.compaction.lag.ms": long(0n),
-    "min.insync.replicas": int(1n, { min: 1n }),
-    "preallocate": boolean("false"),
-    "remote.log.copy.disable": boolean("false"),
-    "remote.log.delete.on.disable": boolean("false"),
-    "remote.storage.enable": boolean("false"),
-    "retention.bytes": long(-1n, { min: LONG_MIN }),
-    "retention.ms": long(-1n, { min: -1n }),
-    "segment.bytes": int(1_073_741_824n, { min: 14n }),
-    "segment.index.bytes": int(10_485_760n, { min: 4n }),
-    "segment.jitter.ms": long(0n),
-    "segment.ms": long(604_800_000n, { min: 1n }),
-    "unclean.leader.election.enable": boolean("false"),
-  }),
+  ].sort(([a], [b]) => a < b ? -1 : 1),
 );
 
 /** Returns the definition of a key. Throws `invalid_argument` if it is unknown. */

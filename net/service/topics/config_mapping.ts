@@ -14,6 +14,11 @@ import type {
 } from "../../../core/cluster/log_commands.ts";
 import type { LogSettings } from "../../../core/cluster/log_settings.ts";
 import type { RetentionLimits } from "../../../core/cluster/retention.ts";
+import {
+  COMPACTION_DURATIONS,
+  LOG_SETTINGS,
+  RETENTION_SETTINGS,
+} from "../../../core/cluster/setting_table.ts";
 import type { TopicConfigs } from "../../../core/cluster/topic_commands.ts";
 import {
   type ConfigChange,
@@ -27,17 +32,7 @@ import {
   splitList,
 } from "./config_keys.ts";
 
-const POLICY = "cleanup.policy";
-/** The keys that are retention limits of a log. */
-const LIMIT_KEYS = [
-  ["retention.bytes", "retentionBytes"],
-  ["retention.ms", "retentionMs"],
-] as const;
-/** The keys that are labels of a compacted log. */
-const LABEL_KEYS = [
-  ["delete.retention.ms", COMPACTION_LABELS.tombstoneAgeMs],
-  ["min.compaction.lag.ms", COMPACTION_LABELS.lagMs],
-] as const;
+const POLICY = LOG_SETTINGS.compactionMode.kafkaKey;
 /** The largest number that a compaction label holds. In milliseconds, 31,000 years. */
 const NUMBER_MAX = 10 ** 15 - 1;
 
@@ -50,21 +45,21 @@ export function readConfigs(
   const storedPolicy = parsePolicy(stored);
   const compacts = isCompacted(log);
   const deletes = !compacts ||
-    LIMIT_KEYS.some(([, field]) => Number.isFinite(log[field])) ||
+    RETENTION_SETTINGS.some(({ name }) => Number.isFinite(log[name])) ||
     (storedPolicy.compacts && storedPolicy.deletes);
   if (compacts !== storedPolicy.compacts || deletes !== storedPolicy.deletes) {
     const policy = [compacts && "compact", deletes && "delete"];
     configs.set(POLICY, policy.filter(Boolean).join(","));
   }
-  for (const [key, field] of LIMIT_KEYS) {
-    const limit = log[field];
+  for (const { kafkaKey: key, name } of RETENTION_SETTINGS) {
+    const limit = log[name];
     if (limit === undefined) {
       if (deletes) configs.delete(key);
     } else if (limit !== parseLimit(stored.get(key))) {
       configs.set(key, formatLimit(limit));
     }
   }
-  for (const [key, label] of compacts ? LABEL_KEYS : []) {
+  for (const { kafkaKey: key, label } of compacts ? COMPACTION_DURATIONS : []) {
     const value = log.labels.get(label);
     if (value === undefined) configs.delete(key);
     else if (value !== toLabel(stored.get(key))) configs.set(key, value);
@@ -90,12 +85,13 @@ export function toLogChange(
   };
   const labels = new Map<string, string>();
   labels.set(COMPACTION_LABELS.mode, compacts ? "on" : "off");
-  for (const [key, label] of LABEL_KEYS) {
+  for (const { kafkaKey: key, label } of COMPACTION_DURATIONS) {
     labels.set(label, compacts ? toLabel(configs.get(key)) : "");
   }
+  const { retentionBytes, retentionMs } = LOG_SETTINGS;
   return {
-    retentionBytes: toLimit("retention.bytes", defaults.bytesMax),
-    retentionMs: toLimit("retention.ms", defaults.ageMaxMs),
+    retentionBytes: toLimit(retentionBytes.kafkaKey, defaults.bytesMax),
+    retentionMs: toLimit(retentionMs.kafkaKey, defaults.ageMaxMs),
     labels,
   };
 }
@@ -116,12 +112,12 @@ export function toPartialLogChange(
   const previous = toLogChange(before, defaults);
   const next = toLogChange(after, defaults);
   const { compacts, deletes } = parsePolicy(after);
-  const limits = LIMIT_KEYS.filter(([key, field]) =>
+  const limits = RETENTION_SETTINGS.filter(({ kafkaKey: key, name: field }) =>
     keys.has(deletes ? key : POLICY) || previous[field] !== next[field]
-  ).map(([, field]) => [field, next[field]]);
+  ).map(({ name }) => [name, next[name]]);
   const namedLabels: readonly string[] = [
     ...keys.has(POLICY) ? [COMPACTION_LABELS.mode] : [],
-    ...LABEL_KEYS.flatMap(([key, label]) =>
+    ...COMPACTION_DURATIONS.flatMap(({ kafkaKey: key, label }) =>
       compacts && keys.has(key) ? [label] : []
     ),
   ];

@@ -5,7 +5,6 @@
  * applies only to the named log.
  */
 import {
-  COMPACTION_LABELS,
   getCompaction,
   isCompacted,
 } from "../../../core/cluster/compaction_settings.ts";
@@ -18,6 +17,11 @@ import {
   effectiveLimits,
   type RetentionLimits,
 } from "../../../core/cluster/retention.ts";
+import {
+  COMPACTION_DURATIONS,
+  type CompactionDuration,
+  LOG_SETTINGS,
+} from "../../../core/cluster/setting_table.ts";
 import type { LogId } from "../../../core/ids.ts";
 import type { GroupReplica } from "../replica.ts";
 
@@ -32,19 +36,18 @@ interface Limit {
 
 const LIMITS: readonly Limit[] = [
   {
-    noun: "size limit",
+    noun: LOG_SETTINGS.retentionBytes.noun,
     select: ({ retentionBytes }) =>
       retentionBytes === undefined ? undefined : { retentionBytes },
     read: (log, defaults) => effectiveLimits(log, defaults).bytesMax,
   },
   {
-    noun: "age limit",
+    noun: LOG_SETTINGS.retentionMs.noun,
     select: ({ retentionMs }) =>
       retentionMs === undefined ? undefined : { retentionMs },
     read: (log, defaults) => effectiveLimits(log, defaults).ageMaxMs,
   },
-  compactionLimit("tombstone age", "tombstoneAgeMs"),
-  compactionLimit("compaction lag", "lagMs"),
+  ...COMPACTION_DURATIONS.map(compactionLimit),
 ];
 
 /** The effect on a topic of a change to its first log. */
@@ -130,17 +133,13 @@ function mergeChanges(parts: readonly LogChange[]): LogChange {
   return Object.assign({}, ...parts, { labels });
 }
 
-function compactionLimit(
-  noun: string,
-  field: "tombstoneAgeMs" | "lagMs",
-): Limit {
-  const label = COMPACTION_LABELS[field];
+function compactionLimit({ name, noun, label }: CompactionDuration): Limit {
   return {
     noun,
     select: ({ labels }) =>
       labels?.has(label)
         ? { labels: new Map([[label, labels.get(label)!]]) }
         : undefined,
-    read: (log) => getCompaction(log)?.[field],
+    read: (log) => getCompaction(log)?.[name],
   };
 }

@@ -1,6 +1,7 @@
 /** Bundles the parts of one Raft group that the service's operations need. */
 import type { Clock, Random, Scheduler } from "../../core/env.ts";
 import { RECORD_BYTES_DEFAULT } from "../../core/limits.ts";
+import { TimeSlicer } from "../../core/timing/time_slicer.ts";
 import { Coordinator } from "./consumer_groups/coordinator.ts";
 import { generationStore } from "./consumer_groups/group_store.ts";
 import { OffsetWriter } from "./consumer_groups/offset_writer.ts";
@@ -41,6 +42,10 @@ export class RaftGroup {
   /** Returns a log of the group, or undefined if it does not exist. */
   readonly log: (name: string) => ServedLog | undefined;
   readonly guard: Guard;
+  readonly clock: Clock;
+  readonly scheduler: Scheduler;
+  /** Lets long scans yield to the event loop. */
+  readonly timeSlicer: TimeSlicer;
   /** Maximum size of a record, including its tag and length. */
   readonly recordBytesMax: number;
   /**
@@ -61,6 +66,9 @@ export class RaftGroup {
     this.replica = options.replica;
     this.log = options.log;
     this.guard = options.guard;
+    this.clock = options.clock;
+    this.scheduler = options.scheduler;
+    this.timeSlicer = new TimeSlicer(options);
     this.recordBytesMax = options.recordBytesMax ?? RECORD_BYTES_DEFAULT;
     this.autoCreator = options.createsLogs
       ? new AutoCreator(options)

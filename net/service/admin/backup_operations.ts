@@ -129,7 +129,7 @@ async function sendRange(
   let end = offset(range.endOffset);
   let from = offset(range.fromOffset);
   for (;;) {
-    await group.consumers.timeSlicer.yieldIfDue();
+    await group.timeSlicer.yieldIfDue();
     const name = group.replica.logs.get(logId as LogId)?.name;
     const log = name === undefined ? undefined : group.log(name);
     if (name === undefined || log === undefined) return;

@@ -84,7 +84,7 @@ async function trimOnLeader(
  * in the future, which would delete every record.
  */
 function resolveTrimOffset(
-  { consumers: { clock } }: RaftGroup,
+  { clock }: RaftGroup,
   log: ServedLog,
   { beforeOffset, beforeTimeMs }: Plain<TrimRequest>,
 ): Offset | Cold {

@@ -20,7 +20,7 @@ export async function verifyArchive(
   { deep }: Plain<api.VerifyRequest>,
   sink: Sink<Fields<api.VerifyResponse>>,
 ): Promise<void> {
-  const { replica, consumers: { clock, timeSlicer } } = node.groupFor(ANY_LOG);
+  const { replica, clock, timeSlicer } = node.groupFor(ANY_LOG);
   let sentAtMs = -Infinity;
   const report = await storage.verify({
     deep,

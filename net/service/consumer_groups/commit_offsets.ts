@@ -123,12 +123,12 @@ async function store(
 }
 
 function omitUnchanged(
-  { replica: { consumerGroups, cursors }, offsetWriter, consumers }: RaftGroup,
+  { replica: { consumerGroups, cursors }, offsetWriter, clock }: RaftGroup,
   { id, cursorName: name }: GroupIdentity,
   offsets: readonly CommittedOffset[],
 ): readonly CommittedOffset[] {
   const activeMs = consumerGroups.get(id)?.activeMs ?? 0;
-  const isDue = consumers.clock.wallMs() - activeMs >= REFRESH_INTERVAL_MS;
+  const isDue = clock.wallMs() - activeMs >= REFRESH_INTERVAL_MS;
   if (isDue || offsetWriter.pending(id) !== undefined) return offsets;
   return offsets.filter(({ logId, offset, metadata }) => {
     const stored = consumerGroups.getOffset(id, logId);

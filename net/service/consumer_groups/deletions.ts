@@ -94,7 +94,7 @@ export async function deleteOffsets(
 export async function expireGroups(
   group: RaftGroup,
 ): Promise<readonly string[]> {
-  const { replica, consumers: { timeSlicer } } = group;
+  const { replica, timeSlicer } = group;
   const { consumerGroups, expiryClock } = replica;
   if (consumerGroups.size === 0 || !replica.isLeader) return [];
   const leaderTerm = await group.leaderTerm.confirm();

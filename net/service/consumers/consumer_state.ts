@@ -5,7 +5,6 @@
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import type { GroupReplica, ServedLog } from "../replica.ts";
 import { LeaderQueues } from "../queues/leader_queues.ts";
-import { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import { CommitQueue } from "./commit_queue.ts";
 import { Leases } from "./leases.ts";
 
@@ -14,10 +13,6 @@ export class ConsumerState {
   readonly commits: CommitQueue;
   readonly leases: Leases;
   readonly queues: LeaderQueues;
-  readonly clock: Clock;
-  readonly scheduler: Scheduler;
-  /** Lets long scans yield to the event loop. */
-  readonly timeSlicer: TimeSlicer;
 
   constructor(options: {
     readonly replica: GroupReplica;
@@ -26,9 +21,6 @@ export class ConsumerState {
     readonly scheduler: Scheduler;
     readonly recordBytesMax?: number | undefined;
   }) {
-    this.clock = options.clock;
-    this.scheduler = options.scheduler;
-    this.timeSlicer = new TimeSlicer(options);
     this.commits = new CommitQueue(options);
     this.leases = new Leases({ ...options, commits: this.commits });
     this.queues = new LeaderQueues(options);

@@ -177,7 +177,7 @@ export function describeCursor(
   name: string,
 ): CursorInfo | Cold {
   const cursor = requireCursor(group, openedLog, name);
-  const { consumers, replica } = group;
+  const { clock, consumers, replica } = group;
   const queue = replica.queues.get(cursor);
   const { countAboveFloor = 0 } = queue?.finished ?? {};
   const lag = computeLag({
@@ -185,7 +185,7 @@ export function describeCursor(
     cursor,
     queue,
     retention: replica.retention,
-    nowMs: consumers.clock.wallMs(),
+    nowMs: clock.wallMs(),
   });
   if (isCold(lag)) return lag;
   return {

@@ -109,7 +109,7 @@ function sortAndTruncate(matches: readonly Match[], count: number): Match[] {
 }
 
 async function yieldIfDue(
-  { consumers: { timeSlicer } }: RaftGroup,
+  { timeSlicer }: RaftGroup,
   call: Call,
   visitedCount: number,
 ): Promise<void> {

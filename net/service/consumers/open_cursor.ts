@@ -98,7 +98,7 @@ export function searchTailPosition(
   const { name, log } = openLog(group, request.log, call);
   if (!log.mayHaveGaps) return undefined;
   const context = leaderAccessContext(group, name, call);
-  const search = { ...context, log, timeSlicer: group.consumers.timeSlicer };
+  const search = { ...context, log, timeSlicer: group.timeSlicer };
   return findTailOffset(search, request.offset).then((offset) => {
     context.recheck();
     return { start: ApiStart.OFFSET, offset };

@@ -196,7 +196,7 @@ class Subscription {
    * is durable.
    */
   async #receiveCommits(requests: AsyncIterator<Request>): Promise<void> {
-    const { clock, commits } = this.#options.group.consumers;
+    const { clock, consumers: { commits } } = this.#options.group;
     for (;;) {
       const { done, value } = await requests.next();
       if (done) break;

@@ -80,7 +80,7 @@ async function findTopLogs(
 
 /** Yields the logs with a prefix whose names sort after `page`, in name order. */
 export async function* scanLogs(
-  { replica: { logs }, consumers: { timeSlicer } }: RaftGroup,
+  { replica: { logs }, timeSlicer }: RaftGroup,
   call: Call,
   { prefix, page }: { readonly prefix: string; readonly page: string },
 ): AsyncGenerator<LogState, void, undefined> {

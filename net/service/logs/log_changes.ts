@@ -126,7 +126,7 @@ export async function getLog(
   request: DescribeLogRequest,
 ): Promise<LogInfo> {
   const log = requireLog(group, call, request);
-  const usedMs = group.consumers.clock.wallMs();
+  const usedMs = group.clock.wallMs();
   if (request.use && shouldRecordUse(log, usedMs)) {
     const labels = new Map([[LIFETIME_LABELS.lastUsedAtMs, `${usedMs}`]]);
     await execute(group, { kind: "alter", id: log.id, change: { labels } });

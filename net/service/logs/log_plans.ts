@@ -76,7 +76,7 @@ export async function planAlteration(
 ): Promise<Plan> {
   const change = `change the settings of log ${log.name}`;
   const alteredLog = { ...log, ...applyLogChange(log, requestedChange) };
-  const nowMs = group.consumers.clock.wallMs();
+  const nowMs = group.clock.wallMs();
   if (isExpired(alteredLog, nowMs) && !isExpired(log, nowMs)) {
     return {
       ...planDeletion(withCursors(group, log)),

@@ -113,7 +113,7 @@ export async function completeDeadLetterLogRename(
       await renameAndLabel(group, log.id, { name: newName, formerName: "" });
       return log.id;
     }
-    await group.consumers.timeSlicer.yieldIfDue();
+    await group.timeSlicer.yieldIfDue();
   }
   return undefined;
 }

@@ -139,7 +139,7 @@ export class PartitionFetch {
   }
 
   get #nowMs(): number {
-    return this.#task.group.consumers.clock.monotonicMs();
+    return this.#task.group.clock.monotonicMs();
   }
 
   #open(): Opened {
@@ -266,7 +266,7 @@ export class PartitionFetch {
     readonly loads: readonly Promise<void>[];
     readonly untilMs: number;
   }): Promise<void> {
-    const { group: { replica, leaderTerm, consumers }, call } = this.#task;
+    const { group: { replica, leaderTerm, scheduler }, call } = this.#task;
     const leaderTermSignal = leaderTerm.confirmed;
     if (leaderTermSignal === undefined || call.isClosed) {
       return Promise.resolve();
@@ -283,7 +283,7 @@ export class PartitionFetch {
         resolve();
       };
       const delayMs = Math.max(1, Math.ceil(untilMs - this.#nowMs));
-      const cancelTimer = consumers.scheduler.after(delayMs, wake);
+      const cancelTimer = scheduler.after(delayMs, wake);
       const stopWatching = replica.watchCommits((changed) => {
         const isAffected = changed === undefined ||
           replica.logs.nameChangeCount !== nameChangeCount ||

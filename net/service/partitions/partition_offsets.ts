@@ -53,7 +53,7 @@ export async function findOffsets(
     } else if (target === "latest") {
       outcomes.push({ offset: partition.log.nextOffset });
     } else {
-      await group.consumers.timeSlicer.yieldIfDue();
+      await group.timeSlicer.yieldIfDue();
       const found = await findByRecordTime(group, partition.log, call, target)
         .catch(toFailure);
       lookup = new PartitionLookup(group, call, "consume");
@@ -94,7 +94,7 @@ export async function trimPartitions(
   await confirmState(group, call);
   const outcomes: Outcome<number>[] = [];
   while (outcomes.length < trims.length && !call.isClosed) {
-    await group.consumers.timeSlicer.yieldIfDue();
+    await group.timeSlicer.yieldIfDue();
     const start = outcomes.length;
     const names = trims.slice(start, start + CONCURRENT_TRIMS_MAX);
     const query = { action: "admin", names } as const;

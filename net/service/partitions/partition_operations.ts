@@ -84,7 +84,7 @@ export function partitionOperations(
     trim: (call, trims) => trimPartitions(getGroup(), call, { trims, trim }),
     issueProducerId: dispatcher.unary(
       WRITE_SPEC,
-      (_call, random) => issueProducerId(getGroup().consumers.clock, random),
+      (_call, random) => issueProducerId(getGroup().clock, random),
     ),
   };
 }

@@ -184,7 +184,7 @@ export class ReadPass {
       return;
     }
     const { group, history } = this.#options;
-    const nowMs = group.consumers.clock.monotonicMs();
+    const nowMs = group.clock.monotonicMs();
     const sinceMs = history.coldSinceMs.get(partition.logId) ?? nowMs;
     if (nowMs - sinceMs >= STALL_MAX_MS) {
       throw new ProglogError(

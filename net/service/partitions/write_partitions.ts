@@ -244,7 +244,7 @@ function propose(
     window.remove(sizeBytes);
     lane.markAppended(write);
     const appendTimeMs = settings.timestampType === "LogAppendTime"
-      ? readAppendTimeMs(log, offset) ?? group.consumers.clock.wallMs()
+      ? readAppendTimeMs(log, offset) ?? group.clock.wallMs()
       : undefined;
     return { offset, lowestOffset: log.lowestOffset, appendTimeMs };
   }, fail);

@@ -77,7 +77,7 @@ export class DeadLetterLog {
     this.log = log;
     this.#replica = group.replica;
     this.#createdBy = state.createdBy;
-    this.#context = { ...context, timeSlicer: group.consumers.timeSlicer };
+    this.#context = { ...context, timeSlicer: group.timeSlicer };
   }
 
   get #resolvedQueue() {

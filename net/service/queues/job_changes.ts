@@ -129,7 +129,7 @@ export class JobChange {
 
   async #changeOpenJobs(offsets: readonly number[]): Promise<void> {
     const { request, action } = this.#options;
-    const { queues, timeSlicer } = this.#group.consumers;
+    const { consumers: { queues }, timeSlicer } = this.#group;
     const inspector = this.#inspector;
     // All records are read first, so that no job can change state between the
     // check of its state and the change.

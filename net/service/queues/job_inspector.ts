@@ -93,7 +93,7 @@ export class JobInspector {
     this.#call = call;
     const access = leaderAccessContext(group, this.openedLog.name, call);
     this.#context = {
-      timeSlicer: group.consumers.timeSlicer,
+      timeSlicer: group.timeSlicer,
       signal: call.signal,
       recheck: () => {
         access.recheck();
@@ -258,7 +258,7 @@ export class JobInspector {
       readonly notBeforeMs: number;
     },
   ): Omit<InspectedJob, "appendTimeMs" | "letter" | "record"> {
-    const { queues, clock } = this.#group.consumers;
+    const { consumers: { queues }, clock } = this.#group;
     const liveStatus = queues.get(this.queue)?.describe(offset);
     const failure = this.queue.failed.get(offset);
     const attempts = failure?.attempts ?? 0;

@@ -61,7 +61,7 @@ export async function takeJobs(
     if (call.signal.aborted) stop();
     // Even a request that does not wait gets the jobs that are due.
     await Promise.race([queue.waitForOffer(worker, poll), poll.jobs]);
-    cancelTimer = group.consumers.scheduler.after(waitMs, stop);
+    cancelTimer = group.scheduler.after(waitMs, stop);
     return {
       jobs: await poll.jobs,
       lost: poll.lost,

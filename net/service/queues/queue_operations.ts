@@ -183,7 +183,7 @@ async function describeQueue(
     readonly logFilter: string | undefined;
   },
 ) {
-  const { consumers: { queues, clock, timeSlicer } } = group;
+  const { consumers: { queues }, clock, timeSlicer } = group;
   if (isInternalCursor(state)) return [];
   await timeSlicer.yieldIfDue();
   if (findListedLog(group, state, { call, logFilter }) === undefined) return [];

@@ -126,7 +126,7 @@ export async function searchTail(
   const access = new ReadAccess(group, name, call);
   const from = await findTailOffset({
     log,
-    timeSlicer: group.consumers.timeSlicer,
+    timeSlicer: group.timeSlicer,
     signal: call.signal,
     deadlineMs: call.deadlineMs,
     recheck: () => access.check(),

@@ -238,7 +238,7 @@ async function sendFiltered(
   call.buffers?.giveBack(chunk.buffer.buffer);
   // Responses without records cause no backpressure, so the stream must yield
   // to the event loop explicitly.
-  await group.consumers.timeSlicer.yieldIfDue();
+  await group.timeSlicer.yieldIfDue();
 }
 
 /**

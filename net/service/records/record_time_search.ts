@@ -26,7 +26,7 @@ import {
 /** The target size of one read. */
 const READ_BYTES = 256 * 1024;
 
-type SearchedGroup = Pick<RaftGroup, "replica" | "consumers" | "recordTimes">;
+type SearchedGroup = Pick<RaftGroup, "replica" | "timeSlicer" | "recordTimes">;
 type SearchCall = Pick<Call, "signal" | "deadlineMs">;
 type OffsetRange = Pick<TimeRange, "fromOffset" | "endOffset">;
 
@@ -186,7 +186,7 @@ class RecordTimeSearch {
 
   /** Runs one read in a time slice. It repeats the first read that finds damage. */
   async #runStep<T>(read: () => T | Cold): Promise<T> {
-    await this.#group.consumers.timeSlicer.yieldIfDue();
+    await this.#group.timeSlicer.yieldIfDue();
     try {
       return await readWhenWarm<T>(this.#call, () => {
         this.check();

@@ -210,7 +210,7 @@ export class StreamAppender {
     checkNotCompacted(log);
     const read = localReader(
       this.#group.log(name)!,
-      { scheduler: this.#group.consumers.scheduler, signal: this.#signal },
+      { scheduler: this.#group.scheduler, signal: this.#signal },
     );
     const tail = await StreamTail.load(
       log,
@@ -273,7 +273,7 @@ export class StreamAppender {
 
   async #waitForRecord(log: ServedLog, at: number): Promise<void> {
     const timeout = new AbortController();
-    const { scheduler } = this.#group.consumers;
+    const { scheduler } = this.#group;
     const cancel = scheduler.after(CONFLICT_WAIT_MAX_MS, () => timeout.abort());
     await log.whenReadable(offset(at), timeout.signal)
       .catch(throwNotDone).finally(cancel);

@@ -84,7 +84,7 @@ export const SCOPE_MUTANTS: readonly Mutant[] = [
     {
       file: "net/service/consumer_groups/deletions.ts",
       find: "expiryClock.nowMs(GROUP_RETENTION_MS)",
-      replace: "group.consumers.clock.wallMs()",
+      replace: "group.clock.wallMs()",
     },
   ),
 ];

@@ -99,7 +99,7 @@ class ListLog {
 function createSearch(replica, log) {
   const group = {
     replica,
-    consumers: { timeSlicer: { yieldIfDue: () => undefined } },
+    timeSlicer: { yieldIfDue: () => undefined },
     recordTimes: new RecordTimeIndexes(),
   };
   return (target, signal = new AbortController().signal) =>

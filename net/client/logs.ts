@@ -96,6 +96,9 @@ const LOG_INFO_FIELDS: readonly (keyof LogInfo)[] = [
   "appendedMs",
   "createdMs",
   "createdBy",
+  "topic",
+  "partition",
+  "partitionCount",
 ];
 
 const LIST_CHECKS = { prefix: optional(text) };
@@ -129,6 +132,15 @@ export interface LogInfo extends Required<LogRetention>, LogCompaction {
   readonly createdBy: string;
   /** The user-defined labels of the log. */
   readonly labels: Readonly<Record<string, string>>;
+  /**
+   * The topic that the log is a partition of. It is present, with `partition` and
+   * `partitionCount`, only if that topic has several partitions.
+   */
+  readonly topic?: string;
+  /** The number of the partition, from 0. */
+  readonly partition?: number;
+  /** The number of partitions of the topic. */
+  readonly partitionCount?: number;
 }
 
 /** The result of {@link Logs.alter}. */
@@ -377,6 +389,11 @@ function toLogInfo(log: WireLog): LogInfo {
     ...(compaction && {
       compact: compaction.enabled ?? false,
       ...mapClientDurations(({ name }) => Number(compaction[name])),
+    }),
+    ...(log.topic !== undefined && {
+      topic: log.topic,
+      partition: log.partition ?? 0,
+      partitionCount: log.partitionCount ?? 0,
     }),
   };
 }

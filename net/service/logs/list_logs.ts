@@ -38,7 +38,8 @@ export async function listLogs(
   const limit = Math.min(request.limit || PAGE_SIZE_MAX, PAGE_SIZE_MAX);
   if (request.order !== LogOrder.NAME) {
     const topLogs = await findTopLogs(group, call, { ...request, limit });
-    return { logs: topLogs.map(describeLog), nextPage: "" };
+    const logs = topLogs.map((log) => describeLog(group.replica, log));
+    return { logs, nextPage: "" };
   }
   const logs: LogInfo[] = [];
   let labelCount = 0;
@@ -47,7 +48,7 @@ export async function listLogs(
     if (logs.length === limit || labelCount >= PAGE_LABELS_MAX) {
       return { logs, nextPage: logs.at(-1)?.name ?? "" };
     }
-    logs.push(describeLog(log));
+    logs.push(describeLog(group.replica, log));
     labelCount += log.labels.size;
   }
   return { logs, nextPage: "" };

@@ -186,7 +186,10 @@ export async function deleteLog(
   checkRules(group, { kind: "delete", id: log.id });
   const view = withCursors(group, log);
   const plan = planDeletion(view);
-  const response = { log: describeLog(log), plan: planReport(plan, request) };
+  const response = {
+    log: describeLog(group.replica, log),
+    plan: planReport(plan, request),
+  };
   if (request.dryRun) return response;
   throwIfRejected(plan);
   await execute(group, { kind: "delete", id: log.id });
@@ -203,11 +206,12 @@ async function deleteWholeTopic(
 ): Promise<DeletedLog> {
   const topic = requireTopic(group, log.name);
   const plan = planWholeTopic(group, topic);
+  const info = describeLog(group.replica, log);
   if (!request.dryRun) {
     throwIfRejected(plan);
     await removeTopic(group, topic);
   }
-  return { log: describeLog(log), plan: planReport(plan, request) };
+  return { log: info, plan: planReport(plan, request) };
 }
 
 /** Renames a log and its dead-letter log. Throws `not_found` or `already_exists`. */
@@ -255,7 +259,7 @@ function findByName(
 
 function describeById(group: RaftGroup, id: LogId): LogInfo {
   const log = group.replica.logs.get(id);
-  if (log !== undefined) return describeLog(log);
+  if (log !== undefined) return describeLog(group.replica, log);
   throw new ProglogError("not_found", "The log was deleted during the request");
 }
 

@@ -16,6 +16,7 @@ import {
   COMPACTION_DURATIONS,
   mapCompactionDurations,
 } from "../../../core/cluster/setting_table.ts";
+import type { GroupReplica } from "../replica.ts";
 
 /**
  * The settings of a log. A retention limit of 0 means unlimited, and undefined
@@ -48,10 +49,25 @@ export interface LogInfo {
   readonly createdMs: number;
   readonly createdBy: string;
   readonly settings?: LogSettings | undefined;
+  /** The log's topic. It and the next two fields are set if it has several partitions. */
+  readonly topic?: string | undefined;
+  readonly partition?: number | undefined;
+  readonly partitionCount?: number | undefined;
 }
 
 /** Returns the description of a log. */
-export function describeLog(log: LogState): LogInfo {
+export function describeLog(
+  { topics }: Pick<GroupReplica, "topics">,
+  log: LogState,
+): LogInfo {
+  const info = describeState(log);
+  const found = topics.findByLog(log.id);
+  if (found === undefined || found.topic.logIds.length === 1) return info;
+  const { topic: { name, logIds }, partition } = found;
+  return { ...info, topic: name, partition, partitionCount: logIds.length };
+}
+
+function describeState(log: LogState): LogInfo {
   const { name, id, nextOffset, sizeBytes, appendedMs, createdMs, createdBy } =
     log;
   return {

@@ -230,7 +230,7 @@ export class StreamAppender {
     const id = logs.findId(name);
     const log = id === undefined ? undefined : logs.get(id);
     if (log === undefined || hasExpired(log, expiryClock)) return undefined;
-    return describeLog(log);
+    return describeLog(this.#group.replica, log);
   }
 
   /**

@@ -130,9 +130,7 @@ export class JsonCodec {
   /** Converts a protobuf response to one line of JSON. */
   formatResponse(path: string, message: Uint8Array): string {
     const { output } = this.#findMethod(path);
-    const bytes = output.typeName === "log.v1.ConsumeResponse"
-      ? hideLegacyFlags(message)
-      : message;
+    const bytes = hideLegacyFlags(message, output.typeName);
     const json = toJsonString(output, fromBinary(output, bytes), {
       registry: this.#descriptors,
       // Default values are written too, so that offset 0 is visible in a

@@ -24,14 +24,27 @@ const RECORD: Layout = {
   varintField: 13,
   nested: { [HEADER_TAG]: { varintField: 3 } },
 };
-const CONSUME_RESPONSE: Layout = {
-  nested: { [2 * 8 + WIRE_BYTES]: RECORD, [11 * 8 + WIRE_BYTES]: RECORD },
+/** The layouts of the responses that carry stored records, by type name. */
+const RESPONSES: Readonly<Record<string, Layout>> = {
+  "log.v1.ConsumeResponse": {
+    nested: { [2 * 8 + WIRE_BYTES]: RECORD, [11 * 8 + WIRE_BYTES]: RECORD },
+  },
+  "proglog.v1.FetchFromTopicResponse": {
+    nested: {
+      [1 * 8 + WIRE_BYTES]: { nested: { [2 * 8 + WIRE_BYTES]: RECORD } },
+    },
+  },
 };
 /** The replacement number. The tag keeps its length, and no field has it. */
 const UNUSED_FIELD = 9;
 
-/** Returns a ConsumeResponse in which such fields are renumbered. It copies only if needed. */
-export function hideLegacyFlags(message: Uint8Array): Uint8Array {
+/** Returns a response in which such fields are renumbered. It copies only if needed. */
+export function hideLegacyFlags(
+  message: Uint8Array,
+  typeName: string,
+): Uint8Array {
+  const response = RESPONSES[typeName];
+  if (response === undefined) return message;
   let result = message;
   const reader = { bytes: message, position: 0 };
   const visit = ({ varintField, nested }: Layout, end: number): void => {
@@ -49,6 +62,6 @@ export function hideLegacyFlags(message: Uint8Array): Uint8Array {
       result[tagAt]! += (UNUSED_FIELD - varintField) * 8;
     }
   };
-  visit(CONSUME_RESPONSE, message.length);
+  visit(response, message.length);
   return result;
 }

@@ -224,7 +224,8 @@ function tooManyFieldsError(): ProglogError {
   );
 }
 
-function tooManyRecordsError(): ProglogError {
+/** Returns the error for a request with over `REQUEST_RECORDS_MAX` records. */
+export function tooManyRecordsError(): ProglogError {
   return new ProglogError(
     "too_large",
     `Cannot append over ${REQUEST_RECORDS_MAX} records at once`,
@@ -546,7 +547,7 @@ export function decodeConsumeBatch(bytes: Uint8Array): ConsumeBatch {
  * records with the same tag. Rewrites their tags to that of `records`, and
  * returns their number.
  */
-function skipRecords(reader: WireReader, start: number): number {
+export function skipRecords(reader: WireReader, start: number): number {
   const { bytes } = reader;
   const tag = bytes[start];
   let position = start;

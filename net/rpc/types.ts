@@ -122,3 +122,69 @@ export interface Selection {
   /** The size of the records that were read to produce the batch. */
   readonly scannedBytes: number;
 }
+
+/** An offset in a partition of a topic. */
+export interface PartitionOffset {
+  /** The number of the partition, from 0. */
+  readonly partition: number;
+  /** The offset in that partition. */
+  readonly offset: number;
+}
+
+/** A request to append to a topic. See ProduceToTopicRequest in topic_records.proto. */
+export interface TopicProduceRequest {
+  readonly topic: string;
+  /** The records in their stored encoding (core/log/record.ts), not yet validated. */
+  readonly records: Uint8Array;
+  readonly partition: number | undefined;
+  /** The ID of the producer, or 0 if the request is not idempotent. */
+  readonly producerId: bigint;
+  readonly sequence: number;
+  /** The number of partitions to choose from, or 0 for all. */
+  readonly partitionCount: number;
+  /** The ID that the topic must have. If it is undefined, any topic is accepted. */
+  readonly expectId: number | undefined;
+}
+
+/** The result of an append. See ProduceToTopicResponse in topic_records.proto. */
+export interface TopicProduceResponse {
+  readonly offsets: readonly PartitionOffset[];
+  readonly id: number;
+  readonly partitionCount: number;
+}
+
+/** A request to read a topic. See FetchFromTopicRequest in topic_records.proto. */
+export interface TopicFetchRequest {
+  readonly topic: string;
+  readonly start: Start;
+  readonly offset: number;
+  readonly offsets: readonly PartitionOffset[];
+  /** The token of the previous response, or empty. */
+  readonly position: string;
+  readonly partitions: readonly number[];
+  readonly limit: number;
+  readonly waitMs: number;
+  readonly consistency: Consistency;
+  readonly stopsAtEnd: boolean;
+  readonly skipsDeleted: boolean;
+  readonly isOffsetsOnly: boolean;
+  /** The ID that the topic must have. If it is undefined, any topic is accepted. */
+  readonly expectId: number | undefined;
+}
+
+/** A record of a topic in its stored encoding (core/log/record.ts). */
+export interface EncodedTopicRecord extends PartitionOffset {
+  readonly appendTimeMs: number;
+  readonly encoded: Uint8Array;
+}
+
+/** Records of a topic. See FetchFromTopicResponse in topic_records.proto. */
+export interface TopicFetchResponse {
+  readonly records: readonly EncodedTopicRecord[];
+  readonly position: string;
+  readonly isAtEnd: boolean;
+  readonly deletedCount: number;
+  readonly offsets: readonly PartitionOffset[];
+  readonly id: number;
+  readonly partitionCount: number;
+}

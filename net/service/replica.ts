@@ -9,6 +9,7 @@ import type { FeatureGate } from "../../core/replica/feature_gate.ts";
 import type { FeatureState } from "../../core/cluster/feature_state.ts";
 import type { GuardedClock } from "../../core/cluster/log_lifetime.ts";
 import type { Logs } from "../../core/cluster/logs.ts";
+import type { ProducerTable } from "../../core/cluster/producer_table.ts";
 import type { Accepted, Proposal } from "../../core/cluster/proposal.ts";
 import type { Queues } from "../../core/cluster/queues.ts";
 import type {
@@ -163,6 +164,7 @@ export interface GroupReplica {
   readonly queues: Queues;
   readonly topics: Topics;
   readonly consumerGroups: ConsumerGroups;
+  readonly producers: Pick<ProducerTable, "find">;
   /** The progress of restoring a backup into the cluster. */
   readonly restored: RestoreState;
   /**

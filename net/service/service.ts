@@ -63,6 +63,10 @@ import {
   streamOperations,
 } from "./streams/stream_operations.ts";
 import {
+  type TopicRecordOperations,
+  topicRecordOperations,
+} from "./topic_records/topic_record_operations.ts";
+import {
   type TopicOperations,
   topicOperations,
 } from "./topics/topic_operations.ts";
@@ -92,6 +96,7 @@ export interface ServiceOptions
 /** The operations of one node. They throw `ProglogError` for expected failures. */
 export class Service {
   readonly records: RecordOperations;
+  readonly topicRecords: TopicRecordOperations;
   readonly partitions: PartitionOperations;
   readonly logs: LogOperations;
   readonly topics: TopicOperations;
@@ -114,6 +119,7 @@ export class Service {
   constructor(options: ServiceOptions) {
     const dispatcher = new Dispatcher(options);
     this.records = recordOperations(dispatcher, options.scheduler);
+    this.topicRecords = topicRecordOperations(dispatcher);
     this.partitions = partitionOperations(dispatcher);
     this.logs = logOperations(dispatcher);
     this.topics = topicOperations(dispatcher, options.scheduler);

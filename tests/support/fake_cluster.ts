@@ -69,6 +69,7 @@ export function fakeGroup(): GroupReplica {
     queues,
     topics: sections.topics,
     consumerGroups: sections.consumerGroups,
+    producers: sections.producers,
     restored,
     features: sections.features,
     featureGate: {

@@ -12,6 +12,8 @@ import {
   type SubscribeRequest,
 } from "../../rpc/gen/proglog/v1/consumers_pb.ts";
 import { Queues } from "../../rpc/gen/proglog/v1/queues_pb.ts";
+import { TopicRecords } from "../../rpc/gen/proglog/v1/topic_records_pb.ts";
+import { TOPIC_PRODUCE_CODEC } from "../../rpc/topic_messages.ts";
 import {
   SETTLE_JOBS_CODEC,
   TAKE_JOBS_CODEC,
@@ -58,6 +60,7 @@ export const SUBSCRIBE_CODEC: Codec<
 const HANDWRITTEN_CODECS = new Map<ApiMethod, Codec<unknown, unknown>>([
   [Log.method.produce, PRODUCE_CODEC],
   [Log.method.produceStream, PRODUCE_CODEC],
+  [TopicRecords.method.produce, TOPIC_PRODUCE_CODEC],
   [Consumers.method.subscribe, SUBSCRIBE_CODEC],
   [Queues.method.work, WORK_CODEC],
   [Queues.method.takeJobs, TAKE_JOBS_CODEC],

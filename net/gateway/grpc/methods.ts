@@ -37,6 +37,7 @@ import {
 } from "./job_codecs.ts";
 import { methodPath } from "../../rpc/protobuf.ts";
 import { recordMethods } from "./record_methods.ts";
+import { topicRecordMethods } from "./topic_record_methods.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
 
 /**
@@ -51,6 +52,7 @@ export function apiMethods(service: Service): Methods {
   const binder = new Binder(service);
   return new Map([
     ...recordMethods(service),
+    ...topicRecordMethods(service),
     binder.unary(Log.method.getServers, cluster.servers),
 
     binder.unary(Logs.method.create, logs.create),

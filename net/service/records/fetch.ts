@@ -3,7 +3,7 @@
  * of a read that streams and backups share: authorization, the read barrier,
  * the start offset, and the reservation of memory for the response.
  */
-import type { BufferPool } from "../../../core/bytes/buffer_pool.ts";
+import type { BufferSource } from "../../../core/bytes/buffer_pool.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { type Offset, offset } from "../../../core/ids.ts";
@@ -47,7 +47,7 @@ export interface ReadBatchOptions {
   readonly bytesMax: number;
   readonly appendTimes?: AppendTimes;
   readonly call: Pick<Call, "recordsMax">;
-  readonly buffers?: BufferPool | undefined;
+  readonly buffers?: BufferSource | undefined;
   /** Whether the result may skip offsets. If not, a compacted log is an error. */
   readonly acceptsGaps?: boolean;
 }

@@ -137,7 +137,10 @@ export function cancelledError(): ProglogError {
 }
 
 /** Validates the records of a request. Throws `invalid_argument` or `too_large`. */
-function toProposal(request: ProduceRequest, recordBytesMax: number): Proposal {
+export function toProposal(
+  request: ProduceRequest,
+  recordBytesMax: number,
+): Proposal {
   const { records, producerId, expectNextOffset } = request;
   const validation = checkRecords(records);
   if (!validation.ok && validation.reason === "server_field") {

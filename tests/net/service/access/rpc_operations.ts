@@ -9,6 +9,7 @@ import { Consumers } from "../../../../net/rpc/gen/proglog/v1/consumers_pb.ts";
 import { Logs } from "../../../../net/rpc/gen/proglog/v1/logs_pb.ts";
 import { Queues } from "../../../../net/rpc/gen/proglog/v1/queues_pb.ts";
 import { Storage } from "../../../../net/rpc/gen/proglog/v1/storage_pb.ts";
+import { TopicRecords } from "../../../../net/rpc/gen/proglog/v1/topic_records_pb.ts";
 import { Topics } from "../../../../net/rpc/gen/proglog/v1/topics_pb.ts";
 import {
   type Operation,
@@ -75,6 +76,32 @@ function recordOperations(): Operation[] {
       setup: withKey,
     }),
     row(rpc(method.getServers), AUTHENTICATED, "any node"),
+  ];
+}
+
+function topicRecordOperations(): Operation[] {
+  const { method } = TopicRecords;
+  const topic = "orders-topic";
+  const setup = withTopic;
+  return [
+    ...[[record], []].map((records) =>
+      row(
+        rpc(method.produce, { topic, records }),
+        has("produce", topic),
+        "leader",
+        { variant: `of ${records.length} records`, setup },
+      )
+    ),
+    row(
+      rpc(method.fetch, { topic }),
+      has("consume", topic),
+      "leader",
+      { variant: "of a missing topic", status: "NOT_FOUND" },
+    ),
+    ...atEachConsistency(method.fetch, { topic }, {
+      needs: has("consume", topic),
+      setup,
+    }),
   ];
 }
 
@@ -398,6 +425,7 @@ function topicOperations(): Operation[] {
 
 export const RPC_OPERATIONS: readonly Operation[] = [
   ...recordOperations(),
+  ...topicRecordOperations(),
   ...logOperations(),
   ...cursorOperations(),
   ...queueOperations(),

@@ -4,12 +4,12 @@
 
 import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
 import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
-import type { Consistency, Record, Start } from "../../log/v1/log_pb.ts";
+import type { AtEnd, Consistency, Record, Start } from "../../log/v1/log_pb.ts";
 import { file_log_v1_log } from "../../log/v1/log_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
 
 export const file_proglog_v1_topic_records: GenFile = /*@__PURE__*/
-  fileDesc("Ch5wcm9nbG9nL3YxL3RvcGljX3JlY29yZHMucHJvdG8SCnByb2dsb2cudjEiNAoPUGFydGl0aW9uT2Zmc2V0EhEKCXBhcnRpdGlvbhgBIAEoDRIOCgZvZmZzZXQYAiABKAQibQoVUHJvZHVjZVRvVG9waWNSZXF1ZXN0Eg0KBXRvcGljGAEgASgJEh8KB3JlY29yZHMYAiADKAsyDi5sb2cudjEuUmVjb3JkEhYKCXBhcnRpdGlvbhgDIAEoDUgAiAEBQgwKCl9wYXJ0aXRpb24iRgoWUHJvZHVjZVRvVG9waWNSZXNwb25zZRIsCgdvZmZzZXRzGAEgAygLMhsucHJvZ2xvZy52MS5QYXJ0aXRpb25PZmZzZXQixAEKFUZldGNoRnJvbVRvcGljUmVxdWVzdBINCgV0b3BpYxgBIAEoCRIcCgVzdGFydBgCIAEoDjINLmxvZy52MS5TdGFydBIOCgZvZmZzZXQYAyABKAQSEAoIcG9zaXRpb24YBCABKAkSEgoKcGFydGl0aW9ucxgFIAMoDRINCgVsaW1pdBgGIAEoDRIPCgd3YWl0X21zGAcgASgNEigKC2NvbnNpc3RlbmN5GAggASgOMhMubG9nLnYxLkNvbnNpc3RlbmN5ImcKFkZldGNoRnJvbVRvcGljUmVzcG9uc2USKAoHcmVjb3JkcxgBIAMoCzIXLnByb2dsb2cudjEuVG9waWNSZWNvcmQSEAoIcG9zaXRpb24YAiABKAkSEQoJaXNfYXRfZW5kGAMgASgIIlgKC1RvcGljUmVjb3JkEhEKCXBhcnRpdGlvbhgBIAEoDRIeCgZyZWNvcmQYAiABKAsyDi5sb2cudjEuUmVjb3JkEhYKDmFwcGVuZF90aW1lX21zGAMgASgEMrABCgxUb3BpY1JlY29yZHMSUAoHUHJvZHVjZRIhLnByb2dsb2cudjEuUHJvZHVjZVRvVG9waWNSZXF1ZXN0GiIucHJvZ2xvZy52MS5Qcm9kdWNlVG9Ub3BpY1Jlc3BvbnNlEk4KBUZldGNoEiEucHJvZ2xvZy52MS5GZXRjaEZyb21Ub3BpY1JlcXVlc3QaIi5wcm9nbG9nLnYxLkZldGNoRnJvbVRvcGljUmVzcG9uc2VCHloccHJvZ2xvZy9wcm9nbG9nL3YxO3Byb2dsb2d2MWIGcHJvdG8z", [file_log_v1_log]);
+  fileDesc("Ch5wcm9nbG9nL3YxL3RvcGljX3JlY29yZHMucHJvdG8SCnByb2dsb2cudjEiNAoPUGFydGl0aW9uT2Zmc2V0EhEKCXBhcnRpdGlvbhgBIAEoDRIOCgZvZmZzZXQYAiABKAQiwAEKFVByb2R1Y2VUb1RvcGljUmVxdWVzdBINCgV0b3BpYxgBIAEoCRIfCgdyZWNvcmRzGAIgAygLMg4ubG9nLnYxLlJlY29yZBIWCglwYXJ0aXRpb24YAyABKA1IAIgBARITCgtwcm9kdWNlcl9pZBgEIAEoBhIQCghzZXF1ZW5jZRgFIAEoBBIXCg9wYXJ0aXRpb25fY291bnQYBiABKA0SEQoJZXhwZWN0X2lkGAcgASgNQgwKCl9wYXJ0aXRpb24iawoWUHJvZHVjZVRvVG9waWNSZXNwb25zZRIsCgdvZmZzZXRzGAEgAygLMhsucHJvZ2xvZy52MS5QYXJ0aXRpb25PZmZzZXQSCgoCaWQYAiABKA0SFwoPcGFydGl0aW9uX2NvdW50GAMgASgNItACChVGZXRjaEZyb21Ub3BpY1JlcXVlc3QSDQoFdG9waWMYASABKAkSHAoFc3RhcnQYAiABKA4yDS5sb2cudjEuU3RhcnQSDgoGb2Zmc2V0GAMgASgEEhAKCHBvc2l0aW9uGAQgASgJEhIKCnBhcnRpdGlvbnMYBSADKA0SDQoFbGltaXQYBiABKA0SDwoHd2FpdF9tcxgHIAEoDRIoCgtjb25zaXN0ZW5jeRgIIAEoDjITLmxvZy52MS5Db25zaXN0ZW5jeRIdCgZhdF9lbmQYCSABKA4yDS5sb2cudjEuQXRFbmQSLAoHb2Zmc2V0cxgKIAMoCzIbLnByb2dsb2cudjEuUGFydGl0aW9uT2Zmc2V0EhQKDHNraXBfZGVsZXRlZBgLIAEoCBIUCgxvZmZzZXRzX29ubHkYDCABKAgSEQoJZXhwZWN0X2lkGA0gASgNItEBChZGZXRjaEZyb21Ub3BpY1Jlc3BvbnNlEigKB3JlY29yZHMYASADKAsyFy5wcm9nbG9nLnYxLlRvcGljUmVjb3JkEhAKCHBvc2l0aW9uGAIgASgJEhEKCWlzX2F0X2VuZBgDIAEoCBIVCg1kZWxldGVkX2NvdW50GAQgASgEEiwKB29mZnNldHMYBSADKAsyGy5wcm9nbG9nLnYxLlBhcnRpdGlvbk9mZnNldBIKCgJpZBgGIAEoDRIXCg9wYXJ0aXRpb25fY291bnQYByABKA0iWAoLVG9waWNSZWNvcmQSEQoJcGFydGl0aW9uGAEgASgNEh4KBnJlY29yZBgCIAEoCzIOLmxvZy52MS5SZWNvcmQSFgoOYXBwZW5kX3RpbWVfbXMYAyABKAQysAEKDFRvcGljUmVjb3JkcxJQCgdQcm9kdWNlEiEucHJvZ2xvZy52MS5Qcm9kdWNlVG9Ub3BpY1JlcXVlc3QaIi5wcm9nbG9nLnYxLlByb2R1Y2VUb1RvcGljUmVzcG9uc2USTgoFRmV0Y2gSIS5wcm9nbG9nLnYxLkZldGNoRnJvbVRvcGljUmVxdWVzdBoiLnByb2dsb2cudjEuRmV0Y2hGcm9tVG9waWNSZXNwb25zZUIeWhxwcm9nbG9nL3Byb2dsb2cvdjE7cHJvZ2xvZ3YxYgZwcm90bzM", [file_log_v1_log]);
 
 export type PartitionOffset = Message<"proglog.v1.PartitionOffset"> & {
   partition: number;
@@ -23,6 +23,10 @@ export type ProduceToTopicRequest = Message<"proglog.v1.ProduceToTopicRequest"> 
   topic: string;
   records: Record[];
   partition?: number | undefined;
+  producerId: bigint;
+  sequence: bigint;
+  partitionCount: number;
+  expectId: number;
 };
 
 export const ProduceToTopicRequestSchema: GenMessage<ProduceToTopicRequest> = /*@__PURE__*/
@@ -30,6 +34,8 @@ export const ProduceToTopicRequestSchema: GenMessage<ProduceToTopicRequest> = /*
 
 export type ProduceToTopicResponse = Message<"proglog.v1.ProduceToTopicResponse"> & {
   offsets: PartitionOffset[];
+  id: number;
+  partitionCount: number;
 };
 
 export const ProduceToTopicResponseSchema: GenMessage<ProduceToTopicResponse> = /*@__PURE__*/
@@ -44,6 +50,11 @@ export type FetchFromTopicRequest = Message<"proglog.v1.FetchFromTopicRequest"> 
   limit: number;
   waitMs: number;
   consistency: Consistency;
+  atEnd: AtEnd;
+  offsets: PartitionOffset[];
+  skipDeleted: boolean;
+  offsetsOnly: boolean;
+  expectId: number;
 };
 
 export const FetchFromTopicRequestSchema: GenMessage<FetchFromTopicRequest> = /*@__PURE__*/
@@ -53,6 +64,10 @@ export type FetchFromTopicResponse = Message<"proglog.v1.FetchFromTopicResponse"
   records: TopicRecord[];
   position: string;
   isAtEnd: boolean;
+  deletedCount: bigint;
+  offsets: PartitionOffset[];
+  id: number;
+  partitionCount: number;
 };
 
 export const FetchFromTopicResponseSchema: GenMessage<FetchFromTopicResponse> = /*@__PURE__*/

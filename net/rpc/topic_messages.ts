@@ -1,0 +1,294 @@
+/**
+ * The codecs of the messages in topic_records.proto. Repeated fields are written by
+ * hand, because generated code would decode and encode every record.
+ */
+import {
+  concatBytes,
+  EMPTY_BYTES,
+  varintLength,
+} from "../../core/bytes/bytes.ts";
+import { ByteWriter } from "../../core/bytes/byte_codec.ts";
+import {
+  readFixed64,
+  readText,
+  readVarint,
+  skipBytes,
+  skipField,
+  WIRE_BYTES,
+  WIRE_FIXED64,
+  WIRE_VARINT,
+  type WireReader,
+} from "../../core/bytes/wire_reader.ts";
+import { ProglogError } from "../../core/errors.ts";
+import { PARTITION_COUNT_MAX } from "../../core/limits.ts";
+import { type Codec, decodeRequest } from "./codec.ts";
+import { AtEnd } from "./gen/log/v1/log_pb.ts";
+import {
+  FetchFromTopicRequestSchema,
+  FetchFromTopicResponseSchema,
+  ProduceToTopicRequestSchema,
+} from "./gen/proglog/v1/topic_records_pb.ts";
+import {
+  CONSISTENCIES,
+  joinRecords,
+  REQUEST_RECORDS_MAX,
+  skipRecords,
+  STARTS,
+  tooManyRecordsError,
+} from "./log_messages.ts";
+import { encode } from "./protobuf.ts";
+import type {
+  EncodedTopicRecord,
+  PartitionOffset,
+  TopicFetchRequest,
+  TopicFetchResponse,
+  TopicProduceRequest,
+  TopicProduceResponse,
+} from "./types.ts";
+
+/** The tags of ProduceToTopicRequest. */
+const PRODUCE = {
+  topic: 1 * 8 + WIRE_BYTES,
+  records: 2 * 8 + WIRE_BYTES,
+  partition: 3 * 8 + WIRE_VARINT,
+  producerId: 4 * 8 + WIRE_FIXED64,
+  sequence: 5 * 8 + WIRE_VARINT,
+  partitionCount: 6 * 8 + WIRE_VARINT,
+  expectId: 7 * 8 + WIRE_VARINT,
+};
+/** The tags of ProduceToTopicResponse. */
+const PRODUCED = {
+  offsets: 1 * 8 + WIRE_BYTES,
+  id: 2 * 8 + WIRE_VARINT,
+  partitionCount: 3 * 8 + WIRE_VARINT,
+};
+/** The tags of FetchFromTopicResponse. */
+const FETCHED = { records: 1 * 8 + WIRE_BYTES, offsets: 5 * 8 + WIRE_BYTES };
+/** The tag of `partition`, in TopicRecord and PartitionOffset. */
+const TAG_PARTITION = 1 * 8 + WIRE_VARINT;
+/** The tag of `offset`, in Record and PartitionOffset. */
+const TAG_OFFSET = 2 * 8 + WIRE_VARINT;
+/** The other tags of TopicRecord. */
+const TAG_RECORD = 2 * 8 + WIRE_BYTES;
+const TAG_APPEND_TIME = 3 * 8 + WIRE_VARINT;
+/** Maximum number of fields in a Fetch request, which bounds the time to decode it. */
+const FETCH_FIELDS_MAX = 2 * PARTITION_COUNT_MAX + 64;
+/** Maximum number of fields in a Produce request, other than records. */
+const PRODUCE_FIELDS_MAX = 64;
+/** Maximum size of a topic name to decode. Validation rejects shorter ones too. */
+const NAME_BYTES_MAX = 1_024;
+
+type Writable<T> = { -readonly [K in keyof T]: T[K] };
+
+/** The codec of TopicRecords.Produce. Its decoders throw `invalid_argument`. */
+export const TOPIC_PRODUCE_CODEC: Codec<
+  TopicProduceRequest,
+  TopicProduceResponse
+> = {
+  decodeRequest: decodeProduceRequest,
+  encodeRequest: encodeProduceRequest,
+  decodeResponse: decodeProduceResponse,
+  encodeResponse: encodeProduceResponse,
+};
+
+function decodeProduceRequest(bytes: Uint8Array): TopicProduceRequest {
+  const request: Writable<TopicProduceRequest> = {
+    topic: "",
+    records: EMPTY_BYTES,
+    partition: undefined,
+    producerId: 0n,
+    sequence: 0,
+    partitionCount: 0,
+    expectId: undefined,
+  };
+  const reader = { bytes, position: 0 };
+  const runs: Uint8Array[] = [];
+  let recordCount = 0;
+  for (let fieldCount = 1; reader.position < bytes.length; fieldCount++) {
+    if (fieldCount > PRODUCE_FIELDS_MAX) {
+      throw invalidError(`it has over ${PRODUCE_FIELDS_MAX} fields`);
+    }
+    const start = reader.position;
+    const tag = readVarint(reader);
+    if (tag === PRODUCE.records) {
+      recordCount += skipRecords(reader, start);
+      if (recordCount > REQUEST_RECORDS_MAX) throw tooManyRecordsError();
+      runs.push(bytes.subarray(start, reader.position));
+    } else readProduceField(reader, tag, request);
+  }
+  request.records = joinRecords(runs);
+  return request;
+}
+
+function readProduceField(
+  reader: WireReader,
+  tag: number,
+  request: Writable<TopicProduceRequest>,
+): void {
+  if (tag === PRODUCE.topic) request.topic = readText(reader, NAME_BYTES_MAX);
+  else if (tag === PRODUCE.partition) request.partition = readVarint(reader);
+  else if (tag === PRODUCE.producerId) request.producerId = readFixed64(reader);
+  else if (tag === PRODUCE.sequence) request.sequence = readVarint(reader);
+  else if (tag === PRODUCE.partitionCount) {
+    request.partitionCount = readVarint(reader);
+  } else if (tag === PRODUCE.expectId) {
+    request.expectId = readVarint(reader) || undefined;
+  } else skipField(reader, tag);
+}
+
+function encodeProduceRequest(
+  { records, ...fields }: TopicProduceRequest,
+): Uint8Array {
+  const head = encode(ProduceToTopicRequestSchema, fields);
+  const bytes = concatBytes([head, records]);
+  const reader = { bytes, position: head.length };
+  while (reader.position < bytes.length) {
+    bytes[reader.position++] = PRODUCE.records;
+    skipBytes(reader, readVarint(reader));
+  }
+  return bytes;
+}
+
+function encodeProduceResponse(response: TopicProduceResponse): Uint8Array {
+  const writer = new ByteWriter();
+  writeOffsets(writer, PRODUCED.offsets, response.offsets);
+  writeVarintField(writer, PRODUCED.id, response.id);
+  writeVarintField(writer, PRODUCED.partitionCount, response.partitionCount);
+  return writer.finish();
+}
+
+function decodeProduceResponse(bytes: Uint8Array): TopicProduceResponse {
+  const offsets: PartitionOffset[] = [];
+  const response = { offsets, id: 0, partitionCount: 0 };
+  const reader = { bytes, position: 0 };
+  while (reader.position < bytes.length) {
+    const tag = readVarint(reader);
+    if (tag === PRODUCED.offsets) offsets.push(readOffset(reader));
+    else if (tag === PRODUCED.id) response.id = readVarint(reader);
+    else if (tag === PRODUCED.partitionCount) {
+      response.partitionCount = readVarint(reader);
+    } else skipField(reader, tag);
+  }
+  return response;
+}
+
+/** Reads the length and the fields of a PartitionOffset. */
+function readOffset(reader: WireReader): PartitionOffset {
+  const end = readVarint(reader) + reader.position;
+  const result = { partition: 0, offset: 0 };
+  while (reader.position < end) {
+    const tag = readVarint(reader);
+    if (tag === TAG_PARTITION) result.partition = readVarint(reader);
+    else if (tag === TAG_OFFSET) result.offset = readVarint(reader);
+    else skipField(reader, tag);
+  }
+  return result;
+}
+
+/** Decodes a FetchFromTopicRequest. Throws `invalid_argument`. */
+export function decodeTopicFetchRequest(bytes: Uint8Array): TopicFetchRequest {
+  checkFieldCount(bytes, FETCH_FIELDS_MAX);
+  const request = decodeRequest(FetchFromTopicRequestSchema, bytes);
+  const start = STARTS[request.start];
+  if (start === undefined) {
+    throw invalidError(`start ${request.start} is unknown`);
+  }
+  if (request.partitions.length > PARTITION_COUNT_MAX) {
+    throw invalidError(`it lists over ${PARTITION_COUNT_MAX} partitions`);
+  }
+  return {
+    topic: request.topic,
+    start,
+    offset: toNumber(request.offset),
+    offsets: request.offsets.map(({ partition, offset }) => (
+      { partition, offset: toNumber(offset) }
+    )),
+    position: request.position,
+    partitions: request.partitions,
+    limit: request.limit,
+    waitMs: request.waitMs,
+    // An unknown level from a newer client is treated as the strictest one.
+    consistency: CONSISTENCIES[request.consistency] ?? "linearizable",
+    stopsAtEnd: request.atEnd === AtEnd.STOP,
+    skipsDeleted: request.skipDeleted,
+    isOffsetsOnly: request.offsetsOnly,
+    expectId: request.expectId || undefined,
+  };
+}
+
+/** Encodes a FetchFromTopicResponse. */
+export function encodeTopicFetchResponse(
+  { records, offsets, ...rest }: TopicFetchResponse,
+): Uint8Array {
+  const writer = new ByteWriter();
+  for (const record of records) writeTopicRecord(writer, record);
+  writeOffsets(writer, FETCHED.offsets, offsets);
+  writer.raw(encode(FetchFromTopicResponseSchema, rest));
+  return writer.finish();
+}
+
+function writeTopicRecord(
+  writer: ByteWriter,
+  { partition, offset, appendTimeMs, encoded }: EncodedTopicRecord,
+): void {
+  const reader = { bytes: encoded, position: 1 };
+  const recordBytes = readVarint(reader) + varintFieldBytes(offset);
+  writer.u8(FETCHED.records);
+  writer.varint(
+    varintFieldBytes(partition) + varintFieldBytes(appendTimeMs) +
+      varintFieldBytes(recordBytes) + recordBytes,
+  );
+  writeVarintField(writer, TAG_PARTITION, partition);
+  writeVarintField(writer, TAG_RECORD, recordBytes);
+  writer.raw(encoded.subarray(reader.position));
+  writeVarintField(writer, TAG_OFFSET, offset);
+  writeVarintField(writer, TAG_APPEND_TIME, appendTimeMs);
+}
+
+/** Writes a repeated field of PartitionOffset. */
+function writeOffsets(
+  writer: ByteWriter,
+  tag: number,
+  offsets: readonly PartitionOffset[],
+): void {
+  for (const { partition, offset } of offsets) {
+    const sizeBytes = varintFieldBytes(partition) + varintFieldBytes(offset);
+    writeVarintField(writer, tag, sizeBytes);
+    writeVarintField(writer, TAG_PARTITION, partition);
+    writeVarintField(writer, TAG_OFFSET, offset);
+  }
+}
+
+/** Writes a one-byte tag and a varint, which is a value or a length. */
+function writeVarintField(
+  writer: ByteWriter,
+  tag: number,
+  value: number,
+): void {
+  writer.u8(tag);
+  writer.varint(value);
+}
+
+function varintFieldBytes(value: number): number {
+  return 1 + varintLength(value);
+}
+
+function checkFieldCount(bytes: Uint8Array, countMax: number): void {
+  const reader = { bytes, position: 0 };
+  for (let count = 1; reader.position < bytes.length; count++) {
+    if (count > countMax) throw invalidError(`it has over ${countMax} fields`);
+    skipField(reader, readVarint(reader));
+  }
+}
+
+function toNumber(value: bigint): number {
+  if (value <= Number.MAX_SAFE_INTEGER) return Number(value);
+  throw invalidError("a number is above 2^53 - 1");
+}
+
+function invalidError(reason: string): ProglogError {
+  return new ProglogError(
+    "invalid_argument",
+    `Cannot read the message: ${reason}`,
+  );
+}

@@ -1,0 +1,72 @@
+/**
+ * Finds the partitions that need a copy of a tombstone. A key can be outside the
+ * partition that its hash selects: Kafka clients use different hash functions, a
+ * producer may choose any partition, and growth moves no records.
+ */
+import { toBase64 } from "../../../core/bytes/base64.ts";
+import { isCompacted } from "../../../core/cluster/compaction_settings.ts";
+import type { Topic } from "../../../core/cluster/topics.ts";
+import { decodeRecord, RecordCursor } from "../../../core/log/record_walk.ts";
+import { concatBytes } from "../../../core/bytes/bytes.ts";
+import type { RaftGroup } from "../raft_group.ts";
+import type { Call } from "../types.ts";
+
+/** A tombstone of a request, and the partition that it is assigned to. */
+interface Tombstone {
+  readonly partition: number;
+  readonly key: Uint8Array;
+  readonly encoded: Uint8Array;
+}
+
+/**
+ * Returns, by partition, the encoded tombstones of `batches` whose key has a value
+ * in that partition although they are assigned to another. Tombstones erase
+ * nothing unless the topic is compacted. Throws like `ServedLog.findLatest`.
+ */
+export async function findTombstoneCopies(
+  group: RaftGroup,
+  call: Call,
+  { topic, batches }: {
+    readonly topic: Topic;
+    readonly batches: ReadonlyMap<number, Uint8Array>;
+  },
+): Promise<Map<number, Uint8Array>> {
+  const settings = group.replica.logs.settings(topic.logIds[0]!);
+  if (topic.logIds.length === 1 || !settings || !isCompacted(settings)) {
+    return new Map();
+  }
+  const copies = new Map<number, Uint8Array[]>();
+  for (const { partition: home, key, encoded } of selectTombstones(batches)) {
+    for (const [partition, logId] of topic.logIds.entries()) {
+      if (partition === home) continue;
+      await group.catchUpPacer.deferIfDue();
+      const batch = await group.replica.logById(logId)
+        .findLatest(key, call.signal, call.deadlineMs);
+      if (!batch || decodeRecord(batch.buffer, batch.recordsStart).tombstone) {
+        continue;
+      }
+      if (!copies.get(partition)?.push(encoded)) {
+        copies.set(partition, [encoded]);
+      }
+    }
+  }
+  return new Map(
+    copies.entries().map(([partition, list]) => [partition, concatBytes(list)]),
+  );
+}
+
+/** Returns one tombstone for each key that has any. */
+function selectTombstones(
+  batches: ReadonlyMap<number, Uint8Array>,
+): Iterable<Tombstone> {
+  const tombstones = new Map<string, Tombstone>();
+  for (const [partition, records] of batches) {
+    for (const cursor = new RecordCursor(records); cursor.next();) {
+      if (!cursor.isTombstone) continue;
+      const key = records.subarray(cursor.keyStart, cursor.keyEnd);
+      const encoded = records.subarray(cursor.start, cursor.end);
+      tombstones.set(toBase64(key), { partition, key, encoded });
+    }
+  }
+  return tombstones.values();
+}

@@ -114,7 +114,6 @@ export class AgentNode implements Node, LeaderFinder {
       "The node is served before its groups are open",
     );
     this.#replica = groupZero;
-    this.guard = guard;
     this.nodeId = groupZero.nodeId;
     const dial = withClockProbe(options.dialLeader, {
       clock: host.clock,
@@ -130,6 +129,7 @@ export class AgentNode implements Node, LeaderFinder {
       recordBytesMax: options.recordBytesMax,
       createsLogs: options.createsLogs,
     });
+    this.guard = this.#group.guard;
     this.#stopGroupExpiry = startGroupExpiry(this.#group, host);
     this.leaderChanged();
   }

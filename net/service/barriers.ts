@@ -1,5 +1,5 @@
 /**
- * Read barriers and log lookups. A node's state may be stale: a follower lags,
+ * Read barriers. A node's state may be stale: a follower lags,
  * a new leader has yet to apply what its predecessor committed, and a deposed
  * leader may not know that it was replaced. A node therefore waits until it has
  * caught up (a read barrier) before it serves the state of logs and cursors, or
@@ -11,9 +11,7 @@ import {
   withOutcome,
 } from "../../core/errors.ts";
 import { DEFAULT_LOG } from "../../core/names.ts";
-import { findClosestMatch } from "../../core/text/closest_match.ts";
-import type { Call, Caller, Consistency } from "./types.ts";
-import type { Guard } from "./guard.ts";
+import type { Call, Consistency } from "./types.ts";
 import type { ServedLog } from "./replica.ts";
 import type { RaftGroup } from "./raft_group.ts";
 
@@ -57,24 +55,6 @@ export async function readBarrier(
   }
 }
 
-/**
- * Returns a log. If it is unknown, waits at a barrier before throwing
- * `not_found`, because it may have just been created.
- */
-export async function findLogAfterBarrier(
-  group: RaftGroup,
-  name: string,
-  { peer, signal }: Pick<Call, "peer" | "signal">,
-): Promise<ServedLog> {
-  const existing = group.log(name);
-  if (existing !== undefined) return existing;
-  await logNameBarrier(group, signal);
-  if (group.replica.isSkippingCommands && group.log(name) === undefined) {
-    throw possiblyHiddenLogError(name);
-  }
-  return findLog(group, name, peer);
-}
-
 /** Resolves when this node has applied every acknowledged change to a log's name. */
 export async function logNameBarrier(
   group: RaftGroup,
@@ -88,84 +68,6 @@ export async function logNameBarrier(
   );
 }
 
-/**
- * Returns the error for an unknown log on a node that has skipped damaged
- * entries, one of which may have created the log.
- */
-export function possiblyHiddenLogError(name: string): ProglogError {
-  return new ProglogError(
-    "unavailable",
-    `Cannot tell whether the log "${name}" exists: damaged entries on this node may hide it`,
-    { outcome: "not_done" },
-  );
-}
-
 function throwNotDone(error: unknown): never {
   throw isProglogError(error) ? withOutcome(error, "not_done") : error;
-}
-
-/**
- * Returns a log, or throws `not_found`. The name must already be parsed and
- * authorized.
- */
-export function findLog(
-  group: RaftGroup,
-  name: string,
-  caller: Caller,
-): ServedLog {
-  const log = group.log(name);
-  if (log !== undefined) return log;
-  throw noSuchLogError(group, name, caller);
-}
-
-/** Returns the error for a request that expects a different log ID. */
-export function wrongLogIdError(name: string, id: number): ProglogError {
-  return new ProglogError(
-    "not_found",
-    `There is no log "${name}" with the id ${id}: it was deleted or renamed`,
-    { details: { kind: "unknown_log", log: name }, outcome: "not_done" },
-  );
-}
-
-/**
- * Limits on the number and length of the names that are searched for a
- * suggestion.
- */
-const COMPARED_NAMES_MAX = 500;
-const COMPARED_CHARS_MAX = 40;
-
-/**
- * Returns the error for an unknown log. It suggests the most similar name if
- * the caller may read that log.
- */
-export function noSuchLogError(
-  { replica, guard }: RaftGroup,
-  name: string,
-  caller: Caller,
-): ProglogError {
-  const candidates: string[] = [];
-  const names = name.length > COMPARED_CHARS_MAX ? [] : replica.logs.names();
-  let visitedCount = 0;
-  for (const existing of names) {
-    if (existing.length <= COMPARED_CHARS_MAX) candidates.push(existing);
-    if (++visitedCount === COMPARED_NAMES_MAX) break;
-  }
-  const similar = findClosestMatch(name, candidates);
-  const hint = similar !== undefined && isVisible(guard, similar, caller)
-    ? `: did you mean "${similar}"?`
-    : "";
-  return new ProglogError("not_found", `There is no log "${name}"${hint}`, {
-    details: { kind: "unknown_log", log: name },
-  });
-}
-
-/** Reports whether the caller may read a log, and therefore learn its name. */
-export function isVisible(guard: Guard, name: string, caller: Caller): boolean {
-  try {
-    guard.authorize(caller, name, "consume");
-    return true;
-  } catch (error) {
-    if (isProglogError(error)) return false;
-    throw error;
-  }
 }

@@ -335,10 +335,11 @@ export function runOnLeader<Request, Response>(
     execute: async () => {
       for (;;) {
         await leaderBarrier(group, call);
+        // The policy, or the topic of the log, may have changed during a wait.
+        spec.authorize(call, request);
         const response = await spec.execute(group, call, request);
         if (!isCold(response)) return response;
         await waitForRead(response, call.signal, call.deadlineMs);
-        spec.authorize(call, request);
       }
     },
   });

@@ -15,6 +15,7 @@ import { ProducePauses } from "./records/produce_pauses.ts";
 import { RecordTimeIndexes } from "./records/record_time_index.ts";
 import type { GroupReplica, ServedLog } from "./replica.ts";
 import { LeaderTerm } from "./leader_term.ts";
+import { TopicGuard } from "./topic_guard.ts";
 
 /** The dependencies and settings of a `RaftGroup`. */
 export interface RaftGroupOptions {
@@ -41,6 +42,7 @@ export class RaftGroup {
   readonly replica: GroupReplica;
   /** Returns a log of the group, or undefined if it does not exist. */
   readonly log: (name: string) => ServedLog | undefined;
+  /** The guard of the options, extended to the partitions of topics. */
   readonly guard: Guard;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
@@ -65,7 +67,7 @@ export class RaftGroup {
   constructor(options: RaftGroupOptions) {
     this.replica = options.replica;
     this.log = options.log;
-    this.guard = options.guard;
+    this.guard = new TopicGuard(options.guard, options.replica);
     this.clock = options.clock;
     this.scheduler = options.scheduler;
     this.timeSlicer = new TimeSlicer(options);

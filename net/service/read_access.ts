@@ -4,11 +4,8 @@
  */
 import { ProglogError } from "../../core/errors.ts";
 import type { LogId } from "../../core/ids.ts";
-import {
-  isVisible,
-  logNameBarrier,
-  possiblyHiddenLogError,
-} from "./barriers.ts";
+import { logNameBarrier } from "./barriers.ts";
+import { isVisible, possiblyHiddenLogError } from "./logs/log_lookup.ts";
 import type { Call, Caller } from "./types.ts";
 import type { RaftGroup } from "./raft_group.ts";
 

@@ -11,7 +11,7 @@ import { offsetAfter, recordOffset } from "../../../core/log/batch_offsets.ts";
 import { DEFAULT_LOG } from "../../../core/names.ts";
 import * as api from "../../rpc/gen/proglog/v1/backups_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
-import { findLog } from "../barriers.ts";
+import { findLog } from "../logs/log_lookup.ts";
 import type { Dispatcher, StreamOperation } from "../dispatcher.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Node } from "../node.ts";
@@ -107,7 +107,7 @@ function inferClientLevel({ metadata, peerWindowBytes }: Call): number {
 
 /** Waits until this node has applied everything that was acknowledged before the call. */
 async function catchUp(group: RaftGroup, call: Call): Promise<void> {
-  const log = findLog(group, DEFAULT_LOG, call.peer);
+  const log = findLog(group, { name: DEFAULT_LOG, action: "admin" }, call.peer);
   await log.readBarrier("linearizable", call.signal);
 }
 

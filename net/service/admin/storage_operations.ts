@@ -10,7 +10,7 @@ import { ProglogError } from "../../../core/errors.ts";
 import { DAY_MS, SECOND_MS } from "../../../core/timing/time.ts";
 import * as api from "../../rpc/gen/proglog/v1/storage_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
-import { noSuchLogError } from "../barriers.ts";
+import { noSuchLogError } from "../logs/log_lookup.ts";
 import {
   always,
   type ApiOperation,

@@ -10,7 +10,7 @@ import {
   type TrimResponse,
 } from "../../rpc/gen/proglog/v1/admin_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
-import { findLogAfterBarrier } from "../barriers.ts";
+import { findLogAfterBarrier } from "../logs/log_lookup.ts";
 import { runOnLeader } from "../dispatcher.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { parseLogName } from "../guard.ts";
@@ -58,7 +58,7 @@ async function trimOnLeader(
   request: Plain<TrimRequest>,
 ): Promise<Fields<TrimResponse> | Cold> {
   const name = parseLogName(request.log);
-  const log = await findLogAfterBarrier(group, name, call);
+  const log = await findLogAfterBarrier(group, { name, action: "admin" }, call);
   const startOffset = resolveTrimOffset(group, log, request);
   if (isCold(startOffset)) return startOffset;
   const { logs } = group.replica;

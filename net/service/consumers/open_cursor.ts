@@ -8,7 +8,7 @@ import type { Cold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { isLogName, quoteName } from "../../../core/names.ts";
 import type { Call, Start } from "../types.ts";
-import { findLog } from "../barriers.ts";
+import { findLog } from "../logs/log_lookup.ts";
 import type { ServedLog } from "../replica.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { leaderAccessContext } from "../leader_reads.ts";
@@ -59,7 +59,7 @@ export function openLog(
   const { logs } = group.replica;
   const id = logs.findId(name);
   const state = id === undefined ? undefined : logs.get(id);
-  const log = findLog(group, name, call.peer);
+  const log = findLog(group, { name, action: "consume" }, call.peer);
   if (state === undefined) throw new ProglogError("not_found", "No such log");
   return { name, log, state };
 }

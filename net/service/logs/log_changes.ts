@@ -22,7 +22,7 @@ import { checkPartitionCommand } from "../../../core/cluster/topic_rules.ts";
 import type { Cold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
-import { noSuchLogError, wrongLogIdError } from "../barriers.ts";
+import { noSuchLogError, wrongLogIdError } from "./log_lookup.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { parseLogName, parseNewLogName } from "../guard.ts";
 import { type PlanReport, planReport } from "../plan_report.ts";

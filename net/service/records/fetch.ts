@@ -8,7 +8,8 @@ import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { type Offset, offset } from "../../../core/ids.ts";
 import { CONSUME_BATCH_BYTES_MAX } from "../../../core/limits.ts";
-import { findLog, findLogAfterBarrier, readBarrier } from "../barriers.ts";
+import { readBarrier } from "../barriers.ts";
+import { findLog, findLogAfterBarrier } from "../logs/log_lookup.ts";
 import { waitForRead } from "../cold_reads.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { parseLogName } from "../guard.ts";
@@ -168,7 +169,8 @@ export async function openForReading(
   const group = node.groupFor(name);
   const expected = { name, id: request.logId };
   if (request.logId !== undefined) await confirmLogId(group, expected, call);
-  const log = await findLogAfterBarrier(group, name, call);
+  const access = { name, action: "consume" } as const;
+  const log = await findLogAfterBarrier(group, access, call);
   const { consistency, start } = request;
   const isBeyondEnd = start === "offset" && requiredEndOffset > log.nextOffset;
   if (consistency === "local" && !isBeyondEnd) return { group, name, log };
@@ -176,7 +178,7 @@ export async function openForReading(
   const { forwarder } = group;
   await readBarrier(log, level, { forwarder, signal: call.signal });
   checkLogId(group, expected, call.peer);
-  return { group, name, log: findLog(group, name, call.peer) };
+  return { group, name, log: findLog(group, access, call.peer) };
 }
 
 /**

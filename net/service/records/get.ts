@@ -4,7 +4,8 @@ import { isCold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
 import { decodeRecord } from "../../../core/log/record_walk.ts";
-import { findLog, findLogAfterBarrier, readBarrier } from "../barriers.ts";
+import { readBarrier } from "../barriers.ts";
+import { findLog, findLogAfterBarrier } from "../logs/log_lookup.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { parseLogName } from "../guard.ts";
 import type { Node } from "../node.ts";
@@ -44,13 +45,14 @@ export async function getRecord(
     throw new ProglogError("invalid_argument", "Cannot look up an empty key");
   }
   const group = node.groupFor(name);
-  let log = await findLogAfterBarrier(group, name, call);
+  const target = { name, action: "consume" } as const;
+  let log = await findLogAfterBarrier(group, target, call);
   // A follower may not have applied the change that enabled compaction yet.
   if (consistency !== "local" || !isCompactedLog(group, log)) {
     const level = consistency === "local" ? "linearizable" : consistency;
     const { forwarder } = group;
     await readBarrier(log, level, { forwarder, signal: call.signal });
-    log = findLog(group, name, call.peer);
+    log = findLog(group, target, call.peer);
   }
   // The caller may have lost its permission at a barrier.
   node.guard.authorize(call.peer, name, "consume");

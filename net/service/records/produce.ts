@@ -8,11 +8,12 @@ import { checkRecords } from "../../../core/log/record_walk.ts";
 import { stripServerFields } from "../../../core/log/server_fields.ts";
 import { type Repeatable, toCallerError } from "../../../core/outcomes.ts";
 import type { Trace } from "../../../core/trace.ts";
+import { leaderBarrier } from "../barriers.ts";
 import {
+  confirmAccess,
   findLogAfterBarrier,
-  leaderBarrier,
   wrongLogIdError,
-} from "../barriers.ts";
+} from "../logs/log_lookup.ts";
 import type { LeaderTask } from "../forward.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { parseLogName } from "../guard.ts";
@@ -101,7 +102,10 @@ async function appendNow(
         throw wrongLogIdError(name, id);
       }
     }
-    const log = group.log(name) ?? await findLogAfterBarrier(group, name, call);
+    const access = { name, action: "produce" } as const;
+    const log = group.log(name) ??
+      await findLogAfterBarrier(group, access, call);
+    confirmAccess(group, access, call.peer);
     const proposal = "count" in input
       ? input
       : toProposal(input, group.recordBytesMax);

@@ -28,6 +28,7 @@ import type { Trace } from "../../../core/trace.ts";
 import { leaderBarrier } from "../barriers.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { describeLog, type LogInfo } from "../logs/log_info.ts";
+import { confirmAccess } from "../logs/log_lookup.ts";
 import { cancelledError } from "../records/produce.ts";
 import { batchRecords } from "../records/record_batch.ts";
 import { readWithReservation } from "../records/fetch.ts";
@@ -75,7 +76,7 @@ const SEARCH_TURN_BYTES = 256 * 1024;
 /** An append that has no response yet. */
 interface PendingAppend {
   readonly append: ValidAppend;
-  readonly call: Pick<Call, "isClosed">;
+  readonly call: Pick<Call, "isClosed" | "peer">;
   readonly trace: Trace | undefined;
   /** The memory that the append holds, including overhead. */
   readonly bytes: number;
@@ -181,7 +182,7 @@ export class StreamAppender {
   ): Promise<void> {
     let isCurrent = false;
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-      const pendingAppends = withoutCancelled(batch);
+      const pendingAppends = withoutObsolete(this.#group, batch);
       if (pendingAppends.length === 0) return;
       const { responses, write } = await this.#plan(name, pendingAppends);
       if (write !== undefined) {
@@ -294,13 +295,20 @@ function takeBatch(queue: PendingAppend[]): PendingAppend[] {
   return queue.splice(0, count);
 }
 
-/** Rejects the requests that were cancelled, and returns the others. */
-function withoutCancelled(
+/** Rejects the requests that were cancelled or are denied, and returns the others. */
+function withoutObsolete(
+  group: RaftGroup,
   batch: readonly PendingAppend[],
 ): readonly PendingAppend[] {
-  return batch.filter(({ call, reject }) => {
-    if (call.isClosed) reject(cancelledError());
-    return !call.isClosed;
+  return batch.filter(({ append: { name }, call, reject }) => {
+    try {
+      if (call.isClosed) throw cancelledError();
+      confirmAccess(group, { name, action: "produce" }, call.peer);
+      return true;
+    } catch (error) {
+      reject(error);
+      return false;
+    }
   });
 }
 

@@ -11,11 +11,8 @@ import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { CONSUME_BATCH_BYTES_MAX } from "../../../core/limits.ts";
 import type { TopicFetchRequest, TopicFetchResponse } from "../../rpc/types.ts";
-import {
-  logNameBarrier,
-  possiblyHiddenLogError,
-  readBarrier,
-} from "../barriers.ts";
+import { logNameBarrier, readBarrier } from "../barriers.ts";
+import { possiblyHiddenLogError } from "../logs/log_lookup.ts";
 import { waitForRead } from "../cold_reads.ts";
 import type { Node } from "../node.ts";
 import type { RaftGroup } from "../raft_group.ts";

@@ -28,7 +28,7 @@ import {
 } from "../../../core/names.ts";
 import * as api from "../../rpc/gen/proglog/v1/topics_pb.ts";
 import type { Plain } from "../../rpc/types.ts";
-import { noSuchLogError } from "../barriers.ts";
+import { noSuchLogError } from "../logs/log_lookup.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { executeCommand } from "../replica.ts";
 import type { Call } from "../types.ts";

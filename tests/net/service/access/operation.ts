@@ -166,7 +166,7 @@ export const withMembers: Setup = async (cluster) => {
 };
 
 /** Sends a request that must succeed to the leader, and returns the response. */
-async function run(
+export async function run(
   cluster: AccessCluster,
   { route, forms: [form] }: Request,
   subject: Subject = "bob",

@@ -81,7 +81,8 @@ function subsetsOf<T>(items: readonly T[]): T[][] {
   );
 }
 
-async function createPolicy(
+/** Returns a policy that gives "alice" each action on each pattern. */
+export async function createPolicy(
   actions: readonly Action[],
   patterns: readonly string[],
 ): Promise<Policy> {

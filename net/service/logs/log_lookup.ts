@@ -1,0 +1,123 @@
+/** Finds a log by its name, for every operation and protocol. */
+import type { Action } from "../../../core/actions.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { findClosestMatch } from "../../../core/text/closest_match.ts";
+import { logNameBarrier } from "../barriers.ts";
+import type { Guard } from "../guard.ts";
+import type { RaftGroup } from "../raft_group.ts";
+import type { ServedLog } from "../replica.ts";
+import { hasPartitionName } from "../topic_guard.ts";
+import type { Call, Caller } from "../types.ts";
+
+/** The parsed name of a log, and the action that was authorized for that name. */
+export interface LogAccess {
+  readonly name: string;
+  readonly action: Action;
+}
+
+/**
+ * Returns a log from the local state. Throws `not_found`, or `permission_denied` if
+ * the caller was authorized through a topic that the log does not belong to.
+ */
+export function findLog(
+  group: RaftGroup,
+  access: LogAccess,
+  caller: Caller,
+): ServedLog {
+  const log = group.log(access.name);
+  if (log === undefined) throw noSuchLogError(group, access.name, caller);
+  confirmAccess(group, access, caller);
+  return log;
+}
+
+/**
+ * Like `findLog`, but waits at a barrier before throwing `not_found`, because the
+ * log may have just been created.
+ */
+export async function findLogAfterBarrier(
+  group: RaftGroup,
+  access: LogAccess,
+  { peer, signal }: Pick<Call, "peer" | "signal">,
+): Promise<ServedLog> {
+  const { name } = access;
+  if (group.log(name) === undefined) {
+    await logNameBarrier(group, signal);
+    if (group.replica.isSkippingCommands && group.log(name) === undefined) {
+      throw possiblyHiddenLogError(name);
+    }
+  }
+  return findLog(group, access, peer);
+}
+
+/** Repeats an authorization that may have been provisional (topic_guard.ts). */
+export function confirmAccess(
+  { guard }: Pick<RaftGroup, "guard">,
+  { name, action }: LogAccess,
+  caller: Caller,
+): void {
+  if (hasPartitionName(name)) guard.authorize(caller, name, action);
+}
+
+/**
+ * Returns the error for an unknown log on a node that has skipped damaged
+ * entries, one of which may have created the log.
+ */
+export function possiblyHiddenLogError(name: string): ProglogError {
+  return new ProglogError(
+    "unavailable",
+    `Cannot tell whether the log "${name}" exists: damaged entries on this node may hide it`,
+    { outcome: "not_done" },
+  );
+}
+
+/** Returns the error for a request that expects a different log ID. */
+export function wrongLogIdError(name: string, id: number): ProglogError {
+  return new ProglogError(
+    "not_found",
+    `There is no log "${name}" with the id ${id}: it was deleted or renamed`,
+    { details: { kind: "unknown_log", log: name }, outcome: "not_done" },
+  );
+}
+
+/**
+ * Limits on the number and length of the names that are searched for a
+ * suggestion.
+ */
+const COMPARED_NAMES_MAX = 500;
+const COMPARED_CHARS_MAX = 40;
+
+/**
+ * Returns the error for an unknown log. It suggests the most similar name if
+ * the caller may read that log.
+ */
+export function noSuchLogError(
+  { replica, guard }: RaftGroup,
+  name: string,
+  caller: Caller,
+): ProglogError {
+  const candidates: string[] = [];
+  const names = name.length > COMPARED_CHARS_MAX ? [] : replica.logs.names();
+  let visitedCount = 0;
+  for (const existing of names) {
+    if (existing.length <= COMPARED_CHARS_MAX) candidates.push(existing);
+    if (++visitedCount === COMPARED_NAMES_MAX) break;
+  }
+  const similar = findClosestMatch(name, candidates);
+  const hint = similar !== undefined && isVisible(guard, similar, caller)
+    ? `: did you mean "${similar}"?`
+    : "";
+  return new ProglogError("not_found", `There is no log "${name}"${hint}`, {
+    details: { kind: "unknown_log", log: name },
+  });
+}
+
+/** Reports whether the caller may read a log, and therefore learn its name. */
+export function isVisible(guard: Guard, name: string, caller: Caller): boolean {
+  try {
+    guard.authorize(caller, name, "consume");
+    return true;
+  } catch (error) {
+    if (isProglogError(error)) return false;
+    throw error;
+  }
+}

@@ -1,0 +1,70 @@
+/**
+ * Extends the permissions on a topic's name to the logs of its partitions.
+ *
+ * A node may not have applied the creation of a partition yet, so the guard treats
+ * an unknown log that is named like a partition as one. That decision is
+ * provisional, because the log may turn out to be unrelated to the topic. An
+ * operation that waits before it finds its log must therefore authorize again,
+ * as `findLog` and `runOnLeader` do.
+ */
+import type { Action } from "../../core/actions.ts";
+import { isProglogError } from "../../core/errors.ts";
+import type { Guard } from "./guard.ts";
+import type { GroupReplica } from "./replica.ts";
+import type { Caller } from "./types.ts";
+
+/** Matches the name "TOPIC/N" of a partition after the first. */
+const PARTITION_NAME = /^(.+)\/[1-9]\d*$/;
+
+/**
+ * A `Guard` that permits an action on a partition if another guard permits it on
+ * the topic or on the partition's own log. "create" is not extended: partitions
+ * are created only through their topic.
+ */
+export class TopicGuard implements Guard {
+  readonly #guard: Guard;
+  readonly #replica: Pick<GroupReplica, "logs" | "topics">;
+
+  constructor(guard: Guard, replica: Pick<GroupReplica, "logs" | "topics">) {
+    this.#guard = guard;
+    this.#replica = replica;
+  }
+
+  get generation(): number {
+    return this.#guard.generation;
+  }
+
+  authorizeSubject(caller: Caller): void {
+    this.#guard.authorizeSubject?.(caller);
+  }
+
+  authorize(caller: Caller, object: string, action: Action): void {
+    const topic = action === "create" ? undefined : this.#findTopic(object);
+    try {
+      if (topic !== undefined) {
+        return this.#guard.authorize(caller, topic, action);
+      }
+    } catch (error) {
+      if (!isProglogError(error, "permission_denied")) throw error;
+    }
+    this.#guard.authorize(caller, object, action);
+  }
+
+  /** Returns the topic whose permissions cover a log that has another name. */
+  #findTopic(log: string): string | undefined {
+    if (!hasPartitionName(log)) return undefined;
+    const { logs, topics } = this.#replica;
+    const id = logs.findId(log);
+    if (id === undefined) return PARTITION_NAME.exec(log)![1];
+    const found = topics.findByLog(id);
+    return found?.partition ? found.topic.name : undefined;
+  }
+}
+
+/**
+ * Reports whether a log is named like a partition after the first. Only for such a
+ * log does a permission depend on the replicated state.
+ */
+export function hasPartitionName(log: string): boolean {
+  return log.includes("/") && PARTITION_NAME.test(log);
+}

@@ -15,13 +15,22 @@ import type { LogRecord } from "./records.ts";
 
 /** The options of {@link ProglogClient.get}. */
 export interface GetOptions {
-  /** The name of a compacted log. Defaults to "default". */
+  /**
+   * The name of a compacted log. Defaults to "default". The name of a topic
+   * selects all its partitions.
+   */
   readonly log?: string;
   /**
    * The consistency level. Defaults to "linearizable", which observes every
    * acknowledged record. With "local", the result may be out of date.
    */
   readonly consistency?: Consistency;
+}
+
+/** The result of {@link ProglogClient.get}. */
+export interface FoundRecord extends LogRecord {
+  /** The partition that holds the record, if its topic has several. */
+  readonly partition?: number;
 }
 
 /** Validators for the fields of {@link GetOptions}. */
@@ -32,8 +41,8 @@ export const GET_CHECKS = {
 
 /** Returns the record of a response. */
 export function toFoundRecord(
-  { record, appendTimeMs }: GetResponse,
-): LogRecord {
+  { record, appendTimeMs, partition }: GetResponse,
+): FoundRecord {
   if (record === undefined) {
     throw new ProglogError("corrupt", "The agent's response has no record");
   }
@@ -46,5 +55,6 @@ export function toFoundRecord(
     ...flagProperties(record.flags),
     offset: Number(record.offset),
     appendTimeMs: Number(appendTimeMs),
+    ...(partition !== undefined && { partition }),
   };
 }

@@ -27,7 +27,7 @@ export type {
   TrimOptions,
   TrimResult,
 } from "./plan.ts";
-export type { GetOptions } from "./get.ts";
+export type { FoundRecord, GetOptions } from "./get.ts";
 export { Logs } from "./logs.ts";
 export type {
   AlteredLog,

@@ -103,7 +103,7 @@ export interface RequestStream<T> extends AsyncIterable<T> {
 
 /** A request for the newest record of a key. */
 export interface GetRequest {
-  /** The name of the log. Empty means the default log. */
+  /** The name of the log or topic. Empty means the default log. */
   readonly log: string;
   readonly key: Uint8Array;
   readonly consistency: Consistency;
@@ -115,6 +115,8 @@ export interface GetResponse {
   readonly offset: number;
   /** The append time of the record, in milliseconds since the epoch. */
   readonly appendTimeMs: number;
+  /** The partition that holds the record, if its topic has several. */
+  readonly partition?: number;
 }
 
 /** Records of a log, in offset order and in their stored encoding. */

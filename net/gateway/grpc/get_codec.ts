@@ -21,7 +21,7 @@ export function decodeGetRequest(message: Uint8Array): GetRequest {
 
 /** Encodes a GetResponse. */
 export function encodeGetResponse(
-  { record, offset, appendTimeMs }: GetResponse,
+  { record, offset, appendTimeMs, partition }: GetResponse,
 ): Uint8Array {
   return encode(GetResponseSchema, {
     // A producer may have stored varints that exceed the range of their fields.
@@ -32,5 +32,6 @@ export function encodeGetResponse(
       timestampMs: Math.min(record.timestampMs, Number.MAX_SAFE_INTEGER),
     },
     appendTimeMs,
+    partition,
   });
 }

@@ -14,6 +14,7 @@ import type {
   HttpResponse,
   HttpRoute,
 } from "../../protocol/http/types.ts";
+import type { HeaderList } from "../../protocol/http2/types.ts";
 import { CONSISTENCIES } from "../../rpc/log_messages.ts";
 import type { Service } from "../../service/service.ts";
 import type { GetRequest, GetResponse } from "../../service/types.ts";
@@ -72,8 +73,11 @@ async function serveLookup(
 
 function sendValue(
   response: HttpResponse,
-  { record, offset, appendTimeMs }: GetResponse,
+  { record, offset, appendTimeMs, partition }: GetResponse,
 ): void {
+  const partitionHeaders: HeaderList = partition === undefined
+    ? []
+    : [["proglog-partition", `${partition}`]];
   sendResponse(response, {
     status: 200,
     headers: [
@@ -81,6 +85,7 @@ function sendValue(
       ["cache-control", "no-store"],
       ["proglog-offset", `${offset}`],
       ["proglog-append-time-ms", `${appendTimeMs}`],
+      ...partitionHeaders,
       ...SECURITY_HEADERS,
     ],
     body: record.value,

@@ -1,8 +1,12 @@
-/** Looks up the newest record of a key in a compacted log, on the local replica. */
-import { isCompacted } from "../../../core/cluster/compaction_settings.ts";
+/**
+ * Looks up the newest record of a key in a compacted log or topic, on the local
+ * replica.
+ */
+import { partitionLogName } from "../../../core/cluster/topic_rules.ts";
+import type { Topic } from "../../../core/cluster/topics.ts";
 import { isCold } from "../../../core/cold_read.ts";
-import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import { DEFAULT_LOG_ID, type LogId } from "../../../core/ids.ts";
 import { decodeRecord } from "../../../core/log/record_walk.ts";
 import { readBarrier } from "../barriers.ts";
 import { findLog, findLogAfterBarrier } from "../logs/log_lookup.ts";
@@ -13,6 +17,11 @@ import { ReadAccess } from "../read_access.ts";
 import { readSingleRecord, type ServedLog } from "../replica.ts";
 import type { Call, GetRequest, GetResponse, RecordBatch } from "../types.ts";
 import { readWithReservation } from "./fetch.ts";
+import {
+  findLatestWithRepair,
+  findNewestPartition,
+  isCompactedLog,
+} from "./key_search.ts";
 import { batchRecords } from "./record_batch.ts";
 
 /** The size above which a record is read under a reservation of response memory. */
@@ -29,9 +38,9 @@ interface Lookup {
 }
 
 /**
- * Returns the newest record of a key. Throws `not_found` with the kind
- * "unknown_key" if there is none or it is a tombstone, and `invalid_argument` if
- * the log is not compacted.
+ * Returns the newest record of a key. The name of a topic selects all its
+ * partitions. Throws `not_found` with the kind "unknown_key" if there is no record
+ * or it is a tombstone, and `invalid_argument` if the log is not compacted.
  */
 export async function getRecord(
   node: Node,
@@ -48,7 +57,7 @@ export async function getRecord(
   const target = { name, action: "consume" } as const;
   let log = await findLogAfterBarrier(group, target, call);
   // A follower may not have applied the change that enabled compaction yet.
-  if (consistency !== "local" || !isCompactedLog(group, log)) {
+  if (consistency !== "local" || !isCompactedLog(group, getId(log))) {
     const level = consistency === "local" ? "linearizable" : consistency;
     const { forwarder } = group;
     await readBarrier(log, level, { forwarder, signal: call.signal });
@@ -56,19 +65,40 @@ export async function getRecord(
   }
   // The caller may have lost its permission at a barrier.
   node.guard.authorize(call.peer, name, "consume");
-  if (!isCompactedLog(group, log)) throw notCompactedError(name);
-  const access = new ReadAccess(group, name, call);
-  const batch = await findWithReservation({ log, key, call, access });
+  if (!isCompactedLog(group, getId(log))) throw notCompactedError(name);
+  const lookup = { log, key, call, access: new ReadAccess(group, name, call) };
+  const { topic, partition } = group.replica.topics.findByLog(getId(log))!;
+  if (topic.logIds.length === 1) return await getFromLog(name, lookup);
+  return partition === 0
+    ? await getFromTopic(group, topic, lookup)
+    : { ...await getFromLog(name, lookup), partition };
+}
+
+function getId({ id }: ServedLog): LogId {
+  return id ?? DEFAULT_LOG_ID;
+}
+
+async function getFromTopic(
+  group: RaftGroup,
+  topic: Topic,
+  lookup: Lookup,
+): Promise<GetResponse> {
+  const { key, call, access } = lookup;
+  const partition = await findNewestPartition(group, call, { topic, key })
+    .finally(() => access.check());
+  if (partition === undefined) throw missingFromTopicError(group, topic);
+  const log = group.replica.logById(topic.logIds[partition]!);
+  const name = partitionLogName(topic.name, partition);
+  return { ...await getFromLog(name, { ...lookup, log }), partition };
+}
+
+async function getFromLog(name: string, lookup: Lookup): Promise<GetResponse> {
+  const batch = await findWithReservation(lookup);
   if (batch === undefined) throw unknownKeyError(name, undefined);
   const { baseOffset: offset, appendTimeMs } = batch;
   const record = decodeRecord(batch.buffer, batch.recordsStart);
   if (record.tombstone) throw unknownKeyError(name, offset);
   return { record, offset, appendTimeMs };
-}
-
-function isCompactedLog({ replica }: RaftGroup, { id }: ServedLog): boolean {
-  const settings = replica.logs.settings(id ?? DEFAULT_LOG_ID);
-  return settings !== undefined && isCompacted(settings);
 }
 
 /**
@@ -78,9 +108,11 @@ function isCompactedLog({ replica }: RaftGroup, { id }: ServedLog): boolean {
 async function findWithReservation(
   lookup: Lookup,
 ): Promise<RecordBatch | undefined> {
-  const { log, call, access } = lookup;
+  const { log, key, call, access } = lookup;
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    let batch = await findWithRepair(lookup);
+    // A log that was deleted during the lookup appears empty.
+    let batch = await findLatestWithRepair(log, key, call)
+      .finally(() => access.check());
     const bytesMax = batch === undefined ? 0 : batchRecords(batch).length;
     if (batch === undefined || bytesMax <= UNRESERVED_BYTES_MAX) return batch;
     const { baseOffset } = batch;
@@ -98,21 +130,21 @@ async function findWithReservation(
   );
 }
 
-/** Finds the newest record, and retries once after a repair of corrupt data. */
-async function findWithRepair(
-  { log, key, call, access }: Lookup,
-): Promise<RecordBatch | undefined> {
-  const { signal, deadlineMs = Infinity } = call;
-  try {
-    return await log.findLatest(key, signal, deadlineMs);
-  } catch (error) {
-    if (!isProglogError(error, "corrupt")) throw error;
-    await log.repairDamage();
-    return await log.findLatest(key, signal, deadlineMs);
-  } finally {
-    // A log that was deleted during the lookup appears empty.
-    access.check();
-  }
+/**
+ * Returns the error for a key that no compacted partition has. If a partition is
+ * not compacted, the key may be there.
+ */
+function missingFromTopicError(
+  group: RaftGroup,
+  { name, logIds }: Topic,
+): ProglogError {
+  const skipped = logIds.findIndex((id) => !isCompactedLog(group, id));
+  if (skipped >= 0) return notCompactedError(partitionLogName(name, skipped));
+  return new ProglogError(
+    "not_found",
+    `There is no record with this key in topic "${name}"`,
+    { details: { kind: "unknown_key", log: name } },
+  );
 }
 
 function notCompactedError(log: string): ProglogError {

@@ -36,8 +36,8 @@ export const KEY_MUTANTS: readonly Mutant[] = [
     "tests/net/service/records/get_test.ts",
     {
       file: "net/service/records/get.ts",
-      find: "appears empty.\n    access.check();\n",
-      replace: "appears empty.\n",
+      find: "(log, key, call)\n      .finally(() => access.check());",
+      replace: "(log, key, call);",
     },
   ),
 ];

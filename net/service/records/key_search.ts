@@ -1,0 +1,118 @@
+/**
+ * Searches the partitions of a topic for a key, on the local replica. A key can be
+ * in any partition, and in several: producers choose partitions in different
+ * ways, and their choice changes when the topic grows.
+ */
+import { isCompacted } from "../../../core/cluster/compaction_settings.ts";
+import type { Topic } from "../../../core/cluster/topics.ts";
+import { isProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
+import { RecordCursor } from "../../../core/log/record_walk.ts";
+import type { RaftGroup } from "../raft_group.ts";
+import type { ServedLog } from "../replica.ts";
+import type { Call, RecordBatch } from "../types.ts";
+import { batchRecords } from "./record_batch.ts";
+
+type SearchCall = Pick<Call, "signal" | "deadlineMs">;
+
+/** The key to search for, and the topic to search. */
+export interface KeySearch {
+  readonly topic: Pick<Topic, "logIds">;
+  readonly key: Uint8Array;
+}
+
+/** The newest record of a key in one partition. */
+interface KeyMatch {
+  readonly partition: number;
+  readonly appendTimeMs: number;
+  readonly isTombstone: boolean;
+}
+
+/**
+ * Returns the partitions in which a key has a value, in ascending order. It skips
+ * partitions that are not compacted. The caller must have authorized the request,
+ * and must wait at a read barrier first if it needs every acknowledged record.
+ * Rejects like `ServedLog.findLatest`.
+ */
+export async function findKeyPartitions(
+  group: RaftGroup,
+  call: SearchCall,
+  search: KeySearch,
+): Promise<number[]> {
+  const matches = await findMatches(group, call, search);
+  return matches.filter(({ isTombstone }) => !isTombstone)
+    .map(({ partition }) => partition);
+}
+
+/**
+ * Returns the partition with the most recently appended record of a key, which may
+ * be a tombstone, or undefined if no compacted partition has the key.
+ */
+export async function findNewestPartition(
+  group: RaftGroup,
+  call: SearchCall,
+  search: KeySearch,
+): Promise<number | undefined> {
+  let newest: KeyMatch | undefined;
+  for (const match of await findMatches(group, call, search)) {
+    if (newest === undefined || supersedes(match, newest)) newest = match;
+  }
+  return newest?.partition;
+}
+
+/**
+ * Reports whether a match supersedes that of a lower partition. Within one
+ * millisecond a value supersedes a tombstone, because deleting a key from a topic
+ * leaves no earlier value in any partition.
+ */
+function supersedes(match: KeyMatch, other: KeyMatch): boolean {
+  return match.appendTimeMs === other.appendTimeMs
+    ? !match.isTombstone || other.isTombstone
+    : match.appendTimeMs > other.appendTimeMs;
+}
+
+/** Searches one partition at a time, and yields to the event loop between them. */
+async function findMatches(
+  group: RaftGroup,
+  call: SearchCall,
+  { topic, key }: KeySearch,
+): Promise<KeyMatch[]> {
+  const matches: KeyMatch[] = [];
+  for (const [partition, logId] of topic.logIds.entries()) {
+    const pause = group.timeSlicer.yieldIfDue();
+    if (pause !== undefined) await pause;
+    call.signal.throwIfAborted();
+    if (!isCompactedLog(group, logId)) continue;
+    const log = group.replica.logById(logId);
+    const batch = await findLatestWithRepair(log, key, call);
+    if (batch === undefined) continue;
+    const record = new RecordCursor(batchRecords(batch));
+    const isTombstone = record.next() && record.isTombstone;
+    matches.push({ partition, appendTimeMs: batch.appendTimeMs, isTombstone });
+  }
+  return matches;
+}
+
+/** Reports whether a log exists and is compacted. */
+export function isCompactedLog(
+  { replica }: Pick<RaftGroup, "replica">,
+  id: LogId,
+): boolean {
+  const settings = replica.logs.settings(id);
+  return settings !== undefined && isCompacted(settings);
+}
+
+/** Finds the newest record of a key, and retries once after a repair of corrupt data. */
+export async function findLatestWithRepair(
+  log: ServedLog,
+  key: Uint8Array,
+  { signal, deadlineMs = Infinity }: SearchCall,
+): Promise<RecordBatch | undefined> {
+  try {
+    return await log.findLatest(key, signal, deadlineMs);
+  } catch (error) {
+    if (!isProglogError(error, "corrupt")) throw error;
+    await log.repairDamage();
+    return await log.findLatest(key, signal, deadlineMs);
+  }
+}

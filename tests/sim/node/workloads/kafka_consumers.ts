@@ -196,7 +196,8 @@ export class KafkaGroupMember implements Workload {
   async #commit({ history }: LogModel): Promise<boolean> {
     const { machine } = this.#context;
     const committedOffset = history.knownEnd;
-    const metadata = `${machine.name}-${++this.#commitCount}`;
+    // It must differ from every value, since the erasure check searches the files.
+    const metadata = `commit-${++this.#commitCount}-of-${machine.name}`;
     const write = this.#committed.beginWrite(
       `${committedOffset} ${metadata}`,
       this.#generationId,

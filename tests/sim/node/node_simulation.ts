@@ -151,7 +151,8 @@ async function checkNodes(
  * Exemption: the membership of a wiped node is reserved for a grace period. A
  * clone fences its original. Gossip reserves a dead node's name for 30 s against
  * a node at another address. A node that may have lost entries waits equally long
- * for voters that have departed or never heal.
+ * for voters that have departed or never heal. If a partition hid the new address
+ * of a node, the others learn it at the next push/pull, within 30 s.
  */
 function servingMaxMs(world: NodeWorld, options: NodeSimOptions): number {
   const { coverage } = world;
@@ -159,6 +160,9 @@ function servingMaxMs(world: NodeWorld, options: NodeSimOptions): number {
   if (slowEvents.some((eventName) => coverage.has(eventName))) {
     return options.healMaxMs;
   }
+  const mayHideMove = coverage.has("readdress") &&
+    Math.min(options.partitionEveryMs, options.isolateEveryMs) < Infinity;
+  if (mayHideMove) return options.replacedMaxMs;
   // A node that lost its log may not have been replaced yet.
   const isSlow = coverage.has("wipe") || coverage.has("log_loss") ||
     (world.departed.size + world.outsiders.size > 0 &&

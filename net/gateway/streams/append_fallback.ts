@@ -71,12 +71,12 @@ async function tryAppend(
   }
   const storedTokens = append.isRetry && since?.logId === id
     ? await findTokens(read, { from: since.offset, end }, new Set([token]))
-    : new Set<string>();
+    : new Map<string, number>();
   const batch = new AppendBatch({
     log,
     state,
     tokensFrom: storedTokens === undefined ? end : 0,
-    isStored: (token) => storedTokens?.has(token) === true,
+    findEnd: (token) => storedTokens?.get(token),
   });
   const response = batch.add(append);
   const encoded = batch.encode();

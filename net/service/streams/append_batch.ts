@@ -28,7 +28,11 @@ import {
   LABELS,
   servedContentType,
 } from "./stream_labels.ts";
-import type { StreamAppendRequest, StreamAppendResponse } from "./types.ts";
+import type {
+  LogPosition,
+  StreamAppendRequest,
+  StreamAppendResponse,
+} from "./types.ts";
 
 /** The response for a stream that does not exist. */
 export const NOT_FOUND: StreamAppendResponse = {
@@ -109,13 +113,13 @@ export interface StreamSnapshot {
   readonly log: LogInfo;
   /** The append state at `log.nextOffset`. */
   readonly state: AppendState;
-  /** The lowest offset that `isStored` covers. */
+  /** The lowest offset that `findEnd` covers. */
   readonly tokensFrom: number;
   /**
-   * Reports whether an append with this idempotency token is already in the
-   * log.
+   * Returns the offset after the append with this idempotency token, or
+   * undefined if it is not in the log.
    */
-  readonly isStored: (token: string) => boolean;
+  readonly findEnd: (token: string) => number | undefined;
 }
 
 /** The records of a batch, and the state after them. */
@@ -136,7 +140,8 @@ export interface EncodedBatch {
 export class AppendBatch {
   readonly #snapshot: StreamSnapshot;
   readonly #accepted: ValidAppend[] = [];
-  readonly #tokens = new Set<string>();
+  /** The end offset of each accepted append, by token. */
+  readonly #ends = new Map<string, number>();
   #state: AppendState;
   #nextOffset: number;
 
@@ -148,22 +153,34 @@ export class AppendBatch {
 
   /** Checks an append, and adds its records to the batch if it is accepted. */
   add(append: ValidAppend): StreamAppendResponse {
-    const decision = this.#decide(append);
+    if (append.since?.logId !== this.#snapshot.log.id) {
+      return this.#toResponse({ result: "stale" });
+    }
+    const { token } = append;
+    const end = this.#snapshot.findEnd(token) ?? this.#ends.get(token);
+    if (end !== undefined) return this.#repeatResponse(append, end);
+    const decision = this.#decide(append, append.since);
     if (decision.result !== "accepted") return this.#toResponse(decision);
     this.#accepted.push(append);
-    this.#tokens.add(append.token);
     this.#state = decision.state;
     this.#nextOffset += Math.max(append.messageCount, 1);
+    this.#ends.set(token, this.#nextOffset);
     return this.#toResponse({ result: "appended" });
   }
 
-  #decide(append: ValidAppend): AppendDecision {
-    const { log, tokensFrom, isStored } = this.#snapshot;
-    const { since, token, contentType } = append;
-    if (since?.logId !== log.id) return { result: "stale" };
-    if (isStored(token) || this.#tokens.has(token)) {
-      return { result: "appended" };
-    }
+  /**
+   * Returns the response that an earlier attempt of an append had. With the end
+   * of the log instead, a writer that reads on from there would skip messages.
+   */
+  #repeatResponse(append: ValidAppend, end: number): StreamAppendResponse {
+    const response = this.#toResponse({ result: "appended" });
+    const closedAt = append.closesStream ? response.closedAt : undefined;
+    return { ...response, nextOffset: end, closedAt };
+  }
+
+  #decide(append: ValidAppend, since: LogPosition): AppendDecision {
+    const { log, tokensFrom } = this.#snapshot;
+    const { contentType } = append;
     // Another attempt may be stored among the records that were not searched.
     if (since.offset < tokensFrom) return { result: "stale" };
     const hasOtherType = contentType !== undefined &&
@@ -202,7 +219,11 @@ export class AppendBatch {
     const { messageCount } = this.#accepted.at(-1)!;
     const lastStart = skipRecords(lastPart, 0, Math.max(messageCount - 1, 0));
     const { value } = decodeRecords(lastPart.subarray(lastStart))[0]!;
-    const state = { ...this.#state, tokens: [...this.#tokens] };
+    const tokens = [...this.#ends].map(([token, end]) => ({
+      token,
+      laterCount: this.#nextOffset - end,
+    }));
+    const state = { ...this.#state, tokens };
     const last = encodeRecords([{ value, headers: [encodeState(state)] }]);
     return {
       records: concatBytes([...parts, lastPart.subarray(0, lastStart), last]),

@@ -13,13 +13,20 @@ import type {
   StreamOutcome,
 } from "./types.ts";
 
+/** The idempotency token of an append, and its position in its batch. */
+export interface AppendToken {
+  readonly token: string;
+  /** The number of records that follow the append in its batch. */
+  readonly laterCount: number;
+}
+
 /** The state that the next append to a stream is checked against. */
 export interface AppendState {
   /**
    * The idempotency tokens of the appends that stored this state. They identify
    * a retry after a lost response.
    */
-  readonly tokens?: readonly string[];
+  readonly tokens?: readonly AppendToken[];
   /** The offset after the last message, if the stream is closed. */
   readonly closedAt?: number | undefined;
   /**
@@ -73,13 +80,12 @@ export function findState(
  */
 function decodeState(value: Uint8Array): AppendState | undefined {
   try {
-    const { token, earlier, closed, outcome, seq, producers = [] } = JSON.parse(
-      new TextDecoder().decode(value),
-    );
+    const { token, earlier, later, closed, outcome, seq, producers = [] } = JSON
+      .parse(new TextDecoder().decode(value));
     return {
-      tokens: [earlier, token].flat().filter((item) =>
-        typeof item === "string"
-      ),
+      tokens: [earlier, token].flat()
+        .filter((item) => typeof item === "string")
+        .map((token, at) => ({ token, laterCount: parseCount(later?.[at]) })),
       closedAt: Number.isSafeInteger(closed) ? closed : undefined,
       outcome: parseOutcome(outcome),
       writerSequence: typeof seq === "string" ? seq : undefined,
@@ -94,6 +100,11 @@ function decodeState(value: Uint8Array): AppendState | undefined {
   }
 }
 
+/** Parses a number of records. It is 0 if the value is missing or invalid. */
+function parseCount(value: unknown): number {
+  return Number.isSafeInteger(value) ? Math.max(0, Number(value)) : 0;
+}
+
 /** Parses an outcome. Returns undefined if the value is not a valid one. */
 export function parseOutcome(
   value: { readonly status?: unknown; readonly message?: unknown } | undefined,
@@ -105,13 +116,16 @@ export function parseOutcome(
 
 /**
  * Returns the header that stores a state. Version 0.2.0 reads only one token, and
- * ignores the field with the earlier tokens of a batch.
+ * ignores the field with the earlier tokens of a batch. Version 0.5.0 does not
+ * write `later`, so all appends of its batches appear to end with the batch.
  */
 export function encodeState(state: AppendState): RecordHeader {
   const { tokens = [], closedAt, outcome, writerSequence, producers } = state;
+  const earlier = tokens.length > 1 ? tokens.slice(0, -1) : undefined;
   const text = JSON.stringify({
-    token: tokens.at(-1),
-    earlier: tokens.length > 1 ? tokens.slice(0, -1) : undefined,
+    token: tokens.at(-1)?.token,
+    earlier: earlier?.map(({ token }) => token),
+    later: earlier?.map(({ laterCount }) => laterCount),
     closed: closedAt,
     outcome,
     seq: writerSequence,

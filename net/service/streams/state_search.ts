@@ -104,39 +104,42 @@ function* backwardSteps({ from, end }: OffsetRange): Generator<OffsetRange> {
 }
 
 /**
- * Returns the subset of `wanted` that is stored in a range, or undefined if
- * part of the range has been deleted.
+ * Returns the end offset of each append in `wanted` that is stored in a range,
+ * by token, or undefined if part of the range has been deleted.
  */
 export async function findTokens(
   read: RecordReader,
   range: OffsetRange,
   wanted: ReadonlySet<string>,
-): Promise<ReadonlySet<string> | undefined> {
-  const found = new Set<string>();
-  const isComplete = await visitStates(read, range, ({ tokens = [] }) => {
-    for (const token of tokens) if (wanted.has(token)) found.add(token);
+): Promise<ReadonlyMap<string, number> | undefined> {
+  const found = new Map<string, number>();
+  const isComplete = await visitStates(read, range, ({ tokens = [] }, end) => {
+    for (const { token, laterCount } of tokens) {
+      if (wanted.has(token)) found.set(token, end - laterCount);
+    }
   });
   return isComplete ? found : undefined;
 }
 
 /**
- * Calls `visit` for each state in a range, in order. Returns false if it stopped early
- * because the log was trimmed or replaced.
+ * Calls `visit` for each state in a range, in order, with the offset after its
+ * record. Returns false if it stopped early because the log was trimmed or
+ * replaced.
  */
 async function visitStates(
   read: RecordReader,
   { from, end }: OffsetRange,
-  visit: (state: AppendState) => void,
+  visit: (state: AppendState, end: number) => void,
 ): Promise<boolean> {
   for (let offset = from; offset < end;) {
     const bytes = await read({ from: offset, end, bytesMax: READ_BYTES });
     if (bytes.length === 0) return false;
     const records = decodeRecords(bytes).slice(0, end - offset);
     for (const { headers } of records) {
+      offset += 1;
       const state = findState(headers);
-      if (state !== undefined) visit(state);
+      if (state !== undefined) visit(state, offset);
     }
-    offset += records.length;
   }
   return true;
 }

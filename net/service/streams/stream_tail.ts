@@ -29,14 +29,20 @@ const FIRST_SEARCH_RECORDS_MAX = 1_000;
  */
 const RETRY_SEARCH_RECORDS_MAX = 1_000_000;
 
+/** The end offsets of a stored append and of its batch. */
+interface StoredAppend {
+  readonly end: number;
+  readonly batchEnd: number;
+}
+
 /** The append state and the recent tokens of one stream. */
 export class StreamTail {
   /** The ID of the log. */
   readonly id: number;
   #end: number;
   #state: AppendState;
-  /** The end offset of the batch of each token, oldest first. */
-  readonly #tokens = new Map<string, number>();
+  /** The recent appends by token, oldest first. */
+  readonly #tokens = new Map<string, StoredAppend>();
   /** The offset from which `#tokens` is complete. */
   #tokensFrom: number;
 
@@ -97,8 +103,7 @@ export class StreamTail {
       log,
       state: this.#state,
       tokensFrom: found === undefined ? end : from,
-      isStored: (token) =>
-        this.#tokens.has(token) || found?.has(token) === true,
+      findEnd: (token) => this.#tokens.get(token)?.end ?? found?.get(token),
     };
   }
 
@@ -109,12 +114,15 @@ export class StreamTail {
   advance(count: number, state: AppendState): void {
     this.#end += count;
     this.#state = state;
-    for (const token of state.tokens ?? []) this.#tokens.set(token, this.#end);
+    const batchEnd = this.#end;
+    for (const { token, laterCount } of state.tokens ?? []) {
+      this.#tokens.set(token, { end: batchEnd - laterCount, batchEnd });
+    }
   }
 
   /** Forgets old tokens, except those that are stored at or after `neededFrom`. */
   prune(neededFrom: number): void {
-    for (const [token, end] of this.#tokens) {
+    for (const [token, { batchEnd: end }] of this.#tokens) {
       if (this.#tokens.size <= RETAINED_TOKENS_MIN || end > neededFrom) return;
       this.#tokens.delete(token);
       this.#tokensFrom = end;

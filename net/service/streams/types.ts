@@ -102,7 +102,10 @@ export type StreamAppendResult =
 export interface StreamAppendResponse {
   readonly result: StreamAppendResult;
   readonly logId: number;
-  /** The end of the log, which may lie beyond `closedAt`. */
+  /**
+   * The offset after the records of the append if it is stored, or else the end
+   * of the log. It may lie beyond `closedAt`.
+   */
   readonly nextOffset: number;
   /** The offset after the last message, if the stream is closed. */
   readonly closedAt?: number | undefined;

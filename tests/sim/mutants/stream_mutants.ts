@@ -29,8 +29,26 @@ export const STREAM_MUTANTS: readonly Mutant[] = [
     name: "ignore_stored_append_token",
     edits: [{
       file: "net/service/streams/append_batch.ts",
-      find: "isStored(token) || this.#tokens.has(token)",
-      replace: "this.#tokens.has(token)",
+      find: "this.#snapshot.findEnd(token) ?? this.#ends.get(token)",
+      replace: "this.#ends.get(token)",
+    }],
+    killers: [APPENDS],
+  },
+  {
+    name: "report_log_end_for_retried_append",
+    edits: [{
+      file: "net/service/streams/append_batch.ts",
+      find: "nextOffset: end, closedAt",
+      replace: "closedAt",
+    }],
+    killers: [APPENDS],
+  },
+  {
+    name: "report_batch_end_for_retried_append",
+    edits: [{
+      file: "net/service/streams/state_search.ts",
+      find: "end - laterCount",
+      replace: "end",
     }],
     killers: [APPENDS],
   },
@@ -47,8 +65,8 @@ export const STREAM_MUTANTS: readonly Mutant[] = [
     name: "append_retry_to_replaced_log",
     edits: [{
       file: "net/service/streams/append_batch.ts",
-      find: "since?.logId !== log.id",
-      replace: "since === undefined",
+      find: "append.since?.logId !== this.#snapshot.log.id",
+      replace: "append.since === undefined",
     }],
     killers: [APPENDS],
   },

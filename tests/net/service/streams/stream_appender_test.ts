@@ -227,6 +227,51 @@ Deno.test("an append whose response is lost is stored once", async (t) => {
   }
 });
 
+Deno.test("a retried append reports the offset after its own messages", async (t) => {
+  const meanwhile = {
+    "on the same leader": () => undefined,
+    "on a new leader": ({ cluster, world, leader }) => {
+      world.isolate(leader.id);
+      return cluster.sleep(2_000);
+    },
+    "after the stream was closed": ({ cluster, leader }) =>
+      cluster.store(leader.id).append("s", {
+        messages: [],
+        closesStream: true,
+      }),
+  };
+  for (const [name, action] of Object.entries(meanwhile)) {
+    await t.step(name, async () => {
+      const started = await StreamCluster.start();
+      const { cluster, time, leader, follower } = started;
+      const { deliver } = cluster;
+      const appendOnLeader = (...values) =>
+        cluster.store(leader.id).append("s", texts(...values));
+      cluster.deliver = async (send) => {
+        cluster.deliver = deliver;
+        // The appends that arrive while the first is in flight share a batch.
+        await Promise.all([
+          cluster.sleep(1).then(() => appendOnLeader("first")),
+          send(),
+          cluster.sleep(1).then(() => appendOnLeader("same", "batch")),
+        ]);
+        await appendOnLeader("next batch");
+        await action(started);
+        throw connectionLost();
+      };
+      const { stream } = await time.settled(
+        cluster.store(follower.id).append("s", texts("once", "last")),
+      );
+      await time.run(200);
+      assert.deepEqual(
+        cluster.values(follower.id).slice(0, 6),
+        ["first", "once", "last", "same", "batch", "next batch"],
+      );
+      assert.deepEqual(stream, { nextOffset: 3, isClosed: false });
+    });
+  }
+});
+
 Deno.test("a leader finds the token of an append that it did not propose among gRPC records", async () => {
   const { cluster, time, leader, follower } = await StreamCluster.start();
   await time.settled(cluster.store(leader.id).append("s", texts("first")));

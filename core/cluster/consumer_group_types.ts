@@ -5,7 +5,7 @@ import type { LogId } from "../ids.ts";
 export interface StoredMember {
   readonly id: string;
   /** The ID of a static member, or undefined for a dynamic one. */
-  readonly instanceId: string | undefined;
+  readonly instanceId?: string | undefined;
   readonly clientId: string;
   readonly clientHost: string;
   readonly sessionTimeoutMs: number;
@@ -45,7 +45,7 @@ export interface OffsetDetails {
 /** A consumer group. */
 export interface StoredGroup extends GroupIdentity {
   /** The latest generation. Undefined if the group has only committed offsets. */
-  readonly generation: Generation | undefined;
+  readonly generation?: Generation | undefined;
   /** The time of the last change, or 0 if there has been none since a restore. */
   readonly activeMs: number;
   /** The logs on which the group has a cursor. */

@@ -15,13 +15,10 @@
  * level to N when the cluster is first used. Until then every version can read
  * the data, so a pin or an older node can still lower N.
  *
- * The section's state and its only command have the same layout:
- * ```
- * | level varint | first version that supports it, string |
- * ```
  * The layout and the label names are permanent.
  */
-import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
+import { ByteReader } from "../bytes/byte_codec.ts";
+import { encode, type Layout, struct, text, varint } from "../bytes/layout.ts";
 import { isProglogError, ProglogError } from "../errors.ts";
 import { DEFAULT_LOG_ID, NO_LOG } from "../ids.ts";
 import {
@@ -46,6 +43,9 @@ import { findLabelSetting, LOG_SETTINGS } from "./setting_table.ts";
 
 /** The tag of this section. It is permanent. */
 export const FEATURE_LEVEL = 6;
+
+/** The layout of both the section's state and its only command. */
+const LEVEL: Layout<LevelVersion> = struct({ level: varint, version: text });
 
 const LEVEL_LABEL = LOG_SETTINGS.featureLevel.label;
 const PIN_LABEL = LOG_SETTINGS.featureLevelPin.label;
@@ -175,8 +175,7 @@ export class FeatureState implements ReplicatedState {
 
   #decode(bytes: Uint8Array, source: string): LevelVersion {
     const reader = new ByteReader(bytes, "a feature level");
-    const level = reader.varint();
-    const version = reader.text();
+    const { level, version } = LEVEL.read(reader);
     // A later version may add fields, so check the level before the length.
     if (level > this.supportedLevel) {
       throw new ProglogError(
@@ -259,9 +258,6 @@ function createLabelCommand(key: string, value: string): Command {
 }
 
 /** Encodes the section for a level from 3 on. */
-export function encodeLevel({ level, version }: LevelVersion): Uint8Array {
-  const writer = new ByteWriter();
-  writer.varint(level);
-  writer.text(version);
-  return writer.finish().slice();
+export function encodeLevel(level: LevelVersion): Uint8Array {
+  return encode(LEVEL, level).slice();
 }

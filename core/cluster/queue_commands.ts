@@ -1,28 +1,23 @@
 /**
- * Encodes and decodes the commands that change work queues. A command is a
- * one-byte operation followed by its fields. Commands are stored in log
- * entries, so the layout is permanent.
- *
- *    1 open     cursor | offset | attempts | retry in ms | by key u8 | creator
- *    2 settle   cursor | epoch | to the end: { outcome u8 | its fields }
- *               1 done     first offset | count
- *               2 retry    offset | attempts | due time in ms
- *               3 dead     offset | attempts | reason
- *               4 retry    offset | attempts | due time in ms | reason
- *               5 deleted  first offset | count
- *    3 buried   cursor | epoch | dead letter number
- *    4 join     cursor | epoch | worker | lease in ms
- *    5 leave    cursor | epoch | worker
- *    cursor     log id | name
- *
- * Numbers are varints, and strings are prefixed with a one-byte length. In
- * `open`, a setting is 0 for no change and n + 1 for n. Outcomes 4 and 5
- * require feature level 3.
+ * The commands that change work queues. Commands are stored in log entries, so
+ * the layouts are permanent.
  */
-import { unreachable } from "../assert.ts";
-import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
+import {
+  convert,
+  decode,
+  encode,
+  type Layout,
+  listToEnd,
+  optionalVarint,
+  text,
+  u8,
+  union,
+  type ValueOf,
+  variant,
+  varint,
+} from "../bytes/layout.ts";
 import type { LogId } from "../ids.ts";
-import type { CursorRef } from "./cursor_commands.ts";
+import { CURSOR_FIELDS } from "./cursor_commands.ts";
 
 /** The retry and ordering settings of a queue. */
 export interface QueueSettings {
@@ -66,86 +61,77 @@ export type Outcome =
     readonly reason: string;
   };
 
-/**
- * Identifies a queue at a specific epoch. A command with a stale epoch is
- * rejected.
- */
-type QueueEpochRef = CursorRef & { readonly epoch: number };
-
 /** A command for the queues section. */
-export type QueueCommand =
-  | CursorRef & Partial<QueueSettings> & {
-    /**
-     * Turns a cursor into a queue, or changes the settings of an existing
-     * queue.
-     */
-    readonly kind: "open";
-    /** The initial offset, used if the cursor does not exist. */
-    readonly offset: number;
-    readonly createdBy: string;
-  }
-  | QueueEpochRef & {
-    readonly kind: "settle";
-    readonly outcomes: readonly Outcome[];
-  }
-  | QueueEpochRef & {
-    /**
-     * Confirms that the queue's dead letters (permanently failed jobs) up to
-     * sequence number `letterNumber` have been appended to the dead-letter log.
-     */
-    readonly kind: "buried";
-    readonly letterNumber: number;
-  }
-  | QueueEpochRef & {
-    readonly kind: "join";
-    readonly worker: string;
-    readonly leaseMs: number;
-  }
-  | QueueEpochRef & { readonly kind: "leave"; readonly worker: string };
+export type QueueCommand = ValueOf<typeof COMMAND>;
 
-const KINDS = ["open", "settle", "buried", "join", "leave"] as const;
-const OUTCOME_KINDS = [
-  "done",
-  "retry",
-  "dead",
-  "retry_with_reason",
-  "deleted",
-] as const;
+const RANGE_FIELDS = { offset: varint, count: varint } as const;
+const RETRY_FIELDS = {
+  offset: varint,
+  attempts: varint,
+  dueMs: varint,
+} as const;
+
+/** The stored form of an `Outcome`. Codes 4 and 5 require feature level 3. */
+const STORED_OUTCOME = union({
+  done: variant(1, RANGE_FIELDS),
+  retry_without_reason: variant(2, RETRY_FIELDS),
+  dead: variant(3, { offset: varint, attempts: varint, reason: text }),
+  retry: variant(4, { ...RETRY_FIELDS, reason: text }),
+  deleted: variant(5, RANGE_FIELDS),
+}, "an outcome has an unknown kind");
+
+const OUTCOME = convert<Outcome, ValueOf<typeof STORED_OUTCOME>>(
+  STORED_OUTCOME,
+  {
+    toStored: (outcome) =>
+      outcome.kind === "retry" && outcome.reason === ""
+        ? { ...outcome, kind: "retry_without_reason" }
+        : outcome,
+    fromStored: (stored) =>
+      stored.kind === "retry_without_reason"
+        ? { ...stored, kind: "retry", reason: "" }
+        : stored,
+  },
+);
+
+/** A byte that is 0 for undefined, 1 for false and 2 for true. */
+const OPTIONAL_BOOLEAN: Layout<boolean | undefined> = convert(u8, {
+  toStored: (value) => value === undefined ? 0 : value ? 2 : 1,
+  fromStored: (code) => code === 0 ? undefined : code === 2,
+});
+
+/** A queue and its epoch. A command with a stale epoch is rejected. */
+const QUEUE_FIELDS = { ...CURSOR_FIELDS, epoch: varint } as const;
+
+const OPEN_CODE = 1;
+
+const COMMAND = union({
+  /**
+   * Turns a cursor into a queue, or changes the `QueueSettings` of an existing
+   * queue. A setting that is undefined is left unchanged.
+   */
+  open: variant(OPEN_CODE, {
+    ...CURSOR_FIELDS,
+    /** The initial offset, used if the cursor does not exist. */
+    offset: varint,
+    attemptsMax: optionalVarint,
+    retryMs: optionalVarint,
+    isByKey: OPTIONAL_BOOLEAN,
+    createdBy: text,
+  }),
+  settle: variant(2, { ...QUEUE_FIELDS, outcomes: listToEnd(OUTCOME) }),
+  /**
+   * Confirms that the queue's dead letters (permanently failed jobs) up to
+   * sequence number `letterNumber` have been appended to the dead-letter log.
+   */
+  buried: variant(3, { ...QUEUE_FIELDS, letterNumber: varint }),
+  join: variant(4, { ...QUEUE_FIELDS, worker: text, leaseMs: varint }),
+  leave: variant(5, { ...QUEUE_FIELDS, worker: text }),
+});
 
 /** Encodes a queue command. */
 export function encodeQueueCommand(command: QueueCommand): Uint8Array {
-  const writer = new ByteWriter();
-  writer.u8(KINDS.indexOf(command.kind) + 1);
-  writer.varint(command.logId);
-  writer.text(command.name);
-  if (command.kind === "open") {
-    writer.varint(command.offset);
-    writeOptional(writer, command.attemptsMax);
-    writeOptional(writer, command.retryMs);
-    const { isByKey } = command;
-    writer.u8(isByKey === undefined ? 0 : isByKey ? 2 : 1);
-    writer.text(command.createdBy);
-    return writer.finish();
-  }
-  writer.varint(command.epoch);
-  switch (command.kind) {
-    case "settle":
-      for (const outcome of command.outcomes) writeOutcome(writer, outcome);
-      break;
-    case "buried":
-      writer.varint(command.letterNumber);
-      break;
-    case "join":
-      writer.text(command.worker);
-      writer.varint(command.leaseMs);
-      break;
-    case "leave":
-      writer.text(command.worker);
-      break;
-    default:
-      return unreachable(command);
-  }
-  return writer.finish();
+  return encode(COMMAND, command);
 }
 
 /** Returns an upper bound on the encoded size of an outcome. */
@@ -172,15 +158,7 @@ export function withoutJobHistory(outcome: Outcome): Outcome {
 
 /** Decodes a queue command. Throws `corrupt` if it is malformed. */
 export function decodeQueueCommand(bytes: Uint8Array): QueueCommand {
-  const reader = new ByteReader(bytes, "a queue command");
-  const kind = KINDS[reader.u8() - 1];
-  if (kind === undefined) return reader.fail("its kind is unknown");
-  const ref = { logId: reader.varint() as LogId, name: reader.text() };
-  const command = kind === "open"
-    ? { kind, ...ref, ...readOpenFields(reader) }
-    : readEpochCommand(reader, kind, { ...ref, epoch: reader.varint() });
-  reader.end();
-  return command;
+  return decode(COMMAND, bytes, "a queue command");
 }
 
 /**
@@ -188,80 +166,5 @@ export function decodeQueueCommand(bytes: Uint8Array): QueueCommand {
  * Throws `corrupt` if an `open` command is malformed.
  */
 export function findOpenedQueueLogId(bytes: Uint8Array): LogId | undefined {
-  const isOpen = KINDS[(bytes[0] ?? 0) - 1] === "open";
-  return isOpen ? decodeQueueCommand(bytes).logId : undefined;
-}
-
-function readOpenFields(reader: ByteReader) {
-  const offset = reader.varint();
-  const attemptsMax = readOptional(reader);
-  const retryMs = readOptional(reader);
-  const byKeyCode = reader.u8();
-  return {
-    offset,
-    ...(attemptsMax !== undefined && { attemptsMax }),
-    ...(retryMs !== undefined && { retryMs }),
-    ...(byKeyCode > 0 && { isByKey: byKeyCode === 2 }),
-    createdBy: reader.text(),
-  };
-}
-
-function readEpochCommand(
-  reader: ByteReader,
-  kind: Exclude<QueueCommand["kind"], "open">,
-  ref: QueueEpochRef,
-): QueueCommand {
-  switch (kind) {
-    case "settle": {
-      const outcomes: Outcome[] = [];
-      while (!reader.isAtEnd) outcomes.push(readOutcome(reader));
-      return { kind, ...ref, outcomes };
-    }
-    case "buried":
-      return { kind, ...ref, letterNumber: reader.varint() };
-    case "join": {
-      const worker = reader.text();
-      return { kind, ...ref, worker, leaseMs: reader.varint() };
-    }
-    case "leave":
-      return { kind, ...ref, worker: reader.text() };
-  }
-}
-
-function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
-  const isRetryWithReason = outcome.kind === "retry" && outcome.reason !== "";
-  writer.u8(
-    OUTCOME_KINDS.indexOf(
-      isRetryWithReason ? "retry_with_reason" : outcome.kind,
-    ) +
-      1,
-  );
-  writer.varint(outcome.offset);
-  if ("count" in outcome) return writer.varint(outcome.count);
-  writer.varint(outcome.attempts);
-  if (outcome.kind === "retry") writer.varint(outcome.dueMs);
-  if (outcome.kind === "dead" || isRetryWithReason) writer.text(outcome.reason);
-}
-
-function readOutcome(reader: ByteReader): Outcome {
-  const kind = OUTCOME_KINDS[reader.u8() - 1];
-  if (kind === undefined) return reader.fail("an outcome has an unknown kind");
-  const offset = reader.varint();
-  if (kind === "done" || kind === "deleted") {
-    return { kind, offset, count: reader.varint() };
-  }
-  const attempts = reader.varint();
-  if (kind === "dead") return { kind, offset, attempts, reason: reader.text() };
-  const dueMs = reader.varint();
-  const reason = kind === "retry_with_reason" ? reader.text() : "";
-  return { kind: "retry", offset, attempts, dueMs, reason };
-}
-
-function writeOptional(writer: ByteWriter, value: number | undefined): void {
-  writer.varint(value === undefined ? 0 : value + 1);
-}
-
-function readOptional(reader: ByteReader): number | undefined {
-  const value = reader.varint();
-  return value === 0 ? undefined : value - 1;
+  return bytes[0] === OPEN_CODE ? decodeQueueCommand(bytes).logId : undefined;
 }

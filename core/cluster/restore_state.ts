@@ -2,22 +2,23 @@
  * The restore section of the replicated state, which tracks the restore of a
  * backup. The backup's state is uploaded in parts and installed atomically by
  * "begin". From then until "end", the Raft group accepts only the backup's
- * records. The commands are idempotent:
- *
- *    1 part   backup | position | bytes to the end
- *    2 begin  backup | highest epoch
- *    3 end    backup
- *
- * The backup is identified by its ID as a string, and numbers are varints. The
- * layout is permanent.
+ * records. The commands are idempotent, and their layouts are permanent.
  *
  * Invariants:
  * 1. A restore can begin only in a group without logs, records or cursors.
  * 2. New cursor epochs are higher than all epochs in the backup.
  */
-import { unreachable } from "../assert.ts";
 import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
 import { concatBytes } from "../bytes/bytes.ts";
+import {
+  encode,
+  remainingBytes,
+  text,
+  union,
+  type ValueOf,
+  variant,
+  varint,
+} from "../bytes/layout.ts";
 import { isProglogError } from "../errors.ts";
 import { RESTORED_STATE_BYTES_MAX } from "../limits.ts";
 import type {
@@ -30,26 +31,26 @@ import type {
 export const RESTORE = 4;
 
 /** A command for the restore section. */
-export type RestoreCommand =
-  | {
-    readonly kind: "part";
-    readonly backup: string;
-    /**
-     * The total size of the preceding parts. Position 0 restarts the upload.
-     */
-    readonly position: number;
-    readonly bytes: Uint8Array;
-  }
-  | {
-    readonly kind: "begin";
-    readonly backup: string;
+export type RestoreCommand = ValueOf<typeof COMMAND>;
+
+/** The commands. Each names the backup by its ID. */
+const COMMAND = union({
+  part: variant(1, {
+    backup: text,
+    /** The total size of the preceding parts. Position 0 restarts the upload. */
+    position: varint,
+    bytes: remainingBytes,
+  }),
+  begin: variant(2, {
+    backup: text,
     /**
      * An upper bound on the cursor epochs in the backup. The name matches the
      * field of the RPC request.
      */
-    readonly epochsBefore: number;
-  }
-  | { readonly kind: "end"; readonly backup: string };
+    epochsBefore: varint,
+  }),
+  end: variant(3, { backup: text }),
+});
 
 /** The operations that a restore needs from the other sections. */
 export interface RestoreTarget {
@@ -67,7 +68,6 @@ export interface RestoreTarget {
  * uploaded during "loading", and its records are appended during "open".
  */
 const PHASES = ["none", "loading", "open", "ended"] as const;
-const KINDS = ["part", "begin", "end"] as const;
 /** Size of the parts that the leader adds. A command holds one with its other fields. */
 const PART_BYTES = 48 * 1024;
 
@@ -254,21 +254,7 @@ export class RestoreState implements ReplicatedState {
 
 /** Encodes a restore command. */
 export function encodeRestoreCommand(command: RestoreCommand): Uint8Array {
-  const writer = new ByteWriter();
-  writer.u8(KINDS.indexOf(command.kind) + 1);
-  writer.text(command.backup);
-  switch (command.kind) {
-    case "part":
-      writer.varint(command.position);
-      return concatBytes([writer.finish(), command.bytes]);
-    case "begin":
-      writer.varint(command.epochsBefore);
-      return writer.finish();
-    case "end":
-      return writer.finish();
-    default:
-      return unreachable(command);
-  }
+  return encode(COMMAND, command);
 }
 
 /** Yields the commands that add `bytes` to the state that was uploaded so far. */
@@ -289,22 +275,12 @@ export function* createPartCommands(
   }
 }
 
-/** Decodes a restore command. Throws `corrupt` if it is malformed. */
-function decodeRestoreCommand(bytes: Uint8Array): RestoreCommand {
-  const reader = new ByteReader(bytes, "a restore command");
-  const kind = KINDS[reader.u8() - 1];
-  if (kind === undefined) return reader.fail("its kind is unknown");
-  const backup = reader.text();
-  switch (kind) {
-    case "part": {
-      const position = reader.varint();
-      return { kind, backup, position, bytes: reader.rest() };
-    }
-    case "begin":
-      return { kind, backup, epochsBefore: reader.varint() };
-    case "end":
-      return { kind, backup };
-  }
+/**
+ * Decodes a restore command. Throws `corrupt` if it is malformed. It ignores
+ * trailing bytes, because every version must accept the same commands.
+ */
+export function decodeRestoreCommand(bytes: Uint8Array): RestoreCommand {
+  return COMMAND.read(new ByteReader(bytes, "a restore command"));
 }
 
 type Rejection = Extract<CommandResult, { ok: false }>;

@@ -2,24 +2,23 @@
  * The storage section of the replicated state: the storage settings, the last
  * published manifest, and the last request to erase deleted records. It
  * describes one cluster, so backups omit it. The layouts are permanent.
- *
- *   1 configure   backup interval | archive keep | erase within
- *   2 archive     url | endpoint | region
- *   3 publish     name | home | index
- *   4 erase
- *   5 relocate    url | endpoint | region
- *   6 fork        cluster ID | prefix
- *
- *   state         the fields of commands 1 to 3 | erasure index | erasure time |
- *                 deleted logs | deleted offsets | reset index |
- *                 the fields of command 6, if there has been one
- *
- * Numbers are varints, and strings have a one-byte length. A duration is 0 if it
- * is not set, and n + 1 for n milliseconds.
  */
 import { unreachable } from "../assert.ts";
-import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
 import { EMPTY_BYTES } from "../bytes/bytes.ts";
+import {
+  convert,
+  decode,
+  encode,
+  type Layout,
+  optionalVarint,
+  struct,
+  text,
+  trailing,
+  union,
+  type ValueOf,
+  variant,
+  varint,
+} from "../bytes/layout.ts";
 import { isProglogError } from "../errors.ts";
 import { type LogIndex, logIndex } from "../ids.ts";
 import type { ArchiveAddress } from "../object_store.ts";
@@ -53,12 +52,6 @@ export const STORAGE_SETTINGS_DEFAULT: StorageSettings = {
   eraseWithinMs: DAY_MS,
 };
 
-const SETTING_NAMES = [
-  "backupIntervalMs",
-  "archiveKeepMs",
-  "eraseWithinMs",
-] as const;
-
 /** A reference to a manifest. */
 export interface ManifestReference extends StoredObject {
   /** The last entry that the manifest covers. */
@@ -84,24 +77,64 @@ export interface Fork {
 }
 
 /** A command for the storage section. */
-export type StorageCommand =
-  | { readonly kind: "configure"; readonly change: Partial<StorageSettings> }
-  | { readonly kind: "archive"; readonly address: ArchiveAddress }
-  | { readonly kind: "publish"; readonly manifest: ManifestReference }
-  /** Replaces the address with that of a copy. Only a restore writes it. */
-  | { readonly kind: "relocate"; readonly address: ArchiveAddress }
-  | { readonly kind: "erase" }
-  /** A move to a new prefix. It needs the level of `FEATURES.archiveFork`. */
-  | { readonly kind: "fork"; readonly fork: Fork };
+export type StorageCommand = ValueOf<typeof COMMAND>;
 
-const KINDS = [
-  "configure",
-  "archive",
-  "publish",
-  "erase",
-  "relocate",
-  "fork",
-] as const;
+const LOG_INDEX = varint as Layout<LogIndex>;
+
+const STORED_SETTINGS = struct({
+  backupIntervalMs: optionalVarint,
+  archiveKeepMs: optionalVarint,
+  eraseWithinMs: optionalVarint,
+});
+
+/** Settings without the keys that are not set, so that they can be merged by spreading. */
+const SETTINGS = convert<
+  Partial<StorageSettings>,
+  ValueOf<typeof STORED_SETTINGS>
+>(STORED_SETTINGS, {
+  toStored: (settings) => settings,
+  fromStored: (fields) =>
+    Object.fromEntries(
+      Object.entries(fields).filter(([, value]) => value !== undefined),
+    ),
+});
+
+const ADDRESS: Layout<ArchiveAddress> = struct({
+  url: text,
+  endpoint: text,
+  region: text,
+});
+const MANIFEST: Layout<ManifestReference> = struct({
+  name: text,
+  home: text,
+  index: LOG_INDEX,
+});
+const FORK: Layout<Fork> = struct({ clusterId: text, prefix: text });
+
+const COMMAND = union({
+  configure: variant(1, { change: SETTINGS }),
+  archive: variant(2, { address: ADDRESS }),
+  publish: variant(3, { manifest: MANIFEST }),
+  erase: variant(4, {}),
+  /** Replaces the address with that of a copy. Only a restore writes it. */
+  relocate: variant(5, { address: ADDRESS }),
+  /** Moves to a new prefix. It needs the level of `FEATURES.archiveFork`. */
+  fork: variant(6, { fork: FORK }),
+});
+
+const SECTION = struct({
+  settings: SETTINGS,
+  archive: ADDRESS,
+  published: MANIFEST,
+  erasure: struct({
+    index: LOG_INDEX,
+    timeMs: varint,
+    mark: struct({ logCount: varint, offsetSum: varint }),
+  }),
+  resetIndex: LOG_INDEX,
+  fork: trailing(FORK),
+});
+
 const NO_ARCHIVE: ArchiveAddress = { url: "", endpoint: "", region: "" };
 const NO_MANIFEST: ManifestReference = {
   name: "",
@@ -169,7 +202,7 @@ export class StorageState implements ReplicatedState {
   /** Executes a storage command. The response is empty. */
   execute(bytes: Uint8Array, entry: CommittedEntry): CommandResult {
     try {
-      const problem = this.#execute(decodeCommand(bytes), entry);
+      const problem = this.#execute(decodeStorageCommand(bytes), entry);
       return problem === undefined
         ? { ok: true, response: EMPTY_BYTES }
         : { ok: false, reason: "conflict", message: problem };
@@ -228,18 +261,14 @@ export class StorageState implements ReplicatedState {
 
   /** Encodes the section, which is empty until it is first used. */
   encode(): Uint8Array {
-    const writer = new ByteWriter();
-    writeSettings(writer, this.#settings);
-    writeAddress(writer, this.#archive);
-    writeReference(writer, this.#published);
-    const { index, timeMs, mark } = this.#erasure;
-    writer.varint(index);
-    writer.varint(timeMs);
-    writer.varint(mark.logCount);
-    writer.varint(mark.offsetSum);
-    writer.varint(this.#resetIndex);
-    if (this.#fork !== undefined) writeFork(writer, this.#fork);
-    const bytes = writer.finish();
+    const bytes = encode(SECTION, {
+      settings: this.#settings,
+      archive: this.#archive,
+      published: this.#published,
+      erasure: this.#erasure,
+      resetIndex: this.#resetIndex,
+      fork: this.#fork,
+    });
     return bytes.every((byte) => byte === 0) ? EMPTY_BYTES : bytes.slice();
   }
 
@@ -252,88 +281,22 @@ export class StorageState implements ReplicatedState {
     this.#resetIndex = logIndex(0);
     this.#fork = undefined;
     if (bytes.length === 0) return;
-    const reader = new ByteReader(bytes, "the storage state of a group");
-    this.#settings = readSettings(reader);
-    this.#archive = readAddress(reader);
-    this.#published = readReference(reader);
-    this.#erasure = {
-      index: logIndex(reader.varint()),
-      timeMs: reader.varint(),
-      mark: { logCount: reader.varint(), offsetSum: reader.varint() },
-    };
-    this.#resetIndex = logIndex(reader.varint());
-    if (!reader.isAtEnd) this.#fork = readFork(reader);
-    reader.end();
+    const section = decode(SECTION, bytes, "the storage state of a group");
+    this.#settings = section.settings;
+    this.#archive = section.archive;
+    this.#published = section.published;
+    this.#erasure = section.erasure;
+    this.#resetIndex = section.resetIndex;
+    this.#fork = section.fork;
   }
 }
 
 /** Returns the replicated command for a storage command. */
 export function encodeStorageCommand(command: StorageCommand): Command {
-  const writer = new ByteWriter();
-  writer.u8(KINDS.indexOf(command.kind) + 1);
-  if (command.kind === "configure") writeSettings(writer, command.change);
-  if ("address" in command) writeAddress(writer, command.address);
-  if (command.kind === "publish") writeReference(writer, command.manifest);
-  if (command.kind === "fork") writeFork(writer, command.fork);
-  return { section: STORAGE, bytes: writer.finish() };
+  return { section: STORAGE, bytes: encode(COMMAND, command) };
 }
 
-function decodeCommand(bytes: Uint8Array): StorageCommand {
-  const reader = new ByteReader(bytes, "a storage command");
-  const kind = KINDS[reader.u8() - 1] ?? reader.fail("its kind is unknown");
-  const command: StorageCommand = kind === "configure"
-    ? { kind, change: readSettings(reader) }
-    : kind === "archive" || kind === "relocate"
-    ? { kind, address: readAddress(reader) }
-    : kind === "publish"
-    ? { kind, manifest: readReference(reader) }
-    : kind === "fork"
-    ? { kind, fork: readFork(reader) }
-    : { kind };
-  reader.end();
-  return command;
-}
-
-function writeSettings(
-  writer: ByteWriter,
-  settings: Partial<StorageSettings>,
-): void {
-  for (const name of SETTING_NAMES) writer.varint((settings[name] ?? -1) + 1);
-}
-
-function readSettings(reader: ByteReader): Partial<StorageSettings> {
-  return Object.fromEntries(
-    SETTING_NAMES.map((name) => [name, reader.varint() - 1] as const)
-      .filter(([, value]) => value >= 0),
-  );
-}
-
-function writeAddress(writer: ByteWriter, address: ArchiveAddress): void {
-  writer.text(address.url);
-  writer.text(address.endpoint);
-  writer.text(address.region);
-}
-
-function readAddress(reader: ByteReader): ArchiveAddress {
-  return { url: reader.text(), endpoint: reader.text(), region: reader.text() };
-}
-
-function writeReference(writer: ByteWriter, manifest: ManifestReference): void {
-  writer.text(manifest.name);
-  writer.text(manifest.home);
-  writer.varint(manifest.index);
-}
-
-function readReference(reader: ByteReader): ManifestReference {
-  const [name, home] = [reader.text(), reader.text()];
-  return { name, home, index: logIndex(reader.varint()) };
-}
-
-function writeFork(writer: ByteWriter, fork: Fork): void {
-  writer.text(fork.clusterId);
-  writer.text(fork.prefix);
-}
-
-function readFork(reader: ByteReader): Fork {
-  return { clusterId: reader.text(), prefix: reader.text() };
+/** Decodes a storage command. Throws `corrupt` if it is malformed. */
+export function decodeStorageCommand(bytes: Uint8Array): StorageCommand {
+  return decode(COMMAND, bytes, "a storage command");
 }

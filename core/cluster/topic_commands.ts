@@ -1,30 +1,21 @@
 /**
- * Encodes and decodes the commands that change topics. A command is a one-byte
- * operation followed by its fields. Commands are stored in log entries, so the
- * layout is permanent.
- *
- *    1 create     name | creator | partition count | change | configs
- *    2 grow       first log | creator | previous count | partition count
- *    3 configure  first log | change | previous configs | configs
- *    4 delete     logs
- *    5 adopt      logs | configs
- *    configs      count x { key | value }
- *    logs         count x { ID minus the previous ID }
- *
- * Numbers, strings and `change` are encoded as in log_commands.ts.
+ * The commands that change topics. Commands are stored in log entries, so the
+ * layouts are permanent.
  */
-import { unreachable } from "../assert.ts";
-import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
+import {
+  decode,
+  encode,
+  type Layout,
+  text,
+  union,
+  type ValueOf,
+  variant,
+  varint,
+} from "../bytes/layout.ts";
 import { isProglogError } from "../errors.ts";
 import type { LogId } from "../ids.ts";
 import { PARTITION_COUNT_MAX } from "../limits.ts";
-import {
-  type LogChange,
-  readChange,
-  readLabels,
-  writeChange,
-  writeLabels,
-} from "./log_commands.ts";
+import { LABELS, LOG_CHANGE, LOG_ID } from "./log_commands.ts";
 import type { Command } from "./replicated_state.ts";
 
 /** The tag of the topics section. It is permanent. */
@@ -34,88 +25,85 @@ export const TOPICS = 8;
 export type TopicConfigs = ReadonlyMap<string, string>;
 
 /** A command for the topics section. */
-export type TopicCommand =
-  | {
-    readonly kind: "create";
+export type TopicCommand = ValueOf<typeof COMMAND>;
+
+/** The configuration of a topic, which is stored like labels. */
+export const TOPIC_CONFIGS: Layout<TopicConfigs> = LABELS;
+
+/** A varint from 1 to `PARTITION_COUNT_MAX`. */
+const PARTITION_COUNT: Layout<number> = {
+  read(reader) {
+    const count = reader.varint();
+    return count >= 1 && count <= PARTITION_COUNT_MAX
+      ? count
+      : reader.fail(`a topic has ${count} partitions`);
+  },
+  write: varint.write,
+};
+
+/**
+ * The logs of a topic, whose IDs are in ascending order: the partition count,
+ * followed by each ID minus the previous one as a varint.
+ */
+export const PARTITION_LOG_IDS: Layout<readonly LogId[]> = {
+  read(reader) {
+    let id = 0;
+    return Array.from({ length: PARTITION_COUNT.read(reader) }, () => {
+      id += reader.varint() || reader.fail("a log is listed twice");
+      return id as LogId;
+    });
+  },
+  write(writer, ids) {
+    PARTITION_COUNT.write(writer, ids.length);
+    let previous = 0;
+    for (const id of ids) {
+      writer.varint(id - previous);
+      previous = id;
+    }
+  },
+};
+
+const COMMAND = union({
+  create: variant(1, {
     /** The topic's name. The caller must have validated it. */
-    readonly name: string;
-    readonly createdBy: string;
-    readonly partitionCount: number;
+    name: text,
+    createdBy: text,
+    partitionCount: PARTITION_COUNT,
     /** The settings of every log. */
-    readonly change: LogChange;
-    readonly configs: TopicConfigs;
-  }
-  | {
-    readonly kind: "grow";
+    change: LOG_CHANGE,
+    configs: TOPIC_CONFIGS,
+  }),
+  grow: variant(2, {
     /** The log of partition 0. */
-    readonly id: LogId;
-    readonly createdBy: string;
+    id: LOG_ID,
+    createdBy: text,
     /** The number of partitions that the topic must have. */
-    readonly previousCount: number;
-    readonly partitionCount: number;
-  }
-  | {
-    readonly kind: "configure";
+    previousCount: PARTITION_COUNT,
+    partitionCount: PARTITION_COUNT,
+  }),
+  configure: variant(3, {
     /** The log of partition 0. */
-    readonly id: LogId;
+    id: LOG_ID,
     /** The change to the settings of every log. */
-    readonly change: LogChange;
+    change: LOG_CHANGE,
     /** The configuration that the topic must have. */
-    readonly previousConfigs: TopicConfigs;
-    readonly configs: TopicConfigs;
-  }
-  | {
-    readonly kind: "delete";
+    previousConfigs: TOPIC_CONFIGS,
+    configs: TOPIC_CONFIGS,
+  }),
+  delete: variant(4, {
     /**
      * The logs of all partitions. They are listed for replicas that have missed
      * commands because of damage.
      */
-    readonly logIds: readonly LogId[];
-  }
-  | {
-    /** Makes existing logs the partitions of a topic. Their settings stay. */
-    readonly kind: "adopt";
-    readonly logIds: readonly LogId[];
-    readonly configs: TopicConfigs;
-  };
-
-const KINDS = ["create", "grow", "configure", "delete", "adopt"] as const;
+    logIds: PARTITION_LOG_IDS,
+  }),
+  /** Makes existing logs the partitions of a topic. Their settings stay. */
+  adopt: variant(5, { logIds: PARTITION_LOG_IDS, configs: TOPIC_CONFIGS }),
+});
 
 /** Encodes a topic command. */
 export function encodeTopicCommand(command: TopicCommand): Command {
-  const writer = new ByteWriter();
-  writer.u8(KINDS.indexOf(command.kind) + 1);
-  switch (command.kind) {
-    case "create":
-      writer.text(command.name);
-      writer.text(command.createdBy);
-      writer.varint(command.partitionCount);
-      writeChange(writer, command.change);
-      writeLabels(writer, command.configs);
-      break;
-    case "grow":
-      writer.varint(command.id);
-      writer.text(command.createdBy);
-      writer.varint(command.previousCount);
-      writer.varint(command.partitionCount);
-      break;
-    case "configure":
-      writer.varint(command.id);
-      writeChange(writer, command.change);
-      writeLabels(writer, command.previousConfigs);
-      writeLabels(writer, command.configs);
-      break;
-    case "delete":
-      writeLogIds(writer, command.logIds);
-      break;
-    case "adopt":
-      writeLogIds(writer, command.logIds);
-      writeLabels(writer, command.configs);
-      break;
-    default:
-      return unreachable(command);
-  }
-  return { section: TOPICS, bytes: writer.finish() };
+  return { section: TOPICS, bytes: encode(COMMAND, command) };
 }
 
 /**
@@ -127,75 +115,9 @@ export function tryDecodeTopicCommand(
 ): TopicCommand | undefined {
   if (section !== TOPICS) return undefined;
   try {
-    const reader = new ByteReader(bytes, "a topic command");
-    const command = readCommand(reader);
-    reader.end();
-    return command;
+    return decode(COMMAND, bytes, "a topic command");
   } catch (error) {
     if (!isProglogError(error)) throw error;
     return undefined;
   }
-}
-
-function readCommand(reader: ByteReader): TopicCommand {
-  const kind = KINDS[reader.u8() - 1];
-  switch (kind) {
-    case "create":
-      return {
-        kind,
-        name: reader.text(),
-        createdBy: reader.text(),
-        partitionCount: readPartitionCount(reader),
-        change: readChange(reader),
-        configs: readLabels(reader),
-      };
-    case "grow":
-      return {
-        kind,
-        id: reader.varint() as LogId,
-        createdBy: reader.text(),
-        previousCount: readPartitionCount(reader),
-        partitionCount: readPartitionCount(reader),
-      };
-    case "configure":
-      return {
-        kind,
-        id: reader.varint() as LogId,
-        change: readChange(reader),
-        previousConfigs: readLabels(reader),
-        configs: readLabels(reader),
-      };
-    case "delete":
-      return { kind, logIds: readLogIds(reader) };
-    case "adopt":
-      return { kind, logIds: readLogIds(reader), configs: readLabels(reader) };
-    default:
-      return reader.fail("its kind is unknown");
-  }
-}
-
-/** Writes the logs of a topic, whose IDs are in ascending order. */
-export function writeLogIds(writer: ByteWriter, ids: readonly LogId[]): void {
-  writer.varint(ids.length);
-  let previous = 0;
-  for (const id of ids) {
-    writer.varint(id - previous);
-    previous = id;
-  }
-}
-
-/** Reads the logs written by `writeLogIds`. There is at least one. */
-export function readLogIds(reader: ByteReader): LogId[] {
-  let id = 0;
-  return Array.from({ length: readPartitionCount(reader) }, () => {
-    id += reader.varint() || reader.fail("a log is listed twice");
-    return id as LogId;
-  });
-}
-
-function readPartitionCount(reader: ByteReader): number {
-  const count = reader.varint();
-  return count >= 1 && count <= PARTITION_COUNT_MAX
-    ? count
-    : reader.fail(`a topic has ${count} partitions`);
 }

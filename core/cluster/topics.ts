@@ -16,7 +16,7 @@ import { assert } from "../assert.ts";
 import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../ids.ts";
 import type { Cursors } from "./cursors.ts";
-import { type LogChange, readLabels, writeLabels } from "./log_commands.ts";
+import type { LogChange } from "./log_commands.ts";
 import { findDeletedOrRenamedLog, type Logs } from "./logs.ts";
 import type { Queues } from "./queues.ts";
 import type {
@@ -26,12 +26,12 @@ import type {
   ReplicatedState,
 } from "./replicated_state.ts";
 import {
-  readLogIds,
+  PARTITION_LOG_IDS,
+  TOPIC_CONFIGS,
   type TopicCommand,
   type TopicConfigs,
   TOPICS,
   tryDecodeTopicCommand,
-  writeLogIds,
 } from "./topic_commands.ts";
 import {
   adaptChange,
@@ -304,8 +304,8 @@ export class Topics implements ReplicatedState {
     writer.varint(this.#lastDeletionMs);
     writer.varint(topics.length);
     for (const { logIds, configs } of topics) {
-      writeLogIds(writer, logIds);
-      writeLabels(writer, configs);
+      PARTITION_LOG_IDS.write(writer, logIds);
+      TOPIC_CONFIGS.write(writer, configs);
     }
     return writer.finish().slice();
   }
@@ -322,13 +322,13 @@ export class Topics implements ReplicatedState {
     const reader = new ByteReader(bytes, "the topics of a group");
     this.#lastDeletionMs = reader.varint();
     for (let remaining = reader.varint(); remaining > 0; remaining--) {
-      const logIds = readLogIds(reader);
+      const logIds = PARTITION_LOG_IDS.read(reader);
       for (const id of logIds) {
         if (this.#logs.name(id) === undefined || this.#partitions.has(id)) {
           reader.fail(`log ${id} is missing or belongs to two topics`);
         }
       }
-      this.#store(logIds, readLabels(reader));
+      this.#store(logIds, TOPIC_CONFIGS.read(reader));
     }
     reader.end();
   }

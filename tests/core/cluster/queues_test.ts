@@ -175,7 +175,10 @@ Deno.test("a queue counts each deleted job once, and stores a bounded number of 
 Deno.test("decodeQueueCommand() round-trips the output of encodeQueueCommand()", () => {
   const epoch = 7;
   const commands: QueueCommand[] = [
-    { kind: "open", ...JOBS, offset: 9, createdBy: "" },
+    {
+      ...{ kind: "open", ...JOBS, offset: 9, createdBy: "" },
+      ...{ attemptsMax: undefined, retryMs: undefined, isByKey: undefined },
+    },
     {
       ...{ kind: "open", ...JOBS, offset: 0, attemptsMax: 1, retryMs: 0 },
       ...{ isByKey: false, createdBy: "anna" },

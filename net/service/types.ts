@@ -77,6 +77,11 @@ export interface Call {
    * default is 1.
    */
   readonly streamSlots?: number;
+  /**
+   * The call of the request, if this one is a view of it for one of its operations.
+   * Rate limits count the request once.
+   */
+  readonly parent?: Call;
 }
 
 /** A call that has not been authenticated yet. */

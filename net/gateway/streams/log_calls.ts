@@ -153,14 +153,14 @@ class Subcall implements Call {
    * waiting request already counts against the limit on live readers.
    */
   readonly streamSlots = 0;
-  readonly #parent: Call;
+  readonly parent: Call;
 
   constructor(
     parent: Call,
     signal: AbortSignal,
     deadlineMs: number | undefined,
   ) {
-    this.#parent = parent;
+    this.parent = parent;
     this.peer = parent.peer;
     this.path = parent.path;
     this.signal = signal;
@@ -170,7 +170,7 @@ class Subcall implements Call {
   }
 
   get metadata(): Call["metadata"] {
-    return this.#parent.metadata;
+    return this.parent.metadata;
   }
 
   get isClosed(): boolean {

@@ -77,6 +77,8 @@ export class SubjectLimits implements PrepaidQuota {
   readonly #connections = new Map<string, Set<Caller>>();
   readonly #accounts = new Map<string, Account>();
   readonly #counts = new Map<string, LimitCounts>();
+  /** The requests that have been admitted, and may run further operations. */
+  readonly #admittedCalls = new WeakSet<Call>();
   #rules: readonly LimitRule[] = [];
 
   constructor(options: SubjectLimitsOptions) {
@@ -124,16 +126,24 @@ export class SubjectLimits implements PrepaidQuota {
   }
 
   /**
-   * Admits and charges a request. Returns the delay to await, if any. Throws
-   * `overloaded`.
+   * Admits and charges an operation. Returns the delay to await, if any. Only the
+   * first operation of a request counts as a request, and may throw `overloaded`.
+   * Later ones are only throttled by their bytes, because the request may already
+   * have had an effect.
    */
   admit(
     account: Account,
-    { peer }: Call,
+    call: Call,
     bytes: number,
   ): Promise<void> | undefined {
-    this.checkConnection(account, peer);
     const { nowMs } = this;
+    const request = call.parent ?? call;
+    if (this.#admittedCalls.has(request)) {
+      const waitMs = account.unaryBytes.waitMs(nowMs);
+      this.charge(account, bytes);
+      return this.#delay(account, waitMs, call.signal);
+    }
+    this.checkConnection(account, call.peer);
     const { requests } = account;
     const waitMs = getUnaryWaitMs(account, nowMs);
     if (waitMs > REQUEST_WAIT_MAX_MS) {
@@ -143,6 +153,7 @@ export class SubjectLimits implements PrepaidQuota {
         delayMs: waitMs,
       });
     }
+    this.#admittedCalls.add(request);
     requests.take(1, nowMs);
     this.charge(account, bytes);
     return this.#delay(account, waitMs);

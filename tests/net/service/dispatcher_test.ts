@@ -200,7 +200,7 @@ Deno.test("a subject over its byte limit is rejected, except for operators' requ
   });
   const call = createTestCall();
   await service.records.produce(call, PRODUCE);
-  await assert.rejects(service.records.produce(call, PRODUCE), {
+  await assert.rejects(service.records.produce(createTestCall(), PRODUCE), {
     code: "overloaded",
     outcome: "not_done",
   });

@@ -27,6 +27,7 @@ import { apiMethods } from "../../../../net/gateway/grpc/methods.ts";
 import { serviceHooks } from "../../../../net/gateway/grpc/server_hooks.ts";
 import { LOCAL_LEADER } from "../../../../net/service/forward.ts";
 import { AclGuard } from "../../../../net/service/guard.ts";
+import { SubjectLimits } from "../../../../net/service/limits/subject_limits.ts";
 import {
   ReplicaWorld,
   type WorldNode,
@@ -53,12 +54,20 @@ export class AccessCluster {
   readonly guard: AclGuard;
   /** The calls of the stubs that would have changed an agent. */
   readonly effects: string[] = [];
+  /** The rate limits, which all nodes share. There are none at first. */
+  readonly limits: SubjectLimits;
   readonly #nodes = new Map<string, AccessNode>();
   #policy = FULL_ACCESS;
   #generation = 1;
 
   private constructor(world: ReplicaWorld) {
     this.world = world;
+    const { time } = world;
+    this.limits = new SubjectLimits({
+      clock: time,
+      scheduler: time,
+      rules: [],
+    });
     const getGeneration = () => this.#generation;
     this.guard = new AclGuard({
       get generation() {
@@ -172,6 +181,7 @@ export class AccessNode {
     const node = this.#createNode(timers);
     const service = this.service = createTestService(node, {
       ...timers,
+      limits: cluster.limits,
       process: this.#createProcess(),
       tokens: { findSubject: () => undefined },
     });

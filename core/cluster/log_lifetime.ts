@@ -23,6 +23,13 @@ export interface GuardedClock {
   nowMs(ageMaxMs: number): number;
 }
 
+/** Reports whether a log has a time to live or an expiry time. */
+export function mayExpire({ labels }: Pick<LogState, "labels">): boolean {
+  return labels.size > 0 &&
+    (labels.has(LIFETIME_LABELS.ttl) ||
+      labels.has(LIFETIME_LABELS.expiresAtMs));
+}
+
 /** Reports whether a log has expired, so that it is hidden and may be deleted. */
 export function hasExpired(log: LogUsage, clock: GuardedClock): boolean {
   const expiresAtMs = readNumber(log, "expiresAtMs");

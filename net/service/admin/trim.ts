@@ -10,6 +10,7 @@ import {
   type TrimResponse,
 } from "../../rpc/gen/proglog/v1/admin_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
+import { getLogId } from "../logs/live_logs.ts";
 import { findLogAfterBarrier } from "../logs/log_lookup.ts";
 import { runOnLeader } from "../dispatcher.ts";
 import type { RaftGroup } from "../raft_group.ts";
@@ -61,9 +62,7 @@ async function trimOnLeader(
   const log = await findLogAfterBarrier(group, { name, action: "admin" }, call);
   const startOffset = resolveTrimOffset(group, log, request);
   if (isCold(startOffset)) return startOffset;
-  const { logs } = group.replica;
-  const id = logs.findId(name);
-  const state = id === undefined ? undefined : logs.get(id);
+  const state = group.replica.logs.get(getLogId(log));
   if (state === undefined) {
     throw new ProglogError(
       "not_found",

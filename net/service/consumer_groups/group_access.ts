@@ -6,6 +6,7 @@ import type { LogId } from "../../../core/ids.ts";
 import { quoteName } from "../../../core/names.ts";
 import { leaderBarrier } from "../barriers.ts";
 import type { RaftGroup } from "../raft_group.ts";
+import { findLiveTopic } from "../topics/topic_changes.ts";
 import type { Call, Caller } from "../types.ts";
 
 /** A partition of a topic. */
@@ -103,6 +104,6 @@ export class PartitionResolver {
       if (isProglogError(error)) return error;
       throw error;
     }
-    return this.#group.replica.topics.find(name);
+    return findLiveTopic(this.#group, name);
   }
 }

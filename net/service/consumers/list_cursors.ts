@@ -11,6 +11,7 @@ import { readWhenWarm } from "../cold_reads.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { leaderContext } from "../leader_reads.ts";
 import { isPermitted } from "../logs/log_access.ts";
+import { isLogExpired } from "../logs/live_logs.ts";
 import type { Call } from "../types.ts";
 import { type CursorInfo, describeCursor } from "./cursor_changes.ts";
 import { openLog } from "./open_cursor.ts";
@@ -58,6 +59,7 @@ export async function listCursors(
       // The cursor may have been deleted, or its log renamed, during a wait.
       const log = logs.get(cursor.logId)?.name;
       if (log === undefined || cursors.get(cursor) === undefined) return;
+      if (isLogExpired(group.replica, cursor.logId)) return;
       if (!mayRead(group, call, log)) return;
       return describeCursor(group, openLog(group, log, call), cursor.name);
     });

@@ -8,6 +8,7 @@ import type { Cold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { isLogName, quoteName } from "../../../core/names.ts";
 import type { Call, Start } from "../types.ts";
+import { getLogId } from "../logs/live_logs.ts";
 import { findLog } from "../logs/log_lookup.ts";
 import type { ServedLog } from "../replica.ts";
 import type { RaftGroup } from "../raft_group.ts";
@@ -56,10 +57,8 @@ export function openLog(
   call: Call,
 ): OpenedLog {
   const name = authorizeRead(group, requestedName, call);
-  const { logs } = group.replica;
-  const id = logs.findId(name);
-  const state = id === undefined ? undefined : logs.get(id);
   const log = findLog(group, { name, action: "consume" }, call.peer);
+  const state = group.replica.logs.get(getLogId(log));
   if (state === undefined) throw new ProglogError("not_found", "No such log");
   return { name, log, state };
 }

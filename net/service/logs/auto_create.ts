@@ -4,11 +4,16 @@
  */
 import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
 import { LOGS } from "../../../core/cluster/logs.ts";
-import { isProglogError, withOutcome } from "../../../core/errors.ts";
+import {
+  isProglogError,
+  ProglogError,
+  withOutcome,
+} from "../../../core/errors.ts";
 import { isLogName } from "../../../core/names.ts";
 import { executeCommand, type GroupReplica } from "../replica.ts";
 import type { Guard } from "../guard.ts";
 import type { Caller } from "../types.ts";
+import { isLogExpired } from "./live_logs.ts";
 
 /** Creates missing logs. Concurrent appends to one log share one creation. */
 export class AutoCreator {
@@ -23,14 +28,18 @@ export class AutoCreator {
 
   /**
    * Starts to create a log, and returns a promise that resolves when it exists.
-   * Returns undefined if the log already exists or may not be created.
+   * Returns undefined if the log already exists or may not be created. The promise
+   * rejects with `unavailable` while an expired log has the name.
    */
   ensure(name: string, caller: Caller): Promise<void> | undefined {
     const inFlight = this.#creations.get(name);
     if (inFlight !== undefined) return inFlight;
-    const exists = this.#options.replica.logs.findId(name) !== undefined;
-    if (exists || !isLogName(name)) return undefined;
-    if (!this.#mayCreate(name, caller)) return undefined;
+    const { replica } = this.#options;
+    const id = replica.logs.findId(name);
+    if (id !== undefined && !isLogExpired(replica, id)) return undefined;
+    if (!isLogName(name) || !this.#mayCreate(name, caller)) return undefined;
+    // An append must not delete the log: records in flight may still renew it.
+    if (id !== undefined) return Promise.reject(awaitingDeletionError(name));
     const creation = this.#create(name, caller.subject ?? "");
     this.#creations.set(name, creation);
     // This callback runs before those of the waiting appends, so a later append
@@ -60,4 +69,12 @@ export class AutoCreator {
       throw error;
     }
   }
+}
+
+function awaitingDeletionError(name: string): ProglogError {
+  return new ProglogError(
+    "unavailable",
+    `Cannot create the log "${name}" yet: an expired log of that name is about to be deleted`,
+    { outcome: "not_done" },
+  );
 }

@@ -12,6 +12,7 @@ import type { RaftGroup } from "../raft_group.ts";
 import type { Call } from "../types.ts";
 import { isPermitted, VIEW_ACTIONS } from "./log_access.ts";
 import { describeLog, type LogInfo } from "./log_info.ts";
+import { findLogState } from "./live_logs.ts";
 
 const PAGE_SIZE_MAX = 1_000;
 /** Maximum number of labels on a page, so that it fits into one message. */
@@ -81,7 +82,7 @@ async function findTopLogs(
 
 /** Yields the logs with a prefix whose names sort after `page`, in name order. */
 export async function* scanLogs(
-  { replica: { logs }, timeSlicer }: RaftGroup,
+  { replica, timeSlicer }: RaftGroup,
   call: Call,
   { prefix, page }: { readonly prefix: string; readonly page: string },
 ): AsyncGenerator<LogState, void, undefined> {
@@ -89,9 +90,8 @@ export async function* scanLogs(
   let after = page;
   for (let isComplete = false; !isComplete;) {
     isComplete = true;
-    for (const name of logs.sortedNames({ prefix, after })) {
-      const id = logs.findId(name);
-      const log = id === undefined ? undefined : logs.get(id);
+    for (const name of replica.logs.sortedNames({ prefix, after })) {
+      const log = findLogState(replica, name);
       if (log !== undefined) yield log;
       after = name;
       count += 1;

@@ -10,7 +10,6 @@ import {
   type LogCommand,
 } from "../../../core/cluster/log_commands.ts";
 import {
-  hasExpired,
   LIFETIME_LABELS,
   shouldRecordUse,
 } from "../../../core/cluster/log_lifetime.ts";
@@ -22,6 +21,7 @@ import { checkPartitionCommand } from "../../../core/cluster/topic_rules.ts";
 import type { Cold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
+import { findLogState, isLogExpired } from "./live_logs.ts";
 import { noSuchLogError, wrongLogIdError } from "./log_lookup.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { parseLogName, parseNewLogName } from "../guard.ts";
@@ -105,9 +105,9 @@ export async function createLog(
   request: CreateLogRequest,
 ): Promise<LogInfo> {
   const name = parseNewLogName(request.name);
-  const existing = findByName(group, name);
-  if (existing && hasExpired(existing, group.replica.expiryClock)) {
-    await execute(group, { kind: "delete", id: existing.id });
+  const existingId = group.replica.logs.findId(name);
+  if (existingId !== undefined && isLogExpired(group.replica, existingId)) {
+    await execute(group, { kind: "delete", id: existingId });
   }
   const result = await execute(group, {
     kind: "create",
@@ -240,21 +240,11 @@ function requireLog(
   request: Pick<DeleteLogRequest, "name" | "expectLogId">,
 ): LogState {
   const name = parseLogName(request.name);
-  const log = findByName(group, name);
-  if (log === undefined || hasExpired(log, group.replica.expiryClock)) {
-    throw noSuchLogError(group, name, call.peer);
-  }
+  const log = findLogState(group.replica, name);
+  if (log === undefined) throw noSuchLogError(group, name, call.peer);
   const { expectLogId } = request;
   if (!expectLogId || expectLogId === log.id) return log;
   throw wrongLogIdError(name, expectLogId);
-}
-
-function findByName(
-  { replica: { logs } }: RaftGroup,
-  name: string,
-): LogState | undefined {
-  const id = logs.findId(name);
-  return id === undefined ? undefined : logs.get(id);
 }
 
 function describeById(group: RaftGroup, id: LogId): LogInfo {

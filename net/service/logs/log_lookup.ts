@@ -1,4 +1,7 @@
-/** Finds a log by its name, for every operation and protocol. */
+/**
+ * Finds a log by its name, for every operation and protocol. A log that has expired
+ * is treated as missing (live_logs.ts).
+ */
 import type { Action } from "../../../core/actions.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { findClosestMatch } from "../../../core/text/closest_match.ts";
@@ -8,6 +11,7 @@ import type { RaftGroup } from "../raft_group.ts";
 import type { ServedLog } from "../replica.ts";
 import { hasPartitionName } from "../topic_guard.ts";
 import type { Call, Caller } from "../types.ts";
+import { findLogState, getLogId, isLogExpired } from "./live_logs.ts";
 
 /** The parsed name of a log, and the action that was authorized for that name. */
 export interface LogAccess {
@@ -24,27 +28,39 @@ export function findLog(
   access: LogAccess,
   caller: Caller,
 ): ServedLog {
+  const log = tryFindLog(group, access, caller);
+  if (log !== undefined) return log;
+  throw noSuchLogError(group, access.name, caller);
+}
+
+/** Like `findLog`, but returns undefined if the log is missing or has expired. */
+export function tryFindLog(
+  group: RaftGroup,
+  access: LogAccess,
+  caller: Caller,
+): ServedLog | undefined {
   const log = group.log(access.name);
-  if (log === undefined) throw noSuchLogError(group, access.name, caller);
+  if (log === undefined || isLogExpired(group.replica, getLogId(log))) {
+    return undefined;
+  }
   confirmAccess(group, access, caller);
   return log;
 }
 
 /**
  * Like `findLog`, but waits at a barrier before throwing `not_found`, because the
- * log may have just been created.
+ * log may have just been created or used.
  */
 export async function findLogAfterBarrier(
   group: RaftGroup,
   access: LogAccess,
   { peer, signal }: Pick<Call, "peer" | "signal">,
 ): Promise<ServedLog> {
-  const { name } = access;
-  if (group.log(name) === undefined) {
-    await logNameBarrier(group, signal);
-    if (group.replica.isSkippingCommands && group.log(name) === undefined) {
-      throw possiblyHiddenLogError(name);
-    }
+  const known = tryFindLog(group, access, peer);
+  if (known !== undefined) return known;
+  await logNameBarrier(group, signal);
+  if (group.replica.isSkippingCommands && !tryFindLog(group, access, peer)) {
+    throw possiblyHiddenLogError(access.name);
   }
   return findLog(group, access, peer);
 }
@@ -103,9 +119,11 @@ export function noSuchLogError(
     if (++visitedCount === COMPARED_NAMES_MAX) break;
   }
   const similar = findClosestMatch(name, candidates);
-  const hint = similar !== undefined && isVisible(guard, similar, caller)
-    ? `: did you mean "${similar}"?`
-    : "";
+  const hint =
+    similar !== undefined && findLogState(replica, similar) !== undefined &&
+      isVisible(guard, similar, caller)
+      ? `: did you mean "${similar}"?`
+      : "";
   return new ProglogError("not_found", `There is no log "${name}"${hint}`, {
     details: { kind: "unknown_log", log: name },
   });

@@ -8,6 +8,7 @@ import { logNameBarrier } from "../barriers.ts";
 import { possiblyHiddenLogError } from "../logs/log_lookup.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { ServedLog } from "../replica.ts";
+import { findLiveTopic } from "../topics/topic_changes.ts";
 import type { Call } from "../types.ts";
 
 /** A partition as a request names it. */
@@ -71,13 +72,12 @@ export class PartitionLookup {
 
   #findTopic(name: string): Outcome<Topic> | undefined {
     if (!isLogName(name)) return undefined;
-    const { guard, replica } = this.#group;
     try {
-      guard.authorize(this.#call.peer, name, this.#action);
+      this.#group.guard.authorize(this.#call.peer, name, this.#action);
     } catch (error) {
       return toFailure(error);
     }
-    return replica.topics.find(name);
+    return findLiveTopic(this.#group, name);
   }
 
   /** Returns one error for all misses, because a request may have very many. */

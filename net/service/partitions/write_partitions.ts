@@ -1,5 +1,4 @@
 /** Appends one batch to each of several partitions, on the leader. */
-import { isCompacted } from "../../../core/cluster/compaction_settings.ts";
 import type {
   Accepted,
   ProducerRequest,
@@ -9,10 +8,8 @@ import { isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { PROPOSAL_BYTES_MAX } from "../../../core/limits.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import {
-  checkCompactedRecords,
-  findKeylessRecords,
-} from "../records/compacted_records.ts";
+import { admitAppend } from "../records/admit_append.ts";
+import { findKeylessRecords } from "../records/compacted_records.ts";
 import { cancelledError, type ValidatedRecords } from "../records/produce.ts";
 import { readSingleRecord, type ServedLog } from "../replica.ts";
 import type { Call } from "../types.ts";
@@ -142,33 +139,29 @@ function startWrite(
 ): PendingWrite {
   const { group, call, request } = task;
   if (request.isAcknowledged && call.isClosed) return cancelledError();
-  const { logs } = group.replica;
-  const name = logs.findName(partition.logId);
-  const logSettings = logs.settings(partition.logId);
-  if (name === undefined || logSettings === undefined) {
+  const { logId } = partition;
+  const name = group.replica.logs.findName(logId);
+  if (name === undefined) {
     return new ProglogError("not_found", "The topic was deleted");
   }
   const decoded = decodeWrite(task, write, partition.settings);
   if (decoded instanceof ProglogError) return decoded;
-  const error = isCompacted(logSettings)
-    ? checkKeys(group, name, decoded.records)
-    : undefined;
-  if (error !== undefined) return error;
-  task.window.add(decoded.records.length);
+  const { records } = decoded;
+  const error = admitAppend(group.replica, { logId, records });
+  if (error !== undefined) return withKeylessIndexes(error, records);
+  task.window.add(records.length);
   return group.producePauses.run(
     name,
     () => propose(task, write, { partition, decoded }),
   );
 }
 
-/** Checks a batch for a compacted log. The error identifies the records without a key. */
-function checkKeys(
-  group: RaftGroup,
-  name: string,
+/** Adds the indexes of the records without a key to the rejection of a batch. */
+function withKeylessIndexes(
+  error: ProglogError,
   records: Uint8Array,
-): ProglogError | undefined {
-  const error = checkCompactedRecords(group, name, records);
-  if (error === undefined) return undefined;
+): ProglogError {
+  if (error.code !== "invalid_argument") return error;
   const indexes = findKeylessRecords(records, INVALID_INDEXES_MAX);
   const details = { ...error.details, record_indexes: indexes.join() };
   const { code, message } = error;

@@ -25,6 +25,9 @@ import { changeCursor } from "../consumers/cursor_changes.ts";
 import { openLog } from "../consumers/open_cursor.ts";
 import { executeCommand } from "../replica.ts";
 import { parseLogName } from "../guard.ts";
+import { getLogId } from "../logs/live_logs.ts";
+import { tryFindLog } from "../logs/log_lookup.ts";
+import { admitAppend } from "../records/admit_append.ts";
 import { startsWithDeadLetter } from "../logs/rename_log.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { PageRange } from "./job_inspector.ts";
@@ -64,8 +67,9 @@ export class JobBatch {
 
   /** Opens a log for appending. Throws `permission_denied` or `not_found`. */
   constructor(group: RaftGroup, logName: string, call: Call) {
-    group.guard.authorize(call.peer, parseLogName(logName), "produce");
-    const log = group.log(parseLogName(logName));
+    const name = parseLogName(logName);
+    group.guard.authorize(call.peer, name, "produce");
+    const log = tryFindLog(group, { name, action: "produce" }, call.peer);
     if (log === undefined) {
       throw new ProglogError(
         "not_found",
@@ -104,13 +108,19 @@ export class JobBatch {
     return undefined;
   }
 
-  /** Appends the jobs and empties the batch. Throws `permission_denied`. */
+  /**
+   * Appends the jobs and empties the batch. Throws `permission_denied`, or the error
+   * of `admitAppend`.
+   */
   async append(): Promise<void> {
     const { count } = this;
     if (count === 0) return;
     // The caller may have lost its permission while the jobs were being read.
     this.#group.guard.authorize(this.#call.peer, this.logName, "produce");
     const records = concatBytes(this.#records);
+    const logId = getLogId(this.#log);
+    const error = admitAppend(this.#group.replica, { logId, records });
+    if (error !== undefined) throw error;
     this.#records = [];
     this.#sizeBytes = 0;
     await this.#log.propose({ records, count });

@@ -24,6 +24,8 @@ import {
   type GroupReplica,
   type ServedLog,
 } from "../replica.ts";
+import { getLogId } from "../logs/live_logs.ts";
+import { admitAppend } from "../records/admit_append.ts";
 import { readRecord } from "./record_scan.ts";
 
 /** The prefix of the queues' producer IDs. Clients use random IDs. */
@@ -99,9 +101,13 @@ export class DeadLetterWriter {
   async #append(job: DeadJob): Promise<void> {
     const { log, record } = await this.#prepare(job);
     const id = PRODUCER_ID_PREFIX | BigInt(this.#options.epoch);
+    const letter = this.#encode(job, record);
+    const append = { logId: getLogId(log), records: letter.records };
+    const rejection = admitAppend(this.#options.replica, append);
+    if (rejection !== undefined) throw rejection;
     try {
       await log.propose({
-        ...this.#encode(job, record),
+        ...letter,
         producer: { id, epoch: job.letterNumber, sequence: 1 },
       });
     } catch (error) {

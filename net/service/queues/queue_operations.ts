@@ -26,6 +26,7 @@ import type {
   UnaryOperation,
 } from "../dispatcher.ts";
 import { ANY_LOG } from "../node.ts";
+import { isLogExpired } from "../logs/live_logs.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import {
   responseBytes,
@@ -215,6 +216,7 @@ function findListedLog(
   const { logs, queues } = group.replica;
   const name = logs.get(state.logId)?.name;
   if (name === undefined || queues.get(state) !== state) return undefined;
+  if (isLogExpired(group.replica, state.logId)) return undefined;
   if (logFilter !== undefined && (logFilter || "default") !== name) {
     return undefined;
   }

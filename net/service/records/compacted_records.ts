@@ -2,20 +2,29 @@
 import { isCompacted } from "../../../core/cluster/compaction_settings.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { RecordCursor } from "../../../core/log/record_walk.ts";
-import type { RaftGroup } from "../raft_group.ts";
+import type { GroupReplica } from "../replica.ts";
 
 /**
  * Returns an error if a log is compacted and one of the valid, encoded records
- * has no key or is a tombstone with a value. Otherwise returns undefined.
+ * has no key or is a tombstone with a value. Otherwise returns undefined. It lets a
+ * request fail before it is combined with others or split; `admitAppend` decides.
  */
 export function checkCompactedRecords(
-  { replica: { logs } }: Pick<RaftGroup, "replica">,
+  { replica: { logs } }: { readonly replica: Pick<GroupReplica, "logs"> },
   log: string,
   records: Uint8Array,
 ): ProglogError | undefined {
   const id = logs.findId(log);
   const settings = id === undefined ? undefined : logs.settings(id);
   if (settings === undefined || !isCompacted(settings)) return undefined;
+  return checkRecordKeys(log, records);
+}
+
+/** Like `checkCompactedRecords`, for a log that is known to be compacted. */
+export function checkRecordKeys(
+  log: string,
+  records: Uint8Array,
+): ProglogError | undefined {
   const cursor = new RecordCursor(records);
   for (let number = 1; cursor.next(); number++) {
     const { hasKey } = cursor;

@@ -6,9 +6,9 @@ import { partitionLogName } from "../../../core/cluster/topic_rules.ts";
 import type { Topic } from "../../../core/cluster/topics.ts";
 import { isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { DEFAULT_LOG_ID, type LogId } from "../../../core/ids.ts";
 import { decodeRecord } from "../../../core/log/record_walk.ts";
 import { readBarrier } from "../barriers.ts";
+import { getLogId } from "../logs/live_logs.ts";
 import { findLog, findLogAfterBarrier } from "../logs/log_lookup.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { parseLogName } from "../guard.ts";
@@ -57,7 +57,7 @@ export async function getRecord(
   const target = { name, action: "consume" } as const;
   let log = await findLogAfterBarrier(group, target, call);
   // A follower may not have applied the change that enabled compaction yet.
-  if (consistency !== "local" || !isCompactedLog(group, getId(log))) {
+  if (consistency !== "local" || !isCompactedLog(group, getLogId(log))) {
     const level = consistency === "local" ? "linearizable" : consistency;
     const { forwarder } = group;
     await readBarrier(log, level, { forwarder, signal: call.signal });
@@ -65,17 +65,13 @@ export async function getRecord(
   }
   // The caller may have lost its permission at a barrier.
   node.guard.authorize(call.peer, name, "consume");
-  if (!isCompactedLog(group, getId(log))) throw notCompactedError(name);
+  if (!isCompactedLog(group, getLogId(log))) throw notCompactedError(name);
   const lookup = { log, key, call, access: new ReadAccess(group, name, call) };
-  const { topic, partition } = group.replica.topics.findByLog(getId(log))!;
+  const { topic, partition } = group.replica.topics.findByLog(getLogId(log))!;
   if (topic.logIds.length === 1) return await getFromLog(name, lookup);
   return partition === 0
     ? await getFromTopic(group, topic, lookup)
     : { ...await getFromLog(name, lookup), partition };
-}
-
-function getId({ id }: ServedLog): LogId {
-  return id ?? DEFAULT_LOG_ID;
 }
 
 async function getFromTopic(

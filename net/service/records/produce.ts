@@ -9,9 +9,10 @@ import { stripServerFields } from "../../../core/log/server_fields.ts";
 import { type Repeatable, toCallerError } from "../../../core/outcomes.ts";
 import type { Trace } from "../../../core/trace.ts";
 import { leaderBarrier } from "../barriers.ts";
+import { getLogId } from "../logs/live_logs.ts";
 import {
-  confirmAccess,
   findLogAfterBarrier,
+  tryFindLog,
   wrongLogIdError,
 } from "../logs/log_lookup.ts";
 import type { LeaderTask } from "../forward.ts";
@@ -19,7 +20,7 @@ import type { RaftGroup } from "../raft_group.ts";
 import { parseLogName } from "../guard.ts";
 import type { Node } from "../node.ts";
 import type { Call, ProduceRequest, ProduceResponse } from "../types.ts";
-import { checkCompactedRecords } from "./compacted_records.ts";
+import { admitAppend } from "./admit_append.ts";
 import { appendSparse } from "./sparse_append.ts";
 
 /**
@@ -103,19 +104,22 @@ async function appendNow(
       }
     }
     const access = { name, action: "produce" } as const;
-    const log = group.log(name) ??
+    const log = tryFindLog(group, access, call.peer) ??
       await findLogAfterBarrier(group, access, call);
-    confirmAccess(group, access, call.peer);
     const proposal = "count" in input
       ? input
       : toProposal(input, group.recordBytesMax);
-    // A copy may include records without a key from before compaction began.
-    if (!("count" in input) && input.offsetDeltas !== undefined) {
-      const target = { log, featureGate: group.replica.featureGate };
-      return await appendSparse(target, proposal, input.offsetDeltas);
-    }
-    const error = checkCompactedRecords(group, name, proposal.records);
+    const offsetDeltas = "count" in input ? undefined : input.offsetDeltas;
+    const error = admitAppend(group.replica, {
+      logId: getLogId(log),
+      records: proposal.records,
+      isSparseCopy: offsetDeltas !== undefined,
+    });
     if (error !== undefined) throw error;
+    if (offsetDeltas !== undefined) {
+      const target = { log, featureGate: group.replica.featureGate };
+      return await appendSparse(target, proposal, offsetDeltas);
+    }
     if (trace === undefined) return await log.propose(proposal);
     const accepted = await log.propose({ ...proposal, trace });
     trace.annotate({

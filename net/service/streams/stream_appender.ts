@@ -13,7 +13,6 @@
  * further requests are then deferred until the batch completes, so that a busy
  * producer cannot starve it.
  */
-import { hasExpired } from "../../../core/cluster/log_lifetime.ts";
 import type { Scheduler } from "../../../core/env.ts";
 import {
   isProglogError,
@@ -28,7 +27,9 @@ import type { Trace } from "../../../core/trace.ts";
 import { leaderBarrier } from "../barriers.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { describeLog, type LogInfo } from "../logs/log_info.ts";
+import { findLogState } from "../logs/live_logs.ts";
 import { confirmAccess } from "../logs/log_lookup.ts";
+import { admitAppend } from "../records/admit_append.ts";
 import { cancelledError } from "../records/produce.ts";
 import { batchRecords } from "../records/record_batch.ts";
 import { readWithReservation } from "../records/fetch.ts";
@@ -204,10 +205,11 @@ export class StreamAppender {
     name: string,
     pendingAppends: readonly PendingAppend[],
   ): Promise<BatchPlan> {
-    const log = this.#describe(name);
-    if (log === undefined) {
+    const state = findLogState(this.#group.replica, name);
+    if (state === undefined) {
       return { responses: pendingAppends.map(() => NOT_FOUND) };
     }
+    const log = describeLog(this.#group.replica, state);
     checkNotCompacted(log);
     const read = localReader(
       this.#group.log(name)!,
@@ -226,14 +228,6 @@ export class StreamAppender {
     return { responses, write: encoded && { ...encoded, log, tail } };
   }
 
-  #describe(name: string): LogInfo | undefined {
-    const { logs, expiryClock } = this.#group.replica;
-    const id = logs.findId(name);
-    const log = id === undefined ? undefined : logs.get(id);
-    if (log === undefined || hasExpired(log, expiryClock)) return undefined;
-    return describeLog(this.#group.replica, log);
-  }
-
   /**
    * Commits a batch. Returns false, with nothing stored, if the log has changed
    * since the batch was checked.
@@ -247,7 +241,10 @@ export class StreamAppender {
     if (write.lastRecordBytes > recordBytesMax) {
       throw recordTooLargeError(write.lastRecordBytes, recordBytesMax);
     }
-    if (replica.logs.findId(name) !== id) return false;
+    const logId = replica.logs.findId(name);
+    if (logId !== id) return false;
+    // The next attempt finds that the log has expired or is compacted.
+    if (admitAppend(replica, { logId, records }) !== undefined) return false;
     const log = this.#group.log(name)!;
     const trace = pendingAppends.find(({ trace }) => trace !== undefined)
       ?.trace;

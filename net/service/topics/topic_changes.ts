@@ -4,7 +4,6 @@
  */
 import { FEATURES } from "../../../core/cluster/feature_levels.ts";
 import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
-import { hasExpired } from "../../../core/cluster/log_lifetime.ts";
 import { LOGS } from "../../../core/cluster/logs.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
 import {
@@ -28,6 +27,7 @@ import {
 } from "../../../core/names.ts";
 import * as api from "../../rpc/gen/proglog/v1/topics_pb.ts";
 import type { Plain } from "../../rpc/types.ts";
+import { findLogState, isLogExpired } from "../logs/live_logs.ts";
 import { noSuchLogError } from "../logs/log_lookup.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { executeCommand } from "../replica.ts";
@@ -120,7 +120,7 @@ export async function adoptTopic(
   while (logIds.length < partitionCount) {
     const logName = partitionLogName(name, logIds.length);
     group.guard.authorize(call.peer, logName, "admin");
-    const id = group.replica.logs.findId(logName);
+    const id = findLogState(group.replica, logName)?.id;
     if (id === undefined) throw noSuchLogError(group, logName, call.peer);
     if (id < (logIds.at(-1) ?? 0)) {
       throw new ProglogError(
@@ -280,7 +280,7 @@ export function findLiveTopic(
 }
 
 function hasTopicExpired({ replica }: RaftGroup, topic: Topic): boolean {
-  return hasExpired(replica.logs.get(topic.logIds[0]!)!, replica.expiryClock);
+  return isLogExpired(replica, topic.logIds[0]!);
 }
 
 /** Throws the error with which the state machine would reject a command now. */

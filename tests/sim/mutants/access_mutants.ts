@@ -1,4 +1,4 @@
-/** Mutants that skip a permission check, or serve a request on a deposed leader. */
+/** Mutants that skip a check of a permission or of a log, or serve on a deposed leader. */
 import type { Edit, Mutant } from "./mutant.ts";
 
 export const ACCESS_MUTANTS: readonly Mutant[] = [
@@ -22,6 +22,33 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     find: 'this.#calls.authorize(name, "produce");',
     replace: "",
   }),
+  {
+    name: "trust_a_provisional_permission_on_a_partition",
+    edits: [{
+      file: "net/service/logs/log_lookup.ts",
+      find:
+        "if (hasPartitionName(name)) guard.authorize(caller, name, action);",
+      replace: "",
+    }],
+    killers: [{
+      kind: "test",
+      file: "tests/net/service/topic_guard_test.ts",
+      filter: "outside the topic",
+    }],
+  },
+  {
+    name: "append_to_an_expired_log",
+    edits: [{
+      file: "net/service/records/admit_append.ts",
+      find: " || isLogExpired(replica, logId)",
+      replace: "",
+    }],
+    killers: [{
+      kind: "test",
+      file: "tests/net/service/logs/log_states_test.ts",
+      filter: "admitAppend()",
+    }],
+  },
 ];
 
 /** Returns a mutant that the rows of one operation must kill. */

@@ -1,0 +1,48 @@
+/**
+ * Decides whether a log accepts records. Every append passes through it on the
+ * leader before it is proposed, except for those of a restore, which must reproduce
+ * the backup as it is.
+ *
+ * The encoding and the size of records are checked earlier, in the one pass in
+ * which each protocol decodes them. The replica checks what depends on the entries
+ * in flight: producer sequences, expected offsets, disk space and restores.
+ */
+import { isCompacted } from "../../../core/cluster/compaction_settings.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
+import { isLogExpired, type LogTable } from "../logs/live_logs.ts";
+import { checkRecordKeys } from "./compacted_records.ts";
+
+/** An authorized append. */
+export interface Append {
+  readonly logId: LogId;
+  /** Valid records, in their stored encoding. */
+  readonly records: Uint8Array;
+  /**
+   * Whether the records are copied with their offsets from a compacted log. They may
+   * then include records without a key from before its compaction began.
+   */
+  readonly isSparseCopy?: boolean;
+}
+
+/**
+ * Returns the error with which a log rejects an append, or undefined if it accepts
+ * it: `not_found` if the log was deleted or has expired, and `invalid_argument` if
+ * it is compacted and a record breaks the rules for keys.
+ */
+export function admitAppend(
+  replica: LogTable,
+  { logId, records, isSparseCopy }: Append,
+): ProglogError | undefined {
+  const { logs } = replica;
+  const settings = logs.settings(logId);
+  if (settings === undefined || isLogExpired(replica, logId)) {
+    return new ProglogError(
+      "not_found",
+      "Cannot append: the log was deleted or has expired",
+      { details: { kind: "unknown_log" }, outcome: "not_done" },
+    );
+  }
+  if (isSparseCopy || !isCompacted(settings)) return undefined;
+  return checkRecordKeys(logs.name(logId)!, records);
+}

@@ -42,6 +42,7 @@ export type RejectionReason =
   | "is_alive"
   | "change_pending"
   | "is_default"
+  | "has_members"
   | "expiry_in_past";
 
 /** Explains why a change is rejected. */

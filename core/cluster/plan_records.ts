@@ -132,11 +132,18 @@ export function planCursorMove(
   cursor: CursorState,
   toOffset: number,
 ): Plan {
-  return {
-    ...NO_EFFECT,
-    change: `move cursor ${cursor.name} of ${log.name} to ${toOffset}`,
-    ...summarizeAffectedCursors([describeMove(log, cursor, toOffset)]),
-  };
+  return planCursorMoves(
+    `move cursor ${cursor.name} of ${log.name} to ${toOffset}`,
+    [describeMove(log, cursor, toOffset)],
+  );
+}
+
+/** Returns the plan of a change that only moves cursors. */
+export function planCursorMoves(
+  change: string,
+  moves: readonly AffectedCursor[],
+): Plan {
+  return { ...NO_EFFECT, change, ...summarizeAffectedCursors(moves) };
 }
 
 /**
@@ -155,7 +162,9 @@ function summarizeDeletedRecords(log: LogState, records: number) {
 }
 
 function summarizeAffectedCursors(moves: readonly AffectedCursor[]) {
-  const cursors = moves.toSorted((a, b) => a.name < b.name ? -1 : 1)
+  const cursors = moves.toSorted((a, b) =>
+    Number(a.name > b.name) - Number(a.name < b.name)
+  )
     .slice(0, LISTED_CURSORS_MAX);
   return { cursors, cursorCount: moves.length };
 }
@@ -164,9 +173,12 @@ function summarizeAffectedCursors(moves: readonly AffectedCursor[]) {
  * Describes a cursor's move. Records that were already deleted do not count as
  * skipped.
  */
-function describeMove(
+export function describeMove(
   log: LogState,
-  { name, holder, offset: fromOffset }: CursorState,
+  { name, holder, offset: fromOffset }: Pick<
+    CursorState,
+    "name" | "holder" | "offset"
+  >,
   toOffset: number,
 ): AffectedCursor {
   const firstReadableOffset = Math.max(fromOffset, log.startOffset);
@@ -177,6 +189,6 @@ function describeMove(
     fromOffset,
     toOffset,
     skipped: Math.max(0, toOffset - firstReadableOffset),
-    repeated: Math.max(0, fromOffset - toOffset),
+    repeated: Math.max(0, Math.min(fromOffset, log.nextOffset) - toOffset),
   };
 }

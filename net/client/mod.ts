@@ -45,6 +45,19 @@ export type {
   TopicDefinition,
   TopicInfo,
 } from "./topics.ts";
+export { Groups } from "./groups.ts";
+export type {
+  DeletedGroups,
+  GroupFilter,
+  GroupInfo,
+  GroupLag,
+  GroupMember,
+  GroupPartition,
+  GroupReset,
+  GroupResetResult,
+  GroupTopic,
+  OffsetMove,
+} from "./groups.ts";
 export { Storage } from "./storage.ts";
 export type {
   AcceptedLoss,

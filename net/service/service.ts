@@ -31,6 +31,10 @@ import {
   membershipOperations,
 } from "./consumer_groups/membership_operations.ts";
 import {
+  type GroupAdminOperations,
+  groupAdminOperations,
+} from "./consumer_groups/group_admin_operations.ts";
+import {
   type ConsumerGroupOperations,
   consumerGroupOperations,
 } from "./consumer_groups/group_operations.ts";
@@ -103,6 +107,7 @@ export class Service {
   readonly streams: StreamOperations;
   readonly cursors: CursorOperations;
   readonly consumerGroups: ConsumerGroupOperations;
+  readonly groupAdmin: GroupAdminOperations;
   readonly membership: MembershipOperations;
   readonly queues: QueueOperations;
   readonly admin: AdminOperations;
@@ -126,6 +131,7 @@ export class Service {
     this.streams = streamOperations(dispatcher);
     this.cursors = cursorOperations(dispatcher);
     this.consumerGroups = consumerGroupOperations(dispatcher);
+    this.groupAdmin = groupAdminOperations(dispatcher);
     this.membership = membershipOperations(dispatcher);
     this.queues = queueOperations(dispatcher);
     this.admin = adminOperations(dispatcher, options.process);

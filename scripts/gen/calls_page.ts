@@ -128,6 +128,7 @@ const PROTO_FILES = [
   "backups",
   "storage",
   "topics",
+  "groups",
 ];
 
 const PAGE_HEADER = `# Calls and errors

@@ -19,6 +19,7 @@ import { Log } from "../../rpc/gen/log/v1/log_pb.ts";
 import { Admin } from "../../rpc/gen/proglog/v1/admin_pb.ts";
 import { Backups } from "../../rpc/gen/proglog/v1/backups_pb.ts";
 import { Consumers } from "../../rpc/gen/proglog/v1/consumers_pb.ts";
+import { Groups } from "../../rpc/gen/proglog/v1/groups_pb.ts";
 import { Logs } from "../../rpc/gen/proglog/v1/logs_pb.ts";
 import { Queues } from "../../rpc/gen/proglog/v1/queues_pb.ts";
 import { Storage } from "../../rpc/gen/proglog/v1/storage_pb.ts";
@@ -111,6 +112,7 @@ export function apiMethods(service: Service): Methods {
 
     ...storageMethods(binder, service),
     ...topicMethods(binder, service),
+    ...groupMethods(binder, service),
   ]);
 }
 
@@ -125,6 +127,17 @@ function topicMethods(binder: Binder, { topics }: Service): MethodEntry[] {
     binder.unary(method.configure, topics.configure),
     binder.unary(method.delete, topics.delete),
     binder.unary(method.adopt, topics.adopt),
+  ];
+}
+
+/** Returns the handlers of the methods that manage consumer groups. */
+function groupMethods(binder: Binder, { groupAdmin }: Service): MethodEntry[] {
+  const { method } = Groups;
+  return [
+    binder.unary(method.list, groupAdmin.list),
+    binder.unary(method.describe, groupAdmin.describe),
+    binder.unary(method.reset, groupAdmin.reset),
+    binder.unary(method.delete, groupAdmin.delete),
   ];
 }
 

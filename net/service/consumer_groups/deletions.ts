@@ -1,12 +1,20 @@
 /** Deletes consumer groups and their offsets on the leader, on request or by expiry. */
-import { ByteReader } from "../../../core/bytes/byte_codec.ts";
-import type { StoredMember } from "../../../core/cluster/consumer_group_types.ts";
-import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import {
+  isProglogError,
+  ProglogError,
+  withOutcome,
+} from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { quoteName } from "../../../core/names.ts";
 import { DAY_MS } from "../../../core/timing/time.ts";
+import type * as api from "../../rpc/gen/proglog/v1/groups_pb.ts";
+import type { Fields, Plain } from "../../rpc/types.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Call } from "../types.ts";
+import {
+  CONSUMER_PROTOCOL,
+  findSubscribedTopics,
+} from "./consumer_protocol.ts";
 import {
   currentMembers,
   groupBarrier,
@@ -14,7 +22,13 @@ import {
   type PartitionRef,
   PartitionResolver,
 } from "./group_access.ts";
-import { authorizeGroup, changeGroups } from "./group_store.ts";
+import {
+  ALL_GROUPS,
+  createMatcher,
+  type GroupFilter,
+  selectGroups,
+} from "./group_filter.ts";
+import { authorizeGroup, changeGroups, findOwner } from "./group_store.ts";
 
 /** The time after which a group without members and commits is deleted. */
 export const GROUP_RETENTION_MS = 7 * DAY_MS;
@@ -22,8 +36,10 @@ export const GROUP_RETENTION_MS = 7 * DAY_MS;
 const EXPIRED_GROUPS_PER_COMMAND = 256;
 /** The number of logs that fit in one "delete_offsets" command. */
 const DELETED_OFFSETS_PER_COMMAND = 2_048;
-/** The protocol type of the groups whose members' metadata lists their topics. */
-const CONSUMER_PROTOCOL = "consumer";
+/** The number of deletions of one request that are in flight. */
+const CONCURRENT_DELETIONS_MAX = 256;
+/** The number of names that a response lists. Further groups are only counted. */
+const LISTED_GROUPS_MAX = 100;
 
 /** A request to delete some offsets of a group. */
 export interface DeleteOffsetsRequest {
@@ -45,6 +61,82 @@ export async function deleteGroup(
   const description = group.coordinator.describe(groupId);
   if (description === undefined) throw noSuchGroupError(groupId);
   if (description.members.length > 0) throw hasMembersError(groupId);
+  await removeGroup(group, groupId);
+}
+
+/**
+ * Deletes the groups that match a filter and have no members. It deletes nothing if
+ * a named group does not exist, or if the caller may not use it.
+ */
+export async function deleteGroups(
+  group: RaftGroup,
+  call: Call,
+  { filter = ALL_GROUPS, dryRun }: Plain<api.DeleteGroupsRequest>,
+): Promise<Fields<api.DeleteGroupsResponse>> {
+  await groupBarrier(group, call, filter.names);
+  checkDeletionFilter(group, call, filter);
+  const selected = await Array.fromAsync(selectGroups(group, call, { filter }));
+  const matches = createMatcher(group, filter);
+  const names = { deleted: [] as string[], active: [] as string[] };
+  for (const chunk of toChunks(selected, CONCURRENT_DELETIONS_MAX)) {
+    await groupBarrier(group, call, chunk);
+    // A group may have changed, or been created by another subject, since the scan.
+    const current = chunk.filter((id) =>
+      findOwner(group, id) !== undefined && matches(id)
+    );
+    for (const id of current) authorizeGroup(group, call.peer, id);
+    const removals = await Promise.all(
+      current.map((id) =>
+        currentMembers(group, id).length === 0 &&
+        (dryRun || removeUnlessJoined(group, id))
+      ),
+    ).catch((error) => {
+      throw isProglogError(error) ? withOutcome(error, "unknown") : error;
+    });
+    for (const [index, id] of current.entries()) {
+      names[removals[index] ? "deleted" : "active"].push(id);
+    }
+  }
+  return {
+    deletedCount: names.deleted.length,
+    deleted: names.deleted.slice(0, LISTED_GROUPS_MAX),
+    activeCount: names.active.length,
+    active: names.active.slice(0, LISTED_GROUPS_MAX),
+  };
+}
+
+function checkDeletionFilter(
+  group: RaftGroup,
+  call: Call,
+  { names, prefix, owner, idleMs, topic }: GroupFilter,
+): void {
+  if (names.length === 0 && !prefix && !owner && !idleMs && !topic) {
+    throw new ProglogError(
+      "invalid_argument",
+      "Cannot delete consumer groups: select them by name, prefix, owner, idle time or topic",
+    );
+  }
+  for (const name of names) {
+    authorizeGroup(group, call.peer, name);
+    if (findOwner(group, name) === undefined) throw noSuchGroupError(name);
+  }
+}
+
+/** Deletes a group, and resolves to false if a member's generation was stored first. */
+async function removeUnlessJoined(
+  group: RaftGroup,
+  groupId: string,
+): Promise<boolean> {
+  try {
+    await removeGroup(group, groupId);
+    return true;
+  } catch (error) {
+    if (isProglogError(error, "conflict")) return false;
+    throw error;
+  }
+}
+
+async function removeGroup(group: RaftGroup, groupId: string): Promise<void> {
   const logIds = group.replica.consumerGroups.get(groupId)?.offsets.keys();
   if (logIds !== undefined) {
     const notifyReaders = prepareNotification(group, groupId, [...logIds]);
@@ -151,31 +243,6 @@ function prepareNotification(
 function forgetIfDeleted(group: RaftGroup, groupId: string): void {
   if (group.replica.consumerGroups.get(groupId) !== undefined) return;
   group.coordinator.forget(groupId);
-}
-
-/**
- * Returns the topics to which consumers subscribe, or undefined if the metadata of
- * one is unreadable. Every version of Kafka's `ConsumerProtocolSubscription` starts
- * with `version i16 | count i32 | count x { length i16 | topic }`.
- */
-function findSubscribedTopics(
-  members: readonly StoredMember[],
-): ReadonlySet<string> | undefined {
-  const topics = new Set<string>();
-  const decoder = new TextDecoder();
-  try {
-    for (const { metadata } of members) {
-      const reader = new ByteReader(metadata, "a subscription");
-      reader.u16();
-      for (let remaining = reader.u32(); remaining > 0; remaining--) {
-        topics.add(decoder.decode(reader.raw(reader.u16())));
-      }
-    }
-    return topics;
-  } catch (error) {
-    if (isProglogError(error, "corrupt")) return undefined;
-    throw error;
-  }
 }
 
 function hasMembersError(groupId: string): ProglogError {

@@ -5,6 +5,7 @@ import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { quoteName } from "../../../core/names.ts";
 import { leaderBarrier } from "../barriers.ts";
+import { leaderContext } from "../leader_reads.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { findLiveTopic } from "../topics/topic_changes.ts";
 import type { Call, Caller } from "../types.ts";
@@ -47,6 +48,17 @@ export async function groupBarrier(
   await Promise.all([leaderBarrier(group, call), ...writes]);
   leaderTerm.throwIfAborted();
   checkStateComplete(group);
+}
+
+/**
+ * Lets a long scan yield to the event loop if that is due. Rejects if the request or
+ * the leadership has ended meanwhile.
+ */
+export async function pauseScan(group: RaftGroup, call: Call): Promise<void> {
+  const pause = group.timeSlicer.yieldIfDue();
+  if (pause !== undefined) await pause;
+  call.signal.throwIfAborted();
+  leaderContext(group, call).recheck();
 }
 
 /** Returns the current members of a group. */

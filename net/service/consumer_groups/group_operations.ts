@@ -6,7 +6,6 @@ import { isProglogError, type ProglogError } from "../../../core/errors.ts";
 import type { GroupDescription } from "../../../core/kafka/types.ts";
 import type { Dispatcher, UnaryOperation } from "../dispatcher.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import { isPermitted } from "../logs/log_access.ts";
 import { ANY_LOG } from "../node.ts";
 import type { Call } from "../types.ts";
 import {
@@ -26,7 +25,8 @@ import {
   type OffsetsQuery,
 } from "./fetch_offsets.ts";
 import { groupBarrier } from "./group_access.ts";
-import { authorizeGroup, findOwner } from "./group_store.ts";
+import { listUsableGroups } from "./group_filter.ts";
+import { authorizeGroup } from "./group_store.ts";
 
 /** A group, undefined if it does not exist, or why the caller cannot see it. */
 export type DescribedGroup = GroupDescription | ProglogError | undefined;
@@ -125,13 +125,7 @@ async function listGroups(
   // Clients ask every broker, and merge the lists.
   if (!replica.isLeader) return [];
   await groupBarrier(group, call);
-  const asAdmin = { log: ANY_LOG, actions: ["admin"] } as const;
-  const isAdmin = isPermitted(guard, call.peer, asAdmin);
-  const groupIds = new Set(group.coordinator.groupIds());
-  for (const { id } of replica.consumerGroups.values()) groupIds.add(id);
-  return [...groupIds].flatMap((groupId) => {
-    const owner = findOwner(group, groupId);
-    if (!isAdmin && owner !== "" && owner !== call.peer.subject) return [];
+  return listUsableGroups(group, call.peer).flatMap((groupId) => {
     const found = group.coordinator.describe(groupId);
     if (found === undefined) return [];
     return { groupId, state: found.state, protocolType: found.protocolType };

@@ -50,7 +50,7 @@ Deno.test("the table of operations has a row for every route", async () => {
 Deno.test("the table of operations covers every adapter and content type", () => {
   assert.deepEqual(
     readdirSync(new URL("../../../../net/gateway", import.meta.url)).sort(),
-    ["connect", "kafka", "keys", "streams"],
+    ["connect", "grpc", "kafka", "keys", "streams"],
   );
   assert.deepEqual(
     new Set(Object.values(CONTENT_TYPES).flat()),

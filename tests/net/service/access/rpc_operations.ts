@@ -6,6 +6,7 @@ import { Log } from "../../../../net/rpc/gen/log/v1/log_pb.ts";
 import { Admin } from "../../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { Backups } from "../../../../net/rpc/gen/proglog/v1/backups_pb.ts";
 import { Consumers } from "../../../../net/rpc/gen/proglog/v1/consumers_pb.ts";
+import { Groups } from "../../../../net/rpc/gen/proglog/v1/groups_pb.ts";
 import { Logs } from "../../../../net/rpc/gen/proglog/v1/logs_pb.ts";
 import { Queues } from "../../../../net/rpc/gen/proglog/v1/queues_pb.ts";
 import { Storage } from "../../../../net/rpc/gen/proglog/v1/storage_pb.ts";
@@ -15,6 +16,7 @@ import {
   type Operation,
   row,
   withCursors,
+  withGroups,
   withKey,
   withPartitionLogs,
   withQueues,
@@ -22,10 +24,12 @@ import {
 } from "./operation.ts";
 import {
   allOf,
+  ANY_PERMISSION,
   AUTHENTICATED,
   canSee,
   CLUSTER_ADMIN,
   has,
+  type Requirement,
 } from "./permissions.ts";
 import { rpc } from "./requests.ts";
 
@@ -423,6 +427,35 @@ function topicOperations(): Operation[] {
   ];
 }
 
+/** Returns the rows of the operations on a group, for callers that meet `mayUse`. */
+function groupOperations(name: string, mayUse: Requirement): Operation[] {
+  const { method } = Groups;
+  const reset = { name, topics: [log], start: "START_EARLIEST" };
+  const resets = allOf(mayUse, CONSUME);
+  const filter = { names: [name] };
+  const byPrefix = { filter: { prefix: name }, dryRun: true };
+  return [
+    row(rpc(method.list), mayUse, "leader", { lists: name }),
+    row(rpc(method.describe, { name }), mayUse, "leader"),
+    row(rpc(method.reset, reset), resets, "leader"),
+    row(
+      rpc(method.reset, { ...reset, dryRun: true }),
+      resets,
+      "leader",
+      DRY_RUN,
+    ),
+    row(rpc(method.delete, byPrefix), mayUse, "leader", {
+      variant: "by prefix",
+      lists: name,
+    }),
+    row(rpc(method.delete, { filter }), mayUse, "leader"),
+  ].map((operation) => ({
+    ...operation,
+    setup: withGroups,
+    variant: `of the ${name} group ${operation.variant ?? ""}`.trim(),
+  }));
+}
+
 export const RPC_OPERATIONS: readonly Operation[] = [
   ...recordOperations(),
   ...topicRecordOperations(),
@@ -433,4 +466,6 @@ export const RPC_OPERATIONS: readonly Operation[] = [
   ...backupOperations(),
   ...storageOperations(),
   ...topicOperations(),
+  ...groupOperations("own", ANY_PERMISSION),
+  ...groupOperations("foreign", CLUSTER_ADMIN),
 ];

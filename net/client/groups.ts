@@ -1,0 +1,384 @@
+/** The API of the client for the consumer groups of Kafka clients. */
+import { ProglogError } from "../../core/errors.ts";
+import {
+  type Checks,
+  invalidArgumentError,
+  listOf,
+  oneOf,
+  optional,
+  text,
+  type WholeNumber,
+  wholeNumber,
+} from "../../core/text/arguments.ts";
+import { PARTITION_COUNT_MAX } from "../../core/limits.ts";
+import { readOptions } from "../os/options.ts";
+import {
+  type GroupInfo as WireGroup,
+  type GroupMember as WireMember,
+  type GroupPartition as WirePartition,
+  Groups as Service,
+  type Lag as WireLag,
+} from "../rpc/gen/proglog/v1/groups_pb.ts";
+import { STARTS } from "../rpc/log_messages.ts";
+import type { CursorPosition } from "./cursors.ts";
+import { fromWirePlan, isDryRun, type Mode, type Plan } from "./plan.ts";
+import type { LeaderCall } from "./unary.ts";
+
+/** A consumer group, as reported by the leader. */
+export interface GroupInfo {
+  /** The group ID. Clients choose it, so it may contain any character. */
+  readonly name: string;
+  /** "Empty", "PreparingRebalance", "CompletingRebalance" or "Stable". */
+  readonly state: string;
+  /** The subject that owns the group; undefined if none does. */
+  readonly owner: string | undefined;
+  /** The kind of group, such as "consumer" or "connect"; empty if it never had members. */
+  readonly protocolType: string;
+  /** The assignment strategy, such as "range"; empty if there are no members. */
+  readonly protocol: string;
+  /** The number of members. */
+  readonly memberCount: number;
+  /**
+   * The time of the last commit or change of members, in milliseconds since the
+   * Unix epoch; undefined if it is unknown.
+   */
+  readonly activeMs: number | undefined;
+  /** The lag over all of `topics`. */
+  readonly lag: GroupLag;
+  /** The topics in which the group has an offset or an assignment, ordered by name. */
+  readonly topics: readonly GroupTopic[];
+  /** The members. It is empty in the results of {@link Groups.list}. */
+  readonly members: readonly GroupMember[];
+}
+
+/** The records that a group has not processed, in partitions with a committed offset. */
+export interface GroupLag {
+  /** The number of records. In a compacted topic it is an upper bound. */
+  readonly records: number;
+  /** Approximate size of the records, in bytes. */
+  readonly bytes: number;
+  /** Age of the oldest record in milliseconds; 0 if there is none. */
+  readonly ageMs: number;
+  /**
+   * Estimated milliseconds until retention deletes one of the records; undefined if
+   * there is no lag or no retention limit.
+   */
+  readonly timeToLossMs: number | undefined;
+  /** The number of records that were deleted before they were processed. */
+  readonly lostRecords: number;
+}
+
+/** The progress of a group in one topic. */
+export interface GroupTopic {
+  /** The name of the topic. */
+  readonly topic: string;
+  /** The lag over all partitions. */
+  readonly lag: GroupLag;
+  /** All partitions in order. It is empty in the results of {@link Groups.list}. */
+  readonly partitions: readonly GroupPartition[];
+}
+
+/** The progress of a group in one partition. */
+export interface GroupPartition {
+  /** The number of the partition. */
+  readonly partition: number;
+  /** The first offset that is not processed; undefined if the group has committed none. */
+  readonly committedOffset: number | undefined;
+  /** The offset that the partition's next record will get. */
+  readonly nextOffset: number;
+  /** The lag. It is zero if the group has committed no offset. */
+  readonly lag: GroupLag;
+  /** The ID of the member to which the partition is assigned; undefined for none. */
+  readonly memberId: string | undefined;
+}
+
+/** A member of a group. */
+export interface GroupMember {
+  /** The ID that the coordinator gave the member. */
+  readonly id: string;
+  /** The name of a static member; otherwise undefined. */
+  readonly instanceId: string | undefined;
+  /** The client ID of the consumer. */
+  readonly clientId: string;
+  /** The address from which the consumer joined. */
+  readonly clientHost: string;
+  /** The assigned partitions of each topic. */
+  readonly assignments: readonly {
+    readonly topic: string;
+    readonly partitions: readonly number[];
+  }[];
+}
+
+/** Selects the groups that meet all conditions that are set. */
+export interface GroupFilter {
+  /** The names of the groups. An empty list selects none. */
+  readonly names?: readonly string[];
+  /** The start of the name. */
+  readonly prefix?: string;
+  /** The subject that owns the group. */
+  readonly owner?: string;
+  /** The minimum time without members and commits, in milliseconds. */
+  readonly idleMs?: WholeNumber;
+  /** A topic in which the group has an offset or an assignment. */
+  readonly topic?: string;
+}
+
+/** The partitions that a reset moves, and their new position. */
+export interface GroupReset extends CursorPosition {
+  /** The topics. Defaults to all in which the group has an offset. */
+  readonly topics?: readonly string[];
+  /** The partitions, if `topics` names one topic. Defaults to all. */
+  readonly partitions?: readonly WholeNumber[];
+}
+
+/** The result of {@link Groups.reset}. */
+export interface GroupResetResult {
+  /** The effect of the reset. It lists the cursors of at most 100 partitions. */
+  readonly plan: Plan;
+  /** The number of records that the group will miss, in all partitions. */
+  readonly skippedRecords: number;
+  /** The number of records that the group will read again, in all partitions. */
+  readonly repeatedRecords: number;
+  /** The change in each partition, ordered by topic and partition. */
+  readonly moves: readonly OffsetMove[];
+}
+
+/** The change of a group's offset in one partition. */
+export interface OffsetMove {
+  /** The name of the topic. */
+  readonly topic: string;
+  /** The number of the partition. */
+  readonly partition: number;
+  /** The offset before the reset; undefined if the group had none. */
+  readonly fromOffset: number | undefined;
+  /** The offset after the reset. */
+  readonly toOffset: number;
+}
+
+/** The result of {@link Groups.delete}. */
+export interface DeletedGroups {
+  /** The number of groups that were deleted, or would be in a dry run. */
+  readonly deletedCount: number;
+  /** The names of the first 100 of them. */
+  readonly deleted: readonly string[];
+  /** The number of selected groups that were kept because they have members. */
+  readonly activeCount: number;
+  /** The names of the first 100 of them. */
+  readonly active: readonly string[];
+}
+
+const FILTER_CHECKS = {
+  names: optional(listOf(text)),
+  prefix: optional(text),
+  owner: optional(text),
+  idleMs: optional(wholeNumber),
+  topic: optional(text),
+} satisfies Checks<GroupFilter>;
+
+const RESET_CHECKS = {
+  topics: optional(listOf(text)),
+  partitions: optional(listOf(checkPartition)),
+  start: optional(oneOf(STARTS)),
+  offset: optional(wholeNumber),
+} satisfies Checks<GroupReset>;
+
+/**
+ * Manages the consumer groups of Kafka clients. Available as `ProglogClient.groups`.
+ * A subject may use the groups that it owns, and all groups with "admin" on "*".
+ */
+export class Groups {
+  readonly #callLeader: LeaderCall;
+  readonly #callLeaderOnce: LeaderCall;
+
+  /**
+   * Use `ProglogClient.groups` instead.
+   * @internal
+   */
+  constructor(callLeader: LeaderCall, callLeaderOnce: LeaderCall) {
+    this.#callLeader = callLeader;
+    this.#callLeaderOnce = callLeaderOnce;
+  }
+
+  /** Yields the matching groups with their lag in each topic, ordered by name. */
+  async *list(filter: GroupFilter = {}): AsyncGenerator<GroupInfo> {
+    const { idleMs = 0, ...checked } = readOptions(filter, FILTER_CHECKS, {
+      call: "groups.list()",
+      name: "filter",
+    });
+    if (checked.names?.length === 0) return;
+    for (let page = "";;) {
+      const response = await this.#callLeader(Service.method.list, {
+        filter: { ...withDefaults(checked), idleMs: BigInt(idleMs) },
+        page,
+      });
+      yield* response.groups.map(toGroupInfo);
+      page = response.nextPage;
+      if (page === "") return;
+    }
+  }
+
+  /**
+   * Returns a group with its members and its offset and lag in each partition.
+   *
+   * @throws {ProglogError} `not_found` if the group does not exist.
+   */
+  async describe(name: string): Promise<GroupInfo> {
+    const request = { name: text(name, "name") };
+    return toGroupInfo(
+      await this.#callLeader(Service.method.describe, request),
+    );
+  }
+
+  /**
+   * Moves the offsets of a group that has no members. An offset outside a partition
+   * means its nearest end. If `topics` is set, a missing group is created.
+   *
+   * @param mode Pass "dry_run" to preview the change without applying it.
+   * @throws {ProglogError} `conflict` if the group has members, or `not_found`.
+   */
+  async reset(
+    name: string,
+    reset: GroupReset,
+    mode: Mode = "do",
+  ): Promise<GroupResetResult> {
+    const dryRun = isDryRun(mode);
+    const { topics, partitions, start, offset } = readOptions(
+      reset,
+      RESET_CHECKS,
+      { call: "groups.reset()", name: "reset", isDestructive: !dryRun },
+    );
+    // In a request, an empty list means all.
+    if (topics?.length === 0) throw emptyListError("topics");
+    if (partitions?.length === 0) throw emptyListError("partitions");
+    if (start === undefined && offset === undefined) {
+      const message = 'Cannot reset a group: set "start" or "offset"';
+      throw new ProglogError("invalid_argument", message);
+    }
+    const call = dryRun ? this.#callLeader : this.#callLeaderOnce;
+    const response = await call(Service.method.reset, {
+      name: text(name, "name"),
+      topics: topics ?? [],
+      partitions: partitions ?? [],
+      start: STARTS.indexOf(start ?? "offset"),
+      offset: BigInt(offset ?? 0),
+      dryRun,
+    });
+    return {
+      plan: fromWirePlan(response.plan),
+      skippedRecords: Number(response.skippedRecords),
+      repeatedRecords: Number(response.repeatedRecords),
+      moves: response.moves.map((move) => ({
+        topic: move.topic,
+        partition: move.partition,
+        fromOffset: toOptionalNumber(move.fromOffset),
+        toOffset: Number(move.toOffset),
+      })),
+    };
+  }
+
+  /**
+   * Deletes the matching groups with their offsets. Groups with members are kept.
+   *
+   * @param filter It must have at least one condition.
+   * @param mode Pass "dry_run" to preview the change without applying it.
+   * @throws {ProglogError} `not_found` if one of `names` does not exist.
+   */
+  async delete(filter: GroupFilter, mode: Mode = "do"): Promise<DeletedGroups> {
+    const dryRun = isDryRun(mode);
+    const { idleMs = 0, ...checked } = readOptions(filter, FILTER_CHECKS, {
+      call: "groups.delete()",
+      name: "filter",
+      isDestructive: !dryRun,
+    });
+    if (checked.names?.length === 0) {
+      return { deletedCount: 0, deleted: [], activeCount: 0, active: [] };
+    }
+    const call = dryRun ? this.#callLeader : this.#callLeaderOnce;
+    const { deletedCount, deleted, activeCount, active } = await call(
+      Service.method.delete,
+      { filter: { ...withDefaults(checked), idleMs: BigInt(idleMs) }, dryRun },
+    );
+    return { deletedCount, deleted, activeCount, active };
+  }
+}
+
+function checkPartition(value: unknown, name: string): number {
+  const partition = wholeNumber(value, name);
+  if (partition < PARTITION_COUNT_MAX) return partition;
+  throw invalidArgumentError(name, {
+    actual: `${partition}`,
+    expected: `a partition below ${PARTITION_COUNT_MAX}`,
+  });
+}
+
+function emptyListError(name: string): ProglogError {
+  const expected = "at least one item";
+  return invalidArgumentError(name, { actual: "an empty list", expected });
+}
+
+function withDefaults(
+  { names = [], prefix = "", owner = "", topic = "" }: {
+    readonly names: string[] | undefined;
+    readonly prefix: string | undefined;
+    readonly owner: string | undefined;
+    readonly topic: string | undefined;
+  },
+): { names: string[]; prefix: string; owner: string; topic: string } {
+  return { names, prefix, owner, topic };
+}
+
+function toGroupInfo(group: WireGroup): GroupInfo {
+  const { name, state, protocolType, protocol, memberCount } = group;
+  return {
+    name,
+    state,
+    owner: group.owner || undefined,
+    protocolType,
+    protocol,
+    memberCount,
+    activeMs: Number(group.activeMs) || undefined,
+    lag: toLag(group.lag),
+    topics: group.topics.map(({ topic, lag, partitions }) => ({
+      topic,
+      lag: toLag(lag),
+      partitions: partitions.map(toPartition),
+    })),
+    members: group.members.map(toMember),
+  };
+}
+
+function toPartition(partition: WirePartition): GroupPartition {
+  return {
+    partition: partition.partition,
+    committedOffset: toOptionalNumber(partition.committedOffset),
+    nextOffset: Number(partition.nextOffset),
+    lag: toLag(partition.lag),
+    memberId: partition.memberId || undefined,
+  };
+}
+
+function toMember(member: WireMember): GroupMember {
+  return {
+    id: member.id,
+    instanceId: member.instanceId || undefined,
+    clientId: member.clientId,
+    clientHost: member.clientHost,
+    assignments: member.assignments.map(({ topic, partitions }) => (
+      { topic, partitions }
+    )),
+  };
+}
+
+function toLag(lag: WireLag | undefined): GroupLag {
+  return {
+    records: Number(lag?.records ?? 0),
+    bytes: Number(lag?.bytes ?? 0),
+    ageMs: Number(lag?.ageMs ?? 0),
+    timeToLossMs: toOptionalNumber(lag?.timeToLossMs),
+    lostRecords: Number(lag?.lostRecords ?? 0),
+  };
+}
+
+function toOptionalNumber(value: bigint | undefined): number | undefined {
+  return value === undefined ? undefined : Number(value);
+}

@@ -1,0 +1,100 @@
+/** Selects consumer groups by name, owner, idle time or topic, on the leader. */
+import type { GroupDescription } from "../../../core/kafka/types.ts";
+import type * as api from "../../rpc/gen/proglog/v1/groups_pb.ts";
+import type { Plain } from "../../rpc/types.ts";
+import { isPermitted } from "../logs/log_access.ts";
+import { ANY_LOG } from "../node.ts";
+import type { RaftGroup } from "../raft_group.ts";
+import type { Call, Caller } from "../types.ts";
+import {
+  type Assignment,
+  CONSUMER_PROTOCOL,
+  decodeAssignment,
+} from "./consumer_protocol.ts";
+import { currentMembers, pauseScan } from "./group_access.ts";
+import { findOwner } from "./group_store.ts";
+
+/** The conditions that a group must meet. Empty fields match every group. */
+export type GroupFilter = Plain<api.GroupFilter>;
+
+/** The filter that matches every group. */
+export const ALL_GROUPS: GroupFilter = {
+  names: [],
+  prefix: "",
+  owner: "",
+  idleMs: 0,
+  topic: "",
+};
+
+/** Returns the IDs of the groups that a caller may use, in no particular order. */
+export function listUsableGroups(group: RaftGroup, caller: Caller): string[] {
+  const asAdmin = { log: ANY_LOG, actions: ["admin"] } as const;
+  const isAdmin = isPermitted(group.guard, caller, asAdmin);
+  const groupIds = new Set(group.coordinator.groupIds());
+  for (const { id } of group.replica.consumerGroups.values()) groupIds.add(id);
+  return [...groupIds].filter((groupId) => {
+    const owner = findOwner(group, groupId);
+    return isAdmin || owner === "" || owner === caller.subject;
+  });
+}
+
+/** Yields the IDs of the matching groups that a caller may use, in order, starting at `from`. */
+export async function* selectGroups(
+  group: RaftGroup,
+  call: Call,
+  { filter, from = "" }: {
+    readonly filter: GroupFilter;
+    readonly from?: string;
+  },
+): AsyncGenerator<string> {
+  const matches = createMatcher(group, filter);
+  const groupIds = listUsableGroups(group, call.peer);
+  for (const groupId of groupIds.filter((id) => id >= from).sort()) {
+    await pauseScan(group, call);
+    if (matches(groupId)) yield groupId;
+  }
+}
+
+/** Returns a function that reports whether a group currently meets the conditions of a filter. */
+export function createMatcher(
+  group: RaftGroup,
+  { names, prefix, owner, idleMs, topic }: GroupFilter,
+): (groupId: string) => boolean {
+  const selectedNames = new Set(names);
+  return (groupId) =>
+    (names.length === 0 || selectedNames.has(groupId)) &&
+    groupId.startsWith(prefix) &&
+    (owner === "" || findOwner(group, groupId) === owner) &&
+    (idleMs === 0 || isIdle(group, groupId, idleMs)) &&
+    (topic === "" || usesTopic(group, groupId, topic));
+}
+
+/** Returns the assignments of each member, which are empty unless they are consumers. */
+export function listAssignments(
+  { protocolType, members }: GroupDescription,
+): Assignment[][] {
+  return members.map(({ assignment }) =>
+    protocolType === CONSUMER_PROTOCOL ? decodeAssignment(assignment) : []
+  );
+}
+
+function isIdle(group: RaftGroup, groupId: string, idleMs: number): boolean {
+  const { consumerGroups, expiryClock } = group.replica;
+  const stored = consumerGroups.get(groupId);
+  // The idle time of a restored group has not started yet.
+  if (stored === undefined || stored.activeMs === 0) return false;
+  return consumerGroups.isIdle(stored, expiryClock.nowMs(idleMs) - idleMs) &&
+    group.offsetWriter.pending(groupId) === undefined &&
+    currentMembers(group, groupId).length === 0;
+}
+
+function usesTopic(group: RaftGroup, groupId: string, name: string): boolean {
+  const { consumerGroups, topics } = group.replica;
+  const logIds = consumerGroups.get(groupId)?.offsets.keys() ?? [];
+  for (const logId of logIds) {
+    if (topics.findByLog(logId)?.topic.name === name) return true;
+  }
+  const description = group.coordinator.describe(groupId);
+  return description !== undefined &&
+    listAssignments(description).flat().some(({ topic }) => topic === name);
+}

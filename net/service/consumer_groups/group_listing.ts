@@ -1,0 +1,249 @@
+/** Lists and describes consumer groups on the leader, with their members and lag. */
+import type { Topic } from "../../../core/cluster/topics.ts";
+import { type Cold, isCold } from "../../../core/cold_read.ts";
+import type { LogId } from "../../../core/ids.ts";
+import type { GroupDescription } from "../../../core/kafka/types.ts";
+import type * as api from "../../rpc/gen/proglog/v1/groups_pb.ts";
+import type { Fields, Plain } from "../../rpc/types.ts";
+import { readWhenWarm } from "../cold_reads.ts";
+import { computeLag, type LagStats } from "../consumers/cursor_lag.ts";
+import { leaderContext } from "../leader_reads.ts";
+import { isPermitted } from "../logs/log_access.ts";
+import type { RaftGroup } from "../raft_group.ts";
+import { findLiveTopic } from "../topics/topic_changes.ts";
+import type { Call } from "../types.ts";
+import type { Assignment } from "./consumer_protocol.ts";
+import { groupBarrier, noSuchGroupError, pauseScan } from "./group_access.ts";
+import { ALL_GROUPS, listAssignments, selectGroups } from "./group_filter.ts";
+import { authorizeGroup, findOwner } from "./group_store.ts";
+
+const PAGE_SIZE_MAX = 1_000;
+/** The number of offsets after which a page ends, which bounds the work of a request. */
+const PAGE_OFFSETS_MAX = 10_000;
+/** The length of the names after which a page ends, so that it fits into one message. */
+const PAGE_CHARS_MAX = 512 * 1024;
+
+const NO_LAG: LagStats = {
+  records: 0,
+  bytes: 0,
+  ageMs: 0,
+  timeToLossMs: undefined,
+  lostRecords: 0,
+};
+
+/** The committed offset of a group in a partition, and the lag that follows from it. */
+interface Position {
+  readonly committedOffset: number;
+  readonly nextOffset: number;
+  readonly lag: LagStats;
+}
+
+/** The progress of a group in a topic. */
+interface TopicProgress {
+  readonly topic: Topic;
+  /** The positions by partition. A partition without a committed offset has none. */
+  readonly positions: Map<number, Position>;
+  /** The ID of the member to which each partition is assigned. */
+  readonly memberIds: Map<number, string>;
+}
+
+/** A group, as of the start of its description. */
+interface GroupSnapshot extends GroupDescription {
+  readonly name: string;
+  readonly owner: string;
+  readonly activeMs: number;
+  /** The assignments of each member. */
+  readonly assignments: readonly Assignment[][];
+  /** The logs in which the group has an offset. */
+  readonly logIds: readonly LogId[];
+}
+
+/** Returns one page of the groups that the caller may use, ordered by name. */
+export async function listGroupPage(
+  group: RaftGroup,
+  call: Call,
+  { filter = ALL_GROUPS, page, limit }: Plain<api.ListGroupsRequest>,
+): Promise<Fields<api.ListGroupsResponse>> {
+  await groupBarrier(group, call);
+  const countMax = Math.min(limit || PAGE_SIZE_MAX, PAGE_SIZE_MAX);
+  const groups: Fields<api.GroupInfo>[] = [];
+  const size = { offsets: 0, chars: 0 };
+  for await (const name of selectGroups(group, call, { filter, from: page })) {
+    const isFull = groups.length === countMax ||
+      size.offsets >= PAGE_OFFSETS_MAX || size.chars >= PAGE_CHARS_MAX;
+    if (isFull) return { groups, nextPage: name };
+    const snapshot = takeSnapshot(group, name);
+    if (snapshot === undefined) continue;
+    const progress = await readProgress(group, call, snapshot);
+    groups.push(summarize(snapshot, progress));
+    size.offsets += snapshot.logIds.length;
+    size.chars += name.length + snapshot.protocolType.length +
+      snapshot.protocolName.length;
+    for (const { topic } of progress) size.chars += topic.name.length;
+  }
+  return { groups, nextPage: "" };
+}
+
+/** Describes a group with its members and partitions. Throws `not_found`. */
+export async function inspectGroup(
+  group: RaftGroup,
+  call: Call,
+  { name }: Plain<api.DescribeGroupRequest>,
+): Promise<Fields<api.GroupInfo>> {
+  await groupBarrier(group, call, [name]);
+  authorizeGroup(group, call.peer, name);
+  const snapshot = takeSnapshot(group, name);
+  if (snapshot === undefined) throw noSuchGroupError(name);
+  const progress = await readProgress(group, call, snapshot);
+  return {
+    ...summarize(snapshot, progress),
+    topics: progress.map((item) => ({
+      ...summarizeTopic(item),
+      partitions: describePartitions(group, item),
+    })),
+    members: snapshot.members.map((member, index) => ({
+      id: member.id,
+      instanceId: member.instanceId,
+      clientId: member.clientId,
+      clientHost: member.clientHost,
+      assignments: snapshot.assignments[index],
+    })),
+  };
+}
+
+function takeSnapshot(
+  group: RaftGroup,
+  name: string,
+): GroupSnapshot | undefined {
+  const description = group.coordinator.describe(name);
+  if (description === undefined) return undefined;
+  const stored = group.replica.consumerGroups.get(name);
+  return {
+    ...description,
+    name,
+    owner: findOwner(group, name) ?? "",
+    activeMs: stored?.activeMs ?? 0,
+    assignments: listAssignments(description),
+    logIds: [...stored?.offsets.keys() ?? []],
+  };
+}
+
+/**
+ * Returns the progress in each topic in which a group has an offset or an assignment,
+ * ordered by name. It omits topics that the caller may neither consume nor administer.
+ */
+async function readProgress(
+  group: RaftGroup,
+  call: Call,
+  { name, members, assignments, logIds }: GroupSnapshot,
+): Promise<TopicProgress[]> {
+  const byName = new Map<string, TopicProgress | undefined>();
+  const open = (topic: string): TopicProgress | undefined => {
+    if (!byName.has(topic)) byName.set(topic, openTopic(group, call, topic));
+    return byName.get(topic);
+  };
+  const context = leaderContext(group, call);
+  for (const logId of logIds) {
+    await pauseScan(group, call);
+    const found = group.replica.topics.findByLog(logId);
+    const progress = found && open(found.topic.name);
+    if (found === undefined || progress === undefined) continue;
+    const read = () => readPosition(group, name, logId);
+    const position = await readWhenWarm(context, read);
+    if (position) progress.positions.set(found.partition, position);
+  }
+  for (const [index, { id }] of members.entries()) {
+    for (const { topic, partitions } of assignments[index] ?? []) {
+      await pauseScan(group, call);
+      const memberIds = open(topic)?.memberIds;
+      for (const partition of partitions) memberIds?.set(partition, id);
+    }
+  }
+  return [...byName.values()].filter((progress) => progress !== undefined)
+    .sort((a, b) => a.topic.name < b.topic.name ? -1 : 1);
+}
+
+function openTopic(
+  group: RaftGroup,
+  { peer }: Call,
+  name: string,
+): TopicProgress | undefined {
+  const topic = findLiveTopic(group, name);
+  const access = { log: name, actions: ["consume", "admin"] } as const;
+  if (!topic || !isPermitted(group.guard, peer, access)) return undefined;
+  return { topic, positions: new Map(), memberIds: new Map() };
+}
+
+/** Returns undefined if the offset is missing or negative, which clients read as missing. */
+function readPosition(
+  group: RaftGroup,
+  groupId: string,
+  logId: LogId,
+): Position | undefined | Cold {
+  const { consumerGroups, cursors, logs, retention } = group.replica;
+  const committedOffset = consumerGroups.getOffset(groupId, logId)?.offset;
+  if (committedOffset === undefined || committedOffset < 0) return undefined;
+  const name = consumerGroups.get(groupId)!.cursorName;
+  const cursor = cursors.get({ logId, name })!;
+  const state = logs.get(logId);
+  const log = state && group.log(state.name);
+  if (state === undefined || log === undefined) return undefined;
+  const nowMs = group.clock.wallMs();
+  const input = { cursor, queue: undefined, state, log, retention, nowMs };
+  const lag = computeLag(input);
+  if (isCold(lag)) return lag;
+  return { committedOffset, nextOffset: log.nextOffset, lag };
+}
+
+function summarize(
+  snapshot: GroupSnapshot,
+  progress: readonly TopicProgress[],
+): Fields<api.GroupInfo> {
+  const { name, state, owner, protocolType, activeMs } = snapshot;
+  const topics = progress.map(summarizeTopic);
+  return {
+    name,
+    state,
+    owner,
+    protocolType,
+    activeMs,
+    protocol: snapshot.protocolName,
+    memberCount: snapshot.members.length,
+    lag: topics.map(({ lag }) => lag).reduce(addLag, NO_LAG),
+    topics,
+  };
+}
+
+function summarizeTopic(
+  { topic, positions }: TopicProgress,
+): { readonly topic: string; readonly lag: LagStats } {
+  const lags = positions.values().map(({ lag }) => lag);
+  return { topic: topic.name, lag: lags.reduce(addLag, NO_LAG) };
+}
+
+function describePartitions(
+  { replica }: RaftGroup,
+  { topic, positions, memberIds }: TopicProgress,
+): Fields<api.GroupPartition>[] {
+  return topic.logIds.map((logId, partition) => ({
+    partition,
+    nextOffset: replica.logs.get(logId)?.nextOffset,
+    memberId: memberIds.get(partition),
+    ...positions.get(partition),
+  }));
+}
+
+/** Combines two lags: the counts add up, and the worse of the times applies. */
+function addLag(a: LagStats, b: LagStats): LagStats {
+  const timeToLossMs = Math.min(
+    a.timeToLossMs ?? Infinity,
+    b.timeToLossMs ?? Infinity,
+  );
+  return {
+    records: a.records + b.records,
+    bytes: a.bytes + b.bytes,
+    lostRecords: a.lostRecords + b.lostRecords,
+    ageMs: Math.max(a.ageMs, b.ageMs),
+    timeToLossMs: timeToLossMs === Infinity ? undefined : timeToLossMs,
+  };
+}

@@ -1,0 +1,245 @@
+/**
+ * Moves the offsets of a consumer group on the leader. Positions are resolved as for
+ * cursors, and are stored like the commit of a Kafka client that is not a member.
+ */
+import type { GroupIdentity } from "../../../core/cluster/consumer_group_types.ts";
+import { formatRejection, type Plan } from "../../../core/cluster/plan.ts";
+import {
+  describeMove,
+  planCursorMoves,
+} from "../../../core/cluster/plan_records.ts";
+import { isCold } from "../../../core/cold_read.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
+import { quoteName } from "../../../core/names.ts";
+import { Start } from "../../rpc/gen/log/v1/log_pb.ts";
+import type * as api from "../../rpc/gen/proglog/v1/groups_pb.ts";
+import type { Fields, Plain } from "../../rpc/types.ts";
+import { readWhenWarm } from "../cold_reads.ts";
+import {
+  type OpenedLog,
+  openLog,
+  resolvePosition,
+  searchTailPosition,
+} from "../consumers/open_cursor.ts";
+import { leaderContext } from "../leader_reads.ts";
+import { planReport } from "../plan_report.ts";
+import type { RaftGroup } from "../raft_group.ts";
+import { checkTopicName, requireTopic } from "../topics/topic_changes.ts";
+import type { Call } from "../types.ts";
+import { commitOffsets } from "./commit_offsets.ts";
+import {
+  currentMembers,
+  groupBarrier,
+  noSuchGroupError,
+  type PartitionRef,
+  pauseScan,
+} from "./group_access.ts";
+import { authorizeGroup, findOwner, identifyGroup } from "./group_store.ts";
+
+type Request = Plain<api.ResetGroupRequest>;
+
+/** The claim of a client that commits without being a member. */
+const NO_MEMBER = { generationId: -1, memberId: "", instanceId: undefined };
+
+const HAS_MEMBERS = {
+  reason: "has_members",
+  explanation: "it has members",
+  remedy: "stop its consumers first",
+} as const;
+
+/** A partition whose offset moves. */
+interface Target extends PartitionRef {
+  readonly logId: LogId;
+}
+
+/** The change of one offset. */
+interface Move extends Target {
+  readonly opened: OpenedLog;
+  /** The offset at which the group would have resumed, if it has one. */
+  readonly fromOffset: number | undefined;
+  readonly toOffset: number;
+}
+
+/**
+ * Moves the offsets of a group, and creates it if the request names topics. Throws
+ * `not_found`, or `conflict` if the group has members.
+ */
+export async function resetGroup(
+  group: RaftGroup,
+  call: Call,
+  request: Request,
+): Promise<Fields<api.ResetGroupResponse>> {
+  await groupBarrier(group, call, [request.name]);
+  authorizeGroup(group, call.peer, request.name);
+  const identity = identifyGroup(group, call.peer, request.name);
+  const moves: Move[] = [];
+  for (const target of findTargets(group, call, request)) {
+    await pauseScan(group, call);
+    moves.push(await resolveMove(group, call, { request, identity, target }));
+  }
+  const { plan, ...totals } = planReset(group, identity, moves);
+  if (!request.dryRun) await commitMoves(group, call, { request, plan, moves });
+  return {
+    ...totals,
+    plan: planReport(plan, request),
+    moves: moves.map(({ topic, partition, fromOffset, toOffset }) => (
+      { topic, partition, fromOffset, toOffset }
+    )),
+  };
+}
+
+function findTargets(group: RaftGroup, call: Call, request: Request): Target[] {
+  const { topics, partitions } = request;
+  if (partitions.length > 0 && topics.length !== 1) {
+    throw new ProglogError(
+      "invalid_argument",
+      `Cannot select partitions of ${topics.length} topics: name exactly one`,
+    );
+  }
+  const names = topics.length > 0 ? topics : findTopics(group, request.name);
+  return [...new Set(names)].sort().flatMap((topic) => {
+    checkTopicName(topic);
+    group.guard.authorize(call.peer, topic, "consume");
+    const { logIds } = requireTopic(group, topic);
+    const selected = new Set(partitions.length ? partitions : logIds.keys());
+    return [...selected].sort((a, b) => a - b).map((partition) => {
+      const logId = logIds[partition];
+      if (logId !== undefined) return { topic, partition, logId };
+      throw new ProglogError(
+        "not_found",
+        `Topic "${topic}" has no partition ${partition}: its last is ${
+          logIds.length - 1
+        }`,
+      );
+    });
+  });
+}
+
+/** Returns the topic of each offset of a group. Throws `not_found` if there is none. */
+function findTopics(group: RaftGroup, groupId: string): string[] {
+  const { consumerGroups, topics } = group.replica;
+  if (findOwner(group, groupId) === undefined) throw noSuchGroupError(groupId);
+  const logIds = [...consumerGroups.get(groupId)?.offsets.keys() ?? []];
+  const names = logIds.flatMap((id) => topics.findByLog(id)?.topic.name ?? []);
+  if (names.length > 0) return names;
+  throw new ProglogError(
+    "not_found",
+    `Consumer group ${quoteName(groupId)} has no offsets: name a topic`,
+  );
+}
+
+async function resolveMove(
+  group: RaftGroup,
+  call: Call,
+  { request, identity, target }: {
+    readonly request: Request;
+    readonly identity: GroupIdentity;
+    readonly target: Target;
+  },
+): Promise<Move> {
+  const log = findLogName(group, target);
+  const position = await searchTailPosition(group, call, { ...request, log }) ??
+    request;
+  return await readWhenWarm(leaderContext(group, call), () => {
+    const opened = openLog(group, findLogName(group, target), call);
+    const isPastEnd = position.start === Start.OFFSET &&
+      position.offset > opened.log.nextOffset;
+    const toOffset = isPastEnd
+      ? opened.log.nextOffset
+      : resolvePosition(opened, position);
+    if (isCold(toOffset)) return toOffset;
+    const fromOffset = findResumeOffset(group, identity, opened);
+    return { ...target, opened, fromOffset, toOffset };
+  });
+}
+
+/** Returns the name of a partition's log. Throws `not_found` if it was deleted. */
+function findLogName({ replica }: RaftGroup, { topic, logId }: Target): string {
+  const name = replica.logs.findName(logId);
+  if (name !== undefined) return name;
+  const message = `Topic "${topic}" was deleted during the reset`;
+  throw new ProglogError("not_found", message);
+}
+
+/** Returns a group's offset in a log, if any. Throws `conflict` if it may not commit one. */
+function findResumeOffset(
+  { replica: { consumerGroups, cursors } }: RaftGroup,
+  identity: GroupIdentity,
+  { name: log, state: { id: logId } }: OpenedLog,
+): number | undefined {
+  const offset = consumerGroups.getResumeOffset(identity, logId)?.offset;
+  if (offset !== undefined) return offset < 0 ? undefined : offset;
+  const { id, cursorName: name } = identity;
+  if (cursors.get({ logId, name }) === undefined) return undefined;
+  throw new ProglogError(
+    "conflict",
+    `Cannot reset consumer group ${
+      quoteName(id)
+    }: cursor "${name}" of log "${log}" belongs to another reader or to a work queue`,
+  );
+}
+
+function planReset(
+  group: RaftGroup,
+  { id, cursorName: name, owner }: GroupIdentity,
+  moves: readonly Move[],
+): { plan: Plan; skippedRecords: number; repeatedRecords: number } {
+  const cursors = moves.map(({ opened, logId, fromOffset, toOffset }) => {
+    const holder = group.replica.cursors.get({ logId, name })?.holder ?? "";
+    const cursor = { name, holder, offset: fromOffset ?? toOffset };
+    return describeMove(opened.state, cursor, toOffset);
+  });
+  const ownedBy = owner === "" ? "" : `, and ${owner} becomes its owner`;
+  const plan = {
+    ...planCursorMoves(`reset consumer group ${quoteName(id)}`, cursors),
+    remarks: findOwner(group, id) === undefined
+      ? [`the reset creates the group${ownedBy}`]
+      : [],
+    rejection: currentMembers(group, id).length > 0 ? HAS_MEMBERS : undefined,
+  };
+  return {
+    plan,
+    skippedRecords: cursors.reduce((sum, { skipped }) => sum + skipped, 0),
+    repeatedRecords: cursors.reduce((sum, { repeated }) => sum + repeated, 0),
+  };
+}
+
+/** Stores the new offsets. If only some are stored, the error says how many. */
+async function commitMoves(
+  group: RaftGroup,
+  call: Call,
+  { request: { name: groupId }, plan, moves }: {
+    readonly request: Request;
+    readonly plan: Plan;
+    readonly moves: readonly Move[];
+  },
+): Promise<void> {
+  const offsets = moves.map((target) => {
+    // The commit names the topic, which must still be the one that was searched.
+    findLogName(group, target);
+    const { topic, partition, toOffset: offset } = target;
+    return { topic, partition, offset, metadata: "" };
+  });
+  const commit = { groupId, claim: NO_MEMBER, offsets };
+  const results = await commitOffsets(group, call, commit);
+  const failures = results.filter((result) => result !== undefined);
+  const [cause] = failures;
+  if (cause === undefined) return;
+  if (cause === "not_coordinator") {
+    const message = `Cannot ${plan.change}: this node is not the leader`;
+    throw new ProglogError("not_leader", message, { outcome: "not_done" });
+  }
+  if (typeof cause === "string") {
+    const message = formatRejection({ ...plan, rejection: HAS_MEMBERS })!;
+    throw new ProglogError("conflict", message, { outcome: "not_done" });
+  }
+  if (failures.length === moves.length) throw cause;
+  throw new ProglogError(
+    cause.code,
+    `${cause.message}; ${
+      moves.length - failures.length
+    } of ${moves.length} partitions were reset`,
+    { cause, outcome: "unknown" },
+  );
+}

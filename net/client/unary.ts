@@ -1,4 +1,5 @@
 /** Helpers for the client's unary gRPC calls. */
+import { ProglogError } from "../../core/errors.ts";
 import type { Repeatable } from "../../core/outcomes.ts";
 import type {
   DescMessage,
@@ -55,3 +56,19 @@ export const NODE_REPEATABLE: CallPolicy = {
   kind: "node",
   isRepeatable: "yes",
 };
+
+/** An encoded unary request and its deadline. */
+export interface UnaryCall {
+  readonly path: string;
+  readonly request: Uint8Array;
+  readonly deadlineMs: number;
+}
+
+/** Returns the error for a call that was abandoned because its agent hangs. */
+export function unresponsiveError(address: string): ProglogError {
+  return new ProglogError(
+    "unavailable",
+    `The agent ${address} is not responding, and another agent is the leader`,
+    { outcome: "unknown" },
+  );
+}

@@ -67,11 +67,31 @@ export function createLogger(options: LoggerOptions): RootLogger {
     base: null,
     messageKey: "message",
     timestamp: () => `,"time":"${new Date(wallMs()).toISOString()}"`,
-    formatters: { level: (label) => ({ level: label }) },
+    formatters: {
+      level: (label) => ({ level: label }),
+      log: renameReservedFields,
+    },
     serializers: { error: (error) => toErrorFields(error) },
   }, { write: isText ? (line) => write(formatTextLine(line)) : write });
   const recent = new RecentLineBuffer(wallMs);
   return new PinoLogger(root, options.level, recent);
+}
+
+/** The keys that the logger itself writes to every line. */
+const RESERVED_KEYS = ["level", "time", "message"];
+
+/**
+ * Adds the prefix "field_" to the fields that would replace a key of the logger,
+ * such as the `level` of an audited request.
+ */
+function renameReservedFields(fields: LogFields): LogFields {
+  if (!RESERVED_KEYS.some((key) => key in fields)) return fields;
+  return Object.fromEntries(
+    Object.entries(fields).map(([name, value]) => [
+      RESERVED_KEYS.includes(name) ? `field_${name}` : name,
+      value,
+    ]),
+  );
 }
 
 class PinoLogger implements RootLogger {

@@ -120,3 +120,22 @@ Deno.test("a level change applies immediately, and recent lines are kept at any 
   assert.equal(logger.recent[0]?.message, "1000");
   assert.equal(logger.recent.at(-1)?.message, "2999");
 });
+
+Deno.test("createLogger() renames fields that have the name of one of its own keys", () => {
+  const lines: string[] = [];
+  const logger = createLogger({
+    level: "info",
+    format: "json",
+    write: (line) => lines.push(line),
+    wallMs: () => 0,
+  });
+  logger.info("pinned", {
+    level: 2,
+    time: "now",
+    message: "hello",
+    by: "root",
+  });
+  assert.deepEqual(lines, [
+    '{"level":"info","time":"1970-01-01T00:00:00.000Z","field_level":2,"field_time":"now","field_message":"hello","by":"root","message":"pinned"}\n',
+  ]);
+});

@@ -372,8 +372,17 @@ function parseGossipKey(text: string): Uint8Array {
   }
 }
 
-function logEvent(event: GossipEvent, { host }: GossipPartOptions): void {
+function logEvent(
+  event: GossipEvent,
+  { host, options }: GossipPartOptions,
+): void {
   const { logger } = host;
+  // A node changes its own tags several times during a normal start.
+  if (
+    event.kind === "member_update" && event.member.name === options.nodeName
+  ) {
+    return;
+  }
   switch (event.kind) {
     case "member_join":
     case "member_update":

@@ -27,6 +27,8 @@ export class RaftEventLogger {
    */
   readonly #getView: () => RaftView | undefined;
   #lastLeaderId: NodeId | undefined;
+  /** The leader that a joining node logs as soon as it knows its name. */
+  #unnamedLeaderId: NodeId | undefined;
   #isCampaigning = false;
   /** The number of ignored messages, keyed by reason and sender. */
   readonly #ignoredCounts = new Map<string, number>();
@@ -50,9 +52,7 @@ export class RaftEventLogger {
           term: this.#getView()?.term,
         });
       case "configuration_changed":
-        return logger.info(LOG_MESSAGES.membersChanged, {
-          members: formatMembers(event.configuration),
-        });
+        return this.#logMembers(event.configuration);
       case "truncated":
         return logger.info(
           "truncated entries that conflict with the leader's log",
@@ -97,14 +97,30 @@ export class RaftEventLogger {
   }
 
   #logLeaderChange(leaderId: NodeId | undefined): void {
-    const term = this.#getView()?.term;
+    const view = this.#getView();
+    const isJoining = view?.configuration.members.length === 0;
+    this.#unnamedLeaderId = isJoining ? leaderId : undefined;
     if (leaderId === undefined) {
-      return this.#logger.debug("no leader is known", { term });
+      return this.#logger.debug("no leader is known", { term: view?.term });
     }
     this.#lastLeaderId = leaderId;
     this.#isCampaigning = false;
-    const leader = this.#getMemberName(leaderId);
-    const fields = { leader, leader_id: leaderId, term };
+    if (!isJoining) this.#logLeader(leaderId, this.#getMemberName(leaderId));
+  }
+
+  #logMembers(configuration: Configuration): void {
+    const members = formatMembers(configuration);
+    this.#logger.info(LOG_MESSAGES.membersChanged, { members });
+    const leader = configuration.members.find(({ id }) =>
+      id === this.#unnamedLeaderId
+    );
+    if (leader === undefined) return;
+    this.#unnamedLeaderId = undefined;
+    this.#logLeader(leader.id, leader.name);
+  }
+
+  #logLeader(id: NodeId, name: string): void {
+    const fields = { leader: name, leader_id: id, term: this.#getView()?.term };
     this.#logger.info(LOG_MESSAGES.leaderChanged, fields);
   }
 

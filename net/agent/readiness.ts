@@ -30,6 +30,10 @@ const PROBE_INTERVAL_MS = 1_500;
 const STALE_THRESHOLD_MS = 3_000;
 /** The time that gossip can take to detect failed nodes. */
 const FAILURE_DETECTION_MS = 20_000;
+/** The time that a normal start may take to find the leader and catch up. */
+const START_GRACE_MS = 3_000;
+/** The checks that fail for a moment during a normal start. */
+const START_CHECKS: readonly string[] = ["leader_known", "caught_up"];
 /** The gossip tag that a node sets while it is stale. */
 const TAG_STALE = "stale";
 
@@ -85,8 +89,9 @@ export class Readiness implements Part {
   /** The time of the last successful probe. */
   #lastProbeSuccessAtMs = -Infinity;
   #publishedIsReady = false;
-  /** The most recently logged summary of failing checks. */
-  #loggedSummary = "";
+  #startedAtMs = 0;
+  /** The most recently logged summary of failing checks, if any. */
+  #loggedSummary: string | undefined;
   #isStaleAdvertised = false;
   #isProbing = false;
   #cancelTimer: () => void = () => undefined;
@@ -97,6 +102,7 @@ export class Readiness implements Part {
 
   start(): Promise<void> {
     this.#phase = "running";
+    this.#startedAtMs = this.#options.host.clock.monotonicMs();
     this.update();
     return Promise.resolve();
   }
@@ -169,6 +175,7 @@ export class Readiness implements Part {
   #logChanges(): void {
     const { checks } = this;
     const failedChecks = checks.filter(({ problem }) => problem !== undefined);
+    if (this.#isStartingNormally(failedChecks)) return;
     const message = isReady(checks)
       ? LOG_MESSAGES.checksFailing
       : LOG_MESSAGES.notReady;
@@ -182,6 +189,15 @@ export class Readiness implements Part {
       `${name}: ${problem}`
     );
     logger.info(message, { problem: problem.join("; ") });
+  }
+
+  /** Reports whether checks fail only because the node has just started. */
+  #isStartingNormally(failedChecks: readonly Check[]): boolean {
+    const elapsedMs = this.#options.host.clock.monotonicMs() -
+      this.#startedAtMs;
+    return this.#loggedSummary === undefined && elapsedMs < START_GRACE_MS &&
+      failedChecks.length > 0 &&
+      failedChecks.every(({ name }) => START_CHECKS.includes(name));
   }
 
   /**

@@ -22,3 +22,19 @@ Deno.test("RaftEventLogger logs repeated election attempts once, with the reason
     'info  standing for election term=4 reason="no contact with log1"\n',
   ]);
 });
+
+Deno.test("RaftEventLogger logs the leader of a joining node once it knows its name", () => {
+  const lines: string[] = [];
+  const write = (line: string) => lines.push(line.slice(24));
+  const logger = createLogger({ level: "info", format: "text", write });
+  const voter = { id: "0a", name: "log1", address: "", role: "voter" } as const;
+  const view = { term: 4, configuration: { members: [] } };
+  const log = new RaftEventLogger(logger, () => view);
+  log.log({ kind: "leader_changed", leaderId: voter.id });
+  const configuration = { members: [voter] };
+  log.log({ kind: "configuration_changed", configuration });
+  log.log({ kind: "configuration_changed", configuration });
+  assert.deepEqual(lines.filter((line) => line.includes("leader")), [
+    "info  leader changed leader=log1 leader_id=0a term=4\n",
+  ]);
+});

@@ -179,3 +179,20 @@ Deno.test("Readiness reports a follower that hears its leader but stays stale", 
     assert.ok(node.behindCount > 0);
   });
 });
+
+Deno.test('Readiness logs only "ready" for a normal start', async () => {
+  await withNode(async (node) => {
+    await node.readiness.start();
+    await node.time.run(5_000);
+    assert.deepEqual(node.lines.map((line) => line.slice(30)), ["ready\n"]);
+  });
+});
+
+Deno.test("Readiness logs the failing checks of a start without a leader", async () => {
+  await withNode(async (node) => {
+    node.loseQuorum();
+    await node.readiness.start();
+    await node.time.run(5_000);
+    assert.match(node.lines.join(""), /not ready problem="leader_known/);
+  });
+});

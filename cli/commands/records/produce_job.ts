@@ -131,7 +131,8 @@ export class ProduceJob {
 
   async #readLines(input: ReadableStream<Uint8Array>): Promise<void> {
     const { delimiter } = this.#options;
-    const { chunks, splitter } = await openInput(input, delimiter);
+    const { chunks, splitter, warning } = await openInput(input, delimiter);
+    if (warning !== undefined) printNotice(warning);
     for await (const chunk of chunks) {
       await this.#addLines(splitter.split(chunk));
       this.#checkPartialLine(splitter);

@@ -23,10 +23,15 @@ export const NO_NEWLINE_ADVICE = "use --delimiter '\\r' to split it";
 export const NULS_WARNING =
   "skipped NUL bytes before a line: they appear when a log file is truncated while a program writes to it";
 
+/** The warning for binary input that has CRLF line endings. */
+const BINARY_CRLF_WARNING =
+  "the input has a NUL byte within a line, so it is read as binary and lines keep their CR: use --delimiter '\\r\\n' to remove it";
+
 /** An open input and the splitter for its lines. */
 export interface Input {
   readonly chunks: AsyncIterable<Uint8Array>;
   readonly splitter: LineSplitter;
+  readonly warning?: string | undefined;
 }
 
 /** Describes how to split the bytes of an input into lines. */
@@ -34,6 +39,8 @@ export interface Layout {
   /** Length of the byte order mark, which is not part of the first line. */
   readonly bomBytes: number;
   readonly newSplitter: () => LineSplitter;
+  /** A warning if the lines may not be split as the user expects. */
+  readonly warning?: string | undefined;
 }
 
 /**
@@ -48,10 +55,11 @@ export async function openInput(
   }
   const chunks = input[Symbol.asyncIterator]();
   const prefix = await readPrefix(chunks);
-  const { bomBytes, newSplitter } = detectLayout(prefix, delimiter);
+  const { bomBytes, newSplitter, warning } = detectLayout(prefix, delimiter);
   return {
     chunks: prepend(prefix.subarray(bomBytes), chunks),
     splitter: newSplitter(),
+    warning,
   };
 }
 
@@ -70,10 +78,15 @@ export function detectLayout(
   }
   rejectNonTextFormat(prefix);
   const bomBytes = byteOrderMarkLength(prefix);
-  const lineDelimiter = isBinary(prefix.subarray(bomBytes))
-    ? Uint8Array.of(NEWLINE)
-    : "text";
-  return { bomBytes, newSplitter: () => new LineSplitter(lineDelimiter) };
+  if (!isBinary(prefix.subarray(bomBytes))) {
+    return { bomBytes, newSplitter: () => new LineSplitter("text") };
+  }
+  const isCrlf = prefix[prefix.indexOf(NEWLINE) - 1] === CARRIAGE_RETURN;
+  return {
+    bomBytes,
+    newSplitter: () => new LineSplitter(Uint8Array.of(NEWLINE)),
+    warning: isCrlf ? BINARY_CRLF_WARNING : undefined,
+  };
 }
 
 /**

@@ -91,6 +91,7 @@ export class LineReader {
     const start = file.read(0, LAYOUT_PREFIX_BYTES);
     if (start === undefined) return "truncated";
     const layout = this.#detectLayout(file, start);
+    if (layout?.warning !== undefined) this.#warnOnce(layout.warning);
     for (let length = CHUNK_BYTES;; length *= 2) {
       const bytes = file.read(file.state.position, length);
       if (bytes === undefined) return "truncated";

@@ -2,7 +2,10 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { gzipSync } from "node:zlib";
-import { openInput } from "../../../../cli/commands/records/text_input.ts";
+import {
+  detectLayout,
+  openInput,
+} from "../../../../cli/commands/records/text_input.ts";
 import { fc } from "../../../support/property.ts";
 import { threadCpuMs } from "../../../support/thread_cpu.ts";
 
@@ -113,4 +116,12 @@ Deno.test("LineSplitter handles a long line in linear time", async () => {
   assert.equal(record?.length, 4_000 * piece.length);
   // Copying the line for each chunk would take about a hundred times as long.
   assert.ok(threadCpuMs() - startedMs < 5_000);
+});
+
+Deno.test("detectLayout() warns if a NUL byte makes CRLF lines keep their CR", () => {
+  const getWarning = (text: string) =>
+    detectLayout(new TextEncoder().encode(text), undefined).warning;
+  assert.match(getWarning("a\r\nb\0c\r\n") ?? "", /--delimiter '\\r\\n'/);
+  assert.equal(getWarning("a\r\nb\r\n"), undefined);
+  assert.equal(getWarning("a\nb\0c\n"), undefined);
 });

@@ -8,6 +8,7 @@ import { ARCHIVE_REMEDIES } from "../shared/archive_remedies.ts";
 
 /**
  * Returns the hint for an error: an imperative sentence without a final period.
+ * It is empty if there is nothing to add to the error's message.
  */
 export function findHint(error: ProglogError, commandName = ""): string {
   if (commandName === "produce" && error.outcome === "unknown") {
@@ -191,7 +192,6 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
  * misleading.
  */
 const HINTS_BY_COMMAND: Readonly<Record<string, string>> = {
-  "agent invalid_argument": "Correct it and start again",
   "agent permission_denied":
     "Check the permissions of the files and directories",
   "agent unavailable":
@@ -218,7 +218,7 @@ const HINTS_BY_CODE: Readonly<Record<ProglogError["code"], string>> = {
     "Free space on that disk or raise its quota, lower --retention-bytes, or drop old records with `proglog trim --before 7d`",
   disk_failed: "Check the disk and the permissions of the directory",
   fenced: "Run the command again: it resumes from the cursor",
-  invalid_argument: "Correct it and run the command again",
+  invalid_argument: "",
   locked: "Stop the other process first, or use another --data-dir",
   not_found: "Check the name",
   not_leader:

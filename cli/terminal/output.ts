@@ -139,5 +139,5 @@ function formatError(summary: string, hint: string): string {
   const punctuation = summary.endsWith("?") ? "" : ".";
   return `proglog: ${
     escapeInvisible(summary.replace(/\.$/, ""))
-  }${punctuation} ${hint}`;
+  }${punctuation} ${hint}`.trimEnd();
 }

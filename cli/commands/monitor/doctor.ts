@@ -106,7 +106,7 @@ async function checkCluster(
     if (!isProglogError(error)) throw error;
     const clusterDiagnoses = [{
       observation: error.message,
-      remedy: findHint(error, "doctor"),
+      remedy: findHint(error, "doctor") || "Correct the connection options",
     }];
     return { isReachable: false, clusterDiagnoses };
   }

@@ -306,3 +306,12 @@ function requireLoopback(
     `--insecure is for loopback addresses only, and --addr is ${remote.host}`,
   );
 }
+
+/** Returns a command-line-only option that accepts any text. */
+export function textOption<Flags extends string>(
+  flags: Flags,
+  description: string,
+) {
+  const parse = (value: string): Parsed<string> => ({ ok: true, value });
+  return commandLineOnly(valueOption(flags, description, parse));
+}

@@ -11,6 +11,7 @@ import {
   defineCommand,
   isRepeatable,
   rootCommand,
+  textOption,
 } from "../../options/options.ts";
 import { printJson, printLine } from "../../terminal/output.ts";
 import {
@@ -42,14 +43,21 @@ function showCommand(): AnyCommand {
     summary: "show the options that a command would use, and their sources",
     examples: [
       "proglog config show agent",
-      "PROGLOG_CONTEXT=prod proglog config show status --json",
+      "proglog config show agent --config-file /etc/proglog/config.yaml",
+      "proglog config show status --context prod --json",
     ],
   })
     .argument("<command...>", "the command, such as agent or consume")
     .option("--json", "print JSON", false)
-    .action((names: string[], { json }, cmd) => {
+    .addOption(textOption("--config-file <path>", "YAML or JSON config file"))
+    .addOption(
+      textOption("--context <name>", "use this context from the config file"),
+    )
+    .action((names: string[], { json, configFile, context }, cmd) => {
       const root = rootCommand(cmd);
       const targetCommand = findCommand(root, names);
+      passOption(targetCommand, "config-file", configFile);
+      passOption(targetCommand, "context", context);
       applySettings(targetCommand, {
         env: getEnv,
         knownKeys: collectOptionNames(root),
@@ -64,13 +72,33 @@ function showCommand(): AnyCommand {
     });
 }
 
+/**
+ * Sets an option of a command as if it were on its command line. Throws
+ * `invalid_argument` if there is a value and the command lacks the option.
+ */
+function passOption(
+  command: AnyCommand,
+  name: string,
+  value: string | undefined,
+): void {
+  if (value === undefined) return;
+  const option = command.options.find((option) => option.name() === name);
+  if (option === undefined) {
+    throw new ProglogError(
+      "invalid_argument",
+      `Cannot use --${name}: \`${command.name()}\` has no such option`,
+    );
+  }
+  command.setOptionValueWithSource(option.attributeName(), value, "cli");
+}
+
 /** One row of `config show`. The field names are keys of the JSON output. */
 interface SettingRow {
   readonly name: string;
   readonly value: string;
   /**
-   * The source of the value: the name of an environment variable, "config file"
-   * or "default".
+   * The source of the value: the name of an environment variable, "config file",
+   * "command line" or "default".
    */
   readonly from: string;
 }
@@ -86,6 +114,8 @@ function toRow(command: AnyCommand, option: Option): SettingRow {
     ? environmentVariableName(option)
     : source === "config"
     ? "config file"
+    : source === "cli"
+    ? "command line"
     : "default";
   return { name: option.name(), value: text, from };
 }

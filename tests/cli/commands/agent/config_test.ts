@@ -11,6 +11,7 @@ import {
   validateConfigFile,
 } from "../../../../cli/options/settings.ts";
 import { parseConfig } from "../../../../net/settings/config_file.ts";
+import { proglog } from "../../support/proglog.ts";
 
 const FILE = `
 context: prod
@@ -141,4 +142,16 @@ Deno.test("buildConfigSchema() includes every option that a file may set, and co
     ...["10s", 8400, "127.0.0.1:8401", "always"],
     undefined, // The default differs between workloads.
   ]);
+});
+
+Deno.test("config show reads the file of --config-file and the context of --context", async () => {
+  const path = Deno.makeTempFileSync();
+  try {
+    Deno.writeTextFileSync(path, FILE);
+    const args = ["status", "--config-file", path, "--context", "test"];
+    const { out } = await proglog(["config", "show", ...args]);
+    assert.match(out, /^addr +127\.0\.0\.1:9400 +config file$/m);
+  } finally {
+    Deno.removeSync(path);
+  }
 });

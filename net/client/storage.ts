@@ -227,19 +227,22 @@ export class Storage {
 
   /**
    * Checks that every node can use an archive, and then enables it. Repeating
-   * the call repeats the check, and can change the endpoint and the region.
+   * the call repeats the check, and can change the endpoint and the region. With
+   * `dryRun`, which needs agents of 0.6.0, it only runs the check.
    *
    * @throws {ProglogError} `invalid_argument` with the node and the cause if a
    *   check fails, or `conflict` if the cluster has another archive.
    */
-  async enable(options: ArchiveOptions): Promise<EnabledArchive> {
-    const { url, endpoint = "", region = "" } = readOptions(
+  async enable(
+    options: ArchiveOptions & ArchiveChangeOptions,
+  ): Promise<EnabledArchive> {
+    const { url, endpoint = "", region = "", dryRun } = readOptions(
       options,
-      ARCHIVE_CHECKS,
+      { ...ARCHIVE_CHECKS, ...ARCHIVE_CHANGE_CHECKS },
       { call: "storage.enable()", isDestructive: true },
     );
     const { archive, nodes, warnings } = await this.#callLeader(
-      Service.method.enableArchive,
+      dryRun ? Service.method.checkArchive : Service.method.enableArchive,
       { archive: { url, endpoint, region } },
     );
     return { ...archive!, nodes, warnings };

@@ -1,4 +1,5 @@
 /** `proglog storage`: shows and manages packs, the archive and erasure. */
+import { parseStorageSettings } from "../../../core/cluster/storage_settings.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { parseArchiveAddress } from "../../../net/store/address.ts";
 import type { AnyCommand } from "../../options/commander.ts";
@@ -7,9 +8,11 @@ import {
   commandLineOnly,
   defineCommand,
   readClientOptions,
+  textOption,
   valueOption,
 } from "../../options/options.ts";
 import { withClient } from "../../shared/connection.ts";
+import { addDryRunOption } from "../../shared/plan.ts";
 import {
   printEscaped,
   printJson,
@@ -17,11 +20,12 @@ import {
   printNotice,
   toPlainJson,
 } from "../../terminal/output.ts";
-import { type Parsed, parseDurationMs } from "../../text/units.ts";
+import { parseDurationMs } from "../../text/units.ts";
 import { acceptLossCommand } from "./accept_loss.ts";
 import { withArchiveTimeout } from "./archive_timeout.ts";
 import { claimCommand, forkCommand } from "./ownership.ts";
 import { packCommand } from "./pack.ts";
+import { previewSettings } from "./preview_settings.ts";
 import { resetBackupCommand } from "./reset_backup.ts";
 import { formatSettings, statusCommand } from "./storage_status.ts";
 import { verifyCommand } from "./verify.ts";
@@ -54,7 +58,7 @@ function enableCommand(): AnyCommand {
       "proglog storage enable --archive file:///mnt/shared/proglog",
     ],
   });
-  return addClientOptions(command)
+  return addDryRunOption(addClientOptions(command))
     .addOption(
       textOption(
         "--archive <url>",
@@ -70,18 +74,18 @@ function enableCommand(): AnyCommand {
       "region of the bucket (default: AWS_REGION of each agent)",
     ))
     .action(async (_, cmd) => {
-      const { archive: url, endpoint, region } = cmd.opts();
+      const { archive: url, endpoint, region, dryRun } = cmd.opts();
       // Validate first, so that a URL with credentials is never sent.
       const address = parseArchiveAddress({ url, endpoint, region });
       const options = withArchiveTimeout(cmd, readClientOptions(cmd));
       const enabled = await withClient(
         options,
-        (client) => client.storage.enable(address),
+        (client) => client.storage.enable({ ...address, dryRun }),
       );
-      if (options.json) return printJson(enabled);
-      printEscaped(
-        `the archive is ${enabled.url}; checked on ${enabled.nodes.join(", ")}`,
-      );
+      if (options.json) return printJson({ ...enabled, done: !dryRun });
+      const verb = dryRun ? "would be" : "is";
+      const nodes = enabled.nodes.join(", ");
+      printEscaped(`the archive ${verb} ${enabled.url}; checked on ${nodes}`);
       for (const warning of enabled.warnings) printNotice(warning);
     });
 }
@@ -94,7 +98,7 @@ function setCommand(): AnyCommand {
       "proglog storage set --backup-every 30s --archive-keep 7d",
     ],
   });
-  return addClientOptions(command)
+  return addDryRunOption(addClientOptions(command))
     .addOption(durationOption(
       "--backup-every <duration>",
       "interval at which new records are uploaded to the archive (initially 10s)",
@@ -116,23 +120,21 @@ function setCommand(): AnyCommand {
         );
       }
       const options = readClientOptions(cmd);
+      const changes = {
+        backupIntervalMs: backupEvery,
+        archiveKeepMs: archiveKeep,
+        eraseWithinMs: eraseWithin,
+      };
+      if (cmd.opts().dryRun) {
+        return await previewSettings(options, parseStorageSettings(changes));
+      }
       const settings = await withClient(
         options,
-        (client) =>
-          client.storage.configure({
-            backupIntervalMs: backupEvery,
-            archiveKeepMs: archiveKeep,
-            eraseWithinMs: eraseWithin,
-          }),
+        (client) => client.storage.configure(changes),
       );
       if (options.json) printJson(toPlainJson(settings));
       else printLine(formatSettings(settings));
     });
-}
-
-function textOption<Flags extends string>(flags: Flags, description: string) {
-  const parse = (value: string): Parsed<string> => ({ ok: true, value });
-  return commandLineOnly(valueOption(flags, description, parse));
 }
 
 function durationOption<Flags extends string>(

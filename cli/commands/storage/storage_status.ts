@@ -19,6 +19,7 @@ import { printEscaped, printJson, toPlainJson } from "../../terminal/output.ts";
 import { formatTable } from "../../text/table.ts";
 import { formatLocalSeconds } from "../../text/times.ts";
 import {
+  type ClusterSnapshot,
   type NodeSnapshot,
   takeClusterSnapshot,
 } from "../monitor/cluster_snapshot.ts";
@@ -47,16 +48,22 @@ export function statusCommand(): AnyCommand {
   );
 }
 
+/** Returns the storage status of a cluster. Throws if its agents report none. */
+export function requireClusterStorage(
+  snapshot: ClusterSnapshot,
+): StorageStatus {
+  const storage = findClusterStorage(snapshot);
+  if (storage !== undefined) return storage;
+  throw new ProglogError(
+    "not_found",
+    "Cannot show the storage: the agents run a version before 0.4.0",
+    { details: { kind: "older_agent" } },
+  );
+}
+
 async function showStatus(options: ClientOptions): Promise<void> {
   const snapshot = await takeClusterSnapshot(options);
-  const storage = findClusterStorage(snapshot);
-  if (storage === undefined) {
-    throw new ProglogError(
-      "not_found",
-      "Cannot show the storage: the agents run a version before 0.4.0",
-      { details: { kind: "older_agent" } },
-    );
-  }
+  const storage = requireClusterStorage(snapshot);
   const nowMs = Date.now();
   const findings = checkStorage(snapshot, nowMs);
   if (options.json) {

@@ -166,6 +166,7 @@ const ADMIN_CALLS: Readonly<Record<string, CallDescription>> = {
   "Backups.BeginRestore": ["begin", "began", () => "to restore a backup"],
   "Backups.EndRestore": ["restore", "restored", () => "a backup"],
   "Storage.EnableArchive": ["enable", "enabled", () => "the archive"],
+  "Storage.CheckArchive": ["check", "checked", () => "an archive"],
   "Storage.ProbeArchive": [
     "check",
     "checked",

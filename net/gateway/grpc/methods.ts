@@ -146,6 +146,7 @@ function storageMethods(binder: Binder, { storage }: Service): MethodEntry[] {
   const { method } = Storage;
   return [
     binder.unary(method.enableArchive, storage.enableArchive),
+    binder.unary(method.checkArchive, storage.checkArchive),
     binder.unary(method.probeArchive, storage.probeArchive),
     binder.unary(method.configure, storage.configure),
     binder.unary(method.erase, storage.erase),

@@ -40,6 +40,16 @@ export async function enableArchive(
   context: StorageContext,
   request: Plain<api.EnableArchiveRequest>,
 ): Promise<Fields<api.EnableArchiveResponse>> {
+  const checked = await checkArchive(context, request);
+  await context.storage.enable(checked.archive).catch(rethrowStoreError);
+  return checked;
+}
+
+/** Probes an archive on all members without enabling it. It runs on the leader. */
+export async function checkArchive(
+  context: StorageContext,
+  request: Plain<api.EnableArchiveRequest>,
+): Promise<{ archive: ArchiveAddress; nodes: string[]; warnings: string[] }> {
   const { node, storage } = context;
   checkClusterId(node);
   const archive = storage.parseAddress(request.archive ?? NO_ADDRESS);
@@ -52,7 +62,6 @@ export async function enableArchive(
   }
   const members = node.raftStatus(DEFAULT_LOG)?.configuration.members ?? [];
   const warnings = await probeCluster(context, archive, members);
-  await storage.enable(archive).catch(rethrowStoreError);
   return { archive, nodes: members.map(({ name }) => name).sort(), warnings };
 }
 

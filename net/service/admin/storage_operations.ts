@@ -2,12 +2,9 @@
  * The operations on packs and on the archive. They need the permission "admin",
  * and are exempt from rate limits.
  */
-import {
-  encodeStorageCommand,
-  type StorageSettings,
-} from "../../../core/cluster/storage_state.ts";
+import { parseStorageSettings } from "../../../core/cluster/storage_settings.ts";
+import { encodeStorageCommand } from "../../../core/cluster/storage_state.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { DAY_MS, SECOND_MS } from "../../../core/timing/time.ts";
 import * as api from "../../rpc/gen/proglog/v1/storage_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
 import { noSuchLogError } from "../logs/log_lookup.ts";
@@ -23,6 +20,7 @@ import type { Call } from "../types.ts";
 import { adminOperation, authorizeAdmin } from "./admin_access.ts";
 import type { AgentProcess, NodeStorage } from "./agent_process.ts";
 import {
+  checkArchive,
   enableArchive,
   probeArchive,
   type StorageContext,
@@ -33,19 +31,13 @@ import { verifyArchive } from "./verify_archive.ts";
 /** Maximum number of lost ranges in a response. */
 const LOST_RANGES_MAX = 1_000;
 
-/** The permitted values of each setting, and their description in errors. */
-const SETTING_RANGES = [
-  ["backupIntervalMs", "backup interval", 100, DAY_MS, "100ms to 1d"],
-  ["archiveKeepMs", "archive history", 0, 3650 * DAY_MS, "0 to 3650d"],
-  ["eraseWithinMs", "erasure period", SECOND_MS, 3650 * DAY_MS, "1s to 3650d"],
-] as const;
-
 /** The operations on the storage of a cluster. */
 export interface StorageOperations {
   readonly enableArchive: ApiOperation<
     api.EnableArchiveRequest,
     api.EnableArchiveResponse
   >;
+  readonly checkArchive: StorageOperations["enableArchive"];
   readonly probeArchive: ApiOperation<
     api.ProbeArchiveRequest,
     api.ProbeArchiveResponse
@@ -96,6 +88,12 @@ export function storageOperations(
       execute: (_, call, request: Plain<api.EnableArchiveRequest>) =>
         enableArchive(getContext(call), request),
     }),
+    checkArchive: dispatcher.onLeader({
+      ...change,
+      method: method.checkArchive,
+      execute: (_, call, request: Plain<api.EnableArchiveRequest>) =>
+        checkArchive(getContext(call), request),
+    }),
     probeArchive: adminOperation(
       dispatcher,
       { method: method.probeArchive, isAudited: always },
@@ -132,7 +130,7 @@ export function storageOperations(
       ...change,
       method: method.configure,
       execute: async ({ replica }, _, request: Plain<api.ConfigureRequest>) => {
-        const change = parseSettings(request.settings ?? {});
+        const change = parseStorageSettings(request.settings ?? {});
         const command = encodeStorageCommand({ kind: "configure", change });
         await executeCommand(replica, command);
         return { settings: requireStorage(agent).state.settings };
@@ -169,29 +167,6 @@ async function acceptLoss(
     rethrowStoreError,
   );
   return { lostRangeCount: lost.length, lost: lost.slice(0, LOST_RANGES_MAX) };
-}
-
-/** Returns the settings that a request changes. Throws `invalid_argument`. */
-function parseSettings(
-  settings: Plain<api.StorageSettings>,
-): Partial<StorageSettings> {
-  const change: Partial<Record<keyof StorageSettings, number>> = {};
-  for (const [name, description, minMs, maxMs, range] of SETTING_RANGES) {
-    const valueMs = settings[name];
-    if (valueMs === undefined) continue;
-    if (valueMs < minMs || valueMs > maxMs) {
-      throw new ProglogError(
-        "invalid_argument",
-        `Invalid ${description} of ${valueMs} ms: expected ${range}`,
-      );
-    }
-    change[name] = valueMs;
-  }
-  if (Object.keys(change).length > 0) return change;
-  throw new ProglogError(
-    "invalid_argument",
-    "Cannot change the storage settings: the request contains none",
-  );
 }
 
 function requireStorage({ storage }: AgentProcess): NodeStorage {

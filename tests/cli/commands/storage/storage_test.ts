@@ -28,8 +28,8 @@ Deno.test("storage enable reports the node and the cause, changes nothing on fai
   const auditFile = Deno.makeTempFileSync();
   await using cluster = await TestCluster.start({ auditFile });
   const path = `${cluster.directory}/archive`;
-  const enable = (url: string) =>
-    cluster.run(["storage", "enable", "--archive", url]);
+  const enable = (url: string, ...args: string[]) =>
+    cluster.run(["storage", "enable", "--archive", url, ...args]);
   const failed = await enable(`file://${path}`);
   assert.notEqual(failed.code, 0);
   assert.match(failed.err, /archive: only: Cannot write .* does not exist/);
@@ -39,6 +39,11 @@ Deno.test("storage enable reports the node and the cause, changes nothing on fai
   await cluster.client.unpinFeatureLevel();
 
   Deno.mkdirSync(path);
+  assert.equal(
+    (await enable(`file://${path}`, "--dry-run")).out,
+    `the archive would be file://${path}; checked on only\n`,
+  );
+  assert.equal((await cluster.client.status()).storage?.archive, undefined);
   for (const url of [`file://${path}`, `file://${path}/`]) {
     const { out } = await enable(url);
     assert.equal(out, `the archive is file://${path}; checked on only\n`);
@@ -67,6 +72,11 @@ Deno.test("storage set changes only the given settings, and rejects values out o
     "--backup-every 10s --archive-keep 0 --erase-within 90m\n",
   );
   assert.match((await set("--backup-every", "0")).err, /expected 100ms to 1d/);
+  assert.equal(
+    (await set("--erase-within", "1h", "--dry-run")).out,
+    "would set --backup-every 10s --archive-keep 0 --erase-within 1h\n",
+  );
+  assert.match((await set("--backup-every", "0", "--dry-run")).err, /100ms/);
   assert.match((await set()).err, /Nothing to change/);
   const { settings } = JSON.parse(
     (await cluster.run(["storage", "--json"])).out,

@@ -377,6 +377,12 @@ function storageOperations(): Operation[] {
       unusable,
     ),
     row(
+      rpc(method.checkArchive, { archive }),
+      CLUSTER_ADMIN,
+      "leader",
+      unusable,
+    ),
+    row(
       rpc(method.probeArchive, { archive, probeId: "p" }),
       CLUSTER_ADMIN,
       "any node",

@@ -72,6 +72,8 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "Copy into a new log, or add --offset with the first source offset that the target lacks",
   copy_log_gone:
     "After a rename, run the command with the new name to resume; after a deletion, it starts a new copy",
+  copy_partitions:
+    "Copy into a new topic, or add the partitions with `proglog topics grow`",
   deleted_cursor: "Check with `proglog logs` and `proglog cursors`",
   dev:
     "Stop the process that uses these ports or this directory, or choose others with --base-port and --dir",

@@ -6,6 +6,7 @@ import {
   findLabelSetting,
   type Heir,
   type LabelSetting,
+  LOG_SETTINGS,
   RETENTION_SETTINGS,
   type RetentionSetting,
 } from "./setting_table.ts";
@@ -95,6 +96,17 @@ export function inheritLabels(heir: Heir, source: Iterable<Label>): Label[] {
   return heir === "partition"
     ? reservedLabels
     : [...reservedLabels, ...userLabels];
+}
+
+/**
+ * Reports whether a new topic inherits a configuration key. A key without a row
+ * has no effect on logs, and is inherited like a user's label.
+ */
+export function isConfigInherited(heir: Heir, key: string): boolean {
+  return Object.values(LOG_SETTINGS).every((setting) =>
+    !("kafkaKey" in setting) || setting.kafkaKey !== key ||
+    isInherited(setting, heir)
+  );
 }
 
 function isInherited(

@@ -107,7 +107,7 @@ export function checkPartitionCommand(
   if (found === undefined || found.topic.logIds.length === 1) return undefined;
   const { topic: { name, logIds }, partition } = found;
   const remedy = command.kind === "rename"
-    ? "copy its records to a new log instead"
+    ? `copy the topic with "proglog copy --topic ${name} --to NEW_NAME" instead`
     : `trim it to delete its records, or delete all partitions with "proglog logs delete ${name} --topic"`;
   return `Cannot ${action} log "${
     partitionLogName(name, partition)

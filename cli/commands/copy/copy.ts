@@ -1,6 +1,6 @@
 /**
- * `proglog copy`: copies the records of a log to another log, in the same or
- * another cluster. An interrupted copy resumes where it stopped. With --follow
+ * `proglog copy`: copies the records of a log or a topic to another one, in the same
+ * or another cluster. An interrupted copy resumes where it stopped. With --follow
  * it runs continuously as a mirror.
  */
 import {
@@ -16,6 +16,8 @@ import { ProglogError } from "../../../core/errors.ts";
 import { findClosestMatch } from "../../../core/text/closest_match.ts";
 import { copyLog, type CopyOptions } from "./copy_log.ts";
 import { copyMatching } from "./copy_matching.ts";
+import { copyTopic } from "./copy_topic.ts";
+import { topicOption, withTopicWarning } from "../../options/topic_option.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import { getEnv, onSignal } from "../../../net/os/process.ts";
@@ -27,6 +29,7 @@ import {
   collectOptionNames,
   loadConfigFile,
 } from "../../options/settings.ts";
+import { formatCount } from "../../shared/queue_table.ts";
 import { parseHostPort } from "../../text/units.ts";
 import {
   addClientOptions,
@@ -50,18 +53,25 @@ type CopyCommand = CommandWith<OptionsOf<typeof declareCopyCommand>>;
 
 function declareCopyCommand() {
   const command = defineCommand("copy", {
-    summary: "copy logs within or between clusters; resumes where it stopped",
+    summary:
+      "copy logs or a topic, also between clusters; resumes where it stopped",
     examples: [
       "proglog copy --from orders --to orders-2026",
       "proglog copy --from prod/orders --to backup/orders --follow",
+      "proglog copy --topic prod/orders --to backup/orders --follow",
       "proglog copy --from 10.0.0.7:8400/orders --to orders",
       "proglog copy --from 'prod/orders/*' --to 'backup/orders/*' --follow",
     ],
   });
   return addClientOptions(command)
-    .requiredOption(
+    .option(
       "--from <log>",
       "source: LOG, CONTEXT/LOG or HOST:PORT/LOG; one * selects all matching logs",
+    )
+    .addOption(
+      topicOption(
+        "source topic, in place of --from and in the same forms, without *; copies all partitions",
+      ).conflicts("from"),
     )
     .requiredOption(
       "--to <log>",
@@ -78,7 +88,8 @@ function declareCopyCommand() {
 }
 
 async function copy(command: CopyCommand): Promise<void> {
-  const { from, to } = command.opts();
+  const from = readSource(command);
+  const { to, topic } = command.opts();
   const remoteLogs = [from, to].map((text) => parseRemoteLog(command, text));
   if (remoteLogs.includes(undefined)) await useLocalAgent(command, getEnv);
   const [source, target] = [
@@ -89,6 +100,9 @@ async function copy(command: CopyCommand): Promise<void> {
     log.split("*").length - 1
   );
   const isPattern = Math.max(...wildcardCounts) > 0;
+  if (isPattern && topic !== undefined) {
+    command.error("--topic copies one topic: its name cannot contain *");
+  }
   if (isPattern && wildcardCounts.some((count) => count !== 1)) {
     command.error(
       "to copy several logs, --from and --to must each contain exactly one *",
@@ -121,8 +135,20 @@ async function copy(command: CopyCommand): Promise<void> {
   }
 }
 
+/** Returns the value of --topic or --from, and checks the options that go with it. */
+function readSource(command: CopyCommand): string {
+  const { from, topic, offset: { start } } = command.opts();
+  if (topic !== undefined && (start === "offset" || start === "tail")) {
+    command.error(
+      "with --topic, --offset must be earliest, latest or a time, because each partition has its own offsets",
+    );
+  }
+  return topic ?? from ??
+    command.error("--from or --topic is required: it names the source");
+}
+
 interface Report {
-  readonly json: unknown;
+  readonly json: Readonly<Record<string, unknown>>;
   readonly text: string;
 }
 
@@ -135,32 +161,71 @@ interface CopySides {
 }
 
 /**
- * The options shared by copying one log and copying all logs that match a
- * pattern.
+ * The options shared by the copies of a log, a pattern and a topic.
  */
 type CommonOptions = Omit<CopyOptions, "source" | "target" | "onBegin">;
 
 /** The minimum time between two messages about an outage. */
 const RETRY_MESSAGE_INTERVAL_MS = 60_000;
 
+/** One run of the command. */
+interface CopyRun extends CopySides {
+  /** The source and the target as the user wrote them. */
+  readonly names: { readonly from: string; readonly to: string };
+  readonly options: CommonOptions;
+  readonly tally: Tally;
+}
+
+/** The number of copied records, and its display. */
+interface Tally {
+  copiedCount: number;
+  progress: Progress;
+}
+
 async function copyBetween(
   command: CopyCommand,
   sides: CopySides,
 ): Promise<Report> {
   const { source, target, signal } = sides;
-  const { from, to, follow } = command.opts();
+  const { to, topic } = command.opts();
   // Contact both clusters first. This obtains their IDs, and fails on a wrong
   // address, which --follow would otherwise retry forever.
   await source.client.servers();
   await target.client.servers();
   rejectSelfCopy(source, target);
+  const tally = { copiedCount: 0, progress: new Progress("records") };
+  const run = {
+    ...sides,
+    names: { from: readSource(command), to },
+    options: createCommonOptions(command, signal, tally),
+    tally,
+  };
+  try {
+    const { json, text } = topic !== undefined
+      ? await runTopicCopy(run)
+      : source.log.includes("*")
+      ? await runPatternCopy(run)
+      : await runLogCopy(run);
+    const addresses = target.options.addrs.join(", ");
+    return {
+      json: { copied: tally.copiedCount, ...json },
+      text: `${text}; the target is ${target.log} at ${addresses}`,
+    };
+  } finally {
+    tally.progress.stop();
+  }
+}
+
+function createCommonOptions(
+  command: CopyCommand,
+  signal: AbortSignal,
+  tally: Tally,
+): CommonOptions {
   const clock = createClock();
-  let progress = new Progress("records");
-  let copiedCount = 0;
   let nextRetryMessageMs = 0;
-  const commonOptions: CommonOptions = {
+  return {
     start: readStart(command),
-    follow,
+    follow: command.opts().follow,
     failsOnOutage: readReconnectTimeoutMs(command) !== Infinity,
     signal,
     clock,
@@ -172,47 +237,69 @@ async function copyBetween(
       printNotice(`${message}. Retrying until the cluster is available`);
     },
     onCopied: (records, bytes) => {
-      copiedCount += records;
-      progress.add(records, bytes);
+      tally.copiedCount += records;
+      tally.progress.add(records, bytes);
     },
   };
-  const targetNote = `; the target is ${target.log} at ${
-    target.options.addrs.join(", ")
-  }`;
-  try {
-    if (source.log.includes("*")) {
-      const results = await copyMatching({ ...commonOptions, source, target });
-      const logs = results.map(({ next, ...names }) => ({
-        ...names,
-        next_offset: next,
-      }));
-      const text = copiedCount > 0
-        ? `Copied ${progress.summary} of ${logs.length} logs`
-        : `Nothing new: ${to} has all of ${from}, ${logs.length} logs`;
-      return { json: { copied: copiedCount, logs }, text: text + targetNote };
-    }
-    const next = await copyLog({
-      ...commonOptions,
+}
+
+async function runTopicCopy(
+  { source, target, names: { from, to }, options, tally }: CopyRun,
+): Promise<Report> {
+  const results = await copyTopic({
+    ...options,
+    source: { client: source.client, topic: source.log },
+    target: { client: target.client, topic: target.log },
+  });
+  const partitions = results.map(({ partition, next }) => (
+    { partition, next_offset: next }
+  ));
+  const count = formatCount(partitions.length, "partition");
+  const text = tally.copiedCount > 0
+    ? `Copied ${tally.progress.summary} of ${count}`
+    : `Nothing new: ${to} has all of ${from}, ${count}`;
+  return { json: { partitions }, text };
+}
+
+async function runPatternCopy(
+  { source, target, names: { from, to }, options, tally }: CopyRun,
+): Promise<Report> {
+  const results = await copyMatching({ ...options, source, target });
+  const logs = results.map(({ next, ...names }) => ({
+    ...names,
+    next_offset: next,
+  }));
+  const text = tally.copiedCount > 0
+    ? `Copied ${tally.progress.summary} of ${logs.length} logs`
+    : `Nothing new: ${to} has all of ${from}, ${logs.length} logs`;
+  return { json: { logs }, text };
+}
+
+async function runLogCopy(
+  { source, target, names: { from, to }, options, tally }: CopyRun,
+): Promise<Report> {
+  const advice = {
+    log: source.log,
+    command: `proglog copy --topic ${from} --to ${to}`,
+  };
+  const next = await withTopicWarning(source.client, advice, () =>
+    copyLog({
+      ...options,
       source: { ...source, clusterId: () => source.client.clusterId },
       target,
       onBegin: ({ next, end }) => {
         if (next > 0 && next < end) {
           printNotice(`copying ${from} to ${to} from offset ${next}`);
         }
-        progress.stop();
-        progress = new Progress("records", follow ? undefined : end - next);
+        tally.progress.stop();
+        const total = options.follow ? undefined : end - next;
+        tally.progress = new Progress("records", total);
       },
-    });
-    const text = copiedCount > 0
-      ? `Copied ${progress.summary}, up to offset ${next - 1}`
-      : `Nothing new: ${to} has all of ${from}`;
-    return {
-      json: { copied: copiedCount, next_offset: next },
-      text: text + targetNote,
-    };
-  } finally {
-    progress.stop();
-  }
+    }));
+  const text = tally.copiedCount > 0
+    ? `Copied ${tally.progress.summary}, up to offset ${next - 1}`
+    : `Nothing new: ${to} has all of ${from}`;
+  return { json: { next_offset: next }, text };
 }
 
 /** Returns the value of --offset, or undefined if it is not set. */
@@ -247,7 +334,7 @@ function rejectSelfCopy(from: ConnectedSide, to: ConnectedSide): void {
   if (from.client.clusterId !== to.client.clusterId) return;
   throw new ProglogError(
     "invalid_argument",
-    `Cannot copy ${from.log}: --from and --to are the same log`,
+    `Cannot copy ${from.log}: the source and the target are the same log`,
   );
 }
 

@@ -12,7 +12,7 @@ import type {
 } from "../../../net/client/mod.ts";
 import { type CopySide, describeSameLog } from "./copy_side.ts";
 import type { CopyTarget } from "./copy_target.ts";
-import { openTarget } from "./open_target.ts";
+import { openTarget, type TargetOrigin } from "./open_target.ts";
 import { isCopyOf, readRecord } from "./same_offsets.ts";
 import { isTransient, type OutageOptions, retryOutages } from "./outages.ts";
 
@@ -23,6 +23,8 @@ export interface CopyOptions extends OutageOptions {
     readonly clusterId: () => string | undefined;
   };
   readonly target: CopySide;
+  /** Set if the target is a partition, which the copy of a log must not create. */
+  readonly targetOrigin?: TargetOrigin;
   /** Where a new copy begins; by default at the oldest record. */
   readonly start?: CursorPosition | undefined;
   /**
@@ -53,6 +55,12 @@ export interface CopyRange {
   readonly lostCount: number;
 }
 
+/**
+ * Why a transfer has ended: there is nothing more to read, its time is up, or a trim
+ * or a concurrent copy has changed the position, so that reading must restart there.
+ */
+type TransferEnd = "end" | "paused" | "position_changed";
+
 /** The approximate size of one append. */
 const APPEND_BYTES_TARGET = 512 * 1024;
 /** How long a batch waits for more batches to share its append. */
@@ -79,16 +87,19 @@ export async function copyLog(options: CopyOptions): Promise<number> {
 }
 
 /** A copy of one log. It keeps its state across retries. */
-class LogCopy {
+export class LogCopy {
   readonly #options: CopyOptions;
   #sourceLogId: number | undefined;
   #target: CopyTarget | undefined;
   #hasBegun = false;
+  /** Whether an attempt has failed, so that its last append may have succeeded. */
+  #isPositionStale = false;
 
   constructor(options: CopyOptions) {
     this.#options = options;
   }
 
+  /** The first source offset that is not copied. */
   get nextSourceOffset(): number {
     return this.#target?.nextSourceOffset ?? 0;
   }
@@ -98,21 +109,42 @@ class LogCopy {
    * after an error.
    */
   async run(): Promise<void> {
-    // The last append of a failed attempt may have succeeded.
-    await this.#target?.refresh();
-    const target = this.#target ??= await this.#open();
-    do await this.#checkRange(target); while (
-      await this.#transfer(target) === "position_changed"
-    );
-    await target.savePosition();
+    await this.catchUp(Infinity);
+    await this.savePosition();
   }
 
-  async #open(): Promise<CopyTarget> {
-    const { source, target, start, onWarning } = this.#options;
+  /**
+   * Like `run`, but leaves saving the final position to the caller. Returns
+   * "paused" after the first append that ends at or after `untilMs`, a time on the
+   * monotonic clock.
+   */
+  async catchUp(untilMs: number): Promise<"end" | "paused"> {
+    if (this.#isPositionStale) await this.#target?.refresh();
+    this.#isPositionStale = true;
+    const target = await this.open(this.#options.start);
+    for (;;) {
+      await this.#checkRange(target);
+      const result = await this.#transfer(target, untilMs);
+      if (result === "position_changed") continue;
+      this.#isPositionStale = false;
+      return result;
+    }
+  }
+
+  /** Stores the position in a label of the target, if it has changed. */
+  async savePosition(): Promise<void> {
+    await this.#target?.savePosition();
+  }
+
+  /** Opens the target unless it is open. A new copy begins at `start`. */
+  async open(start: CursorPosition | undefined): Promise<CopyTarget> {
+    if (this.#target !== undefined) return this.#target;
+    const { source, target, targetOrigin, onWarning } = this.#options;
     const info = await this.#describeSource();
-    return await openTarget({
-      source: { ...source, info, clusterId: source.clusterId() ?? "unnamed" },
+    return this.#target = await openTarget({
+      source: { ...source, info, clusterId: source.clusterId() },
       target,
+      targetOrigin,
       start,
       onWarning: (message) => onWarning?.(message),
     });
@@ -171,14 +203,10 @@ class LogCopy {
     );
   }
 
-  /**
-   * Copies records from the current position. Returns "end" when there is
-   * nothing more to read, or "position_changed" if a trim or a concurrent copy
-   * changed the position, so that reading must restart there.
-   */
-  async #transfer(target: CopyTarget): Promise<"end" | "position_changed"> {
+  /** Copies records from the current position. */
+  async #transfer(target: CopyTarget, untilMs: number): Promise<TransferEnd> {
     try {
-      return await this.#appendAll(target);
+      return await this.#appendAll(target, untilMs);
     } catch (error) {
       if (!isProglogError(error)) throw error;
       const { code } = error;
@@ -197,7 +225,7 @@ class LogCopy {
    * Appends batches from the source until it ends, and saves the position
    * periodically and when idle.
    */
-  async #appendAll(target: CopyTarget): Promise<"end" | "position_changed"> {
+  async #appendAll(target: CopyTarget, untilMs: number): Promise<TransferEnd> {
     const options = this.#options;
     const { source: { client, log }, follow, clock } = options;
     const readController = new AbortController();
@@ -220,6 +248,7 @@ class LogCopy {
             return "position_changed";
           }
           options.onCopied(countRecords(group), countBytes(group));
+          if (clock.monotonicMs() >= untilMs) return "paused";
           if (clock.monotonicMs() - lastSavedMs < SAVE_INTERVAL_MS) continue;
         }
         lastSavedMs = clock.monotonicMs();

@@ -37,6 +37,11 @@ interface LogPair {
   readonly to: string;
 }
 
+interface Match extends LogPair {
+  /** The topic of the source log, if that has several partitions. */
+  readonly topic: string | undefined;
+}
+
 /** The result of copying one log. */
 export interface CopiedLog extends LogPair {
   /** The first source offset that is not copied. */
@@ -84,6 +89,7 @@ class CopyGroup {
   /** The running copies by source name. Their promises do not reject. */
   readonly #running = new Map<string, Promise<void>>();
   readonly #results: CopiedLog[] = [];
+  readonly #reportedTopics = new Set<string>();
 
   constructor(options: CopyMatchingOptions) {
     const signal = AbortSignal.any([
@@ -107,6 +113,7 @@ class CopyGroup {
         if (!follow) throw noMatchError(source.log);
         onWarning?.(`no log matches "${source.log}" yet; waiting for one`);
       }
+      this.#warnAboutTopics(pairs);
       // The start position applies only to the initial logs. Logs that appear
       // later are copied in full.
       await this.#startAll(pairs, isFirstListing ? options.start : undefined);
@@ -129,6 +136,16 @@ class CopyGroup {
     await Promise.all(this.#running.values());
     this.#failureController.signal.throwIfAborted();
     return this.#results.sort((a, b) => a.from < b.from ? -1 : 1);
+  }
+
+  #warnAboutTopics(matches: readonly Match[]): void {
+    for (const { topic } of matches) {
+      if (topic === undefined || this.#reportedTopics.has(topic)) continue;
+      this.#reportedTopics.add(topic);
+      this.#options.onWarning?.(
+        `the matching partitions of topic ${topic} are copied as separate logs; to copy the whole topic, use \`proglog copy --topic\``,
+      );
+    }
   }
 
   async #startAll(
@@ -185,10 +202,10 @@ function isLogGone(error: unknown): error is ProglogError {
 
 async function listMatches(
   { source, target }: CopyMatchingOptions,
-): Promise<LogPair[]> {
+): Promise<Match[]> {
   const [prefix = ""] = source.log.split(WILDCARD);
-  const pairs: LogPair[] = [];
-  for await (const { name } of source.client.logs.list({ prefix })) {
+  const pairs: Match[] = [];
+  for await (const { name, topic } of source.client.logs.list({ prefix })) {
     const matchedText = matchWildcard(source.log, name);
     if (matchedText === undefined) continue;
     const to = target.log.replace(WILDCARD, () => matchedText);
@@ -196,7 +213,7 @@ async function listMatches(
     if (isSameCluster && matchWildcard(source.log, to) !== undefined) {
       throw recursiveCopyError(source.log, to);
     }
-    pairs.push({ from: name, to });
+    pairs.push({ from: name, to, topic });
   }
   return pairs;
 }

@@ -13,10 +13,17 @@ import { findRestoredPosition } from "./restored_source.ts";
 import { allowsGaps } from "./same_offsets.ts";
 import { streamLabels } from "./stream_metadata.ts";
 
+/**
+ * The origin of a target that is a partition: "new" if this copy has created its
+ * topic, so that it still lacks the labels of its source.
+ */
+export type TargetOrigin = "new" | "existing";
+
 /** The arguments of {@link openTarget}. */
 export interface OpenTargetOptions {
-  readonly source: DescribedSide & { readonly clusterId: string };
+  readonly source: DescribedSide & { readonly clusterId: string | undefined };
   readonly target: CopySide;
+  readonly targetOrigin: TargetOrigin | undefined;
   /** Where a new copy begins, if the user chose an offset. */
   readonly start: CursorPosition | undefined;
   readonly onWarning: (message: string) => void;
@@ -28,14 +35,22 @@ export interface OpenTargetOptions {
  */
 const USER_LABELS_MAX = LOG_LABELS_MAX - 6;
 
-/** Opens the target log, and creates it if it does not exist. */
+/** Returns the ID under which a target stores the position in a source log. */
+export function formatSourceId(
+  clusterId: string | undefined,
+  logId: number,
+): string {
+  return `${clusterId ?? "unnamed"}.${logId}`;
+}
+
+/** Opens the target log. Creates it if it does not exist and is not a partition. */
 export async function openTarget(
   options: OpenTargetOptions,
 ): Promise<CopyTarget> {
   const { source, start, onWarning } = options;
   const { id, createdMs } = source.info;
-  const identity = { source: `${source.clusterId}.${id}`, createdMs };
-  const info = await findLog(options.target) ?? await createTarget(options);
+  const identity = { source: formatSourceId(source.clusterId, id), createdMs };
+  const info = await prepareTarget(options);
   const target = { ...options.target, info };
   const positions = readPositions(info);
   const storedPosition = positions.find(({ source }) =>
@@ -78,10 +93,28 @@ export async function openTarget(
   });
 }
 
-/** Creates the target with the settings that a copy inherits from its source. */
-async function createTarget(
-  { source, target: { client, log }, onWarning }: OpenTargetOptions,
-): Promise<LogInfo> {
+/** Describes the target, after giving a new one the settings of its source. */
+async function prepareTarget(options: OpenTargetOptions): Promise<LogInfo> {
+  const { target, targetOrigin } = options;
+  if (targetOrigin === undefined) {
+    return await findLog(target) ?? await createTarget(options);
+  }
+  const { client: { logs }, log } = target;
+  const info = await logs.describe(log);
+  if (targetOrigin === "existing") return info;
+  const labels = selectLabels(options);
+  const isComplete = Object.entries(labels).every(([label, value]) =>
+    info.labels[label] === value
+  );
+  if (isComplete) return info;
+  await logs.alter(log, { labels });
+  return await logs.describe(log);
+}
+
+/** Returns the labels that a new target inherits. */
+function selectLabels(
+  { source, target: { log }, onWarning }: OpenTargetOptions,
+): Record<string, string> {
   const labels = inheritLabels("copy", Object.entries(source.info.labels));
   const omittedLabels = labels.splice(USER_LABELS_MAX).map(([label]) => label);
   if (omittedLabels.length > 0) {
@@ -89,10 +122,16 @@ async function createTarget(
       `${log} has too many labels: omitted ${omittedLabels.join(", ")}`,
     );
   }
+  return Object.fromEntries(labels);
+}
+
+/** Creates the target with the settings that a copy inherits from its source. */
+async function createTarget(options: OpenTargetOptions): Promise<LogInfo> {
+  const { source, target: { client, log } } = options;
   try {
     return await client.logs.create(log, {
       ...inheritLimits("copy", source.info),
-      labels: Object.fromEntries(labels),
+      labels: selectLabels(options),
     });
   } catch (error) {
     if (!isProglogError(error, "already_exists")) throw error;

@@ -22,6 +22,13 @@ export class LastKnown<T> {
     this.#current = new Map();
   }
 
+  /** Returns the last known value without reading it, and keeps it for the next scrape. */
+  peek(key: string): T | undefined {
+    const entry = this.#previous.get(key);
+    if (entry !== undefined) this.#current.set(key, entry);
+    return entry?.value;
+  }
+
   /**
    * Returns the result of `read`, or the last known one if it is cold. Returns
    * undefined if none is known or the records are unreadable, which `proglog

@@ -1,14 +1,17 @@
 /**
  * Per-log metrics of offsets, size and traffic. To bound the number of series,
- * only the first 100 logs are exported individually; the others are summed
- * under the label `_other`.
+ * only the oldest and the largest logs are exported individually; the others are
+ * counted, and summed under the label `_other`.
  */
 import type { LogId } from "../../../core/ids.ts";
 import type { Logs, LogState } from "../../../core/cluster/logs.ts";
 import type { BytesByLog } from "../../../core/replica/bytes_by_log.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import type { Metric, Sample } from "../../telemetry/metrics.ts";
+import { oncePerScrape } from "./per_scrape.ts";
+import { selectWorst } from "./worst_cases.ts";
 
+/** The number of oldest logs that have series, and the number of largest other ones. */
 const LOGS_MAX = 100;
 const OTHER_LOGS_LABEL = "_other";
 
@@ -40,6 +43,7 @@ export function createLogMetrics(
   getReplica: () => Replica | undefined,
 ): readonly Metric[] {
   const getLogs = () => getReplica()?.sections.logs;
+  const getExported = oncePerScrape(() => listExportedLogs(getLogs()));
   return [
     {
       name: "proglog_logs",
@@ -47,10 +51,16 @@ export function createLogMetrics(
       type: "gauge",
       read: () => [{ value: getLogs()?.size ?? 0 }],
     },
+    {
+      name: "proglog_logs_omitted",
+      help: "Logs without series of their own.",
+      type: "gauge",
+      read: () => [{ value: (getLogs()?.size ?? 0) - getExported().length }],
+    },
     ...PER_LOG_METRICS.map((metric): Metric => ({
       ...metric,
       read: () =>
-        listExportedLogs(getLogs()).map((log) => ({
+        getExported().map((log) => ({
           labels: { log: log.name },
           value: metric.read(log),
         })),
@@ -59,7 +69,7 @@ export function createLogMetrics(
       name: "proglog_log_size_bytes",
       help: "Approximate size of the records of a log.",
       type: "gauge",
-      read: () => collectSizeSamples(getLogs()),
+      read: () => collectSizeSamples(getLogs(), getExported()),
     },
     {
       name: "proglog_log_bytes_total",
@@ -81,20 +91,21 @@ export function createLogMetrics(
 
 /**
  * Returns the first `LOGS_MAX` logs in order of creation, starting with the
- * default log.
+ * default log, and the `LOGS_MAX` largest of the others.
  */
 function listExportedLogs(logs: Logs | undefined): LogState[] {
-  const exported: LogState[] = [];
-  for (const id of logs?.ids() ?? []) {
-    const log = logs?.get(id);
-    if (log !== undefined) exported.push(log);
-    if (exported.length === LOGS_MAX) break;
-  }
-  return exported;
+  if (logs === undefined) return [];
+  const ids = [...logs.ids()];
+  const largestIds = selectWorst(ids.slice(LOGS_MAX), LOGS_MAX, [
+    (id) => logs.get(id)!.sizeBytes,
+  ]);
+  return [...ids.slice(0, LOGS_MAX), ...largestIds].map((id) => logs.get(id)!);
 }
 
-function collectSizeSamples(logs: Logs | undefined): Sample[] {
-  const exported = listExportedLogs(logs);
+function collectSizeSamples(
+  logs: Logs | undefined,
+  exported: readonly LogState[],
+): Sample[] {
   const perLog = exported.map(({ name, sizeBytes }) => ({
     labels: { log: name },
     value: sizeBytes,

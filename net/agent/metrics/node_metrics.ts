@@ -9,12 +9,9 @@ import type { SubjectLimits } from "../../service/limits/subject_limits.ts";
 import { GROUP_ZERO } from "../../../core/node/group_set.ts";
 import type { DiskMonitor } from "../disk_monitor.ts";
 import { createCallMetrics, createLimitMetrics } from "./call_metrics.ts";
-import {
-  type ConsumerSources,
-  createConsumerMetrics,
-  createQueueMetrics,
-  type QueueSources,
-} from "./consumer_metrics.ts";
+import { createConsumerMetrics } from "./consumer_metrics.ts";
+import type { ConsumerSources } from "./lag_survey.ts";
+import { createQueueMetrics, type QueueSources } from "./queue_metrics.ts";
 import type { EventCounts } from "./event_counts.ts";
 import { createKafkaMetrics, type KafkaSources } from "./kafka_metrics.ts";
 import { createLogMetrics } from "./log_metrics.ts";

@@ -6,9 +6,6 @@ import type { Replica } from "../../../core/replica/replica.ts";
 import type { FollowerStatus } from "../../../core/cluster/replica_status.ts";
 import type { Metric, Sample } from "../../telemetry/metrics.ts";
 
-/** Maximum number of followers with metrics in each group. */
-const PEERS_MAX = 100;
-
 interface MetricDefinition<T> extends Omit<Metric, "read"> {
   readonly read: (source: T) => Sample["value"];
 }
@@ -209,7 +206,7 @@ export function createRaftMetrics(
 
 function listNamedFollowers(replica: Replica) {
   const { followers, configuration } = replica.status();
-  return followers.slice(0, PEERS_MAX).map((follower) => {
+  return followers.map((follower) => {
     const member = configuration.members.find(({ id }) => id === follower.id);
     return { peer: member?.name ?? follower.id, follower };
   });

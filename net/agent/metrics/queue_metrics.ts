@@ -1,0 +1,178 @@
+/**
+ * Metrics of work queues: their backlog and their failures. Only the leader exports
+ * them. Every queue has series, which `QUEUE_COUNT_MAX` bounds.
+ */
+import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
+import { isInternalCursor } from "../../../core/cluster/dead_letter_log.ts";
+import { type Cold, isCold } from "../../../core/cold_read.ts";
+import type { Clock } from "../../../core/env.ts";
+import type { LeaderQueues } from "../../service/queues/leader_queues.ts";
+import {
+  computeQueueStats,
+  countJobs,
+  type JobCounts,
+  type QueueStatsInput,
+} from "../../service/queues/queue_stats.ts";
+import { retentionHeldMs } from "../../service/queues/retention_hold.ts";
+import type { Metric } from "../../telemetry/metrics.ts";
+import type { GroupPart } from "../group_part.ts";
+import { toSeconds } from "./consumer_metrics.ts";
+import { toKey } from "./lag_survey.ts";
+import { LastKnown } from "./last_known.ts";
+import { oncePerScrape } from "./per_scrape.ts";
+
+/** The statistics of a queue that are computed from records. */
+interface QueueTimes {
+  readonly oldestJobAgeMs: number;
+  /** How long the first open job has been kept past its log's age limit. */
+  readonly retentionHeldMs: number;
+}
+
+interface NamedQueueStats extends JobCounts {
+  readonly log: string;
+  readonly queue: string;
+  /** The job ages, or undefined until the oldest jobs have been read. */
+  readonly times: QueueTimes | undefined;
+}
+
+/** The state from which queue metrics are read. */
+export interface QueueSources {
+  readonly clock: Clock;
+  readonly groups: Pick<GroupPart, "group" | "groupZero">;
+  readonly queues: () => LeaderQueues | undefined;
+}
+
+/** Returns the backlog and failure metrics of work queues. */
+export function createQueueMetrics(sources: QueueSources): readonly Metric[] {
+  const lastTimes = new LastKnown<QueueTimes>();
+  const getStats = oncePerScrape(() => collectQueueStats(sources, lastTimes));
+  return QUEUE_METRICS.map((metric) => ({
+    ...metric,
+    read: () =>
+      getStats().flatMap((stats) => {
+        const value = metric.read(stats);
+        const { log, queue } = stats;
+        return value === undefined ? [] : [{ labels: { log, queue }, value }];
+      }),
+  }));
+}
+
+const QUEUE_METRICS: readonly (Omit<Metric, "read"> & {
+  readonly read: (queue: NamedQueueStats) => number | undefined;
+})[] = [
+  {
+    name: "proglog_queue_open_jobs",
+    help: "Jobs of a work queue that are neither done nor dead.",
+    type: "gauge",
+    read: ({ open }) => open,
+  },
+  {
+    name: "proglog_queue_running_jobs",
+    help: "Jobs currently held by workers.",
+    type: "gauge",
+    read: ({ running }) => running,
+  },
+  {
+    name: "proglog_queue_failed_jobs",
+    help: "Jobs that failed and wait for another attempt.",
+    type: "gauge",
+    read: ({ failed }) => failed,
+  },
+  {
+    name: "proglog_queue_dead_jobs_total",
+    help: "Jobs that became dead letters since the queue was created.",
+    type: "counter",
+    read: ({ dead }) => dead,
+  },
+  {
+    name: "proglog_queue_oldest_job_seconds",
+    help: "Age of the oldest job that is due or has failed; 0 without one.",
+    type: "gauge",
+    read: ({ times }) => toSeconds(times?.oldestJobAgeMs),
+  },
+  {
+    name: "proglog_queue_delayed_jobs",
+    help: "Jobs that are not due yet, as far as the leader has read the log.",
+    type: "gauge",
+    read: ({ delayed }) => delayed,
+  },
+  {
+    name: "proglog_queue_deleted_jobs_total",
+    help: "Jobs that a trim or the size limit deleted before they were done.",
+    type: "counter",
+    read: ({ deleted }) => deleted,
+  },
+  {
+    name: "proglog_queue_at_limit",
+    help:
+      "1 if the limit on delayed, failed or blocked jobs is holding back later jobs.",
+    type: "gauge",
+    read: ({ isAtLimit }) => Number(isAtLimit),
+  },
+  {
+    name: "proglog_queue_workers",
+    help: "Workers that are connected or hold a lease.",
+    type: "gauge",
+    read: ({ workers }) => workers,
+  },
+  {
+    name: "proglog_queue_retention_held_seconds",
+    help:
+      "How long the first open job has been kept beyond the age limit of its log.",
+    type: "gauge",
+    read: ({ times }) => toSeconds(times?.retentionHeldMs),
+  },
+];
+
+function collectQueueStats(
+  sources: QueueSources,
+  lastTimes: LastKnown<QueueTimes>,
+): NamedQueueStats[] {
+  const { groups, queues } = sources;
+  lastTimes.beginScrape();
+  if (!groups.groupZero?.isLeader) return [];
+  const { group } = groups;
+  // Start scanning queues without workers, so that the next scrape has their
+  // complete statistics.
+  queues()?.scanAll();
+  return [...group.queues.values()].flatMap((state) => {
+    const name = group.logs.get(state.logId)?.name;
+    const input = findQueueInput(sources, state);
+    if (name === undefined || input === undefined || isInternalCursor(state)) {
+      return [];
+    }
+    const times = lastTimes.get(
+      toKey(state),
+      () => readQueueTimes(sources, state),
+    );
+    return [{ ...countJobs(input), log: name, queue: state.name, times }];
+  });
+}
+
+/** Returns the current state of a queue, if it exists. */
+function findQueueInput(
+  { clock, groups: { group, groupZero }, queues }: QueueSources,
+  ref: CursorRef,
+): QueueStatsInput | undefined {
+  const state = group.queues.get(ref);
+  const log = groupZero?.log(ref.logId);
+  if (state === undefined || log === undefined) return undefined;
+  return { state, log, queue: queues()?.get(state), nowMs: clock.wallMs() };
+}
+
+/**
+ * Computes the job ages of a queue. Returns `Cold` if records must first be
+ * loaded from disk, and undefined if the queue does not exist.
+ */
+function readQueueTimes(
+  sources: QueueSources,
+  ref: CursorRef,
+): QueueTimes | undefined | Cold {
+  const input = findQueueInput(sources, ref);
+  if (input === undefined) return undefined;
+  const stats = computeQueueStats(input);
+  if (isCold(stats)) return stats;
+  const heldMs = retentionHeldMs(sources.groups.group, input);
+  if (isCold(heldMs)) return heldMs;
+  return { oldestJobAgeMs: stats.oldest?.ageMs ?? 0, retentionHeldMs: heldMs };
+}

@@ -1,0 +1,96 @@
+/** Tests the metrics of logs, cursors, queues and consumer groups beyond their limits. */
+import assert from "node:assert/strict";
+import { selectWorst } from "../../../net/agent/metrics/worst_cases.ts";
+import { OFFSET_COMMIT } from "../../../net/protocol/kafka/messages/offsets.ts";
+import { TestCluster } from "../../cli/support/cluster.ts";
+import { KAFKA_LOOPBACK, KafkaClient } from "../../support/kafka_client.ts";
+import { fc } from "../../support/property.ts";
+
+const range = (length: number) => Array.from({ length }, (_, n) => n);
+
+Deno.test("selectWorst() keeps an equal share of the worst items of each severity", () => {
+  const item = fc.record({ a: fc.nat(30), b: fc.nat(30) });
+  fc.assert(fc.property(fc.array(item, { size: "large" }), (items) => {
+    const selected = selectWorst(items, 6, [({ a }) => a, ({ b }) => b]);
+    assert.equal(new Set(selected).size, Math.min(items.length, 6));
+    for (const key of ["a", "b"] as const) {
+      const findWorst = (list: typeof selected) =>
+        list.map((item) => item[key]).sort((x, y) => y - x).slice(0, 3);
+      assert.deepEqual(findWorst(selected), findWorst(items));
+    }
+  }));
+});
+
+Deno.test("a scrape", async (t) => {
+  await using cluster = await TestCluster.start({
+    httpAddress: { host: "127.0.0.1", port: 0, ifPortInUse: "fail" },
+    kafkaAddress: KAFKA_LOOPBACK,
+  });
+  const { client } = cluster;
+  const scrape = async () => {
+    const url = `http://127.0.0.1:${cluster.httpPort}/metrics`;
+    const lines = (await (await fetch(url)).text()).split("\n");
+    return new Map(lines.map((line) => {
+      const end = line.lastIndexOf(" ");
+      return [line.slice(0, end), Number(line.slice(end))];
+    }));
+  };
+  const configs = { "retention.ms": "3600000" };
+  await client.topics.create("orders", { partitionCount: 250, configs });
+  await client.produce(["1", "2"], { log: "orders" });
+  await client.produce(["3", "4", "5"], { log: "orders/249" });
+
+  await t.step("sums the lag of a group over all partitions", async () => {
+    await using kafka = await KafkaClient.connect(cluster.kafkaPort);
+    const partitions = range(250).map((partitionIndex) => (
+      { partitionIndex, committedOffset: 0 }
+    ));
+    const topics = [{ name: "orders", partitions }];
+    await kafka.request(OFFSET_COMMIT, 8, { groupId: "my group", topics });
+    const series = await scrape();
+    const labels = '{consumer_group="my group",topic="orders"}';
+    assert.equal(series.get(`proglog_group_lag_records${labels}`), 5);
+    assert.ok(series.has(`proglog_group_lag_seconds${labels}`));
+    const seconds = series.get(`proglog_group_time_to_loss_seconds${labels}`)!;
+    assert.ok(seconds > 3_000 && seconds <= 3_600, `${seconds}`);
+    assert.equal(series.get("proglog_consumer_omitted_cursors"), 50);
+    assert.equal(series.get("proglog_group_omitted_pairs"), 0);
+  });
+
+  await t.step(
+    "keeps the largest logs, and counts the omitted ones",
+    async () => {
+      const series = await scrape();
+      assert.equal(series.get('proglog_log_next_offset{log="orders/249"}'), 3);
+      assert.equal(series.get("proglog_logs_omitted"), 51);
+    },
+  );
+
+  await t.step(
+    "finds a late cursor with a small lag that is at risk",
+    async () => {
+      await cluster.create("busy", "1", "2", "3", "4", "5");
+      await Promise.all(
+        range(800).map((n) =>
+          client.cursors.put({ log: "busy", cursor: `c${n}`, offset: 0 })
+        ),
+      );
+      await client.cursors.put({ log: "orders", cursor: "late", offset: 1 });
+      await scrape();
+      await scrape();
+      const series = await scrape();
+      const labels = '{log="orders",cursor="late"}';
+      assert.ok(series.has(`proglog_consumer_time_to_loss_seconds${labels}`));
+      assert.equal(series.get("proglog_consumer_omitted_cursors"), 50 + 601);
+    },
+  );
+
+  await t.step("has every queue", async () => {
+    await Promise.all(
+      range(210).map((n) => client.queues.put({ log: "busy", queue: `q${n}` })),
+    );
+    const names = [...(await scrape()).keys()];
+    const queues = names.filter((name) => /^proglog_queue_open_j/.test(name));
+    assert.equal(queues.length, 210);
+  });
+});

@@ -153,8 +153,43 @@ groups:
           summary: "{{ $value | humanizePercentage }} of the {{ $labels.grpc_method }} calls at {{ $labels.instance }} fail"
           description: "proglog_server_refused_calls_total has the reasons."
 
+      # Clients cause the other errors, such as not_leader, in normal operation.
+      - alert: ProglogKafkaRequestsFailing
+        expr: |
+          sum by (job, instance, api) (rate(proglog_kafka_failed_requests_total{code=~"internal|unavailable|corrupt|disk_failed|disk_full|outcome_unknown"}[5m]))
+            / sum by (job, instance, api) (rate(proglog_kafka_requests_total[5m]))
+            > 0.05
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the Kafka {{ $labels.api }} requests at {{ $labels.instance }} fail"
+          description: "proglog_kafka_failed_requests_total has the reasons, and `proglog health` shows problems of the cluster."
+
+      - alert: ProglogGroupLosesRecords
+        expr: min by (job, consumer_group, topic) (proglog_group_time_to_loss_seconds) < 3600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Group {{ $labels.consumer_group }} loses records of topic {{ $labels.topic }} in {{ $value | humanizeDuration }}"
+          description: "Retention will delete them before they are read. Add members, or raise the limits with `proglog topics set`."
+
+      - alert: ProglogGroupBehind
+        expr: max by (job, consumer_group, topic) (proglog_group_lag_seconds) > 900
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Group {{ $labels.consumer_group }} is {{ $value | humanizeDuration }} behind in topic {{ $labels.topic }}"
+          description: "Its members are down or too slow. `proglog groups describe` shows them, and the lag in each partition. Delete a group that is no longer used with `proglog groups delete`."
+
+      # The two rules above cover the cursors of consumer groups, one for each
+      # partition. Agents before 0.6.0 have no metrics of groups.
       - alert: ProglogConsumerLosesRecords
-        expr: proglog_consumer_time_to_loss_seconds < 3600
+        expr: |
+          proglog_consumer_time_to_loss_seconds < 3600
+            unless (proglog_consumer_time_to_loss_seconds{cursor=~"kafka/.+"} and on (job, instance) proglog_group_lag_records)
         for: 5m
         labels:
           severity: warning
@@ -166,6 +201,7 @@ groups:
         expr: |
           max by (job, log, cursor) (proglog_consumer_lag_seconds) > 900
             unless on (job, log, cursor) label_replace(proglog_queue_open_jobs, "cursor", "$1", "queue", "(.+)")
+            unless on (job, log, cursor) (proglog_consumer_lag_seconds{cursor=~"kafka/.+"} and on (job, instance) proglog_group_lag_records)
         for: 10m
         labels:
           severity: warning

@@ -96,6 +96,89 @@ tests:
               summary: "Cursor mail of log default is 20m 0s behind"
               description: "Its reader is down or too slow. Delete a cursor that is no longer used with `proglog cursors delete`, and give cursors that are read once a day a rule of their own."
 
+  - name: a consumer group has one alert for each topic, also when another agent leads
+    interval: 1m
+    input_series:
+      - series: 'proglog_group_lag_seconds{job="proglog", instance="a", consumer_group="billing", topic="orders"}'
+        values: "1200x9 stale"
+      - series: 'proglog_group_lag_seconds{job="proglog", instance="b", consumer_group="billing", topic="orders"}'
+        values: "_x9 1200x9"
+      - series: 'proglog_group_lag_seconds{job="proglog", instance="b", consumer_group="shop", topic="orders"}'
+        values: "10x30"
+      - series: 'proglog_group_lag_records{job="proglog", instance="b", consumer_group="billing", topic="orders"}'
+        values: "5x30"
+      - series: 'proglog_group_time_to_loss_seconds{job="proglog", instance="b", consumer_group="billing", topic="orders"}'
+        values: "600x30"
+      - series: 'proglog_group_time_to_loss_seconds{job="proglog", instance="b", consumer_group="shop", topic="orders"}'
+        values: "86400x30"
+      - series: 'proglog_consumer_lag_seconds{job="proglog", instance="b", log="orders/1", cursor="kafka/billing"}'
+        values: "1200x30"
+      - series: 'proglog_consumer_time_to_loss_seconds{job="proglog", instance="b", log="orders/1", cursor="kafka/billing"}'
+        values: "600x30"
+      - series: 'proglog_consumer_lag_seconds{job="old", instance="c", log="orders", cursor="kafka/billing"}'
+        values: "1200x30"
+    alert_rule_test:
+      - alertname: ProglogGroupBehind
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels:
+              job: proglog
+              consumer_group: billing
+              topic: orders
+              severity: warning
+            exp_annotations:
+              summary: "Group billing is 20m 0s behind in topic orders"
+              description: "Its members are down or too slow. `proglog groups describe` shows them, and the lag in each partition. Delete a group that is no longer used with `proglog groups delete`."
+      - alertname: ProglogGroupLosesRecords
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels:
+              job: proglog
+              consumer_group: billing
+              topic: orders
+              severity: warning
+            exp_annotations:
+              summary: "Group billing loses records of topic orders in 10m 0s"
+              description: "Retention will delete them before they are read. Add members, or raise the limits with `proglog topics set`."
+      - alertname: ProglogConsumerLosesRecords
+        eval_time: 15m
+        exp_alerts: []
+      - alertname: ProglogConsumerBehind
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels:
+              job: old
+              log: orders
+              cursor: kafka/billing
+              severity: warning
+            exp_annotations:
+              summary: "Cursor kafka/billing of log orders is 20m 0s behind"
+              description: "Its reader is down or too slow. Delete a cursor that is no longer used with `proglog cursors delete`, and give cursors that are read once a day a rule of their own."
+
+  - name: Kafka requests fail on a, and clients of b are sent to the leader
+    interval: 1m
+    input_series:
+      - series: 'proglog_kafka_requests_total{job="proglog", instance="a", api="Produce"}'
+        values: "0+100x30"
+      - series: 'proglog_kafka_failed_requests_total{job="proglog", instance="a", api="Produce", code="disk_full"}'
+        values: "0+10x30"
+      - series: 'proglog_kafka_requests_total{job="proglog", instance="b", api="Produce"}'
+        values: "0+100x30"
+      - series: 'proglog_kafka_failed_requests_total{job="proglog", instance="b", api="Produce", code="not_leader"}'
+        values: "0+50x30"
+    alert_rule_test:
+      - alertname: ProglogKafkaRequestsFailing
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels:
+              job: proglog
+              instance: a
+              api: Produce
+              severity: warning
+            exp_annotations:
+              summary: "10% of the Kafka Produce requests at a fail"
+              description: "proglog_kafka_failed_requests_total has the reasons, and `proglog health` shows problems of the cluster."
+
   - name: a queue reaches its limit, loses jobs and holds back retention
     interval: 1m
     input_series:

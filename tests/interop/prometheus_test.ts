@@ -14,6 +14,8 @@ import {
 } from "../support/agent_in_process.ts";
 import { Cluster } from "../e2e/support/cluster.ts";
 import { until, Workspace } from "../e2e/support/process.ts";
+import { KafkaClient } from "../support/kafka_client.ts";
+import { OFFSET_COMMIT } from "../../net/protocol/kafka/messages/offsets.ts";
 import { testWith } from "../support/requirements.ts";
 import { prometheus, promtool } from "./programs.ts";
 import { freePort } from "../support/free_port.ts";
@@ -98,13 +100,24 @@ testWith(
     await Workspace.use(async (workspace) => {
       const names = ["node-1", "node-2", "node-3"];
       const ports = new Map<string, number>();
-      for (const name of names) ports.set(name, await freePort());
+      const kafkaPorts = new Map<string, number>();
+      for (const name of names) {
+        ports.set(name, await freePort());
+        kafkaPorts.set(name, await freePort());
+      }
       const cluster = await Cluster.start(workspace, {
-        args: (name) => ["--http-addr", `127.0.0.1:${ports.get(name)}`],
+        args: (
+          name,
+        ) => [
+          "--http-addr",
+          `127.0.0.1:${ports.get(name)}`,
+          "--kafka-addr",
+          `127.0.0.1:${kafkaPorts.get(name)}`,
+        ],
       });
       const scraper = await startPrometheus(workspace, [...ports.values()]);
       try {
-        await checkPanels(cluster, scraper.port);
+        await checkPanels(cluster, scraper.port, [...kafkaPorts.values()]);
       } finally {
         scraper.child.kill("SIGKILL");
         await scraper.child.status;
@@ -140,10 +153,14 @@ async function startPrometheus(
 }
 
 /**
- * Generates writes, reads, cursor lag and rejected calls until every panel has
+ * Generates writes, reads, cursor lag, Kafka requests and rejected calls until every panel has
  * data.
  */
-async function checkPanels(cluster: Cluster, port: number): Promise<void> {
+async function checkPanels(
+  cluster: Cluster,
+  port: number,
+  kafkaPorts: readonly number[],
+): Promise<void> {
   const clientAs = (name: string) =>
     createClient({
       addrs: cluster.addresses.filter((arg) => arg !== "--addr"),
@@ -162,11 +179,26 @@ async function checkPanels(cluster: Cluster, port: number): Promise<void> {
     await assert.rejects(produce(nobody), { code: "permission_denied" });
     const all = { log: "orders", start: "earliest" } as const;
     for await (const _ of root.consume(all));
+    for (const kafkaPort of kafkaPorts) await commitOffset(cluster, kafkaPort);
     empty = await emptyPanels(port);
     return empty.length === 0;
   };
   await until("every panel has data", allPanelsHaveData, 60_000)
     .catch((error) => assert.fail(`${error}: ${empty.join(", ")}`));
+}
+
+/** Commits an offset of a consumer group. On a follower, the request fails. */
+async function commitOffset({ workspace }: Cluster, port: number) {
+  const files = certificateFiles(workspace.path("config"), "root-client");
+  const [ca, cert, key] = [files.caFile, files.certFile, files.keyFile]
+    .map((path) => Deno.readTextFileSync(path));
+  await using kafka = await KafkaClient.connect(port, {
+    tls: { ca, cert, key },
+  });
+  await kafka.request(OFFSET_COMMIT, 8, {
+    groupId: "billing",
+    topics: [{ name: "orders", partitions: [{ committedOffset: 0 }] }],
+  });
 }
 
 /** Returns the title and query of each panel that has no data. */

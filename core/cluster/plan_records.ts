@@ -161,11 +161,16 @@ function summarizeDeletedRecords(log: LogState, records: number) {
   return { records, bytes: Math.round(records * averageRecordBytes(log)) };
 }
 
+/** Counts the cursors, and lists by name those that skip the most records. */
 function summarizeAffectedCursors(moves: readonly AffectedCursor[]) {
-  const cursors = moves.toSorted((a, b) =>
+  const byName = moves.toSorted((a, b) =>
     Number(a.name > b.name) - Number(a.name < b.name)
-  )
-    .slice(0, LISTED_CURSORS_MAX);
+  );
+  const worst = new Set(
+    byName.toSorted((a, b) => b.skipped - a.skipped)
+      .slice(0, LISTED_CURSORS_MAX),
+  );
+  const cursors = byName.filter((cursor) => worst.has(cursor));
   return { cursors, cursorCount: moves.length };
 }
 

@@ -219,7 +219,11 @@ function formatHealth(
       { subject, problem, remedy },
     ) => ({ text: `  ${subject}: ${problem}. ${remedy}` })),
     ...(queues.length > QUEUE_FINDINGS_MAX
-      ? [{ text: "  and more: proglog doctor" }]
+      ? [{
+        text: `  and ${
+          queues.length - QUEUE_FINDINGS_MAX
+        } more: proglog doctor`,
+      }]
       : []),
   ];
 }

@@ -235,12 +235,14 @@ function formatQueueSection(
   if (queues.length === 0) return [];
   const [heading = "", ...rows] = formatQueueTable(queues, width);
   const shown = rows.slice(0, QUEUES_MAX);
-  const isTruncated = shown.length < rows.length;
+  const omittedCount = rows.length - shown.length;
   return [
     { text: "" },
     { text: heading, color: "dim" },
     ...shown.map((text) => ({ text })),
-    ...(isTruncated ? [{ text: "and more: proglog queues" }] : []),
+    ...(omittedCount > 0
+      ? [{ text: `and ${omittedCount} more: proglog queues` }]
+      : []),
   ];
 }
 
@@ -361,6 +363,7 @@ function clusterToJson({ snapshot, logs, queues, findings }: ClusterView) {
       size_bytes: log.sizeBytes,
       appended_ms: log.appendedMs ?? null,
     })),
+    logs_truncated: logs.length > LOGS_MAX,
     queues: queues.map(queueToJson),
     findings,
   };

@@ -190,8 +190,19 @@ const OPTIONAL_NODE_COLUMNS = [
   "WRITES",
 ];
 
+/** Ranks the nodes for a full table: the leader first, then unreachable nodes. */
+function rankNode({ role, status }: NodeSnapshot): number {
+  return role === "leader" ? 2 : Number(status === undefined);
+}
+
 function formatNodeTable(view: TopView, width: number): Line[] {
-  const nodes = view.current.snapshot.nodes.slice(0, NODES_MAX);
+  const all = view.current.snapshot.nodes;
+  const shown = new Set(
+    all.toSorted((a, b) => rankNode(b) - rankNode(a)).slice(0, NODES_MAX),
+  );
+  const nodes = all.filter((node) => shown.has(node));
+  const hiddenCount = all.length - nodes.length;
+  const hiddenNote = hiddenCount === 0 ? "" : `   (${hiddenCount} more)`;
   const [headingLine = "", ...rows] = formatTable([
     NODE_HEADINGS,
     ...nodes.map((node) => formatNodeRow(node, view)),
@@ -202,7 +213,7 @@ function formatNodeTable(view: TopView, width: number): Line[] {
   });
   return [
     { text: "" },
-    { text: headingLine, color: "dim" },
+    { text: `${headingLine}${hiddenNote}`, color: "dim" },
     ...rows.map((text, n): Line => ({
       text,
       color: nodes[n]?.status === undefined

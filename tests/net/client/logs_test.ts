@@ -228,15 +228,18 @@ Deno.test('retention limits treat 0 and Infinity as unlimited, and can be reset 
   });
 });
 
-Deno.test("delete() lists the first 100 affected cursors and counts all of them", async () => {
+Deno.test("delete() lists the 100 cursors that lose the most records, and counts all of them", async () => {
   await withClient(async (client) => {
     await client.logs.create("a");
+    await client.produce(["1", "2"], { log: "a" });
     const names = Array.from({ length: 120 }, (_, n) => `c${1_000 + n}`);
     await Promise.all(
-      names.map((cursor) => client.cursors.put({ log: "a", cursor })),
+      names.map((cursor, n) =>
+        client.cursors.put({ log: "a", cursor, offset: n < 20 ? 1 : 0 })
+      ),
     );
     const { cursors, cursorCount } = await client.logs.delete("a", "dry_run");
-    assert.deepEqual(cursors.map(({ cursor }) => cursor), names.slice(0, 100));
+    assert.deepEqual(cursors.map(({ cursor }) => cursor), names.slice(20));
     assert.equal(cursorCount, 120);
   });
 });

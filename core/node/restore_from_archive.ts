@@ -279,7 +279,7 @@ class ArchiveRestore implements RestoreSink {
 
   /**
    * Writes the manifest of the restore point under a name of the new term. The node
-   * then adopts none that the restored entries publish, whose packs the old cluster
+   * then installs none that the restored entries publish, whose packs the old cluster
    * may delete, and replaces them with its own.
    */
   async #writeManifest(

@@ -14,7 +14,7 @@
  *   storage   space u8 (0 ok, 1 low, 2 full) | missing records u8 |
  *             baseIndex u64 | packs
  *   packs     manifestIndex u64 | stagedIndex u64 | wantedIndex u64 |
- *             erasedIndex u64 | flags u8 (1 adopting, 2 on majority,
+ *             erasedIndex u64 | flags u8 (1 installing, 2 on majority,
  *             4 archive failing, 8 archive ok, 16 has syncIndex,
  *             32 defers syncs, 64 has forced, 128 is a placeholder) |
  *             manifestName text | syncIndex u64 | forced
@@ -270,7 +270,7 @@ const PLACEHOLDER_PACKS: PackReport = {
   stagedIndex: logIndex(0),
   wantedIndex: logIndex(0),
   erasedIndex: logIndex(0),
-  isAdopting: false,
+  isInstallingManifest: false,
   isOnMajority: false,
 };
 
@@ -295,7 +295,7 @@ function writeStorageReport(
   writer.u64(packs.wantedIndex);
   writer.u64(packs.erasedIndex);
   writer.u8(
-    (packs.isAdopting ? 1 : 0) | (packs.isOnMajority ? 2 : 0) |
+    (packs.isInstallingManifest ? 1 : 0) | (packs.isOnMajority ? 2 : 0) |
       (ARCHIVE_ACCESS.indexOf(packs.archiveAccess) << 2) |
       (packs.sync ? 16 : 0) | (packs.sync?.isDeferred ? 32 : 0) |
       (forcedElections ? FLAG_HAS_FORCED_ELECTIONS : 0) |
@@ -525,7 +525,7 @@ function readPackReport(
   const packs = {
     ...indexes,
     ...(archiveAccess && { archiveAccess }),
-    isAdopting: (flags & 1) !== 0,
+    isInstallingManifest: (flags & 1) !== 0,
     isOnMajority: (flags & 2) !== 0,
     manifestName,
     ...(sync && { sync }),

@@ -182,8 +182,8 @@ export interface PackReport {
   readonly wantedIndex: LogIndex;
   /** The last erasure request that is complete on the sender, or 0. */
   readonly erasedIndex: LogIndex;
-  /** Whether the sender is making progress in adopting a newer manifest. */
-  readonly isAdopting: boolean;
+  /** Whether the sender is making progress in installing a newer manifest. */
+  readonly isInstallingManifest: boolean;
   /** Whether a majority of the voters has the manifest. Only a leader sets it. */
   readonly isOnMajority: boolean;
   /**

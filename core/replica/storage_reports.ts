@@ -52,7 +52,7 @@ export interface StorageReportsParts {
 /** The part of a pack report that describes the tasks of a node. */
 type PackProgress = Pick<
   PackReport,
-  "wantedIndex" | "erasedIndex" | "isAdopting"
+  "wantedIndex" | "erasedIndex" | "isInstallingManifest"
 >;
 
 /** The latest storage reports of this node, its leader and its followers. */
@@ -61,7 +61,7 @@ export class StorageReports {
   getPackProgress: () => PackProgress = () => ({
     wantedIndex: logIndex(0),
     erasedIndex: logIndex(0),
-    isAdopting: false,
+    isInstallingManifest: false,
   });
   /** This node's access to the archive, for its next report. */
   archiveAccess: PackReport["archiveAccess"];
@@ -133,7 +133,7 @@ export class StorageReports {
     const sync = this.getSyncReport();
     const isUnused = manifest.name === "" && staged === undefined &&
       progress.wantedIndex === 0 && progress.erasedIndex === 0 &&
-      !progress.isAdopting && this.archiveAccess === undefined &&
+      !progress.isInstallingManifest && this.archiveAccess === undefined &&
       sync === undefined;
     return isUnused ? undefined : {
       ...progress,
@@ -151,11 +151,13 @@ export class StorageReports {
    * manifest with all local packs.
    */
   get isManifestOnMajority(): boolean {
-    return this.hasMajorityAdopted(this.#parts.manifests.stored.manifest.name);
+    return this.hasMajorityInstalled(
+      this.#parts.manifests.stored.manifest.name,
+    );
   }
 
   /** Reports the same for the manifest with this name, or a later one. */
-  hasMajorityAdopted(name: string): boolean {
+  hasMajorityInstalled(name: string): boolean {
     const { loop: { leadership, raft }, storage } = this.#parts;
     if (leadership.role !== "leader") return false;
     const holders = new Set(

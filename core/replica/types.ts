@@ -166,7 +166,7 @@ export interface ReplicaOptions extends ReplicaEnvironment, SectionOptions {
    */
   readonly scrub?: ScrubOptions;
   /**
-   * The options for packs. If omitted, this node neither writes nor adopts
+   * The options for packs. If omitted, this node neither writes nor installs
    * packs, and frees only segments without live records.
    */
   readonly packs?: PackOptions;

@@ -70,7 +70,7 @@ export interface CompactionResult {
 }
 
 /** The state that the logs of a job share. */
-interface Job extends CompactionOptions, RewriteContext {
+interface CompactionJob extends CompactionOptions, RewriteContext {
   readonly removed: Set<Extent>;
   /** The packs whose extents were examined, and their total size. */
   readonly packs: Set<Pack>;
@@ -83,7 +83,7 @@ export async function compactLogs(
   context: RewriteContext,
 ): Promise<CompactionResult> {
   const removed = new Set<Extent>();
-  const job: Job = {
+  const job: CompactionJob = {
     ...options,
     ...context,
     removed,
@@ -111,7 +111,7 @@ export async function compactLogs(
   return { removed, compactions };
 }
 
-function isFull({ packs, packBytes, jobBytes }: Job): boolean {
+function isFull({ packs, packBytes, jobBytes }: CompactionJob): boolean {
   return packs.size > 0 && packBytes >= jobBytes;
 }
 
@@ -128,7 +128,7 @@ interface NewKeys {
 
 /** The work of one job on one log. */
 class LogCompactor {
-  readonly #job: Job;
+  readonly #job: CompactionJob;
   readonly #task: CompactionTask;
   readonly #progress: CompactionProgress;
   /** The live offsets that are in packs. */
@@ -136,7 +136,7 @@ class LogCompactor {
   /** The tombstones in this range are removed. It may be empty. */
   readonly #expired: OffsetRange;
 
-  constructor(job: Job, task: CompactionTask, startOffset: number) {
+  constructor(job: CompactionJob, task: CompactionTask, startOffset: number) {
     const { manifest } = job;
     this.#job = job;
     this.#task = task;

@@ -1,5 +1,5 @@
 /**
- * Checks that the records which a node loses by adopting a manifest are ones
+ * Checks that the records which a node loses by installing a manifest are ones
  * that compaction may remove. It shares no logic with the compactor.
  *
  * The check first compares the node's records with the new packs. Survivors must
@@ -36,7 +36,7 @@ const HASH_COUNT = 2 ** 32;
 
 /** The input of `checkCompaction`. */
 export interface CompactionCheckInput {
-  /** The manifest that this node is about to adopt. */
+  /** The manifest that this node is about to install. */
   readonly next: Manifest;
   /** Yields the live records of the local entries that only `next` covers. */
   readonly scanEntries: () => AsyncIterable<readonly Run[]>;

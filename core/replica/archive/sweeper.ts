@@ -104,7 +104,7 @@ export class Sweeper {
     return isTime && anchor !== undefined &&
       (claim.isSettled || (this.#isFull && !claim.isClaimed)) &&
       manifests.stored.manifest.name === sections.storage.published.name &&
-      reports.hasMajorityAdopted(anchor.manifestName);
+      reports.hasMajorityInstalled(anchor.manifestName);
   }
 
   /** The error that says that holds prevent the deletion of expired objects, if they do. */

@@ -17,13 +17,13 @@ import {
   scanReadable,
   toLostRange,
 } from "../../pack/salvage.ts";
-import type { JobRunner, JobRunnerParts } from "./job_runner.ts";
+import type { PackJobRunner, PackJobRunnerParts } from "./pack_job_runner.ts";
 import { findMissingObjects } from "./pack_listing.ts";
 import type { AcceptLossOptions, LostRecords } from "./types.ts";
 
 /** The dependencies of `LossAcceptance`. */
-export interface LossAcceptanceParts extends JobRunnerParts {
-  readonly runner: JobRunner;
+export interface LossAcceptanceParts extends PackJobRunnerParts {
+  readonly runner: PackJobRunner;
 }
 
 /** One request to accept a loss. The leader must have the published manifest. */
@@ -118,7 +118,7 @@ export class LossAcceptance {
     return lost;
   }
 
-  /** Throws if a voter has yet to adopt a pack, and so may have its records. */
+  /** Throws if a voter has yet to install a pack, and so may have its records. */
   #checkFollowers(pack: Pack): void {
     const { reports, loop: { raft: { configuration } } } = this.#parts;
     const followers = new Map(reports.followers());

@@ -30,7 +30,7 @@ export interface ManifestFetcherParts {
 /** A place from which a manifest and its parts are read. */
 type Source = (name: string, toKey: typeof manifestKey) => Promise<Uint8Array>;
 
-/** Fetches the manifests that a replica adopts or stages. */
+/** Fetches the manifests that a replica installs or stages. */
 export class ManifestFetcher {
   readonly #parts: ManifestFetcherParts;
   /** The parts that failed attempts have fetched, by name. */

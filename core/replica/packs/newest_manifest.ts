@@ -1,5 +1,5 @@
 /**
- * Tracks the newest published manifest, which this node may not have adopted. A
+ * Tracks the newest published manifest, which this node may not have installed. A
  * sweep waits only for a majority, so it can delete archived packs that this
  * node's own manifest still lists. Such a pack is replaced, not lost.
  */

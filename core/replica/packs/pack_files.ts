@@ -98,7 +98,7 @@ export class PackFiles {
     if (this.#writeCount === 0 || !disk.exists(this.#directory)) {
       await makeDirectoryDurably(disk, this.#directory);
     }
-    // A repair and an adoption may copy the same pack concurrently.
+    // A repair and an installation may copy the same pack concurrently.
     const path = `${this.#directory}/${name}.${this
       .#writeCount++}${PARTIAL_SUFFIX}`;
     this.#writing.add(path);

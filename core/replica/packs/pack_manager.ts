@@ -1,6 +1,6 @@
 /**
  * Coordinates a replica's work on packs. Its task takes one step at a time: it
- * adopts a manifest or, on the leader, runs a job. All work is derived from the
+ * installs a manifest or, on the leader, runs a job. All work is derived from the
  * current state, so a failed or interrupted step is simply planned again.
  * Appends never wait for it.
  */
@@ -19,12 +19,12 @@ import { notLeaderError, rejectedError, stoppingError } from "../errors.ts";
 import type { FileRequest, FileResponse } from "../repair/messages.ts";
 import type { SegmentReclaimer } from "../segment_reclaimer.ts";
 import type { Task, TaskScheduler } from "../tasks/scheduler.ts";
-import { Adopter } from "./adopter.ts";
+import { ManifestInstaller } from "./manifest_installer.ts";
 import { CompactedSizes, type CompactedSizesParts } from "./compacted_sizes.ts";
 import { awaitsCompaction } from "./compaction_planner.ts";
 import { ErasureSchedule } from "./erasure.ts";
-import { JobBackoff } from "./job_backoff.ts";
-import { JobRunner } from "./job_runner.ts";
+import { PackJobBackoff } from "./pack_job_backoff.ts";
+import { PackJobRunner } from "./pack_job_runner.ts";
 import { LocalPacks } from "./local_packs.ts";
 import { LossAcceptance } from "./loss_acceptance.ts";
 import { createPause } from "./pacer.ts";
@@ -55,7 +55,7 @@ const REPORTED_DAMAGE_MAX = 1_024;
 export interface PackManagerParts extends
   Omit<
     PackerParts,
-    | "adopter"
+    | "manifestInstaller"
     | "peers"
     | "localPacks"
     | "counters"
@@ -90,7 +90,7 @@ export class PackManager {
   };
   readonly #peers: PeerFiles;
   readonly #localPacks: LocalPacks;
-  readonly #adopter: Adopter;
+  readonly #manifestInstaller: ManifestInstaller;
   readonly #jobParts: PackerParts;
   readonly #packer: Packer;
   readonly #erasure: ErasureSchedule;
@@ -115,12 +115,15 @@ export class PackManager {
     const { signal } = this.#stopping;
     const parts = { ...managerParts, peers, counters: this.#counters, signal };
     const localPacks = this.#localPacks = new LocalPacks(parts);
-    const adopter = this.#adopter = new Adopter({ ...parts, localPacks });
-    const backoff = new JobBackoff(parts.options);
-    const runnerParts = { ...parts, localPacks, adopter, backoff };
+    const manifestInstaller = this.#manifestInstaller = new ManifestInstaller({
+      ...parts,
+      localPacks,
+    });
+    const backoff = new PackJobBackoff(parts.options);
+    const runnerParts = { ...parts, localPacks, manifestInstaller, backoff };
     this.#jobParts = {
       ...runnerParts,
-      runner: new JobRunner(runnerParts),
+      runner: new PackJobRunner(runnerParts),
       transfers: new SnapshotTransfers(parts),
     };
     this.#packer = new Packer(this.#jobParts);
@@ -129,7 +132,8 @@ export class PackManager {
     parts.reports.getPackProgress = () => ({
       wantedIndex: logIndex(this.#localWantedIndex),
       erasedIndex: this.#erasedIndex,
-      isAdopting: !this.#task.failure?.isPersistent && adopter.isDue,
+      isInstallingManifest: !this.#task.failure?.isPersistent &&
+        manifestInstaller.isDue,
     });
     this.#task = parts.tasks.add({
       name: "packing",
@@ -170,7 +174,7 @@ export class PackManager {
     const { manifests, sections: { storage }, reports, options } = this.#parts;
     if (!this.#task.isIdle || options.packs === undefined) return;
     const { name, index } = manifests.stored.manifest;
-    const isDue = name !== this.#settledName || this.#adopter.isDue ||
+    const isDue = name !== this.#settledName || this.#manifestInstaller.isDue ||
       storage.erasure.index !== this.#seenErasureIndex ||
       (this.#parts.leadership.role === "leader" &&
         Math.max(this.#backlog.wantedIndex, reports.wantedIndex) > index);
@@ -196,7 +200,7 @@ export class PackManager {
     const pause = this.#createPause();
     await pause();
     try {
-      if (await this.#adopter.run(pause)) return true;
+      if (await this.#manifestInstaller.run(pause)) return true;
     } catch (error) {
       if (!isProglogError(error)) throw error;
       if (!this.#parts.loop.isCurrentLeader) throw this.#addRemedy(error);
@@ -233,7 +237,7 @@ export class PackManager {
     }
   }
 
-  /** Adds the way out to the error of a follower that cannot adopt a manifest. */
+  /** Adds the way out to the error of a follower that cannot install a manifest. */
   #addRemedy(cause: ProglogError): ProglogError {
     const { missing, sections, loop, options: { nodeId } } = this.#parts;
     const member = findMember(loop.raft.configuration, nodeId);
@@ -375,7 +379,7 @@ export class PackManager {
     // A sweep waits only for a majority, so it may delete the packs of this
     // node's manifest. A check that found corruption is too costly to repeat
     // often, and is likely to fail again.
-    return this.#adopter.isDue && error.code !== "corrupt";
+    return this.#manifestInstaller.isDue && error.code !== "corrupt";
   }
 
   /** The last entry that this node wants to be packed, or 0. */

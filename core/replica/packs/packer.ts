@@ -1,5 +1,5 @@
 /**
- * Chooses the leader's next job, which job_runner.ts carries out. Once a manifest
+ * Chooses the leader's next job, which pack_job_runner.ts carries out. Once a manifest
  * is in the archive, every job builds on the last published one, because the packs
  * of earlier manifests may be deleted. replacement.ts has the only exception.
  */
@@ -20,13 +20,17 @@ import {
   type CompactionState,
   planCompaction,
 } from "./compaction_planner.ts";
-import type { Job, JobRunner, JobRunnerParts } from "./job_runner.ts";
+import type {
+  PackJob,
+  PackJobRunner,
+  PackJobRunnerParts,
+} from "./pack_job_runner.ts";
 import { isManifestDefect, planReplacement } from "./replacement.ts";
 import { takeOldest } from "./segment_policy.ts";
 import type { SnapshotTransfers } from "./snapshot_transfers.ts";
-import type { JobReason } from "./types.ts";
+import type { PackJobReason } from "./types.ts";
 
-/** Maximum time for which a job waits for followers to adopt earlier manifests. */
+/** Maximum time for which a job waits for followers to install earlier manifests. */
 const FOLLOWER_WAIT_MAX_MS = 30_000;
 /** The fraction of the free space that the output of a local job may use. */
 const JOB_SPACE_FRACTION = 1 / 4;
@@ -37,8 +41,8 @@ const JOB_SPACE_FRACTION = 1 / 4;
 const ARCHIVE_JOB_FRACTION_MIN = 1 / 32;
 
 /** The dependencies of `Packer`. */
-export interface PackerParts extends JobRunnerParts {
-  readonly runner: JobRunner;
+export interface PackerParts extends PackJobRunnerParts {
+  readonly runner: PackJobRunner;
   readonly transfers: SnapshotTransfers;
   readonly expiryClock: CompactionClockParts["expiryClock"];
 }
@@ -47,9 +51,9 @@ export interface PackerParts extends JobRunnerParts {
 export class Packer {
   readonly #parts: PackerParts;
   readonly #clock: CompactionClock;
-  #lastJob: JobReason | undefined;
+  #lastJob: PackJobReason | undefined;
   /** The reason for the last job that rewrote packs. */
-  #lastRewrite: JobReason | undefined;
+  #lastRewrite: PackJobReason | undefined;
   /** The manifest on which the last job built, and the time when that ended. */
   #previous = { name: "", replacedAtMs: -Infinity };
 
@@ -83,7 +87,7 @@ export class Packer {
   }
 
   /**
-   * Replaces the archived manifest, whose adoption has failed with `cause`. Rejects
+   * Replaces the archived manifest, whose installation has failed with `cause`. Rejects
    * with `cause` unless the manifest is at fault and this node may replace it.
    */
   async replace(cause: ProglogError, pause: Pause): Promise<void> {
@@ -93,7 +97,7 @@ export class Packer {
   }
 
   /** Returns the first job that need not wait. Throws if all have to. */
-  #selectJob(jobs: readonly Job[]): Job | undefined {
+  #selectJob(jobs: readonly PackJob[]): PackJob | undefined {
     const isSpaceShort = this.#isSpaceShort;
     const errors = jobs.map(({ reason }) =>
       this.#parts.backoff.findError(reason, { isSpaceShort })
@@ -103,7 +107,7 @@ export class Packer {
     return job;
   }
 
-  async #start(job: Job, pause: Pause): Promise<void> {
+  async #start(job: PackJob, pause: Pause): Promise<void> {
     const { runner, manifests: { current }, options: { clock } } = this.#parts;
     this.#lastJob = job.reason;
     if (job.rewrite !== undefined) this.#lastRewrite = job.reason;
@@ -125,17 +129,17 @@ export class Packer {
     const followers = new Map(reports.followers());
     return loop.raft.status.peers.some(({ id, state }) => {
       const packs = followers.get(id)?.packs;
-      return state !== "snapshot" && packs?.isAdopting === true &&
+      return state !== "snapshot" && packs?.isInstallingManifest === true &&
         packs.manifestName < name;
     });
   }
 
   /** Returns the jobs that are due, in the order of their turns. */
-  async #plan(wantedIndex: number, pause: Pause): Promise<Job[]> {
+  async #plan(wantedIndex: number, pause: Pause): Promise<PackJob[]> {
     const { manifests, sections, localPacks, storage, runner } = this.#parts;
     const { current, stored } = manifests;
     const { dead } = await localPacks.measure();
-    const manifest: Job = { reason: "manifest" };
+    const manifest: PackJob = { reason: "manifest" };
     if (current.name !== sections.storage.published.name) return [manifest];
     const cleanup = dead.size > 0 || current !== stored.manifest
       ? [manifest]
@@ -154,7 +158,7 @@ export class Packer {
   async #planPacksAndRewrites(
     wantedIndex: number,
     pause: Pause,
-  ): Promise<Job[]> {
+  ): Promise<PackJob[]> {
     const { storage, log } = this.#parts;
     this.#clock.update();
     const compaction = await planCompaction({
@@ -184,7 +188,7 @@ export class Packer {
   }
 
   /**
-   * Whether a job must wait for a majority to adopt an earlier manifest. Local
+   * Whether a job must wait for a majority to install an earlier manifest. Local
    * jobs stay at most one ahead, and none if space is short, because a node needs
    * space for all packs that it lacks at once. The first job that writes to the
    * archive waits too, because later leaders have to build on its local packs.
@@ -195,7 +199,7 @@ export class Packer {
     if (current.packs.size === 0) return false;
     const mayRunAhead = storage.home === LOCAL && !this.#isSpaceShort;
     const name = mayRunAhead ? this.#previous.name : current.name;
-    return name !== "" && !reports.hasMajorityAdopted(name);
+    return name !== "" && !reports.hasMajorityInstalled(name);
   }
 
   /**
@@ -203,7 +207,7 @@ export class Packer {
    * are any. Those followers count toward no majority until then, so the job must
    * not wait for one. It is local, because the first archived manifest has to wait.
    */
-  #planRefill(): Job[] {
+  #planRefill(): PackJob[] {
     const { reports, manifests: { current } } = this.#parts;
     const indexes = reports.followers()
       .filter(([, { packs, hasMissingRecords }]) =>
@@ -221,7 +225,7 @@ export class Packer {
       reports.followers().some(([, { space }]) => space !== "ok");
   }
 
-  #planPacking(wantedIndex: number): Job | undefined {
+  #planPacking(wantedIndex: number): PackJob | undefined {
     const { log, manifests, pendingEntries } = this.#parts;
     const { index } = manifests.current;
     // Entries without live records cost nothing, so they do not count.
@@ -238,7 +242,7 @@ export class Packer {
     return toIndex > index ? { reason: "pack", toIndex } : undefined;
   }
 
-  async #planRewrite(pause: Pause): Promise<Job | undefined> {
+  async #planRewrite(pause: Pause): Promise<PackJob | undefined> {
     const { storage, sections, reports, localPacks } = this.#parts;
     const plan = await planRewrite({
       usages: await localPacks.measure(),
@@ -269,10 +273,10 @@ export class Packer {
   }
 
   /** Returns the job that carries out a plan, or undefined if no log is due. */
-  #toJob({ tasks, level, erasureIndex }: CompactionPlan): Job | undefined {
+  #toJob({ tasks, level, erasureIndex }: CompactionPlan): PackJob | undefined {
     if (tasks.length === 0) return undefined;
     const { logs } = this.#parts.sections;
-    const rewrite: Job["rewrite"] = async (context) => {
+    const rewrite: PackJob["rewrite"] = async (context) => {
       const result = await compactLogs({
         tasks,
         erasureIndex,

@@ -1,5 +1,5 @@
 /**
- * Plans the replacement of an archived manifest that the leader cannot adopt, such
+ * Plans the replacement of an archived manifest that the leader cannot install, such
  * as one whose new packs are lost. The leader still has the records, so it packs
  * them again and builds on its own, older manifest.
  *
@@ -19,12 +19,12 @@ import { type Pause, pausePeriodically } from "../../pack/run.ts";
 import { voterIds } from "../../raft/configuration.ts";
 import { majority } from "../../raft/quorum.ts";
 import { isUnreadableError } from "./archive_reads.ts";
-import type { Job, JobRunnerParts } from "./job_runner.ts";
+import type { PackJob, PackJobRunnerParts } from "./pack_job_runner.ts";
 import { findMissingObjects } from "./pack_listing.ts";
 
 /** The dependencies of `planReplacement`. */
 export type ReplacementParts = Pick<
-  JobRunnerParts,
+  PackJobRunnerParts,
   | "options"
   | "loop"
   | "sections"
@@ -36,7 +36,7 @@ export type ReplacementParts = Pick<
 >;
 
 /**
- * Reports whether an adoption has failed because of the manifest or its packs,
+ * Reports whether an installation has failed because of the manifest or its packs,
  * rather than because of an outage or of this node's disk.
  */
 export function isManifestDefect(error: unknown): error is ProglogError {
@@ -45,13 +45,13 @@ export function isManifestDefect(error: unknown): error is ProglogError {
 }
 
 /**
- * Returns the job that replaces the published manifest, whose adoption has failed
+ * Returns the job that replaces the published manifest, whose installation has failed
  * with `cause`. Rejects with an error that names the way out if that is not safe.
  */
 export async function planReplacement(
   parts: ReplacementParts,
   { cause, pause }: { readonly cause: ProglogError; readonly pause: Pause },
-): Promise<Job> {
+): Promise<PackJob> {
   const { manifests: { current }, newestManifest: { fetched } } = parts;
   if (fetched?.manifest.name === parts.sections.storage.published.name) {
     const packs = await listDroppedPacks(current, fetched.manifest, pause);
@@ -107,7 +107,7 @@ function isNewestOnMajority(
   return voters.filter((id) => ids.has(id)).length >= majority(voters.length);
 }
 
-/** Returns the error of a leader that can neither adopt nor replace a manifest. */
+/** Returns the error of a leader that can neither install nor replace a manifest. */
 function notReplaceableError(
   cause: ProglogError,
   reason: string,

@@ -24,7 +24,7 @@ export interface PackOptions {
 }
 
 /** The reason for a job. */
-export type JobReason =
+export type PackJobReason =
   /** Segments are packed to free them. */
   | "pack"
   /** Packs are rewritten to erase deleted records. */
@@ -39,7 +39,7 @@ export type JobReason =
   | "merge"
   /** Damaged packs are rewritten because an operator has accepted a loss. */
   | "salvage"
-  /** Only the manifest is written, or one that cannot be adopted is replaced. */
+  /** Only the manifest is written, or one that cannot be installed is replaced. */
   | "manifest";
 
 /** The options of `Replica.acceptLoss`. */
@@ -59,8 +59,8 @@ export interface LostRecords extends LostRange {
 /** The totals of a replica's work on packs since it was opened. */
 export interface PackCounters {
   /** The number of manifests that this node has published, by reason. */
-  readonly jobs: Map<JobReason, number>;
-  /** The number of attempts to pack or to adopt a manifest that failed. */
+  readonly jobs: Map<PackJobReason, number>;
+  /** The number of attempts to pack or to install a manifest that failed. */
   failures: number;
   /** The size of the packs that this node has written as the leader. */
   writtenBytes: number;
@@ -95,9 +95,9 @@ export interface PackStatus {
   /** The names of the packs that are missing, damaged or unreadable. */
   readonly damagedPacks: readonly string[];
   /** The reason for the job that is running on this node, if any. */
-  readonly runningJob: JobReason | undefined;
+  readonly runningJob: PackJobReason | undefined;
   /**
-   * The error of the last attempt to pack or to adopt a manifest, unless a later
+   * The error of the last attempt to pack or to install a manifest, unless a later
    * attempt has succeeded. Its `details.kind` starts with "feature_" if the
    * feature level prevents packing.
    */

@@ -82,7 +82,7 @@ const PACK_METRICS: readonly StatusMetric<PackStatus>[] = [
   },
   {
     name: "proglog_pack_failures_total",
-    help: "Failed attempts to pack or to adopt a manifest.",
+    help: "Failed attempts to pack or to install a manifest.",
     type: "counter",
     read: ({ counters }) => counters.failures,
   },

@@ -34,7 +34,7 @@ async function createLaggingFollower(cluster: ArchiveWorld) {
   return follower;
 }
 
-Deno.test("a follower adopts a manifest although every third read of the archive fails", async () => {
+Deno.test("a follower installs a manifest although every third read of the archive fails", async () => {
   await using cluster = await ArchiveWorld.create(["a", "b", "c"]);
   const follower = await createLaggingFollower(cluster);
   const { replica } = follower;

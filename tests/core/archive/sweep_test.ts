@@ -104,7 +104,7 @@ Deno.test("a sweep deletes nothing if a page of a listing fails", async () => {
   await cluster.time.until(() => counters.deletedObjects > 0);
 });
 
-Deno.test("a sweep waits until a majority has adopted the manifest", async () => {
+Deno.test("a sweep waits until a majority has installed the manifest", async () => {
   await using cluster = await ArchiveWorld.create(
     ["a", "b", "c"],
     KEEP_NOTHING,

@@ -14,7 +14,7 @@ function createCluster() {
   return ArchiveWorld.create(["a", "b", "c"], { archiveKeepMs: 0 });
 }
 
-/** Appends records, and waits until all nodes have adopted their packs. */
+/** Appends records, and waits until all nodes have installed their packs. */
 async function packRecords(cluster: ArchiveWorld) {
   await cluster.produce(60);
   await cluster.execute({ kind: "erase" });
@@ -34,7 +34,7 @@ async function replaceFirstPack(cluster: ArchiveWorld, leader: WorldNode) {
   await time.until(() => oldKeys.some((key) => !bucket.objects.has(key)));
 }
 
-/** Prevents a node from checking, and so from adopting, any later manifest. */
+/** Prevents a node from checking, and so from installing, any later manifest. */
 function blockNewPacks({ bucket }: ArchiveWorld, { id }: WorldNode) {
   const oldKeys = new Set(bucket.keys(PACKS));
   // Unlike an outage, this does not make the node's other reads fail too.
@@ -65,7 +65,7 @@ function assertNoDamage({ replica, warnings }: WorldNode) {
   assert.deepEqual(warnings.filter((text) => text.includes("damaged")), []);
 }
 
-Deno.test("a follower that is adopting a manifest reports a swept pack as unavailable", async () => {
+Deno.test("a follower that is installing a manifest reports a swept pack as unavailable", async () => {
   await using cluster = await createCluster();
   const { leader, follower } = await packRecords(cluster);
   blockNewPacks(cluster, follower);
@@ -116,7 +116,7 @@ Deno.test("every node reports a missing pack of its current manifest as damage",
   }
 });
 
-Deno.test("a follower that is adopting a manifest reports a missing pack of that manifest as damage", async () => {
+Deno.test("a follower that is installing a manifest reports a missing pack of that manifest as damage", async () => {
   await using cluster = await createCluster();
   const { follower } = await packRecords(cluster);
   const { bucket, time } = cluster;

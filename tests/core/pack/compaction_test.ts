@@ -54,7 +54,7 @@ const step = fc.oneof(
         "wait",
         "wait",
         "merge",
-        "adopt",
+        "install",
       ),
     }),
   },
@@ -379,7 +379,7 @@ Deno.test("compaction removes exactly the superseded records and expired tombsto
               logId,
               Math.min(endOffset, logs.logs.startOffset(logId) + count),
             );
-          } else if (kind === "adopt") {
+          } else if (kind === "install") {
             await logs.check(follower);
             follower = snapshot(logs);
           } else await logs[kind]();

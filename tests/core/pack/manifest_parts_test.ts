@@ -92,7 +92,7 @@ class Series {
   }
 
   /** Loads a manifest as a follower does that has `base`. */
-  adopt({ bytes }: EncodedManifest, base?: EncodedManifest) {
+  install({ bytes }: EncodedManifest, base?: EncodedManifest) {
     const readPart = ({ name }) =>
       this.archive.store.get(`${SYNTHETIC_HOME}/parts/${name}`);
     return loadManifest(bytes, {
@@ -210,7 +210,7 @@ Deno.test("loadManifest() returns the contents of a manifest, starting from any 
           for (
             const { manifest } of [
               encoded,
-              await series.adopt(encoded, other),
+              await series.install(encoded, other),
               await readManifest(series.archive, name, NO_PAUSE),
             ]
           ) assert.deepEqual(listContents(manifest), expected);
@@ -419,7 +419,7 @@ async function createCluster(shape: Partial<Shape>) {
     series.writtenBytes = series.readBytes = series.pauseCount = 0;
     leader = await series.change(leader, getChange(leader));
     const current = follower.manifest;
-    follower = await series.adopt(leader, follower);
+    follower = await series.install(leader, follower);
     const next = follower.manifest;
     const scanEntries = () => ReadableStream.from([]);
     await checkCoverage({

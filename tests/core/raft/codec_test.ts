@@ -209,7 +209,7 @@ Deno.test("heartbeats and vote responses carry forced elections", () => {
     stagedIndex: none,
     wantedIndex: none,
     erasedIndex: none,
-    isAdopting: false,
+    isInstallingManifest: false,
     isOnMajority: true,
     sync: { index, isDeferred: true },
   };

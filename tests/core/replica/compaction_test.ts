@@ -163,7 +163,7 @@ Deno.test("a record in a segment does not supersede a packed one", async () => {
   await world.stopAll();
 });
 
-Deno.test("a follower whose lost pack held a tombstone adopts a manifest only after a majority has", async () => {
+Deno.test("a follower whose lost pack held a tombstone installs a manifest only after a majority has", async () => {
   const { world, append, erase, read } = await createCluster({
     [COMPACTION_LABELS.lagMs]: "30000",
     [COMPACTION_LABELS.tombstoneAgeMs]: "0",

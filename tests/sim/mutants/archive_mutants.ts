@@ -63,10 +63,10 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     killers: [SWEEP],
   },
   {
-    name: "sweep_precedes_the_adoption_by_a_majority",
+    name: "sweep_precedes_the_installation_by_a_majority",
     edits: [{
       file: "core/replica/archive/sweeper.ts",
-      find: " &&\n      reports.hasMajorityAdopted(anchor.manifestName)",
+      find: " &&\n      reports.hasMajorityInstalled(anchor.manifestName)",
       replace: "",
     }],
     killers: [SWEEP],
@@ -255,7 +255,7 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     killers: [RESTORE],
   },
   {
-    name: "restored_cluster_adopts_the_manifests_of_its_source",
+    name: "restored_cluster_installs_the_manifests_of_its_source",
     edits: [{
       file: "core/node/restore_from_archive.ts",
       find: ": await renameManifest(stored, { names, home, pause: NO_PAUSE })",

@@ -53,12 +53,12 @@ export const MANIFEST_MUTANTS: readonly Mutant[] = [
     "",
   ]),
   mutant("manifest_has_parts_below_their_feature_level", PARTS, [
-    `${PACKS}/job_runner.ts`,
+    `${PACKS}/pack_job_runner.ts`,
     "if (isLarge) await commands.require(FEATURES.manifestParts);",
     "",
   ]),
   mutant("first_archived_manifest_omits_its_old_parts", PARTS, [
-    `${PACKS}/job_runner.ts`,
+    `${PACKS}/pack_job_runner.ts`,
     "hasOldParts && oldKeys.has(key)",
     "oldKeys.has(key)",
   ]),
@@ -78,17 +78,17 @@ export const MANIFEST_MUTANTS: readonly Mutant[] = [
     "",
   ]),
   mutant("output_is_deleted_after_an_unknown_outcome", FAILED_JOB, [
-    `${PACKS}/job_runner.ts`,
+    `${PACKS}/pack_job_runner.ts`,
     "if (!isRejected) this.#output.keep();",
     "",
   ]),
   mutant("undeletable_output_piles_up", FAILED_JOB, [
-    `${PACKS}/job_runner.ts`,
+    `${PACKS}/pack_job_runner.ts`,
     "await this.#output.checkRoom(this.#lastError);",
     "",
   ]),
   mutant("outage_lengthens_the_backoff_of_jobs", FAILED_JOB, [
-    `${PACKS}/job_runner.ts`,
+    `${PACKS}/pack_job_runner.ts`,
     "this.#output.hasUploaded && willRecur",
     "willRecur",
   ]),
@@ -132,7 +132,7 @@ export const MANIFEST_MUTANTS: readonly Mutant[] = [
     "await commands.require(FEATURES.lostPacks);",
     "",
   ]),
-  mutant("node_adopts_the_loss_of_records_that_it_can_read", LOSS, [
+  mutant("node_installs_the_loss_of_records_that_it_can_read", LOSS, [
     `${PACK}/coverage.ts`,
     "if (isLost(extent)) return false;",
     "if (isLost(extent)) return true;",

@@ -1,9 +1,9 @@
-/** Mutants of writing, publishing, adopting and reading packs. */
+/** Mutants of writing, publishing, installing and reading packs. */
 import type { Edit, Mutant, SeedKiller, TestKiller } from "./mutant.ts";
 
-const ADOPTER = "core/replica/packs/adopter.ts";
+const INSTALLER = "core/replica/packs/manifest_installer.ts";
 const PACKER = "core/replica/packs/packer.ts";
-const RUNNER = "core/replica/packs/job_runner.ts";
+const RUNNER = "core/replica/packs/pack_job_runner.ts";
 const READER = "core/replica/reader.ts";
 
 const LOCAL: SeedKiller = {
@@ -13,18 +13,18 @@ const LOCAL: SeedKiller = {
   storage: "local",
 };
 const ARCHIVE: SeedKiller = { ...LOCAL, storage: "archive" };
-const ADOPTION: TestKiller = {
+const INSTALLATION: TestKiller = {
   kind: "test",
-  file: "tests/core/replica/packs/adoption_test.ts",
+  file: "tests/core/replica/packs/manifest_installer_test.ts",
 };
 
 const SKIP_LEADER_CHECK: Edit = {
   file: RUNNER,
-  find: "await adopter.check(encoded.manifest, pause);",
+  find: "await manifestInstaller.check(encoded.manifest, pause);",
   replace: "",
 };
 const SKIP_FOLLOWER_CHECK: Edit = {
-  file: ADOPTER,
+  file: INSTALLER,
   find: "      await this.check(next.manifest, pause);\n",
   replace: "",
 };
@@ -52,7 +52,7 @@ export const PACK_MUTANTS: readonly Mutant[] = [
   {
     name: "manifest_is_published_in_a_later_term",
     edits: [PUBLISH_IN_ANY_TERM],
-    killers: [ADOPTION],
+    killers: [INSTALLATION],
   },
   {
     name: "manifest_is_published_before_its_packs_are_stored",
@@ -71,9 +71,9 @@ export const PACK_MUTANTS: readonly Mutant[] = [
     name: "leader_builds_on_an_unpublished_manifest",
     edits: [{
       file: RUNNER,
-      find: "await adopter.check(encoded.manifest, pause);",
-      replace: `await adopter.check(encoded.manifest, pause);
-    await adopter.commit(encoded);`,
+      find: "await manifestInstaller.check(encoded.manifest, pause);",
+      replace: `await manifestInstaller.check(encoded.manifest, pause);
+    await manifestInstaller.commit(encoded);`,
     }],
     killers: [ARCHIVE],
   },
@@ -84,25 +84,25 @@ export const PACK_MUTANTS: readonly Mutant[] = [
       find: "(!isOwnArchive || manifests.current.name === published.name)",
       replace: "true",
     }],
-    killers: [ADOPTION],
+    killers: [INSTALLATION],
   },
   {
-    name: "manifest_is_adopted_before_its_packs_are_copied",
+    name: "manifest_is_installed_before_its_packs_are_copied",
     edits: [{
-      file: ADOPTER,
+      file: INSTALLER,
       find: "      await this.#copyPacks(manifest, starts, pause);\n",
       replace: "      return await this.commit(next);\n",
     }],
     killers: [LOCAL],
   },
   {
-    name: "older_manifest_is_adopted",
+    name: "older_manifest_is_installed",
     edits: [{
       file: "core/replica/packs/manifest_store.ts",
       find: "manifest.name > other.name && manifest.index >= other.index",
       replace: `manifest.name !== other.name && manifest.name !== ""`,
     }],
-    killers: [ADOPTION],
+    killers: [INSTALLATION],
   },
   {
     name: "two_pack_jobs_run_at_once",
@@ -148,7 +148,7 @@ export const PACK_MUTANTS: readonly Mutant[] = [
       find: "logs.isLive(entry) ? this.#toRun(entry) : undefined;",
       replace: "this.#toRun(entry);",
     }],
-    killers: [ADOPTION],
+    killers: [INSTALLATION],
   },
   {
     name: "leader_omits_a_record_from_its_packs",
@@ -160,9 +160,9 @@ export const PACK_MUTANTS: readonly Mutant[] = [
     killers: [LOCAL],
   },
   {
-    name: "follower_adopts_a_manifest_without_checking_it",
+    name: "follower_installs_a_manifest_without_checking_it",
     edits: [SKIP_FOLLOWER_CHECK],
-    killers: [ADOPTION],
+    killers: [INSTALLATION],
   },
   {
     name: "coverage_check_takes_an_unreachable_pack_for_damaged",

@@ -78,12 +78,12 @@ const PACK_MUTANTS: readonly Mutant[] = [
     file: "core/replica/packs/peer_files.ts",
     find: "if (peer !== this.#leaderId) await this.#probe(peer, name);",
     replace: "",
-  }, `${REPLICA}/packs/adoption_test.ts`),
-  mutant("delay_an_adoption_while_its_packs_are_swept", {
+  }, `${REPLICA}/packs/manifest_installer_test.ts`),
+  mutant("delay_an_installation_while_its_packs_are_swept", {
     file: "core/replica/packs/pack_manager.ts",
-    find: 'this.#adopter.isDue && error.code !== "corrupt"',
+    find: 'this.#manifestInstaller.isDue && error.code !== "corrupt"',
     replace: "false",
-  }, `${REPLICA}/packs/adoption_test.ts`),
+  }, `${REPLICA}/packs/manifest_installer_test.ts`),
 ];
 
 const DAMAGE_MUTANTS: readonly Mutant[] = [

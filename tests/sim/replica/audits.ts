@@ -129,7 +129,7 @@ export function createHistoryAudit(
         history.recordRead(record, id);
       },
     });
-    // Exemption: a full node may have adopted a manifest without applying its trims.
+    // Exemption: a full node may have installed a manifest without applying its trims.
     await whenWarm(() =>
       isAbandoned() || node.isImpaired || checkTimeSearch(log, node)
     );

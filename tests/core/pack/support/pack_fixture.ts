@@ -94,7 +94,7 @@ export class PackFixture {
     );
   }
 
-  /** Runs a job that writes packs, and returns the next manifest without adopting it. */
+  /** Runs a job that writes packs, and returns the next manifest without installing it. */
   async build(
     write: (writer: PackWriter) => Promise<ReadonlySet<Extent> | void>,
     level = 0,
@@ -137,7 +137,7 @@ export class PackFixture {
     });
   }
 
-  /** Packs runs, and adopts the result. */
+  /** Packs runs, and installs the result. */
   async pack(runs: readonly Run[]): Promise<void> {
     this.manifest = await this.buildFromRuns(runs);
   }

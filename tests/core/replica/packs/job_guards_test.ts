@@ -34,7 +34,7 @@ Deno.test("acceptLoss() rejects a request while another one is in progress", asy
   assert.deepEqual([first.value, second.reason?.code], [[], "conflict"]);
 });
 
-Deno.test("a leader does not adopt its job's manifest if the cluster rejects it", async () => {
+Deno.test("a leader does not install its job's manifest if the cluster rejects it", async () => {
   await using cluster = await ArchiveWorld.create(["a", "b", "c"]);
   const { time, bucket } = cluster;
   await addLog(cluster, "log", 2);
@@ -54,7 +54,7 @@ Deno.test("a leader does not adopt its job's manifest if the cluster rejects it"
   assert.match(`${replica.packStatus.lastError}`, /it is older than/);
 });
 
-Deno.test("a follower that stops during an adoption keeps its manifest", async () => {
+Deno.test("a follower that stops during an installation keeps its manifest", async () => {
   await using cluster = await createCluster(["a", "b", "c"]);
   const { world, time } = cluster;
   const { id, values } = await addLog(cluster, "log", 2);

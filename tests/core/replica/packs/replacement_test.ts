@@ -51,7 +51,7 @@ async function createWithLostJob(lagCount: number, limits = {}) {
 }
 
 for (const [lagCount, partBytes] of [[1, 64_000], [2, 64_000], [1, 20]]) {
-  Deno.test(`a leader that has the records replaces a manifest that ${3 - lagCount} of 3 have adopted, with parts of ${partBytes} bytes`, async () => {
+  Deno.test(`a leader that has the records replaces a manifest that ${3 - lagCount} of 3 have installed, with parts of ${partBytes} bytes`, async () => {
     const { cluster, leader, next, old, name, checkRecords } =
       await createWithLostJob(lagCount, { partBytes });
     await using _ = cluster;
@@ -114,7 +114,7 @@ async function loseManifest({ cluster, leader, next, lose }) {
   await cluster.time.run(60_000);
 }
 
-Deno.test("a leader replaces a lost manifest that no majority has adopted", async () => {
+Deno.test("a leader replaces a lost manifest that no majority has installed", async () => {
   const setup = await createWithLostJob(2);
   await using cluster = setup.cluster;
   await loseManifest(setup);
@@ -125,7 +125,7 @@ Deno.test("a leader replaces a lost manifest that no majority has adopted", asyn
 });
 
 const UNSAFE_CASES = {
-  "a majority may have adopted": {
+  "a majority may have installed": {
     lagCount: 1,
     reason: /most voters may have a later one/,
   },

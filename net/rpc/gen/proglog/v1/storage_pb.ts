@@ -303,7 +303,7 @@ export type StorageStatus = Message<"proglog.v1.StorageStatus"> & {
   damagedPacks: string[];
   /** The reason for the job that the node is running, such as "pack" or "erase"; else empty. */
   runningJob: string;
-  /** Why the node cannot pack or adopt a manifest; else empty. */
+  /** Why the node cannot pack or install a manifest; else empty. */
   error: string;
   /** Whether `error` is caused by the feature level. */
   isBlockedByFeatureLevel: boolean;

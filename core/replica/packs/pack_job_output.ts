@@ -22,7 +22,7 @@ interface Upload {
 }
 
 /** The objects in the archive that belong to no published manifest. */
-export class JobOutput {
+export class PackJobOutput {
   readonly #storage: PackStorage;
   #job = 0;
   #running: Upload[] = [];

@@ -164,7 +164,7 @@ Deno.test("ManifestStore.replace() ignores an older manifest", async () => {
   }
 });
 
-Deno.test("a leader that cannot adopt the archived manifest publishes no other", async () => {
+Deno.test("a leader that cannot install the archived manifest publishes no other", async () => {
   await using cluster = await ArchiveWorld.create(IDS);
   const { world, bucket, time } = cluster;
   await cluster.produce(40);
@@ -205,7 +205,7 @@ Deno.test("a stopped peer delays the copy of a pack only briefly", async () => {
   await world.stopAll();
 });
 
-Deno.test("a follower adopts the manifest soon after a long outage of the archive", async () => {
+Deno.test("a follower installs the manifest soon after a long outage of the archive", async () => {
   await using cluster = await ArchiveWorld.create(IDS);
   const { world, bucket, time } = cluster;
   await cluster.produce(40);

@@ -1,7 +1,7 @@
 /**
  * Runs one job of the leader. A job writes new packs from old entries and old
  * packs, and then a manifest. The leader checks the result like any other node,
- * publishes the manifest with a command, and adopts it.
+ * publishes the manifest with a command, and installs it.
  *
  * Invariants:
  * 1. Packs, parts and manifest are durable before the manifest is published.
@@ -42,28 +42,31 @@ import { notLeaderError, rejectedError } from "../errors.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
 import type { MissingRecords } from "../missing_records.ts";
 import type { TaskCommands } from "../tasks/commands.ts";
-import type { Adopter, AdopterParts } from "./adopter.ts";
+import type {
+  ManifestInstaller,
+  ManifestInstallerParts,
+} from "./manifest_installer.ts";
 import { EntryScan } from "./entry_scan.ts";
-import type { JobBackoff } from "./job_backoff.ts";
-import { JobOutput } from "./job_output.ts";
-import type { JobReason } from "./types.ts";
+import type { PackJobBackoff } from "./pack_job_backoff.ts";
+import { PackJobOutput } from "./pack_job_output.ts";
+import type { PackJobReason } from "./types.ts";
 
 /** The size from which a manifest is split, as a number of parts. */
 const WHOLE_MANIFEST_PARTS_MAX = 4;
 
-/** The dependencies of `JobRunner`. */
-export interface JobRunnerParts extends AdopterParts {
+/** The dependencies of `PackJobRunner`. */
+export interface PackJobRunnerParts extends ManifestInstallerParts {
   readonly loop: ReplicaLoop;
   readonly missing: MissingRecords;
   readonly commands: TaskCommands;
-  readonly adopter: Adopter;
-  readonly backoff: JobBackoff;
+  readonly manifestInstaller: ManifestInstaller;
+  readonly backoff: PackJobBackoff;
   readonly archive: { confirmOwnership(prefix: string): Promise<void> };
 }
 
 /** The work of one job. */
-export interface Job {
-  readonly reason: JobReason;
+export interface PackJob {
+  readonly reason: PackJobReason;
   /** The last entry to pack, if entries are to be packed. */
   readonly toIndex?: number;
   /** The level of the new packs. Defaults to 0. */
@@ -81,28 +84,28 @@ interface Attempt {
   readonly names: NameSequence;
   /** The home of the new packs and of the manifest. */
   readonly home: Home;
-  /** The published manifest, unless this node could not adopt it. */
+  /** The published manifest, unless this node could not install it. */
   readonly base: EncodedManifest | undefined;
   /** Pauses, and throws if the job can no longer be published. */
   readonly pause: Pause;
 }
 
 /** Runs the jobs of a replica, one at a time. */
-export class JobRunner {
-  readonly #parts: JobRunnerParts;
+export class PackJobRunner {
+  readonly #parts: PackJobRunnerParts;
   readonly #buffers = new BufferPool();
-  readonly #output: JobOutput;
+  readonly #output: PackJobOutput;
   #names: NameSequence | undefined;
-  #runningJob: JobReason | undefined;
+  #runningJob: PackJobReason | undefined;
   #lastError: ProglogError | undefined;
 
-  constructor(parts: JobRunnerParts) {
+  constructor(parts: PackJobRunnerParts) {
     this.#parts = parts;
-    this.#output = new JobOutput(parts.storage);
+    this.#output = new PackJobOutput(parts.storage);
   }
 
   /** The reason for the running job, if any. */
-  get runningJob(): JobReason | undefined {
+  get runningJob(): PackJobReason | undefined {
     return this.#runningJob;
   }
 
@@ -118,8 +121,8 @@ export class JobRunner {
       (sections.storage.archive === undefined || storage.prefix !== "");
   }
 
-  /** Runs a job, and resolves when this node has adopted its manifest. */
-  async run(job: Job, pause: Pause): Promise<void> {
+  /** Runs a job, and resolves when this node has installed its manifest. */
+  async run(job: PackJob, pause: Pause): Promise<void> {
     const { counters, backoff, storage, commands } = this.#parts;
     commands.checkNoneOverdue();
     await this.#output.checkRoom(this.#lastError);
@@ -156,7 +159,7 @@ export class JobRunner {
     await this.#output.deleteAbandoned();
   }
 
-  #createAttempt(job: Job, pauseTask: Pause): Attempt {
+  #createAttempt(job: PackJob, pauseTask: Pause): Attempt {
     const { storage, leadership, sections, manifests, options } = this.#parts;
     if (this.#names?.term !== leadership.term) {
       this.#names = new NameSequence(leadership.term, options.random);
@@ -184,8 +187,8 @@ export class JobRunner {
     return { names, home, base, pause };
   }
 
-  async #execute(job: Job, attempt: Attempt): Promise<void> {
-    const { adopter, localPacks, archive } = this.#parts;
+  async #execute(job: PackJob, attempt: Attempt): Promise<void> {
+    const { manifestInstaller, localPacks, archive } = this.#parts;
     const { home, pause } = attempt;
     await localPacks.removeUnlisted();
     if (home !== LOCAL) await archive.confirmOwnership(home);
@@ -193,18 +196,18 @@ export class JobRunner {
       await this.#build(job, attempt),
       attempt,
     );
-    await adopter.check(encoded.manifest, pause);
+    await manifestInstaller.check(encoded.manifest, pause);
     if (home !== LOCAL) {
       await this.#upload(encoded, attempt);
       // A share may have been unmounted, or the prefix lost, during the job.
       await archive.confirmOwnership(home);
     }
     await this.#publish(encoded.manifest, attempt);
-    await adopter.commit(encoded);
+    await manifestInstaller.commit(encoded);
   }
 
   /** Writes the packs of a job, and returns the manifest that lists them. */
-  async #build(job: Job, attempt: Attempt): Promise<Manifest> {
+  async #build(job: PackJob, attempt: Attempt): Promise<Manifest> {
     const { storage, manifests, sections, log } = this.#parts;
     const { logs, storage: { published, resetIndex } } = sections;
     const { names, pause } = attempt;
@@ -242,7 +245,7 @@ export class JobRunner {
     return await applyManifestChange(manifest, change, context);
   }
 
-  #createWriter({ level = 0 }: Job, attempt: Attempt): PackWriter {
+  #createWriter({ level = 0 }: PackJob, attempt: Attempt): PackWriter {
     const { storage, sections: { logs }, pendingEntries } = this.#parts;
     const { names, home, pause } = attempt;
     const writtenAtIndex = pendingEntries.applied.index;

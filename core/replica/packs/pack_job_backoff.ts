@@ -8,7 +8,7 @@ import { backoffMs } from "../../timing/backoff.ts";
 import type { ProglogError } from "../../errors.ts";
 import { getElectionTimeoutMs } from "../election_timeout.ts";
 import type { ReplicaOptions } from "../types.ts";
-import type { JobReason } from "./types.ts";
+import type { PackJobReason } from "./types.ts";
 
 /** The longest delay, in election timeouts. */
 const DELAY_ELECTION_TIMEOUTS_MAX = 600;
@@ -25,16 +25,16 @@ interface Failures {
 }
 
 /** The backoff of a leader's jobs. */
-export class JobBackoff {
+export class PackJobBackoff {
   readonly #options: ReplicaOptions;
-  readonly #failures = new Map<JobReason, Failures>();
+  readonly #failures = new Map<PackJobReason, Failures>();
 
   constructor(options: ReplicaOptions) {
     this.#options = options;
   }
 
   /** Records that a job has failed after it uploaded packs. */
-  recordFailure(reason: JobReason, error: ProglogError): void {
+  recordFailure(reason: PackJobReason, error: ProglogError): void {
     const { clock, random } = this.#options;
     const timeoutMs = getElectionTimeoutMs(this.#options);
     const count = this.#failures.get(reason)?.count ?? 0;
@@ -48,7 +48,7 @@ export class JobBackoff {
   }
 
   /** Records that a job has succeeded. */
-  recordSuccess(reason: JobReason): void {
+  recordSuccess(reason: PackJobReason): void {
     this.#failures.delete(reason);
   }
 
@@ -59,7 +59,7 @@ export class JobBackoff {
 
   /** Returns the last error of a kind of job, if that kind must still wait. */
   findError(
-    reason: JobReason,
+    reason: PackJobReason,
     { isSpaceShort }: { readonly isSpaceShort: boolean },
   ): ProglogError | undefined {
     const failures = this.#failures.get(reason);

@@ -1,5 +1,5 @@
 /**
- * Adopts the manifests that leaders publish. A node fetches the manifest and its
+ * Installs the manifests that leaders publish. A node fetches the manifest and its
  * local packs, checks that they hold every live record that it is about to
  * delete (core/pack/coverage.ts), and only then replaces its own manifest.
  *
@@ -7,7 +7,7 @@
  * its state stale, if a damaged pack may hide a tombstone, or if its disk cannot
  * hold both copies. In the first case it stages the leader's manifest, which it
  * trusts like the snapshot itself. In the other cases it waits until a majority
- * of the voters has adopted the manifest.
+ * of the voters has installed the manifest.
  */
 import { assert } from "../../assert.ts";
 import type { Sections } from "../../cluster/sections.ts";
@@ -34,8 +34,8 @@ import type { PackStorage } from "./pack_storage.ts";
 import type { PeerFiles } from "./peer_files.ts";
 import type { PackCounters } from "./types.ts";
 
-/** The dependencies of `Adopter`. */
-export interface AdopterParts {
+/** The dependencies of `ManifestInstaller`. */
+export interface ManifestInstallerParts {
   readonly options: ReplicaOptions;
   readonly log: Log;
   readonly sections: Sections;
@@ -54,20 +54,20 @@ export interface AdopterParts {
 
 /** The next step that brings this node's manifest up to date. */
 type Step =
-  | { readonly kind: "adopt" | "stage"; readonly target: ManifestReference }
+  | { readonly kind: "install" | "stage"; readonly target: ManifestReference }
   | { readonly kind: "unstage" };
 
 /** Brings the manifest of a replica up to date. */
-export class Adopter {
-  readonly #parts: AdopterParts;
+export class ManifestInstaller {
+  readonly #parts: ManifestInstallerParts;
   readonly #fetcher: ManifestFetcher;
 
-  constructor(parts: AdopterParts) {
+  constructor(parts: ManifestInstallerParts) {
     this.#parts = parts;
     this.#fetcher = new ManifestFetcher(parts);
   }
 
-  /** Whether there is a manifest to adopt or stage. */
+  /** Whether there is a manifest to install or stage. */
   get isDue(): boolean {
     return this.#findStep() !== undefined;
   }
@@ -79,7 +79,7 @@ export class Adopter {
     if (step === undefined) return false;
     if (step.kind === "unstage") await manifests.stage(undefined, space);
     else if (step.kind === "stage") await this.#stage(step.target, pause);
-    else await this.#adopt(step.target, pause);
+    else await this.#install(step.target, pause);
     return true;
   }
 
@@ -103,7 +103,7 @@ export class Adopter {
       ? leaders
       : sections.storage.published;
     return isLater(target, stored.manifest) && target.index <= applied.index
-      ? { kind: "adopt", target }
+      ? { kind: "install", target }
       : undefined;
   }
 
@@ -126,7 +126,7 @@ export class Adopter {
     await manifests.stage(next, space);
   }
 
-  async #adopt(target: ManifestReference, pause: Pause): Promise<void> {
+  async #install(target: ManifestReference, pause: Pause): Promise<void> {
     const { localPacks, manifests, sections } = this.#parts;
     const next = await this.#fetcher.get(target, pause);
     const manifest = manifests.resolve(next.manifest);
@@ -151,7 +151,7 @@ export class Adopter {
     await this.commit(next);
   }
 
-  /** Reports whether the leader says that a majority has adopted a manifest. */
+  /** Reports whether the leader says that a majority has installed a manifest. */
   #isOnMajority({ name }: ManifestReference): boolean {
     const { reports, leadership } = this.#parts;
     const packs = reports.leader?.packs;
@@ -200,7 +200,7 @@ export class Adopter {
 
   /**
    * Rejects unless a manifest and its packs hold every live record that this
-   * node would delete after adopting it.
+   * node would delete after installing it.
    */
   async check(next: Manifest, pause: Pause): Promise<void> {
     const { manifests, storage, sections, log, options } = this.#parts;
@@ -253,7 +253,7 @@ export class Adopter {
     if (!await checkpoints.syncApplied()) {
       throw new ProglogError(
         "unavailable",
-        `Cannot adopt manifest ${next.manifest.name}: the log is not durable yet`,
+        `Cannot install manifest ${next.manifest.name}: the log is not durable yet`,
       );
     }
     await manifests.replace(next, space);

@@ -30,7 +30,7 @@ const READ_AHEAD_FRACTION = 1 / 8;
 const INDEX_FRACTION = 1 / 8;
 /** The approximate memory used by one row of an index. */
 const INDEX_ROW_BYTES = 128;
-/** The time for which a failure is reported before the load is repeated. */
+/** The time for which a failed load is cached before it is retried. */
 const FAILURE_TTL_MS = 500;
 /** Maximum number of failures that are remembered. */
 const FAILURES_MAX = 4_096;
@@ -236,7 +236,10 @@ export class PackBlockCache {
     });
   }
 
-  /** Runs `load`, which caches the values with the given keys, when its turn comes. */
+  /**
+   * Runs `load`, which caches the values with the given keys, as soon as fewer
+   * than `LOADS_MAX` loads are in flight.
+   */
   #startLoad(
     pack: Pack,
     keys: readonly string[],

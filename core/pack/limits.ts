@@ -10,13 +10,17 @@ export interface PackLimits {
   /** The stored size of a pack. */
   readonly packBytes: number;
   /**
-   * The amount of one log's records in a job from which the log gets packs of
-   * its own. Retention can delete such packs without rewriting them.
+   * The size at which a log's records in one job are written to dedicated
+   * packs, instead of shared ones. Retention can delete such packs without
+   * rewriting them.
    */
   readonly dedicatedBytes: number;
   /** The amount of records that a job sorts in memory at a time. */
   readonly sortBytes: number;
-  /** The input of one job. A job takes at least one segment or pack. */
+  /**
+   * The maximum input size of one job. A job takes at least one segment or
+   * pack.
+   */
   readonly jobBytes: number;
   /** The size of one write to disk, and of one response to a peer. */
   readonly chunkBytes: number;

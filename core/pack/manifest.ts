@@ -26,7 +26,7 @@ export interface Pack extends StoredObject {
   readonly indexChecksum: number;
   /** The size that all records in the pack had in their segments. */
   readonly sourceBytes: number;
-  /** The number of merges that led to the pack. */
+  /** The merge level. A merge writes packs one level above those that it reads. */
   readonly level: number;
   /**
    * The applied index when the job that wrote the pack began. The pack holds no
@@ -42,7 +42,7 @@ export interface Span extends OffsetRange {
   readonly count: number;
   /** The size that the records had in their segments, or 0 if they are lost. */
   readonly sourceBytes: number;
-  /** The earliest and the latest search time of the records. */
+  /** The minimum and the maximum `Run.searchTimeMs` of the records. */
   readonly timeMinMs: number;
   readonly timeMaxMs: number;
 }
@@ -69,7 +69,7 @@ export interface PackedLog {
   readonly extents: SortedList<Extent, Pick<Extent, "endOffset">>;
   /** The progress of compaction, if the log has been compacted. */
   readonly compaction: CompactionProgress | undefined;
-  /** The offset from which the extents leave no hole. */
+  /** The lowest offset from which the extents are contiguous up to `endOffset`. */
   readonly contiguousOffset: number;
   /** The end of the last extent. */
   readonly endOffset: number;
@@ -168,8 +168,9 @@ export class Manifest implements ManifestHeader {
   }
 
   /**
-   * Yields the same extents as `extentsIn`, but most of those in a long range as
-   * groups. A group is entirely within the range.
+   * Yields the extents that overlap a range, in order. Where a whole
+   * `ExtentGroup` is within the range, it may yield the group in place of its
+   * extents.
    */
   *spansIn(logId: LogId, range: OffsetRange): Generator<Extent | ExtentGroup> {
     const { extents = NO_EXTENTS, groups } = this.logs.get(logId) ?? {};

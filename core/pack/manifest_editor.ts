@@ -219,7 +219,7 @@ function summarize(extents: Chunk<Extent>): ExtentGroup | undefined {
   return group;
 }
 
-/** Returns the offset from which the extents of a log leave no hole. */
+/** Returns the lowest offset from which the extents of a log are contiguous. */
 function findContiguousOffset(
   chunks: readonly Chunk<Extent>[],
   groups: PackedLog["groups"],

@@ -49,7 +49,7 @@ export interface BlockInfo {
   /** The size after decompression. If it equals `storedBytes`, the block is plain. */
   readonly plainBytes: number;
   readonly checksum: number;
-  /** The latest search time of the block's runs. */
+  /** The maximum `Run.searchTimeMs` of the block's runs. */
   readonly timeMaxMs: number;
   /** The size that the block's runs had in their segments. */
   readonly sourceBytes: number;

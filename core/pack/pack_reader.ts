@@ -1,7 +1,8 @@
 /**
- * Reads the records of an extent, either one batch at a time for a consumer or
- * as a stream of runs for a job. A record that cannot be read is an error, and
- * never a gap or the end of the extent.
+ * Reads the records of an extent, which is the range of one log's offsets that
+ * one pack holds. Consumers read one batch at a time, and pack jobs scan a
+ * stream of runs. An unreadable record always causes an error, so it is never
+ * mistaken for a gap or for the end of the extent.
  */
 import { type Cold, isCold, whenWarm } from "../cold_read.ts";
 import { isProglogError, ProglogError } from "../errors.ts";
@@ -12,7 +13,7 @@ import { type Extent, isLost } from "./manifest.ts";
 import { damagedPackError, findBlock } from "./pack_format.ts";
 import { clipRun, type OffsetRange, type Run } from "./run.ts";
 
-/** Reads packs through a cache. */
+/** A reader of packed records, backed by a cache of blocks. */
 export class PackReader {
   readonly cache: PackBlockCache;
 
@@ -21,8 +22,9 @@ export class PackReader {
   }
 
   /**
-   * Returns records from `request.offset` on, which the extent must cover.
-   * Throws `corrupt` or `unavailable` if the first one cannot be read.
+   * Returns a batch of records that starts at `request.offset`, which must be
+   * within the extent. Returns `Cold` if the first block is not cached yet.
+   * Throws `corrupt` or `unavailable` if the first record cannot be read.
    */
   read(extent: Extent, request: CommittedReadRequest): PackedBatch | Cold {
     const range = {
@@ -34,7 +36,8 @@ export class PackReader {
       const cold = this.#collect(extent, range, builder);
       if (cold !== undefined && builder.isEmpty) return cold;
     } catch (error) {
-      // The next read reports the error.
+      // Return the records collected so far. The next read starts at the
+      // unreadable record, and throws.
       if (builder.isEmpty || !isProglogError(error)) throw error;
     }
     const batch = builder.finish();
@@ -46,13 +49,16 @@ export class PackReader {
     return batch;
   }
 
-  /** Adds runs to `builder` until it is full or a block is cold. */
+  /**
+   * Adds the runs in `range` to `builder` until it is full. Returns `Cold` if
+   * it stops early at a block that is not cached.
+   */
   #collect(
     extent: Extent,
     range: OffsetRange,
     builder: BatchBuilder,
   ): Cold | undefined {
-    // Include the blocks after the range, so that they can be loaded ahead.
+    // Pass all remaining blocks of the extent to the cache, for read-ahead.
     const blocks = this.findBlocks(extent, range.fromOffset);
     if (isCold(blocks)) return blocks;
     const last = findBlock(blocks.index, extent.logId, range.endOffset - 1);
@@ -67,7 +73,11 @@ export class PackReader {
     return undefined;
   }
 
-  /** Returns the blocks that hold an extent from `fromOffset` on. */
+  /**
+   * Returns the range of blocks that hold an extent's records from `fromOffset`
+   * to its end, or `Cold` if the pack's index is not cached. Throws `corrupt`
+   * if the extent stands for lost records.
+   */
   findBlocks(extent: Extent, fromOffset: number): BlockRange | Cold {
     const { pack, logId, endOffset } = extent;
     if (isLost(extent)) {
@@ -82,7 +92,10 @@ export class PackReader {
     return { pack, index, first, last: findBlock(index, logId, endOffset - 1) };
   }
 
-  /** Returns the runs of an extent that are in a range and in the first of `blocks`. */
+  /**
+   * Reads the first block of `blocks`, and returns the extent's runs in it,
+   * clipped to `range`. Returns `Cold` if the block is not cached.
+   */
   readBlock(
     extent: Extent,
     range: OffsetRange,
@@ -100,8 +113,9 @@ export class PackReader {
   }
 
   /**
-   * Yields the runs of an extent that are in `range`, block by block. Each run
-   * starts where the previous one ended, so it includes the gap before it.
+   * Yields the runs of an extent that are in `range`, one array per block. The
+   * `fromOffset` of each run is the end of the previous run, so a gap in the
+   * offsets belongs to the run that follows it.
    */
   async *scan(extent: Extent, range: OffsetRange): AsyncGenerator<Run[]> {
     let fromOffset = Math.max(range.fromOffset, extent.fromOffset);

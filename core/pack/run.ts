@@ -26,8 +26,9 @@ export interface Run {
   readonly count: number;
   readonly appendTimeMs: number;
   /**
-   * The time by which searches and retention find the records. It is later than
-   * `appendTimeMs` if the leader's clock was evidently behind.
+   * The search time: the timestamp that searches by time and retention use for
+   * the records. It equals `appendTimeMs`, unless the leader's clock was
+   * evidently behind, in which case it is later.
    */
   readonly searchTimeMs: number;
   /** The size of the entry header and metadata that preceded the records. */
@@ -58,8 +59,9 @@ export function pausePeriodically(pause: Pause): Pause {
 }
 
 /**
- * Returns the size that a run had in its segment. Retention by size counts this
- * size, so packing does not change what a log keeps.
+ * Returns the source size of a run: the bytes that it occupied in its segment,
+ * before compression. Retention by size counts this size, so packing does not
+ * change what a log keeps.
  */
 export function getSourceBytes(run: Run): number {
   return run.records.length + run.overheadBytes;

@@ -19,7 +19,7 @@ import type { OffsetRange, Run } from "./run.ts";
 
 /** A range of an extent that cannot be read. */
 export interface UnreadableRange extends OffsetRange {
-  /** An estimate of the latest search time of its records. */
+  /** An estimate of the maximum `Run.searchTimeMs` of its records. */
   readonly timeMaxMs: number;
 }
 

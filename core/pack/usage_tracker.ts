@@ -131,7 +131,10 @@ export class UsageTracker {
     return this.#usages = editor.finish();
   }
 
-  /** Records the start offsets, and collects the packs that they have crossed. */
+  /**
+   * Records the start offset of each log, and collects the packs that hold
+   * records which were trimmed or deleted since the last update.
+   */
   async #noteDeletions(
     changed: PackSet,
     { manifest, starts, step }: {

@@ -49,7 +49,7 @@ export interface StorageReportsParts {
   readonly storage: { readonly lacksLocalPacks: boolean };
 }
 
-/** The part of a pack report that describes the tasks of a node. */
+/** The fields of a `PackReport` that the `PackManager` supplies. */
 type PackProgress = Pick<
   PackReport,
   "wantedIndex" | "erasedIndex" | "isInstallingManifest"
@@ -57,13 +57,16 @@ type PackProgress = Pick<
 
 /** The latest storage reports of this node, its leader and its followers. */
 export class StorageReports {
-  /** Returns the progress of this node's tasks on packs. */
+  /**
+   * Returns this node's progress in packing, erasing and installing manifests.
+   * The `PackManager` replaces this default.
+   */
   getPackProgress: () => PackProgress = () => ({
     wantedIndex: logIndex(0),
     erasedIndex: logIndex(0),
     isInstallingManifest: false,
   });
-  /** This node's access to the archive, for its next report. */
+  /** The value of `PackReport.archiveAccess` in this node's next report. */
   archiveAccess: PackReport["archiveAccess"];
   /** Returns the state of the sync that precedes a backup, if it is needed. */
   getSyncReport: () => PackReport["sync"] = () => undefined;
@@ -94,9 +97,10 @@ export class StorageReports {
   }
 
   /**
-   * The last index of a damaged range whose first entries the peers have
-   * already dropped, if there is one. A range can be repaired only from its
-   * start, so this node reports its records as missing instead.
+   * The last index of a damaged range of entries that cannot be repaired, or
+   * undefined if there is none. Repair must begin at the first entry of a
+   * range, which is impossible once all peers have dropped that entry. This
+   * node then reports the records up to this index as missing.
    */
   get #unrepairableIndex(): LogIndex | undefined {
     const { log: { damage }, view } = this.#parts;
@@ -116,8 +120,8 @@ export class StorageReports {
   }
 
   /**
-   * The report to send. A leader also reports "full" if full disks prevent a
-   * majority from writing.
+   * The report for the next heartbeat or heartbeat response. A leader also
+   * reports "full" if full disks prevent a majority from writing.
    */
   get outgoing(): StorageReport {
     const packs = this.#packReport;
@@ -127,6 +131,7 @@ export class StorageReports {
       : { ...local, space: "full" };
   }
 
+  /** The state of this node's packs, or undefined if it has nothing to report. */
   get #packReport(): PackReport | undefined {
     const { stored: { manifest }, staged } = this.#parts.manifests;
     const progress = this.getPackProgress();
@@ -147,8 +152,8 @@ export class StorageReports {
   }
 
   /**
-   * Whether this node is the leader, and a majority of the voters has its
-   * manifest with all local packs.
+   * Whether this node is the leader, and a majority of the voters has installed
+   * this node's manifest with all of its local packs.
    */
   get isManifestOnMajority(): boolean {
     return this.hasMajorityInstalled(
@@ -156,7 +161,12 @@ export class StorageReports {
     );
   }
 
-  /** Reports the same for the manifest with this name, or a later one. */
+  /**
+   * Reports whether a majority of the voters has installed the named manifest
+   * or a later one, and lacks no records or local packs. It assumes that this
+   * node has installed that manifest. Always false on a follower, which
+   * receives no reports from other followers.
+   */
   hasMajorityInstalled(name: string): boolean {
     const { loop: { leadership, raft }, storage } = this.#parts;
     if (leadership.role !== "leader") return false;
@@ -182,8 +192,10 @@ export class StorageReports {
   }
 
   /**
-   * The last entry that any follower wants to be packed, or 0. A follower that
-   * lacks records gets them from the packs of the entries that it has dropped.
+   * The highest log index up to which a follower needs the leader to pack
+   * entries, or 0 if none does. A follower that is missing records needs packs
+   * up to its base index, because it has dropped those entries and can recover
+   * their records only from packs.
    */
   get wantedIndex(): number {
     let index = 0;

@@ -27,7 +27,7 @@ import {
   trimRanges,
 } from "./progress.ts";
 
-/** The part of `PackLimits.sortBytes` that allows for one key in the map. */
+/** The number of bytes of `PackLimits.sortBytes` that are budgeted for each key. */
 const BYTES_PER_KEY = 32;
 /** Maximum total size of the keys in the map, as a fraction of `sortBytes`. */
 const KEY_BYTES_FRACTION = 1 / 2;
@@ -45,7 +45,10 @@ export interface CompactionTask {
   readonly packedBytes: number;
 }
 
-/** The times by which records and tombstones age. Both err toward keeping them. */
+/**
+ * The clock for the ages of records and tombstones. If the time is uncertain,
+ * both methods return the value that keeps records longer.
+ */
 export interface CompactionTimes {
   /** Returns the latest time that is certainly at least `ageMs` ago. */
   getCutoffMs(ageMs: number): number;
@@ -120,7 +123,7 @@ interface NewKeys {
   readonly offsets: OffsetMap;
   /** The offset after the last record that was read. */
   endOffset: number;
-  /** The search time of the next record, or 0 if it is unknown. */
+  /** The `Run.searchTimeMs` of the record at `endOffset`, or 0 if it is unknown. */
   nextTimeMs: number;
   /** The range from the first to the last tombstone, if there is any. */
   tombstones: OffsetRange | undefined;
@@ -272,7 +275,10 @@ class LogCompactor {
     return endOffset;
   }
 
-  /** Moves the open gap into the lost extent that follows it. */
+  /**
+   * Extends a lost extent backward over the gap that compaction has left before
+   * it.
+   */
   #extendLost(extent: Extent, filter: RecordFilter): void {
     this.#job.removed.add(extent);
     this.#job.writer.addLost({ ...extent, fromOffset: filter.gapOffset });
@@ -308,7 +314,10 @@ class LogCompactor {
     };
   }
 
-  /** Fixes the offset up to which a new erasure needs the log to be compacted. */
+  /**
+   * Records the offset up to which the log must be compacted for a new erasure
+   * request.
+   */
   #noteErasure(progress: CompactionProgress): CompactionProgress {
     const { erasureIndex } = this.#job;
     return erasureIndex > progress.erasureIndex

@@ -1,7 +1,8 @@
 /**
- * Defines the progress of a log's compaction, which the manifest stores. A pass
- * takes the keys of the new records, and removes their older records from the
- * entire log. It spans several jobs if the log is large.
+ * Defines the progress of a log's compaction, which the manifest stores. Records
+ * that have not been compacted yet are called new. A compaction pass collects the
+ * keys of new records, and then removes every older record with one of those keys
+ * from the entire log. A pass over a large log takes several pack jobs.
  *
  * The layout is permanent, and all fields are varints:
  *
@@ -20,26 +21,37 @@ const TOMBSTONE_RANGES_MAX = 16;
 
 /** A range of offsets whose tombstones expire together. */
 export interface TombstoneRange extends OffsetRange {
-  /** The time by which the tombstones were first compacted. */
+  /**
+   * An upper bound on the time at which the tombstones were first compacted.
+   * The tombstone age is measured from it.
+   */
   readonly compactedAtMs: number;
 }
 
 /** The state of a log's compaction. */
 export interface CompactionProgress {
-  /** The offset of the first new record. Earlier records are compacted. */
+  /** The offset of the first record that has not been compacted. */
   readonly cleanOffset: number;
-  /** The search time of the first new record, or 0 if it is unknown. */
+  /**
+   * The timestamp (`Run.searchTimeMs`) of the record at `cleanOffset`, or 0 if
+   * it is unknown. It lets the planner tell whether the compaction lag has
+   * passed without reading the record.
+   */
   readonly nextTimeMs: number;
   /**
-   * The part of the log that an unfinished pass has yet to rewrite. The pass
-   * takes its keys from the new records before `endOffset`.
+   * The offsets that the current pass has yet to rewrite, or undefined if no
+   * pass is in progress. The pass uses the keys of the records from
+   * `cleanOffset` to `pass.endOffset`.
    */
   readonly pass: OffsetRange | undefined;
-  /** The index of the last erasure request that a job has seen. */
+  /** The log index of the last "erase" command that compaction has processed. */
   readonly erasureIndex: number;
-  /** An upper bound on the offsets of the records that precede that request. */
+  /**
+   * The offset up to which the log must be compacted to satisfy that command.
+   * Every record that was appended before the command has a lower offset.
+   */
   readonly erasureOffset: number;
-  /** The offset before which tombstones may have been removed for their age. */
+  /** The offset below which expired tombstones may have been removed. */
   readonly expiredOffset: number;
   /** The ranges that hold compacted tombstones, in order. */
   readonly tombstones: readonly TombstoneRange[];
@@ -56,7 +68,10 @@ export const NO_PROGRESS: CompactionProgress = {
   tombstones: [],
 };
 
-/** Returns a string that changes with each job that removes records of the log. */
+/**
+ * Returns a fingerprint of the progress, which changes whenever compaction
+ * removes records from the log.
+ */
 export function summarizeProgress(
   { cleanOffset, pass, expiredOffset, tombstones }: CompactionProgress =
     NO_PROGRESS,
@@ -67,8 +82,9 @@ export function summarizeProgress(
 }
 
 /**
- * Returns the leading ranges that were compacted at or before a time. A range is
- * at least as old as any later one, even if the clock was ahead when it was made.
+ * Returns all ranges up to the last one that was compacted at or before
+ * `timeMs`. Ranges are created in order, so the earlier ones have expired too,
+ * even if a clock that was ahead gave them a later timestamp.
  */
 export function findExpiredRanges(
   ranges: readonly TombstoneRange[],

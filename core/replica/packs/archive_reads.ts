@@ -1,8 +1,9 @@
 /**
- * Reads packs from the archive, and tells an outage from the failure of one object.
- * The error of a read cannot: a store may deny or fail one object just as it would
- * all. So after a failure, a probe asks for a key that does not exist. If the store
- * responds, it is up, and only that pack is affected.
+ * Reads packs from the archive, and distinguishes an outage from the failure of
+ * one object. The error of a read is not enough for that, because a store
+ * returns the same errors in both cases. After a failure, a probe therefore
+ * requests a key that does not exist. If the store responds, it is available,
+ * and only that pack is affected.
  */
 import type { Clock } from "../../env.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
@@ -17,8 +18,8 @@ import { damagedPackError } from "../../pack/pack_format.ts";
  */
 const FAIL_FAST_MS = 1_000;
 /**
- * Maximum number of times that a read is repeated before its pack is blamed. In a
- * store that fails at random, two failures in a row are common.
+ * Maximum number of retries of a read before its pack is considered unreadable.
+ * In a store that fails at random, two failures in a row are common.
  */
 const REPEATS_MAX = 3;
 /** The time after which a read that has been repeated once is not repeated again. */
@@ -83,8 +84,8 @@ export class ArchiveReads {
   }
 
   /**
-   * Handles the error of `readOnce`. It repeats the read while the archive is up,
-   * and blames the pack if the read keeps failing.
+   * Handles the error of `readOnce`. It retries the read while the archive is
+   * available, and reports the pack as unreadable if the read keeps failing.
    */
   async diagnose(
     firstError: unknown,

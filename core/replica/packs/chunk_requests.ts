@@ -1,9 +1,10 @@
 /**
  * Requests chunks of files from peers over links that may be slow or lose
- * messages. A timeout cannot tell the two apart, so a request that is late is
- * followed by a ping: a request for one byte. If the ping overtakes it, the
- * request or its response was lost, and it is sent again. On a slow link the
- * ping waits behind the chunk, so no chunk is transferred twice.
+ * messages. A timeout cannot distinguish the two, so a late request is followed
+ * by a ping, which is a request for one byte. If the ping's response arrives
+ * first, the request or its response was lost, and the request is sent again.
+ * On a slow link the ping is queued behind the chunk, so no chunk is
+ * transferred twice.
  */
 import type { NodeId } from "../../raft/configuration.ts";
 import { getElectionTimeoutMs } from "../election_timeout.ts";

@@ -17,7 +17,7 @@ import type { ManifestStore } from "./manifest_store.ts";
 
 /** Maximum number of corrections in flight. */
 const CORRECTIONS_IN_FLIGHT_MAX = 256;
-/** The relative error of a size that is not worth a command. */
+/** The relative error in a log's size below which no correction is proposed. */
 const SIZE_TOLERANCE = 0.01;
 /** The number of measurements per log. Retention may correct it concurrently. */
 const MEASUREMENTS_MAX = 2;
@@ -35,7 +35,7 @@ export class CompactedSizes {
   readonly #parts: CompactedSizesParts;
   /** The last manifest whose logs were examined. */
   #manifest = new Manifest();
-  /** The logs that could not be measured then. */
+  /** The logs whose size could not be measured for `#manifest`. */
   #failedIds: readonly LogId[] = [];
 
   constructor(parts: CompactedSizesParts) {

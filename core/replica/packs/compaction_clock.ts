@@ -1,9 +1,9 @@
 /**
- * Supplies the times by which compaction deletes. An age is the difference of two
- * times, and a wrong clock can inflate it at either end: by being ahead now, which
- * `ExpiryClock` guards against, or by having been behind when a tombstone was
- * stamped. So a stamp ignores a jump backward for as long as an expiry ignores a
- * jump ahead.
+ * The clock that compaction uses for the ages of records and tombstones. A
+ * wrong wall clock can overstate an age in two ways: it is ahead now, or it was
+ * behind when the tombstone's timestamp was taken. `ExpiryClock` guards against
+ * the first case by ignoring a forward jump for some time. This clock guards
+ * against the second by ignoring a backward jump for the same time.
  */
 import type { Sections } from "../../cluster/sections.ts";
 import { JUMP_ACCEPTED_AFTER_MS } from "../../log/age_clock.ts";
@@ -24,7 +24,7 @@ export interface CompactionClockParts {
 /** The clock of a leader's compaction. */
 export class CompactionClock implements CompactionTimes {
   readonly #parts: CompactionClockParts;
-  /** The latest plausible time, as a distance from the monotonic clock. */
+  /** The latest plausible wall time, minus the monotonic time. */
   #offsetMs = -Infinity;
   /** The monotonic time at which a reading last agreed with `#offsetMs`. */
   #confirmedAtMs = -Infinity;

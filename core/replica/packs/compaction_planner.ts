@@ -78,7 +78,7 @@ interface CompactedLog extends Compaction {
   readonly endOffset: number;
 }
 
-/** A log that may become a task. */
+/** A log that may be selected for compaction. */
 interface Candidate {
   readonly task: Omit<CompactionTask, "scope">;
   /** The highest level of its packs. */
@@ -245,8 +245,9 @@ function measureLog(
 }
 
 /**
- * Reports whether a log has a first new record, and its lag may not protect it.
- * The lag protects the records after `cutoffMs`.
+ * Reports whether a log has packed records that are not compacted, and the
+ * first of them may be older than the compaction lag, that is, not after
+ * `cutoffMs`.
  */
 function isReady(
   { firstNew, lagMs, progress }: CompactedLog,
@@ -258,8 +259,9 @@ function isReady(
 }
 
 /**
- * Reports whether an erasure calls for a job: at once for the records that were
- * older than the lag, and once more when the lag has passed for the others.
+ * Reports whether an erasure request requires compacting a log. It does so
+ * immediately for the records that were older than the compaction lag, and
+ * again for the others when the lag has passed.
  */
 function isDueForErasure(
   log: CompactedLog,

@@ -133,10 +133,12 @@ export class EntryScan {
   }
 
   /**
-   * Returns the search time of an entry. If it is stamped long before its
-   * predecessors, the clock was wrong, and retention must not take it for old.
-   * The current time is an upper bound on its true time. A carried entry is
-   * stamped early too, but has its original time.
+   * Returns the `Run.searchTimeMs` of an entry's records. A timestamp long
+   * before those of the preceding entries means that the clock was wrong, and
+   * retention must not treat the records as old. The current time, which is an
+   * upper bound on the true time, is used instead. An entry that was carried
+   * forward also has an early timestamp, but that is its correct, original
+   * time.
    */
   #getSearchTimeMs(entry: Entry): number {
     const { isRestored, nowMs } = this.#options;
@@ -149,7 +151,10 @@ export class EntryScan {
     return isTooEarly ? Math.floor(nowMs) : appendTimeMs;
   }
 
-  /** Returns the latest plausible time of an entry's log, and includes the entry in it. */
+  /**
+   * Returns the latest plausible append time in an entry's log before that
+   * entry, and then advances it to include the entry.
+   */
   #advanceLogTime({ logId, appendTimeMs }: Entry): number {
     const { manifest, logs, nowMs } = this.#options;
     const plausible = (timeMs = 0): number => timeMs <= nowMs ? timeMs : 0;

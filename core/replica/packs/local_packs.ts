@@ -27,7 +27,10 @@ import type { PackStorage } from "./pack_storage.ts";
 import type { PeerFiles } from "./peer_files.ts";
 import type { PackCounters } from "./types.ts";
 
-/** The number of old packs whose files are looked for with each new manifest. */
+/**
+ * The number of older packs whose files are checked for existence with each new
+ * manifest.
+ */
 const OLD_PACKS_PER_SEARCH = 512;
 /** The number of damaged packs above which further ones are not logged. */
 const DAMAGE_WARNINGS_MAX = 100;
@@ -60,7 +63,10 @@ export class LocalPacks {
   #measuring: Promise<void> | undefined;
   /** The dead packs whose removal has finished. */
   #removed = NO_USAGES.dead;
-  /** The files that the manifest `#compared` may not list. It lists all others. */
+  /**
+   * The pack files that may be absent from the manifest `#compared`. All other
+   * files are known to be listed in it.
+   */
   readonly #maybeUnlisted = new Set<string>();
   #compared = new Manifest();
   /** The live packs at the last search for missing files, and where it stopped. */
@@ -115,7 +121,7 @@ export class LocalPacks {
     return manifests.stored === stored ? this.#usages : await this.measure();
   }
 
-  /** Returns a string that changes whenever the usages may. */
+  /** Returns a cache key that changes whenever the usages may have changed. */
   #getUsageKey(): string {
     const { manifests: { current }, sections: { logs } } = this.#parts;
     if (current.packs.size === 0) return "";

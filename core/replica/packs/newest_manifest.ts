@@ -55,8 +55,9 @@ export class NewestManifest {
   }
 
   /**
-   * Reports whether a sweep may have deleted a pack. That is so for an archived
-   * pack unless this node knows the newest manifest, and that lists the pack.
+   * Reports whether a sweep of the archive may have deleted a pack. This is
+   * true for every archived pack, unless this node has the newest manifest and
+   * the pack is listed in it.
    */
   mayOmit({ name, home }: Pack): boolean {
     if (home === LOCAL) return false;

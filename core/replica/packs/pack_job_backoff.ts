@@ -1,8 +1,8 @@
 /**
- * Delays the jobs that keep failing after they have uploaded packs, because each
- * attempt costs a full job. A job that fails before that, as in an outage, is
- * cheap to repeat, and only waits like any other failed task. Each kind of job has
- * its own delay, so that the others continue.
+ * Applies exponential backoff to pack jobs that fail after they have uploaded
+ * packs, because each such attempt costs a full job. A job that fails earlier,
+ * as in an outage, is cheap to retry, and has only the backoff of any failed
+ * task. Each kind of job has its own delay, so that the other kinds continue.
  */
 import { backoffMs } from "../../timing/backoff.ts";
 import type { ProglogError } from "../../errors.ts";

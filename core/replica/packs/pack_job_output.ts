@@ -1,7 +1,8 @@
 /**
- * Tracks the objects that jobs upload, and deletes those of failed jobs. A sweep
- * cannot: it spares the names of the current term until a job succeeds. Only the
- * job knows these names, so deleting them needs no ownership of the prefix.
+ * Tracks the objects that pack jobs upload, and deletes those of failed jobs. A
+ * sweep of the archive cannot delete them, because it skips the objects of the
+ * current term until a job succeeds. Only the job knows their names, so
+ * deleting them does not require ownership of the prefix.
  */
 import { isProglogError, ProglogError } from "../../errors.ts";
 import type { PackStorage } from "./pack_storage.ts";

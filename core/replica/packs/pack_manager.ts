@@ -102,7 +102,7 @@ export class PackManager {
   #pauseCount = 0;
   /** The name of the manifest with which the files were last compared. */
   #settledName = "";
-  /** Whether the removal of the packs of earlier manifests was put off. */
+  /** Whether the removal of the packs of earlier manifests was deferred. */
   #hasUnlistedPacks = false;
   /** The index of the last erasure request that this node has acted on. */
   #seenErasureIndex = 0;
@@ -153,7 +153,10 @@ export class PackManager {
     parts.reclaimer.onMaintained = () => this.#poll();
   }
 
-  /** Starts the tasks, or has a busy one run again. */
+  /**
+   * Starts the repair of local packs, and runs the main task, or schedules
+   * another run if it is busy.
+   */
   #poll(): void {
     if (this.#parts.options.packs === undefined) return;
     this.#localPacks.repair();
@@ -237,7 +240,10 @@ export class PackManager {
     }
   }
 
-  /** Adds the way out to the error of a follower that cannot install a manifest. */
+  /**
+   * Adds recovery advice to the error of a follower that cannot install a
+   * manifest.
+   */
   #addRemedy(cause: ProglogError): ProglogError {
     const { missing, sections, loop, options: { nodeId } } = this.#parts;
     const member = findMember(loop.raft.configuration, nodeId);
@@ -320,7 +326,10 @@ export class PackManager {
     this.#backlog = assessSegments(this.#parts);
   }
 
-  /** Does this node's part of the last erasure, and notes when it is complete. */
+  /**
+   * Performs the local work for the last erasure request, and records when it
+   * is complete.
+   */
   async #refreshErasure(pause: Pause): Promise<void> {
     const { reclaimer, sections } = this.#parts;
     const { index } = sections.storage.erasure;
@@ -382,7 +391,7 @@ export class PackManager {
     return this.#manifestInstaller.isDue && error.code !== "corrupt";
   }
 
-  /** The last entry that this node wants to be packed, or 0. */
+  /** The log index up to which this node needs entries to be packed, or 0. */
   get #localWantedIndex(): number {
     return Math.max(this.#backlog.wantedIndex, this.#erasure.wantedIndex);
   }

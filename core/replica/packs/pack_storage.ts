@@ -48,7 +48,7 @@ export interface PackStorageParts {
   readonly space: DiskSpace;
 }
 
-/** The access of a replica to its packs. */
+/** A replica's access to its local and archived packs. */
 export class PackStorage {
   readonly files: PackFiles;
   /** The reader for consumers. */
@@ -140,7 +140,7 @@ export class PackStorage {
     return sections.storage.getPrefix(packs?.getClusterId() ?? "");
   }
 
-  /** The home of new packs. */
+  /** The location of new packs: the local disk, or the prefix in the archive. */
   get home(): Home {
     return this.#parts.sections.storage.archive === undefined
       ? LOCAL
@@ -176,9 +176,10 @@ export class PackStorage {
   }
 
   /**
-   * Reads like `read`, but rejects with `unavailable` if a sweep may have deleted
-   * the pack. The check of a manifest needs `corrupt` instead: it skips an old
-   * pack that is gone, and would otherwise never pass.
+   * Reads a range of a pack for a consumer. Unlike `read`, it rejects with
+   * `unavailable` if a sweep may have deleted the pack. The check of a manifest
+   * uses `read`, because it skips a deleted pack only on `corrupt`, and would
+   * otherwise never pass.
    */
   async #readForConsumer(pack: Pack, range: ByteRange): Promise<Uint8Array> {
     try {

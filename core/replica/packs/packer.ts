@@ -54,7 +54,7 @@ export class Packer {
   #lastJob: PackJobReason | undefined;
   /** The reason for the last job that rewrote packs. */
   #lastRewrite: PackJobReason | undefined;
-  /** The manifest on which the last job built, and the time when that ended. */
+  /** The manifest that the last job replaced, and the time of the replacement. */
   #previous = { name: "", replacedAtMs: -Infinity };
 
   constructor(parts: PackerParts) {
@@ -96,7 +96,10 @@ export class Packer {
     await this.#start(this.#selectJob([job])!, pause);
   }
 
-  /** Returns the first job that need not wait. Throws if all have to. */
+  /**
+   * Returns the first job that is not delayed by backoff. If all are, throws
+   * the last error of the first one.
+   */
   #selectJob(jobs: readonly PackJob[]): PackJob | undefined {
     const isSpaceShort = this.#isSpaceShort;
     const errors = jobs.map(({ reason }) =>
@@ -134,7 +137,7 @@ export class Packer {
     });
   }
 
-  /** Returns the jobs that are due, in the order of their turns. */
+  /** Returns the jobs that are due, in order of priority. */
   async #plan(wantedIndex: number, pause: Pause): Promise<PackJob[]> {
     const { manifests, sections, localPacks, storage, runner } = this.#parts;
     const { current, stored } = manifests;
@@ -203,9 +206,11 @@ export class Packer {
   }
 
   /**
-   * Returns the job that packs the records which up-to-date followers lack, if there
-   * are any. Those followers count toward no majority until then, so the job must
-   * not wait for one. It is local, because the first archived manifest has to wait.
+   * Returns a job that packs the records which followers are missing although
+   * their Raft logs are up to date, or no job if there are none. Such followers
+   * do not count toward a majority until they have the packs, so this job must
+   * not wait for a majority. It writes local packs, because the first archived
+   * manifest does require a majority.
    */
   #planRefill(): PackJob[] {
     const { reports, manifests: { current } } = this.#parts;
@@ -301,7 +306,10 @@ export class Packer {
     return { reason: "compact", level, rewrite };
   }
 
-  /** The size of a job's input. Its input stays on the disk until it ends. */
+  /**
+   * The maximum size of a job's input. The input stays on disk until the job
+   * ends.
+   */
   get #jobBytes(): number {
     const { storage, log, options: { disk, directory } } = this.#parts;
     if (storage.home === LOCAL && this.#isSpaceShort) return 0;

@@ -45,8 +45,9 @@ export function isManifestDefect(error: unknown): error is ProglogError {
 }
 
 /**
- * Returns the job that replaces the published manifest, whose installation has failed
- * with `cause`. Rejects with an error that names the way out if that is not safe.
+ * Returns the job that replaces the published manifest, whose installation has
+ * failed with `cause`. If replacing it is not safe, rejects with an error that
+ * tells the operator how to recover.
  */
 export async function planReplacement(
   parts: ReplacementParts,

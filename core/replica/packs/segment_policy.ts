@@ -92,7 +92,10 @@ export function assessSegments(parts: SegmentPolicyParts): SegmentAssessment {
   return { ...takeOldest(sealed, excessBytes), urgency };
 }
 
-/** Returns the end and the size of the fewest oldest segments that have `bytes`. */
+/**
+ * Selects the oldest segments until their total size reaches `bytes`, and
+ * returns their last index and that size.
+ */
 export function takeOldest(
   segments: readonly SegmentStats[],
   bytes: number,

@@ -23,7 +23,10 @@ export interface PackOptions {
   readonly limits?: PackLimits;
 }
 
-/** The reason for a job. */
+/**
+ * The purpose of a pack job, which is one run of the leader that writes packs
+ * and publishes a manifest.
+ */
 export type PackJobReason =
   /** Segments are packed to free them. */
   | "pack"

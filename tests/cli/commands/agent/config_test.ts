@@ -74,6 +74,17 @@ Deno.test("a context selects the cluster and user, and overrides the top level o
   );
 });
 
+Deno.test("applySettings() fails for a named context if there is no config file", async () => {
+  const env = { CONFIG_DIR: "/nonexistent" };
+  const error =
+    /no context "staging", because the config file .* was not found/;
+  await assert.rejects(() => statusWith(["--context", "staging"], env), error);
+  await assert.rejects(
+    () => statusWith([], { ...env, PROGLOG_CONTEXT: "staging" }),
+    error,
+  );
+});
+
 Deno.test("parseRemoteLog() uses only the settings of the named cluster", async () => {
   const directory = Deno.makeTempDirSync();
   try {

@@ -104,10 +104,43 @@ export function planTopicDeletion(
   partitions: readonly LogWithCursors[],
 ): Plan {
   const plans = partitions.map(planDeletion);
+  return {
+    change: `delete topic ${name}`,
+    ...sumPlans(plans),
+    remarks: plans.length > 1 ? [`${name} has ${plans.length} partitions`] : [],
+    rejection: plans[0]?.rejection,
+  };
+}
+
+/** Returns the plan for advancing the start of each partition of a topic. */
+export function planTopicTrim(
+  partitions: readonly LogWithCursors[],
+  { change, startOffsets }: {
+    readonly change: string;
+    readonly startOffsets: readonly number[];
+  },
+): Plan {
+  const totals = sumPlans(
+    partitions.map((partition, index) =>
+      planTrim(partition, { change, startOffset: startOffsets[index]! })
+    ),
+  );
+  const isEmptied = partitions.every(({ log }, index) =>
+    startOffsets[index]! >= log.nextOffset
+  );
+  const remarks = totals.records === 0
+    ? ["no records are deleted"]
+    : isEmptied
+    ? ["no record is left in the topic"]
+    : [];
+  return { change, ...totals, remarks };
+}
+
+/** Returns the combined effect of the plans for several logs. */
+function sumPlans(plans: readonly Plan[]) {
   const sum = (field: "records" | "bytes" | "cursorCount") =>
     plans.reduce((total, plan) => total + plan[field], 0);
   return {
-    change: `delete topic ${name}`,
     records: sum("records"),
     bytes: sum("bytes"),
     cursors: plans.flatMap(({ cursors }) => cursors).slice(
@@ -115,8 +148,6 @@ export function planTopicDeletion(
       LISTED_CURSORS_MAX,
     ),
     cursorCount: sum("cursorCount"),
-    remarks: plans.length > 1 ? [`${name} has ${plans.length} partitions`] : [],
-    rejection: plans[0]?.rejection,
   };
 }
 

@@ -95,7 +95,8 @@ export interface ConsumeRange {
   readonly signal?: AbortSignal;
 }
 
-const RANGE_CHECKS = {
+/** Validators for the fields of {@link ConsumeRange}. */
+export const RANGE_CHECKS = {
   log: optional(text),
   start: optional(oneOf(STARTS)),
   offset: optional(wholeNumber),

@@ -36,6 +36,21 @@ export type {
   LogInfo,
   LogRetention,
 } from "./logs.ts";
+export { TopicClient } from "./topic.ts";
+export type {
+  TopicProducerSettings,
+  TopicProduceSettings,
+  TopicTrimOptions,
+} from "./topic.ts";
+export { TopicProducer } from "./topic_producer.ts";
+export type { TopicRange, TopicRecord } from "./topic_reader.ts";
+export { TopicSubscription } from "./topic_subscription.ts";
+export type {
+  SubscribedTopicRecord,
+  TopicSubscribeOptions,
+} from "./topic_subscription.ts";
+export type { TopicAccepted } from "./topic_writer.ts";
+export type { PartitionOffset } from "../rpc/types.ts";
 export { Topics } from "./topics.ts";
 export type {
   ChangedTopic,

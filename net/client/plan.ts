@@ -29,7 +29,8 @@ import { create } from "../rpc/protobuf.ts";
  */
 export type Mode = "do" | "dry_run";
 
-const checkMode = optional(oneOf<Mode>(["do", "dry_run"]));
+/** Validates an optional {@link Mode}. */
+export const checkMode = optional(oneOf<Mode>(["do", "dry_run"]));
 
 /**
  * Reports whether a mode is "dry_run". Throws `invalid_argument` for an unknown
@@ -169,7 +170,7 @@ export function toTrimRequest(options: TrimOptions) {
  * Validates an offset or a date. It avoids `instanceof`, so that a Date from
  * another realm is not mistaken for an offset.
  */
-function checkOffsetOrDate(value: unknown, name: string): number | Date {
+export function checkOffsetOrDate(value: unknown, name: string): number | Date {
   const expected = "an offset or a Date since 1970";
   if (Object.prototype.toString.call(value) === "[object Date]") {
     const date = new Date(Number(value));

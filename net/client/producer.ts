@@ -517,8 +517,9 @@ export class Producer {
 
 /**
  * Returns a random 64-bit producer ID. It is never 0, which means no producer.
+ * @internal
  */
-function randomProducerId(random: Random): bigint {
+export function randomProducerId(random: Random): bigint {
   return BigInt(random.nextU32()) << 32n | BigInt(random.nextU32()) | 1n;
 }
 

@@ -103,7 +103,11 @@ export interface SubscribeOptions {
   readonly signal?: AbortSignal;
 }
 
-const SUBSCRIBE_CHECKS = {
+/**
+ * Validators for the fields of {@link SubscribeOptions}.
+ * @internal
+ */
+export const SUBSCRIBE_CHECKS = {
   log: optional(text),
   cursor: text,
   clientId: optional(text),
@@ -161,6 +165,11 @@ export interface SubscriptionDependencies extends RetryEnvironment {
   readonly timeoutMs: number;
   readonly reconnectTimeoutMs: number;
   readonly options: CheckedSubscribeOptions;
+  /**
+   * Set if the caller reads the records itself, and needs only the lease. It has the
+   * ID of the log, and whether a missing cursor is an error.
+   */
+  readonly leaseOnly?: { readonly logId: number; readonly mustExist: boolean };
   /** Commits an offset durably, in a separate call to the leader. */
   readonly commit: (
     position: { readonly epoch: number; readonly offset: number },
@@ -220,6 +229,8 @@ export class Subscription
     this.#reconnect = new ReconnectPolicy({ ...deps, signal });
     this.#clientId = clientId ?? `client-${deps.random.nextU32()}`;
     this.#leaseMs = leaseMs ?? LEASE_DEFAULT_MS;
+    this.#logId = deps.leaseOnly?.logId;
+    if (deps.leaseOnly?.mustExist) this.#recordResponse(undefined);
   }
 
   /**
@@ -238,6 +249,30 @@ export class Subscription
    */
   get epoch(): number {
     return this.#epoch;
+  }
+
+  /**
+   * Whether the subscription is connected and holds the lease.
+   * @internal
+   */
+  get holdsLease(): boolean {
+    return this.#holdsLease && this.#call !== undefined;
+  }
+
+  /**
+   * The offset of the next record to deliver.
+   * @internal
+   */
+  get nextDeliveryOffset(): number {
+    return Math.max(this.#nextDeliveryOffset, this.#committedOffset);
+  }
+
+  /**
+   * Records that the caller has delivered the records before `nextOffset` itself.
+   * @internal
+   */
+  markDelivered(nextOffset: number): void {
+    this.#nextDeliveryOffset = nextOffset;
   }
 
   /**
@@ -411,6 +446,7 @@ export class Subscription
         logId: this.#logId ?? 0,
         mustExist: this.#hasResponse,
         acceptsGaps: true,
+        leaseOnly: this.#deps.leaseOnly !== undefined,
       },
     });
     this.#scheduleHeartbeat();

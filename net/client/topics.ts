@@ -277,7 +277,11 @@ function checkPartitionCount(value: unknown, name: string): number {
   });
 }
 
-function olderLeaderError(action: string): ProglogError {
+/**
+ * Returns the error for an action that the leader is too old for.
+ * @internal
+ */
+export function olderLeaderError(action: string): ProglogError {
   return new ProglogError(
     "invalid_argument",
     `Cannot ${action}: the leader runs a version before 0.6.0`,

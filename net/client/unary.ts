@@ -38,6 +38,8 @@ export type LeaderCall = <I extends DescMessage, O extends DescMessage>(
 export interface CallPolicy {
   readonly kind: CallKind;
   readonly isRepeatable: Repeatable;
+  /** Called with the error of each attempt that was sent. */
+  readonly onFailure?: (failure: ProglogError) => void;
 }
 
 /** A call to the leader that must not be applied twice. */

@@ -21,6 +21,7 @@ import {
 } from "../../core/bytes/wire_reader.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { PARTITION_COUNT_MAX } from "../../core/limits.ts";
+import { RECORD_TAG } from "../../core/log/record.ts";
 import { type Codec, decodeRequest } from "./codec.ts";
 import { AtEnd } from "./gen/log/v1/log_pb.ts";
 import {
@@ -63,7 +64,12 @@ const PRODUCED = {
   partitionCount: 3 * 8 + WIRE_VARINT,
 };
 /** The tags of FetchFromTopicResponse. */
-const FETCHED = { records: 1 * 8 + WIRE_BYTES, offsets: 5 * 8 + WIRE_BYTES };
+const FETCHED = {
+  records: 1 * 8 + WIRE_BYTES,
+  position: 2 * 8 + WIRE_BYTES,
+  isAtEnd: 3 * 8 + WIRE_VARINT,
+  offsets: 5 * 8 + WIRE_BYTES,
+};
 /** The tag of `partition`, in TopicRecord and PartitionOffset. */
 const TAG_PARTITION = 1 * 8 + WIRE_VARINT;
 /** The tag of `offset`, in Record and PartitionOffset. */
@@ -77,6 +83,23 @@ const FETCH_FIELDS_MAX = 2 * PARTITION_COUNT_MAX + 64;
 const PRODUCE_FIELDS_MAX = 64;
 /** Maximum size of a topic name to decode. Validation rejects shorter ones too. */
 const NAME_BYTES_MAX = 1_024;
+
+/** Records of one partition with consecutive offsets and the same append time. */
+export interface TopicBatch {
+  readonly partition: number;
+  /** The offset of the first record. */
+  readonly baseOffset: number;
+  readonly count: number;
+  readonly appendTimeMs: number;
+  /** The records in their stored encoding (core/log/record.ts). */
+  readonly records: Uint8Array;
+}
+
+/** The parts of a FetchFromTopicResponse that the client uses. */
+export interface TopicPage
+  extends Pick<TopicFetchResponse, "position" | "isAtEnd" | "offsets"> {
+  readonly batches: TopicBatch[];
+}
 
 type Writable<T> = { -readonly [K in keyof T]: T[K] };
 
@@ -214,6 +237,94 @@ export function decodeTopicFetchRequest(bytes: Uint8Array): TopicFetchRequest {
     isOffsetsOnly: request.offsetsOnly,
     expectId: request.expectId || undefined,
   };
+}
+
+/** Encodes a FetchFromTopicRequest. */
+export function encodeTopicFetchRequest(
+  request: TopicFetchRequest,
+): Uint8Array {
+  return encode(FetchFromTopicRequestSchema, {
+    ...request,
+    start: STARTS.indexOf(request.start),
+    consistency: CONSISTENCIES.indexOf(request.consistency),
+    atEnd: request.stopsAtEnd ? AtEnd.STOP : AtEnd.DEFAULT,
+    skipDeleted: request.skipsDeleted,
+    offsetsOnly: request.isOffsetsOnly,
+  });
+}
+
+/** Decodes a FetchFromTopicResponse. Throws `invalid_argument`. */
+export function decodeTopicFetchResponse(bytes: Uint8Array): TopicPage {
+  const offsets: PartitionOffset[] = [];
+  const page = { position: "", isAtEnd: false, offsets };
+  const records = new ByteWriter();
+  const runs: (Writable<Omit<TopicBatch, "records">> & { at: number })[] = [];
+  const reader = { bytes, position: 0 };
+  while (reader.position < bytes.length) {
+    const tag = readVarint(reader);
+    if (tag === FETCHED.records) {
+      const at = records.length;
+      const { partition, offset, appendTimeMs } = readRecord(reader, records);
+      const run = runs.at(-1);
+      const continuesRun = run?.partition === partition &&
+        run.appendTimeMs === appendTimeMs &&
+        run.baseOffset + run.count === offset;
+      if (continuesRun) run.count += 1;
+      else {runs.push({
+          partition,
+          baseOffset: offset,
+          count: 1,
+          appendTimeMs,
+          at,
+        });}
+    } else if (tag === FETCHED.position) {
+      page.position = readText(reader, bytes.length);
+    } else if (tag === FETCHED.isAtEnd) page.isAtEnd = readVarint(reader) !== 0;
+    else if (tag === FETCHED.offsets) offsets.push(readOffset(reader));
+    else skipField(reader, tag);
+  }
+  const encoded = records.finish();
+  const batches = runs.map(({ at, ...run }, index) => (
+    { ...run, records: encoded.subarray(at, runs[index + 1]?.at) }
+  ));
+  return { ...page, batches };
+}
+
+/** Reads a TopicRecord, and writes its record to `output` in the stored encoding. */
+function readRecord(
+  reader: WireReader,
+  output: ByteWriter,
+): Omit<EncodedTopicRecord, "encoded"> {
+  const end = readVarint(reader) + reader.position;
+  const result = { partition: 0, offset: 0, appendTimeMs: 0 };
+  while (reader.position < end) {
+    const tag = readVarint(reader);
+    if (tag === TAG_PARTITION) result.partition = readVarint(reader);
+    else if (tag === TAG_APPEND_TIME) result.appendTimeMs = readVarint(reader);
+    else if (tag === TAG_RECORD) result.offset = copyRecord(reader, output);
+    else skipField(reader, tag);
+  }
+  return result;
+}
+
+/** Copies a Record without its offset, and returns the offset. */
+function copyRecord(reader: WireReader, output: ByteWriter): number {
+  const end = readVarint(reader) + reader.position;
+  const start = reader.position;
+  const field = { start: end, end, offset: 0 };
+  while (reader.position < end) {
+    const at = reader.position;
+    const tag = readVarint(reader);
+    if (tag === TAG_OFFSET) {
+      field.offset = readVarint(reader);
+      field.start = at;
+      field.end = reader.position;
+    } else skipField(reader, tag);
+  }
+  writeVarintField(output, RECORD_TAG, end - start - (field.end - field.start));
+  output.raw(reader.bytes.subarray(start, field.start));
+  if (field.end < end) output.raw(reader.bytes.subarray(field.end, end));
+  return field.offset;
 }
 
 /** Encodes a FetchFromTopicResponse. */

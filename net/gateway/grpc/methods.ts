@@ -23,6 +23,7 @@ import { Groups } from "../../rpc/gen/proglog/v1/groups_pb.ts";
 import { Logs } from "../../rpc/gen/proglog/v1/logs_pb.ts";
 import { Queues } from "../../rpc/gen/proglog/v1/queues_pb.ts";
 import { Storage } from "../../rpc/gen/proglog/v1/storage_pb.ts";
+import { TopicRecords } from "../../rpc/gen/proglog/v1/topic_records_pb.ts";
 import { Topics } from "../../rpc/gen/proglog/v1/topics_pb.ts";
 import {
   decodeStream,
@@ -54,6 +55,7 @@ export function apiMethods(service: Service): Methods {
   return new Map([
     ...recordMethods(service),
     ...topicRecordMethods(service),
+    binder.unary(TopicRecords.method.trim, service.topicRecords.trim),
     binder.unary(Log.method.getServers, cluster.servers),
 
     binder.unary(Logs.method.create, logs.create),

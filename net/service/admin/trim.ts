@@ -78,19 +78,23 @@ async function trimOnLeader(
   return { plan, removedBytes, lowestOffset: log.lowestOffset };
 }
 
-/**
- * Returns the offset at which the log will start. Throws `invalid_argument` for a time
- * in the future, which would delete every record.
- */
+/** Returns the offset at which the log will start. Throws like `checkTrimTime`. */
 function resolveTrimOffset(
-  { clock }: RaftGroup,
+  group: RaftGroup,
   log: ServedLog,
   { beforeOffset, beforeTimeMs }: Plain<TrimRequest>,
 ): Offset | Cold {
   if (beforeTimeMs === undefined) return offset(beforeOffset);
-  if (beforeTimeMs <= clock.wallMs() + CLOCK_SKEW_MAX_MS) {
-    return log.offsetAtTime(beforeTimeMs);
-  }
+  checkTrimTime(group, beforeTimeMs);
+  return log.offsetAtTime(beforeTimeMs);
+}
+
+/** Throws `invalid_argument` for a time in the future, which would delete every record. */
+export function checkTrimTime(
+  { clock }: RaftGroup,
+  beforeTimeMs: number,
+): void {
+  if (beforeTimeMs <= clock.wallMs() + CLOCK_SKEW_MAX_MS) return;
   throw new ProglogError(
     "invalid_argument",
     `Cannot trim before ${beforeTimeMs} ms since 1970: that time is in the future`,

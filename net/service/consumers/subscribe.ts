@@ -234,6 +234,7 @@ class Subscription {
   async #sendRecords(): Promise<void> {
     const { group, log: { log }, sink, call, open } = this.#options;
     let from = this.#announceLease(await this.#waiter.granted);
+    if (open.leaseOnly) return await this.#waiter.ended;
     const bytesMax = open.batchBytesMax || BATCH_BYTES_DEFAULT;
     const appendTimes = open.allAppendTimes ? "all" : "first";
     // A reader that was woken by an append is not paced, to keep its latency low.

@@ -42,15 +42,22 @@ export function withCursors(group: RaftGroup, log: LogState): LogWithCursors {
 }
 
 /** Returns the plan for deleting all logs of a topic. */
-export function planWholeTopic({ replica }: RaftGroup, topic: Topic): Plan {
+export function planWholeTopic(group: RaftGroup, topic: Topic): Plan {
+  return planTopicDeletion(topic.name, partitionsWithCursors(group, topic));
+}
+
+/** Returns the logs of a topic with their cursors, except for internal ones. */
+export function partitionsWithCursors(
+  { replica }: RaftGroup,
+  topic: Topic,
+): LogWithCursors[] {
   const cursorsByLog = Map.groupBy(
     [...replica.cursors.values()].filter((cursor) => !isInternalCursor(cursor)),
     ({ logId }) => logId,
   );
-  const partitions = topic.logIds.map((id) => (
+  return topic.logIds.map((id) => (
     { log: replica.logs.get(id)!, cursors: cursorsByLog.get(id) ?? [] }
   ));
-  return planTopicDeletion(topic.name, partitions);
 }
 
 /**

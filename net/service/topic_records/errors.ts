@@ -21,7 +21,7 @@ export function noSuchPartitionError(
 
 /** Returns the error for a topic that is not the one which a request expects. */
 export function replacedTopicError(
-  action: "continue reading" | "append to",
+  action: "continue reading" | "append to" | "trim",
   topic: string,
 ): ProglogError {
   return new ProglogError(

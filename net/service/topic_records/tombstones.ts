@@ -4,11 +4,11 @@
  * producer may choose any partition, and growth moves no records.
  */
 import { toBase64 } from "../../../core/bytes/base64.ts";
-import { isCompacted } from "../../../core/cluster/compaction_settings.ts";
 import type { Topic } from "../../../core/cluster/topics.ts";
-import { decodeRecord, RecordCursor } from "../../../core/log/record_walk.ts";
+import { RecordCursor } from "../../../core/log/record_walk.ts";
 import { concatBytes } from "../../../core/bytes/bytes.ts";
 import type { RaftGroup } from "../raft_group.ts";
+import { findKeyPartitions, isCompactedLog } from "../records/key_search.ts";
 import type { Call } from "../types.ts";
 
 /** A tombstone of a request, and the partition that it is assigned to. */
@@ -21,7 +21,7 @@ interface Tombstone {
 /**
  * Returns, by partition, the encoded tombstones of `batches` whose key has a value
  * in that partition although they are assigned to another. Tombstones erase
- * nothing unless the topic is compacted. Throws like `ServedLog.findLatest`.
+ * nothing unless the topic is compacted. Throws like `findKeyPartitions`.
  */
 export async function findTombstoneCopies(
   group: RaftGroup,
@@ -31,20 +31,12 @@ export async function findTombstoneCopies(
     readonly batches: ReadonlyMap<number, Uint8Array>;
   },
 ): Promise<Map<number, Uint8Array>> {
-  const settings = group.replica.logs.settings(topic.logIds[0]!);
-  if (topic.logIds.length === 1 || !settings || !isCompacted(settings)) {
-    return new Map();
-  }
+  const isCompacted = topic.logIds.some((id) => isCompactedLog(group, id));
+  if (topic.logIds.length === 1 || !isCompacted) return new Map();
   const copies = new Map<number, Uint8Array[]>();
   for (const { partition: home, key, encoded } of selectTombstones(batches)) {
-    for (const [partition, logId] of topic.logIds.entries()) {
-      if (partition === home) continue;
-      await group.catchUpPacer.deferIfDue();
-      const batch = await group.replica.logById(logId)
-        .findLatest(key, call.signal, call.deadlineMs);
-      if (!batch || decodeRecord(batch.buffer, batch.recordsStart).tombstone) {
-        continue;
-      }
+    const holders = await findKeyPartitions(group, call, { topic, key });
+    for (const partition of holders.filter((holder) => holder !== home)) {
       if (!copies.get(partition)?.push(encoded)) {
         copies.set(partition, [encoded]);
       }

@@ -1,15 +1,26 @@
 /** The operations that append to and read from all partitions of a topic. */
-import { TopicRecords } from "../../rpc/gen/proglog/v1/topic_records_pb.ts";
+import {
+  TopicRecords,
+  type TrimTopicRequest,
+  type TrimTopicResponse,
+} from "../../rpc/gen/proglog/v1/topic_records_pb.ts";
 import type {
   TopicFetchRequest,
   TopicFetchResponse,
   TopicProduceRequest,
   TopicProduceResponse,
 } from "../../rpc/types.ts";
-import type { Dispatcher, UnaryOperation } from "../dispatcher.ts";
+import {
+  type ApiOperation,
+  type Dispatcher,
+  type UnaryOperation,
+  unlessDryRun,
+} from "../dispatcher.ts";
 import { ScratchBuffer } from "../partitions/scratch_buffer.ts";
+import { checkTopicName } from "../topics/topic_changes.ts";
 import { TopicFetch } from "./fetch.ts";
 import { produceToTopic } from "./produce.ts";
+import { trimTopic } from "./trim.ts";
 
 /** The operations on the records of topics. */
 export interface TopicRecordOperations {
@@ -17,6 +28,8 @@ export interface TopicRecordOperations {
   readonly produce: UnaryOperation<TopicProduceRequest, TopicProduceResponse>;
   /** Reads records in the order of their append times, on any node. */
   readonly fetch: UnaryOperation<TopicFetchRequest, TopicFetchResponse>;
+  /** Deletes the records of all partitions before a time. */
+  readonly trim: ApiOperation<TrimTopicRequest, TrimTopicResponse>;
 }
 
 /** Returns the operations on the records of topics. */
@@ -43,6 +56,17 @@ export function topicRecordOperations(
       },
       (call, request) => new TopicFetch({ node, call, request, buffers }).run(),
     ),
+    trim: dispatcher.onLeader({
+      method: method.trim,
+      isRepeatable: "yes",
+      isAudited: unlessDryRun,
+      authorize: (call, { topic }) => {
+        checkTopicName(topic);
+        node.guard.authorize(call.peer, topic, "admin");
+        return topic;
+      },
+      execute: trimTopic,
+    }),
   };
 }
 

@@ -102,6 +102,12 @@ function topicRecordOperations(): Operation[] {
       "leader",
       { variant: "of a missing topic", status: "NOT_FOUND" },
     ),
+    row(
+      rpc(method.trim, { topic, beforeTimeMs: 1 }),
+      has("admin", topic),
+      "leader",
+      { setup },
+    ),
     ...atEachConsistency(method.fetch, { topic }, {
       needs: has("consume", topic),
       setup,

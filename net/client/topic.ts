@@ -1,0 +1,268 @@
+/**
+ * `TopicClient`, which writes and reads all partitions of one topic. This file
+ * validates arguments; topic_writer.ts, topic_reader.ts and topic_subscription.ts
+ * send the requests.
+ */
+import {
+  type Bytes,
+  type Checks,
+  describeType,
+  invalidArgumentError,
+  limit,
+  optional,
+  type WholeNumber,
+} from "../../core/text/arguments.ts";
+import { isProglogError } from "../../core/errors.ts";
+import { readOptions } from "../os/options.ts";
+import { TopicRecords } from "../rpc/gen/proglog/v1/topic_records_pb.ts";
+import type { ProglogClient } from "./client.ts";
+import { GET_CHECKS, type GetOptions } from "./get.ts";
+import {
+  checkMode,
+  checkOffsetOrDate,
+  fromWirePlan,
+  isDryRun,
+  type Mode,
+  type Plan,
+} from "./plan.ts";
+import {
+  createRecordTransform,
+  RECORD_OPTION_CHECKS,
+  type RecordOptions,
+} from "./record_options.ts";
+import { type BatchInput, encodeBatch } from "./records.ts";
+import { TopicProducer } from "./topic_producer.ts";
+import {
+  checkPartition,
+  checkTopicRange,
+  decodeTopicBatch,
+  type ReaderDependencies,
+  readTopic,
+  type TopicBatch,
+  type TopicRange,
+  type TopicRecord,
+} from "./topic_reader.ts";
+import {
+  checkTopicSubscribeOptions,
+  type TopicSubscribeOptions,
+  TopicSubscription,
+} from "./topic_subscription.ts";
+import {
+  type TopicAccepted,
+  TopicWriter,
+  type WriterDependencies,
+} from "./topic_writer.ts";
+import type { LeaderCall } from "./unary.ts";
+
+const IN_FLIGHT_BYTES_DEFAULT = 8 * 1024 * 1024;
+
+/** The options of {@link TopicClient.produce}. */
+export interface TopicProduceSettings extends RecordOptions {
+  /** The partition of all records. By default their keys decide. */
+  readonly partition?: WholeNumber;
+}
+
+/** The options of {@link TopicClient.producer}. */
+export interface TopicProducerSettings {
+  /** The partition of all records. By default their keys decide. */
+  readonly partition?: WholeNumber;
+  /**
+   * Number of unacknowledged bytes above which
+   * {@link TopicProducer.waitForCapacity} waits. Defaults to 8 MiB.
+   */
+  readonly inFlightBytesMax?: number;
+}
+
+/** The options of {@link TopicClient.trim}. */
+export interface TopicTrimOptions {
+  /** The records that were appended before this time are deleted. */
+  readonly before: Date;
+  /** Whether to apply or only preview the change. Defaults to "do". */
+  readonly mode?: Mode;
+}
+
+const PRODUCE_CHECKS = {
+  partition: optional(checkPartition),
+  ...RECORD_OPTION_CHECKS,
+} satisfies Checks<TopicProduceSettings>;
+
+const PRODUCER_CHECKS = {
+  partition: optional(checkPartition),
+  inFlightBytesMax: optional(limit),
+} satisfies Checks<TopicProducerSettings>;
+
+const TRIM_CHECKS = {
+  before: checkDate,
+  mode: checkMode,
+} satisfies Checks<TopicTrimOptions>;
+
+/**
+ * The dependencies of a {@link TopicClient}.
+ * @internal
+ */
+export interface TopicDependencies
+  extends ReaderDependencies, WriterDependencies {
+  readonly client: Pick<ProglogClient, "cursors" | "get" | "topics">;
+  readonly callLeader: LeaderCall;
+}
+
+/**
+ * Writes and reads all partitions of a topic. Create it with `ProglogClient.topic`.
+ * Its methods fail with `not_found` if the topic does not exist, and need agents of
+ * version 0.6.0 or later.
+ */
+export class TopicClient {
+  /** The name of the topic. */
+  readonly name: string;
+  readonly #deps: TopicDependencies;
+  readonly #writer: TopicWriter;
+
+  /**
+   * Use `ProglogClient.topic` instead.
+   * @internal
+   */
+  constructor(deps: TopicDependencies) {
+    this.name = deps.topic;
+    this.#deps = deps;
+    this.#writer = new TopicWriter(deps, "by_name");
+  }
+
+  /**
+   * Appends each record to the partition of its key, which is chosen as Kafka's
+   * Java client does by default, and resolves once all are committed. A tombstone
+   * erases its key in every partition. Retries append nothing twice.
+   *
+   * Only the records of one partition are appended atomically. After a failure,
+   * `outcomeOf(error)` reports whether any of the records may be in the topic.
+   */
+  async produce(
+    batch: BatchInput,
+    settings: TopicProduceSettings = {},
+  ): Promise<TopicAccepted> {
+    const { partition, ...options } = readOptions(settings, PRODUCE_CHECKS, {
+      call: "topic.produce()",
+      name: "settings",
+      critical: ["partition"],
+    });
+    const transform = createRecordTransform(options, this.#deps.clock);
+    const { records } = encodeBatch(batch, transform);
+    return await this.#writer.write(records, partition);
+  }
+
+  /**
+   * Returns a producer, which keeps the order of its batches and combines them into
+   * large requests. Prefer it to {@link produce} for more than a few records.
+   *
+   * @throws {ProglogError} `invalid_argument` if a setting is invalid.
+   */
+  producer(settings: TopicProducerSettings = {}): TopicProducer {
+    const { partition, inFlightBytesMax = IN_FLIGHT_BYTES_DEFAULT } =
+      readOptions(settings, PRODUCER_CHECKS, {
+        call: "topic.producer()",
+        name: "settings",
+        critical: ["partition"],
+      });
+    const writer = new TopicWriter(this.#deps, "by_id");
+    const { clock } = this.#deps;
+    return new TopicProducer({ writer, clock, partition, inFlightBytesMax });
+  }
+
+  /**
+   * Yields the records of all partitions in the order of their append times, by
+   * default from the oldest to the current end. It resumes after a lost connection
+   * without loss or duplicates. With `follow`, it also reads partitions that are
+   * added later.
+   *
+   * @throws {ProglogError} `not_found` if the topic is deleted, even if it is
+   *   created again, or `offset_out_of_range` if unread records are deleted.
+   */
+  records(
+    range: TopicRange = {},
+  ): AsyncGenerator<TopicRecord, void, undefined> {
+    return flattenPages(this.pages(range));
+  }
+
+  /**
+   * Like {@link records}, but yields the encoded batches of each response.
+   * @internal
+   */
+  pages(range: TopicRange = {}): AsyncGenerator<TopicBatch[], void, undefined> {
+    return readTopic(this.#deps, checkTopicRange(range));
+  }
+
+  /**
+   * Returns a subscription that reads every partition from a stored cursor. Only one
+   * subscriber holds the cursors at a time. No request is sent until iteration starts.
+   *
+   * @throws {ProglogError} `invalid_argument` if an option is invalid.
+   */
+  subscribe(options: TopicSubscribeOptions): TopicSubscription {
+    return new TopicSubscription(
+      this.#deps,
+      checkTopicSubscribeOptions(options),
+    );
+  }
+
+  /**
+   * Returns the newest record of a key in a compacted topic, from any partition.
+   *
+   * @throws {ProglogError} `not_found` with `details.kind` "unknown_key" if the key
+   *   has no record or was deleted, or `invalid_argument` if the topic is not
+   *   compacted.
+   */
+  async get(
+    key: Bytes,
+    options: Omit<GetOptions, "log"> = {},
+  ): Promise<TopicRecord> {
+    const checks = { consistency: GET_CHECKS.consistency };
+    const { consistency = "linearizable" } = readOptions(options, checks, {
+      call: "topic.get()",
+    });
+    const { client, topic: log } = this.#deps;
+    // Older agents search only partition 0, and do not name it. `describe` fails there.
+    const checkVersion = (): Promise<unknown> => client.topics.describe(log);
+    try {
+      const record = await client.get(key, { log, consistency });
+      if (record.partition === undefined) await checkVersion();
+      return { partition: 0, ...record };
+    } catch (error) {
+      if (isProglogError(error, "not_found")) await checkVersion();
+      throw error;
+    }
+  }
+
+  /**
+   * Deletes the records that were appended before a time, in all partitions. The
+   * remaining records keep their offsets.
+   *
+   * @returns What the trim changed, or would change in a dry run.
+   * @throws {ProglogError} `invalid_argument` if the time is in the future.
+   */
+  async trim(options: TopicTrimOptions): Promise<Plan> {
+    const { before, mode } = readOptions(options, TRIM_CHECKS, {
+      call: "topic.trim()",
+      isDestructive: !isDryRun(options?.mode),
+    });
+    const { plan } = await this.#deps.callLeader(TopicRecords.method.trim, {
+      topic: this.name,
+      beforeTimeMs: BigInt(before.getTime()),
+      dryRun: isDryRun(mode),
+    });
+    return fromWirePlan(plan);
+  }
+}
+
+async function* flattenPages(
+  pages: AsyncIterable<readonly TopicBatch[]>,
+): AsyncGenerator<TopicRecord, void, undefined> {
+  for await (const page of pages) yield* page.flatMap(decodeTopicBatch);
+}
+
+function checkDate(value: unknown, name: string): Date {
+  const position = checkOffsetOrDate(value, name);
+  if (typeof position !== "number") return position;
+  throw invalidArgumentError(name, {
+    actual: describeType(value),
+    expected: "a Date, because each partition has its own offsets",
+  });
+}

@@ -1,0 +1,273 @@
+/**
+ * Reads a topic with repeated Fetch requests. Each response has a position from
+ * which any agent can continue, so a retry neither loses nor repeats records.
+ */
+import { ProglogError } from "../../core/errors.ts";
+import { PARTITION_COUNT_MAX } from "../../core/limits.ts";
+import { decodeRecords } from "../../core/log/record_walk.ts";
+import {
+  callback,
+  type Checks,
+  invalidArgumentError,
+  listOf,
+  optional,
+  type WholeNumber,
+  wholeNumber,
+} from "../../core/text/arguments.ts";
+import { readOptions } from "../os/options.ts";
+import { asProglogError } from "../rpc/error_status.ts";
+import { TopicRecords } from "../rpc/gen/proglog/v1/topic_records_pb.ts";
+import { methodPath } from "../rpc/protobuf.ts";
+import {
+  decodeTopicFetchResponse,
+  encodeTopicFetchRequest,
+  type TopicBatch,
+  type TopicPage,
+} from "../rpc/topic_messages.ts";
+import type { PartitionOffset, TopicFetchRequest } from "../rpc/types.ts";
+import { type ConsumeRange, RANGE_CHECKS } from "./consumer.ts";
+import type { CallKind } from "./endpoints.ts";
+import { ReconnectPolicy } from "./reconnect.ts";
+import type { LogRecord } from "./records.ts";
+import { type RetryEnvironment, RetryState } from "./retry.ts";
+import { type ConnectionPool, streamResponses } from "./routing.ts";
+
+export type { TopicBatch };
+
+const FETCH_PATH = methodPath(TopicRecords.method.fetch);
+const FETCH_RECORDS_MAX = 10_000;
+/** How long a request waits for new records at the end of the topic. */
+const WAIT_MS = 10_000;
+
+/** A record that was read from a topic. Its append time is exact. */
+export interface TopicRecord extends LogRecord {
+  /** The partition that holds the record. `offset` refers to this partition. */
+  readonly partition: number;
+}
+
+/** The options of `TopicClient.records`. */
+export interface TopicRange extends
+  Pick<
+    ConsumeRange,
+    "start" | "follow" | "reconnectTimeoutMs" | "consistency" | "signal"
+  > {
+  /**
+   * The argument of `start`: an offset in every partition for "offset", a number of
+   * records of all partitions together for "tail", or milliseconds since the Unix
+   * epoch for "time". Defaults to 0.
+   */
+  readonly offset?: WholeNumber;
+  /** The exact offsets at which some partitions start. `start` applies to the others. */
+  readonly offsets?: readonly PartitionOffset[];
+  /** The partitions to read. Defaults to all, including those that are added later. */
+  readonly partitions?: readonly WholeNumber[];
+  /**
+   * Called once before any record is yielded. Records appended after this call are
+   * not missed.
+   */
+  readonly onStart?: () => void;
+}
+
+const TOPIC_RANGE_CHECKS = {
+  start: RANGE_CHECKS.start,
+  offset: RANGE_CHECKS.offset,
+  follow: RANGE_CHECKS.follow,
+  reconnectTimeoutMs: RANGE_CHECKS.reconnectTimeoutMs,
+  consistency: RANGE_CHECKS.consistency,
+  signal: RANGE_CHECKS.signal,
+  offsets: optional(listOf(checkPartitionOffset)),
+  partitions: optional(checkPartitions),
+  onStart: optional(callback<() => void>()),
+} satisfies Checks<TopicRange>;
+
+/** Validates the options of `records`. Throws `invalid_argument`. */
+export function checkTopicRange(range: TopicRange): ReadRange {
+  return readOptions(range, TOPIC_RANGE_CHECKS, {
+    call: "topic.records()",
+    name: "range",
+  });
+}
+
+/** Validates the number of a partition. Throws `invalid_argument`. */
+export function checkPartition(value: unknown, name: string): number {
+  const partition = wholeNumber(value, name);
+  if (partition < PARTITION_COUNT_MAX) return partition;
+  throw invalidArgumentError(name, {
+    actual: `${partition}`,
+    expected: `a partition from 0 to ${PARTITION_COUNT_MAX - 1}`,
+  });
+}
+
+function checkPartitions(value: unknown, name: string): readonly number[] {
+  const partitions = listOf(checkPartition)(value, name);
+  if (partitions.length > 0) return partitions;
+  throw invalidArgumentError(name, {
+    actual: "an empty list",
+    expected: "at least one partition",
+  });
+}
+
+function checkPartitionOffset(value: unknown, name: string): PartitionOffset {
+  const checks = { partition: checkPartition, offset: wholeNumber };
+  const context = { call: "topic.records()", name, extras: "all" } as const;
+  return readOptions(value, checks, context);
+}
+
+/**
+ * The dependencies of `readTopic`.
+ * @internal
+ */
+export interface ReaderDependencies extends RetryEnvironment {
+  readonly topic: string;
+  readonly pool: ConnectionPool;
+  readonly timeoutMs: number;
+  /** The default time limit for each outage of a reader that follows the topic. */
+  readonly reconnectTimeoutMs: number;
+}
+
+/**
+ * A {@link TopicRange} after validation.
+ * @internal
+ */
+export type ReadRange =
+  & {
+    readonly [Name in keyof typeof TOPIC_RANGE_CHECKS]?: ReturnType<
+      typeof TOPIC_RANGE_CHECKS[Name]
+    >;
+  }
+  & {
+    /** The ID of a topic that the reader has already reached. */
+    readonly topicId?: number;
+  };
+
+/** Yields the batches of each response that has any. Throws `ProglogError`. */
+export async function* readTopic(
+  deps: ReaderDependencies,
+  range: ReadRange,
+): AsyncGenerator<TopicBatch[], void, undefined> {
+  const fetcher = new Fetcher(deps, range);
+  let page = await fetcher.fetch({});
+  if (page !== undefined) range.onStart?.();
+  while (page !== undefined) {
+    if (page.batches.length > 0) yield page.batches;
+    if (page.isAtEnd && !range.follow) return;
+    // The first request has already waited for the consistency level.
+    page = await fetcher.fetch({
+      position: page.position,
+      offsets: [],
+      partitions: [],
+      consistency: "local",
+      waitMs: range.follow ? WAIT_MS : 0,
+    });
+  }
+}
+
+/** Returns the offset at which a reader would start in each partition. */
+export async function findStartOffsets(
+  deps: ReaderDependencies,
+  range: ReadRange,
+): Promise<readonly PartitionOffset[]> {
+  const page = await new Fetcher(deps, range).fetch({ isOffsetsOnly: true });
+  return page?.offsets ?? [];
+}
+
+/** Decodes the records of a batch. */
+export function decodeTopicBatch(batch: TopicBatch): TopicRecord[] {
+  const { partition, baseOffset, appendTimeMs } = batch;
+  return decodeRecords(batch.records).map((record, index) => (
+    { ...record, partition, offset: baseOffset + index, appendTimeMs }
+  ));
+}
+
+/** Sends the requests of one reader, and retries them. */
+class Fetcher {
+  readonly #deps: ReaderDependencies;
+  readonly #signal: AbortSignal | undefined;
+  readonly #firstRequest: TopicFetchRequest;
+  readonly #reconnect: ReconnectPolicy;
+  /**
+   * The servers to use. After a failure it is the leader, because a follower may be
+   * cut off or run an older version.
+   */
+  #kind: CallKind;
+  #hasResponse: boolean;
+
+  constructor(deps: ReaderDependencies, range: ReadRange) {
+    const { follow = false, consistency = "local", offset, signal } = range;
+    this.#deps = deps;
+    this.#signal = signal;
+    this.#kind = consistency === "leader" ? "write" : "read";
+    const reconnectTimeoutMs = follow
+      ? range.reconnectTimeoutMs ?? deps.reconnectTimeoutMs
+      : deps.timeoutMs;
+    this.#reconnect = new ReconnectPolicy({
+      ...deps,
+      reconnectTimeoutMs,
+      signal,
+    });
+    this.#hasResponse = range.topicId !== undefined;
+    if (this.#hasResponse) this.#reconnect.recordSuccess();
+    this.#firstRequest = {
+      topic: deps.topic,
+      start: range.start ?? (offset === undefined ? "earliest" : "offset"),
+      offset: offset ?? 0,
+      offsets: range.offsets ?? [],
+      partitions: range.partitions ?? [],
+      position: "",
+      limit: FETCH_RECORDS_MAX,
+      waitMs: 0,
+      consistency,
+      stopsAtEnd: !follow,
+      skipsDeleted: false,
+      isOffsetsOnly: false,
+      expectId: range.topicId,
+    };
+  }
+
+  /** Returns the response to a request, or undefined if the reader was stopped. */
+  async fetch(
+    fields: Partial<TopicFetchRequest>,
+  ): Promise<TopicPage | undefined> {
+    const reconnect = this.#reconnect;
+    let request = { ...this.#firstRequest, ...fields };
+    for (let isRetry = false; !reconnect.isCancelled; isRetry = true) {
+      // The time limit of an outage starts with its first failure.
+      const retry = isRetry || !this.#hasResponse
+        ? reconnect
+        : new RetryState(this.#deps, this.#deps.timeoutMs + request.waitMs);
+      try {
+        const page = await this.#attempt(request, retry);
+        reconnect.recordSuccess();
+        this.#hasResponse = true;
+        return page;
+      } catch (error) {
+        if (reconnect.isCancelled) break;
+        const failure = asProglogError(error);
+        const mayBeOlderFollower = this.#kind === "read" &&
+          failure.details["kind"] === "older_agent";
+        this.#kind = "write";
+        request = { ...request, waitMs: 0 };
+        if (!mayBeOlderFollower) await reconnect.backOff(failure);
+      }
+    }
+    return undefined;
+  }
+
+  async #attempt(
+    request: TopicFetchRequest,
+    retry: Pick<RetryState, "withDeadline">,
+  ): Promise<TopicPage> {
+    const message = encodeTopicFetchRequest(request);
+    const options = this.#signal === undefined ? {} : { signal: this.#signal };
+    // As a stream, the call can be abandoned if its server is partitioned.
+    const responses = streamResponses({ ...this.#deps, retry }, {
+      kind: this.#kind,
+      mayBeIdle: false,
+      open: (client) => client.serverStream(FETCH_PATH, message, options),
+    });
+    let response: Uint8Array | undefined;
+    for await (const message of responses) response = message;
+    if (response !== undefined) return decodeTopicFetchResponse(response);
+    throw new ProglogError("unavailable", "The agent sent no response");
+  }
+}

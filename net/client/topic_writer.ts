@@ -1,0 +1,170 @@
+/**
+ * Sends idempotent Produce requests for a topic. A request names the number of
+ * partitions that it was made for, so a retry after growth reaches the same ones.
+ */
+import type { Clock, Random } from "../../core/env.ts";
+import {
+  isProglogError,
+  outcomeOf,
+  type ProglogError,
+  withOutcome,
+} from "../../core/errors.ts";
+import { EMPTY_BYTES } from "../../core/bytes/bytes.ts";
+import { TopicRecords } from "../rpc/gen/proglog/v1/topic_records_pb.ts";
+import { methodPath } from "../rpc/protobuf.ts";
+import { TOPIC_PRODUCE_CODEC } from "../rpc/topic_messages.ts";
+import type {
+  PartitionOffset,
+  TopicProduceRequest,
+  TopicProduceResponse,
+} from "../rpc/types.ts";
+import { randomProducerId } from "./producer.ts";
+
+/** How long the partition count of a response is used for further requests. */
+const METADATA_AGE_MAX_MS = 1_000;
+const PRODUCE_PATH = methodPath(TopicRecords.method.produce);
+
+/** The positions of committed records in their topic. */
+export interface TopicAccepted {
+  /** The partition and the offset of each record, in the order of the batch. */
+  readonly offsets: readonly PartitionOffset[];
+}
+
+/** A producer ID, and the sequence number of its last request. */
+interface Sequencer {
+  readonly producerId: bigint;
+  sequence: number;
+}
+
+/**
+ * The producer IDs of a client. Each has one request in flight, and is reused
+ * afterwards, because the cluster remembers a limited number of producers.
+ * @internal
+ */
+export class ProducerIds {
+  readonly #random: Random;
+  readonly #idle: Sequencer[] = [];
+
+  constructor(random: Random) {
+    this.#random = random;
+  }
+
+  /** Runs one request with an idle ID and its next sequence number. */
+  async use<T>(
+    send: (sequencer: Readonly<Sequencer>) => Promise<T>,
+  ): Promise<T> {
+    const sequencer = this.#idle.pop() ??
+      { producerId: randomProducerId(this.#random), sequence: 0 };
+    sequencer.sequence += 1;
+    try {
+      return await send(sequencer);
+    } finally {
+      this.#idle.push(sequencer);
+    }
+  }
+}
+
+/**
+ * The dependencies of a `TopicWriter`.
+ * @internal
+ */
+export interface WriterDependencies {
+  readonly topic: string;
+  readonly clock: Clock;
+  readonly producerIds: ProducerIds;
+  /** Sends a request to the leader with retries, and reports each failed attempt. */
+  readonly sendRepeatable: (
+    path: string,
+    request: Uint8Array,
+    onFailure: (failure: ProglogError) => void,
+  ) => Promise<Uint8Array>;
+}
+
+/** The state of a topic according to a response. */
+interface Metadata extends Omit<TopicProduceResponse, "offsets"> {
+  /** The monotonic time at which the response arrived. */
+  readonly receivedMs: number;
+}
+
+/**
+ * Appends encoded records to a topic. With "by_id" it fails once the topic has been
+ * deleted, and with "by_name" it continues in a new topic of the same name.
+ * @internal
+ */
+export class TopicWriter {
+  readonly #deps: WriterDependencies;
+  readonly #binding: "by_id" | "by_name";
+  #metadata: Metadata | undefined;
+
+  constructor(deps: WriterDependencies, binding: "by_id" | "by_name") {
+    this.#deps = deps;
+    this.#binding = binding;
+  }
+
+  /** Appends records once. The outcome of an error covers all attempts. */
+  async write(
+    records: Uint8Array,
+    partition: number | undefined,
+  ): Promise<TopicAccepted> {
+    const cached = this.#metadata;
+    const nowMs = this.#deps.clock.monotonicMs();
+    if (cached && nowMs - cached.receivedMs <= METADATA_AGE_MAX_MS) {
+      try {
+        return await this.#append({ records, partition }, cached);
+      } catch (error) {
+        const isReplaced = isProglogError(error, "not_found") &&
+          error.details["reason"] === "deleted" &&
+          outcomeOf(error) === "not_done";
+        if (!isReplaced || this.#binding === "by_id") throw error;
+      }
+    }
+    return await this.#append({ records, partition }, await this.#refresh());
+  }
+
+  #append(
+    batch: Pick<TopicProduceRequest, "records" | "partition">,
+    { id: expectId, partitionCount }: Omit<Metadata, "receivedMs">,
+  ): Promise<TopicAccepted> {
+    return this.#deps.producerIds.use(async (sequencer) => {
+      const request = { ...batch, ...sequencer, expectId, partitionCount };
+      return { offsets: (await this.#send(request)).offsets };
+    });
+  }
+
+  /** Requests the ID of the topic and its number of partitions. */
+  async #refresh(): Promise<TopicProduceResponse> {
+    try {
+      return await this.#send({
+        records: EMPTY_BYTES,
+        partition: undefined,
+        producerId: 0n,
+        sequence: 0,
+        partitionCount: 0,
+        expectId: this.#binding === "by_id" ? this.#metadata?.id : undefined,
+      });
+    } catch (error) {
+      throw isProglogError(error) ? withOutcome(error, "not_done") : error;
+    }
+  }
+
+  async #send(
+    fields: Omit<TopicProduceRequest, "topic">,
+  ): Promise<TopicProduceResponse> {
+    const { topic, clock, sendRepeatable } = this.#deps;
+    const request = TOPIC_PRODUCE_CODEC.encodeRequest({ ...fields, topic });
+    let mayBeAppended = false;
+    let encoded: Uint8Array;
+    try {
+      encoded = await sendRepeatable(PRODUCE_PATH, request, (failure) => {
+        mayBeAppended ||= outcomeOf(failure) === "unknown";
+      });
+    } catch (error) {
+      if (!isProglogError(error)) throw error;
+      throw withOutcome(error, mayBeAppended ? "unknown" : "not_done");
+    }
+    const response = TOPIC_PRODUCE_CODEC.decodeResponse(encoded);
+    const { id, partitionCount } = response;
+    this.#metadata = { id, partitionCount, receivedMs: clock.monotonicMs() };
+    return response;
+  }
+}

@@ -1,0 +1,69 @@
+/** Deletes the oldest records of every partition of a topic, on the leader. */
+import { planTopicTrim } from "../../../core/cluster/plan_records.ts";
+import type { Offset } from "../../../core/ids.ts";
+import { forEachConcurrently } from "../../../core/timing/concurrency.ts";
+import type {
+  TrimTopicRequest,
+  TrimTopicResponse,
+} from "../../rpc/gen/proglog/v1/topic_records_pb.ts";
+import type { Fields, Plain } from "../../rpc/types.ts";
+import { checkTrimTime } from "../admin/trim.ts";
+import { readWhenWarm } from "../cold_reads.ts";
+import { leaderContext } from "../leader_reads.ts";
+import { partitionsWithCursors } from "../logs/log_plans.ts";
+import { planReport } from "../plan_report.ts";
+import type { RaftGroup } from "../raft_group.ts";
+import { findLiveTopic, noSuchTopicError } from "../topics/topic_changes.ts";
+import type { Call } from "../types.ts";
+import { replacedTopicError } from "./errors.ts";
+
+/** The number of searches by time that may wait for storage at once. */
+const CONCURRENT_SEARCHES = 16;
+/** Maximum number of partitions with a trim in flight, for one request. */
+const CONCURRENT_TRIMS = 256;
+
+/** Trims a topic. After a failure, any subset of its partitions may be trimmed. */
+export async function trimTopic(
+  group: RaftGroup,
+  call: Call,
+  request: Plain<TrimTopicRequest>,
+): Promise<Fields<TrimTopicResponse>> {
+  const { topic: name, beforeTimeMs } = request;
+  const { replica } = group;
+  checkTrimTime(group, beforeTimeMs);
+  const topic = findLiveTopic(group, name);
+  if (topic === undefined) throw noSuchTopicError(name);
+  const logs = topic.logIds.map((id) => replica.logById(id));
+  const context = leaderContext(group, call);
+  const offsets: Offset[] = [];
+  await forEachConcurrently(
+    logs.entries(),
+    CONCURRENT_SEARCHES,
+    async ([partition, log]) => {
+      offsets[partition] = await readWhenWarm(
+        context,
+        () => group.catchUpPacer.deferIfDue() ?? log.offsetAtTime(beforeTimeMs),
+      );
+    },
+  );
+  group.guard.authorize(call.peer, name, "admin");
+  if (topic.logIds.some((id) => replica.logs.get(id) === undefined)) {
+    throw replacedTopicError("trim", name);
+  }
+  const time = new Date(beforeTimeMs).toISOString();
+  const plan = planTopicTrim(partitionsWithCursors(group, topic), {
+    change: `delete the records of topic ${name} before ${time}`,
+    startOffsets: offsets,
+  });
+  if (!request.dryRun) {
+    await forEachConcurrently(
+      logs.entries(),
+      CONCURRENT_TRIMS,
+      async ([partition, log]) => {
+        const startOffset = offsets[partition]!;
+        if (startOffset > log.lowestOffset) await log.trim(startOffset);
+      },
+    );
+  }
+  return { plan: planReport(plan, request) };
+}

@@ -1,15 +1,20 @@
 /**
- * `proglog trim`: deletes the oldest records of a log. The leader advances the
- * start offset for all nodes, and each server then reports how much disk space
- * it freed.
+ * `proglog trim`: deletes the oldest records of a log or a topic. The leader
+ * advances the start offset for all nodes. For a log, each server then reports how
+ * much disk space it freed.
  */
-import type { AnyCommand } from "../../options/commander.ts";
+import type {
+  AnyCommand,
+  CommandWith,
+  OptionsOf,
+} from "../../options/commander.ts";
 import {
   type ErrorCode,
   isProglogError,
   ProglogError,
 } from "../../../core/errors.ts";
 import type {
+  Mode,
   Plan,
   ProglogClient,
   TrimOptions,
@@ -22,6 +27,7 @@ import {
   readClientOptions,
   valueOption,
 } from "../../options/options.ts";
+import { topicOption, withTopicWarning } from "../../options/topic_option.ts";
 import { printJson, printLine, printNotice } from "../../terminal/output.ts";
 import {
   addPlanOptions,
@@ -42,11 +48,21 @@ interface ServerTrimResult {
 
 /** Creates the `proglog trim` command. */
 export function trimCommand(): AnyCommand {
+  return declareTrimCommand().action((_, command) => {
+    const { topic } = command.opts();
+    return topic === undefined ? trimLog(command) : trimTopic(command, topic);
+  });
+}
+
+type TrimCommand = CommandWith<OptionsOf<typeof declareTrimCommand>>;
+
+function declareTrimCommand() {
   const command = defineCommand("trim", {
-    summary: "delete the oldest records of a log",
+    summary: "delete the oldest records of a log or a topic",
     examples: [
       "proglog trim --before 7d --dry-run",
       "proglog trim --before 1000000 --log default --json",
+      "proglog trim --before 7d --topic orders",
     ],
   });
   return addPlanOptions(addClientOptions(command))
@@ -58,22 +74,41 @@ export function trimCommand(): AnyCommand {
       ).makeOptionMandatory(),
     )
     .option("--log <name>", "log to trim", "default")
-    .action(async (_, cmd) => {
-      const options = readClientOptions(cmd);
-      const { before, log } = cmd.opts();
-      const request = { before, log };
-      const mode = readMode(cmd);
-      await confirmPlan(cmd, async (client) => {
-        const { plan } = await client.trim({ ...request, mode: "dry_run" });
-        return plan;
-      });
-      await withClient(options, async (client) => {
-        if (mode === "do") {
-          return await trimAllServers(client, options, request);
-        }
-        printPlan((await client.trim({ ...request, mode })).plan, options);
-      });
-    });
+    .addOption(topicOption("topic to trim: all partitions, before a time"));
+}
+
+async function trimLog(command: TrimCommand): Promise<void> {
+  const options = readClientOptions(command);
+  const { before, log } = command.opts();
+  const request = { before, log };
+  const mode = readMode(command);
+  const preview = async (client: ProglogClient): Promise<Plan> =>
+    (await client.trim({ ...request, mode: "dry_run" })).plan;
+  const advice = { log, command: `proglog trim --topic ${log} --before TIME` };
+  await withClient(
+    options,
+    (client) =>
+      withTopicWarning(client, advice, async () => {
+        await confirmPlan(command, preview);
+        if (mode === "do") await trimAllServers(client, options, request);
+        else printPlan(await preview(client), options);
+      }),
+  );
+}
+
+async function trimTopic(command: TrimCommand, name: string): Promise<void> {
+  const options = readClientOptions(command);
+  const { before } = command.opts();
+  if (!(before instanceof Date)) {
+    return command.error(
+      `--topic requires a time in --before, because each partition has its own offsets; to trim partition N before an offset, use --log ${name}/N`,
+    );
+  }
+  const trim = (client: ProglogClient, mode: Mode): Promise<Plan> =>
+    client.topic(name).trim({ before, mode });
+  await confirmPlan(command, (client) => trim(client, "dry_run"));
+  const mode = readMode(command);
+  printPlan(await withClient(options, (client) => trim(client, mode)), options);
 }
 
 /**

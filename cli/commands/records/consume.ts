@@ -1,17 +1,23 @@
 /**
- * `proglog consume`: prints the records of a log as lines, raw bytes, JSON, a
- * table or a custom format.
+ * `proglog consume`: prints the records of a log or a topic as lines, raw bytes,
+ * JSON, a table or a custom format.
  */
 import { createScheduler } from "../../../net/os/clock.ts";
 import { onSignal } from "../../../net/os/process.ts";
 import { onStdoutClosed } from "../../../net/os/stdout_watch.ts";
 import {
+  addOptions,
   type AnyCommand,
+  Command,
   type CommandWith,
   Option,
   type OptionsOf,
 } from "../../options/commander.ts";
-import type { ConsumeRange } from "../../../net/client/mod.ts";
+import type {
+  ConsumeRange,
+  ProglogClient,
+  TopicClient,
+} from "../../../net/client/mod.ts";
 import { withClient } from "../../shared/connection.ts";
 import { consumeFromCursor, parseAckEvery } from "./consume_cursor.ts";
 import {
@@ -20,6 +26,7 @@ import {
   defineCommand,
   readClientOptions,
   readReconnectTimeoutMs,
+  repeatableOption,
   valueOption,
 } from "../../options/options.ts";
 import {
@@ -29,6 +36,8 @@ import {
 } from "../../../net/os/terminal.ts";
 import { printNotice } from "../../terminal/output.ts";
 import { Progress } from "../../terminal/progress.ts";
+import { topicOption, withTopicWarning } from "../../options/topic_option.ts";
+import { checkPartitionOption, parsePartition } from "./partition_option.ts";
 import { parseFormat } from "./record_format.ts";
 import { RecordTable, SAFE_LINES } from "./record_table.ts";
 import { Printer, type PrintOptions } from "./record_printer.ts";
@@ -47,19 +56,34 @@ type ConsumeCommand = CommandWith<ConsumeValues>;
 
 function declareConsumeCommand() {
   const command = defineCommand("consume", {
-    summary: "print the records of a log",
+    summary: "print the records of a log or a topic",
     examples: [
       "proglog consume --offset 3",
       "proglog consume --offset -10 --follow --table",
       "proglog consume --since 1h --json | jq .value",
+      "proglog consume --topic orders --offset -10 --table",
       "proglog consume --key anna --follow",
       "proglog consume --since 08:00 --until 08:30 --format '%o %t %k %v\\n'",
       "proglog consume --cursor billing --exec ./bill.sh",
       "proglog consume --cursor load --exec-batch 1000 --json --exec ./load.sh",
     ],
   });
-  return addClientOptions(command)
+  const reader = addClientOptions(command)
     .option("--log <name>", "log to read", "default")
+    .addOption(
+      topicOption(
+        "topic to read: all partitions, in the order of their append times",
+      ),
+    )
+    .addOption(
+      commandLineOnly(
+        repeatableOption(
+          "--partition <n>",
+          "with --topic: read only this partition",
+          parsePartition,
+        ).conflicts("cursor"),
+      ),
+    )
     .addOption(
       valueOption(
         "-o, --offset <position>",
@@ -110,14 +134,20 @@ function declareConsumeCommand() {
     .addOption(
       valueOption(
         "--format <text>",
-        "format of a record: %o offset, %t time, %k key, %v value, %h headers, %S size, \\n newline",
+        "format of a record: %o offset, %p partition, %t time, %k key, %v value, %h headers, %S size, \\n newline",
         parseFormat,
       ).conflicts(["json", "raw"]),
     )
     .addOption(
       new Option("--table", "print offset, time, key and value in columns")
         .default(false).conflicts(["json", "raw", "format"]),
-    )
+    );
+  return addOptions(reader, cursorOptions());
+}
+
+/** Declares --cursor and the options that require it. */
+function cursorOptions() {
+  return new Command()
     .option(
       "--cursor <name>",
       "resume from this cursor, follow the log and commit the position; one consumer at a time (to stop early, use --count, not head)",
@@ -131,7 +161,7 @@ function declareConsumeCommand() {
     )
     .option(
       "--exec <command>",
-      "with --cursor: command to run for each record, with the value on stdin and PROGLOG_RECORD_KEY, _OFFSET and _COUNT set; exit code 0 commits the record",
+      "with --cursor: command to run for each record, with the value on stdin and PROGLOG_RECORD_KEY, _OFFSET, _COUNT and, for a topic, _PARTITION set; exit code 0 commits the record",
     )
     .addOption(
       valueOption(
@@ -167,9 +197,11 @@ function selectFormat(options: ConsumeValues): PrintOptions["format"] {
 
 async function consume(command: ConsumeCommand): Promise<void> {
   const options = command.opts();
+  checkPartitionOption(command);
   if (options.cursor !== undefined) {
     return await consumeFromCursor(readClientOptions(command), {
       log: options.log,
+      topic: options.topic,
       cursor: options.cursor,
       from: options.offset,
       count: options.count,
@@ -196,28 +228,27 @@ async function consume(command: ConsumeCommand): Promise<void> {
   const cancelStopTimer = scheduleStop(options, () => stop.abort());
   const progress = options.follow ? undefined : createProgress(options);
   try {
-    await withClient(readClientOptions(command), async (client) => {
-      const printer = createPrinter(command);
-      const batches = client.consume({
-        ...from,
-        log: options.log,
-        follow: options.follow,
-        reconnectTimeoutMs: readReconnectTimeoutMs(command),
-        consistency: options.consistency,
-        appendTimes: printer.appendTimes,
-        // With --until, filter by key on the client: the first later record
-        // ends the read, whatever its key.
-        ...(options.key !== undefined && options.until === undefined &&
-          { key: options.key }),
-        signal: stop.signal,
-      });
-      for await (const batch of batches) {
-        const printedBefore = printer.printedCount;
-        const isFinished = printer.print(batch);
-        progress?.add(printer.printedCount - printedBefore);
-        if (isFinished) return;
-      }
-    });
+    const { log, topic, follow, consistency } = options;
+    const reconnectTimeoutMs = readReconnectTimeoutMs(command);
+    const range = {
+      ...from,
+      follow,
+      consistency,
+      reconnectTimeoutMs,
+      signal: stop.signal,
+    };
+    const task = { options, range, printer: createPrinter(command), progress };
+    await withClient(
+      readClientOptions(command),
+      (client) =>
+        topic !== undefined
+          ? printTopic(client.topic(topic), task)
+          : withTopicWarning(
+            client,
+            { log, command: `proglog consume --topic ${log}` },
+            () => printLog(client, task),
+          ),
+    );
     progress?.stop();
     if (progress !== undefined) printNotice(progress.summary);
   } finally {
@@ -225,6 +256,48 @@ async function consume(command: ConsumeCommand): Promise<void> {
     cancelStopTimer();
     stopWatchingStdout();
     removeSignalHandler();
+  }
+}
+
+/** The records to read without a cursor, and where to print them. */
+interface PrintTask {
+  readonly options: ConsumeValues;
+  readonly range: Omit<ConsumeRange, "onStart">;
+  readonly printer: Printer;
+  readonly progress: Progress | undefined;
+}
+
+async function printLog(
+  client: ProglogClient,
+  { options: { log, key, until }, range, printer, progress }: PrintTask,
+): Promise<void> {
+  const batches = client.consume({
+    ...range,
+    log,
+    appendTimes: printer.appendTimes,
+    // With --until, filter by key on the client: the first later record
+    // ends the read, whatever its key.
+    ...(key !== undefined && until === undefined && { key }),
+  });
+  for await (const batch of batches) {
+    const printedBefore = printer.printedCount;
+    const isFinished = printer.print(batch);
+    progress?.add(printer.printedCount - printedBefore);
+    if (isFinished) return;
+  }
+}
+
+async function printTopic(
+  topic: TopicClient,
+  { options: { partition: partitions }, range, printer, progress }: PrintTask,
+): Promise<void> {
+  for await (
+    const page of topic.pages({ ...range, ...(partitions && { partitions }) })
+  ) {
+    const printedBefore = printer.printedCount;
+    const isFinished = printer.printAll(page);
+    progress?.add(printer.printedCount - printedBefore);
+    if (isFinished) return;
   }
 }
 

@@ -6,17 +6,14 @@
  */
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { recordOffset } from "../../../core/log/batch_offsets.ts";
-import type {
-  ProglogClient,
-  SubscribeOptions,
-  Subscription,
-} from "../../../net/client/mod.ts";
+import type { SubscribeOptions } from "../../../net/client/mod.ts";
 import { getHostName } from "../../../net/os/process.ts";
 import { withClient } from "../../shared/connection.ts";
 import { execForBatch, type ExecOptions } from "./consume_exec.ts";
 import type { ClientOptions } from "../../options/options.ts";
+import { withTopicWarning } from "../../options/topic_option.ts";
 import { printNotice } from "../../terminal/output.ts";
-import type { Printer } from "./record_printer.ts";
+import type { PrintableBatch, Printer } from "./record_printer.ts";
 import { listenForShutdown } from "../../shared/shutdown.ts";
 import {
   formatRecordCount,
@@ -50,6 +47,8 @@ export function parseAckEvery(text: string): Parsed<AckEvery> {
 /** The options of `proglog consume` that apply with --cursor. */
 interface CursorOptions {
   readonly log: string;
+  /** The topic to read instead of the log. */
+  readonly topic: string | undefined;
   readonly cursor: string;
   /** Where a new cursor starts. */
   readonly from: Pick<SubscribeOptions, "start" | "offset">;
@@ -69,12 +68,13 @@ export async function consumeFromCursor(
   options: CursorOptions,
   printer: Printer,
 ): Promise<void> {
-  const { cursor } = options;
+  const { log, topic, cursor } = options;
   using shutdown = listenForShutdown({
     signals: ["SIGINT", "SIGTERM"],
     runsCommands: options.exec !== undefined,
   });
   const task: ConsumeTask = {
+    options,
     printer,
     countMax: options.count ?? Infinity,
     execution: options.exec === undefined ? undefined : {
@@ -86,33 +86,57 @@ export async function consumeFromCursor(
     ackEvery: options.ackEvery ?? { records: 1 },
     stop: shutdown.stop,
   };
-  const subscribeOptions: SubscribeOptions = {
+  const subscribeOptions = {
     ...options.from,
-    log: options.log,
     cursor,
     reconnectTimeoutMs: options.reconnectTimeoutMs,
-    appendTimes: printer.appendTimes,
     clientId: `${getHostName()}-${crypto.randomUUID().slice(0, 8)}`,
-    onWaiting: (holder) =>
+    onWaiting: (holder: string) =>
       printNotice(
         `${holder} holds cursor ${cursor}: waiting for it to be released`,
       ),
-    onLease: ({ lostRecords }) => {
-      if (lostRecords === 0) return;
-      printNotice(
-        `retention deleted ${
-          formatRecordCount(lostRecords)
-        } before they were read`,
-      );
-    },
+    onLease: reportLostRecords,
   };
-  await withClient(
-    clientOptions,
-    (client) => consumeUntilStopped(client, subscribeOptions, task),
+  await withClient(clientOptions, (client) => {
+    if (topic !== undefined) {
+      const subscription = client.topic(topic).subscribe(subscribeOptions);
+      return consumeUntilStopped(subscription, task);
+    }
+    const { appendTimes } = printer;
+    const command = `proglog consume --topic ${log} --cursor ${cursor}`;
+    return withTopicWarning(client, { log, command }, () =>
+      consumeUntilStopped(
+        client.subscribe({ ...subscribeOptions, log, appendTimes }),
+        task,
+      ));
+  });
+}
+
+function reportLostRecords(
+  { partition, lostRecords }: {
+    readonly partition?: number;
+    readonly lostRecords: number;
+  },
+): void {
+  if (lostRecords === 0) return;
+  const place = partition === undefined ? "" : ` of partition ${partition}`;
+  printNotice(
+    `retention deleted ${
+      formatRecordCount(lostRecords)
+    }${place} before they were read`,
   );
 }
 
+/** A subscription to a log or to a topic. */
+interface Source extends AsyncDisposable {
+  readonly epoch: number;
+  batches(): AsyncIterator<PrintableBatch>;
+  ack(nextOffset: number, partition: number): void;
+  createSuccessor(): Source;
+}
+
 interface ConsumeTask {
+  readonly options: CursorOptions;
   readonly printer: Printer;
   readonly countMax: number;
   readonly execution: ExecOptions | undefined;
@@ -125,12 +149,11 @@ interface ConsumeTask {
  * the lease again and resumes from the stored position.
  */
 async function consumeUntilStopped(
-  client: ProglogClient,
-  options: SubscribeOptions,
+  first: Source,
   task: ConsumeTask,
 ): Promise<void> {
   for (
-    let nextSubscription = client.subscribe(options);;
+    let nextSubscription = first;;
     nextSubscription = nextSubscription.createSuccessor()
   ) {
     await using subscription = nextSubscription;
@@ -141,7 +164,7 @@ async function consumeUntilStopped(
       const isNotFoundWithoutReason = isProglogError(error, "not_found") &&
         error.details["reason"] === undefined;
       if (subscription.epoch > 0 && isNotFoundWithoutReason) {
-        throw cursorDeletedError(options);
+        throw cursorDeletedError(task.options);
       }
       if (!isProglogError(error, "fenced")) throw error;
       printNotice(error.message);
@@ -149,31 +172,37 @@ async function consumeUntilStopped(
   }
 }
 
-function cursorDeletedError({ log, cursor }: SubscribeOptions): ProglogError {
+function cursorDeletedError(
+  { log, topic, cursor }: CursorOptions,
+): ProglogError {
+  const source = topic === undefined ? `log "${log}"` : `topic "${topic}"`;
   return new ProglogError(
     "not_found",
-    `Cannot continue with cursor "${cursor}": the cursor or its log "${log}" was deleted`,
+    `Cannot continue with cursor "${cursor}": the cursor or its ${source} was deleted`,
     { details: { kind: "deleted_cursor" } },
   );
 }
 
 /** Prints the records or runs the command for them, and acknowledges them. */
 async function processRecords(
-  subscription: Subscription,
+  subscription: Source,
   task: ConsumeTask,
 ): Promise<void> {
   const acks = new AckBatcher(subscription, task.ackEvery);
   let remaining = task.countMax;
   for await (const batch of untilAborted(subscription.batches(), task.stop)) {
     const count = Math.min(remaining, batch.count);
+    const { partition = 0 } = batch;
     if (task.execution === undefined) {
       task.printer.print(batch);
-      acks.markProcessed(recordOffset(batch, count - 1) + 1, count);
+      const nextOffset = recordOffset(batch, count - 1) + 1;
+      acks.markProcessed({ partition, nextOffset, count });
     } else {
       const results = execForBatch({ ...batch, count }, task.execution);
-      for await (const { nextOffset, count: processed, failure } of results) {
-        if (failure === undefined) acks.markProcessed(nextOffset, processed);
-        else {
+      for await (const { failure, ...processed } of results) {
+        if (failure === undefined) {
+          acks.markProcessed({ ...processed, partition });
+        } else {
           acks.flush();
           throw failure;
         }
@@ -209,13 +238,14 @@ async function* untilAborted<T>(
 
 /** Batches acknowledgements according to --ack-every. */
 class AckBatcher {
-  readonly #subscription: Subscription;
+  readonly #subscription: Source;
   readonly #every: AckEvery;
-  #nextOffset = 0;
+  /** The offset after the last processed record, by partition, until it is acknowledged. */
+  readonly #nextOffsets = new Map<number, number>();
   #unackedCount = 0;
   #lastAckMs = performance.now();
 
-  constructor(subscription: Subscription, every: AckEvery) {
+  constructor(subscription: Source, every: AckEvery) {
     this.#subscription = subscription;
     this.#every = every;
   }
@@ -224,8 +254,14 @@ class AckBatcher {
    * Marks the `count` records before `nextOffset` as processed, and sends an
    * acknowledgement if one is due.
    */
-  markProcessed(nextOffset: number, count: number): void {
-    this.#nextOffset = nextOffset;
+  markProcessed(
+    { partition, nextOffset, count }: {
+      readonly partition: number;
+      readonly nextOffset: number;
+      readonly count: number;
+    },
+  ): void {
+    this.#nextOffsets.set(partition, nextOffset);
     this.#unackedCount += count;
     const isDue = "records" in this.#every
       ? this.#unackedCount >= this.#every.records
@@ -234,7 +270,10 @@ class AckBatcher {
   }
 
   flush(): void {
-    this.#subscription.ack(this.#nextOffset);
+    for (const [partition, nextOffset] of this.#nextOffsets) {
+      this.#subscription.ack(nextOffset, partition);
+    }
+    this.#nextOffsets.clear();
     this.#unackedCount = 0;
     this.#lastAckMs = performance.now();
   }

@@ -5,14 +5,13 @@
 import { ProglogError } from "../../../core/errors.ts";
 import { offsetAfter, sliceOffsets } from "../../../core/log/batch_offsets.ts";
 import { RecordCursor } from "../../../core/log/record_walk.ts";
-import type { ConsumeBatch } from "../../../net/client/mod.ts";
 import {
   describeExit,
   isStartFailure,
   runShell,
   type ShellResult,
 } from "../../../net/os/shell.ts";
-import type { Printer } from "./record_printer.ts";
+import type { PrintableBatch, Printer } from "./record_printer.ts";
 import { recordVariables } from "./record_variables.ts";
 import type { Shutdown } from "../../shared/shutdown.ts";
 
@@ -46,7 +45,7 @@ export interface ExecResult {
  * Stops after the first failure.
  */
 export async function* execForBatch(
-  batch: ConsumeBatch,
+  batch: PrintableBatch,
   { command, batchCountMax, printer, shutdown }: ExecOptions,
 ): AsyncGenerator<ExecResult, void, undefined> {
   for (const subBatch of splitBatch(batch, batchCountMax ?? 1)) {
@@ -63,6 +62,7 @@ export async function* execForBatch(
         ? slice(firstRecord.valueStart, firstRecord.valueEnd)
         : printer.render(subBatch),
       env: recordVariables({
+        partition: batch.partition,
         offset: baseOffset,
         count,
         key: slice(firstRecord.keyStart, firstRecord.keyEnd),
@@ -83,10 +83,10 @@ export async function* execForBatch(
  * records. Each starts at the offset of its first record.
  */
 function* splitBatch(
-  batch: ConsumeBatch,
+  batch: PrintableBatch,
   countMax: number,
-): Generator<ConsumeBatch, void, undefined> {
-  const { appendTimeMs, nextOffset } = batch;
+): Generator<PrintableBatch, void, undefined> {
+  const { partition, appendTimeMs } = batch;
   const cursor = new RecordCursor(batch.records);
   for (let index = 0; index < batch.count;) {
     const count = Math.min(countMax, batch.count - index);
@@ -94,16 +94,17 @@ function* splitBatch(
     for (let n = 0; n < count; n++) cursor.next();
     const records = batch.records.subarray(start, cursor.end);
     const offsets = sliceOffsets(batch, { start: index, end: index + count });
-    yield { ...offsets, appendTimeMs, nextOffset, records };
+    yield { ...offsets, partition, appendTimeMs, records };
     index += count;
   }
 }
 
 function commandFailedError(
   result: ShellResult,
-  batch: ConsumeBatch,
+  batch: PrintableBatch,
 ): ProglogError {
-  const { baseOffset, count } = batch;
+  const { partition, baseOffset, count } = batch;
+  const place = partition === undefined ? "" : ` of partition ${partition}`;
   const offsetRange = count === 1
     ? `offset ${baseOffset}`
     : `offsets ${baseOffset} to ${offsetAfter(batch) - 1}`;
@@ -112,7 +113,7 @@ function commandFailedError(
     : describeExit(result);
   return new ProglogError(
     "cancelled",
-    `The command ${exitDescription} at ${offsetRange}; the cursor stays at offset ${baseOffset}`,
+    `The command ${exitDescription} at ${offsetRange}${place}; the cursor stays at offset ${baseOffset}`,
     { details: isStartFailure(result) ? { kind: "exec" } : {} },
   );
 }

@@ -1,4 +1,4 @@
-/** `proglog get`: prints the newest value of a key in a compacted log. */
+/** `proglog get`: prints the newest value of a key in a compacted log or topic. */
 import { concatBytes } from "../../../core/bytes/bytes.ts";
 import type { LogRecord } from "../../../net/client/mod.ts";
 import { isTerminal } from "../../../net/os/terminal.ts";
@@ -9,6 +9,7 @@ import {
   defineCommand,
   readClientOptions,
 } from "../../options/options.ts";
+import { topicOption } from "../../options/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
 import { writeOut } from "../../terminal/output.ts";
 import { recordToJson } from "./record_json.ts";
@@ -19,15 +20,16 @@ const utf8 = new TextEncoder();
 /** Creates the `proglog get` command. */
 export function getCommand(): AnyCommand {
   const command = defineCommand("get", {
-    summary: "print the newest value of a key in a compacted log",
+    summary: "print the newest value of a key in a compacted log or topic",
     examples: [
       "proglog get anna --log users",
-      "proglog get anna --log users --json",
+      "proglog get anna --topic users --json",
       "proglog get photo --log files --raw > photo.jpg",
     ],
   }).argument("<key>", "key to look up");
   return addClientOptions(command)
     .option("--log <name>", "compacted log to read", "default")
+    .addOption(topicOption("compacted topic to read: all partitions"))
     .addOption(
       new Option(
         "--consistency <level>",
@@ -47,13 +49,17 @@ export function getCommand(): AnyCommand {
           .default(false),
       ),
     )
-    .action(async (text: string, { log, consistency, raw, keyBase64 }, cmd) => {
+    .action(async (text: string, values, cmd) => {
+      const { log, topic, consistency, raw, keyBase64 } = values;
       const key = keyBase64 ? tryDecodeBase64(text) : utf8.encode(text);
       if (key === undefined) return cmd.error("the key is not valid base64");
       const options = readClientOptions(cmd);
       const record = await withClient(
         options,
-        (client) => client.get(key, { log, consistency }),
+        (client): Promise<LogRecord> =>
+          topic === undefined
+            ? client.get(key, { log, consistency })
+            : client.topic(topic).get(key, { consistency }),
       );
       if (options.json) writeOut(utf8.encode(`${recordToJson(record)}\n`));
       else writeOut(raw ? record.value : formatLine(record));

@@ -1,6 +1,6 @@
 /**
- * `proglog produce`: appends arguments, files or the lines of stdin to a log.
- * Offsets are printed only after they are acknowledged.
+ * `proglog produce`: appends arguments, files or the lines of stdin to a log or a
+ * topic. Offsets are printed only after they are acknowledged.
  */
 import {
   getRedirectedFileSize,
@@ -16,7 +16,11 @@ import {
 } from "../../options/commander.ts";
 import { readBytes } from "../../../net/os/files.ts";
 import { onSignal } from "../../../net/os/process.ts";
-import type { Accepted } from "../../../net/client/mod.ts";
+import type {
+  Accepted,
+  PartitionOffset,
+  ProglogClient,
+} from "../../../net/client/mod.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addClientOptions,
@@ -27,7 +31,14 @@ import {
 } from "../../options/options.ts";
 import { printJson, printLine, printNotice } from "../../terminal/output.ts";
 import { followFile } from "./follow/produce_follow.ts";
-import { LINE_BYTES_MAX, ProduceJob } from "./produce_job.ts";
+import { topicOption, withTopicWarning } from "../../options/topic_option.ts";
+import { checkPartitionOption, parsePartition } from "./partition_option.ts";
+import {
+  type Acknowledgement,
+  type JobProducer,
+  LINE_BYTES_MAX,
+  ProduceJob,
+} from "./produce_job.ts";
 import { recordOptions, toCommonFields } from "./produce_options.ts";
 import { Progress } from "../../terminal/progress.ts";
 import { JsonRecordParser } from "./record_json.ts";
@@ -55,7 +66,7 @@ function declareProduceCommand() {
       "proglog produce --file photo.jpg --key photo --header type=image/jpeg",
       "proglog produce --log users --key anna --tombstone",
       "proglog produce --follow /var/log/nginx/access.log",
-      "proglog produce --key-separator : < users.txt",
+      "proglog produce --topic orders --key-separator : < orders.txt",
       "proglog consume --json | proglog produce --json-input --addr other:8400",
     ],
   }).argument(
@@ -64,6 +75,20 @@ function declareProduceCommand() {
   );
   return addOptions(addClientOptions(command), recordOptions())
     .option("--log <name>", "log to append to", "default")
+    .addOption(
+      topicOption(
+        "topic to append to: the key of a record selects its partition, as in Kafka's Java client",
+      ).conflicts("follow"),
+    )
+    .addOption(
+      commandLineOnly(
+        valueOption(
+          "--partition <n>",
+          "with --topic: partition of all records",
+          parsePartition,
+        ),
+      ),
+    )
     .addOption(
       commandLineOnly(
         new Option(
@@ -76,7 +101,7 @@ function declareProduceCommand() {
       commandLineOnly(
         new Option(
           "--tombstone",
-          "append a tombstone, which deletes the key of --key from a compacted log",
+          "append a tombstone, which deletes the key of --key from a compacted log or topic",
         ).conflicts([
           "file",
           "follow",
@@ -110,12 +135,12 @@ async function produce(
   command: ProduceCommand,
 ): Promise<void> {
   const options = command.opts();
+  checkPartitionOption(command);
   if (options.tombstone) return await produceTombstone(values, command);
   if (options.follow !== undefined) {
     return await follow(options.follow, values, command);
   }
-  await withClient(readClientOptions(command), async (client) => {
-    const producer = client.producer({ log: options.log });
+  await withProducer(command, async (producer) => {
     const files = options.file ?? [];
     const readsStdin = values.length + files.length === 0;
     const isInteractive = readsStdin && isTerminal("stdin");
@@ -162,11 +187,43 @@ async function produceTombstone(
   if (values.length > 0) {
     command.error("--tombstone cannot be combined with values");
   }
-  await withClient(readClientOptions(command), async (client) => {
-    await using producer = client.producer({ log: options.log });
+  await withProducer(command, async (producer) => {
     const record = { ...toCommonFields(options), tombstone: true } as const;
     selectReporter(options)(await producer.send(record));
+    await producer.close();
   });
+}
+
+/** Runs a task with a producer for the log or the topic that a command names. */
+function withProducer(
+  command: ProduceCommand,
+  run: (producer: JobProducer) => Promise<void>,
+): Promise<void> {
+  const { log, topic, partition } = command.opts();
+  return withTargetClient(command, (client) =>
+    run(
+      topic === undefined
+        ? client.producer({ log })
+        : client.topic(topic).producer(
+          partition === undefined ? {} : { partition },
+        ),
+    ));
+}
+
+/** Runs a task with a client, and warns if --log names only a part of a topic. */
+function withTargetClient(
+  command: ProduceCommand,
+  run: (client: ProglogClient) => Promise<void>,
+): Promise<void> {
+  const { log, topic, follow } = command.opts();
+  const advice = {
+    log: topic === undefined ? log : undefined,
+    command: `${follow ? "tail -F FILE | " : ""}proglog produce --topic ${log}`,
+  };
+  return withClient(
+    readClientOptions(command),
+    (client) => withTopicWarning(client, advice, () => run(client)),
+  );
 }
 
 async function follow(
@@ -184,8 +241,8 @@ async function follow(
     () => stop.abort(),
   );
   try {
-    await withClient(
-      readClientOptions(command),
+    await withTargetClient(
+      command,
       (client) =>
         followFile(client, {
           file,
@@ -205,8 +262,14 @@ async function follow(
   }
 }
 
-function selectReporter({ json }: ProduceValues) {
-  return json ? printAcceptedJson : printOffsets;
+function selectReporter(
+  { json }: ProduceValues,
+): (acknowledgement: Acknowledgement) => void {
+  const print = json ? printRangeJson : printRange;
+  return (acknowledgement) => {
+    if ("offset" in acknowledgement) print(acknowledgement);
+    else toRanges(acknowledgement.offsets).forEach(print);
+  };
 }
 
 function createJsonParser(
@@ -230,10 +293,24 @@ function createInputProgress(): Progress {
   );
 }
 
-function printOffsets({ offset, count }: Accepted): void {
-  printLine(count === 1 ? `${offset}` : `${offset}..${offset + count - 1}`);
+/** Consecutive offsets in a log, or in a partition of a topic. */
+interface OffsetRange extends Accepted {
+  readonly partition?: number;
 }
 
-function printAcceptedJson({ offset, count }: Accepted): void {
-  printJson({ offset, count });
+/** Returns the range of each partition. A batch has consecutive offsets in each. */
+function toRanges(offsets: readonly PartitionOffset[]): OffsetRange[] {
+  const groups = Map.groupBy(offsets, ({ partition }) => partition);
+  return [...groups.values()]
+    .map((group) => ({ ...group[0]!, count: group.length }))
+    .sort((a, b) => a.partition - b.partition);
+}
+
+function printRange({ partition, offset, count }: OffsetRange): void {
+  const range = count === 1 ? `${offset}` : `${offset}..${offset + count - 1}`;
+  printLine(partition === undefined ? range : `${partition}:${range}`);
+}
+
+function printRangeJson({ partition, offset, count }: OffsetRange): void {
+  printJson({ ...(partition !== undefined && { partition }), offset, count });
 }

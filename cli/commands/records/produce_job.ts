@@ -13,8 +13,10 @@ import { PROPOSAL_BYTES_MAX } from "../../../core/limits.ts";
 import type { NewRecord } from "../../../core/log/record.ts";
 import {
   type Accepted,
+  type BatchInput,
   type Producer,
   RecordBuilder,
+  type TopicAccepted,
 } from "../../../net/client/mod.ts";
 import type { Line, LineSplitter } from "./line_splitter.ts";
 import { printNotice } from "../../terminal/output.ts";
@@ -35,18 +37,25 @@ const BATCH_BYTES = 256 * 1024;
  */
 export const LINE_BYTES_MAX = PROPOSAL_BYTES_MAX;
 
+/** The position of an appended batch in a log or a topic. */
+export type Acknowledgement = Accepted | TopicAccepted;
+
 /** Configures a {@link ProduceJob}. */
 export interface ProduceJobOptions extends LineFormat {
   /** The line delimiter; undefined for text lines (see text_input.ts). */
   readonly delimiter: Uint8Array | undefined;
   readonly batchCountMax: number;
   /** Called for each acknowledged batch, in order. */
-  readonly report: (acknowledgement: Accepted) => void;
+  readonly report: (acknowledgement: Acknowledgement) => void;
   /** The progress bar, if one is shown. */
   readonly progress: Progress | undefined;
 }
 
-type JobProducer = Pick<Producer, "send" | "waitForCapacity" | "close">;
+/** A producer for a log or a topic. */
+export interface JobProducer
+  extends Pick<Producer, "waitForCapacity" | "close"> {
+  send(batch: BatchInput): Promise<Acknowledgement>;
+}
 
 /**
  * One run of `proglog produce`: turns values or lines into batches and sends
@@ -73,7 +82,7 @@ export class ProduceJob {
    * The number of the last acknowledged line. Acknowledgements arrive in order.
    */
   #acknowledgedLine = 0;
-  #firstOffset: number | undefined;
+  #firstAcknowledgement: Acknowledgement | undefined;
   /** The first error from `report`. It does not stop the appends. */
   #reportFailure: unknown;
   /**
@@ -90,8 +99,11 @@ export class ProduceJob {
   /** A one-line summary of the appended records. */
   get summary(): string {
     const totals = this.#options.progress?.summary ?? "";
-    if (this.#firstOffset === undefined) return "No records were appended";
-    return `Appended ${totals}, starting at offset ${this.#firstOffset}`;
+    const first = this.#firstAcknowledgement;
+    if (first === undefined) return "No records were appended";
+    return "offset" in first
+      ? `Appended ${totals}, starting at offset ${first.offset}`
+      : `Appended ${totals}`;
   }
 
   /** Adds each value as a record. Call `finish` afterwards. */
@@ -209,7 +221,7 @@ export class ProduceJob {
     throw this.#reportFailure;
   }
 
-  #report(acknowledgement: Accepted): void {
+  #report(acknowledgement: Acknowledgement): void {
     if (this.#reportFailure !== undefined) return;
     try {
       this.#options.report(acknowledgement);
@@ -246,19 +258,18 @@ export class ProduceJob {
     // The lines of an incomplete JSON object are not part of this batch.
     const openLine = this.#options.json?.incompleteObjectLine;
     const lastLine = openLine === undefined ? this.#lineNumber : openLine - 1;
-    const bytes = this.#builder.size;
+    const { count, size: bytes } = this.#builder;
     const longestBytes = this.#longestLineBytes;
     this.#longestLineBytes = 0;
     const sent = this.#producer.send(this.#builder.take());
     this.#lastResponse = sent.then((acknowledgement) => {
-      const { offset, count } = acknowledgement;
       this.#inFlightCount -= 1;
       this.#acknowledgedLine = lastLine;
       this.#longestAcceptedBytes = Math.max(
         this.#longestAcceptedBytes,
         longestBytes,
       );
-      this.#firstOffset ??= offset;
+      this.#firstAcknowledgement ??= acknowledgement;
       this.#report(acknowledgement);
       this.#options.progress?.add(count, bytes);
     }, (error) => {

@@ -8,6 +8,8 @@ import type { Parsed } from "../../text/units.ts";
 
 /** The fields of a record that a format can print. */
 export interface FormattableRecord {
+  /** The partition of the record, if it was read from a topic. */
+  readonly partition?: number | undefined;
   readonly offset: number;
   readonly appendTimeMs: number;
   readonly key: Uint8Array;
@@ -30,6 +32,7 @@ const textField =
 
 const FIELDS: Readonly<Record<string, PartRenderer>> = {
   o: textField(({ offset }) => `${offset}`),
+  p: textField(({ partition = 0 }) => `${partition}`),
   t: textField(({ appendTimeMs }) => formatLocalTime(appendTimeMs)),
   T: textField(({ appendTimeMs }) => `${appendTimeMs}`),
   k: ({ key }) => key,
@@ -87,7 +90,7 @@ export function parseFormat(format: string): Parsed<RecordFormat> {
       return {
         ok: false,
         message:
-          `Unknown field "${token}": use %o offset, %t or %T time, %k key, %v value, %S value size, %h headers, or %%`,
+          `Unknown field "${token}": use %o offset, %p partition, %t or %T time, %k key, %v value, %S value size, %h headers, or %%`,
       };
     }
     parts.push(field);

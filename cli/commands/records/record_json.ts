@@ -18,6 +18,8 @@ import {
 
 /** A record with its offset and append time. */
 export interface ConsumedRecord extends NewRecord {
+  /** The partition of the record, if it was read from a topic. */
+  readonly partition?: number | undefined;
   readonly offset: number;
   /**
    * When the leader appended the record, in Unix milliseconds; 0 if unknown.
@@ -39,6 +41,7 @@ const FLAG_FIELDS = Object.entries({
 });
 const RECORD_FIELDS = [
   "offset",
+  "partition",
   "append_time_ms",
   "timestamp_ms",
   "headers",
@@ -56,8 +59,9 @@ const utf8 = new TextEncoder();
 /** Serializes a record as one line of JSON, omitting empty optional fields. */
 export function recordToJson(record: ConsumedRecord): string {
   const { offset, appendTimeMs, timestampMs, key, headers, value } = record;
-  const { flags = 0 } = record;
+  const { flags = 0, partition } = record;
   return JSON.stringify({
+    partition,
     offset,
     ...(appendTimeMs ? { append_time_ms: appendTimeMs } : {}),
     ...(timestampMs || flags & ZERO_TIMESTAMP_FLAG

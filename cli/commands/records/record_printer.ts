@@ -9,6 +9,12 @@ import { writeOut } from "../../terminal/output.ts";
 import { type RecordFormatter, TOMBSTONE_TEXT } from "./record_format.ts";
 import { recordToJson } from "./record_json.ts";
 
+/** Encoded records of a log, or of one partition of a topic. */
+export interface PrintableBatch extends Omit<ConsumeBatch, "nextOffset"> {
+  /** The partition of the records, if they were read from a topic. */
+  readonly partition?: number | undefined;
+}
+
 /** Configures a {@link Printer}. */
 export interface PrintOptions {
   readonly format: "lines" | "raw" | "json" | RecordFormatter;
@@ -54,17 +60,27 @@ export class Printer {
   }
 
   /** Prints a batch. Returns true once the count or time limit is reached. */
-  print(batch: ConsumeBatch): boolean {
+  print(batch: PrintableBatch): boolean {
     if (batch.count > 0 && batch.appendTimeMs > this.#untilMs) return true;
     writeOut(this.render(batch));
     return this.#remainingCount === 0;
+  }
+
+  /** Like `print`, for batches in the order of their times, with a single write. */
+  printAll(batches: readonly PrintableBatch[]): boolean {
+    const end = batches.findIndex((batch) =>
+      batch.appendTimeMs > this.#untilMs
+    );
+    const printed = end === -1 ? batches : batches.slice(0, end);
+    writeOut(concatBytes(printed.map((batch) => this.render(batch))));
+    return end !== -1 || this.#remainingCount === 0;
   }
 
   /**
    * Returns the output for a batch without writing it. Its records count as
    * printed.
    */
-  render(batch: ConsumeBatch): Uint8Array {
+  render(batch: PrintableBatch): Uint8Array {
     const cursor = new RecordCursor(batch.records);
     if (this.#format === "json") return this.#renderJson(cursor, batch);
     return typeof this.#format === "object"
@@ -72,7 +88,7 @@ export class Printer {
       : this.#renderValues(cursor);
   }
 
-  #renderJson(cursor: RecordCursor, batch: ConsumeBatch): Uint8Array {
+  #renderJson(cursor: RecordCursor, batch: PrintableBatch): Uint8Array {
     let text = "";
     for (const record of this.#selectedRecords(cursor, batch)) {
       const { timestampMs, flags } = cursor;
@@ -85,7 +101,7 @@ export class Printer {
   #renderWith(
     formatter: RecordFormatter,
     cursor: RecordCursor,
-    batch: ConsumeBatch,
+    batch: PrintableBatch,
   ): Uint8Array {
     const pieces: Uint8Array[] = [];
     const headers = () => cursor.headers();
@@ -98,7 +114,7 @@ export class Printer {
 
   *#selectedRecords(
     cursor: RecordCursor,
-    { baseOffset, appendTimeMs, offsetDeltas }: ConsumeBatch,
+    { partition, baseOffset, appendTimeMs, offsetDeltas }: PrintableBatch,
   ) {
     const { bytes } = cursor;
     let index = -1;
@@ -107,7 +123,7 @@ export class Printer {
       const offset = baseOffset + (offsetDeltas?.[index] ?? index);
       const key = bytes.subarray(cursor.keyStart, cursor.keyEnd);
       const value = bytes.subarray(cursor.valueStart, cursor.valueEnd);
-      yield { offset, appendTimeMs, key, value };
+      yield { partition, offset, appendTimeMs, key, value };
     }
   }
 

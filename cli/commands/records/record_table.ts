@@ -42,11 +42,11 @@ export class RecordTable implements RecordFormatter {
     this.#isWide = width >= WIDE_LAYOUT_COLUMNS_MIN;
   }
 
-  format(
-    { offset, appendTimeMs, key, value, isTombstone }: FormattableRecord,
-  ): Uint8Array[] {
+  format(record: FormattableRecord): Uint8Array[] {
+    const { partition, offset, appendTimeMs, key, value, isTombstone } = record;
     const { start, end } = this.#isWide ? DATE_TIME_RANGE : TIME_OF_DAY_RANGE;
     const row = this.#formatRow({
+      partition: `${partition ?? ""}`,
       offset: `${offset}`,
       time: formatLocalTime(appendTimeMs).replace("T", " ").slice(start, end),
       key: elideEnd(escapeInvisible(decoder.decode(key)), KEY_WIDTH),
@@ -54,14 +54,15 @@ export class RecordTable implements RecordFormatter {
         ? TOMBSTONE_TEXT
         : escapeInvisible(decoder.decode(value)),
     });
-    const headingRow = this.#hasPrintedHeadings
-      ? ""
-      : this.#formatRow(HEADINGS);
+    const headingRow = this.#hasPrintedHeadings ? "" : this.#formatRow({
+      ...HEADINGS,
+      ...(partition === undefined && { partition: "" }),
+    });
     this.#hasPrintedHeadings = true;
     return [utf8.encode(headingRow + row)];
   }
 
-  #formatRow({ offset, time, key, value }: typeof HEADINGS): string {
+  #formatRow({ partition, offset, time, key, value }: typeof HEADINGS): string {
     const cells = this.#isWide
       ? [
         offset.padStart(OFFSET_WIDTH),
@@ -72,12 +73,19 @@ export class RecordTable implements RecordFormatter {
         offset.padStart(HEADINGS.offset.length),
         time.padEnd(TIME_OF_DAY_RANGE.end - TIME_OF_DAY_RANGE.start),
       ];
+    if (partition) cells.unshift(partition.padStart(HEADINGS.partition.length));
     const row = [...cells, value].join("  ");
     return `${elideEnd(row, this.#width).trimEnd()}\n`;
   }
 }
 
-const HEADINGS = { offset: "OFFSET", time: "TIME", key: "KEY", value: "VALUE" };
+const HEADINGS = {
+  partition: "PARTITION",
+  offset: "OFFSET",
+  time: "TIME",
+  key: "KEY",
+  value: "VALUE",
+};
 
 /**
  * A formatter that puts each value on its own line, and escapes all control

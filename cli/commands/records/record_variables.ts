@@ -13,6 +13,8 @@ const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /** The record that is passed to a command, or the first record of a batch. */
 export interface CommandRecord {
+  /** The partition of the record, if it was read from a topic. */
+  readonly partition?: number | undefined;
   readonly offset: number;
   readonly count: number;
   readonly key: Uint8Array;
@@ -27,6 +29,8 @@ export function recordVariables(record: CommandRecord): Record<string, string> {
     PROGLOG_RECORD_OFFSET: `${record.offset}`,
     PROGLOG_RECORD_COUNT: `${record.count}`,
     PROGLOG_RECORD_KEY: formatKey(record),
+    ...(record.partition !== undefined &&
+      { PROGLOG_RECORD_PARTITION: `${record.partition}` }),
     ...(record.isTombstone && { PROGLOG_RECORD_TOMBSTONE: "1" }),
   };
 }

@@ -13,7 +13,7 @@
  */
 export { ProglogClient } from "./client.ts";
 export type { ConsumeRange } from "./consumer.ts";
-export type { ProducerSettings, ProduceSettings } from "./client.ts";
+export type { ProducerSettings, ProduceSettings } from "./produce_settings.ts";
 export { Cursors } from "./cursors.ts";
 export type { CursorInfo, CursorName, CursorPosition } from "./cursors.ts";
 export type {

@@ -15,8 +15,8 @@ import {
 import { isProglogError } from "../../core/errors.ts";
 import { readOptions } from "../os/options.ts";
 import { TopicRecords } from "../rpc/gen/proglog/v1/topic_records_pb.ts";
-import type { ProglogClient } from "./client.ts";
-import { GET_CHECKS, type GetOptions } from "./get.ts";
+import { IN_FLIGHT_BYTES_DEFAULT } from "./produce_settings.ts";
+import { type FoundRecord, GET_CHECKS, type GetOptions } from "./get.ts";
 import {
   checkMode,
   checkOffsetOrDate,
@@ -36,7 +36,6 @@ import {
   checkPartition,
   checkTopicRange,
   decodeTopicBatch,
-  type ReaderDependencies,
   readTopic,
   type TopicBatch,
   type TopicRange,
@@ -44,6 +43,7 @@ import {
 } from "./topic_reader.ts";
 import {
   checkTopicSubscribeOptions,
+  type SubscriberDependencies,
   type TopicSubscribeOptions,
   TopicSubscription,
 } from "./topic_subscription.ts";
@@ -53,8 +53,6 @@ import {
   type WriterDependencies,
 } from "./topic_writer.ts";
 import type { LeaderCall } from "./unary.ts";
-
-const IN_FLIGHT_BYTES_DEFAULT = 8 * 1024 * 1024;
 
 /** The options of {@link TopicClient.produce}. */
 export interface TopicProduceSettings extends RecordOptions {
@@ -101,8 +99,10 @@ const TRIM_CHECKS = {
  * @internal
  */
 export interface TopicDependencies
-  extends ReaderDependencies, WriterDependencies {
-  readonly client: Pick<ProglogClient, "cursors" | "get" | "topics">;
+  extends SubscriberDependencies, WriterDependencies {
+  readonly client: SubscriberDependencies["client"] & {
+    get(key: Bytes, options: GetOptions): Promise<FoundRecord>;
+  };
   readonly callLeader: LeaderCall;
 }
 

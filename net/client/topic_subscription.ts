@@ -19,10 +19,11 @@ import {
   type SubscribeOptions,
   Subscription,
 } from "./subscription.ts";
-import type { TopicDependencies } from "./topic.ts";
+import type { Cursors } from "./cursors.ts";
 import {
   decodeTopicBatch,
   findStartOffsets,
+  type ReaderDependencies,
   readTopic,
   type TopicBatch,
   type TopicRecord,
@@ -31,6 +32,7 @@ import {
   olderLeaderError,
   type PartitionInfo,
   type TopicInfo,
+  type Topics,
 } from "./topics.ts";
 
 /** Maximum number of partitions. Each needs a stream, and other calls need some too. */
@@ -79,7 +81,18 @@ const CHECKS = {
   onLease: optional(callback<NonNullable<TopicSubscribeOptions["onLease"]>>()),
 } satisfies Checks<TopicSubscribeOptions>;
 
-/** @internal */
+/**
+ * The dependencies of a {@link TopicSubscription}.
+ * @internal
+ */
+export interface SubscriberDependencies extends ReaderDependencies {
+  readonly client: { readonly cursors: Cursors; readonly topics: Topics };
+}
+
+/**
+ * {@link TopicSubscribeOptions} after validation.
+ * @internal
+ */
 type CheckedOptions = {
   readonly [Name in keyof typeof CHECKS]: ReturnType<typeof CHECKS[Name]>;
 };
@@ -101,7 +114,7 @@ export function checkTopicSubscribeOptions(
  */
 export class TopicSubscription
   implements AsyncIterable<SubscribedTopicRecord>, AsyncDisposable {
-  readonly #deps: TopicDependencies;
+  readonly #deps: SubscriberDependencies;
   readonly #options: CheckedOptions;
   /** The holder of each partition's lease. */
   readonly #leases: Subscription[] = [];
@@ -121,7 +134,7 @@ export class TopicSubscription
    * Use `TopicClient.subscribe` instead.
    * @internal
    */
-  constructor(deps: TopicDependencies, options: CheckedOptions) {
+  constructor(deps: SubscriberDependencies, options: CheckedOptions) {
     this.#deps = deps;
     const clientId = options.clientId ?? `client-${deps.random.nextU32()}`;
     this.#options = { ...options, clientId };

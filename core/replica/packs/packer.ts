@@ -20,6 +20,10 @@ import {
   type CompactionState,
   planCompaction,
 } from "./compaction_planner.ts";
+import {
+  LaggingFollowers,
+  type ReplacedManifest,
+} from "./lagging_followers.ts";
 import type {
   PackJob,
   PackJobRunner,
@@ -30,8 +34,6 @@ import { takeOldest } from "./segment_policy.ts";
 import type { SnapshotTransfers } from "./snapshot_transfers.ts";
 import type { PackJobReason } from "./types.ts";
 
-/** Maximum time for which a job waits for followers to install earlier manifests. */
-const FOLLOWER_WAIT_MAX_MS = 30_000;
 /** The fraction of the free space that the output of a local job may use. */
 const JOB_SPACE_FRACTION = 1 / 4;
 /**
@@ -51,14 +53,16 @@ export interface PackerParts extends PackJobRunnerParts {
 export class Packer {
   readonly #parts: PackerParts;
   readonly #clock: CompactionClock;
+  readonly #laggingFollowers: LaggingFollowers;
   #lastJob: PackJobReason | undefined;
   /** The reason for the last job that rewrote packs. */
   #lastRewrite: PackJobReason | undefined;
-  /** The manifest that the last job replaced, and the time of the replacement. */
-  #previous = { name: "", replacedAtMs: -Infinity };
+  /** The manifest that the last job replaced. */
+  #previous: ReplacedManifest = { name: "", replacedAtMs: -Infinity };
 
   constructor(parts: PackerParts) {
     this.#parts = parts;
+    this.#laggingFollowers = new LaggingFollowers(parts);
     this.#clock = new CompactionClock(parts);
   }
 
@@ -118,23 +122,10 @@ export class Packer {
     this.#previous = { name: current.name, replacedAtMs: clock.monotonicMs() };
   }
 
-  /**
-   * Whether a job must wait. A follower that skips manifests needs space for all
-   * their packs at once, and a new base snapshot restarts a snapshot transfer.
-   */
+  /** Whether a job must wait for a snapshot or a manifest to reach a follower. */
   get #isWaitingForFollowers(): boolean {
-    const { loop, reports, transfers, options: { clock } } = this.#parts;
-    if (transfers.shouldWait()) return true;
-    const { name, replacedAtMs } = this.#previous;
-    if (clock.monotonicMs() - replacedAtMs >= FOLLOWER_WAIT_MAX_MS) {
-      return false;
-    }
-    const followers = new Map(reports.followers());
-    return loop.raft.status.peers.some(({ id, state }) => {
-      const packs = followers.get(id)?.packs;
-      return state !== "snapshot" && packs?.isInstallingManifest === true &&
-        packs.manifestName < name;
-    });
+    return this.#parts.transfers.shouldWait() ||
+      this.#laggingFollowers.shouldWait(this.#previous);
   }
 
   /** Returns the jobs that are due, in order of priority. */

@@ -10,6 +10,10 @@ const TRANSFERS: Subject = [
   "packs/snapshot_transfers.ts",
   "packs/snapshot_transfers_test.ts",
 ];
+const LAGGING: Subject = [
+  "packs/lagging_followers.ts",
+  "packs/lagging_followers_test.ts",
+];
 const STALLS = "tasks/stalls_test.ts";
 
 function mutant(
@@ -81,6 +85,10 @@ export const TASK_MUTANTS: readonly Mutant[] = [
   mutant("jobs_wait_forever_for_a_snapshot", TRANSFERS, [
     "nowMs - transfer.atMs < PROGRESS_TIMEOUT_MS",
     "true",
+  ]),
+  mutant("every_job_waits_for_a_full_follower", LAGGING, [
+    "    if (known?.manifestName === manifestName) return known.sinceMs;\n",
+    "",
   ]),
   mutant("jobs_restart_a_slow_snapshot", TRANSFERS, [
     "    this.#transfers.set(from, { position, atMs });\n",

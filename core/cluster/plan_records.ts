@@ -137,7 +137,9 @@ export function planTopicTrim(
 }
 
 /** Returns the combined effect of the plans for several logs. */
-function sumPlans(plans: readonly Plan[]) {
+export function sumPlans(
+  plans: readonly Plan[],
+): Pick<Plan, "records" | "bytes" | "cursors" | "cursorCount"> {
   const sum = (field: "records" | "bytes" | "cursorCount") =>
     plans.reduce((total, plan) => total + plan[field], 0);
   return {

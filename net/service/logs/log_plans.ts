@@ -24,6 +24,7 @@ import {
   planDeletion,
   planTopicDeletion,
   planTrim,
+  sumPlans,
 } from "../../../core/cluster/plan_records.ts";
 import { isInternalCursor } from "../../../core/cluster/dead_letter_log.ts";
 import { validateLabels } from "../../../core/cluster/setting_rules.ts";
@@ -44,6 +45,29 @@ export function withCursors(group: RaftGroup, log: LogState): LogWithCursors {
 /** Returns the plan for deleting all logs of a topic. */
 export function planWholeTopic(group: RaftGroup, topic: Topic): Plan {
   return planTopicDeletion(topic.name, partitionsWithCursors(group, topic));
+}
+
+/** Returns the plan of a change to the settings of all logs of a topic. */
+export async function planTopicAlteration(
+  group: RaftGroup,
+  call: Call,
+  { topic, change }: { readonly topic: Topic; readonly change: LogChange },
+): Promise<Plan> {
+  const plans: Plan[] = [];
+  let remarks: readonly string[] = [];
+  for (const partition of partitionsWithCursors(group, topic)) {
+    await group.timeSlicer.yieldIfDue();
+    call.signal.throwIfAborted();
+    const { log } = partition;
+    const findCursors = () => partition;
+    plans.push(await planLogChange(group, call, { log, change, findCursors }));
+    if (remarks.length > 0) continue;
+    const before = { ...log, name: topic.name };
+    const after = { ...before, ...applyLogChange(log, change) };
+    remarks = describeCompactionEffect(before, after);
+  }
+  const description = `change the configuration of topic ${topic.name}`;
+  return { change: description, ...sumPlans(plans), remarks };
 }
 
 /** Returns the logs of a topic with their cursors, except for internal ones. */
@@ -75,18 +99,32 @@ const EXPIRY_IN_PAST: PlanRejection = {
  * Returns the plan of a change of settings, including the records that the new
  * limits delete.
  */
-export async function planAlteration(
+export function planAlteration(
   group: RaftGroup,
   call: Call,
   log: LogState,
-  requestedChange: LogChange,
+  change: LogChange,
+): Promise<Plan> {
+  const findCursors = () => withCursors(group, log);
+  return planLogChange(group, call, { log, change, findCursors });
+}
+
+async function planLogChange(
+  group: RaftGroup,
+  call: Call,
+  { log, change: requestedChange, findCursors }: {
+    readonly log: LogState;
+    readonly change: LogChange;
+    /** Returns the log with its cursors. It is called only if records may be deleted. */
+    readonly findCursors: () => LogWithCursors;
+  },
 ): Promise<Plan> {
   const change = `change the settings of log ${log.name}`;
   const alteredLog = { ...log, ...applyLogChange(log, requestedChange) };
   const nowMs = group.clock.wallMs();
   if (isExpired(alteredLog, nowMs) && !isExpired(log, nowMs)) {
     return {
-      ...planDeletion(withCursors(group, log)),
+      ...planDeletion(findCursors()),
       change,
       rejection: EXPIRY_IN_PAST,
     };
@@ -100,7 +138,7 @@ export async function planAlteration(
   const changesLimits = (retentionBytes ?? retentionMs) !== undefined ||
     (isCompacted(log) && !isCompacted(alteredLog));
   if (!changesLimits) return { ...NO_EFFECT, change, remarks };
-  const logWithCursors = withCursors(group, log);
+  const logWithCursors = findCursors();
   const servedLog = group.log(log.name);
   if (servedLog === undefined) return { ...NO_EFFECT, change };
   const startOffset = await computeStartOffset(logWithCursors.log, {

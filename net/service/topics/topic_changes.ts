@@ -29,6 +29,8 @@ import * as api from "../../rpc/gen/proglog/v1/topics_pb.ts";
 import type { Plain } from "../../rpc/types.ts";
 import { findLogState, isLogExpired } from "../logs/live_logs.ts";
 import { noSuchLogError } from "../logs/log_lookup.ts";
+import { planTopicAlteration } from "../logs/log_plans.ts";
+import { type PlanReport, planReport } from "../plan_report.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { executeCommand } from "../replica.ts";
 import type { Call } from "../types.ts";
@@ -164,9 +166,9 @@ export async function growTopic(
 /** Changes the configuration of a topic. Throws `not_found` or `invalid_argument`. */
 export async function configureTopic(
   group: RaftGroup,
-  _call: Call,
-  { name, changes, replace, dryRun }: ConfigureRequest,
-): Promise<TopicInfo> {
+  call: Call,
+  { name, changes, replace, dryRun, includePlan }: ConfigureRequest,
+): Promise<TopicInfo & { readonly plan?: PlanReport | undefined }> {
   for (let attempt = 1;; attempt++) {
     const topic = requireTopic(group, name);
     const info = describeTopic(group, topic);
@@ -184,11 +186,21 @@ export async function configureTopic(
       configs,
     } as const;
     check(group, command);
+    const plan = includePlan
+      ? await planTopicAlteration(group, call, {
+        topic,
+        change: command.change,
+      })
+      : undefined;
     try {
       if (!dryRun) {
         await executeCommand(group.replica, encodeTopicCommand(command));
       }
-      return { ...info, configs: Object.fromEntries(configs) };
+      return {
+        ...info,
+        configs: Object.fromEntries(configs),
+        ...(plan && { plan: planReport(plan, { dryRun }) }),
+      };
     } catch (error) {
       const isOvertaken = isProglogError(error, "conflict");
       if (!isOvertaken || attempt === CONFIGURE_ATTEMPTS_MAX) throw error;

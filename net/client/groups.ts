@@ -170,9 +170,9 @@ export interface DeletedGroups {
 const FILTER_CHECKS = {
   names: optional(listOf(text)),
   prefix: optional(text),
-  owner: optional(text),
+  owner: optional(checkName),
   idleMs: optional(wholeNumber),
-  topic: optional(text),
+  topic: optional(checkName),
 } satisfies Checks<GroupFilter>;
 
 const RESET_CHECKS = {
@@ -300,6 +300,12 @@ export class Groups {
     );
     return { deletedCount, deleted, activeCount, active };
   }
+}
+
+/** Rejects an empty name, which in a request would select every group. */
+function checkName(value: unknown, name: string): string {
+  if (value !== "") return text(value, name);
+  throw invalidArgumentError(name, { actual: '""', expected: "a name" });
 }
 
 function checkPartition(value: unknown, name: string): number {

@@ -76,26 +76,28 @@ export async function deleteGroups(
   await groupBarrier(group, call, filter.names);
   checkDeletionFilter(group, call, filter);
   const selected = await Array.fromAsync(selectGroups(group, call, { filter }));
-  const matches = createMatcher(group, filter);
   const names = { deleted: [] as string[], active: [] as string[] };
-  for (const chunk of toChunks(selected, CONCURRENT_DELETIONS_MAX)) {
-    await groupBarrier(group, call, chunk);
-    // A group may have changed, or been created by another subject, since the scan.
-    const current = chunk.filter((id) =>
-      findOwner(group, id) !== undefined && matches(id)
-    );
-    for (const id of current) authorizeGroup(group, call.peer, id);
-    const removals = await Promise.all(
-      current.map((id) =>
-        currentMembers(group, id).length === 0 &&
-        (dryRun || removeUnlessJoined(group, id))
-      ),
-    ).catch((error) => {
-      throw isProglogError(error) ? withOutcome(error, "unknown") : error;
-    });
-    for (const [index, id] of current.entries()) {
-      names[removals[index] ? "deleted" : "active"].push(id);
+  try {
+    for (const chunk of toChunks(selected, CONCURRENT_DELETIONS_MAX)) {
+      await groupBarrier(group, call, chunk);
+      // A group may have changed, or been created by another subject, since the scan.
+      const current = chunk.filter(createMatcher(group, filter))
+        .filter((id) => findOwner(group, id) !== undefined);
+      for (const id of current) authorizeGroup(group, call.peer, id);
+      const removals = await Promise.all(
+        current.map((id) =>
+          currentMembers(group, id).length === 0 &&
+          (dryRun || removeUnlessJoined(group, id))
+        ),
+      );
+      for (const [index, id] of current.entries()) {
+        names[removals[index] ? "deleted" : "active"].push(id);
+      }
     }
+  } catch (error) {
+    // The failure of one deletion says nothing about the others.
+    const isPartial = !dryRun && selected.length > 1 && isProglogError(error);
+    throw isPartial ? withOutcome(error, "unknown") : error;
   }
   return {
     deletedCount: names.deleted.length,

@@ -167,7 +167,11 @@ export function printPlan(
 ): void {
   if (json) printJson({ ...planToJson(plan), ...extraFields });
   else for (const line of formatPlan(plan)) printEscaped(line);
-  const { refusal, change } = plan;
+  throwIfRefused(plan);
+}
+
+/** Throws `invalid_argument` if a dry run found that the change would be rejected. */
+export function throwIfRefused({ refusal, change }: Plan): void {
   if (refusal === undefined) return;
   const { why, wayOut, canBeForced } = refusal;
   const forceHint = canBeForced ? ", or add --force" : "";

@@ -200,10 +200,13 @@ const HINTS_BY_COMMAND: Readonly<Record<string, string>> = {
     "Check addresses, ports and the network, and start again",
   "gossip unavailable":
     "Run the command again when all nodes are reachable; it is safe to repeat",
+  "groups conflict": "See its members with `proglog groups describe NAME`",
+  "groups not_found": "List the groups with `proglog groups`, and the topics with `proglog topics`",
   "queues conflict": "See the state of a job with `proglog queues show`",
   "recover locked": "Stop the agent of this directory first",
   "storage conflict":
     "To move to another archive, copy the logs to a new cluster with `proglog copy`",
+  "topics not_found": "List the topics with `proglog topics`",
   "trim offset_out_of_range":
     "Use a time such as 7d or 2026-01-31, or check the offsets with `proglog logs describe`",
 };

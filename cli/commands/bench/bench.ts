@@ -22,6 +22,7 @@ import {
 } from "./load.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import type { LatencySummary } from "./latencies.ts";
+import { withTopicWarning } from "../../options/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addClientOptions,
@@ -330,7 +331,12 @@ async function withBenchLog<T>(
   const { log: requestedLog, yes } = command.opts();
   if (requestedLog !== undefined) {
     if (yes === false) await requireEmptyLog(client, requestedLog);
-    return await use(requestedLog);
+    const advice = {
+      log: requestedLog,
+      command: `proglog bench ${command.name()} --log ${requestedLog}/1`,
+      purpose: "to measure another",
+    };
+    return await withTopicWarning(client, advice, () => use(requestedLog));
   }
   const log = `bench-${crypto.randomUUID().slice(0, 8)}`;
   await client.logs.create(log);

@@ -65,6 +65,8 @@ interface CommandCandidates {
   readonly path: string;
   readonly subcommands: readonly Candidate[];
   readonly options: readonly Candidate[];
+  /** The name of the first argument, if its values are looked up at completion time. */
+  readonly dynamicArgument: string | undefined;
 }
 
 interface Candidate {
@@ -90,10 +92,14 @@ function collectCandidates(
   const argumentChoices = command.registeredArguments.flatMap((
     { argChoices },
   ) => (argChoices ?? []).map((word) => ({ word, description: "" })));
+  const [argument] = command.registeredArguments;
+  const isDynamic = argument !== undefined && argument.argChoices === undefined &&
+    hasDynamicValues(argument.name());
   const current = {
     path: path.join(" "),
     subcommands: [...subcommands, ...argumentChoices],
     options: [...options, help],
+    dynamicArgument: isDynamic ? argument.name() : undefined,
   };
   const nested = command.commands.flatMap((child) =>
     collectCandidates(child, [...path, child.name()])
@@ -102,10 +108,11 @@ function collectCandidates(
 }
 
 function generateBashScript(commands: readonly CommandCandidates[]): string {
-  const commandCases = commands.map(({ path, subcommands, options }) => {
-    const words = [...subcommands, ...options].map(({ word }) => word).join(
-      " ",
-    );
+  const commandCases = commands.map(({ path, subcommands, options, dynamicArgument }) => {
+    const words = [
+      ...[...subcommands, ...options].map(({ word }) => word),
+      ...dynamicArgument ? [formatLookupCommand(dynamicArgument, "bash")] : [],
+    ].join(" ");
     return `    "${path}") candidates="${words}" ;;`;
   });
   const values = commands.flatMap(({ path, options }) =>
@@ -149,7 +156,7 @@ function formatLookupCommand(option: string, shell: Shell): string {
 }
 
 function generateFishScript(commands: readonly CommandCandidates[]): string {
-  return commands.flatMap(({ path, subcommands, options }) => {
+  return commands.flatMap(({ path, subcommands, options, dynamicArgument }) => {
     const conditions = path.split(" ").filter((word) => word !== "")
       .map((word) => `__fish_seen_subcommand_from ${word}`);
     const condition = conditions.length === 0
@@ -162,6 +169,7 @@ function generateFishScript(commands: readonly CommandCandidates[]): string {
           quoteForFish(subcommand.description)
         }`
       ),
+      ...dynamicArgument ? [`${linePrefix} -f -a ${quoteFishLookup(dynamicArgument)}`] : [],
       ...options.map((option) =>
         `${linePrefix} -l ${option.word.slice(2)} -d ${
           quoteForFish(option.description)
@@ -174,10 +182,12 @@ function generateFishScript(commands: readonly CommandCandidates[]): string {
 function formatFishValues({ word, values }: Candidate): string {
   if (values !== undefined) return ` -x -a ${quoteForFish(values.join(" "))}`;
   const name = word.slice(2);
-  // Single quotes make fish run the command at completion time.
-  return hasDynamicValues(name)
-    ? ` -x -a ${quoteForFish(formatLookupCommand(name, "fish").slice(1))}`
-    : "";
+  return hasDynamicValues(name) ? ` -x -a ${quoteFishLookup(name)}` : "";
+}
+
+/** Returns a lookup in single quotes, which make fish run it at completion time. */
+function quoteFishLookup(name: string): string {
+  return quoteForFish(formatLookupCommand(name, "fish").slice(1));
 }
 
 function quoteForFish(text: string): string {

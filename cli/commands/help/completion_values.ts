@@ -1,6 +1,6 @@
 /**
  * Dynamic completion candidates from the cluster and the config directory:
- * names of logs, cursors, contexts and users.
+ * names of logs, topics, groups, cursors, contexts and users.
  */
 import { type AnyCommand, Command } from "../../options/commander.ts";
 import { isProglogError } from "../../../core/errors.ts";
@@ -29,12 +29,16 @@ const NAMES_MAX = 1_000;
  */
 const CLIENT_CERTIFICATE_PATTERN = /^([^.].*)-client\.pem$/;
 
-/** The functions that list candidates, by option name. */
+/** The functions that list candidates, by the name of an option or argument. */
 const CANDIDATE_LISTERS: Readonly<
   Record<string, (program: AnyCommand) => Promise<string[]>>
 > = {
   log: (program) =>
     listFromCluster(program, ({ logs }) => logs.list(), ({ name }) => name),
+  topic: (program) =>
+    listFromCluster(program, ({ topics }) => topics.list(), ({ name }) => name),
+  group: (program) =>
+    listFromCluster(program, ({ groups }) => groups.list(), ({ name }) => name),
   from: (program) => listCopyLocations(program),
   to: (program) => listCopyLocations(program),
   cursor: (program) =>
@@ -48,7 +52,7 @@ const CANDIDATE_LISTERS: Readonly<
 };
 
 /**
- * Reports whether the candidates for an option are looked up at completion
+ * Reports whether the candidates for an option or argument are looked up at completion
  * time.
  */
 export function hasDynamicValues(option: string): boolean {

@@ -3,8 +3,8 @@
  * deletes unread records, and resets or deletes cursors.
  */
 import { formatDuration, formatSize } from "../../../core/text/units.ts";
-import type { AnyCommand } from "../../options/commander.ts";
-import type { CursorInfo, CursorPosition } from "../../../net/client/mod.ts";
+import type { AnyCommand, CommandWith, OptionsOf } from "../../options/commander.ts";
+import type { CursorInfo, Mode, Plan, ProglogClient, QueueInfo } from "../../../net/client/mod.ts";
 import { withClient } from "../../shared/connection.ts";
 import { parseStartPosition } from "../records/consume.ts";
 import {
@@ -13,6 +13,7 @@ import {
   readClientOptions,
   valueOption,
 } from "../../options/options.ts";
+import { topicOption, withTopicWarning } from "../../options/topic_option.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
 import { printEscaped, printJson } from "../../terminal/output.ts";
 import {
@@ -27,6 +28,7 @@ import {
   queueToJson,
 } from "../../shared/queue_table.ts";
 import { formatTable } from "../../text/table.ts";
+import { changeTopicCursor, selectByTopic } from "./topic_cursors.ts";
 
 /** Creates the `proglog cursors` command. */
 export function cursorsCommand(): AnyCommand {
@@ -50,14 +52,13 @@ function listCommand(): AnyCommand {
   });
   return addClientOptions(command)
     .option("--log <name>", "only cursors of this log")
-    .action(async (_, cmd) => {
+    .addOption(topicOption("only cursors of the partitions of this topic"))
+    .action(async (values, cmd) => {
       const options = readClientOptions(cmd);
-      const log = cmd.opts().log;
-      const filter = log === undefined ? {} : { log };
-      const { cursors, queues } = await withClient(options, async (client) => ({
-        cursors: await Array.fromAsync(client.cursors.list(filter)),
-        queues: await listQueues(client, filter),
-      }));
+      const { cursors, queues } = await withClient(
+        options,
+        (client) => listCursors(client, values),
+      );
       if (options.json) {
         return printJson({
           cursors: cursors.map(cursorToJson),
@@ -73,62 +74,107 @@ function listCommand(): AnyCommand {
     });
 }
 
+/** Lists the cursors and queues of a log, of a topic, or of the cluster. */
+async function listCursors(
+  client: ProglogClient,
+  { log, topic }: {
+    readonly log?: string | undefined;
+    readonly topic?: string | undefined;
+  },
+): Promise<{ cursors: CursorInfo[]; queues: QueueInfo[] }> {
+  const list = async (filter: { readonly log?: string }) => ({
+    cursors: await Array.fromAsync(client.cursors.list(filter)),
+    queues: await listQueues(client, filter),
+  });
+  if (topic !== undefined) {
+    const select = await selectByTopic(client, topic);
+    const { cursors, queues } = await list({});
+    return { cursors: select(cursors), queues: select(queues) };
+  }
+  if (log === undefined) return await list({});
+  const advice = { log, command: `proglog cursors list --topic ${log}` };
+  return await withTopicWarning(client, advice, () => list({ log }));
+}
+
 function resetCommand(): AnyCommand {
-  const command = defineCommand("reset", {
+  return defineChangeCommand("reset", {
     summary: "move a cursor forward or back; its consumers continue from there",
     examples: [
       "proglog cursors reset billing --to earliest --dry-run",
       "proglog cursors reset billing --to 2026-01-31T08:00:00Z",
+      "proglog cursors reset billing --topic orders --to @1h",
     ],
-  }).argument("<cursor>", "name of the cursor");
-  return addPlanOptions(addClientOptions(command))
-    .option("--log <name>", "log of the cursor", "default")
-    .addOption(
-      valueOption(
-        "--to <position>",
-        "new position: an offset, earliest, latest, -N for the last N records, or @TIME such as @1h or @2026-01-31",
-        parseStartPosition,
-      ).makeOptionMandatory(),
-    )
-    .action(async (cursor: string, _, cmd) => {
-      const options = readClientOptions(cmd);
-      const { log, to } = cmd.opts();
-      const position: CursorPosition = to;
-      const mode = readMode(cmd);
-      const request = { log, cursor, ...position };
-      await confirmPlan(
-        cmd,
-        ({ cursors }) => cursors.reset(request, "dry_run"),
-      );
-      const plan = await withClient(
-        options,
-        (client) => client.cursors.reset(request, mode),
-      );
-      printPlan(plan, options);
-    });
+  }).addOption(resetPositionOption()).action((cursor, { to }, cmd) =>
+    runChange(cmd, {
+      cursor,
+      verb: "move",
+      apply: ({ cursors }, log, mode) =>
+        cursors.reset({ log, cursor, ...to }, mode),
+    })
+  );
+}
+
+/** Creates the option --to, the position to which a cursor or a group moves. */
+export function resetPositionOption() {
+  return valueOption(
+    "--to <position>",
+    "new position: an offset, earliest, latest, -N for the last N records, or @TIME such as @1h or @2026-01-31",
+    parseStartPosition,
+  ).makeOptionMandatory();
 }
 
 function deleteCommand(): AnyCommand {
-  const command = defineCommand("delete", {
+  return defineChangeCommand("delete", {
     summary: "delete a cursor",
     examples: ["proglog cursors delete billing --dry-run"],
-  }).argument("<cursor>", "name of the cursor");
+  }).action((cursor, _, cmd) =>
+    runChange(cmd, {
+      cursor,
+      verb: "delete",
+      apply: ({ cursors }, log, mode) => cursors.delete({ log, cursor }, mode),
+    })
+  );
+}
+
+/** Declares a subcommand that changes a cursor in a log or in a topic. */
+function defineChangeCommand(
+  name: string,
+  help: Parameters<typeof defineCommand>[1],
+) {
+  const command = defineCommand(name, help)
+    .argument("<cursor>", "name of the cursor");
   return addPlanOptions(addClientOptions(command))
     .option("--log <name>", "log of the cursor", "default")
-    .action(async (cursor: string, _, cmd) => {
-      const options = readClientOptions(cmd);
-      const request = { log: cmd.opts().log, cursor };
-      const mode = readMode(cmd);
-      await confirmPlan(
-        cmd,
-        ({ cursors }) => cursors.delete(request, "dry_run"),
-      );
-      const plan = await withClient(
-        options,
-        (client) => client.cursors.delete(request, mode),
-      );
-      printPlan(plan, options);
-    });
+    .addOption(topicOption("change the cursor in all partitions of this topic"));
+}
+
+/** Confirms a change to a cursor, applies it, and prints its plan. */
+async function runChange(
+  cmd: CommandWith<OptionsOf<typeof defineChangeCommand>>,
+  { cursor, verb, apply }: {
+    readonly cursor: string;
+    readonly verb: string;
+    readonly apply: (client: ProglogClient, log: string, mode: Mode) => Promise<Plan>;
+  },
+): Promise<void> {
+  const { log, topic } = cmd.opts();
+  const change = (client: ProglogClient, mode: Mode) =>
+    topic === undefined ? apply(client, log, mode) : changeTopicCursor(
+      client,
+      { topic, cursor, verb, apply: (log, mode) => apply(client, log, mode) },
+      mode,
+    );
+  await confirmPlan(cmd, (client) => change(client, "dry_run"));
+  const options = readClientOptions(cmd);
+  const advice = {
+    log: topic === undefined ? log : undefined,
+    command: `proglog cursors ${cmd.name()} ${cursor} --topic ${log}`,
+  };
+  const plan = await withClient(
+    options,
+    (client) => withTopicWarning(client, advice, () => change(client, readMode(cmd))),
+  );
+  printPlan(plan, options);
 }
 
 /** Formats cursors as a table that fits in `width` columns. */

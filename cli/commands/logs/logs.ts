@@ -34,6 +34,7 @@ import {
   listOption,
   readClientOptions,
 } from "../../options/options.ts";
+import { withTopicWarning } from "../../options/topic_option.ts";
 import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import {
   addPlanOptions,
@@ -48,7 +49,7 @@ import { type Parsed } from "../../text/units.ts";
 /** Creates the `proglog logs` command. */
 export function logsCommand(): AnyCommand {
   return defineCommand("logs", {
-    summary: "list, create and change logs: one per topic, device or session",
+    summary: "list, create and change logs: one per subject, device or session",
     examples: ["proglog logs", "proglog logs create orders/eu"],
   })
     .addCommand(listCommand(), { isDefault: true })
@@ -127,12 +128,14 @@ function setCommand(): AnyCommand {
       },
     );
     const options = readClientOptions(cmd);
+    const advice = { log: name, command: `proglog topics set ${name}` };
     const { log, plan } = await withClient(
       options,
-      ({ logs }) =>
-        isEmpty(changes) && readMode(cmd) === "dry_run"
-          ? previewRetention(logs, name)
-          : logs.alter(name, changes, readMode(cmd)),
+      (client) =>
+        withTopicWarning(client, advice, () =>
+          isEmpty(changes) && readMode(cmd) === "dry_run"
+          ? previewRetention(client.logs, name)
+          : client.logs.alter(name, changes, readMode(cmd))),
     );
     const { json } = options;
     if (!json && plan.done) {
@@ -205,7 +208,8 @@ function describeCommand(): AnyCommand {
     .action(async (log: string, _, cmd) => {
       const options = readClientOptions(cmd);
       await withClient(options, async (client) => {
-        const info = await client.logs.describe(log);
+        const advice = { log, command: `proglog topics describe ${log}` };
+        const info = await withTopicWarning(client, advice, () => client.logs.describe(log));
         const cursors = await Array.fromAsync(client.cursors.list({ log }));
         if (options.json) {
           return printJson({

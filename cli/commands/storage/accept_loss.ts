@@ -8,6 +8,7 @@ import {
   readClientOptions,
   valueOption,
 } from "../../options/options.ts";
+import { withTopicWarning } from "../../options/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
 import { addPlanOptions, confirmChange } from "../../shared/plan.ts";
 import { printEscaped, printJson, toPlainJson } from "../../terminal/output.ts";
@@ -45,9 +46,10 @@ export function acceptLossCommand(): AnyCommand {
           ? []
           : [...formatLostRanges(loss), "Give up these records for good?"];
       });
+      const advice = { log, command: "proglog storage accept-loss", purpose: "to cover all logs" };
       const loss = await withClient(
         options,
-        (client) => client.storage.acceptLoss({ log, dryRun }),
+        (client) => withTopicWarning(client, advice, () => client.storage.acceptLoss({ log, dryRun })),
       );
       if (options.json) {
         return printJson(toPlainJson({ ...loss, done: !dryRun }));

@@ -101,7 +101,7 @@ export function findTopicEffect(
     localNouns.length > 0 &&
     `only partition 0 of ${topic} gets the new ${
       localNouns.join(" and ")
-    }; change the others by name, as in ${name}/1, or with a Kafka admin client`,
+    }; change all of them with \`proglog topics set ${name}\``,
   ].filter((remark) => remark !== false);
   return { remarks, extensions };
 }

@@ -67,5 +67,6 @@ Deno.test("completionScript() looks up log and user names at completion time", a
     const script = completionScript(program, shell);
     assert.match(script, /proglog completion \w+ --values log 2>/);
     assert.match(script, /proglog completion \w+ --values as 2>/);
+    assert.match(script, /describe.*proglog completion \w+ --values group 2>/);
   }
 });

@@ -1,0 +1,92 @@
+/** Applies the commands on cursors to all partitions of a topic. */
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { forEachConcurrently } from "../../../core/timing/concurrency.ts";
+import type { Mode, Plan, ProglogClient } from "../../../net/client/mod.ts";
+
+/** The number of requests that are in flight. */
+const CONCURRENT_REQUESTS_MAX = 16;
+
+/** A change to the cursor of one name in all partitions of a topic. */
+export interface TopicCursorChange {
+  readonly topic: string;
+  readonly cursor: string;
+  /** The change as a verb, such as "delete". */
+  readonly verb: string;
+  /** Changes the cursor in one log. */
+  readonly apply: (log: string, mode: Mode) => Promise<Plan>;
+}
+
+/** Returns a function that keeps the items in the logs of a topic, ordered by partition. */
+export async function selectByTopic(
+  { topics }: ProglogClient,
+  topic: string,
+): Promise<<T extends { readonly log: string }>(items: readonly T[]) => T[]> {
+  const { partitions } = await topics.describe(topic, { partitions: true });
+  return (items) => {
+    const byLog = Map.groupBy(items, ({ log }) => log);
+    return partitions.flatMap(({ log }) => byLog.get(log) ?? []);
+  };
+}
+
+/**
+ * Changes a cursor in each partition that has it, and returns the combined plan. It
+ * first checks all partitions, so that a rejection in one leaves the others unchanged.
+ */
+export async function changeTopicCursor(
+  { topics }: ProglogClient,
+  change: TopicCursorChange,
+  mode: Mode,
+): Promise<Plan> {
+  const { topic, cursor, verb } = change;
+  const { partitions } = await topics.describe(topic, { partitions: true });
+  const allLogs = partitions.map(({ log }) => log);
+  const plans = new Map<string, Plan>();
+  await forEachConcurrently(allLogs, CONCURRENT_REQUESTS_MAX, async (log) => {
+    try {
+      plans.set(log, await change.apply(log, "dry_run"));
+    } catch (error) {
+      const lacksCursor = isProglogError(error, "not_found") &&
+        error.details["cursor"] !== undefined;
+      if (!lacksCursor) throw error;
+    }
+  });
+  const logs = allLogs.filter((log) => plans.has(log));
+  if (logs.length === 0) {
+    const message = `There is no cursor "${cursor}" on topic "${topic}"`;
+    throw new ProglogError("not_found", message);
+  }
+  if (mode === "do") await applyAll(change, { logs, plans });
+  const missingCount = allLogs.length - logs.length;
+  return {
+    ...plans.get(logs[0]!)!,
+    change: `${verb} cursor ${cursor} of topic ${topic}`,
+    cursors: logs.flatMap((log) => plans.get(log)!.cursors),
+    cursorCount: logs.length,
+    remarks: missingCount === 0 ? [] : [
+      `the cursor does not exist in ${missingCount} of ${allLogs.length} partitions`,
+    ],
+  };
+}
+
+/** Applies a change to each log, and replaces its plan. An error says how far it got. */
+async function applyAll(
+  { apply }: TopicCursorChange,
+  { logs, plans }: {
+    readonly logs: readonly string[];
+    readonly plans: Map<string, Plan>;
+  },
+): Promise<void> {
+  try {
+    await forEachConcurrently(logs, CONCURRENT_REQUESTS_MAX, async (log) => {
+      plans.set(log, await apply(log, "do"));
+    });
+  } catch (cause) {
+    if (!isProglogError(cause)) throw cause;
+    const doneCount = logs.filter((log) => plans.get(log)!.done).length;
+    throw new ProglogError(
+      cause.code,
+      `${cause.message}; at least ${doneCount} of ${logs.length} partitions were changed`,
+      { details: cause.details, cause },
+    );
+  }
+}

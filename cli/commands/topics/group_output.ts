@@ -1,0 +1,203 @@
+/**
+ * Formats consumer groups as text and JSON. Clients choose the names of groups and
+ * members, so cells are escaped before their width is measured.
+ */
+import { escapeInvisible, quoteName } from "../../../core/names.ts";
+import { formatDuration, formatSize } from "../../../core/text/units.ts";
+import type {
+  DeletedGroups,
+  GroupInfo,
+  GroupLag,
+  GroupMember,
+  GroupResetResult,
+} from "../../../net/client/mod.ts";
+import { toPlainJson } from "../../terminal/output.ts";
+import { formatTable, type TableOptions } from "../../text/table.ts";
+import { formatRecordCount } from "../../text/units.ts";
+import { formatAge, formatPartitionCount, type View } from "./topic_output.ts";
+
+/** The number of topics that a row of the list names. Further ones are counted. */
+const NAMED_TOPICS_MAX = 3;
+
+/** Formats groups as a table with one row for each. */
+export function formatGroupTable(
+  groups: readonly GroupInfo[],
+  { nowMs, width }: View,
+): string[] {
+  if (groups.length === 0) return ["no consumer groups"];
+  return formatEscapedTable([
+    ["GROUP", "STATE", "MEMBERS", "LAG", "BEHIND", "ACTIVE", "OWNER", "TOPICS"],
+    ...groups.map((group) => [
+      group.name || '""',
+      group.state,
+      `${group.memberCount}`,
+      formatLag(group.lag),
+      formatLagAge(group.lag),
+      formatAge(group.activeMs, nowMs),
+      group.owner ?? "-",
+      formatTopicNames(group),
+    ]),
+  ], { width, optional: ["OWNER", "ACTIVE", "BEHIND", "TOPICS"] });
+}
+
+/** Formats the state, the members and the partitions of a group. */
+export function formatGroupDetails(group: GroupInfo, view: View): string[] {
+  const { name, state, protocol, owner, lag } = group;
+  const summary = formatEscapedTable([
+    ["group", name || '""'],
+    ["state", protocol === "" ? state : `${state} (${protocol})`],
+    ["members", `${group.memberCount}`],
+    ["lag", formatTotalLag(group)],
+    ...lag.timeToLossMs === undefined
+      ? []
+      : [["loss in", formatDuration(lag.timeToLossMs)]],
+    ["active", formatAge(group.activeMs, view.nowMs)],
+    ...owner === undefined ? [] : [["owner", owner]],
+  ]);
+  const tables = [formatMembers(group, view), formatPartitions(group, view)];
+  return [
+    ...summary,
+    ...tables.flatMap((lines) => lines.length > 1 ? ["", ...lines] : []),
+  ];
+}
+
+function formatTotalLag({ lag, topics }: GroupInfo): string {
+  const unknownCount = topics.flatMap(({ partitions }) => partitions)
+    .filter((it) => it.committedOffset === undefined && it.nextOffset > 0)
+    .length;
+  return [
+    formatRecordCount(lag.records),
+    lag.records > 0 && `about ${formatSize(lag.bytes)}`,
+    lag.records > 0 && `${formatLagAge(lag)} behind`,
+    lag.lostRecords > 0 && `${lag.lostRecords} lost`,
+    unknownCount > 0 &&
+    `not counting ${formatPartitionCount(unknownCount)} without a commit`,
+  ].filter((part) => part !== false).join(", ");
+}
+
+function formatMembers({ members }: GroupInfo, { width }: View): string[] {
+  const isStatic = members.some(({ instanceId }) => instanceId !== undefined);
+  const rows = members.map((member) => [
+    member.id,
+    ...isStatic ? [member.instanceId ?? "-"] : [],
+    member.clientId,
+    member.clientHost,
+    formatAssignments(member),
+  ]);
+  return formatEscapedTable([
+    ["MEMBER", ...isStatic ? ["INSTANCE"] : [], "CLIENT", "HOST", "ASSIGNED"],
+    ...rows,
+  ], { width, optional: ["CLIENT"] });
+}
+
+function formatAssignments({ assignments }: GroupMember): string {
+  return assignments
+    .map(({ topic, partitions }) => `${topic}:${formatRanges(partitions)}`)
+    .join(" ") || "-";
+}
+
+/** Formats ascending numbers, with each run as a range: "0-3,7". */
+function formatRanges(numbers: readonly number[]): string {
+  const runs: [first: number, last: number][] = [];
+  for (const number of numbers) {
+    const run = runs.at(-1);
+    if (run?.[1] === number - 1) run[1] = number;
+    else runs.push([number, number]);
+  }
+  return runs.map(([a, b]) => a === b ? `${a}` : `${a}-${b}`).join(",");
+}
+
+function formatPartitions({ topics }: GroupInfo, { width }: View): string[] {
+  const rows = topics.flatMap(({ topic, partitions }) =>
+    partitions.map(({ committedOffset, lag, ...partition }) => [
+      topic,
+      `${partition.partition}`,
+      `${committedOffset ?? "-"}`,
+      `${partition.nextOffset}`,
+      committedOffset === undefined ? "-" : formatLag(lag),
+      formatLagAge(lag),
+      partition.memberId ?? "-",
+    ])
+  );
+  return formatEscapedTable([
+    ["TOPIC", "PARTITION", "COMMITTED", "NEXT", "LAG", "BEHIND", "MEMBER"],
+    ...rows,
+  ], { width, optional: ["MEMBER", "BEHIND"] });
+}
+
+/** Formats the effect of a reset, with one row for each partition. */
+export function formatReset(result: GroupResetResult): string[] {
+  const { plan: { change, done, remarks }, moves } = result;
+  const skipped = formatRecordCount(result.skippedRecords);
+  const repeated = formatRecordCount(result.repeatedRecords);
+  return [
+    ...formatEscapedTable([
+      ["TOPIC", "PARTITION", "FROM", "TO"],
+      ...moves.map(({ topic, partition, fromOffset = "-", toOffset }) =>
+        [topic, partition, fromOffset, toOffset].map(String)
+      ),
+    ]),
+    ...remarks,
+    `${done ? "" : "would "}${change}: it skips ${skipped} and repeats ${repeated}`,
+  ];
+}
+
+/** Formats the groups that a deletion removes, and those that it keeps. */
+export function formatDeletion(
+  { deleted, deletedCount, active, activeCount }: DeletedGroups,
+  { done }: { readonly done: boolean },
+): string[] {
+  const verbs = done ? ["deleted", "kept"] : ["would delete", "would keep"];
+  const kept = `${verbs[1]} ${formatGroupCount(activeCount)} with members`;
+  return [
+    `${verbs[0]} ${formatGroupCount(deletedCount)}`,
+    ...formatNames(deleted, deletedCount),
+    ...activeCount === 0 ? [] : [kept, ...formatNames(active, activeCount)],
+  ];
+}
+
+function formatGroupCount(count: number): string {
+  return `${count} consumer ${count === 1 ? "group" : "groups"}`;
+}
+
+function formatNames(names: readonly string[], count: number): string[] {
+  const lines = names.map((name) => `  ${quoteName(name)}`);
+  const omittedCount = count - names.length;
+  return omittedCount > 0 ? [...lines, `  and ${omittedCount} more`] : lines;
+}
+
+function formatTopicNames({ topics }: GroupInfo): string {
+  const names = topics.slice(0, NAMED_TOPICS_MAX).map(({ topic }) => topic);
+  const omittedCount = topics.length - names.length;
+  const more = omittedCount > 0 ? ` and ${omittedCount} more` : "";
+  return `${names.join(",") || "-"}${more}`;
+}
+
+function formatLag({ records, lostRecords }: GroupLag): string {
+  return lostRecords > 0 ? `${records} (${lostRecords} lost)` : `${records}`;
+}
+
+function formatLagAge({ records, ageMs }: GroupLag): string {
+  return records === 0 ? "-" : formatDuration(ageMs);
+}
+
+function formatEscapedTable(
+  rows: readonly (readonly string[])[],
+  options: TableOptions = {},
+): string[] {
+  return formatTable(rows.map((row) => row.map(escapeInvisible)), options);
+}
+
+/** Converts a result of the client for `--json`. Undefined fields become null. */
+export function toJson(result: object): Record<string, unknown> {
+  const text = JSON.stringify(toPlainJson(result), (_, value) => value ?? null);
+  return JSON.parse(text);
+}
+
+/** Returns a group of a list for `--json`, without the details that only `describe` has. */
+export function groupSummaryToJson(
+  { members: _, topics, ...group }: GroupInfo,
+): Record<string, unknown> {
+  const totals = topics.map(({ topic, lag }) => ({ topic, lag }));
+  return toJson({ ...group, topics: totals });
+}

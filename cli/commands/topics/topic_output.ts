@@ -1,0 +1,113 @@
+/** Formats topics as text and JSON. */
+import { formatDuration, formatSize } from "../../../core/text/units.ts";
+import type {
+  PartitionInfo,
+  TopicDefinition,
+  TopicInfo,
+} from "../../../net/client/mod.ts";
+import { formatTable } from "../../text/table.ts";
+import { formatConfigValue, isCompacted } from "./topic_settings.ts";
+
+/** The current time, and the number of terminal columns that a table may use. */
+export interface View {
+  readonly nowMs: number;
+  readonly width: number;
+}
+
+/** Formats topics as a table with one row for each. */
+export function formatTopicTable(
+  topics: readonly TopicInfo[],
+  { nowMs, width }: View,
+): string[] {
+  if (topics.length === 0) return ["no topics"];
+  return formatTable([
+    ["TOPIC", "PARTITIONS", "RECORDS", "SIZE", "LAST RECORD"],
+    ...topics.map((topic) => [
+      topic.name,
+      `${topic.partitionCount}`,
+      formatCount(topic, topic.recordCount),
+      formatSize(topic.sizeBytes),
+      formatAge(topic.appendedMs, nowMs),
+    ]),
+  ], { width, optional: ["LAST RECORD", "SIZE"] });
+}
+
+/** Formats the totals, the configuration and the partitions of a topic. */
+export function formatTopicDetails(
+  topic: TopicInfo,
+  { nowMs, width }: View,
+): string[] {
+  const { name, partitionCount, recordCount, sizeBytes } = topic;
+  const summary = formatTable([
+    ["topic", name],
+    ["partitions", `${partitionCount}`],
+    ["records", `${formatCount(topic, recordCount)}, ${formatSize(sizeBytes)}`],
+  ]);
+  const partitions = formatTable([
+    ["PARTITION", "LOG", "LOWEST", "NEXT", "RECORDS", "SIZE", "LAST RECORD"],
+    ...topic.partitions.map((partition) => [
+      `${partition.partition}`,
+      partition.log,
+      `${partition.lowestOffset}`,
+      `${partition.nextOffset}`,
+      formatCount(topic, partition.nextOffset - partition.lowestOffset),
+      formatSize(partition.sizeBytes),
+      formatAge(partition.appendedMs, nowMs),
+    ]),
+  ], { width, optional: ["LOG", "LAST RECORD", "SIZE"] });
+  return [...summary, ...formatConfigs(topic), "", ...partitions];
+}
+
+/** Formats the keys that differ from their defaults, after an empty line. */
+export function formatConfigs({ configs }: TopicDefinition): string[] {
+  const rows = Object.keys(configs).sort()
+    .map((key) => [key, formatConfigValue(key, configs[key]!)]);
+  if (rows.length === 0) return [];
+  return ["", ...formatTable([["CONFIG", "VALUE"], ...rows])];
+}
+
+/** Formats a number of partitions, such as "1 partition". */
+export function formatPartitionCount(count: number): string {
+  return `${count} ${count === 1 ? "partition" : "partitions"}`;
+}
+
+/** Formats the time since an event, or "-" if there was none. */
+export function formatAge(timeMs: number | undefined, nowMs: number): string {
+  if (timeMs === undefined) return "-";
+  return `${formatDuration(Math.max(0, nowMs - timeMs))} ago`;
+}
+
+/** Formats a number of records, which is an upper bound in a compacted topic. */
+function formatCount({ configs }: TopicDefinition, count: number): string {
+  return isCompacted(configs) && count > 0 ? `<= ${count}` : `${count}`;
+}
+
+/** Returns the fields of a topic's definition for `--json`. */
+export function definitionToJson(
+  { name, id, partitionCount, configs }: TopicDefinition,
+): Record<string, unknown> {
+  return { name, id, partition_count: partitionCount, configs };
+}
+
+/** Returns the fields of a topic with its totals for `--json`. */
+export function topicToJson(topic: TopicInfo): Record<string, unknown> {
+  return {
+    ...definitionToJson(topic),
+    record_count: topic.recordCount,
+    size_bytes: topic.sizeBytes,
+    appended_ms: topic.appendedMs ?? null,
+  };
+}
+
+/** Returns the fields of a partition for `--json`. */
+export function partitionToJson(info: PartitionInfo): Record<string, unknown> {
+  return {
+    partition: info.partition,
+    log: info.log,
+    log_id: info.logId,
+    lowest_offset: info.lowestOffset,
+    next_offset: info.nextOffset,
+    size_bytes: info.sizeBytes,
+    appended_ms: info.appendedMs ?? null,
+  };
+}

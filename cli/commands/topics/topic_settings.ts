@@ -1,0 +1,126 @@
+/** The options with which `proglog topics` sets the configuration of a topic. */
+import {
+  COMPACTION_DURATIONS,
+  LOG_SETTINGS,
+  RETENTION_SETTINGS,
+} from "../../../core/cluster/setting_table.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import { quoteName } from "../../../core/names.ts";
+import { formatDuration, formatSize } from "../../../core/text/units.ts";
+import {
+  addOptions,
+  type OptionsOf,
+} from "../../options/commander.ts";
+import { logRetentionOptions } from "../../options/limit_options.ts";
+import { commandLineOnly, repeatableOption } from "../../options/options.ts";
+import type { Parsed } from "../../text/units.ts";
+import {
+  compactionOptions,
+  toCompactionChanges,
+} from "../logs/compaction_options.ts";
+
+const POLICY = LOG_SETTINGS.compactionMode.kafkaKey;
+
+type Configs = Readonly<Record<string, string>>;
+
+/** Declares --config, and the options of `proglog logs` that stand for a key. */
+export function topicSettingOptions() {
+  const retention = logRetentionOptions();
+  // A value in the environment or the config file is meant for an agent.
+  retention.options.forEach(commandLineOnly);
+  return addOptions(retention, compactionOptions()).addOption(
+    commandLineOnly(
+      repeatableOption(
+        "--config <key=value>",
+        "set a Kafka topic configuration, such as max.message.bytes=2000000",
+        parseConfig,
+      ),
+    ),
+  );
+}
+
+/**
+ * Returns the keys that the options set, and those that they return to their defaults.
+ * Throws `invalid_argument` if they change a key twice.
+ */
+export function toTopicChanges(
+  values: OptionsOf<typeof topicSettingOptions>,
+  unset: readonly string[] = [],
+): { readonly configs: Configs; readonly unset: readonly string[] } {
+  const compaction = toCompactionChanges(values);
+  const { retentionBytes, retentionMs } = LOG_SETTINGS;
+  const policy = compaction.compact ? "compact" : "delete";
+  const changes: (readonly [string, string | null | undefined])[] = [
+    ...values.config ?? [],
+    ...unset.map((key) => [key, null] as const),
+    [retentionBytes.kafkaKey, toConfigValue(values.retentionBytes)],
+    [retentionMs.kafkaKey, toConfigValue(values.retentionAge)],
+    [POLICY, compaction.compact === undefined ? undefined : policy],
+    ...COMPACTION_DURATIONS.map(({ kafkaKey, clientField }) =>
+      [kafkaKey, toConfigValue(compaction[clientField])] as const
+    ),
+  ];
+  const seen = new Set<string>();
+  const result = { configs: new Map<string, string>(), unset: [] as string[] };
+  for (const [key, value] of changes) {
+    if (value === undefined) continue;
+    if (seen.has(key)) {
+      const message = `Cannot change ${quoteName(key)} twice in one command`;
+      throw new ProglogError("invalid_argument", message);
+    }
+    seen.add(key);
+    if (value === null) result.unset.push(key);
+    else result.configs.set(key, value);
+  }
+  return { configs: Object.fromEntries(result.configs), unset: result.unset };
+}
+
+/** Returns a warning for each changed key that the topic's cleanup policy ignores. */
+export function findIgnoredKeys(changed: Configs, configs: Configs): string[] {
+  const policy = configs[POLICY] ?? "delete";
+  const ignored = [
+    ...policy.includes("delete") ? [] : RETENTION_SETTINGS,
+    ...isCompacted(configs) ? [] : COMPACTION_DURATIONS,
+  ];
+  return ignored.filter(({ kafkaKey }) => (changed[kafkaKey] ?? "-1") !== "-1")
+    .map(({ kafkaKey }) =>
+      `${kafkaKey} has no effect while ${POLICY} is ${policy}; to apply it, use --config ${POLICY}=compact,delete`
+    );
+}
+
+/** Reports whether a configuration enables compaction. */
+export function isCompacted(configs: Configs): boolean {
+  return configs[POLICY]?.includes("compact") ?? false;
+}
+
+/** Reports whether a change of these keys may let compaction delete more records. */
+export function affectsCompaction(keys: readonly string[]): boolean {
+  return keys.includes(POLICY) ||
+    COMPACTION_DURATIONS.some(({ kafkaKey }) => keys.includes(kafkaKey));
+}
+
+/** Formats the value of a key, followed by a readable form of a duration or size. */
+export function formatConfigValue(key: string, value: string): string {
+  if (value === "-1" && key.startsWith("retention.")) return "-1 (no limit)";
+  if (!/^\d{4,15}$/.test(value)) return value;
+  if (key.endsWith(".ms")) return `${value} (${formatDuration(+value)})`;
+  return key.endsWith(".bytes") ? `${value} (${formatSize(+value)})` : value;
+}
+
+/** Returns the value of a key for an option, or null for its default. */
+function toConfigValue(
+  value: number | "default" | undefined,
+): string | null | undefined {
+  if (value === undefined) return undefined;
+  if (value === "default") return null;
+  return value === Infinity ? "-1" : `${value}`;
+}
+
+function parseConfig(text: string): Parsed<readonly [string, string]> {
+  const [key = "", ...rest] = text.split("=");
+  if (key !== "" && rest.length > 0) {
+    return { ok: true, value: [key, rest.join("=")] };
+  }
+  const message = `Invalid configuration "${text}": use key=value`;
+  return { ok: false, message };
+}

@@ -1,0 +1,123 @@
+// Tests of `proglog topics`, and of --topic on `proglog cursors`.
+
+import assert from "node:assert/strict";
+import { TestCluster } from "../../support/cluster.ts";
+
+const PARTITIONS = ["orders", "orders/1", "orders/2"];
+
+Deno.test("proglog topics changes all partitions of a topic", async (t) => {
+  await using cluster = await TestCluster.start();
+  const { client } = cluster;
+  const run = (line: string, env = {}) => cluster.run(line.split(" "), env);
+  const json = async (line: string) => {
+    const { code, out, err } = await run(`${line} --json`);
+    assert.equal(code, 0, err);
+    return JSON.parse(out);
+  };
+  const readRetention = (logs: readonly string[]) =>
+    Promise.all(
+      logs.map(async (log) => (await client.logs.describe(log)).retentionMs),
+    );
+  const readCursors = async () =>
+    (await json("cursors list --topic orders")).cursors
+      .map(({ log, next_offset }) => `${log}@${next_offset}`);
+
+  await t.step("create ignores the retention options of an agent", async () => {
+    const line = "topics create orders --partitions 3";
+    assert.match((await run(`${line} --dry-run`)).out, /^would create/);
+    const { out } = await run(line, { PROGLOG_RETENTION_AGE: "1h" });
+    assert.equal(out, "created topic orders with 3 partitions\n");
+    for (const log of PARTITIONS) await client.produce(["a", "b"], { log });
+  });
+
+  await t.step("list has one row for each topic, with its totals", async () => {
+    assert.match((await run("topics")).out, /\ndefault .*\norders +3 +6 .*\n$/);
+    const { partitions } = await json("topics describe orders");
+    assert.deepEqual(partitions.map(({ log }) => log), PARTITIONS);
+  });
+
+  await t.step("set reports the records that it would delete", async () => {
+    const plan = await json("topics set orders --retention-age 1ms --dry-run");
+    assert.deepEqual([plan.records, plan.done], [6, false]);
+    assert.deepEqual(await readRetention(["orders/2"]), ["default"]);
+    const { out } = await run("topics set orders --compact --dry-run");
+    assert.match(out, /compaction will delete every record of orders that/);
+  });
+
+  await t.step("set applies to present and future partitions", async () => {
+    assert.ok((await json("topics set orders --retention-age 1h")).done);
+    await json("topics grow orders --partitions 4");
+    const logs = [...PARTITIONS, "orders/3"];
+    assert.deepEqual(await readRetention(logs), Array(4).fill(3_600_000));
+    await json("topics set orders --unset retention.ms");
+    assert.deepEqual(await readRetention(logs), Array(4).fill("default"));
+  });
+
+  await t.step("set rejects missing, unknown and repeated keys", async () => {
+    const cases = [
+      ["topics set orders", /at least one setting/],
+      ["topics set orders --config retension.ms=1", /Unknown topic config/],
+      ["topics set orders --compact --unset cleanup.policy", /twice/],
+    ] as const;
+    for (const [line, message] of cases) {
+      const { code, err } = await run(line);
+      assert.notEqual(code, 0);
+      assert.match(err, message);
+    }
+  });
+
+  await t.step("create warns about a limit that has no effect", async () => {
+    const { err } = await run("topics create u --compact --retention-age 1d");
+    assert.match(err, /retention\.ms has no effect/);
+  });
+
+  await t.step(
+    "cursors reset changes no partition if one rejects it",
+    async () => {
+      for (const log of PARTITIONS) {
+        await client.cursors.put({
+          log,
+          cursor: "c",
+        });
+      }
+      await client.cursors.put({ log: "u", cursor: "c" });
+      await client.produce(["c"], { log: "orders" });
+      assert.equal(
+        (await run("cursors reset c --topic orders --to 3")).code,
+        1,
+      );
+      assert.deepEqual(
+        await readCursors(),
+        PARTITIONS.map((log) => `${log}@0`),
+      );
+    },
+  );
+
+  await t.step("cursors reset and delete cover the topic", async () => {
+    const { out } = await run("cursors reset c --topic orders --to latest", {
+      PROGLOG_LOG: "u",
+    });
+    assert.match(out, /does not exist in 1 of 4 partitions/);
+    assert.deepEqual(await readCursors(), [
+      "orders@3",
+      "orders/1@2",
+      "orders/2@2",
+    ]);
+    await json("cursors delete c --topic orders");
+    assert.deepEqual(await readCursors(), []);
+    assert.equal((await json("cursors list --log u")).cursors.length, 1);
+    const { err } = await run("cursors delete c --topic orders");
+    assert.match(err, /no cursor "c" on topic "orders"/);
+  });
+
+  await t.step("completion offers topics, but not partitions", async () => {
+    const { out } = await run("completion bash --values topic");
+    assert.equal(out, "default\norders\nu\n");
+  });
+
+  await t.step("delete removes all partitions", async () => {
+    assert.equal((await json("topics delete orders --dry-run")).records, 7);
+    await json("topics delete orders");
+    assert.deepEqual((await json("logs list orders")).logs, []);
+  });
+});

@@ -38,8 +38,14 @@ const COMMANDS: ReadonlyMap<string, () => Promise<AnyCommand>> = new Map([
     async () => (await import("./commands/queues/queues.ts")).queuesCommand(),
   ],
   ["copy", async () => (await import("./commands/copy/copy.ts")).copyCommand()],
-  ["topics", async () => (await import("./commands/topics/topics.ts")).topicsCommand()],
-  ["groups", async () => (await import("./commands/topics/groups.ts")).groupsCommand()],
+  [
+    "topics",
+    async () => (await import("./commands/topics/topics.ts")).topicsCommand(),
+  ],
+  [
+    "groups",
+    async () => (await import("./commands/topics/groups.ts")).groupsCommand(),
+  ],
   [
     "cursors",
     async () => (await import("./commands/logs/cursors.ts")).cursorsCommand(),

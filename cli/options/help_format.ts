@@ -15,7 +15,10 @@ const INDENT = "  ";
  */
 const GROUPS: readonly (readonly [heading: string, names: string])[] = [
   ["Start:", "dev agent certs tokens config"],
-  ["Read and write:", "produce consume get work queues copy logs topics groups cursors trim"],
+  [
+    "Read and write:",
+    "produce consume get work queues copy logs topics groups cursors trim",
+  ],
   ["Watch:", "status top health explain doctor console servers members"],
   [
     "Change the cluster:",

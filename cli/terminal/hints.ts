@@ -201,7 +201,8 @@ const HINTS_BY_COMMAND: Readonly<Record<string, string>> = {
   "gossip unavailable":
     "Run the command again when all nodes are reachable; it is safe to repeat",
   "groups conflict": "See its members with `proglog groups describe NAME`",
-  "groups not_found": "List the groups with `proglog groups`, and the topics with `proglog topics`",
+  "groups not_found":
+    "List the groups with `proglog groups`, and the topics with `proglog topics`",
   "queues conflict": "See the state of a job with `proglog queues show`",
   "recover locked": "Stop the agent of this directory first",
   "storage conflict":

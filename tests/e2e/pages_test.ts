@@ -24,8 +24,8 @@ const BILL = "#!/bin/sh\ncat\necho\n";
 /** A documentation page and how to test it. */
 interface Page {
   readonly page: string;
-  /** The zero-based indexes of the `sh` blocks to run. */
-  readonly blocks: readonly number[];
+  /** The `sh` blocks to run, by name or by zero-based index. */
+  readonly blocks: readonly (string | number)[];
   readonly expected: ExpectedOutputs;
   /** Setup commands that the page assumes have already been run. */
   readonly before?: readonly string[];
@@ -84,6 +84,26 @@ const PAGES: readonly Page[] = [
     ],
   },
   {
+    page: "docs/topics.md",
+    blocks: ["manage-topics", "manage-groups"],
+    before: [...START, "proglog groups reset billing --topic default --to 0"],
+    expected: [
+      /created topic orders with 12 partitions/,
+      /orders +12 +0/,
+      /11 +orders\/11/,
+      /retention\.ms +2592000000/,
+      /to 24 partitions/,
+      /would delete topic orders/,
+      /billing +Empty/,
+      /default +0 +0 +0 +0/,
+      /would reset consumer group "billing"/,
+      /orders +23 +- +0\s+reset consumer group/,
+      /deleted cursor kafka\/billing of topic orders/,
+      /deleted 0 consumer groups/,
+      /deleted 1 consumer group/,
+    ],
+  },
+  {
     page: "docs/security.md",
     blocks: [0, 1],
     before: [...START, "cp ~/.proglog/gossip.key old.key"],
@@ -139,9 +159,10 @@ for (
           }
           const shell = (await readCodeBlocks(page))
             .filter(({ language }) => language === "sh");
-          const lines = blocks.flatMap((n) =>
-            extractCommands(shell[n]?.code ?? "")
-          );
+          const lines = blocks.flatMap((key) => {
+            const block = shell.find(({ name }, n) => [name, n].includes(key));
+            return extractCommands(block?.code ?? "");
+          });
           const remaining = [...expected];
           for (const line of lines) {
             if (SETS_SHELL_STATE.test(line)) userShell.addToPreamble(line);

@@ -37,6 +37,7 @@ const RUN_BY: Readonly<Record<string, readonly string[]>> = {
   "docs/options.md": ["e2e/pages_test.ts"],
   "docs/runbook.md": ["e2e/runbook_test.ts", "e2e/three_machines_test.ts"],
   "docs/security.md": ["e2e/pages_test.ts"],
+  "docs/topics.md": ["e2e/pages_test.ts"],
   "docs/tutorial.md": ["interop/tutorial_test.ts"],
   "docs/work_queues.md": ["e2e/pages_test.ts"],
   "net/client/README.md": ["e2e/pages_test.ts", "interop/npm_package_test.ts"],

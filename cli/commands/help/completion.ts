@@ -93,7 +93,8 @@ function collectCandidates(
     { argChoices },
   ) => (argChoices ?? []).map((word) => ({ word, description: "" })));
   const [argument] = command.registeredArguments;
-  const isDynamic = argument !== undefined && argument.argChoices === undefined &&
+  const isDynamic = argument !== undefined &&
+    argument.argChoices === undefined &&
     hasDynamicValues(argument.name());
   const current = {
     path: path.join(" "),
@@ -108,13 +109,17 @@ function collectCandidates(
 }
 
 function generateBashScript(commands: readonly CommandCandidates[]): string {
-  const commandCases = commands.map(({ path, subcommands, options, dynamicArgument }) => {
-    const words = [
-      ...[...subcommands, ...options].map(({ word }) => word),
-      ...dynamicArgument ? [formatLookupCommand(dynamicArgument, "bash")] : [],
-    ].join(" ");
-    return `    "${path}") candidates="${words}" ;;`;
-  });
+  const commandCases = commands.map(
+    ({ path, subcommands, options, dynamicArgument }) => {
+      const words = [
+        ...[...subcommands, ...options].map(({ word }) => word),
+        ...dynamicArgument
+          ? [formatLookupCommand(dynamicArgument, "bash")]
+          : [],
+      ].join(" ");
+      return `    "${path}") candidates="${words}" ;;`;
+    },
+  );
   const values = commands.flatMap(({ path, options }) =>
     options.flatMap(({ word, values }) => {
       const name = word.slice(2);
@@ -169,7 +174,9 @@ function generateFishScript(commands: readonly CommandCandidates[]): string {
           quoteForFish(subcommand.description)
         }`
       ),
-      ...dynamicArgument ? [`${linePrefix} -f -a ${quoteFishLookup(dynamicArgument)}`] : [],
+      ...dynamicArgument
+        ? [`${linePrefix} -f -a ${quoteFishLookup(dynamicArgument)}`]
+        : [],
       ...options.map((option) =>
         `${linePrefix} -l ${option.word.slice(2)} -d ${
           quoteForFish(option.description)

@@ -3,8 +3,18 @@
  * deletes unread records, and resets or deletes cursors.
  */
 import { formatDuration, formatSize } from "../../../core/text/units.ts";
-import type { AnyCommand, CommandWith, OptionsOf } from "../../options/commander.ts";
-import type { CursorInfo, Mode, Plan, ProglogClient, QueueInfo } from "../../../net/client/mod.ts";
+import type {
+  AnyCommand,
+  CommandWith,
+  OptionsOf,
+} from "../../options/commander.ts";
+import type {
+  CursorInfo,
+  Mode,
+  Plan,
+  ProglogClient,
+  QueueInfo,
+} from "../../../net/client/mod.ts";
 import { withClient } from "../../shared/connection.ts";
 import { parseStartPosition } from "../records/consume.ts";
 import {
@@ -145,7 +155,9 @@ function defineChangeCommand(
     .argument("<cursor>", "name of the cursor");
   return addPlanOptions(addClientOptions(command))
     .option("--log <name>", "log of the cursor", "default")
-    .addOption(topicOption("change the cursor in all partitions of this topic"));
+    .addOption(
+      topicOption("change the cursor in all partitions of this topic"),
+    );
 }
 
 /** Confirms a change to a cursor, applies it, and prints its plan. */
@@ -154,7 +166,11 @@ async function runChange(
   { cursor, verb, apply }: {
     readonly cursor: string;
     readonly verb: string;
-    readonly apply: (client: ProglogClient, log: string, mode: Mode) => Promise<Plan>;
+    readonly apply: (
+      client: ProglogClient,
+      log: string,
+      mode: Mode,
+    ) => Promise<Plan>;
   },
 ): Promise<void> {
   const { log, topic } = cmd.opts();
@@ -172,7 +188,8 @@ async function runChange(
   };
   const plan = await withClient(
     options,
-    (client) => withTopicWarning(client, advice, () => change(client, readMode(cmd))),
+    (client) =>
+      withTopicWarning(client, advice, () => change(client, readMode(cmd))),
   );
   printPlan(plan, options);
 }

@@ -132,10 +132,14 @@ function setCommand(): AnyCommand {
     const { log, plan } = await withClient(
       options,
       (client) =>
-        withTopicWarning(client, advice, () =>
-          isEmpty(changes) && readMode(cmd) === "dry_run"
-          ? previewRetention(client.logs, name)
-          : client.logs.alter(name, changes, readMode(cmd))),
+        withTopicWarning(
+          client,
+          advice,
+          () =>
+            isEmpty(changes) && readMode(cmd) === "dry_run"
+              ? previewRetention(client.logs, name)
+              : client.logs.alter(name, changes, readMode(cmd)),
+        ),
     );
     const { json } = options;
     if (!json && plan.done) {
@@ -209,7 +213,11 @@ function describeCommand(): AnyCommand {
       const options = readClientOptions(cmd);
       await withClient(options, async (client) => {
         const advice = { log, command: `proglog topics describe ${log}` };
-        const info = await withTopicWarning(client, advice, () => client.logs.describe(log));
+        const info = await withTopicWarning(
+          client,
+          advice,
+          () => client.logs.describe(log),
+        );
         const cursors = await Array.fromAsync(client.cursors.list({ log }));
         if (options.json) {
           return printJson({

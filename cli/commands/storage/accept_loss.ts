@@ -46,10 +46,19 @@ export function acceptLossCommand(): AnyCommand {
           ? []
           : [...formatLostRanges(loss), "Give up these records for good?"];
       });
-      const advice = { log, command: "proglog storage accept-loss", purpose: "to cover all logs" };
+      const advice = {
+        log,
+        command: "proglog storage accept-loss",
+        purpose: "to cover all logs",
+      };
       const loss = await withClient(
         options,
-        (client) => withTopicWarning(client, advice, () => client.storage.acceptLoss({ log, dryRun })),
+        (client) =>
+          withTopicWarning(
+            client,
+            advice,
+            () => client.storage.acceptLoss({ log, dryRun }),
+          ),
       );
       if (options.json) {
         return printJson(toPlainJson({ ...loss, done: !dryRun }));

@@ -138,7 +138,9 @@ export function formatReset(result: GroupResetResult): string[] {
       ),
     ]),
     ...remarks,
-    `${done ? "" : "would "}${change}: it skips ${skipped} and repeats ${repeated}`,
+    `${
+      done ? "" : "would "
+    }${change}: it skips ${skipped} and repeats ${repeated}`,
   ];
 }
 

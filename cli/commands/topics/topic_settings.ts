@@ -7,10 +7,7 @@ import {
 import { ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
 import { formatDuration, formatSize } from "../../../core/text/units.ts";
-import {
-  addOptions,
-  type OptionsOf,
-} from "../../options/commander.ts";
+import { addOptions, type OptionsOf } from "../../options/commander.ts";
 import { logRetentionOptions } from "../../options/limit_options.ts";
 import { commandLineOnly, repeatableOption } from "../../options/options.ts";
 import type { Parsed } from "../../text/units.ts";

@@ -46,7 +46,10 @@ const GROWTH_EFFECT =
 export function topicsCommand(): AnyCommand {
   return defineCommand("topics", {
     summary: "list, create and change topics: logs with several partitions",
-    examples: ["proglog topics", "proglog topics create orders --partitions 12"],
+    examples: [
+      "proglog topics",
+      "proglog topics create orders --partitions 12",
+    ],
   })
     .addCommand(listCommand(), { isDefault: true })
     .addCommand(createCommand())

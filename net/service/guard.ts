@@ -1,6 +1,6 @@
 /**
  * Authorization and name validation. This is the only place that enforces the
- * ACL, in which the object of a rule is the name of a log.
+ * ACL, in which the object of a rule is the name of a log or a topic.
  */
 import type { Action } from "../../core/actions.ts";
 import { isOverlongDeadLetterLogName } from "../../core/cluster/dead_letter_log.ts";
@@ -44,16 +44,23 @@ export interface Guard {
 export interface AccessPolicy {
   /** A counter that increases with each reload of the policy. */
   readonly generation: number;
-  authorize(
-    request: { subject: string; object: string; action: Action },
-  ): AccessDecision;
+  authorize(request: AccessRequest): AccessDecision;
   /** Reports whether any rule grants a subject a permission. */
   hasAnyPermission(subject: string): boolean;
+}
+
+interface AccessRequest {
+  readonly subject: string;
+  readonly object: string;
+  readonly action: Action;
 }
 
 type AccessDecision =
   | { readonly ok: true }
   | { readonly ok: false; readonly message: string };
+
+/** The decisions for one subject and object that have been made so far. */
+type Decisions = Map<Action, AccessDecision>;
 
 /** Bounds on the decision cache, whose keys contain names chosen by clients. */
 const DECISIONS_MAX = 10_000;
@@ -70,7 +77,13 @@ export class AclGuard implements Guard {
    * invalid.
    */
   readonly #tokens: { readonly generation: number } | undefined;
-  readonly #decisions = new Map<string, AccessDecision>();
+  /**
+   * The cached decisions by subject and object. The maps are nested because
+   * building a combined key would cost more than the lookups.
+   */
+  readonly #decisions = new Map<string, Map<string, Decisions>>();
+  /** The number of decisions in the cache. */
+  #cachedCount = 0;
   /** The generation of the policy that made the cached decisions. */
   #generation = 0;
 
@@ -94,22 +107,40 @@ export class AclGuard implements Guard {
 
   authorize(caller: Caller, object: string, action: Action): void {
     const subject = requireSubject(caller);
-    const policy = this.#policy;
-    if (this.#generation !== policy.generation) {
-      this.#generation = policy.generation;
-      this.#decisions.clear();
-    }
-    const key = `${action}\0${object}\0${subject}`;
-    let decision = this.#decisions.get(key);
-    if (decision === undefined) {
-      decision = policy.authorize({ subject, object, action });
-      if (this.#decisions.size >= DECISIONS_MAX) this.#decisions.clear();
-      if (key.length <= KEY_CHARS_MAX) this.#decisions.set(key, decision);
-    }
+    if (this.#generation !== this.#policy.generation) this.#clearCache();
+    const decision = this.#decisions.get(subject)?.get(object)?.get(action) ??
+      this.#decide({ subject, object, action });
     if (!decision.ok) {
       throw new ProglogError("permission_denied", decision.message);
     }
   }
+
+  /** Evaluates a request with the policy, and caches the decision. */
+  #decide(request: AccessRequest): AccessDecision {
+    const { subject, object, action } = request;
+    const decision = this.#policy.authorize(request);
+    if (subject.length + object.length > KEY_CHARS_MAX) return decision;
+    if (this.#cachedCount >= DECISIONS_MAX) this.#clearCache();
+    const objects = this.#decisions.get(subject) ??
+      new Map<string, Decisions>();
+    const decisions: Decisions = objects.get(object) ?? new Map();
+    objects.set(copyText(object), decisions);
+    this.#decisions.set(copyText(subject), objects);
+    decisions.set(action, decision);
+    this.#cachedCount += 1;
+    return decision;
+  }
+
+  #clearCache(): void {
+    this.#generation = this.#policy.generation;
+    this.#decisions.clear();
+    this.#cachedCount = 0;
+  }
+}
+
+/** Returns a copy of a string, which does not retain the text that it was cut from. */
+function copyText(text: string): string {
+  return [...text].join("");
 }
 
 /** Returns the subject of a caller. Throws `unauthenticated`. */

@@ -13,8 +13,9 @@ import type { Guard } from "./guard.ts";
 import type { GroupReplica } from "./replica.ts";
 import type { Caller } from "./types.ts";
 
-/** Matches the name "TOPIC/N" of a partition after the first. */
-const PARTITION_NAME = /^(.+)\/[1-9]\d*$/;
+const SLASH = 0x2f;
+const ZERO = 0x30;
+const NINE = 0x39;
 
 /**
  * A `Guard` that permits an action on a partition if another guard permits it on
@@ -55,16 +56,24 @@ export class TopicGuard implements Guard {
     if (!hasPartitionName(log)) return undefined;
     const { logs, topics } = this.#replica;
     const id = logs.findId(log);
-    if (id === undefined) return PARTITION_NAME.exec(log)![1];
+    if (id === undefined) return log.slice(0, log.lastIndexOf("/"));
     const found = topics.findByLog(id);
     return found?.partition ? found.topic.name : undefined;
   }
 }
 
 /**
- * Reports whether a log is named like a partition after the first. Only for such a
+ * Reports whether a log is named like a partition after the first, "TOPIC/N". Only for such a
  * log does a permission depend on the replicated state.
  */
 export function hasPartitionName(log: string): boolean {
-  return log.includes("/") && PARTITION_NAME.test(log);
+  // Every append calls this, and a regular expression is several times slower.
+  let at = log.length - 1;
+  while (at > 0 && isDigit(log.charCodeAt(at))) at -= 1;
+  return at > 0 && at < log.length - 1 && log.charCodeAt(at) === SLASH &&
+    log.charCodeAt(at + 1) !== ZERO;
+}
+
+function isDigit(code: number): boolean {
+  return code >= ZERO && code <= NINE;
 }

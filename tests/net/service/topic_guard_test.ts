@@ -7,6 +7,7 @@ import { Consumers } from "../../../net/rpc/gen/proglog/v1/consumers_pb.ts";
 import { Logs } from "../../../net/rpc/gen/proglog/v1/logs_pb.ts";
 import { Queues } from "../../../net/rpc/gen/proglog/v1/queues_pb.ts";
 import { Topics } from "../../../net/rpc/gen/proglog/v1/topics_pb.ts";
+import { hasPartitionName } from "../../../net/service/topic_guard.ts";
 import type { AccessCluster, AccessNode } from "./access/cluster.ts";
 import {
   run,
@@ -127,3 +128,9 @@ for (
     }
   });
 }
+
+Deno.test("hasPartitionName() accepts only the names that partitions can have", () => {
+  const names = ["a/1", "a/10", "a/b/9", "1/2"];
+  const others = ["", "1", "a1", "/1", "a/", "a/0", "a/01", "a/1x", "a/1.dead"];
+  assert.deepEqual([...names, ...others].filter(hasPartitionName), names);
+});

@@ -171,6 +171,8 @@ export async function openForReading(
   if (request.logId !== undefined) await confirmLogId(group, expected, call);
   const access = { name, action: "consume" } as const;
   const log = await findLogAfterBarrier(group, access, call);
+  // An expired log may have been replaced during the barrier.
+  checkLogId(group, expected, call.peer);
   const { consistency, start } = request;
   const isBeyondEnd = start === "offset" && requiredEndOffset > log.nextOffset;
   if (consistency === "local" && !isBeyondEnd) return { group, name, log };

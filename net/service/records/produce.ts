@@ -106,12 +106,15 @@ async function appendNow(
     const access = { name, action: "produce" } as const;
     const log = tryFindLog(group, access, call.peer) ??
       await findLogAfterBarrier(group, access, call);
+    const logId = getLogId(log);
+    // An expired log may have been replaced during the barrier.
+    if (id !== undefined && logId !== id) throw wrongLogIdError(name, id);
     const proposal = "count" in input
       ? input
       : toProposal(input, group.recordBytesMax);
     const offsetDeltas = "count" in input ? undefined : input.offsetDeltas;
     const error = admitAppend(group.replica, {
-      logId: getLogId(log),
+      logId,
       records: proposal.records,
       isSparseCopy: offsetDeltas !== undefined,
     });

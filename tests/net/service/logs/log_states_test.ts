@@ -394,6 +394,35 @@ Deno.test("admitAppend() rejects a log that has expired or was deleted since it 
   await cluster.stop();
 });
 
+Deno.test("a request for the ID of an expired log does not reach its successor", async () => {
+  const cluster = await AccessCluster.start();
+  const { replica, group } = cluster.leader;
+  const readBarrier = replica.readBarrier.bind(replica);
+  const requests = {
+    appended: (log, expectLogId) =>
+      rpc(Log.method.produce, { log, expectLogId, record: { value } }),
+    read: (log, logId) => rpc(Log.method.consume, { log, logId }),
+  };
+  for (const [log, createRequest] of Object.entries(requests)) {
+    await createExpired(cluster, log);
+    const [form] = createRequest(log, group.replica.logs.findId(log)).forms;
+    // The log is replaced while the request confirms that it has expired.
+    const replaced = Promise.withResolvers<void>();
+    let hasWaited = false;
+    replica.readBarrier = () => {
+      replica.readBarrier = readBarrier;
+      hasWaited = true;
+      return replaced.promise;
+    };
+    const result = form.send(cluster.leader, "bob");
+    await cluster.world.time.until(() => hasWaited);
+    await createStream(cluster, log);
+    replaced.resolve();
+    assert.equal((await cluster.settled(result)).status, "NOT_FOUND", log);
+  }
+  await cluster.stop();
+});
+
 Deno.test("findLog() ignores an expiry on the default log, which cannot be deleted", async () => {
   const cluster = await AccessCluster.start();
   const { log } = await createExpired(cluster, "default");

@@ -14,6 +14,7 @@ import {
   CursorChecker,
   SubscriberWorkload,
 } from "./workloads/cursor_workload.ts";
+import { GroupOperator } from "./workloads/group_operator.ts";
 import { Guest } from "./workloads/guest.ts";
 import { HttpWriter, StreamReader } from "./workloads/http_clients.ts";
 import { KafkaGroupMember, KafkaReader } from "./workloads/kafka_consumers.ts";
@@ -108,6 +109,7 @@ export class ClientWorkloads {
       kafka_group: () => this.#startPair(KafkaGroupMember, committed),
       http_writer: () => this.#startOne(HttpWriter),
       stream_reader: () => this.#startOne(StreamReader),
+      group_operator: () => this.#startOne(GroupOperator),
       guest: () => this.#startOne(Guest),
     };
     this.#startOne(TopicOperator);

@@ -28,6 +28,7 @@ export const WORKLOADS = [
   "http_writer",
   "stream_reader",
   "guest",
+  "group_operator",
 ] as const;
 
 /** The name of a workload. */

@@ -41,6 +41,7 @@ interface Session {
 
 export const activity: Activity = {
   role: "reader",
+  group: GROUP.groupId,
   async setUp(context) {
     await context.admin().logs.create(context.log);
     return {

@@ -13,6 +13,8 @@ export interface Activity {
   readonly role: "reader" | "writer";
   /** Whether the activity stores its position in the cursor `CURSOR`. */
   readonly usesCursor?: boolean;
+  /** The consumer group of which the activity is a member, if any. */
+  readonly group?: string;
   /** Whether retention keeps the records that the activity has not processed. */
   readonly holdsRetention?: boolean;
   /** The error with which the activity's log rejects compaction, if it does. */

@@ -43,6 +43,9 @@ Deno.test("a backup has the offsets of a consumer group", async (t) => {
     await cluster.replace();
     const { code, err } = await cluster.run(["restore", file]);
     assert.equal(code, 0, err);
+    // The idle time of a group starts anew after a restore.
+    const idle = await cluster.client.groups.delete({ idleMs: 3_600_000 });
+    assert.deepEqual(idle.deleted, []);
     await withGroup(async (group) => {
       assert.equal(await group.fetch("orders"), 9);
       assert.equal(await group.delete(), 0);

@@ -51,6 +51,8 @@ const RETRY_CHECKS = {
  * rejects with `fenced` if the worker no longer holds the job.
  */
 export interface Job extends LogRecord {
+  /** The partition of the record. It is present only for a worker of a topic. */
+  readonly partition?: number;
   /** The number of this attempt, starting at 1. */
   readonly attempt: number;
   /** Whether a worker may already have started this attempt. */
@@ -99,6 +101,7 @@ export interface OpenJobOwner {
  * @internal
  */
 export class OpenJob implements HeldJob {
+  readonly partition: number | undefined;
   readonly offset: number;
   readonly attempt: number;
   /** The epoch of the job's queue; 0 for agents older than 0.3.0. */
@@ -122,7 +125,8 @@ export class OpenJob implements HeldJob {
    */
   #state: "held" | "expired" | "lost" = "held";
 
-  constructor(job: WireJob, owner: OpenJobOwner) {
+  constructor(job: WireJob, owner: OpenJobOwner, partition?: number) {
+    this.partition = partition;
     this.offset = Number(job.offset);
     this.attempt = job.attempt;
     this.epoch = job.epoch;
@@ -259,6 +263,7 @@ function createJobView(
     timestampMs: Number(record?.timestampMs ?? 0),
     type: record?.type ?? 0,
     ...flagProperties(record?.flags ?? 0),
+    ...(job.partition !== undefined && { partition: job.partition }),
     offset: job.offset,
     appendTimeMs: Number(appendTimeMs),
     attempt: job.attempt,

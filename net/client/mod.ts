@@ -112,7 +112,7 @@ export type {
 } from "./jobs.ts";
 export { Work } from "./work.ts";
 export type { Job, JobRetryOptions } from "./job.ts";
-export type { CloseOptions, WorkOptions } from "./work.ts";
+export type { CloseOptions, TopicWorkOptions, WorkOptions } from "./work.ts";
 export { createClient } from "./connect.ts";
 export type { ClientOptions, ConnectOptions } from "./connect.ts";
 export type { CaOnlyTls, CertificatePems } from "./credentials.ts";

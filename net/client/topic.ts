@@ -30,6 +30,7 @@ import {
   RECORD_OPTION_CHECKS,
   type RecordOptions,
 } from "./record_options.ts";
+import type { Queues } from "./queues.ts";
 import { type BatchInput, encodeBatch } from "./records.ts";
 import { TopicProducer } from "./topic_producer.ts";
 import {
@@ -53,6 +54,7 @@ import {
   type WriterDependencies,
 } from "./topic_writer.ts";
 import type { LeaderCall } from "./unary.ts";
+import { type TopicWorkOptions, Work } from "./work.ts";
 
 /** The options of {@link TopicClient.produce}. */
 export interface TopicProduceSettings extends RecordOptions {
@@ -102,6 +104,7 @@ export interface TopicDependencies
   extends SubscriberDependencies, WriterDependencies {
   readonly client: SubscriberDependencies["client"] & {
     get(key: Bytes, options: GetOptions): Promise<FoundRecord>;
+    readonly queues: Queues;
   };
   readonly callLeader: LeaderCall;
 }
@@ -201,6 +204,18 @@ export class TopicClient {
       this.#deps,
       checkTopicSubscribeOptions(options),
     );
+  }
+
+  /**
+   * Returns a worker that takes jobs from all partitions, including those that are
+   * added later. Each partition has its own work queue, which the worker creates if
+   * it is missing. No request is sent until the worker is run or iterated.
+   *
+   * @throws {ProglogError} `invalid_argument` if an option is invalid.
+   */
+  work(options: TopicWorkOptions): Work {
+    const { topics, queues } = this.#deps.client;
+    return new Work(this.#deps, options, { name: this.name, topics, queues });
   }
 
   /**

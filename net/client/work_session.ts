@@ -19,7 +19,7 @@ import {
   type JobResult,
   JobResult_Outcome as Outcome,
   JobResultSchema,
-  type QueueOptionsSchema,
+  type QueueOptions as WireQueueOptions,
   Queues,
   WorkRequestSchema,
   WorkResponseSchema,
@@ -70,6 +70,8 @@ export interface AttemptResult {
  * or the job is lost.
  */
 export interface HeldJob {
+  /** The job's partition; undefined unless the worker covers a topic. */
+  readonly partition: number | undefined;
   readonly offset: number;
   readonly attempt: number;
   /** The fencing epoch of the job's queue; 0 for agents older than 0.3.0. */
@@ -89,20 +91,41 @@ export interface HeldJob {
   onLeaseExpired(reason: ProglogError): boolean;
 }
 
+/** The name and the settings of a queue, as they are sent to the leader. */
+export type QueueOptions = Partial<
+  Omit<WireQueueOptions, "$typeName" | "$unknown">
+>;
+
+/** The connection through which a worker gets jobs and reports their results. */
+export interface JobSource {
+  /** Runs until `close` is called and all results are confirmed. */
+  run(): Promise<void>;
+  /** Sends the result of a job. */
+  sendResult(job: HeldJob): void;
+  /** Called once for each job, when it has a result or is lost. */
+  onJobEnded?(job: HeldJob): void;
+  /** Asks the leader to send no further jobs. */
+  stopAcceptingJobs(): void;
+  /** Ends the connection as soon as the worker holds no jobs. */
+  close(): void;
+}
+
 /** The settings and callbacks of a {@link WorkSession}. */
 export interface WorkSessionOptions {
-  readonly queue: MessageInitShape<typeof QueueOptionsSchema>;
+  readonly queue: QueueOptions;
+  /** The ID that the log must have. By default it is that of the first call. */
+  readonly logId?: number;
   readonly worker: string;
   /** Maximum number of jobs to hold at a time. */
   readonly capacity: number;
   readonly leaseMs: number | undefined;
   /** Called for each job that arrives. Returns the object that tracks it. */
-  readonly onJob: (job: WireJob) => HeldJob;
+  readonly onJob: (job: WireJob, partition?: number) => HeldJob;
   readonly onWarning: (warning: ProglogError) => void;
 }
 
 /** A worker's connection to a queue, which spans any number of Work calls. */
-export class WorkSession {
+export class WorkSession implements JobSource {
   readonly #deps: WorkDependencies;
   readonly #options: WorkSessionOptions;
   readonly #retry: RetryState;
@@ -117,8 +140,10 @@ export class WorkSession {
    * The log's ID, which keeps a reconnect from joining a new log of the same
    * name.
    */
-  #logId = 0;
+  #logId: number;
   #capacity: number;
+  /** The capacity in the latest request. */
+  #sentCapacity = 0;
   #isClosing = false;
   #hasEnded = false;
   #leaseMs: number;
@@ -138,6 +163,7 @@ export class WorkSession {
     this.#deps = deps;
     this.#options = options;
     this.#retry = new RetryState(deps, deps.timeoutMs);
+    this.#logId = options.logId ?? 0;
     this.#capacity = options.capacity;
     this.#leaseMs = Math.max(
       QUEUE_LEASE_MIN_MS,
@@ -187,6 +213,22 @@ export class WorkSession {
     if (this.#jobsWithUnsentResults.push(job) === 1) {
       queueMicrotask(() => this.#flushResults());
     }
+  }
+
+  /**
+   * Sets the maximum number of jobs to hold. If results are sent in the current
+   * tick, the same request carries the capacity.
+   */
+  setCapacity(capacity: number): void {
+    if (capacity === this.#capacity) return;
+    this.#capacity = capacity;
+    queueMicrotask(() => {
+      this.#flushResults();
+      const isUnsent = this.#capacity !== this.#sentCapacity;
+      if (isUnsent && this.#isJoined && !this.#isFinished) {
+        this.#sendHeartbeat();
+      }
+    });
   }
 
   /** Asks the leader to send no further jobs. */
@@ -343,8 +385,9 @@ export class WorkSession {
       { result },
     ) => result);
     this.#flushResults();
-    if (this.#capacity === 0) this.#sendHeartbeat();
-    else this.#scheduleHeartbeat();
+    if (this.#capacity === 0 || this.#capacity !== this.#sentCapacity) {
+      this.#sendHeartbeat();
+    } else this.#scheduleHeartbeat();
   }
 
   #flushResults(): void {
@@ -440,7 +483,7 @@ export class WorkSession {
    */
   #send(message: MessageInitShape<typeof WorkRequestSchema>): void {
     const request = create(WorkRequestSchema, message);
-    request.capacity = this.#capacity;
+    request.capacity = this.#sentCapacity = this.#capacity;
     try {
       this.#call?.requests.send(toBinary(WorkRequestSchema, request));
     } catch (error) {

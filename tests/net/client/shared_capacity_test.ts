@@ -1,0 +1,113 @@
+/** Tests `SharedCapacity` against a model of the leader, in virtual time. */
+import assert from "node:assert/strict";
+import { SharedCapacity } from "../../../net/client/shared_capacity.ts";
+import { fc } from "../../support/property.ts";
+import { VirtualTime } from "../../support/virtual_time.ts";
+
+const LATENCY_MS = 1;
+
+/** A worker, and a leader that has `backlogs[N]` jobs in partition N. */
+class Model {
+  readonly time = new VirtualTime();
+  /** The partition of each job that has started. */
+  readonly started: number[] = [];
+  peakCount = 0;
+  releasedCount = 0;
+  doneCount = 0;
+  #runningCount = 0;
+  readonly #jobMs: number;
+  readonly #queues: { ready: number; held: number; capacity: number }[];
+  readonly #slots: SharedCapacity;
+
+  constructor(backlogs: number[], { limit = 1, jobMs = 10 }) {
+    this.#jobMs = jobMs;
+    this.#queues = backlogs.map(() => ({ ready: 0, held: 0, capacity: 1 }));
+    this.#slots = new SharedCapacity({
+      limit,
+      scheduler: this.time,
+      setCapacity: (partition, capacity) =>
+        this.#send(
+          partition,
+          () => this.#queues[partition].capacity = capacity,
+        ),
+    });
+    backlogs.forEach((count, partition) => this.add(partition, count));
+  }
+
+  add(partition: number, count: number): void {
+    this.#send(partition, () => this.#queues[partition].ready += count);
+  }
+
+  /** Applies a change on the leader, which then sends the jobs that fit. */
+  #send(partition: number, change: () => unknown): void {
+    this.time.after(LATENCY_MS, () => {
+      change();
+      const queue = this.#queues[partition];
+      for (; queue.ready > 0 && queue.held < queue.capacity; queue.ready--) {
+        queue.held++;
+        this.time.after(LATENCY_MS, () => this.#receive(partition));
+      }
+    });
+  }
+
+  #receive(partition: number): void {
+    const queue = this.#queues[partition];
+    if (!this.#slots.tryAcquire(partition)) {
+      this.releasedCount++;
+      return this.#send(partition, () => [queue.held--, queue.ready++]);
+    }
+    this.started.push(partition);
+    this.peakCount = Math.max(this.peakCount, ++this.#runningCount);
+    this.time.after(this.#jobMs, () => {
+      this.#runningCount--;
+      this.doneCount++;
+      this.#slots.release(partition);
+      this.#send(partition, () => queue.held--);
+    });
+  }
+}
+
+Deno.test("SharedCapacity runs every job, and never exceeds the limit", async () => {
+  await fc.assert(
+    fc.asyncProperty(
+      fc.array(fc.nat(8), { minLength: 1, maxLength: 8 }),
+      fc.record({ limit: fc.integer({ min: 1, max: 9 }), jobMs: fc.nat(80) }),
+      async (backlogs, options) => {
+        const model = new Model(backlogs, options);
+        const total = backlogs.reduce((sum, count) => sum + count);
+        await model.time.until(() => model.doneCount === total);
+        // Every partition must still deliver after its backlog has drained.
+        backlogs.forEach((_, partition) => model.add(partition, 1));
+        const allCount = total + backlogs.length;
+        await model.time.until(() => model.doneCount === allCount);
+        assert.ok(model.peakCount <= options.limit);
+      },
+    ),
+    { numRuns: 40 },
+  );
+});
+
+Deno.test("SharedCapacity gives all slots to the only partition with jobs", async () => {
+  const model = new Model([0, 100, 0], { limit: 20, jobMs: 1_000 });
+  await model.time.run(100);
+  assert.equal(model.started.length, 20);
+});
+
+Deno.test("SharedCapacity serves partitions in turn, and releases only their first jobs", async () => {
+  const model = new Model([50, 50, 50], { limit: 1 });
+  await model.time.until(() => model.doneCount === 30);
+  const counts = [0, 1, 2].map((n) =>
+    model.started.slice(0, 30).filter((partition) => partition === n).length
+  );
+  assert.deepEqual(counts, [10, 10, 10]);
+  assert.equal(model.releasedCount, 2);
+});
+
+Deno.test("SharedCapacity lets a new job interrupt the backlog of another partition", async () => {
+  const model = new Model([1_000, 0], { limit: 4 });
+  await model.time.run(100);
+  const startedCount = model.started.length;
+  model.add(1, 1);
+  await model.time.until(() => model.started.includes(1));
+  assert.ok(model.started.length - startedCount <= 12);
+});

@@ -27,6 +27,8 @@ export interface TopicAdvice {
   readonly log: string | undefined;
   /** A command such as "proglog consume --topic orders". */
   readonly command: string;
+  /** The purpose of `command`, if it is not "to cover all of them". */
+  readonly purpose?: string;
 }
 
 /**
@@ -51,7 +53,7 @@ export async function withTopicWarning<T>(
 
 async function warnIfTopic(
   { topics }: Pick<ProglogClient, "topics">,
-  { log, command }: TopicAdvice,
+  { log, command, purpose = "to cover all of them" }: TopicAdvice,
 ): Promise<void> {
   // The default log cannot have partitions.
   if (!log || log === "default") return;
@@ -59,7 +61,7 @@ async function warnIfTopic(
     const { partitionCount } = await topics.describe(log);
     if (partitionCount === 1) return;
     printNotice(
-      `log ${log} is only partition 0 of a topic with ${partitionCount} partitions; to cover all of them, use \`${command}\``,
+      `log ${log} is only partition 0 of a topic with ${partitionCount} partitions; ${purpose}, use \`${command}\``,
     );
   } catch (error) {
     if (!isProglogError(error)) throw error;

@@ -140,6 +140,7 @@ export class JobRunner {
         input: job.value,
         env: {
           ...recordVariables({
+            partition: job.partition,
             offset: job.offset,
             count: 1,
             key: job.key,
@@ -172,12 +173,12 @@ export class JobRunner {
 
   /** Throws if the command failed for a reason that would fail every job. */
   async #throwIfWorkerAtFault(
-    { offset }: Job,
+    job: Job,
     result: ShellResult,
   ): Promise<void> {
-    const exitDescription = `${
-      describeExit(result)
-    } for job ${offset}, which returns to the queue`;
+    const exitDescription = `${describeExit(result)} for ${
+      nameJob(job)
+    }, which returns to the queue`;
     const cannotStart = isStartFailure(result) &&
       (!this.#hasSucceeded || await isProgramMissing(this.#options.command));
     if (cannotStart) {
@@ -215,8 +216,7 @@ async function failAttempt(
   cause: string,
   errorLine = "",
 ): Promise<void> {
-  const message =
-    `job ${job.offset} failed in attempt ${job.attempt}: ${cause}`;
+  const message = `${nameJob(job)} failed in attempt ${job.attempt}: ${cause}`;
   await whenStderrIsReady(() => printNotice(message));
   ignoreConfirmation(job.retry({ reason: errorLine || cause }));
 }
@@ -225,8 +225,14 @@ async function failAttempt(
  * Warns if a job's delay header was ignored. The worker reports this because
  * producers that use HTTP or gRPC directly are not warned.
  */
-function warnOfIgnoredDelay({ offset, headers }: Job): void {
-  const warning = checkNotBefore(headers);
+function warnOfIgnoredDelay(job: Job): void {
+  const warning = checkNotBefore(job.headers);
   if (warning === undefined) return;
-  warnOnce(`job ${offset}: ${warning.message}`, { key: warning.kind });
+  warnOnce(`${nameJob(job)}: ${warning.message}`, { key: warning.kind });
+}
+
+function nameJob({ offset, partition }: Job): string {
+  return partition === undefined
+    ? `job ${offset}`
+    : `job ${offset} of partition ${partition}`;
 }

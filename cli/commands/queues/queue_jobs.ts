@@ -14,6 +14,7 @@ import {
   defineCommand,
   unwrapParsed,
 } from "../../options/options.ts";
+import { withTopicWarning } from "../../options/topic_option.ts";
 import { recordToJson } from "../records/record_json.ts";
 import { formatTable } from "../../text/table.ts";
 import { formatLocalSeconds } from "../../text/times.ts";
@@ -63,13 +64,23 @@ export function parseOffset(text: string): number {
 /**
  * Returns the queue `name` of a log, or the log's only queue if `name` is
  * undefined. Throws if there is no such queue, or if the choice is ambiguous.
+ * Warns if the log is only a part of the topic with its name.
  */
 export async function resolveQueue(
   client: ProglogClient,
   log: string,
   name: string | undefined,
 ): Promise<QueueInfo> {
-  const queues = await Array.fromAsync(client.queues.list({ log }));
+  const advice = {
+    log,
+    command: `proglog queues --topic ${log}`,
+    purpose: "each has its own queue and offsets; to list their logs",
+  };
+  const queues = await withTopicWarning(
+    client,
+    advice,
+    () => Array.fromAsync(client.queues.list({ log })),
+  );
   const chosen = name === undefined && queues.length === 1
     ? queues[0]
     : queues.find(({ queue }) => queue === name);

@@ -7,6 +7,7 @@ import { UNFINISHED_JOB_STATES } from "../../../net/client/jobs.ts";
 import type {
   JobInfo,
   ProglogClient,
+  QueueInfo,
   UnfinishedJobState,
 } from "../../../net/client/mod.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
@@ -19,6 +20,7 @@ import {
   readClientOptions,
   valueOption,
 } from "../../options/options.ts";
+import { topicOption, withTopicWarning } from "../../options/topic_option.ts";
 import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import { discardCommand, retryCommand } from "./queue_changes.ts";
 import { findQueueProblems } from "../../shared/queue_findings.ts";
@@ -56,22 +58,29 @@ export function queuesCommand(): AnyCommand {
 
 function listCommand(): AnyCommand {
   const command = defineCommand("list", {
-    summary: "list the work queues of one log, or of all logs",
-    examples: ["proglog queues list --log jobs"],
+    summary: "list the work queues of one log or topic, or of all logs",
+    examples: [
+      "proglog queues list --log jobs",
+      "proglog queues list --topic orders",
+    ],
   });
   return addClientOptions(command)
     .option("--log <name>", "only queues of this log")
+    .addOption(topicOption("only queues of the partitions of this topic"))
     .action(async (_, cmd) => {
       const options = readClientOptions(cmd);
-      const { log } = cmd.opts();
+      const { log, topic } = cmd.opts();
       const queues = await withClient(
         options,
-        ({ queues }) =>
-          Array.fromAsync(queues.list(log === undefined ? {} : { log })),
+        (client) =>
+          topic === undefined
+            ? listQueues(client, log)
+            : listTopicQueues(client, topic),
       );
       if (options.json) return printJson({ queues: queues.map(queueToJson) });
       if (queues.length === 0) {
-        return printEscaped(`no queues${log ? ` on log ${log}` : ""}`);
+        const scope = topic ? ` on topic ${topic}` : log && ` on log ${log}`;
+        return printEscaped(`no queues${scope ?? ""}`);
       }
       const width = outputWidth();
       for (const line of formatQueueTable(queues, width)) printEscaped(line);
@@ -80,6 +89,30 @@ function listCommand(): AnyCommand {
         .map(({ subject, problem }) => ({ text: `${subject}: ${problem}` }));
       printLines(notices.flatMap((line) => wrapLine(line, width)));
     });
+}
+
+function listQueues(
+  client: ProglogClient,
+  log: string | undefined,
+): Promise<QueueInfo[]> {
+  return withTopicWarning(
+    client,
+    { log, command: `proglog queues --topic ${log}` },
+    () => Array.fromAsync(client.queues.list(log === undefined ? {} : { log })),
+  );
+}
+
+/** Returns the queues of a topic, ordered by partition. */
+async function listTopicQueues(
+  { topics, queues }: ProglogClient,
+  topic: string,
+): Promise<QueueInfo[]> {
+  const { partitions } = await topics.describe(topic, { partitions: true });
+  const byLog = Map.groupBy(
+    await Array.fromAsync(queues.list()),
+    ({ log }) => log,
+  );
+  return partitions.flatMap(({ log }) => byLog.get(log) ?? []);
 }
 
 function jobsCommand(): AnyCommand {

@@ -48,6 +48,21 @@ export async function requeue(
   return new Map(Object.entries(requeued));
 }
 
+/** Requeues the dead letters of all partitions of a topic, like {@link requeue}. */
+export async function requeueTopic(
+  client: ProglogClient,
+  topic: string,
+): Promise<ReadonlyMap<string, number>> {
+  const info = await client.topics.describe(topic, { partitions: true });
+  const counts = new Map<string, number>();
+  for (const { log } of info.partitions) {
+    for (const [target, count] of await requeue(client, log)) {
+      counts.set(target, (counts.get(target) ?? 0) + count);
+    }
+  }
+  return counts;
+}
+
 async function findDeadLetterLog(
   client: ProglogClient,
   log: string,

@@ -1,5 +1,5 @@
 /**
- * `proglog work LOG`: a queue worker that runs a command for each job. With
+ * `proglog work`: a worker that runs a command for each job of a log or a topic. With
  * --requeue, it returns dead letters to their log instead (see requeue.ts).
  */
 import {
@@ -12,7 +12,7 @@ import {
   QUEUE_LEASE_MAX_MS,
   QUEUE_LEASE_MIN_MS,
 } from "../../../core/limits.ts";
-import type { WorkOptions } from "../../../net/client/mod.ts";
+import type { TopicWorkOptions, Work } from "../../../net/client/mod.ts";
 import { getHostName } from "../../../net/os/process.ts";
 import { withClient } from "../../shared/connection.ts";
 import { JobRunner } from "./job_runner.ts";
@@ -23,7 +23,8 @@ import {
   valueOption,
 } from "../../options/options.ts";
 import { printJson, printLine, printNotice } from "../../terminal/output.ts";
-import { requeue } from "./requeue.ts";
+import { topicOption, withTopicWarning } from "../../options/topic_option.ts";
+import { requeue, requeueTopic } from "./requeue.ts";
 import { listenForShutdown } from "../../shared/shutdown.ts";
 import {
   type Parsed,
@@ -33,7 +34,9 @@ import {
 
 /** Creates the `proglog work` command. */
 export function workCommand(): AnyCommand {
-  return declareWorkCommand().action((log: string, _, cmd) => work(log, cmd));
+  return declareWorkCommand().action((log: string | undefined, _, cmd) =>
+    work(readSource(log, cmd), cmd)
+  );
 }
 
 type WorkValues = OptionsOf<typeof declareWorkCommand>;
@@ -46,10 +49,16 @@ function declareWorkCommand() {
     examples: [
       "proglog work jobs --exec ./job.sh --workers 8 --by-key",
       "proglog work jobs --queue mail --exec ./mail.sh --job-timeout 5m",
+      "proglog work --topic orders --exec ./job.sh --workers 8",
       "proglog work jobs --requeue",
     ],
-  }).argument("<log>", "log whose records are the jobs");
+  }).argument("[log]", "log whose records are the jobs");
   return addClientOptions(command)
+    .addOption(
+      topicOption(
+        "take the jobs of all partitions of this topic, in place of a log",
+      ),
+    )
     .option(
       "--queue <name>",
       "name of the queue; its workers share the jobs",
@@ -107,9 +116,26 @@ function declareWorkCommand() {
     );
 }
 
-async function work(log: string, command: WorkCommand): Promise<void> {
+/** The log or the topic whose records are the jobs. */
+interface Source {
+  readonly kind: "log" | "topic";
+  readonly name: string;
+}
+
+function readSource(log: string | undefined, command: WorkCommand): Source {
+  const { topic } = command.opts();
+  if (topic === undefined && log !== undefined) {
+    return { kind: "log", name: log };
+  }
+  if (topic !== undefined && log === undefined) {
+    return { kind: "topic", name: topic };
+  }
+  return command.error("specify either a log or --topic <name>");
+}
+
+async function work(source: Source, command: WorkCommand): Promise<void> {
   const options = command.opts();
-  if (options.requeue) return await runRequeue(log, command);
+  if (options.requeue) return await runRequeue(source, command);
   const { exec } = options;
   if (exec === undefined) {
     command.error("--exec is required: it is the command to run for each job");
@@ -123,13 +149,25 @@ async function work(log: string, command: WorkCommand): Promise<void> {
     timeoutMs: options.jobTimeout,
     shutdown,
   });
+  const workOptions: TopicWorkOptions = {
+    ...toWorkOptions(options),
+    signal: AbortSignal.any([shutdown.stop, runner.failure]),
+    onWarning: ({ message }) => printNotice(message),
+  };
+  const { kind, name } = source;
+  const run = (worker: Work) => worker.run((job) => runner.run(job));
   try {
-    await withClient(readClientOptions(command), (client) =>
-      client.work({
-        ...toWorkOptions(log, options),
-        signal: AbortSignal.any([shutdown.stop, runner.failure]),
-        onWarning: ({ message }) => printNotice(message),
-      }).run((job) => runner.run(job)));
+    await withClient(
+      readClientOptions(command),
+      (client) =>
+        kind === "topic"
+          ? run(client.topic(name).work(workOptions))
+          : withTopicWarning(
+            client,
+            { log: name, command: `proglog work --topic ${name}` },
+            () => run(client.work({ ...workOptions, log: name })),
+          ),
+    );
   } finally {
     await runner.waitUntilIdle();
   }
@@ -147,12 +185,10 @@ function parseLease(text: string): Parsed<number> {
 }
 
 function toWorkOptions(
-  log: string,
   options: WorkValues,
-): WorkOptions {
+): TopicWorkOptions {
   const { queue, workers, byKey, maxAttempts, retryAfter, lease } = options;
   return {
-    log,
     queue,
     worker: `${getHostName()}-${crypto.randomUUID().slice(0, 8)}`,
     concurrency: workers,
@@ -163,9 +199,20 @@ function toWorkOptions(
   };
 }
 
-async function runRequeue(log: string, command: WorkCommand): Promise<void> {
+async function runRequeue(
+  { kind, name }: Source,
+  command: WorkCommand,
+): Promise<void> {
   const options = readClientOptions(command);
-  const counts = await withClient(options, (client) => requeue(client, log));
+  const counts = await withClient(
+    options,
+    (client) =>
+      kind === "topic" ? requeueTopic(client, name) : withTopicWarning(
+        client,
+        { log: name, command: `proglog work --topic ${name} --requeue` },
+        () => requeue(client, name),
+      ),
+  );
   if (options.json) printJson({ requeued: Object.fromEntries(counts) });
   else if (counts.size === 0) printLine("no dead letters to requeue");
   for (const [targetLog, count] of options.json ? [] : counts) {

@@ -1,8 +1,13 @@
-/** Event: the log is renamed. */
+/** Event: the log is renamed. A partition must reject that. */
+import assert from "node:assert/strict";
 import { forEach } from "../support/cell.ts";
 import type { Event } from "../support/types.ts";
 
 export const event: Event = {
   apply: ({ admin }, cells) =>
-    forEach(cells, ({ log }) => admin.logs.rename(log, `${log}-moved`)),
+    forEach(cells, async ({ log, activity }) => {
+      const renaming = admin.logs.rename(log, `${log}-moved`);
+      if (activity.topic === undefined) await renaming;
+      else await assert.rejects(renaming, /partitions of topic/);
+    }),
 };

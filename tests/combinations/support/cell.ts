@@ -40,7 +40,9 @@ export class Cell {
     this.#cluster = cluster;
     this.activity = activity;
     this.model = new Model(activity);
-    this.log = `cells/${name.replaceAll("_", "-")}`;
+    this.log = activity.topic === undefined
+      ? `cells/${name.replaceAll("_", "-")}`
+      : `${activity.topic}/1`;
   }
 
   /** Runs a step unless an earlier one has failed, and records its failure. */

@@ -11,6 +11,11 @@ export interface Activity {
    * input from elsewhere and appends it to the log.
    */
   readonly role: "reader" | "writer";
+  /**
+   * The topic that the activity covers, if it covers one. The topic has two
+   * partitions, and the log of the cell is partition 1.
+   */
+  readonly topic?: string;
   /** Whether the activity stores its position in the cursor `CURSOR`. */
   readonly usesCursor?: boolean;
   /** The consumer group of which the activity is a member, if any. */

@@ -74,6 +74,8 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "After a rename, run the command with the new name to resume; after a deletion, it starts a new copy",
   copy_partitions:
     "Copy into a new topic, or add the partitions with `proglog topics grow`",
+  topic_queues:
+    "Delete unused queues with `proglog cursors delete`, or use a topic with fewer partitions",
   deleted_cursor: "Check with `proglog logs` and `proglog cursors`",
   dev:
     "Stop the process that uses these ports or this directory, or choose others with --base-port and --dir",

@@ -28,10 +28,11 @@ export async function createTopicQueues(
   );
   const missing = topic.partitions.map(({ log }) => log)
     .filter((log) => !existing.has(log));
-  if (all.length + missing.length > QUEUE_COUNT_MAX) {
+  const queueCount = all.length + missing.length;
+  if (queueCount > QUEUE_COUNT_MAX) {
     throw new ProglogError(
       "too_large",
-      `Cannot create queue "${options.queue}" in ${missing.length} partitions of topic "${topic.name}": the cluster has ${all.length} queues, and the limit is ${QUEUE_COUNT_MAX}`,
+      `Cannot create queue "${options.queue}" in all partitions of topic "${topic.name}": the cluster would have ${queueCount} queues, and the limit is ${QUEUE_COUNT_MAX}`,
       { details: { kind: "topic_queues" }, outcome: "not_done" },
     );
   }

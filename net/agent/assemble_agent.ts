@@ -109,6 +109,7 @@ export function assembleAgent(
     metrics: createNodeMetrics({
       ...{ ...options, stalls, archives, groups, limits, disk, kafka },
       clock: host.clock,
+      scheduler: host.scheduler,
       events: host.events,
       server: () => rpc.server,
       queues: () => rpc.queues,

@@ -1,11 +1,11 @@
 /**
  * Measures the lag of all cursors and consumer groups for a scrape, and selects
- * those that get series. Counts are always current. Times are computed from records,
- * so a scrape refreshes only the worst cursors and a rotating share of the others.
+ * those that get series. Times are computed from records, so a survey refreshes them
+ * only for the worst cursors and a rotating share of the others.
  */
 import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
 import { isInternalCursor } from "../../../core/cluster/dead_letter_log.ts";
-import type { Clock } from "../../../core/env.ts";
+import type { Clock, Scheduler } from "../../../core/env.ts";
 import {
   computeLag,
   countLag,
@@ -27,12 +27,21 @@ const CURSORS_PER_KIND_MAX = 200;
 const GROUPS_MAX = 1_000;
 /** The number of lagging cursors whose times a scrape refreshes in rotation. */
 const ROTATION_STEP = 500;
+/** The number of cursors that a survey visits in one turn of the event loop. */
+const SLICE_SIZE = 2_000;
 
+const EMPTY_REPORT: LagReport = {
+  cursors: [],
+  omittedCursorCount: 0,
+  groups: [],
+  omittedGroupCount: 0,
+};
 const NO_LAG: LagTimes = { ageMs: 0, timeToLossMs: undefined };
 
 /** The state from which the lag is read. */
 export interface ConsumerSources {
   readonly clock: Clock;
+  readonly scheduler: Scheduler;
   readonly groups: Pick<GroupPart, "group" | "groupZero">;
 }
 
@@ -46,6 +55,7 @@ export interface Lag extends LagCounts {
 export interface CursorLag extends Lag {
   readonly ref: CursorRef;
   readonly log: string;
+  readonly topic: string;
   readonly nextOffset: number;
   /** The ID of the consumer group that owns the cursor, if there is one. */
   readonly groupId: string | undefined;
@@ -80,62 +90,83 @@ export class LagSurvey {
   readonly #lastTimes = new LastKnown<LagTimes>();
   /** The index among the lagging cursors at which the rotation continues. */
   #rotationIndex = 0;
+  /** The result of the latest complete survey in this node's time as the leader. */
+  #report = EMPTY_REPORT;
+  #isRunning = false;
 
   constructor(sources: ConsumerSources) {
     this.#sources = sources;
   }
 
-  /** Measures the lag. The report is empty unless this node is the leader. */
+  /**
+   * Starts a survey, and returns the latest report. With more than `SLICE_SIZE`
+   * cursors, the survey continues in the background, and the report is that of the
+   * previous one. The report is empty unless this node is the leader.
+   */
   measure(): LagReport {
-    const { groups } = this.#sources;
-    this.#lastTimes.beginScrape();
-    const replica = groups.groupZero?.isLeader ? groups.group : undefined;
-    const all = replica === undefined ? [] : this.#countAll(replica);
-    const kinds = [...Map.groupBy(all, ({ kind }) => kind).values()];
-    const selectCursors = (): CursorLag[] =>
-      kinds.flatMap((lags) =>
-        selectWorst(lags, CURSORS_PER_KIND_MAX, SEVERITIES)
-      );
-    for (const lag of new Set([...selectCursors(), ...this.#rotate(all)])) {
-      if (lag.records > 0) this.#refreshTimes(lag);
+    if (!this.#isRunning) this.#advance(this.#survey());
+    return this.#report;
+  }
+
+  /** Runs one slice of a survey, and schedules the next. */
+  #advance(survey: Generator<void, LagReport>): void {
+    const { groups, scheduler } = this.#sources;
+    this.#isRunning = false;
+    const { done, value } = groups.groupZero?.isLeader
+      ? survey.next()
+      : survey.return(EMPTY_REPORT);
+    if (done) this.#report = value;
+    else {
+      this.#isRunning = true;
+      scheduler.after(0, () => this.#advance(survey));
     }
-    const cursors = selectCursors();
-    const allGroups = replica === undefined ? [] : sumByGroup(replica, all);
-    const selectedGroups = selectWorst(allGroups, GROUPS_MAX, SEVERITIES);
+  }
+
+  /** Measures all cursors. It yields between slices. */
+  *#survey(): Generator<void, LagReport> {
+    const replica = this.#sources.groups.group;
+    const refs = [...replica.cursors.values()];
+    this.#lastTimes.beginScrape();
+    const all: CursorLag[] = [];
+    let candidates: CursorLag[] = [];
+    yield* forEachSlice(refs, (slice) => {
+      const lags = slice.flatMap((ref) => this.#count(replica, ref) ?? []);
+      all.push(...lags);
+      candidates = selectCursors([...candidates, ...lags]);
+    });
+    const refreshed = new Set([...candidates, ...this.#rotate(all)]);
+    for (const lag of refreshed) if (lag.records > 0) this.#refreshTimes(lag);
+    const cursors = selectCursors([...refreshed]);
+    const sums = new Map<string, GroupLag>();
+    yield* forEachSlice(all, (slice) => addToGroups(sums, slice));
+    const groups = selectWorst([...sums.values()], GROUPS_MAX, SEVERITIES);
     return {
       cursors,
       omittedCursorCount: all.length - cursors.length,
-      groups: selectedGroups,
-      omittedGroupCount: allGroups.length - selectedGroups.length,
+      groups,
+      omittedGroupCount: sums.size - groups.length,
     };
   }
 
-  /** Returns the lag of every cursor, with its last known times. */
-  #countAll(replica: GroupReplica): CursorLag[] {
-    const lags: CursorLag[] = [];
-    for (const ref of replica.cursors.values()) {
-      const input = this.#findInput(replica, ref);
-      if (input === undefined || isInternalCursor(ref)) continue;
-      const { records, bytes, lostRecords } = countLag(input);
-      const group = replica.consumerGroups.findByCursorName(ref.name);
-      const groupId = group?.offsets.has(ref.logId) ? group.id : undefined;
-      lags.push({
-        records,
-        bytes,
-        lostRecords,
-        times: records === 0 ? NO_LAG : this.#lastTimes.peek(toKey(ref)),
-        ref,
-        log: input.state.name,
-        nextOffset: ref.offset,
-        groupId,
-        kind: input.queue
-          ? "queue"
-          : groupId === undefined
-          ? "reader"
-          : "group",
-      });
-    }
-    return lags;
+  /** Returns the lag of a cursor with its last known times, if it has metrics. */
+  #count(replica: GroupReplica, ref: CursorRef): CursorLag | undefined {
+    const input = this.#findInput(replica, ref);
+    if (input === undefined || isInternalCursor(ref)) return undefined;
+    const { records, bytes, lostRecords } = countLag(input);
+    const group = replica.consumerGroups.findByCursorName(ref.name);
+    const groupId = group?.offsets.has(ref.logId) ? group.id : undefined;
+    return {
+      records,
+      bytes,
+      lostRecords,
+      times: records === 0 ? NO_LAG : this.#lastTimes.peek(toKey(ref)),
+      ref,
+      log: input.state.name,
+      topic: replica.topics.findByLog(ref.logId)!.topic.name,
+      nextOffset: input.cursor.offset,
+      groupId,
+      kind: input.queue ? "queue" : groupId === undefined ? "reader" : "group",
+    };
   }
 
   /** Returns the next `ROTATION_STEP` cursors that lag. */
@@ -177,15 +208,32 @@ export function toKey({ logId, name }: CursorRef): string {
   return `${logId} ${name}`;
 }
 
-/** Combines the cursors of each consumer group in each topic. */
-function sumByGroup(
-  { topics }: GroupReplica,
+/** Calls `visit` for consecutive slices of a list, and yields between them. */
+function* forEachSlice<T>(
+  items: readonly T[],
+  visit: (slice: readonly T[]) => void,
+): Generator<void, void> {
+  for (let start = 0; start < items.length; start += SLICE_SIZE) {
+    if (start > 0) yield;
+    visit(items.slice(start, start + SLICE_SIZE));
+  }
+}
+
+/** Returns the worst cursors of each kind. */
+function selectCursors(lags: readonly CursorLag[]): CursorLag[] {
+  return [...Map.groupBy(lags, ({ kind }) => kind).values()].flatMap((
+    sameKind,
+  ) => selectWorst(sameKind, CURSORS_PER_KIND_MAX, SEVERITIES));
+}
+
+/** Adds the cursors of consumer groups to the sums for their group and topic. */
+function addToGroups(
+  sums: Map<string, GroupLag>,
   lags: readonly CursorLag[],
-): GroupLag[] {
-  const sums = new Map<string, GroupLag>();
+): void {
   for (const lag of lags) {
     if (lag.groupId === undefined) continue;
-    const topic = topics.findByLog(lag.ref.logId)!.topic.name;
+    const { topic } = lag;
     const key = `${topic} ${lag.groupId}`;
     const sum = sums.get(key);
     sums.set(key, {
@@ -197,7 +245,6 @@ function sumByGroup(
       times: combineTimes(lag.times, sum?.times),
     });
   }
-  return [...sums.values()];
 }
 
 /** Returns the higher age and the shorter time to loss. */

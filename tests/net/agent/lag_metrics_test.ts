@@ -35,18 +35,21 @@ Deno.test("a scrape", async (t) => {
       return [line.slice(0, end), Number(line.slice(end))];
     }));
   };
+  const commitOffsets = async (groupId: string) => {
+    await using kafka = await KafkaClient.connect(cluster.kafkaPort);
+    const partitions = range(250).map((partitionIndex) => (
+      { partitionIndex, committedOffset: 0 }
+    ));
+    const topics = [{ name: "orders", partitions }];
+    await kafka.request(OFFSET_COMMIT, 8, { groupId, topics });
+  };
   const configs = { "retention.ms": "3600000" };
   await client.topics.create("orders", { partitionCount: 250, configs });
   await client.produce(["1", "2"], { log: "orders" });
   await client.produce(["3", "4", "5"], { log: "orders/249" });
 
   await t.step("sums the lag of a group over all partitions", async () => {
-    await using kafka = await KafkaClient.connect(cluster.kafkaPort);
-    const partitions = range(250).map((partitionIndex) => (
-      { partitionIndex, committedOffset: 0 }
-    ));
-    const topics = [{ name: "orders", partitions }];
-    await kafka.request(OFFSET_COMMIT, 8, { groupId: "my group", topics });
+    await commitOffsets("my group");
     const series = await scrape();
     const labels = '{consumer_group="my group",topic="orders"}';
     assert.equal(series.get(`proglog_group_lag_records${labels}`), 5);
@@ -92,5 +95,15 @@ Deno.test("a scrape", async (t) => {
     const names = [...(await scrape()).keys()];
     const queues = names.filter((name) => /^proglog_queue_open_j/.test(name));
     assert.equal(queues.length, 210);
+  });
+
+  await t.step("measures many cursors in the background", async () => {
+    for (const n of range(4)) await commitOffsets(`group${n}`);
+    const name =
+      'proglog_group_lag_records{consumer_group="group3",topic="orders"}';
+    assert.equal((await scrape()).get(name), undefined);
+    for (let count = 0; (await scrape()).get(name) !== 5; count++) {
+      assert.ok(count < 100, "the survey does not end");
+    }
   });
 });

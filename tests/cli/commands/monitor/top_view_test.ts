@@ -151,3 +151,13 @@ Deno.test("computeActivity() reports no latency across a restart of the node", (
   )!;
   assert.deepEqual(syncs, { p50Ms: undefined, p99Ms: undefined });
 });
+
+Deno.test("renderTop() keeps a failed node when it omits nodes, and counts the others", () => {
+  const nodes = Array.from(
+    { length: 11 },
+    (_, n) => node(`log${n + 1}`, n === 10 ? "dead" : [0, 0, 0]),
+  );
+  const text = render({ ...VIEW, current: sample(2 * SECOND_MS, nodes, []) });
+  assert.match(text, /^log11 +voter +FAILED/m);
+  assert.match(text, /\(2 more\)/);
+});

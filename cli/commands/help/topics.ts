@@ -109,6 +109,18 @@ or $CONFIG_DIR. A context in that file names a cluster and a user:
   $ proglog config show status        # the options in use, and their sources
   $ proglog config check FILE`,
   }],
+  ["kafka", {
+    summary: "Kafka clients, topics and consumer groups",
+    text: `
+An agent serves Kafka clients on the port of --kafka-addr, and \`proglog dev\`
+opens that port too. A topic is a list of logs: partition 0 of orders is the log
+orders, and partition 1 is the log orders/1. --topic covers all partitions.
+
+  $ proglog agent --kafka-addr 127.0.0.1:9092
+  $ proglog topics create orders --partitions 12
+  $ proglog consume --topic orders
+  $ proglog groups describe billing`,
+  }],
   ["exit-codes", {
     summary: "0 success, 1 failure, 2 usage error, 3 needs attention",
     text: `

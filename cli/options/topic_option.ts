@@ -13,11 +13,15 @@ const LOOKUP_GRACE_MS = 500;
 
 /**
  * Creates the option `--topic <name>`. It conflicts with --log on the command line,
- * and takes precedence over a log from the environment or the config file.
+ * and takes precedence over a log from the environment or the config file. A
+ * command without --log passes the options that name its log in `conflicts`.
  */
-export function topicOption(description: string): Option<"--topic <name>"> {
+export function topicOption(
+  description: string,
+  conflicts: string[] = ["log"],
+): Option<"--topic <name>"> {
   return commandLineOnly(
-    new Option("--topic <name>", description).conflicts("log"),
+    new Option("--topic <name>", description).conflicts(conflicts),
   );
 }
 

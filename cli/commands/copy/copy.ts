@@ -71,7 +71,8 @@ function declareCopyCommand() {
     .addOption(
       topicOption(
         "source topic, in place of --from and in the same forms, without *; copies all partitions",
-      ).conflicts("from"),
+        ["from"],
+      ),
     )
     .requiredOption(
       "--to <log>",

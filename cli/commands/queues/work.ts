@@ -57,6 +57,7 @@ function declareWorkCommand() {
     .addOption(
       topicOption(
         "take the jobs of all partitions of this topic, in place of a log",
+        [],
       ),
     )
     .option(

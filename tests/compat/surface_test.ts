@@ -60,3 +60,18 @@ Deno.test("a default that was recorded as help text is compared by its value", (
     'proglog console: flag --port was "has a value; default 0" and is "has a value; default 8080"',
   ]);
 });
+
+Deno.test("findBreakingChanges() lets an argument become optional, but not required", () => {
+  const required: SurfaceEntry[] = [[
+    "proglog work",
+    "arguments",
+    "one or one",
+  ]];
+  const optional: SurfaceEntry[] = [[
+    "proglog work",
+    "arguments",
+    "none or one",
+  ]];
+  assert.deepEqual(findBreakingChanges(required, optional), []);
+  assert.equal(findBreakingChanges(optional, required).length, 1);
+});

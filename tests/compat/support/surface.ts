@@ -115,6 +115,10 @@ export function findBreakingChanges(
     if (next === description || next === "null" || description === "null") {
       return [];
     }
+    // A required argument may become optional.
+    const isRelaxed = item === "arguments" && description === "one or one" &&
+      next === "none or one";
+    if (isRelaxed) return [];
     return [`${owner}: ${item} was "${description}" and is "${next}"`];
   });
 }

@@ -13,6 +13,7 @@ import type { Call } from "../types.ts";
 import { isPermitted, VIEW_ACTIONS } from "./log_access.ts";
 import { describeLog, type LogInfo } from "./log_info.ts";
 import { findLogState } from "./live_logs.ts";
+import { createPartitionMerger } from "./merge_partitions.ts";
 
 const PAGE_SIZE_MAX = 1_000;
 /** Maximum number of labels on a page, so that it fits into one message. */
@@ -44,8 +45,10 @@ export async function listLogs(
   }
   const logs: LogInfo[] = [];
   let labelCount = 0;
-  for await (const log of scanLogs(group, call, request)) {
-    if (!isVisible(group, call, log)) continue;
+  const toEntry = createEntryMapper(group, call, request);
+  for await (const state of scanLogs(group, call, request)) {
+    const log = toEntry(state);
+    if (log === undefined || !isVisible(group, call, log)) continue;
     if (logs.length === limit || labelCount >= PAGE_LABELS_MAX) {
       return { logs, nextPage: logs.at(-1)?.name ?? "" };
     }
@@ -59,13 +62,17 @@ export async function listLogs(
 async function findTopLogs(
   group: RaftGroup,
   call: Call,
-  { prefix, limit, order }: Plain<ListLogsRequest>,
+  request: Plain<ListLogsRequest>,
 ): Promise<LogState[]> {
+  const { prefix, limit, order } = request;
   const sortKey = order === LogOrder.SIZE
     ? ({ sizeBytes }: LogState) => sizeBytes
     : ({ appendedMs }: LogState) => appendedMs;
   const topLogs: LogState[] = [];
-  for await (const log of scanLogs(group, call, { prefix, page: "" })) {
+  const toEntry = createEntryMapper(group, call, request);
+  for await (const state of scanLogs(group, call, { prefix, page: "" })) {
+    const log = toEntry(state);
+    if (log === undefined) continue;
     const key = sortKey(log);
     const lowestRanked = topLogs.length < limit ? undefined : topLogs.at(-1);
     if (lowestRanked !== undefined && sortKey(lowestRanked) >= key) continue;
@@ -77,6 +84,19 @@ async function findTopLogs(
   let labelCount = 0;
   return topLogs.filter(({ labels }) =>
     (labelCount += labels.size) <= PAGE_LABELS_MAX
+  );
+}
+
+/** Returns a function that maps a log to its entry, or to undefined if it has none. */
+function createEntryMapper(
+  group: RaftGroup,
+  call: Call,
+  { prefix, mergePartitions }: Plain<ListLogsRequest>,
+): (log: LogState) => LogState | undefined {
+  if (!mergePartitions) return (log) => log;
+  return createPartitionMerger(
+    group.replica,
+    (name) => name.startsWith(prefix) && isVisible(group, call, { name }),
   );
 }
 
@@ -111,7 +131,7 @@ export async function* scanLogs(
 function isVisible(
   { guard }: RaftGroup,
   call: Call,
-  { name }: LogState,
+  { name }: Pick<LogState, "name">,
 ): boolean {
   return isPermitted(guard, call.peer, { log: name, actions: VIEW_ACTIONS });
 }

@@ -8,11 +8,14 @@ import type { MethodHandler, Methods } from "../../net/protocol/grpc/types.ts";
 import { Log } from "../../net/rpc/gen/log/v1/log_pb.ts";
 import { Admin } from "../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { Consumers } from "../../net/rpc/gen/proglog/v1/consumers_pb.ts";
+import { Groups } from "../../net/rpc/gen/proglog/v1/groups_pb.ts";
 import {
   DescribeLogRequestSchema,
   Logs,
 } from "../../net/rpc/gen/proglog/v1/logs_pb.ts";
 import { Queues } from "../../net/rpc/gen/proglog/v1/queues_pb.ts";
+import { TopicRecords } from "../../net/rpc/gen/proglog/v1/topic_records_pb.ts";
+import { Topics } from "../../net/rpc/gen/proglog/v1/topics_pb.ts";
 import { JsonCodec } from "../../net/rpc/json_codec.ts";
 import {
   create,
@@ -24,7 +27,7 @@ import {
 /** The header with which the page directs a call to a specific node. */
 const NODE_HEADER = "proglog-node";
 /** Matches the methods that only read, and are therefore safe to retry. */
-const READ_METHOD_PATTERN = /\/(Get|List|Describe|Members|Consume)\w*$/;
+const READ_METHOD_PATTERN = /\/(Get|List|Describe|Members|Consume|Fetch)\w*$/;
 const DESCRIBE_PATH = methodPath(Logs.method.describe);
 /** The methods that a read-only console allows. */
 const READ_ONLY_METHODS: ReadonlySet<string> = new Set([
@@ -38,6 +41,11 @@ const READ_ONLY_METHODS: ReadonlySet<string> = new Set([
   methodPath(Queues.method.listQueues),
   methodPath(Queues.method.listJobs),
   methodPath(Queues.method.getJob),
+  methodPath(Topics.method.list),
+  methodPath(Topics.method.describe),
+  methodPath(TopicRecords.method.fetch),
+  methodPath(Groups.method.list),
+  methodPath(Groups.method.describe),
 ]);
 
 /** The clients through which calls are proxied. */

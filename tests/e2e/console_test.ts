@@ -40,6 +40,8 @@ const STEPS: readonly [string, (session: ConsoleSession) => Promise<void>][] = [
   ["appends a record and shows it live and as hex", writeRecord],
   ["deletes and resets a cursor after a preview", moveCursor],
   ["inspects, retries and discards jobs", repairJobs],
+  ["creates, grows, searches and configures a topic", manageTopic],
+  ["shows a group in one row and resets it after a preview", resetGroup],
   ["drains a node and returns it to service", drainNode],
   ["trims, limits and deletes a log", changeLogs],
   ["supports keyboard navigation", navigateByKeyboard],
@@ -258,6 +260,75 @@ async function repairJobs({ page }: ConsoleSession): Promise<void> {
   await checkAccessibility(page, "queues");
   await call(page, "Logs/Delete", { name: name.log });
   await call(page, "Logs/Delete", { name: `${name.log}.dead` });
+}
+
+async function manageTopic({ page }: ConsoleSession): Promise<void> {
+  await openView(page, "Topics");
+  await page.getByRole("button", { name: "New topic" }).click();
+  const dialog = page.getByRole("dialog");
+  await dialog.getByLabel("Name").fill("sales");
+  await dialog.getByLabel("Partitions").fill("2");
+  await dialog.getByText("Creates sales with 2 partitions.").waitFor();
+  await dialog.getByRole("button", { name: "Create" }).click();
+  await page.getByText("There is nothing here yet").waitFor();
+  const rowName = "sales";
+  await applyChange(page, {
+    rowName,
+    action: "Add partitions",
+    expectedText: /Adds 1 partition\./,
+  });
+  for (const partition of [2, 0, 1]) {
+    const records = [{ value: btoa(`sale ${partition}`) }];
+    await call(page, "TopicRecords/Produce", {
+      topic: "sales",
+      partition,
+      records,
+    });
+  }
+  await page.getByText("Live, newest first; 3 records").waitFor();
+  const values = await page.locator(".records .text").allTextContents();
+  assert.deepEqual(values, ["sale 1", "sale 0", "sale 2"]);
+  await page.getByLabel("JavaScript filter").fill("record.partition === 2");
+  await page.getByText("1 of 3 records match").waitFor();
+  await applyChange(page, {
+    rowName,
+    action: "Change settings",
+    fill: ["Maximum age", "3d"],
+    expectedText: /No records are deleted|Nothing is lost/,
+  });
+  await page.getByText(/^3 partitions, 3 records, .*keeps 3 days/).waitFor();
+  await page.getByRole("link", { name: "Partitions" }).click();
+  await page.getByRole("link", { name: "Partition 2" }).click();
+  await page.getByText("This page covers only partition 2").waitFor();
+  await openView(page, "Logs");
+  await page.getByRole("row", { name: /^sales 3 partitions 3 / }).waitFor();
+  assert.equal(await page.getByRole("row", { name: /^sales/ }).count(), 1);
+}
+
+async function resetGroup({ page }: ConsoleSession): Promise<void> {
+  const name = "reports #1";
+  await call(page, "Groups/Reset", {
+    name,
+    topics: ["sales"],
+    start: "START_EARLIEST",
+  });
+  await openView(page, "Cursors");
+  await page.getByRole("row", { name: /sales \(3 logs\) 3 records .* no risk/ })
+    .waitFor();
+  await openView(page, "Groups");
+  await page.getByRole("row", { name: /^reports #1 empty 0 sales 3 records/ })
+    .waitFor();
+  await page.getByRole("link", { name }).click();
+  await page.getByRole("button", { name: "Reset…" }).click();
+  const dialog = page.getByRole("dialog");
+  await dialog.getByText("The group skips 3 records.").waitFor();
+  await dialog.getByRole("button", { name: "Reset" }).click();
+  await page.getByRole("row", { name: /^sales none/ }).waitFor();
+  await checkAccessibility(page, "group");
+  await page.getByRole("link", { name: "sales", exact: true }).click();
+  const expectedText = /3 records, about .*, will be deleted/;
+  await applyChange(page, { rowName: "sales", action: "Delete", expectedText });
+  await page.getByRole("button", { name: "New topic" }).waitFor();
 }
 
 /** Calls an RPC of the `proglog.v1` package from within the page. */

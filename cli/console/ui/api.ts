@@ -49,11 +49,38 @@ export async function call<Result>(
   throw await readError(response);
 }
 
+/** Returns the items of all pages of a listing. `field` is the name of their list. */
+export async function listAll<Item>(
+  method: string,
+  field: string,
+  request: object = {},
+): Promise<Item[]> {
+  const items: Item[] = [];
+  for (let page = "";;) {
+    const response = await call<Record<string, Item[]> & { nextPage: string }>(
+      method,
+      { ...request, page },
+    );
+    items.push(...response[field]!);
+    page = response.nextPage;
+    if (page === "") return items;
+  }
+}
+
+/** Matches the error with which the proxy reports a call that an agent lacks. */
+const UNKNOWN_CALL_PATTERN =
+  /^The agent does not have the call \S+\.(Topics|Groups)\//;
+
+/** The message for a call or a field that the agents do not have yet. */
+export const OLDER_AGENT_MESSAGE =
+  "Cannot show this page: an agent runs an older version than the console. Upgrade all agents, or use the Logs and Cursors pages.";
+
 async function readError(response: Response): Promise<CallError> {
   const text = await response.text();
   try {
     const { code, message } = JSON.parse(text);
-    return new CallError(code, message);
+    const isUnknownCall = UNKNOWN_CALL_PATTERN.test(message);
+    return new CallError(code, isUnknownCall ? OLDER_AGENT_MESSAGE : message);
   } catch (_) {
     return new CallError("unknown", text.trim() || response.statusText);
   }
@@ -81,7 +108,20 @@ async function* streamBatches(
   }
 }
 
-const RECONNECT_DELAY_MS = 1_000;
+/** The delay before a read resumes after a lost connection. */
+export const RECONNECT_DELAY_MS = 1_000;
+
+/** The options of a read that resumes after a lost connection. */
+export interface ReadOptions {
+  readonly signal: AbortSignal;
+  /** Called before each attempt to resume. */
+  readonly onReconnect: () => void;
+}
+
+/** Resolves after a delay. */
+export function sleep(delayMs: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, delayMs));
+}
 
 /**
  * Yields record batches. If the connection is lost, for example during a leader
@@ -90,10 +130,7 @@ const RECONNECT_DELAY_MS = 1_000;
  */
 export async function* streamWithResume(
   request: object,
-  { signal, onReconnect }: {
-    readonly signal: AbortSignal;
-    readonly onReconnect: () => void;
-  },
+  { signal, onReconnect }: ReadOptions,
 ): AsyncGenerator<Batch, void, undefined> {
   const baseRequest = { ...request, allAppendTimes: true, acceptsGaps: true };
   let nextRequest: object = baseRequest;
@@ -109,16 +146,22 @@ export async function* streamWithResume(
     } catch (error) {
       if (signal.aborted || !isTransient(error)) throw error;
       onReconnect();
-      await new Promise((resolve) => setTimeout(resolve, RECONNECT_DELAY_MS));
+      await sleep(RECONNECT_DELAY_MS);
     }
   }
 }
 
 /**
- * Reports whether an error is a network failure or temporary unavailability.
+ * Reports whether an error is a network failure, a timeout or temporary unavailability.
  */
-function isTransient(error: unknown): boolean {
-  return !(error instanceof CallError) || error.code === "unavailable";
+export function isTransient(error: unknown): boolean {
+  return !(error instanceof CallError) ||
+    ["unavailable", "deadline_exceeded"].includes(error.code);
+}
+
+/** Reports whether a call failed because the user lacks a permission. */
+export function isDenied(error: unknown): boolean {
+  return error instanceof CallError && error.code === "permission_denied";
 }
 
 /** Fetches the report of `proglog explain` from the console server. */

@@ -3,7 +3,7 @@
  * run, repeats the dry run whenever the input changes, and enables the confirm
  * button only if the change is possible.
  */
-import type { ComponentChildren } from "preact";
+import type { ComponentChild, ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { call } from "./api.ts";
 import type { AffectedCursor, Plan, VoterSet } from "./messages.ts";
@@ -36,7 +36,21 @@ export interface Change {
   readonly node?: string;
 }
 
+/** The response of a change or of its dry run. */
+interface Result {
+  readonly plan?: Plan;
+}
+
 interface Props extends Change {
+  /** Whether the change can lose nothing, so that its button is not red. */
+  readonly isHarmless?: boolean;
+  /**
+   * Renders the preview of a possible change in place of its plan. It is required
+   * for a call that returns no plan.
+   */
+  readonly renderResult?: (result: Result) => ComponentChild;
+  /** Throws if a successful response says that the change is not made. */
+  readonly checkResult?: (result: Result) => void;
   readonly onClose: () => void;
   readonly onDone?: () => void;
   /** The form fields of the dialog. */
@@ -49,7 +63,7 @@ interface Props extends Change {
  */
 type Preview =
   | { readonly kind: "loading" }
-  | { readonly kind: "plan"; readonly plan: Plan }
+  | { readonly kind: "done"; readonly result: Result }
   | { readonly kind: "failed"; readonly message: string };
 
 /** Previews a change and applies it when the user confirms. */
@@ -68,6 +82,15 @@ export function ChangeDialog(props: Props) {
   const [isApplying, setApplying] = useState(false);
   const [isForced, setForced] = useState(false);
   const options = props.node === undefined ? {} : { node: props.node };
+  const send = async (fields: object) => {
+    const result = await call<Result>(
+      method,
+      { ...request, ...fields },
+      options,
+    );
+    props.checkResult?.(result);
+    return result;
+  };
   const requestKey = JSON.stringify(request);
   useEffect(() => dialog.current?.showModal(), []);
   useEffect(() => {
@@ -77,11 +100,7 @@ export function ChangeDialog(props: Props) {
     if (request === undefined) return;
     let isStale = false;
     const timer = setTimeout(async () => {
-      const preview = await fetchPreview(
-        method,
-        { ...request, dryRun: true },
-        options,
-      );
+      const preview = await toPreview(send({ dryRun: true }), props);
       if (!isStale) setPreview(preview);
     }, DEBOUNCE_MS);
     return () => {
@@ -93,11 +112,7 @@ export function ChangeDialog(props: Props) {
     event.preventDefault();
     setApplying(true);
     try {
-      await call(
-        method,
-        { ...request, ...isForced && { force: true } },
-        options,
-      );
+      await send(isForced ? { force: true } : {});
       dialog.current?.close();
       props.onDone?.();
     } catch (error) {
@@ -105,8 +120,8 @@ export function ChangeDialog(props: Props) {
     }
     setApplying(false);
   };
-  const plan = preview.kind === "plan" ? preview.plan : undefined;
-  const isRejected = plan?.refusal !== "";
+  const plan = preview.kind === "done" ? preview.result.plan : undefined;
+  const isRejected = preview.kind !== "done" || Boolean(plan?.refusal);
   const canConfirm = request !== undefined &&
     (!isRejected || isForced && plan?.canBeForced);
   return html`
@@ -115,7 +130,7 @@ export function ChangeDialog(props: Props) {
         <h2 id="change-title">${title}</h2>
         <p class="quiet">${description}</p>
         ${children}
-        <div class="plan" role="status">${renderPreview(preview)}</div>
+        <div class="plan" role="status">${renderPreview(preview, props)}</div>
         ${isRejected && plan?.canBeForced && html`
           <label class="choice"><input type="checkbox" checked=${isForced}
             onChange=${() => setForced(!isForced)} /> Force this change</label>
@@ -123,7 +138,8 @@ export function ChangeDialog(props: Props) {
         <p class="actions">
           <button type="button" onClick=${() => dialog.current?.close()}>
             Cancel</button>
-          <button class="danger" disabled=${!canConfirm || isApplying}>
+          <button class=${props.isHarmless ? "main" : "danger"}
+            disabled=${!canConfirm || isApplying}>
             ${confirmLabel}</button>
         </p>
       </form>
@@ -131,33 +147,47 @@ export function ChangeDialog(props: Props) {
   `;
 }
 
-async function fetchPreview(
-  method: string,
-  request: object,
-  options: { readonly node?: string },
+async function toPreview(
+  dryRun: Promise<Result>,
+  { renderResult }: Props,
 ): Promise<Preview> {
   try {
-    const { plan } = await call<{ plan?: Plan }>(method, request, options);
-    return plan === undefined
+    const result = await dryRun;
+    return result.plan === undefined && renderResult === undefined
       ? {
         kind: "failed",
         message: "This node's version does not support previews",
       }
-      : { kind: "plan", plan };
+      : { kind: "done", result };
   } catch (error) {
     return { kind: "failed", message: errorMessage(error) };
   }
 }
 
-function renderPreview(preview: Preview) {
+function renderPreview(preview: Preview, { request, renderResult }: Props) {
+  if (request === undefined) {
+    return html`<p class="quiet">Edit the form to see a preview.</p>`;
+  }
   switch (preview.kind) {
     case "loading":
       return html`<p class="quiet">Computing the preview…</p>`;
     case "failed":
       return html`<p class="bad">${preview.message}</p>`;
-    case "plan":
-      return html`<${PlanView} plan=${preview.plan} />`;
+    case "done": {
+      const { plan } = preview.result;
+      if (renderResult === undefined) return html`<${PlanView} plan=${plan} />`;
+      return plan?.refusal
+        ? renderRejection(plan)
+        : renderResult(preview.result);
+    }
   }
+}
+
+function renderRejection({ change, refusal: reason, wayOut: remedy }: Plan) {
+  return html`
+    <p class="bad">Cannot ${change}: ${reason}</p>
+    ${remedy !== "" && html`<p>${capitalize(remedy)}</p>`}
+  `;
 }
 
 const CURSORS_SHOWN_MAX = 10;
@@ -170,7 +200,6 @@ function PlanView({ plan }: { readonly plan: Plan }) {
     cursorCount,
     remarks,
     refusal: rejectionReason,
-    wayOut: remedy,
   } = plan;
   const deletedCount = Number(records);
   const isHarmless = deletedCount === 0 && cursors.length === 0 &&
@@ -178,9 +207,7 @@ function PlanView({ plan }: { readonly plan: Plan }) {
   const hiddenCursorCount = cursorCount -
     Math.min(cursors.length, CURSORS_SHOWN_MAX);
   return html`
-    ${rejectionReason !== "" &&
-      html`<p class="bad">Cannot ${plan.change}: ${rejectionReason}</p>
-      ${remedy !== "" && html`<p>${capitalize(remedy)}</p>`}`}
+    ${rejectionReason !== "" && renderRejection(plan)}
     ${isHarmless && remarks.length === 0 && html`<p>Nothing is lost.</p>`}
     ${deletedCount > 0 &&
       html`<p><strong>${pluralize(deletedCount, "record")}</strong>, about ${

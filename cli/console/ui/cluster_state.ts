@@ -3,7 +3,7 @@
  * samples for the charts.
  */
 import { useEffect, useState } from "preact/hooks";
-import { call } from "./api.ts";
+import { call, isDenied } from "./api.ts";
 import type {
   LogStatus,
   NodeStatus,
@@ -21,6 +21,8 @@ import {
 import { errorMessage } from "./format.ts";
 
 const POLL_INTERVAL_MS = 2_000;
+/** The interval for a user without permission. Agents audit each denied call. */
+const DENIED_POLL_INTERVAL_MS = 60_000;
 /** The timeout of a call to a single node. */
 const NODE_TIMEOUT_MS = 1_500;
 const HISTORY_MS = 3_600_000;
@@ -52,6 +54,8 @@ export interface Cluster {
   readonly history: readonly Sample[];
   /** The error message of the last poll, or an empty string if it succeeded. */
   readonly failure: string;
+  /** Whether the poll failed because the user may not read the status of nodes. */
+  readonly isDenied: boolean;
 }
 
 const EMPTY_CLUSTER: Cluster = {
@@ -61,6 +65,7 @@ const EMPTY_CLUSTER: Cluster = {
   snapshot: undefined,
   history: [],
   failure: "",
+  isDenied: false,
 };
 
 /**
@@ -79,7 +84,10 @@ export function useCluster(): Cluster {
         : await fetchCluster(latest);
       if (isUnmounted) return;
       setCluster(latest);
-      timer = setTimeout(poll, POLL_INTERVAL_MS);
+      timer = setTimeout(
+        poll,
+        latest.isDenied ? DENIED_POLL_INTERVAL_MS : POLL_INTERVAL_MS,
+      );
     };
     poll();
     return () => {
@@ -108,9 +116,22 @@ async function fetchCluster(previous: Cluster): Promise<Cluster> {
     const snapshot = { atMs: Date.now(), nodes: responding };
     const history = await extendHistory(previous, snapshot, servers);
     const logs = (leader ?? responding[0])?.logs ?? [];
-    return { nodes, leader, logs, snapshot, history, failure: "" };
+    return {
+      nodes,
+      leader,
+      logs,
+      snapshot,
+      history,
+      failure: "",
+      isDenied: false,
+    };
   } catch (error) {
-    return { ...previous, leader: undefined, failure: errorMessage(error) };
+    return {
+      ...previous,
+      leader: undefined,
+      failure: errorMessage(error),
+      isDenied: isDenied(error),
+    };
   }
 }
 
@@ -166,7 +187,8 @@ async function fetchStatus(server: Server): Promise<NodeStatus | undefined> {
     );
     // If the node is down, the client may have reached another node.
     return status.nodeName === server.id ? status : undefined;
-  } catch (_) {
+  } catch (error) {
+    if (isDenied(error)) throw error;
     return undefined; // The page shows the node as not responding.
   }
 }

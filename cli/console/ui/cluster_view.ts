@@ -5,22 +5,29 @@ import { Chart } from "./chart.ts";
 import type { Cluster, Node } from "./cluster_state.ts";
 import { Incident } from "./incident.ts";
 import { BusyLogs, ClusterSummary, LaggingCursors } from "./overview.ts";
-import { useQueues } from "./queue_list.ts";
+import { mergeQueues, useQueues } from "./queue_list.ts";
 import { QueueNotices, QueueTable } from "./queues_view.ts";
 import type { Sample } from "./rates.ts";
 import { type Finding, useReport } from "./report.ts";
-import { html, renderInlineCode, renderRecordCount } from "./view.ts";
+import {
+  html,
+  renderFailure,
+  renderInlineCode,
+  renderRecordCount,
+} from "./view.ts";
 import {
   errorMessage,
   formatBytes,
   formatDuration,
   formatShortCount,
+  pluralize,
 } from "./format.ts";
 import type { ComponentChild } from "preact";
 import { type Change, ChangeDialog } from "./change_dialog.ts";
 import { Menu } from "./menu.ts";
 
 const QUEUES_SHOWN_MAX = 6;
+const INCIDENTS_SHOWN_MAX = 3;
 
 /** Renders the Cluster page. */
 export function ClusterView({ cluster }: { readonly cluster: Cluster }) {
@@ -40,7 +47,7 @@ export function ClusterView({ cluster }: { readonly cluster: Cluster }) {
   });
   return html`
     <h2 class="visually-hidden">Cluster</h2>
-    ${failure !== "" && html`<p class="notice bad" role="alert">${failure}</p>`}
+    ${renderFailure(failure)}
     <div class="notices">
       <${QueueNotices} queues=${queues} excludedKind="deleted_jobs" />
     </div>
@@ -69,17 +76,44 @@ export function ClusterView({ cluster }: { readonly cluster: Cluster }) {
       <${LaggingCursors} queues=${queues} />
     </div>
     ${queues.length > 0 &&
-      html`<${QueueTable} queues=${queues.slice(0, QUEUES_SHOWN_MAX)} />`}
+      html`<${QueueTable} rows=${
+        mergeQueues(queues)
+      } initialRows=${QUEUES_SHOWN_MAX} />`}
     ${report?.findings.map(renderFinding)}
     ${report !== undefined && report.explanations.length > 0 && html`
       <section class="card lately" aria-label="Recent incidents">
-        <ol class="timeline">${report.explanations.slice(-3).toReversed().map((
-          incident,
-        ) =>
-          html`<${Incident} key=${incident.time} incident=${incident} />`
-        )}</ol>
+        <ol class="timeline">${report.explanations.slice(-INCIDENTS_SHOWN_MAX)
+          .toReversed().map((
+            incident,
+          ) =>
+            html`<${Incident} key=${incident.time} incident=${incident} />`
+          )}</ol>
+        ${report.explanations.length > INCIDENTS_SHOWN_MAX && html`
+          <p class="after">${INCIDENTS_SHOWN_MAX} of <a href="#history">${pluralize(
+            report.explanations.length,
+            "incident",
+          )}</a></p>
+        `}
       </section>
     `}
+  `;
+}
+
+/** Renders the Cluster page for a user who may not read the status of nodes. */
+export function RestrictedClusterView(
+  { cluster }: { readonly cluster: Cluster },
+) {
+  const { data: queues = [] } = useQueues();
+  return html`
+    <h2 class="visually-hidden">Cluster</h2>
+    <div class="notice info">
+      <p>Nodes, charts and history need the permission “admin” on “*”.</p>
+      <p class="quiet">${cluster.failure}</p>
+    </div>
+    <div class="pair">
+      <${BusyLogs} cluster=${cluster} />
+      <${LaggingCursors} queues=${queues} />
+    </div>
   `;
 }
 

@@ -1,60 +1,92 @@
 /**
- * Polls the cursors (stored consumer positions) of all logs, and sorts them by
- * how soon they will lose records to retention.
+ * Polls the cursors (stored consumer positions) of all logs, and merges those of
+ * one consumer, so that a group or a reader of a topic takes one row.
  */
-import { HOUR_MS } from "../../../core/timing/time.ts";
-import { call } from "./api.ts";
-import type { Cursor } from "./messages.ts";
+import type { ComponentChild } from "preact";
+import { listAll } from "./api.ts";
+import { compareNames, pluralize } from "./format.ts";
+import { compareByUrgency, type LagTotals, sumLags } from "./lag.ts";
+import { formatGroupLink, stripPartition } from "./links.ts";
+import type { Cursor, Lag } from "./messages.ts";
 import { type PollState, usePolling } from "./polling.ts";
-import { formatCount, formatDuration } from "./format.ts";
+import { html } from "./view.ts";
 
 const POLL_INTERVAL_MS = 3_000;
+/** The start of the name of every cursor of a consumer group. */
+const GROUP_PREFIX = "kafka/";
 
-/**
- * A hook that polls all cursors, the most urgent first. A new value of
- * `reloadKey` triggers an immediate poll.
- */
+/** One cursor, or the cursors with one name in the partitions that a consumer reads. */
+export interface CursorSet {
+  /** Identifies the set across polls. */
+  readonly key: string;
+  readonly name: string;
+  readonly cursors: readonly [Cursor, ...Cursor[]];
+  readonly lag: LagTotals;
+}
+
+/** Polls all cursors. A new value of `reloadKey` triggers an immediate poll. */
 export function useCursors(reloadKey?: unknown): PollState<readonly Cursor[]> {
-  const load = async () => (await listCursors()).sort(compareByUrgency);
+  const load = () =>
+    listAll<Cursor>("proglog.v1.Consumers/ListCursors", "cursors");
   return usePolling(load, POLL_INTERVAL_MS, [reloadKey]);
 }
 
-async function listCursors(): Promise<Cursor[]> {
-  const allCursors: Cursor[] = [];
-  for (let page = "";;) {
-    const { cursors, nextPage } = await call<
-      { cursors: Cursor[]; nextPage: string }
-    >("proglog.v1.Consumers/ListCursors", { page });
-    for (const cursor of cursors) allCursors.push(cursor);
-    page = nextPage;
-    if (page === "") return allCursors;
-  }
+/**
+ * Merges all cursors of a group, and other cursors that have the same name in the
+ * logs "T", "T/1" and so on. Returns the most urgent set first.
+ */
+export function mergeCursors(cursors: readonly Cursor[]): CursorSet[] {
+  return collectSets(
+    cursors,
+    ({ name, log }) =>
+      name.startsWith(GROUP_PREFIX) ? name : `${name} ${stripPartition(log)}`,
+  );
 }
 
-/** Orders cursors by lost records, then by time until loss, then by lag. */
-function compareByUrgency(a: Cursor, b: Cursor): number {
-  const getTimeToLossMs = ({ timeToLossMs }: Cursor) =>
-    Number(timeToLossMs ?? Infinity);
-  return Number(b.lostRecords) - Number(a.lostRecords) ||
-    (getTimeToLossMs(a) === getTimeToLossMs(b)
-      ? 0
-      : getTimeToLossMs(a) - getTimeToLossMs(b)) ||
-    Number(b.lagRecords) - Number(a.lagRecords) || (a.name < b.name ? -1 : 1);
+/** Returns a set for each cursor, the most urgent first. */
+export function separateCursors(cursors: readonly Cursor[]): CursorSet[] {
+  return collectSets(cursors, ({ name, log }) => `${name} ${log}`);
+}
+
+function collectSets(
+  all: readonly Cursor[],
+  getKey: (cursor: Cursor) => string,
+): CursorSet[] {
+  return Array.from(Map.groupBy(all, getKey), ([key, members]) => {
+    const cursors = members as [Cursor, ...Cursor[]];
+    const lag = sumLags(cursors.map(toLag));
+    return { key, name: cursors[0].name, cursors, lag };
+  }).sort((a, b) =>
+    compareByUrgency(a.lag, b.lag) || compareNames(a.key, b.key)
+  );
+}
+
+function toLag(cursor: Cursor): Lag {
+  const { lagRecords: records, lagBytes: bytes, lagMs: ageMs } = cursor;
+  return { ...cursor, records, bytes, ageMs };
 }
 
 /**
- * Returns the CSS class and the text that describe a cursor's actual or
- * upcoming data loss.
+ * Returns the link to the group that owns a cursor, or undefined for other
+ * cursors. If the name is an escaped or hashed ID, it links to the list of groups.
  */
-export function describeLoss(
-  { lostRecords, timeToLossMs }: Cursor,
-): [string, string] {
-  const lostCount = Number(lostRecords);
-  if (lostCount > 0) return ["bad", `${formatCount(lostCount)} lost`];
-  if (timeToLossMs === undefined) return ["quiet", "never"];
-  const remainingMs = Number(timeToLossMs);
-  return [
-    remainingMs < HOUR_MS ? "bad" : "warn",
-    `in ${formatDuration(remainingMs)}`,
-  ];
+export function findGroupLink(cursorName: string): string | undefined {
+  if (!cursorName.startsWith(GROUP_PREFIX)) return undefined;
+  const id = cursorName.slice(GROUP_PREFIX.length);
+  return id.includes("/") ? "#groups" : formatGroupLink(id);
+}
+
+/** Renders the name of a set, as a link if it belongs to a group. */
+export function renderCursorName({ name }: CursorSet): ComponentChild {
+  const link = findGroupLink(name);
+  const text = html`<strong title=${name}>${name}</strong>`;
+  return link === undefined ? text : html`<a href=${link}>${text}</a>`;
+}
+
+/** Renders a link to the log of a set, or a summary if it has several logs. */
+export function renderCursorLogs({ cursors }: CursorSet): ComponentChild {
+  const [{ log }] = cursors;
+  if (cursors.length === 1) return html`<a href="#logs/${log}">${log}</a>`;
+  const names = new Set(cursors.map(({ log }) => stripPartition(log)));
+  return `${[...names].join(", ")} (${pluralize(cursors.length, "log")})`;
 }

@@ -1,51 +1,70 @@
 /**
  * The Cursors page: the lag of each cursor, with actions to reset or delete it.
+ * The cursors of a group or a topic take one row, which leads to a list of them.
  */
-import { useState } from "preact/hooks";
+import { useMemo, useState } from "preact/hooks";
 import { ChangeDialog } from "./change_dialog.ts";
-import { describeLoss, useCursors } from "./cursor_list.ts";
+import {
+  type CursorSet,
+  findGroupLink,
+  mergeCursors,
+  renderCursorLogs,
+  renderCursorName,
+  separateCursors,
+  useCursors,
+} from "./cursor_list.ts";
+import { pluralize } from "./format.ts";
+import {
+  LAG_COLUMN,
+  LAG_SIZE_COLUMN,
+  LOSS_COLUMN,
+  TIME_LAG_COLUMN,
+} from "./lag_columns.ts";
 import { Menu } from "./menu.ts";
 import type { Cursor } from "./messages.ts";
 import { createQueueCursorMatcher, useQueues } from "./queue_list.ts";
 import { ResetDialog } from "./reset_dialog.ts";
-import { getInputValue, html, renderRecordCount } from "./view.ts";
-import { formatBytes, formatCount, formatDuration } from "./format.ts";
-
-const ROWS_MAX = 200;
+import { type Column, renderHiddenHeading, renderTable } from "./table.ts";
+import { getInputValue, html, renderPollStatus, renderTitle } from "./view.ts";
 
 interface CursorDialog {
   readonly action: "reset" | "delete";
   readonly cursor: Cursor;
 }
 
-/** Renders the Cursors page. The cursors of work queues are left out. */
-export function CursorsView() {
+/**
+ * Renders the Cursors page. The cursors of work queues are left out. If `name` is
+ * not empty, the page lists each cursor with that name separately.
+ */
+export function CursorsView({ name }: { readonly name: string }) {
   const [search, setSearch] = useState("");
   const [openDialog, setOpenDialog] = useState<CursorDialog>();
   const { data: allCursors, failure } = useCursors(openDialog);
   const { data: queues } = useQueues();
-  const belongsToQueue = createQueueCursorMatcher(queues);
-  const cursors = allCursors?.filter((cursor) => !belongsToQueue(cursor));
-  const matching =
-    cursors?.filter(({ name, log }) => `${name} ${log}`.includes(search)) ?? [];
+  const sets = useMemo(() => {
+    const belongsToQueue = createQueueCursorMatcher(queues);
+    const cursors = allCursors?.filter((cursor) => !belongsToQueue(cursor));
+    if (cursors === undefined) return undefined;
+    return name === ""
+      ? mergeCursors(cursors)
+      : separateCursors(cursors.filter((cursor) => cursor.name === name));
+  }, [allCursors, queues]);
+  const isMatch = ({ name, log }: Cursor) => `${name} ${log}`.includes(search);
   return html`
     <div class="head">
-      <h2>Cursors</h2>
+      ${renderTitle("Cursors", name)}
       <input type="search" placeholder="Cursor or log…" value=${search} data-find
         aria-label="Cursor or log"
         onInput=${(event: Event) => setSearch(getInputValue(event))} />
     </div>
-    ${failure !== "" && html`<p class="notice bad" role="alert">${failure}</p>`}
-    ${cursors?.length === 0
-      ? EMPTY_STATE
-      : renderTable(matching, setOpenDialog)}
-    ${matching.length > ROWS_MAX &&
-      html`
-        <p
-          class="after">${formatCount(ROWS_MAX)} of ${formatCount(
-            matching.length,
-          )}: those closest to data loss are shown.</p>
-      `}
+    ${renderPollStatus({ data: sets, failure })}
+    ${sets?.length === 0 ? EMPTY_STATE : sets && renderTable({
+      label: "Cursors",
+      noun: "row",
+      columns: createColumns(setOpenDialog),
+      items: sets.filter(({ cursors }) => cursors.some(isMatch)),
+      getKey: ({ key }) => key,
+    })}
     ${queues !== undefined && queues.length > 0 &&
       html`<p class="after">Work queues are on the <a href="#queues">Queues</a> page.</p>`}
     ${openDialog !== undefined &&
@@ -55,7 +74,7 @@ export function CursorsView() {
 
 const EMPTY_STATE = html`<div class="card empty">
   <p>There are no cursors yet.</p>
-  <p class="quiet">A cursor stores a consumer's position:
+  <p class="quiet">A cursor stores a consumer's position:${" "}
     <code>proglog consume --cursor NAME</code> creates one.</p>
 </div>`;
 
@@ -71,66 +90,47 @@ function renderDialog({ action, cursor }: CursorDialog, onClose: () => void) {
     `;
 }
 
-function renderTable(
-  cursors: readonly Cursor[],
-  onOpen: (dialog: CursorDialog) => void,
-) {
-  return html`
-    <section class="card" aria-label="Cursors">
-      <table>
-        <thead>
-          <tr>
-            <th>Cursor</th>
-            <th class="wide">Log</th>
-            <th class="number">Lag</th>
-            <th class="number wide">Size</th>
-            <th class="number wide">Time lag</th>
-            <th class="wide">Consumer</th>
-            <th>Data loss</th>
-            <th class="narrow"><span class="visually-hidden">Actions</span></th>
-          </tr>
-        </thead>
-        <tbody>${cursors.slice(0, ROWS_MAX).map((cursor) =>
-          html`
-            <${CursorRow} key=${`${cursor.log} ${cursor.name}`}
-              cursor=${cursor} onOpen=${onOpen} />
-          `
-        )}</tbody>
-      </table>
-    </section>
-  `;
+type OpenHandler = (dialog: CursorDialog) => void;
+
+function createColumns(onOpen: OpenHandler): Column<CursorSet>[] {
+  const renderName = (set: CursorSet) =>
+    html`${renderCursorName(set)}
+      <small class="phone">${renderCursorLogs(set)}</small>`;
+  return [
+    ["Cursor", "name", renderName],
+    ["Log", "wide name", renderCursorLogs],
+    LAG_COLUMN,
+    LAG_SIZE_COLUMN,
+    TIME_LAG_COLUMN,
+    ["Consumer", "wide", describeHolders],
+    LOSS_COLUMN,
+    [
+      renderHiddenHeading("Actions"),
+      "narrow",
+      (set) => renderActions(set, onOpen),
+    ],
+  ];
 }
 
-interface RowProps {
-  readonly cursor: Cursor;
-  readonly onOpen: (dialog: CursorDialog) => void;
+function describeHolders({ name, cursors }: CursorSet): string {
+  const holders = new Set(cursors.map(({ holder }) => holder).filter(Boolean));
+  if (holders.size > 1) return pluralize(holders.size, "consumer");
+  const [holder] = holders;
+  return holder ?? (findGroupLink(name) === undefined ? "–" : "Kafka group");
 }
 
-function CursorRow({ cursor, onOpen }: RowProps) {
-  const { log, name, holder } = cursor;
-  const lag = Number(cursor.lagRecords);
-  const isBehind = lag > 0;
-  const [lossClass, lossText] = describeLoss(cursor);
+function renderActions({ name, cursors }: CursorSet, onOpen: OpenHandler) {
+  const [cursor] = cursors;
+  if (cursors.length > 1) {
+    return html`
+      <a class="row-link" href="#cursors/${name}"
+        aria-label="List the cursors of ${name}">List</a>
+    `;
+  }
   return html`
-    <tr>
-      <td class="name"><strong>${name}</strong>
-        <small class="phone">${log}</small></td>
-      <td class="wide"><a href="#logs/${log}">${log}</a></td>
-      <td class="number">${isBehind ? renderRecordCount(lag) : "none"}</td>
-      <td class="number wide">${isBehind
-        ? formatBytes(Number(cursor.lagBytes))
-        : "–"}</td>
-      <td class="number wide">${isBehind
-        ? formatDuration(Number(cursor.lagMs))
-        : "–"}</td>
-      <td class="wide">${holder || "–"}</td>
-      <td class="wrap ${lossClass}">${lossText}</td>
-      <td class="narrow">
-        <${Menu} label="Actions for ${name}" items=${[
-          ["Reset…", () => onOpen({ action: "reset", cursor })],
-          ["Delete…", () => onOpen({ action: "delete", cursor })],
-        ]} />
-      </td>
-    </tr>
+    <${Menu} label="Actions for ${name}" items=${[
+      ["Reset…", () => onOpen({ action: "reset", cursor })],
+      ["Delete…", () => onOpen({ action: "delete", cursor })],
+    ]} />
   `;
 }

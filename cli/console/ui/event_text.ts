@@ -180,6 +180,18 @@ const ADMIN_CALLS: Readonly<Record<string, CallDescription>> = {
   "Storage.Erase": ["request", "requested", () => "an erasure"],
   "Consumers.Reset": ["reset", "reset", describeCursor],
   "Consumers.DeleteCursor": ["delete", "deleted", describeCursor],
+  "Topics.Create": ["create", "created", describeTopic],
+  "Topics.Adopt": ["form", "formed", describeTopic],
+  "Topics.Grow": [
+    "grow",
+    "grew",
+    ({ name, partitionCount }) =>
+      `the topic ${name} to ${partitionCount} partitions`,
+  ],
+  "Topics.Configure": ["configure", "configured", describeTopic],
+  "Topics.Delete": ["delete", "deleted", describeTopic],
+  "Groups.Reset": ["reset", "reset", ({ name }) => `the group ${name}`],
+  "Groups.Delete": ["delete", "deleted", describeGroups],
 };
 const DRAIN_CALL: CallDescription = ["drain", "drained", (_, node) => node];
 const END_DRAIN_CALL: CallDescription = [
@@ -188,8 +200,20 @@ const END_DRAIN_CALL: CallDescription = [
   (_, node) => `${node} back into service`,
 ];
 
-function describeLog({ name }: Fields): string {
-  return `the log ${name}`;
+function describeLog({ name, wholeTopic }: Fields): string {
+  return `the ${wholeTopic ? "topic" : "log"} ${name}`;
+}
+
+function describeTopic({ name }: Fields): string {
+  return `the topic ${name}`;
+}
+
+function describeGroups({ filter = {} }: Fields): string {
+  const { names, ...conditions } = filter as { readonly names?: string[] };
+  const groups = names === undefined
+    ? "groups"
+    : `the group${names.length === 1 ? "" : "s"} ${names.join(", ")}`;
+  return `${groups}${formatDetails(conditions)}`;
 }
 
 function describeCursor({ name, log }: Fields): string {

@@ -56,6 +56,45 @@ export function formatTimeForInput(ms: number): string {
   return formatTime(ms).slice(0, 19).replace(" ", "T");
 }
 
+/** An event that is more recent than this is shown as "now". */
+const JUST_NOW_THRESHOLD_MS = 5_000;
+
+/** Formats a Unix time relative to the present, such as "3 min ago". 0 is "never". */
+export function formatAge(timeMs: number): string {
+  if (timeMs === 0) return "never";
+  const ageMs = Date.now() - timeMs;
+  return ageMs < JUST_NOW_THRESHOLD_MS ? "now" : `${formatDuration(ageMs)} ago`;
+}
+
+/** Maximum number of ranges that `formatRanges` lists. */
+const RANGES_MAX = 12;
+
+/** Formats whole numbers as ranges, such as "0–3, 7", and counts those that it omits. */
+export function formatRanges(numbers: readonly number[]): string {
+  const ranges: { first: number; last: number }[] = [];
+  let omittedCount = 0;
+  for (const value of numbers.toSorted((a, b) => a - b)) {
+    const range = ranges.at(-1);
+    if (range?.last === value - 1) range.last = value;
+    else if (ranges.length < RANGES_MAX) {
+      ranges.push({ first: value, last: value });
+    } else omittedCount += 1;
+  }
+  const text = ranges.map(({ first, last }) =>
+    first === last ? `${first}` : `${first}–${last}`
+  ).join(", ");
+  return omittedCount === 0
+    ? text
+    : `${text} and ${formatCount(omittedCount)} more`;
+}
+
+const NAME_COLLATOR = new Intl.Collator("en", { numeric: true });
+
+/** Compares names, and numbers in them by value: "orders/2" precedes "orders/10". */
+export function compareNames(a: string, b: string): number {
+  return NAME_COLLATOR.compare(a, b);
+}
+
 /** Returns the message of a thrown value. */
 export function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);

@@ -25,6 +25,8 @@ interface ClusterState {
   >[];
   /** The error message of the last poll, or an empty string if it succeeded. */
   readonly failure: string;
+  /** Whether the user may not read the status of nodes. */
+  readonly isDenied: boolean;
 }
 
 /**
@@ -32,9 +34,10 @@ interface ClusterState {
  * class.
  */
 export function summarizeHealth(
-  { nodes, leader, logs, failure }: ClusterState,
+  { nodes, leader, logs, failure, isDenied }: ClusterState,
   nowMs: number,
 ): { kind: "" | "good" | "warn" | "bad"; text: string } {
+  if (isDenied) return { kind: "", text: "No permission to see the health" };
   if (failure !== "") return { kind: "bad", text: failure };
   if (nodes.length === 0) {
     return { kind: "", text: "Connecting to the cluster…" };

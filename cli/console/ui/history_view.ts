@@ -6,7 +6,7 @@ import { useMemo, useState } from "preact/hooks";
 import { toEventLines } from "./event_text.ts";
 import { formatEventTime, Incident } from "./incident.ts";
 import { useReport } from "./report.ts";
-import { getInputValue, html } from "./view.ts";
+import { getInputValue, html, renderFailure } from "./view.ts";
 import { formatCount } from "./format.ts";
 
 const EVENTS_MAX = 300;
@@ -26,7 +26,7 @@ export function HistoryView() {
     <div class="head">
       <h2>History</h2>
     </div>
-    ${failure !== "" && html`<p class="notice bad" role="alert">${failure}</p>`}
+    ${renderFailure(failure)}
     ${report === undefined
       ? failure === "" && html`<p class="quiet" role="status">
         Collecting logs from all nodes…</p>`

@@ -1,6 +1,7 @@
 /**
  * Computes the append rate of each log from successive polls, and sorts logs.
  */
+import { compareNames } from "./format.ts";
 import type { LogInfo } from "./messages.ts";
 
 /** Maximum number of rates kept for each log. */
@@ -67,7 +68,7 @@ export function sortLogs(
   };
   const rows = logs.map((log) => ({ log, sortKey: getSortKey(log) }));
   rows.sort((a, b) =>
-    b.sortKey - a.sortKey || (a.log.name < b.log.name ? -1 : 1)
+    b.sortKey - a.sortKey || compareNames(a.log.name, b.log.name)
   );
   return rows.map(({ log }) => log);
 }

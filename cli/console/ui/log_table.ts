@@ -1,4 +1,5 @@
-/** Polls the list of logs, and renders it as a sortable table. */
+/** Polls the list of logs, and renders it as a sortable table. A topic takes one row. */
+import type { ComponentChild } from "preact";
 import { useMemo, useRef } from "preact/hooks";
 import { call } from "./api.ts";
 import {
@@ -10,17 +11,17 @@ import {
 import type { LogInfo } from "./messages.ts";
 import { formatRetention, type RetentionDefaults } from "./summary.ts";
 import { type PollState, usePolling } from "./polling.ts";
+import { Sparkline } from "./sparkline.ts";
 import { html } from "./view.ts";
 import {
+  formatAge,
   formatBytes,
   formatCount,
-  formatDuration,
   formatShortCount,
+  pluralize,
 } from "./format.ts";
 
 const POLL_INTERVAL_MS = 2_000;
-/** An append that is more recent than this is shown as "now". */
-const JUST_NOW_THRESHOLD_MS = 5_000;
 
 /**
  * The server-side order for each table order. The server cannot sort by rate,
@@ -56,7 +57,7 @@ export function useLogs(
       { logs: LogInfo[]; nextPage: string }
     >(
       "proglog.v1.Logs/List",
-      { prefix, limit: limit + 1, order: serverOrder },
+      { prefix, limit: limit + 1, order: serverOrder, mergePartitions: true },
     );
     const pollResult = { logs: logs.slice(0, limit), atMs: Date.now() };
     snapshot.current = createSnapshot(snapshot.current, pollResult);
@@ -67,16 +68,20 @@ export function useLogs(
 }
 
 interface Props {
+  /** Whether a log that has no other partitions is shown as a log or as a topic. */
+  readonly kind: "log" | "topic";
   readonly snapshot: LogsSnapshot;
   readonly order: LogOrder;
   readonly onOrderChange: (order: LogOrder) => void;
   readonly rowsMax: number;
+  /** The content below the rows. */
+  readonly footer?: ComponentChild;
   readonly defaults: RetentionDefaults | undefined;
 }
 
 /** Renders the table of logs. Clicking a column header sorts by that column. */
 export function LogTable(
-  { snapshot, order, onOrderChange, rowsMax, defaults }: Props,
+  { kind, snapshot, order, onOrderChange, rowsMax, defaults, footer }: Props,
 ) {
   const renderHeader = (column: LogOrder, name: string, className = "number") =>
     html`
@@ -88,24 +93,27 @@ export function LogTable(
           : "descending"}><button class="sort" onClick=${() =>
           onOrderChange(column)}>${name}</button></th>
     `;
+  const title = kind === "log" ? "Log" : "Topic";
   // Memoize the rows: there can be hundreds, and the page is rendered again on
   // every cluster poll.
   const rows = useMemo(
     () =>
       sortLogs(snapshot, order).slice(0, rowsMax).map((log) =>
         html`
-          <${LogRow} key=${log.name} log=${log} defaults=${defaults}
+          <${LogRow} key=${log.name} kind=${kind} log=${log}
+            defaults=${defaults}
             rates=${snapshot.rates.get(log.name) ?? []} />
         `
       ),
     [snapshot, order, rowsMax, defaults?.retentionBytes, defaults?.retentionMs],
   );
   return html`
-    <section class="card" aria-label="Logs">
+    <section class="card" aria-label="${title}s">
       <table>
         <thead>
           <tr>
-            ${renderHeader("name", "Log", "")}
+            ${renderHeader("name", title, "")}
+            ${kind === "topic" && html`<th class="number wide">Partitions</th>`}
             <th class="number wide">Records</th>
             ${renderHeader("rate", "Records/s")}
             <th class="wide"><span class="visually-hidden">Recent rate</span></th>
@@ -116,22 +124,36 @@ export function LogTable(
         </thead>
         <tbody>${rows}</tbody>
       </table>
+      ${footer}
     </section>
   `;
 }
 
-interface RowProps {
+interface RowProps extends Pick<Props, "kind"> {
   readonly log: LogInfo;
   readonly rates: readonly number[];
   readonly defaults: RetentionDefaults | undefined;
 }
 
-function LogRow({ log, rates, defaults }: RowProps) {
-  const ageMs = Date.now() - Number(log.appendedMs);
+function LogRow({ kind, log, rates, defaults }: RowProps) {
+  const { name, topic, partitionCount = 1 } = log;
+  const isMerged = topic === name;
+  const view = isMerged || kind === "topic" && topic === undefined
+    ? "topics"
+    : "logs";
+  const note = isMerged
+    ? pluralize(partitionCount, "partition")
+    : topic && `partition of ${topic}`;
+  const noteClass = isMerged && kind === "topic" ? "phone" : "log-name";
   const rate = rates.at(-1);
   return html`
     <tr>
-      <td class="name"><a href="#logs/${log.name}">${log.name}</a></td>
+      <td class="name"><a href="#${view}/${name}" title=${name}>${name}</a>
+        ${note && html`<small class=${noteClass}> ${note}</small>`}</td>
+      ${kind === "topic" &&
+        html`<td class="number wide">${
+          topic === undefined || isMerged ? formatCount(partitionCount) : "–"
+        }</td>`}
       <td class="number wide">${formatCount(
         Number(log.nextOffset) - Number(log.lowestOffset),
       )}</td>
@@ -143,34 +165,8 @@ function LogRow({ log, rates, defaults }: RowProps) {
           html`<${Sparkline} values=${rates} />`}
       </td>
       <td class="number">${formatBytes(Number(log.sizeBytes))}</td>
-      <td class="number wide">${log.appendedMs === "0"
-        ? "never"
-        : ageMs < JUST_NOW_THRESHOLD_MS
-        ? "now"
-        : `${formatDuration(ageMs)} ago`}</td>
+      <td class="number wide">${formatAge(Number(log.appendedMs))}</td>
       <td class="wide">${formatRetention(log, defaults)}</td>
     </tr>
-  `;
-}
-
-const SPARKLINE_WIDTH = 90;
-const SPARKLINE_HEIGHT = 20;
-const SPARKLINE_POINTS = 30;
-
-/** Renders a sparkline. */
-function Sparkline({ values }: { readonly values: readonly number[] }) {
-  const max = Math.max(1, ...values);
-  const points = values.map((value, index) => {
-    const x = SPARKLINE_WIDTH -
-      (values.length - 1 - index) * (SPARKLINE_WIDTH / (SPARKLINE_POINTS - 1));
-    return `${x.toFixed(1)},${
-      (SPARKLINE_HEIGHT - 1 - value / max * (SPARKLINE_HEIGHT - 2)).toFixed(1)
-    }`;
-  });
-  return html`
-    <svg class="spark" width=${SPARKLINE_WIDTH} height=${SPARKLINE_HEIGHT}
-      aria-hidden="true">
-      <polyline points=${points.join(" ")} />
-    </svg>
   `;
 }

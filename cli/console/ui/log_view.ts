@@ -1,18 +1,24 @@
 /** The page of one log: its summary, its actions and its records. */
-import { useEffect, useRef, useState } from "preact/hooks";
-import { TOMBSTONE_FLAG } from "../../../core/log/record.ts";
+import { useState } from "preact/hooks";
 import { call } from "./api.ts";
 import { type Change, ChangeDialog } from "./change_dialog.ts";
 import { formatRetention, type RetentionDefaults } from "./summary.ts";
+import { renderTopicLink } from "./links.ts";
 import { Menu } from "./menu.ts";
 import type { LogInfo } from "./messages.ts";
 import { usePolling } from "./polling.ts";
+import { ProduceDialog } from "./produce_dialog.ts";
 import { countDeadLetters, formatQueueLink, useQueues } from "./queue_list.ts";
 import { Records } from "./records.ts";
 import { RetentionDialog } from "./retention.ts";
-import { getInputValue, html, isReadOnly } from "./view.ts";
 import {
-  errorMessage,
+  getInputValue,
+  html,
+  isReadOnly,
+  renderFailure,
+  renderTitle,
+} from "./view.ts";
+import {
   formatBytes,
   formatCount,
   formatDuration,
@@ -39,7 +45,7 @@ export function LogView({ name, defaults }: ViewProps) {
   return html`
     <div class="head">
       <div>
-        <h2><a href="#logs">Logs</a> <span aria-hidden="true">/</span> ${name}</h2>
+        ${renderTitle("Logs", name)}
         <p class="quiet subtitle">${log === undefined
           ? " "
           : describeLog(log, defaults)}</p>
@@ -54,13 +60,25 @@ export function LogView({ name, defaults }: ViewProps) {
         ["Delete…", () => setDialogKind("delete")],
       ]} />
     </div>
-    ${failure !== "" && html`<p class="notice bad" role="alert">${failure}</p>`}
+    ${renderFailure(failure)}
+    ${log !== undefined && renderPartitionNotice(log)}
     ${name.endsWith(".dead") && html`<${DeadLetterLinks} log=${name} />`}
-    <${Records} key=${name} log=${name} />
+    <${Records} key=${name} kind="log" name=${name} />
     ${dialogKind !== undefined && log !== undefined && html`
       <${LogDialog} kind=${dialogKind} log=${log} onClose=${() =>
         setDialogKind(undefined)} />
     `}
+  `;
+}
+
+/** Renders a link to the topic, if the log is one of several partitions. */
+function renderPartitionNotice({ topic, partition, partitionCount }: LogInfo) {
+  if (topic === undefined) return undefined;
+  const count = formatCount(partitionCount ?? 0);
+  return html`
+    <p
+      class="notice info">This page covers only partition ${partition}. The topic${" "}
+      ${renderTopicLink(topic)} has ${count} partitions.</p>
   `;
 }
 
@@ -125,9 +143,11 @@ function LogDialog({ kind, log, onClose }: DialogProps) {
   const [beforeOffset, setBeforeOffset] = useState(log.lowestOffset);
   const { name } = log;
   if (kind === "produce") {
-    return html`<${ProduceDialog} log=${name} isCompacted=${
-      log.settings?.compaction?.enabled === true
-    } onClose=${onClose} />`;
+    return html`
+      <${ProduceDialog} kind="log" name=${name} isCompacted=${log.settings
+        ?.compaction?.enabled === true}
+        onClose=${onClose} />
+    `;
   }
   if (kind === "retention") {
     return html`<${RetentionDialog} log=${log} onClose=${onClose} />`;
@@ -160,82 +180,4 @@ function LogDialog({ kind, log, onClose }: DialogProps) {
       setBeforeOffset(getInputValue(event))} /></label></p>`
   }
   </${ChangeDialog}>`;
-}
-
-interface ProduceDialogProps {
-  readonly log: string;
-  /** Whether the log requires keys, and the form offers tombstones. */
-  readonly isCompacted: boolean;
-  readonly onClose: () => void;
-}
-
-/**
- * Renders a form that appends one record. It stays open for the next record.
- */
-function ProduceDialog({ log, isCompacted, onClose }: ProduceDialogProps) {
-  const dialog = useRef<HTMLDialogElement>(null);
-  const [value, setValue] = useState("");
-  const [key, setKey] = useState("");
-  const [isTombstone, setIsTombstone] = useState(false);
-  const [status, setStatus] = useState({ kind: "good", text: "" });
-  useEffect(() => dialog.current?.showModal(), []);
-  const handleSubmit = async (event: Event) => {
-    event.preventDefault();
-    const record = {
-      key: encodeBase64(key),
-      ...(isTombstone
-        ? { flags: TOMBSTONE_FLAG }
-        : { value: encodeBase64(value) }),
-    };
-    try {
-      const { offset } = await call<{ offset: string }>("log.v1.Log/Produce", {
-        log,
-        record,
-      });
-      const text = `Appended at offset ${formatCount(Number(offset))}`;
-      setStatus({ kind: "good", text });
-      setValue("");
-    } catch (error) {
-      setStatus({ kind: "bad", text: errorMessage(error) });
-    }
-  };
-  const submitOnCtrlEnter = (event: KeyboardEvent) => {
-    if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) {
-      handleSubmit(event);
-    }
-  };
-  return html`
-    <dialog ref=${dialog} onClose=${onClose} aria-labelledby="produce-title">
-      <form onSubmit=${handleSubmit} onKeyDown=${submitOnCtrlEnter}>
-        <h2 id="produce-title">New record in ${log}</h2>
-        <label class="field">Value
-          <textarea rows="7" autofocus spellcheck="false" value=${value}
-            disabled=${isTombstone}
-            onInput=${(event: Event) =>
-              setValue(getInputValue(event))} /></label>
-        <label class="field">${isCompacted ? "Key" : "Key (optional)"}
-          <input required=${isCompacted} value=${key} spellcheck="false"
-            onInput=${(event: Event) => setKey(getInputValue(event))} /></label>
-        ${isCompacted && html`
-          <label><input type="checkbox" checked=${isTombstone}
-            onChange=${() =>
-              setIsTombstone(
-                !isTombstone,
-              )} /> Delete the key with a tombstone</label>
-        `}
-        <p class=${status.kind} role="status">${status.text || " "}</p>
-        <p class="actions">
-          <span class="quiet">Ctrl+Enter appends</span>
-          <button type="button" onClick=${() => dialog.current?.close()}>
-            Close</button>
-          <button class="main">Append</button>
-        </p>
-      </form>
-    </dialog>
-  `;
-}
-
-function encodeBase64(text: string): string {
-  const bytes = new TextEncoder().encode(text);
-  return btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
 }

@@ -1,11 +1,13 @@
 /**
- * The Logs page. It searches by name prefix, because there can be 100,000 logs.
+ * The Logs page and the Topics page. Every log that is not a partition is also a
+ * topic, so they share one listing. It searches by name prefix, because there can
+ * be 100,000 logs.
  */
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { LogOrder } from "./log_rates.ts";
 import { LogTable, useLogs } from "./log_table.ts";
 import type { RetentionDefaults } from "./summary.ts";
-import { getInputValue, html, isReadOnly } from "./view.ts";
+import { getInputValue, html, isReadOnly, renderPollStatus } from "./view.ts";
 import { errorMessage, formatCount } from "./format.ts";
 import { call } from "./api.ts";
 import {
@@ -13,6 +15,8 @@ import {
   parseRetention,
   RetentionFields,
 } from "./retention.ts";
+import { usePolling } from "./polling.ts";
+import { CreateTopicDialog } from "./topic_dialogs.ts";
 
 const INITIAL_ROWS = 100;
 /** Maximum number of rows. A larger table is slow to render. */
@@ -26,34 +30,65 @@ const ORDER_LABELS: Readonly<Record<LogOrder, string>> = {
   appended: "with the latest records",
 };
 
+/** The interval at which the Topics page checks whether the agents support it. */
+const SUPPORT_POLL_INTERVAL_MS = 30_000;
+
+interface Props {
+  readonly defaults: RetentionDefaults | undefined;
+}
+
 /** Renders the Logs page. */
-export function LogsView(
-  { defaults }: { readonly defaults: RetentionDefaults | undefined },
+export function LogsView({ defaults }: Props) {
+  return html`<${Listing} kind="log" defaults=${defaults} />`;
+}
+
+/** Renders the Topics page. An agent before 0.6.0 would list partitions as topics. */
+export function TopicsView({ defaults }: Props) {
+  const { data, failure } = usePolling(
+    () => call("proglog.v1.Topics/List", { limit: 1 }),
+    SUPPORT_POLL_INTERVAL_MS,
+  );
+  return data === undefined
+    ? html`
+      <div class="head">
+        <h2>Topics</h2>
+      </div>${renderPollStatus({ data, failure })}
+    `
+    : html`<${Listing} kind="topic" defaults=${defaults} />`;
+}
+
+function Listing(
+  { kind, defaults }: Props & { readonly kind: "log" | "topic" },
 ) {
   const [prefix, setPrefix] = useState("");
   const [limit, setLimit] = useState(INITIAL_ROWS);
   const [order, setOrder] = useState<LogOrder>("name");
   const [isCreating, setCreating] = useState(false);
+  const CreateDialog = kind === "log" ? CreateLogDialog : CreateTopicDialog;
   const { data: snapshot, failure } = useLogs({ prefix, limit, order });
   return html`
     <div class="head">
-      <h2>Logs</h2>
+      <h2>${kind === "log" ? "Logs" : "Topics"}</h2>
       <input type="search" placeholder="Name prefix…" value=${prefix}
         aria-label="Name prefix" data-find
         onInput=${(event: Event) => setPrefix(getInputValue(event))} />
       ${!isReadOnly() && html`
-        <button class="main" onClick=${() => setCreating(true)}>New log</button>
+        <button class="main" onClick=${() =>
+          setCreating(true)}>New ${kind}</button>
       `}
     </div>
-    ${failure !== "" && html`<p class="notice bad" role="alert">${failure}</p>`}
+    ${renderPollStatus({ data: snapshot, failure })}
     ${snapshot?.logs.length === 0
       ? html`
         <div class="card empty">
-          <p>No log begins with “${prefix}”.</p>
+          <p>${prefix === ""
+            ? `There are no ${kind}s that you may see.`
+            : `No ${kind} begins with “${prefix}”.`}</p>
         </div>
       `
       : snapshot !== undefined && html`
-        <${LogTable} snapshot=${snapshot} order=${order} onOrderChange=${setOrder}
+        <${LogTable} kind=${kind} snapshot=${snapshot} order=${order}
+          onOrderChange=${setOrder}
           rowsMax=${limit} defaults=${defaults} />
       `}
     ${snapshot?.hasMore &&
@@ -67,7 +102,7 @@ export function LogsView(
           : "Enter a name prefix to see others."
       }</p>`}
     ${isCreating && html`
-      <${CreateLogDialog} name=${prefix} onClose=${() => setCreating(false)} />
+      <${CreateDialog} name=${prefix} onClose=${() => setCreating(false)} />
     `}
   `;
 }

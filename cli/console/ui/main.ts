@@ -5,21 +5,27 @@
 import { render } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { type Cluster, useCluster } from "./cluster_state.ts";
-import { ClusterView } from "./cluster_view.ts";
+import { ClusterView, RestrictedClusterView } from "./cluster_view.ts";
 import { CursorsView } from "./cursors_view.ts";
+import { GroupView } from "./group_view.ts";
+import { GroupsView } from "./groups_view.ts";
 import { summarizeHealth } from "./health.ts";
 import { HistoryView } from "./history_view.ts";
 import { ShortcutsDialog, useShortcuts } from "./shortcuts.ts";
+import { parseRoute, type Route } from "./links.ts";
 import { LogView } from "./log_view.ts";
-import { LogsView } from "./logs_view.ts";
+import { LogsView, TopicsView } from "./logs_view.ts";
 import { QueueView } from "./queue_view.ts";
 import { QueuesView } from "./queues_view.ts";
+import { TopicView } from "./topic_view.ts";
 import { html, isReadOnly } from "./view.ts";
 
 const VIEWS = [
   ["#cluster", "Cluster"],
   ["#logs", "Logs"],
   ["#cursors", "Cursors"],
+  ["#topics", "Topics"],
+  ["#groups", "Groups"],
   ["#queues", "Queues"],
   ["#history", "History"],
 ] as const;
@@ -58,20 +64,6 @@ function App() {
   `;
 }
 
-interface Route {
-  readonly view: string;
-  readonly path: string;
-}
-
-/**
- * Parses a URL fragment such as "#logs/orders" into a view and the log or queue
- * that it shows.
- */
-function parseRoute(hash: string): Route {
-  const [view = "", ...segments] = decodeURIComponent(hash).split("/");
-  return { view: view || "#cluster", path: segments.join("/") };
-}
-
 function renderView({ view, path }: Route, cluster: Cluster) {
   const defaults = cluster.leader ?? cluster.snapshot?.nodes[0];
   switch (view) {
@@ -80,15 +72,28 @@ function renderView({ view, path }: Route, cluster: Cluster) {
         ? html`<${LogsView} defaults=${defaults} />`
         : html`<${LogView} key=${path} name=${path} defaults=${defaults} />`;
     case "#cursors":
-      return html`<${CursorsView} />`;
-    case "#queues":
+      return html`<${CursorsView} key=${path} name=${path} />`;
+    case "#topics": {
+      const [name, tab] = path.split(":");
+      return path === "" ? html`<${TopicsView} defaults=${defaults} />` : html`
+        <${TopicView} key=${name} name=${name} tab=${tab}
+          defaults=${defaults} />
+      `;
+    }
+    case "#groups":
       return path === ""
-        ? html`<${QueuesView} />`
+        ? html`<${GroupsView} />`
+        : html`<${GroupView} key=${path} name=${path} />`;
+    case "#queues":
+      return path === "" || path.startsWith(":")
+        ? html`<${QueuesView} key=${path} name=${path.slice(1)} />`
         : html`<${QueueView} path=${path} />`;
     case "#history":
       return html`<${HistoryView} />`;
     default:
-      return html`<${ClusterView} cluster=${cluster} />`;
+      return cluster.isDenied
+        ? html`<${RestrictedClusterView} cluster=${cluster} />`
+        : html`<${ClusterView} cluster=${cluster} />`;
   }
 }
 

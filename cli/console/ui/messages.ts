@@ -16,6 +16,14 @@ import type {
   ReplicaStatus,
 } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import type { Cursor as CursorMessage } from "../../../net/rpc/gen/proglog/v1/consumers_pb.ts";
+import type {
+  DeleteGroupsResponse,
+  GroupInfo,
+  GroupMember as GroupMemberMessage,
+  GroupPartition as GroupPartitionMessage,
+  Lag as LagMessage,
+  ResetGroupResponse,
+} from "../../../net/rpc/gen/proglog/v1/groups_pb.ts";
 import type { LogInfo as LogInfoMessage } from "../../../net/rpc/gen/proglog/v1/logs_pb.ts";
 import type {
   AffectedCursor as AffectedCursorMessage,
@@ -27,6 +35,14 @@ import type {
   JobInfo,
   Queue as QueueMessage,
 } from "../../../net/rpc/gen/proglog/v1/queues_pb.ts";
+import type {
+  FetchFromTopicResponse,
+  ProduceToTopicResponse,
+} from "../../../net/rpc/gen/proglog/v1/topic_records_pb.ts";
+import type {
+  PartitionInfo,
+  TopicInfo,
+} from "../../../net/rpc/gen/proglog/v1/topics_pb.ts";
 
 /**
  * The JSON form of a protobuf message, in which 64-bit integers and bytes are
@@ -59,6 +75,16 @@ export type VoterSet = Json<VoterSetMessage>;
 export type AffectedCursor = Json<AffectedCursorMessage>;
 export type Batch = Json<ConsumeResponse>;
 export type WireRecord = Json<LogRecord>;
+export type Topic = Json<TopicInfo>;
+export type Partition = Json<PartitionInfo>;
+export type TopicBatch = Json<FetchFromTopicResponse>;
+export type TopicAppend = Json<ProduceToTopicResponse>;
+export type Group = Json<GroupInfo>;
+export type GroupMember = Json<GroupMemberMessage>;
+export type GroupPartition = Json<GroupPartitionMessage>;
+export type GroupReset = Json<ResetGroupResponse>;
+export type GroupDeletion = Json<DeleteGroupsResponse>;
+export type Lag = Json<LagMessage>;
 
 /** A structured line from a node's diagnostic log. */
 export interface LogEvent {

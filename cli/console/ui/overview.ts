@@ -2,16 +2,24 @@
  * Panels of the Cluster page: the summary, the busiest logs and the lagging
  * cursors.
  */
-import { useState } from "preact/hooks";
+import { useMemo, useState } from "preact/hooks";
 import type { Cluster } from "./cluster_state.ts";
-import { describeLoss, useCursors } from "./cursor_list.ts";
+import {
+  type CursorSet,
+  mergeCursors,
+  renderCursorLogs,
+  renderCursorName,
+  useCursors,
+} from "./cursor_list.ts";
+import { LAG_COLUMN, LOSS_COLUMN, TIME_LAG_COLUMN } from "./lag_columns.ts";
 import { summarizeCluster } from "./summary.ts";
 import type { LogOrder } from "./log_rates.ts";
 import { LogTable, useLogs } from "./log_table.ts";
-import type { Cursor, Queue } from "./messages.ts";
+import type { Queue } from "./messages.ts";
 import { createQueueCursorMatcher } from "./queue_list.ts";
-import { html, renderRecordCount } from "./view.ts";
-import { formatDuration, pluralize } from "./format.ts";
+import { renderTable } from "./table.ts";
+import { html } from "./view.ts";
+import { formatCount, pluralize } from "./format.ts";
 
 const ROWS_MAX = 6;
 /**
@@ -51,10 +59,19 @@ export function BusyLogs({ cluster }: Props) {
     limit: LOG_FETCH_LIMIT,
     order,
   });
-  if (snapshot === undefined) return html`<p class="card empty">${failure}</p>`;
+  if (snapshot === undefined) {
+    return html`<p class="card empty quiet">${failure || "Loading…"}</p>`;
+  }
+  const { logs, hasMore } = snapshot;
+  const total = `${hasMore ? "more than " : ""}${formatCount(logs.length)}`;
   return html`
-    <${LogTable} snapshot=${snapshot} order=${order} onOrderChange=${setOrder}
-      rowsMax=${ROWS_MAX} defaults=${cluster.leader} />
+    <${LogTable} kind="log" snapshot=${snapshot} order=${order}
+      onOrderChange=${setOrder} rowsMax=${ROWS_MAX} defaults=${cluster.leader}
+      footer=${logs.length > ROWS_MAX &&
+        html`
+          <p
+            class="after">${ROWS_MAX} of <a href="#logs">${total} logs and topics</a></p>
+        `} />
   `;
 }
 
@@ -65,54 +82,39 @@ export function BusyLogs({ cluster }: Props) {
 export function LaggingCursors(
   { queues }: { readonly queues: readonly Queue[] },
 ) {
-  const { data: allCursors, failure } = useCursors();
-  if (allCursors === undefined) {
-    return html`<p class="card empty">${failure}</p>`;
+  const { data: cursors, failure } = useCursors();
+  const sets = useMemo(() => {
+    const belongsToQueue = createQueueCursorMatcher(queues);
+    return cursors &&
+      mergeCursors(cursors.filter((cursor) => !belongsToQueue(cursor)));
+  }, [cursors, queues]);
+  if (sets === undefined) {
+    return html`<p class="card empty quiet">${failure || "Loading…"}</p>`;
   }
-  const belongsToQueue = createQueueCursorMatcher(queues);
-  const cursors = allCursors.filter((cursor) => !belongsToQueue(cursor));
-  const laggingCursors = cursors.filter(({ lagRecords }) => lagRecords !== "0");
-  if (laggingCursors.length === 0) {
+  const items = sets.filter(({ lag }) => lag.records + lag.lostRecords > 0);
+  if (items.length === 0) {
     return html`
-      <p class="card empty quiet">${cursors.length === 0
+      <p class="card empty quiet">${sets.length === 0
         ? "There are no cursors yet."
         : `No cursor is lagging; ${
-          pluralize(cursors.length, "cursor")
+          pluralize(sets.length, "consumer")
         } in total.`}</p>
     `;
   }
-  return html`
-    <section class="card" aria-label="Lagging cursors">
-      <table>
-        <thead>
-          <tr>
-            <th><a href="#cursors">Cursor</a></th>
-            <th class="number">Lag</th>
-            <th class="number">Time lag</th>
-            <th>Data loss</th>
-          </tr>
-        </thead>
-        <tbody>${laggingCursors.slice(0, ROWS_MAX).map((cursor) =>
-          html`
-            <${CursorRow} key=${`${cursor.log} ${cursor.name}`}
-              cursor=${cursor} />
-          `
-        )}</tbody>
-      </table>
-    </section>
-  `;
-}
-
-function CursorRow({ cursor }: { readonly cursor: Cursor }) {
-  const { name, log, lagRecords, lagMs } = cursor;
-  const [lossClass, lossText] = describeLoss(cursor);
-  return html`
-    <tr>
-      <td class="name"><strong>${name}</strong>
-        <small class="log-name"> <a href="#logs/${log}">${log}</a></small></td>
-      <td class="number">${renderRecordCount(Number(lagRecords))}</td>
-      <td class="number">${formatDuration(Number(lagMs))}</td>
-      <td class="${lossClass}">${lossClass === "quiet" ? "–" : lossText}</td>
-    </tr>
-  `;
+  const renderName = (set: CursorSet) =>
+    html`${renderCursorName(set)}
+      <small class="log-name"> ${renderCursorLogs(set)}</small>`;
+  return renderTable<CursorSet>({
+    label: "Lagging cursors",
+    noun: "lagging consumer",
+    columns: [
+      [html`<a href="#cursors">Cursor</a>`, "name", renderName],
+      LAG_COLUMN,
+      [TIME_LAG_COLUMN[0], "number", TIME_LAG_COLUMN[2]],
+      LOSS_COLUMN,
+    ],
+    items,
+    getKey: ({ key }) => key,
+    initialRows: ROWS_MAX,
+  });
 }

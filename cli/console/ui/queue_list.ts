@@ -3,6 +3,7 @@
  * detection.
  */
 import { call, CallError } from "./api.ts";
+import { stripPartition } from "./links.ts";
 import type { Queue } from "./messages.ts";
 import { type PollState, usePolling } from "./polling.ts";
 import { html, renderInlineCode } from "./view.ts";
@@ -70,6 +71,39 @@ export function formatQueueLink(
  */
 export function countDeadLetters({ deadLetters, dead }: Queue): number {
   return Number(deadLetters ?? dead);
+}
+
+/** A row of the table of queues: one queue, or the totals of several. */
+export interface QueueRow {
+  /** The totals. The other fields are those of the queue with the oldest job. */
+  readonly queue: Queue;
+  readonly logCount: number;
+}
+
+/**
+ * Merges the queues that have the same name in the logs "T", "T/1" and so on, as
+ * the workers of a topic create them. Each row takes the place of its first queue.
+ */
+export function mergeQueues(queues: readonly Queue[]): QueueRow[] {
+  const sets = Map.groupBy(
+    queues,
+    ({ name, log }) => `${name} ${stripPartition(log)}`,
+  );
+  return Array.from(sets.values(), (set) => {
+    const sum = (getCount: (queue: Queue) => number) =>
+      set.reduce((total, queue) => total + getCount(queue), 0);
+    const queue = {
+      ...set.reduce((a, b) => Number(b.oldestMs) > Number(a.oldestMs) ? b : a),
+      // A worker of a topic is counted in each partition.
+      workers: Math.max(...set.map(({ workers }) => workers)),
+      open: `${sum(({ open }) => Number(open))}`,
+      running: sum(({ running }) => running),
+      delayed: sum(({ delayed }) => delayed),
+      failed: sum(({ failed }) => failed),
+      deadLetters: `${sum(countDeadLetters)}`,
+    };
+    return { queue, logCount: set.length };
+  });
 }
 
 /**

@@ -15,7 +15,7 @@ import {
 } from "./queue_list.ts";
 import { QueueNotices, renderOldestDueJob } from "./queues_view.ts";
 import { ResetDialog } from "./reset_dialog.ts";
-import { html, isReadOnly } from "./view.ts";
+import { html, isReadOnly, renderFailure, renderTitle } from "./view.ts";
 import { formatCount, formatDuration, pluralize } from "./format.ts";
 
 const POLL_INTERVAL_MS = 3_000;
@@ -44,7 +44,7 @@ export function QueueView({ path }: { readonly path: string }) {
   return html`
     <div class="head">
       <div>
-        <h2><a href="#queues">Queues</a> <span aria-hidden="true">/</span> ${name}</h2>
+        ${renderTitle("Queues", name)}
         <p class="quiet subtitle">${queue === undefined
           ? " "
           : describeQueue(queue)}</p>
@@ -56,7 +56,7 @@ export function QueueView({ path }: { readonly path: string }) {
         ]} />
       `}
     </div>
-    ${failure !== "" && html`<p class="notice bad" role="alert">${failure}</p>`}
+    ${renderFailure(failure)}
     ${queues !== undefined && queue === undefined &&
       html`<p class="card empty">There is no queue ${name} on log ${log}.</p>`}
     ${queue !== undefined && html`
@@ -184,7 +184,7 @@ function Jobs(
   const { jobs = [], nextPage = "" } = data ?? {};
   const isOnlyPage = page === "" && nextPage === "";
   return html`
-    ${failure !== "" && html`<p class="notice bad" role="alert">${failure}</p>`}
+    ${renderFailure(failure)}
     ${jobs.length > 0
       ? html`
         <${JobList} queue=${queue} jobs=${jobs} isExpanded=${tab === undefined}

@@ -1,45 +1,48 @@
 /** The Queues page. Its table and notices are also used on the Cluster page. */
 import { useState } from "preact/hooks";
+import { stripPartition } from "./links.ts";
 import type { Queue } from "./messages.ts";
 import {
   countDeadLetters,
   findProblems,
   formatQueueLink,
+  mergeQueues,
+  type QueueRow,
   renderProblemNotice,
   type Tab,
   useQueues,
 } from "./queue_list.ts";
-import { getInputValue, html } from "./view.ts";
+import { type Column, renderTable } from "./table.ts";
+import { getInputValue, html, renderFailure, renderTitle } from "./view.ts";
 import { formatCount, formatDuration, pluralize } from "./format.ts";
 
-const ROWS_MAX = 200;
 const NOTICES_MAX = 3;
 
-/** Renders the Queues page. */
-export function QueuesView() {
+/**
+ * Renders the Queues page. If `name` is not empty, it lists each queue with that
+ * name separately.
+ */
+export function QueuesView({ name }: { readonly name: string }) {
   const [filter, setFilter] = useState("");
   const { data: queues, failure } = useQueues();
   const matching =
-    queues?.filter(({ name, log }) => `${name} ${log}`.includes(filter)) ?? [];
+    queues?.filter((queue) =>
+      (name === "" || queue.name === name) &&
+      `${queue.name} ${queue.log}`.includes(filter)
+    ) ?? [];
+  const rows = name === ""
+    ? mergeQueues(matching)
+    : matching.map((queue) => ({ queue, logCount: 1 }));
   return html`
     <div class="head">
-      <h2>Queues</h2>
+      ${renderTitle("Queues", name)}
       <input type="search" placeholder="Queue or log…" value=${filter} data-find
         aria-label="Queue or log"
         onInput=${(event: Event) => setFilter(getInputValue(event))} />
     </div>
-    ${failure !== "" && html`<p class="notice bad" role="alert">${failure}</p>`}
+    ${renderFailure(failure)}
     <${QueueNotices} queues=${matching} excludedKind="dead_letters" />
-    ${queues?.length === 0
-      ? EMPTY_STATE
-      : html`<${QueueTable} queues=${matching.slice(0, ROWS_MAX)} />`}
-    ${matching.length > ROWS_MAX &&
-      html`
-        <p
-          class="after">Showing ${formatCount(ROWS_MAX)} of ${formatCount(
-            matching.length,
-          )} queues, those with problems first.</p>
-      `}
+    ${queues?.length === 0 ? EMPTY_STATE : html`<${QueueTable} rows=${rows} />`}
   `;
 }
 
@@ -74,65 +77,79 @@ export function QueueNotices(
   `;
 }
 
+interface TableProps {
+  readonly rows: readonly QueueRow[];
+  /** The number of rows shown at first. */
+  readonly initialRows?: number;
+}
+
 /** Renders a table of queues with their job counts. */
-export function QueueTable({ queues }: Props) {
+export function QueueTable({ rows, initialRows }: TableProps) {
+  const table = renderTable({
+    label: "Work queues",
+    noun: "queue",
+    columns: COLUMNS,
+    items: rows,
+    getKey: ({ queue: { log, name } }) => `${log} ${name}`,
+    initialRows,
+  });
+  return html`<div class="queues">${table}</div>`;
+}
+
+const COLUMNS: readonly Column<QueueRow>[] = [
+  ["Queue", "name", renderName],
+  ["Log", "wide name", renderLog],
+  [
+    "Workers",
+    "number wide",
+    ({ queue }) => renderWorkers(queue, formatCount(queue.workers)),
+  ],
+  ["Open", "number", (row) => renderCountLink(row, "open")],
+  ["Running", "number wide", (row) => renderCountLink(row, "running")],
+  ["Delayed", "number wide", (row) => renderCountLink(row, "delayed")],
+  ["Failed", "number", (row) => renderCountLink(row, "failed", "warn")],
+  ["Dead", "number", (row) => renderCountLink(row, "dead", "bad")],
+  [
+    "Oldest due job",
+    "wide name",
+    ({ queue }) =>
+      renderOldestDueJob(queue) ?? html`<span class="quiet">none</span>`,
+  ],
+];
+
+/** Returns the link to a row's queue, or to the list of its queues if it has several. */
+function formatRowLink({ queue, logCount }: QueueRow, tab?: Tab): string {
+  return logCount > 1 ? `#queues/:${queue.name}` : formatQueueLink(queue, tab);
+}
+
+function renderName(row: QueueRow) {
+  const { name, workers } = row.queue;
+  const text = workers === 0 ? "no workers" : pluralize(workers, "worker");
   return html`
-    <section class="card queues" aria-label="Work queues">
-      <table>
-        <thead>
-          <tr>
-            <th>Queue</th>
-            <th class="wide">Log</th>
-            <th class="number wide">Workers</th>
-            <th class="number">Open</th>
-            <th class="number wide">Running</th>
-            <th class="number wide">Delayed</th>
-            <th class="number">Failed</th>
-            <th class="number">Dead</th>
-            <th class="wide">Oldest due job</th>
-          </tr>
-        </thead>
-        <tbody>${queues.map(renderRow)}</tbody>
-      </table>
-    </section>
+    <a href=${formatRowLink(row)}><strong>${name}</strong></a>
+    <small class="phone">${renderLog(row)}</small>
+    <small class="phone">${renderWorkers(row.queue, text)}</small>
   `;
 }
 
-function renderRow(queue: Queue) {
-  const { log, name, workers, open, running, delayed, failed } = queue;
-  const renderCountLink = (value: number, tab: Tab, className = "") =>
-    value === 0
-      ? html`<span class="quiet">0</span>`
-      : html`<a class=${className} href=${formatQueueLink(queue, tab)}>${
-        formatCount(value)
-      }</a>`;
+function renderLog({ queue: { log }, logCount }: QueueRow) {
+  return logCount > 1
+    ? `${stripPartition(log)} (${pluralize(logCount, "log")})`
+    : html`<a href="#logs/${log}">${log}</a>`;
+}
+
+function renderWorkers({ workers, open, delayed }: Queue, text: string) {
   const needsWorkers = workers === 0 && Number(open) > delayed;
-  return html`
-    <tr key=${`${log} ${name}`}>
-      <td class="name"><a href=${formatQueueLink(
-        queue,
-      )}><strong>${name}</strong></a>
-        <small class="phone">${log}</small>
-        <small class="phone ${needsWorkers ? "warn" : ""}">${workers === 0
-          ? "no workers"
-          : pluralize(workers, "worker")}</small></td>
-      <td class="wide name"><a href="#logs/${log}">${log}</a></td>
-      <td class="number wide ${needsWorkers ? "warn" : ""}">${formatCount(
-        workers,
-      )}</td>
-      <td class="number">${renderCountLink(Number(open), "open")}</td>
-      <td class="number wide">${renderCountLink(running, "running")}</td>
-      <td class="number wide">${renderCountLink(delayed, "delayed")}</td>
-      <td class="number">${renderCountLink(failed, "failed", "warn")}</td>
-      <td class="number">${renderCountLink(
-        countDeadLetters(queue),
-        "dead",
-        "bad",
-      )}</td>
-      <td class="wide name">${renderOldestDueJob(queue) ??
-        html`<span class="quiet">none</span>`}</td>
-    </tr>
-  `;
+  return html`<span class=${needsWorkers ? "warn" : ""}>${text}</span>`;
+}
+
+function renderCountLink(row: QueueRow, tab: Tab, className = "") {
+  const count = tab === "dead"
+    ? countDeadLetters(row.queue)
+    : Number(row.queue[tab]);
+  if (count === 0) return html`<span class="quiet">0</span>`;
+  const link = formatRowLink(row, tab);
+  return html`<a class=${className} href=${link}>${formatCount(count)}</a>`;
 }
 
 /** Describes the oldest job that is due, if there is one. */

@@ -28,10 +28,10 @@ const FOCUS_TARGETS: Readonly<
  * Renders the list. The arrow keys move the focus, and Enter expands a record.
  */
 export function RecordList({ rows, format, onToggle }: Props) {
-  const [expandedOffsets, setExpandedOffsets] = useState<ReadonlySet<number>>(
+  const [expandedIds, setExpandedIds] = useState<ReadonlySet<string>>(
     new Set(),
   );
-  const [focusedOffset, setFocusedOffset] = useState<number>();
+  const [focusedId, setFocusedId] = useState<string>();
   const handleKeyDown = (event: KeyboardEvent) => {
     const item = (event.target as Element).closest("li");
     const next = item && FOCUS_TARGETS[event.key]?.(item.parentElement!, item);
@@ -39,30 +39,33 @@ export function RecordList({ rows, format, onToggle }: Props) {
     event.preventDefault();
     next.querySelector("button")?.focus();
   };
-  const toggle = (offset: number) => {
+  const toggle = (id: string) => {
     onToggle();
-    setExpandedOffsets((previous) => {
+    setExpandedIds((previous) => {
       const next = new Set(previous);
-      if (!next.delete(offset)) next.add(offset);
+      if (!next.delete(id)) next.add(id);
       return next;
     });
   };
   // Roving tabindex: only one row is a tab stop, and the arrow keys reach the
   // others.
-  const tabStopOffset = rows.some(({ offset }) => offset === focusedOffset)
-    ? focusedOffset
-    : rows[0]?.offset;
+  const tabStopId = rows.some(({ id }) => id === focusedId)
+    ? focusedId
+    : rows[0]?.id;
   const hasKeys = rows.some(({ hasKey }) => hasKey);
+  const hasPartitions = rows[0]?.partition !== undefined;
+  const classNames = [hasKeys && "keyed", hasPartitions && "partitioned"]
+    .filter(Boolean).join(" ");
   return html`
-    <ol class="card records ${hasKeys &&
-      "keyed"}" onKeyDown=${handleKeyDown}>${rows.map(
+    <ol class="card records ${classNames}" onKeyDown=${handleKeyDown}>${rows
+      .map(
         (row) =>
           html`
-            <${RecordRow} key=${row.offset} row=${row} format=${format}
-              isExpanded=${expandedOffsets.has(
-                row.offset,
-              )} isTabStop=${row.offset === tabStopOffset}
-              onToggle=${toggle} onFocus=${setFocusedOffset} />
+            <${RecordRow} key=${row.id} row=${row} format=${format}
+              isExpanded=${expandedIds.has(
+                row.id,
+              )} isTabStop=${row.id === tabStopId}
+              onToggle=${toggle} onFocus=${setFocusedId} />
           `,
       )}</ol>
   `;
@@ -73,8 +76,8 @@ interface RowProps {
   readonly format: ValueFormat;
   readonly isExpanded: boolean;
   readonly isTabStop: boolean;
-  readonly onToggle: (offset: number) => void;
-  readonly onFocus: (offset: number) => void;
+  readonly onToggle: (id: string) => void;
+  readonly onFocus: (id: string) => void;
 }
 
 /** Renders one row. It is memoized because a list has hundreds of rows. */
@@ -84,9 +87,14 @@ function RecordRow(props: RowProps) {
     () =>
       html`<li>
     <button aria-expanded=${isExpanded} tabindex=${isTabStop ? 0 : -1}
-      onClick=${() => onToggle(row.offset)}
-      onFocus=${() => onFocus(row.offset)}>
-      <span class="offset">${row.offset}</span>
+      onClick=${() => onToggle(row.id)}
+      onFocus=${() => onFocus(row.id)}>
+      <span class="offset">${
+        row.partition !== undefined &&
+        html`
+          <span class="partition" title="Partition">p${row.partition}</span>
+        `
+      }${row.offset}</span>
       <time>${formatTime(row.appendTimeMs).slice(11)}</time>
       <span class="key">${row.keyLabel}</span>
       <span class="text">${
@@ -105,6 +113,7 @@ export function RecordDetails(
 ) {
   const value = row.fullText(format);
   const fields: [string, string][] = [
+    ["Partition", `${row.partition ?? ""}`],
     ["Appended", formatTime(row.appendTimeMs)],
     ["Timestamp", row.timestampLabel],
     ["Key", row.keyLabel],

@@ -1,10 +1,14 @@
 /**
- * Reads and filters the records of a log in the browser. It either follows the
- * newest records, or reads forward from a position one page at a time.
+ * Reads and filters the records of a log or a topic in the browser. It either
+ * follows the newest records, or reads forward from a position one page at a time.
  */
 import { useEffect, useState } from "preact/hooks";
-import { streamWithResume } from "./api.ts";
-import { type Filter, type Row, toRows } from "./rows.ts";
+import {
+  type ReadRange,
+  readRows,
+  type RecordSource,
+} from "./record_source.ts";
+import type { Filter, Row } from "./rows.ts";
 import { errorMessage } from "./format.ts";
 
 /** Maximum number of rows shown while following a log. */
@@ -14,7 +18,6 @@ const PAGE_ROWS = 200;
  * The number of recent records that are searched when following with a filter.
  */
 const FILTERED_TAIL_RECORDS = 5_000;
-const BATCH_BYTES_MAX = 256 * 1024;
 /** Minimum interval between renders. */
 const RENDER_INTERVAL_MS = 250;
 
@@ -50,8 +53,8 @@ const INITIAL_PROGRESS: ReadProgress = {
   state: { kind: "reading" },
 };
 
-/** Reads a log, and restarts whenever the log or the query changes. */
-export function useRecords(log: string, query: Query): ReadProgress {
+/** Reads a log or a topic, and restarts whenever the source or the query changes. */
+export function useRecords(source: RecordSource, query: Query): ReadProgress {
   const [progress, setProgress] = useState(INITIAL_PROGRESS);
   useEffect(() => {
     const controller = new AbortController();
@@ -59,24 +62,24 @@ export function useRecords(log: string, query: Query): ReadProgress {
     const onProgress = (next: ReadProgress) =>
       signal.aborted || setProgress(next);
     const read = query.start.kind === "newest" ? readNewest : readForward;
-    read({ log, query, signal, onProgress }).catch((error) => {
+    read({ source, query, signal, onProgress }).catch((error) => {
       const state = { kind: "failed", message: errorMessage(error) } as const;
       if (!signal.aborted) setProgress((previous) => ({ ...previous, state }));
     });
     return () => controller.abort();
-  }, [log, query]);
+  }, [source.kind, source.name, query]);
   return progress;
 }
 
 interface ReadContext {
-  readonly log: string;
+  readonly source: RecordSource;
   readonly query: Query;
   readonly signal: AbortSignal;
   readonly onProgress: (next: ReadProgress) => void;
 }
 
 async function readNewest(
-  { log, query, signal, onProgress }: ReadContext,
+  { source, query, signal, onProgress }: ReadContext,
 ): Promise<void> {
   const { filter } = query;
   let rows: readonly Row[] = [];
@@ -88,34 +91,36 @@ async function readNewest(
     onProgress({ rows, scannedCount, state: { kind } });
   };
   // The server sends no batch for an empty log, so use a timer to move from
-  // "reading" to "live".
-  timer = setTimeout(() => publish("live"), RENDER_INTERVAL_MS);
+  // "reading" to "live". An empty topic yields an empty batch.
+  if (source.kind === "log") {
+    timer = setTimeout(() => publish("live"), RENDER_INTERVAL_MS);
+  }
   const tailCount = filter === undefined
     ? LIVE_ROWS_MAX
     : FILTERED_TAIL_RECORDS;
-  const batches = streamWithResume(
-    {
-      log,
-      start: "START_TAIL",
-      offset: tailCount,
-      batchBytesMax: BATCH_BYTES_MAX,
-    },
+  const batches = readRows(
+    source,
+    { start: "START_TAIL", offset: tailCount },
     { signal, onReconnect: () => publish("reconnecting") },
   );
-  for await (const batch of batches) {
-    scannedCount += batch.records.length;
-    const batchRows = toRows(batch);
-    const matchingRows = filter === undefined
-      ? batchRows
-      : batchRows.filter(filter);
-    rows = [...matchingRows.slice(-LIVE_ROWS_MAX).reverse(), ...rows]
-      .slice(0, LIVE_ROWS_MAX);
-    timer ||= setTimeout(() => publish("live"), RENDER_INTERVAL_MS);
+  try {
+    for await (const batchRows of batches) {
+      scannedCount += batchRows.length;
+      const matchingRows = filter === undefined
+        ? batchRows
+        : batchRows.filter(filter);
+      rows = [...matchingRows.slice(-LIVE_ROWS_MAX).reverse(), ...rows]
+        .slice(0, LIVE_ROWS_MAX);
+      timer ||= setTimeout(() => publish("live"), RENDER_INTERVAL_MS);
+    }
+  } finally {
+    // A pending update would replace the error of a failed read.
+    clearTimeout(timer);
   }
 }
 
 async function readForward(
-  { log, query, signal, onProgress }: ReadContext,
+  { source, query, signal, onProgress }: ReadContext,
 ): Promise<void> {
   const { filter, start } = query;
   const rows: Row[] = [];
@@ -128,15 +133,13 @@ async function readForward(
   };
   const waitForMore = () =>
     new Promise<void>((loadMore) => publish({ kind: "full", loadMore }));
-  const batches = streamWithResume({
-    log,
-    ...toStartFields(start),
-    batchBytesMax: BATCH_BYTES_MAX,
-    atEnd: "AT_END_STOP",
-  }, { signal, onReconnect: () => publish({ kind: "reconnecting" }) });
-  for await (const batch of batches) {
-    scannedCount += batch.records.length;
-    const batchRows = toRows(batch);
+  const batches = readRows(
+    source,
+    { ...toStartFields(start), atEnd: "AT_END_STOP" },
+    { signal, onReconnect: () => publish({ kind: "reconnecting" }) },
+  );
+  for await (const batchRows of batches) {
+    scannedCount += batchRows.length;
     for (
       const row of filter === undefined ? batchRows : batchRows.filter(filter)
     ) {
@@ -153,7 +156,7 @@ async function readForward(
   publish({ kind: "end" });
 }
 
-function toStartFields(start: StartPosition): object {
+function toStartFields(start: StartPosition): ReadRange {
   switch (start.kind) {
     case "offset":
       return { start: "START_OFFSET", offset: start.offset };

@@ -1,5 +1,6 @@
 /**
- * The record browser of a log: the start position, the filters and the results.
+ * The record browser of a log or a topic: the start position, the filters and the
+ * results.
  */
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { HOUR_MS } from "../../../core/timing/time.ts";
@@ -10,6 +11,7 @@ import {
   useRecords,
 } from "./record_reader.ts";
 import { RecordList } from "./record_list.ts";
+import type { RecordSource } from "./record_source.ts";
 import { createFilter, type Filter, type ValueFormat } from "./rows.ts";
 import { getInputValue, html } from "./view.ts";
 import { formatCount, formatTimeForInput, pluralize } from "./format.ts";
@@ -27,8 +29,8 @@ interface Form {
   readonly code: string;
 }
 
-/** Renders the search form and the matching records of a log. */
-export function Records({ log }: { readonly log: string }) {
+/** Renders the search form and the matching records of a log or a topic. */
+export function Records(source: RecordSource) {
   const [form, setForm] = useState<Form>(() => ({
     from: "newest",
     offset: "0",
@@ -100,12 +102,12 @@ export function Records({ log }: { readonly log: string }) {
       filter: ${filterError}. Available variables: json, text, key and record.</p>`}
     ${isTimeInvalid &&
       html`<p class="bad" role="alert">Enter a valid date and time.</p>`}
-    <${Results} log=${log} query=${query} format=${format} />
+    <${Results} source=${source} query=${query} format=${format} />
   `;
 }
 
 interface ResultsProps {
-  readonly log: string;
+  readonly source: RecordSource;
   readonly query: Query;
   readonly format: ValueFormat;
 }
@@ -114,10 +116,10 @@ interface ResultsProps {
  * Renders the results. Opening a record pauses live updates, so that the list
  * does not move.
  */
-function Results({ log, query, format }: ResultsProps) {
-  const progress = useRecords(log, query);
+function Results({ source, query, format }: ResultsProps) {
+  const progress = useRecords(source, query);
   const [pausedProgress, setPausedProgress] = useState<ReadProgress>();
-  useEffect(() => setPausedProgress(undefined), [log, query]);
+  useEffect(() => setPausedProgress(undefined), [query]);
   const { rows, state } = pausedProgress ?? progress;
   const latestProgress = useRef(progress);
   latestProgress.current = progress;
@@ -139,7 +141,9 @@ function Results({ log, query, format }: ResultsProps) {
         }</button>`}
     </div>
     ${rows.length === 0 && state.kind !== "reading"
-      ? html`<div class="card empty">${renderEmptyState(progress, log)}</div>`
+      ? html`<div class="card empty">${
+        renderEmptyState(progress, source)
+      }</div>`
       : html`<${RecordList} rows=${rows} format=${format} onToggle=${pause} />`}
     ${state.kind === "full" &&
       html`<p class="after"><button onClick=${state.loadMore}>
@@ -176,7 +180,10 @@ function describeProgress(
   }
 }
 
-function renderEmptyState({ scannedCount, state }: ReadProgress, log: string) {
+function renderEmptyState(
+  { scannedCount, state }: ReadProgress,
+  { kind, name }: RecordSource,
+) {
   if (state.kind === "failed") {
     return html`<p class="bad">${state.message}</p>`;
   }
@@ -191,8 +198,8 @@ function renderEmptyState({ scannedCount, state }: ReadProgress, log: string) {
     `
     : html`
       <p>There is nothing here yet.</p>
-      <p class="quiet">Append something with
-            “New record”, or with <code>echo hello | proglog produce --log ${log}</code>
+      <p class="quiet">Append something with${" "}
+            “New record”, or with <code>echo hello | proglog produce --${kind} ${name}</code>
             </p>
     `;
 }

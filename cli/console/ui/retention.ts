@@ -42,6 +42,19 @@ export function parseRetention({ size, age }: RetentionText) {
   };
 }
 
+/**
+ * Returns the text of the fields for limits in bytes and milliseconds, where "0"
+ * means no limit and undefined means the default.
+ */
+export function formatRetentionText(
+  { size, age }: Readonly<Record<keyof RetentionText, string | undefined>>,
+): RetentionText {
+  return {
+    size: formatQuantity(size, SIZE_UNITS, "B"),
+    age: formatQuantity(age, AGE_UNITS, ""),
+  };
+}
+
 interface FieldsProps {
   readonly text: RetentionText;
   readonly onChange: (text: RetentionText) => void;
@@ -77,10 +90,9 @@ interface Props {
  */
 export function RetentionDialog({ log, onClose }: Props) {
   const { retentionBytes, retentionMs } = log.settings ?? {};
-  const [text, setText] = useState({
-    size: formatQuantity(retentionBytes, SIZE_UNITS, "B"),
-    age: formatQuantity(retentionMs, AGE_UNITS, ""),
-  });
+  const [text, setText] = useState(
+    formatRetentionText({ size: retentionBytes, age: retentionMs }),
+  );
   const retention = parseRetention(text);
   const request = retention && { name: log.name, ...retention };
   return html`

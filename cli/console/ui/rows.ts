@@ -26,6 +26,8 @@ const utf8Decoder = new TextDecoder();
  * are never rendered.
  */
 export class Row {
+  /** The partition of the record, if it was read from a topic. */
+  readonly partition: number | undefined;
   readonly offset: number;
   readonly appendTimeMs: number;
   readonly #record: WireRecord;
@@ -34,11 +36,17 @@ export class Row {
 
   constructor(
     record: WireRecord,
-    position: { readonly offset: number; readonly appendTimeMs: number },
+    position: Pick<Row, "offset" | "appendTimeMs"> & { partition?: number },
   ) {
+    this.partition = position.partition;
     this.offset = position.offset;
     this.appendTimeMs = position.appendTimeMs;
     this.#record = record;
+  }
+
+  /** A value that is unique among the records of a log or a topic. */
+  get id(): string {
+    return `${this.partition ?? 0}:${this.offset}`;
   }
 
   get hasKey(): boolean {

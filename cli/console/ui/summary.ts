@@ -116,10 +116,13 @@ const NO_LIMITS: RetentionDefaults = { retentionBytes: "0", retentionMs: "0" };
 
 /**
  * Formats the effective retention limits of a log, such as "7 days, 1.0 GB". A
- * limit of "0" means unlimited.
+ * limit of "0" means unlimited. The size limit of a topic is per partition.
  */
 export function formatRetention(
-  { settings: logSettings = { labels: {} } }: Pick<LogInfo, "settings">,
+  { settings: logSettings = { labels: {} }, partitionCount = 1 }: Pick<
+    LogInfo,
+    "settings" | "partitionCount"
+  >,
   defaults: RetentionDefaults = {},
 ): string {
   const isCompacted = logSettings.compaction?.enabled === true;
@@ -127,10 +130,11 @@ export function formatRetention(
   const size = logSettings.retentionBytes ?? inherited.retentionBytes;
   const age = logSettings.retentionMs ?? inherited.retentionMs;
   if (size === undefined && age === undefined) return "the agents' default";
+  const scope = partitionCount > 1 ? " per partition" : "";
   const limits = [
     isCompacted ? "the newest record of each key" : "",
     age === undefined || age === "0" ? "" : formatDuration(Number(age)),
-    size === undefined || size === "0" ? "" : formatBytes(Number(size)),
+    size === undefined || size === "0" ? "" : formatBytes(Number(size)) + scope,
   ].filter((limit) => limit !== "");
   return limits.length === 0 ? "everything" : limits.join(", ");
 }

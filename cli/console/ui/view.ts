@@ -2,6 +2,7 @@
 import { type ComponentChild, h } from "preact";
 import htm from "htm";
 import { formatCount } from "./format.ts";
+import type { PollState } from "./polling.ts";
 
 type Template = (
   strings: TemplateStringsArray,
@@ -37,4 +38,29 @@ export function renderRecordCount(value: number): ComponentChild {
 /** Reports whether the console is read-only. */
 export function isReadOnly(): boolean {
   return "readOnly" in document.documentElement.dataset;
+}
+
+/** Renders the message of a failed call as a notice, or nothing if it is empty. */
+export function renderFailure(message: string): ComponentChild {
+  return message !== "" &&
+    html`<p class="notice bad" role="alert">${message}</p>`;
+}
+
+/** Renders the failure of a poll, or a placeholder until its first response. */
+export function renderPollStatus(
+  { data, failure }: PollState<unknown>,
+): ComponentChild {
+  return data === undefined && failure === ""
+    ? html`<p class="quiet" role="status">Loading…</p>`
+    : renderFailure(failure);
+}
+
+/**
+ * Renders the title of a page. If `name` is not empty, it follows a link to the
+ * view, as in "Logs / orders".
+ */
+export function renderTitle(view: string, name: string): ComponentChild {
+  if (name === "") return html`<h2>${view}</h2>`;
+  const link = html`<a href="#${view.toLowerCase()}">${view}</a>`;
+  return html`<h2>${link} <span aria-hidden="true">/</span> ${name}</h2>`;
 }

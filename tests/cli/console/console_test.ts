@@ -57,7 +57,20 @@ Deno.test("a read-only console allows reads and rejects changes", () =>
     assert.match(await (await visit("/")).text(), /<html data-read-only /);
     const listed = await visit("/proglog.v1.Logs/List", {});
     assert.equal((await listed.json()).logs[0].name, "default");
+    const reads: [string, object][] = [
+      ["/proglog.v1.Topics/List", {}],
+      ["/proglog.v1.Topics/Describe", { name: "default" }],
+      ["/proglog.v1.TopicRecords/Fetch", { topic: "default" }],
+      ["/proglog.v1.Groups/List", {}],
+    ];
+    for (const [path, request] of reads) {
+      const response = await visit(path, request);
+      assert.equal(response.status, 200, `${path}: ${await response.text()}`);
+    }
     const calls: [string, object][] = [
+      ["/proglog.v1.Topics/Grow", { name: "default", partitionCount: 2 }],
+      ["/proglog.v1.TopicRecords/Produce", { topic: "default" }],
+      ["/proglog.v1.Groups/Reset", { name: "billing" }],
       ["/proglog.v1.Logs/Create", { name: "mine" }],
       ["/proglog.v1.Logs/Delete", { name: "default" }],
       ["/log.v1.Log/Produce", { record: { value: "eA==" } }],

@@ -4,6 +4,7 @@ import {
   describeEvent,
   toEventLines,
 } from "../../../cli/console/ui/event_text.ts";
+import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
 
 const NODE = { node: "node-1", time: "2026-01-01T00:00:00.000Z" };
 
@@ -79,4 +80,29 @@ Deno.test("toEventLines() merges an event that several nodes logged at about the
     lines[0]?.raw,
     "leader changed leader=node-3 leader_id=ab term=2",
   );
+});
+
+Deno.test("describeEvent() names the topic or the groups of a change", () => {
+  const cases = [
+    [
+      { act: "Topics.Grow", name: "orders", partitionCount: 4 },
+      "root grew the topic orders to 4 partitions",
+    ],
+    [
+      { act: "Logs.Delete", name: "orders", wholeTopic: true },
+      "root deleted the topic orders",
+    ],
+    [
+      { act: "Groups.Delete", filter: { names: ["billing"] } },
+      "root deleted the group billing",
+    ],
+    [
+      { act: "Groups.Delete", filter: { prefix: "test-" } },
+      "root deleted groups (prefix test-)",
+    ],
+  ] as const;
+  for (const [request, expected] of cases) {
+    const fields = { ...request, subject: "root", outcome: "done" };
+    assert.equal(describe(LOG_MESSAGES.adminCall, fields), expected);
+  }
 });

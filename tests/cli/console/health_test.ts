@@ -48,6 +48,7 @@ function healthText(
       raft: { isLeader: true, faultToleranceLeft: 1 - silent, replicas: [] },
     } as never],
     failure: "",
+    isDenied: false,
   }, NOW_MS).text;
 }
 
@@ -121,3 +122,17 @@ for (const [name, { fields, text }] of Object.entries(CASES)) {
     });
   });
 }
+
+Deno.test("summarizeHealth() reports no outage to a user who may not see the status", () => {
+  const cluster = {
+    nodes: [],
+    leader: undefined,
+    logs: [],
+    failure: "Denied",
+    isDenied: true,
+  };
+  assert.deepEqual(summarizeHealth(cluster, NOW_MS), {
+    kind: "",
+    text: "No permission to see the health",
+  });
+});

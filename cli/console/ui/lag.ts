@@ -1,0 +1,91 @@
+/**
+ * Assesses the lag of cursors and consumer groups: whether it puts records at
+ * risk, and whether it rises or falls. Every page that warns of data loss uses
+ * these rules.
+ */
+import { HOUR_MS } from "../../../core/timing/time.ts";
+import { formatCount, formatDuration } from "./format.ts";
+import type { Lag } from "./messages.ts";
+
+/**
+ * The share of its lifetime after which an unread record is at risk. A fixed
+ * time would always warn about a log with a short retention.
+ */
+const AT_RISK_LIFETIME_SHARE = 0.25;
+/** The minimum and maximum number of samples from which a trend is computed. */
+const TREND_SAMPLES = { min: 6, max: 12 };
+
+/** The total lag of one consumer in one or more logs. */
+export interface LagTotals {
+  readonly records: number;
+  readonly bytes: number;
+  /** The age of the oldest unread record. */
+  readonly ageMs: number;
+  /** The time until retention deletes a record that is at risk; Infinity if none is. */
+  readonly timeToLossMs: number;
+  /** The number of records that were deleted before they were read. */
+  readonly lostRecords: number;
+}
+
+/**
+ * Adds up lags. It assesses the risk of each separately, because their logs may
+ * have different retention limits.
+ */
+export function sumLags(lags: readonly (Lag | undefined)[]): LagTotals {
+  const totals = {
+    records: 0,
+    bytes: 0,
+    ageMs: 0,
+    timeToLossMs: Infinity,
+    lostRecords: 0,
+  };
+  for (const lag of lags) {
+    if (lag === undefined) continue;
+    const ageMs = Number(lag.ageMs);
+    const remainingMs = Number(lag.timeToLossMs ?? Infinity);
+    totals.records += Number(lag.records);
+    totals.bytes += Number(lag.bytes);
+    totals.lostRecords += Number(lag.lostRecords);
+    totals.ageMs = Math.max(totals.ageMs, ageMs);
+    if (ageMs >= (ageMs + remainingMs) * AT_RISK_LIFETIME_SHARE) {
+      totals.timeToLossMs = Math.min(totals.timeToLossMs, remainingMs);
+    }
+  }
+  return totals;
+}
+
+/** Orders lags by lost records, then by time until loss, then by size. */
+export function compareByUrgency(a: LagTotals, b: LagTotals): number {
+  return b.lostRecords - a.lostRecords ||
+    (a.timeToLossMs === b.timeToLossMs ? 0 : a.timeToLossMs - b.timeToLossMs) ||
+    b.records - a.records;
+}
+
+/** Returns the CSS class and the text that describe actual or impending data loss. */
+export function describeLoss(
+  { lostRecords, timeToLossMs }: LagTotals,
+): [className: string, text: string] {
+  if (lostRecords > 0) return ["bad", `${formatCount(lostRecords)} lost`];
+  if (timeToLossMs === Infinity) return ["quiet", "no risk"];
+  return [
+    timeToLossMs < HOUR_MS ? "bad" : "warn",
+    timeToLossMs === 0 ? "imminent" : `in ${formatDuration(timeToLossMs)}`,
+  ];
+}
+
+/**
+ * Returns the direction of a series of lags, oldest first, or undefined if it is
+ * too short. Periodic commits make a lag oscillate, so it rises or falls only if
+ * the ranges of the older and the newer samples do not overlap.
+ */
+export function findTrend(
+  lags: readonly number[],
+): "rising" | "falling" | "steady" | undefined {
+  const recent = lags.slice(-TREND_SAMPLES.max);
+  if (recent.length < TREND_SAMPLES.min) return undefined;
+  const older = recent.slice(0, recent.length / 2);
+  const newer = recent.slice(older.length);
+  if (recent[0] === recent.at(-1)) return "steady";
+  if (Math.min(...newer) >= Math.max(...older)) return "rising";
+  return Math.max(...newer) <= Math.min(...older) ? "falling" : "steady";
+}

@@ -1,0 +1,103 @@
+/** The dialog that appends a record to a log or a topic. */
+import { useEffect, useRef, useState } from "preact/hooks";
+import { TOMBSTONE_FLAG } from "../../../core/log/record.ts";
+import { call } from "./api.ts";
+import { errorMessage, formatCount } from "./format.ts";
+import type { TopicAppend } from "./messages.ts";
+import type { RecordSource } from "./record_source.ts";
+import { getInputValue, html } from "./view.ts";
+
+interface Props extends RecordSource {
+  /** Whether the log requires keys, and the form offers tombstones. */
+  readonly isCompacted: boolean;
+  readonly onClose: () => void;
+}
+
+/**
+ * Renders a form that appends one record. It stays open for the next record.
+ */
+export function ProduceDialog(props: Props) {
+  const { name, isCompacted, onClose } = props;
+  const dialog = useRef<HTMLDialogElement>(null);
+  const [value, setValue] = useState("");
+  const [key, setKey] = useState("");
+  const [isTombstone, setIsTombstone] = useState(false);
+  const [status, setStatus] = useState({ kind: "good", text: "" });
+  useEffect(() => dialog.current?.showModal(), []);
+  const handleSubmit = async (event: Event) => {
+    event.preventDefault();
+    const record = {
+      key: encodeBase64(key),
+      ...(isTombstone
+        ? { flags: TOMBSTONE_FLAG }
+        : { value: encodeBase64(value) }),
+    };
+    try {
+      const text = await append(props, record);
+      setStatus({ kind: "good", text });
+      setValue("");
+    } catch (error) {
+      setStatus({ kind: "bad", text: errorMessage(error) });
+    }
+  };
+  const submitOnCtrlEnter = (event: KeyboardEvent) => {
+    if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) {
+      handleSubmit(event);
+    }
+  };
+  return html`
+    <dialog ref=${dialog} onClose=${onClose} aria-labelledby="produce-title">
+      <form onSubmit=${handleSubmit} onKeyDown=${submitOnCtrlEnter}>
+        <h2 id="produce-title">New record in ${name}</h2>
+        <label class="field">Value
+          <textarea rows="7" autofocus spellcheck="false" value=${value}
+            disabled=${isTombstone}
+            onInput=${(event: Event) =>
+              setValue(getInputValue(event))} /></label>
+        <label class="field">${isCompacted ? "Key" : "Key (optional)"}
+          <input required=${isCompacted} value=${key} spellcheck="false"
+            onInput=${(event: Event) => setKey(getInputValue(event))} /></label>
+        ${isCompacted && html`
+          <label><input type="checkbox" checked=${isTombstone}
+            onChange=${() =>
+              setIsTombstone(
+                !isTombstone,
+              )} /> Delete the key with a tombstone</label>
+        `}
+        <p class=${status.kind} role="status">${status.text || " "}</p>
+        <p class="actions">
+          <span class="quiet">Ctrl+Enter appends</span>
+          <button type="button" onClick=${() => dialog.current?.close()}>
+            Close</button>
+          <button class="main">Append</button>
+        </p>
+      </form>
+    </dialog>
+  `;
+}
+
+/** Appends a record, and returns a sentence that says where it is stored. */
+async function append(
+  { kind, name }: RecordSource,
+  record: object,
+): Promise<string> {
+  if (kind === "log") {
+    const { offset } = await call<{ offset: string }>("log.v1.Log/Produce", {
+      log: name,
+      record,
+    });
+    return `Appended at offset ${formatCount(Number(offset))}`;
+  }
+  const { offsets } = await call<TopicAppend>(
+    "proglog.v1.TopicRecords/Produce",
+    { topic: name, records: [record] },
+  );
+  const { partition, offset } = offsets[0]!;
+  const position = `at offset ${formatCount(Number(offset))}`;
+  return `Appended to partition ${partition} ${position}`;
+}
+
+function encodeBase64(text: string): string {
+  const bytes = new TextEncoder().encode(text);
+  return btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
+}

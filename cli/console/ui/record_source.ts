@@ -1,0 +1,92 @@
+/**
+ * Reads the records of a log, or those of all partitions of a topic in the order
+ * of their append times. A read resumes after a lost connection.
+ */
+import {
+  call,
+  isTransient,
+  type ReadOptions,
+  RECONNECT_DELAY_MS,
+  sleep,
+  streamWithResume,
+} from "./api.ts";
+import type { TopicBatch } from "./messages.ts";
+import { Row, toRows } from "./rows.ts";
+
+const BATCH_BYTES_MAX = 256 * 1024;
+/** The time for which a fetch waits for a record. It is below the proxy's timeout. */
+const FETCH_WAIT_MS = 2_000;
+/** The pause at the end of a topic, which keeps a live tail from fetching single records. */
+const FETCH_PAUSE_MS = 200;
+
+/** A log or a topic. */
+export interface RecordSource {
+  readonly kind: "log" | "topic";
+  readonly name: string;
+}
+
+/** The fields of a request that say where a read starts, and whether it ends. */
+export interface ReadRange {
+  readonly start: string;
+  readonly offset?: number;
+  readonly atEnd?: "AT_END_STOP";
+}
+
+/** Yields the records of a source in batches, oldest first. A batch may be empty. */
+export function readRows(
+  { kind, name }: RecordSource,
+  range: ReadRange,
+  options: ReadOptions,
+): AsyncGenerator<Row[], void, undefined> {
+  return (kind === "log" ? readLog : readTopic)(name, range, options);
+}
+
+async function* readLog(
+  log: string,
+  range: ReadRange,
+  options: ReadOptions,
+): AsyncGenerator<Row[], void, undefined> {
+  const request = { log, ...range, batchBytesMax: BATCH_BYTES_MAX };
+  for await (const batch of streamWithResume(request, options)) {
+    yield toRows(batch);
+  }
+}
+
+async function* readTopic(
+  topic: string,
+  range: ReadRange,
+  options: ReadOptions,
+): AsyncGenerator<Row[], void, undefined> {
+  const isLive = range.atEnd === undefined;
+  const request = { topic, ...range, skipDeleted: true };
+  for (let position = "";;) {
+    const waitMs = isLive && position !== "" ? FETCH_WAIT_MS : 0;
+    const batch = await fetchBatch({ ...request, position, waitMs }, options);
+    position = batch.position;
+    yield batch.records.map(({ record, partition, appendTimeMs }) =>
+      new Row(record!, {
+        partition,
+        offset: Number(record!.offset),
+        appendTimeMs: Number(appendTimeMs),
+      })
+    );
+    if (!batch.isAtEnd) continue;
+    if (!isLive) return;
+    await sleep(FETCH_PAUSE_MS);
+  }
+}
+
+async function fetchBatch(
+  request: object,
+  { signal, onReconnect }: ReadOptions,
+): Promise<TopicBatch> {
+  for (;;) {
+    try {
+      return await call("proglog.v1.TopicRecords/Fetch", request, { signal });
+    } catch (error) {
+      if (signal.aborted || !isTransient(error)) throw error;
+      onReconnect();
+      await sleep(RECONNECT_DELAY_MS);
+    }
+  }
+}

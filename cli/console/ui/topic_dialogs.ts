@@ -1,0 +1,149 @@
+/** The dialogs that create, grow, configure and delete a topic. */
+import { useState } from "preact/hooks";
+import { ChangeDialog } from "./change_dialog.ts";
+import { pluralize } from "./format.ts";
+import type { Topic } from "./messages.ts";
+import { RetentionFields, type RetentionText } from "./retention.ts";
+import {
+  type ConfigForm,
+  diffConfigForms,
+  parseConfigForm,
+  parseConfigLines,
+  toConfigForm,
+} from "./topic_config.ts";
+import { getInputValue, html } from "./view.ts";
+
+interface CreateProps {
+  /** The initial name, taken from the search field. */
+  readonly name: string;
+  readonly onClose: () => void;
+}
+
+/** Renders a form that creates a topic and then opens its page. */
+export function CreateTopicDialog({ name: initialName, onClose }: CreateProps) {
+  const [name, setName] = useState(initialName);
+  const [count, setCount] = useState("1");
+  const [form, setForm] = useState(() => toConfigForm({}));
+  const configs = parseConfigForm(form);
+  const partitionCount = parseCount(count);
+  const isComplete = name !== "" && partitionCount !== undefined &&
+    configs !== undefined;
+  const renderResult = ({ name, partitionCount }: Topic) =>
+    html`<p>Creates ${name} with ${
+      pluralize(partitionCount, "partition")
+    }.</p>`;
+  return html`
+    <${ChangeDialog} title="New topic" confirmLabel="Create" isHarmless
+      description="A name has letters, digits and ._-. Partitions can be added later, but not removed."
+      method="proglog.v1.Topics/Create" renderResult=${renderResult}
+      request=${isComplete ? { name, partitionCount, configs } : undefined}
+      onClose=${onClose} onDone=${() => location.hash = `#topics/${name}`}>
+      <label class="field">Name
+        <input autofocus spellcheck="false" value=${name}
+          onInput=${(event: Event) => setName(getInputValue(event))} /></label>
+      ${renderCountField(count, setCount)}
+      <${ConfigFields} form=${form} onChange=${setForm} />
+      </${ChangeDialog}>
+  `;
+}
+
+/** The properties of a dialog that changes a topic. */
+export interface TopicDialogProps {
+  readonly topic: Topic;
+  readonly onClose: () => void;
+}
+
+/** Renders the dialog that adds partitions. */
+export function GrowTopicDialog({ topic, onClose }: TopicDialogProps) {
+  const { name } = topic;
+  const [count, setCount] = useState(`${topic.partitionCount + 1}`);
+  const partitionCount = parseCount(count);
+  const renderResult = (grown: Topic) => {
+    const added = grown.partitionCount - topic.partitionCount;
+    return html`
+      <p>Adds <strong>${pluralize(added, "partition")}</strong>.</p>
+      <p class="warn">Existing records do not move. New records of a key may go to
+        another partition, so consumers may read them before older ones.</p>
+    `;
+  };
+  return html`
+    <${ChangeDialog} title="Add partitions to ${name}" confirmLabel="Add"
+      description="Enter the new total. Partitions cannot be removed."
+      method="proglog.v1.Topics/Grow" renderResult=${renderResult}
+      request=${partitionCount && { name, partitionCount }} onClose=${onClose}>
+      ${renderCountField(count, setCount)}
+      </${ChangeDialog}>
+  `;
+}
+
+/** Renders the dialog that edits the configuration, with a preview of what is deleted. */
+export function ConfigureTopicDialog({ topic, onClose }: TopicDialogProps) {
+  const { name } = topic;
+  const [initial] = useState(() => toConfigForm(topic.configs));
+  const [edited, setEdited] = useState(initial);
+  const changes = diffConfigForms({ initial, edited }) ?? [];
+  const request = { name, changes, includePlan: true };
+  return html`
+    <${ChangeDialog} title="Settings of ${name}" confirmLabel="Change"
+      description="Changes apply to all partitions, and the size limit to each one separately. Enter none for no limit, or leave a field empty for the agents' default."
+      method="proglog.v1.Topics/Configure"
+      request=${changes.length > 0 ? request : undefined} onClose=${onClose}>
+      <${ConfigFields} form=${edited} onChange=${setEdited} />
+      </${ChangeDialog}>
+  `;
+}
+
+/** Renders the dialog that deletes all partitions of a topic. */
+export function DeleteTopicDialog({ topic, onClose }: TopicDialogProps) {
+  const { name } = topic;
+  // The ID stays that of the previewed topic, even if another one takes its name.
+  const [expectLogId] = useState(topic.id);
+  return html`
+    <${ChangeDialog} title="Delete the topic ${name}" confirmLabel="Delete"
+      description="Permanently deletes all partitions with their records, settings and cursors."
+      method="proglog.v1.Logs/Delete"
+      request=${{ name, expectLogId, wholeTopic: true }}
+      onClose=${onClose} onDone=${() => location.hash = "#topics"} />
+  `;
+}
+
+function parseCount(text: string): number | undefined {
+  return /^[1-9]\d{0,8}$/.test(text) ? Number(text) : undefined;
+}
+
+function renderCountField(text: string, onChange: (text: string) => void) {
+  return html`
+    <p class="bar"><label>Partitions <input type="number" min="1" value=${text}
+      aria-invalid=${parseCount(text) === undefined}
+      onInput=${(event: Event) => onChange(getInputValue(event))} /></label></p>
+  `;
+}
+
+interface FieldsProps {
+  readonly form: ConfigForm;
+  readonly onChange: (form: ConfigForm) => void;
+}
+
+function ConfigFields({ form, onChange }: FieldsProps) {
+  const createHandler = (field: "policy" | "other") => (event: Event) =>
+    onChange({ ...form, [field]: getInputValue(event) });
+  const setRetention = (retention: RetentionText) =>
+    onChange({ ...form, retention });
+  const isOtherInvalid = parseConfigLines(form.other) === undefined;
+  return html`
+    <p class="bar"><label>Cleanup <select value=${form.policy}
+      onChange=${createHandler("policy")}>
+      <option value="delete">delete the oldest records</option>
+      <option value="compact">keep the newest of each key</option>
+      <option value="compact,delete">both</option>
+    </select></label></p>
+    ${form.policy !== "compact" &&
+      html`<${RetentionFields} text=${form.retention} onChange=${setRetention} />`}
+    <label class="field">Other Kafka settings
+      <textarea rows="2" spellcheck="false" value=${form.other}
+        placeholder="min.compaction.lag.ms=60000" aria-invalid=${isOtherInvalid}
+        onInput=${createHandler("other")} /></label>
+    ${isOtherInvalid &&
+      html`<p class="bad">Enter one KEY=VALUE on each line</p>`}
+  `;
+}

@@ -1,0 +1,192 @@
+/** The page of one topic: its records, partitions, consumer groups and settings. */
+import { useState } from "preact/hooks";
+import { call, OLDER_AGENT_MESSAGE } from "./api.ts";
+import { formatAge, formatBytes, formatCount, pluralize } from "./format.ts";
+import { GroupTable } from "./groups_view.ts";
+import { formatPartitionLink } from "./links.ts";
+import { Menu } from "./menu.ts";
+import type { LogInfo, Partition, Topic } from "./messages.ts";
+import { usePolling } from "./polling.ts";
+import { ProduceDialog } from "./produce_dialog.ts";
+import { Records } from "./records.ts";
+import { formatRetention, type RetentionDefaults } from "./summary.ts";
+import { type Column, renderTable } from "./table.ts";
+import {
+  ConfigureTopicDialog,
+  DeleteTopicDialog,
+  GrowTopicDialog,
+} from "./topic_dialogs.ts";
+import { html, isReadOnly, renderPollStatus, renderTitle } from "./view.ts";
+
+const POLL_INTERVAL_MS = 3_000;
+const TABS = ["Records", "Partitions", "Groups", "Settings"];
+const DIALOGS = {
+  produce: ProduceDialog,
+  configure: ConfigureTopicDialog,
+  grow: GrowTopicDialog,
+  delete: DeleteTopicDialog,
+};
+
+type DialogKind = keyof typeof DIALOGS;
+
+/** A topic, and the log of its partition 0, which has the settings that are in effect. */
+interface TopicState {
+  readonly topic: Topic;
+  readonly log: LogInfo;
+}
+
+interface Props {
+  readonly name: string;
+  /** The open tab in lower case. Defaults to "records". */
+  readonly tab: string | undefined;
+  readonly defaults: RetentionDefaults | undefined;
+}
+
+/** Renders the page of a topic. */
+export function TopicView({ name, tab = "records", defaults }: Props) {
+  const [dialogKind, setDialogKind] = useState<DialogKind>();
+  const includePartitions = tab === "partitions";
+  const { data: state, failure } = usePolling(
+    () => loadTopic({ name, includePartitions }),
+    POLL_INTERVAL_MS,
+    [includePartitions, dialogKind],
+  );
+  const open = (kind: DialogKind) => () => setDialogKind(kind);
+  const subtitle = state ? describeTopic(state, defaults) : " ";
+  return html`
+    <div class="head">
+      <div>
+        ${renderTitle("Topics", name)}
+        <p class="quiet subtitle">${subtitle}</p>
+      </div>
+      ${state && !isReadOnly() && html`
+        <button class="main" onClick=${open("produce")}>New record</button>
+        <${Menu} label="Actions for ${name}" items=${[
+          ["Change settings…", open("configure")],
+          ["Add partitions…", open("grow")],
+          ["Delete…", open("delete")],
+        ]} />
+      `}
+    </div>
+    ${renderPollStatus({ data: state, failure })}
+    ${state && renderTabs({ name, tab })}
+    ${state && renderTab(state, { tab, defaults, open })}
+    ${state && dialogKind && html`
+      <${DIALOGS[dialogKind]} topic=${state.topic} kind="topic" name=${name}
+        isCompacted=${isCompacted(state)}
+        onClose=${() => setDialogKind(undefined)} />
+    `}
+  `;
+}
+
+async function loadTopic(
+  request: { readonly name: string; readonly includePartitions: boolean },
+): Promise<TopicState> {
+  const topic = await call<Topic>("proglog.v1.Topics/Describe", request);
+  if (topic.recordCount === undefined) throw new Error(OLDER_AGENT_MESSAGE);
+  const { name } = topic;
+  const log = await call<LogInfo>("proglog.v1.Logs/Describe", { name });
+  return { topic, log };
+}
+
+function isCompacted({ log }: TopicState): boolean {
+  return log.settings?.compaction?.enabled === true;
+}
+
+function describeTopic(state: TopicState, defaults: Props["defaults"]): string {
+  const { partitionCount, recordCount, sizeBytes } = state.topic;
+  const bound = isCompacted(state) && recordCount !== "0" ? "up to " : "";
+  const totals = [
+    pluralize(partitionCount, "partition"),
+    bound + pluralize(Number(recordCount), "record"),
+    formatBytes(Number(sizeBytes)),
+  ].join(", ");
+  return `${totals}; keeps ${formatTopicRetention(state, defaults)}`;
+}
+
+function formatTopicRetention(
+  { topic: { partitionCount }, log }: TopicState,
+  defaults: Props["defaults"],
+): string {
+  return formatRetention({ ...log, partitionCount }, defaults);
+}
+
+function renderTabs({ name, tab }: Pick<Props, "name" | "tab">) {
+  const links = TABS.map((title) => {
+    const target = title.toLowerCase();
+    return html`
+      <a href="#topics/${name}:${target}"
+        aria-current=${target === tab ? "page" : undefined}>${title}</a>
+    `;
+  });
+  return html`<nav class="sections" aria-label="Topic">${links}</nav>`;
+}
+
+interface TabOptions extends Pick<Props, "tab" | "defaults"> {
+  /** Returns a handler that opens a dialog. */
+  readonly open: (kind: DialogKind) => () => void;
+}
+
+function renderTab(state: TopicState, options: TabOptions) {
+  const { name, id, partitions } = state.topic;
+  switch (options.tab) {
+    case "partitions":
+      return renderTable({
+        label: "Partitions",
+        noun: "partition",
+        columns: createPartitionColumns(name),
+        items: partitions,
+        getKey: ({ partition }) => partition,
+      });
+    case "groups":
+      return html`<${GroupTable} topic=${name} />`;
+    case "settings":
+      return renderSettings(state, options);
+    default:
+      // The key restarts the read if the topic is deleted and created again.
+      return html`<${Records} key=${id} kind="topic" name=${name} />`;
+  }
+}
+
+function createPartitionColumns(topic: string): Column<Partition>[] {
+  const renderLink = ({ partition }: Partition) =>
+    html`<a href=${
+      formatPartitionLink(topic, partition)
+    } aria-label="Partition ${partition}">${partition}</a>`;
+  const countRecords = ({ lowestOffset, nextOffset }: Partition) =>
+    formatCount(Number(nextOffset) - Number(lowestOffset));
+  return [
+    ["Partition", "", renderLink],
+    ["Records", "number", countRecords],
+    ["Start", "number wide", (item) => formatCount(Number(item.lowestOffset))],
+    ["End", "number wide", (item) => formatCount(Number(item.nextOffset))],
+    ["Size", "number", (item) => formatBytes(Number(item.sizeBytes))],
+    ["Last record", "number", (item) => formatAge(Number(item.appendedMs))],
+  ];
+}
+
+function renderSettings(state: TopicState, { defaults, open }: TabOptions) {
+  const { partitionCount, configs } = state.topic;
+  const settings = [
+    ["Partitions", formatCount(partitionCount)],
+    ["Keeps", formatTopicRetention(state, defaults)],
+    ...Object.entries({ "cleanup.policy": "delete", ...configs }).sort(),
+  ];
+  return html`
+    <section class="card settings" aria-label="Settings">
+      <dl class="properties">${settings.map(([name, value]) =>
+        html`
+          <dt>${name}</dt>
+          <dd>${value}</dd>
+        `
+      )}</dl>
+      <p class="quiet">All other settings have their default values.</p>
+      ${!isReadOnly() && html`
+        <p class="bar">
+          <button onClick=${open("configure")}>Change settings…</button>
+          <button onClick=${open("grow")}>Add partitions…</button>
+        </p>
+      `}
+    </section>
+  `;
+}

@@ -1,0 +1,35 @@
+/** Tests the merging of the queues of a topic. */
+import assert from "node:assert/strict";
+import { mergeQueues } from "../../../cli/console/ui/queue_list.ts";
+
+Deno.test("mergeQueues() adds up the jobs of a topic and keeps the oldest", () => {
+  const counts = {
+    workers: 2,
+    open: "5",
+    running: 1,
+    delayed: 2,
+    failed: 3,
+    deadLetters: "4",
+  };
+  const other = { ...counts, name: "mail", log: "orders/eu", oldestMs: "0" };
+  const rows = mergeQueues([
+    { ...counts, name: "mail", log: "orders", oldestMs: "90" },
+    other,
+    { ...counts, name: "mail", log: "orders/1", oldestMs: "100" },
+  ] as never);
+  const totals = {
+    workers: 2,
+    open: "10",
+    running: 2,
+    delayed: 4,
+    failed: 6,
+    deadLetters: "8",
+  };
+  assert.deepEqual(rows, [
+    {
+      queue: { ...totals, name: "mail", log: "orders/1", oldestMs: "100" },
+      logCount: 2,
+    },
+    { queue: other, logCount: 1 },
+  ]);
+});

@@ -9,10 +9,10 @@ import type { Event } from "../support/types.ts";
 export const event: Event = {
   timings: ["disconnected"],
   apply: ({ admin }, cells) =>
-    forEach(cells, async ({ log, activity: { group } }) => {
+    forEach(cells, async ({ log, activity: { group, topic = log } }) => {
       const idle = `idle ${log}`;
-      await admin.groups.reset(idle, { topics: [log], start: "earliest" });
-      const { deleted, active } = await admin.groups.delete({ topic: log });
+      await admin.groups.reset(idle, { topics: [topic], start: "earliest" });
+      const { deleted, active } = await admin.groups.delete({ topic });
       assert.deepEqual(deleted, [idle]);
       assert.deepEqual(active, group === undefined ? [] : [group]);
     }),

@@ -1,0 +1,231 @@
+/**
+ * Runs every command that takes a log or a topic against a topic with three partitions.
+ * A command must cover all of them, or say on stderr that it does not.
+ */
+import assert from "node:assert/strict";
+import { buildProgram } from "../../../../cli/main.ts";
+import type { AnyCommand } from "../../../../cli/options/commander.ts";
+import { TestCluster } from "../../support/cluster.ts";
+
+/**
+ * A command line and its result. "$T" stands for a new topic, whose partition n has
+ * one record with the key "kn" and the value "vn", and the cursor "c". For the
+ * commands on queues it also has the queue "q".
+ * The group "g$T" has an offset in each partition. "$D" is a directory.
+ */
+interface Row {
+  readonly line: string;
+  /** The text that stdout or stderr must have. */
+  readonly output: RegExp;
+  /** The command that the warning about partition 0 names. Without it there is none. */
+  readonly advice?: string;
+  readonly code?: number;
+  /** A command line that runs first. */
+  readonly before?: string;
+  /** A command line that runs afterwards, and whose output is appended. */
+  readonly after?: string;
+}
+
+const partial = (line: string, output: RegExp, advice: string): Row => (
+  { line, output, advice }
+);
+const whole = (line: string, output: RegExp): Row => ({ line, output });
+const bench = (name: string, options: string): Row[] => [
+  partial(
+    `bench ${name} --log $T ${options}`,
+    /\d/,
+    `bench ${name} --log $T/1`,
+  ),
+];
+const jobs = (line: string, output: RegExp): Row[] => [
+  partial(`queues ${line}`, output, "queues --topic $T"),
+];
+const COMPACT = { before: "topics set $T --compact" };
+const BACKUP = { before: "backup $D/$T.backup --log $T" };
+
+/** The rows of each command. */
+const TABLE: Record<string, readonly Row[]> = {
+  produce: [
+    partial("produce x --log $T", /^1\n/, "produce --topic $T"),
+    {
+      ...whole("produce x y z --topic $T", /"record_count":6/),
+      after: "topics describe $T --json",
+    },
+  ],
+  consume: [
+    partial("consume --log $T", /^v0\n[^v]/, "consume --topic $T"),
+    whole("consume --topic $T", /^(v\d\n){3}$/),
+  ],
+  get: [
+    { ...whole("get k2 --log $T", /^v2\n$/), ...COMPACT },
+    { ...whole("get k2 --topic $T", /^v2\n$/), ...COMPACT },
+  ],
+  trim: [
+    partial(
+      "trim --log $T --before 1 --dry-run",
+      /delete 1 record/,
+      "trim --topic $T",
+    ),
+    whole("trim --topic $T --before 1ms --dry-run", /delete 3 records/),
+  ],
+  copy: [
+    partial("copy --from $T --to copy-$T", /opied 1 record/, "copy --topic $T"),
+    whole("copy --topic $T --to copy-$T", /opied 3 records/),
+  ],
+  work: [
+    {
+      ...partial("work $T --requeue", /1/, "work --topic $T"),
+      before: "queues discard $T 0",
+    },
+    {
+      ...whole("work --topic $T --requeue", /1/),
+      before: "queues discard $T/2 0",
+    },
+  ],
+  "queues list": [
+    partial("queues list --log $T", /\nq +t\d+ /, "queues --topic $T"),
+    whole("queues list --topic $T", /(\nq .*){3}/),
+  ],
+  "queues jobs": jobs("jobs $T", /v0/),
+  "queues failures": jobs("failures $T", /./),
+  "queues show": jobs("show $T 0", /v0/),
+  "queues retry": jobs("retry $T --all dead --dry-run", /would retry 0/),
+  "queues discard": jobs("discard $T 0", /discarded job 0/),
+  "topics describe": [whole("topics describe $T", /records +3,/)],
+  "topics set": [
+    whole("topics set $T --retention-age 1ms --dry-run", /delete 3 records/),
+  ],
+  "topics grow": [whole("topics grow $T --partitions 4", /to 4 partitions/)],
+  "topics delete": [whole("topics delete $T", /deleted 3 records/)],
+  "groups list": [whole("groups list --topic $T", /\ngt\d+ +Empty +0 +3 /)],
+  "groups reset": [
+    whole("groups reset g$T --topic $T --to latest", /skips 3 records/),
+  ],
+  "cursors list": [
+    partial("cursors list --log $T", /\nt\d+ +c /, "cursors list --topic $T"),
+    whole("cursors list --topic $T", /\nt\d+\/2 +c /),
+  ],
+  "cursors reset": [
+    partial(
+      "cursors reset c --log $T --to 1",
+      /READER\nc .*\n[^c]/,
+      "cursors reset c --topic $T",
+    ),
+    whole("cursors reset c --topic $T --to 1", /(\nc .*){3}/),
+  ],
+  "cursors delete": [
+    partial(
+      "cursors delete c --log $T",
+      /READER\nc .*\n[^c]/,
+      "cursors delete c --topic $T",
+    ),
+    whole("cursors delete c --topic $T", /(\nc .*){3}/),
+  ],
+  "logs create": [{ ...whole("logs create $T", /already exists/), code: 1 }],
+  "logs describe": [
+    partial("logs describe $T", /offsets +0 \.\. 0/, "topics describe $T"),
+  ],
+  "logs set": [partial("logs set $T --label a=b", /a=b/, "topics set $T")],
+  "logs rename": [{
+    ...whole("logs rename $T new", /proglog copy --topic/),
+    code: 1,
+  }],
+  "logs delete": [
+    { ...whole("logs delete $T", /--topic|topics delete/), code: 1 },
+    whole("logs delete $T --topic", /deleted 3 records/),
+  ],
+  // All logs have the same leader.
+  "transfer-leader": [{
+    ...whole("transfer-leader --log $T", /no other|only/),
+    code: 1,
+  }],
+  "storage accept-loss": [
+    partial(
+      "storage accept-loss --log $T --dry-run",
+      /./,
+      "storage accept-loss",
+    ),
+  ],
+  "backup take": [whole("backup $D/$T.backup --log $T", /3 records/)],
+  restore: [{
+    ...whole(
+      "restore $D/$T.backup --log $T=new-$T",
+      /(restored, 1 record\n.*){3}/,
+    ),
+    ...BACKUP,
+  }],
+  "bench produce": bench("produce", "--yes --duration 10ms"),
+  "bench stream": bench("stream", "--yes --records 1"),
+  "bench consume": bench("consume", "--records 1"),
+  "bench latency": bench("latency", "--yes --duration 10ms"),
+  "bench failover": bench("failover", "--yes --duration 10ms"),
+};
+
+/** The commands that read a data directory, and have no agent to ask about topics. */
+const OFFLINE_COMMANDS = ["log repair", "log discarded"];
+
+Deno.test("the table has a row for every command that takes a log or a topic", async () => {
+  assert.deepEqual(
+    listCommands(await buildProgram(), []).sort(),
+    [...Object.keys(TABLE), ...OFFLINE_COMMANDS].sort(),
+  );
+});
+
+Deno.test("every command covers a whole topic, or says that it does not", async (t) => {
+  await using cluster = await TestCluster.start();
+  for (const [index, row] of Object.values(TABLE).flat().entries()) {
+    await t.step(row.line, () => check(cluster, row, `t${index}`));
+  }
+});
+
+function listCommands(command: AnyCommand, path: readonly string[]): string[] {
+  const names = [
+    ...command.options.map((option) => option.name()),
+    // The topics of `proglog help` are a fixed list.
+    ...command.registeredArguments.filter(({ argChoices }) => !argChoices)
+      .map((argument) => argument.name()),
+  ];
+  return [
+    ...names.some((name) => /^(logs?|topics?|from)$/.test(name))
+      ? [path.join(" ")]
+      : [],
+    ...command.commands.flatMap((child) =>
+      listCommands(child, [...path, child.name()])
+    ),
+  ];
+}
+
+async function check(
+  cluster: TestCluster,
+  row: Row,
+  topic: string,
+): Promise<void> {
+  const expand = (text: string) =>
+    text.replaceAll("$T", topic).replaceAll("$D", cluster.directory);
+  const run = (line: string) => cluster.run(expand(line).split(" "));
+  await createTopic(cluster, topic, {
+    hasQueues: /^(work|queues)/.test(row.line),
+  });
+  if (row.before !== undefined) assert.equal((await run(row.before)).code, 0);
+  const { code, out, err } = await run(row.line);
+  assert.equal(code, row.code ?? 0, err);
+  const later = row.after === undefined ? "" : (await run(row.after)).out;
+  assert.match(out + err + later, row.output);
+  const advice = /is only partition 0 .* `proglog (.*)`/.exec(err)?.[1];
+  if (row.advice === undefined) assert.equal(advice, undefined);
+  else assert.ok(advice?.startsWith(expand(row.advice)), err);
+}
+
+async function createTopic(
+  { client }: TestCluster,
+  topic: string,
+  { hasQueues }: { readonly hasQueues: boolean },
+): Promise<void> {
+  await client.topics.create(topic, { partitionCount: 3 });
+  for (const [n, log] of [topic, `${topic}/1`, `${topic}/2`].entries()) {
+    await client.produce([`v${n}`], { log, key: `k${n}` });
+    await client.cursors.put({ log, cursor: "c" });
+    if (hasQueues) await client.queues.put({ log, queue: "q" });
+  }
+  await client.groups.reset(`g${topic}`, { topics: [topic], offset: 0 });
+}

@@ -135,8 +135,8 @@ export class TopicClient {
    * Java client does by default, and resolves once all are committed. A tombstone
    * erases its key in every partition. Retries append nothing twice.
    *
-   * Only the records of one partition are appended atomically. After a failure,
-   * `outcomeOf(error)` reports whether any of the records may be in the topic.
+   * The batch is not atomic. After a failure, `outcomeOf(error)` reports whether any
+   * of its records may be in the topic.
    */
   async produce(
     batch: BatchInput,

@@ -24,7 +24,7 @@ import {
 import type { TopicAccepted, TopicWriter } from "./topic_writer.ts";
 
 /** The limits up to which batches are combined into one request. */
-const REQUEST_BYTES_MAX = 1000 * 1024;
+const REQUEST_BYTES_MAX = 256 * 1024;
 const REQUEST_RECORDS_MAX = 20_000;
 /** Maximum number of unacknowledged batches. */
 const PENDING_BATCHES_MAX = 65_536;

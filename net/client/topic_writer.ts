@@ -10,6 +10,7 @@ import {
   withOutcome,
 } from "../../core/errors.ts";
 import { EMPTY_BYTES } from "../../core/bytes/bytes.ts";
+import { RecordCursor } from "../../core/log/record_walk.ts";
 import { TopicRecords } from "../rpc/gen/proglog/v1/topic_records_pb.ts";
 import { methodPath } from "../rpc/protobuf.ts";
 import { TOPIC_PRODUCE_CODEC } from "../rpc/topic_messages.ts";
@@ -22,6 +23,11 @@ import { randomProducerId } from "./producer.ts";
 
 /** How long the partition count of a response is used for further requests. */
 const METADATA_AGE_MAX_MS = 1_000;
+/**
+ * Maximum product of the tombstones in a request and the partitions of its topic. The
+ * leader looks up each of those keys in each partition, within the time limit.
+ */
+const KEY_LOOKUPS_MAX = 20_000;
 const PRODUCE_PATH = methodPath(TopicRecords.method.produce);
 
 /** The positions of committed records in their topic. */
@@ -121,14 +127,28 @@ export class TopicWriter {
     return await this.#append({ records, partition }, await this.#refresh());
   }
 
-  #append(
-    batch: Pick<TopicProduceRequest, "records" | "partition">,
+  async #append(
+    { records, partition }: Pick<TopicProduceRequest, "records" | "partition">,
     { id: expectId, partitionCount }: Omit<Metadata, "receivedMs">,
   ): Promise<TopicAccepted> {
-    return this.#deps.producerIds.use(async (sequencer) => {
-      const request = { ...batch, ...sequencer, expectId, partitionCount };
-      return { offsets: (await this.#send(request)).offsets };
-    });
+    const parts = partition === undefined && partitionCount > 1
+      ? splitByTombstones(records, Math.floor(KEY_LOOKUPS_MAX / partitionCount))
+      : [records];
+    const fields = { partition, expectId, partitionCount };
+    const responses: TopicProduceResponse[] = [];
+    try {
+      for (const records of parts) {
+        responses.push(
+          await this.#deps.producerIds.use((sequencer) =>
+            this.#send({ ...fields, ...sequencer, records })
+          ),
+        );
+      }
+    } catch (error) {
+      const isPartial = responses.length > 0 && isProglogError(error);
+      throw isPartial ? withOutcome(error, "unknown") : error;
+    }
+    return { offsets: responses.flatMap(({ offsets }) => offsets) };
   }
 
   /** Requests the ID of the topic and its number of partitions. */
@@ -167,4 +187,21 @@ export class TopicWriter {
     this.#metadata = { id, partitionCount, receivedMs: clock.monotonicMs() };
     return response;
   }
+}
+
+/** Splits encoded records into consecutive parts with at most `countMax` tombstones. */
+function splitByTombstones(
+  records: Uint8Array,
+  countMax: number,
+): Uint8Array[] {
+  const parts: Uint8Array[] = [];
+  let start = 0;
+  let count = 0;
+  for (const cursor = new RecordCursor(records); cursor.next();) {
+    if (!cursor.isTombstone || ++count <= countMax) continue;
+    parts.push(records.subarray(start, cursor.start));
+    start = cursor.start;
+    count = 1;
+  }
+  return [...parts, records.subarray(start)];
 }

@@ -201,3 +201,16 @@ Deno.test("TopicSubscription fails if one cursor is reset, or the topic is delet
     await assert.rejects(second.next(), { code: "not_found" });
     assert.deepEqual(await Array.fromAsync(client.cursors.list()), []);
   }));
+
+Deno.test("TopicClient.produce() limits the tombstones in each request", () =>
+  TopicFixture.use({ partitionCount: 500 }, async ({ client, cluster }) => {
+    const tombstones = Array(81).fill({ key: "abc", tombstone: true });
+    const countEntries = () => cluster.leader.replica.status().lastIndex;
+    const before = countEntries();
+    const { offsets } = await client.topic(TOPIC).produce(tombstones);
+    assert.deepEqual(offsets.map(({ offset }) => offset), [
+      ...tombstones.keys(),
+    ]);
+    // A request has at most 20,000 / 500 = 40 tombstones.
+    assert.equal(countEntries() - before, 3);
+  }));

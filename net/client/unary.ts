@@ -38,6 +38,8 @@ export type LeaderCall = <I extends DescMessage, O extends DescMessage>(
 export interface CallPolicy {
   readonly kind: CallKind;
   readonly isRepeatable: Repeatable;
+  /** Whether to keep retrying while every server refuses the connection. */
+  readonly waitsForRestart?: boolean;
   /** Called with the error of each attempt that was sent. */
   readonly onFailure?: (failure: ProglogError) => void;
 }

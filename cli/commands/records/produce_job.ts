@@ -272,6 +272,8 @@ export class ProduceJob {
       this.#firstAcknowledgement ??= acknowledgement;
       this.#report(acknowledgement);
       this.#options.progress?.add(count, bytes);
+      // The lines that arrived meanwhile must not wait for further input.
+      if (this.#inFlightCount === 0) this.#send();
     }, (error) => {
       // Only record the outcome here. `finish` throws one error for all failed
       // requests.

@@ -65,3 +65,24 @@ Deno.test("ProduceJob sends a long line only after earlier lines are acknowledge
   await job.appendLines(input);
   assert.deepEqual(events.slice(0, 3), ["2 sent", "acknowledged", "long sent"]);
 });
+
+Deno.test("ProduceJob sends a line that arrived during a request without further input", async () => {
+  const responses: PromiseWithResolvers<unknown>[] = [];
+  const job = new ProduceJob({
+    send: () => responses[responses.push(Promise.withResolvers()) - 1].promise,
+    waitForCapacity: () => Promise.resolve(),
+    close: () => Promise.resolve(),
+  }, { ...OPTIONS, delimiter: Uint8Array.of(10) });
+  const { readable, writable } = new TransformStream<Uint8Array>();
+  const input = writable.getWriter();
+  const appending = job.appendLines(readable);
+  for (const line of ["a\n", "b\n"]) {
+    await input.write(new TextEncoder().encode(line));
+    await delay(0);
+  }
+  responses[0].resolve({ offset: 0, count: 1 });
+  await delay(0);
+  assert.equal(responses.length, 2);
+  await input.close();
+  await appending;
+});

@@ -32,6 +32,13 @@ import {
 } from "./workloads/log_workloads.ts";
 import { NativeClient, QueueWorker } from "./workloads/native_clients.ts";
 import { PlainStreamWorkload } from "./workloads/plain_stream_workload.ts";
+import {
+  TopicCursorModel,
+  TopicFollower,
+  TopicReader,
+  TopicSubscriber,
+  TopicWriter,
+} from "./workloads/topic_clients.ts";
 import { TopicOperator } from "./workloads/topic_operator.ts";
 import {
   type Workload,
@@ -111,6 +118,13 @@ export class ClientWorkloads {
       stream_reader: () => this.#startOne(StreamReader),
       group_operator: () => this.#startOne(GroupOperator),
       guest: () => this.#startOne(Guest),
+      topic_writer: () => this.#startOne(TopicWriter),
+      topic_readers: () => {
+        this.#startOne(TopicReader);
+        this.#startOne(TopicFollower);
+      },
+      topic_subscribers: () =>
+        this.#startPair(TopicSubscriber, new TopicCursorModel()),
     };
     this.#startOne(TopicOperator);
     for (const name of this.#options.workloads) starters[name]();

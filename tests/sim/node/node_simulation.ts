@@ -121,7 +121,7 @@ async function run(world: NodeWorld, options: NodeSimOptions, trace: Trace) {
   await runUntilSolved(world, RECONVERGE_MAX_MS, findServingProblem);
   await checkNodes(world, clients.model, operator);
   await drill.check(clients.model, trace);
-  for (const log of clients.model.logs) log.checkHistory();
+  clients.model.checkHistory();
   return { servingAfterMs, convergedAfterMs };
 }
 

@@ -29,6 +29,9 @@ export const WORKLOADS = [
   "stream_reader",
   "guest",
   "group_operator",
+  "topic_writer",
+  "topic_readers",
+  "topic_subscribers",
 ] as const;
 
 /** The name of a workload. */

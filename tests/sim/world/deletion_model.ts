@@ -65,6 +65,11 @@ export class DeletionModel {
     return this.#permittedStart;
   }
 
+  /** The retention limits in effect. */
+  get limits(): ModelLimits {
+    return this.#limits;
+  }
+
   /** Sets the limits with which the log was created. */
   setLimits(limits: ModelLimits): void {
     this.#limits = limits;

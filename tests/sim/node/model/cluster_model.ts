@@ -5,6 +5,7 @@ import type { SeededRandom } from "../../world/random.ts";
 import type { NodeWorld } from "../node_world.ts";
 import type { SimNode } from "../sim_node.ts";
 import { LogModel } from "./log_model.ts";
+import { PARTITIONS_MAX, TopicWrite } from "./topic_write.ts";
 
 /** The topic that is never deleted, and that groups and workers consume. */
 export const MAIN_TOPIC = "orders";
@@ -17,6 +18,9 @@ export class ClusterModel {
   /** The logs whose creation has been acknowledged, including deleted ones. */
   readonly logs: LogModel[];
   readonly #world: NodeWorld;
+  /** The partitions that may exist before their creation is acknowledged, by name. */
+  readonly #futureLogs = new Map<string, LogModel>();
+  readonly #topicWrites: TopicWrite[] = [];
 
   constructor(world: NodeWorld) {
     const { events: clock, history } = world;
@@ -45,13 +49,43 @@ export class ClusterModel {
     return this.logs.filter((log) => log.topic === topic);
   }
 
+  /** Returns a partition of a topic, even if its creation has not been acknowledged. */
+  getPartition(topic: string, partition: number): LogModel {
+    const partitions = this.getPartitions(topic);
+    const name = `${topic}/${partition}`;
+    const known = partitions[partition] ?? this.#futureLogs.get(name);
+    if (known !== undefined) return known;
+    const log = new LogModel({ topic, partition, clock: this.#world.events });
+    const limits = partitions[0]?.history.deletions.limits;
+    if (limits !== undefined) log.history.deletions.setLimits(limits);
+    this.#futureLogs.set(name, log);
+    return log;
+  }
+
+  /** Records a new record whose partition the leader chooses. */
+  beginTopicWrite(topic: string, key: string): TopicWrite {
+    const logs = Array.from(
+      { length: PARTITIONS_MAX },
+      (_, partition) => this.getPartition(topic, partition),
+    );
+    const value = `t-${topic}-${this.#topicWrites.length}.0`;
+    const write = new TopicWrite(logs, { key, value });
+    this.#topicWrites.push(write);
+    return write;
+  }
+
+  /** Runs the checks that need the whole history. Call it after the last read. */
+  checkHistory(): void {
+    for (const log of this.logs) log.checkHistory();
+    for (const write of this.#topicWrites) write.checkStoredOnce();
+  }
+
   /** Records that a topic has `count` partitions, and returns the new ones. */
   addPartitions(topic: string, count: number): LogModel[] {
-    const { events: clock } = this.#world;
     const first = this.getPartitions(topic).length;
     const added = Array.from(
       { length: count - first },
-      (_, n) => new LogModel({ topic, partition: first + n, clock }),
+      (_, n) => this.getPartition(topic, first + n),
     );
     this.logs.push(...added);
     return added;

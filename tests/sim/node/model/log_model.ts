@@ -71,6 +71,11 @@ export class LogModel {
   beginWrite(writer: string, count = 1): Write {
     const id = `${writer}-${this.name}-${this.writes.length}`;
     const values = Array.from({ length: count }, (_, n) => `${id}.${n}`);
+    return this.beginWriteOf(values);
+  }
+
+  /** Records a new batch of values, which must be unique. */
+  beginWriteOf(values: readonly string[]): Write {
     for (const value of values) this.#sentValues.add(value);
     this.history.deletions.recordProduce(values, HEADER_BYTES_MAX);
     const write = {

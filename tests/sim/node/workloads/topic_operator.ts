@@ -15,13 +15,13 @@ import {
 import { fail } from "../../world/fail.ts";
 import { MAIN_TOPIC } from "../model/cluster_model.ts";
 import { Register } from "../model/register.ts";
+import { PARTITIONS_MAX } from "../model/topic_write.ts";
 import { requestTrim, toDeleteRecordsRequest } from "./guest.ts";
 import { KafkaSession } from "./kafka_session.ts";
 import type { Workload, WorkloadContext } from "./workload.ts";
 
 const TIMEOUT_MS = 5_000;
 const TOPIC_RESOURCE = 2;
-const PARTITIONS_MAX = 3;
 const LIVE_TOPICS_MAX = 3;
 /** The `retention.bytes` of the topics that have one. */
 const RETENTION_BYTES = 600;

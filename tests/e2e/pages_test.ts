@@ -85,7 +85,7 @@ const PAGES: readonly Page[] = [
   },
   {
     page: "docs/topics.md",
-    blocks: ["manage-topics", "manage-groups"],
+    blocks: ["manage-topics", "manage-groups", "write-and-read"],
     before: [...START, "proglog groups reset billing --topic default --to 0"],
     expected: [
       /created topic orders with 12 partitions/,
@@ -101,6 +101,14 @@ const PAGES: readonly Page[] = [
       /deleted cursor kafka\/billing of topic orders/,
       /deleted 0 consumer groups/,
       /deleted 1 consumer group/,
+      /^\d+:0\n$/,
+      /anna +plums/,
+      /^plums\n$/,
+      /no records are deleted/,
+      /created topic users/,
+      /^1:0\n$/,
+      /^Berlin\n$/,
+      /^1:1\n$/,
     ],
   },
   {

@@ -83,7 +83,9 @@ export class TopicFetch {
     );
     const opened = await this.#open();
     this.#topicId = opened.logIds[0];
-    this.#position ??= await this.#findStart(opened);
+    const start = this.#position ?? await this.#findStart(opened);
+    const cluster = start.cluster || crc32(this.#task.node.clusterId);
+    this.#position = { ...start, cluster };
     for (;;) {
       const topic = this.#requireTopic();
       const position = this.#position = followGrowth(this.#position, topic);
@@ -150,7 +152,7 @@ export class TopicFetch {
       (position === undefined ||
         position.topicId === logIds[0] &&
           position.lastLogId === logIds[position.partitionCount - 1] &&
-          position.cluster === crc32(node.clusterId));
+          isSameCluster(position.cluster, crc32(node.clusterId)));
     if (topic !== undefined && isSame) return topic;
     return replacedTopicError("continue reading", name);
   }
@@ -315,6 +317,14 @@ export class TopicFetch {
       signal.addEventListener("abort", wake);
     });
   }
+}
+
+/**
+ * Reports whether two checksums may belong to one cluster. A node that is joining can
+ * have the topic before it has the cluster's ID, and then reports 0.
+ */
+function isSameCluster(a: number, b: number): boolean {
+  return a === b || a === 0 || b === 0;
 }
 
 /** Returns a position that covers the partitions which were added to a topic. */

@@ -34,7 +34,7 @@ export interface PartitionPosition {
 
 /** The progress of a reader in a topic. */
 export interface TopicPosition {
-  /** The checksum of the cluster's ID. A restored cluster reuses the IDs of logs. */
+  /** The checksum of the cluster's ID, or 0. A restored cluster reuses the IDs of logs. */
   readonly cluster: number;
   readonly topicId: number;
   /** The number of partitions of the topic, and the log of the last one. */

@@ -1,4 +1,8 @@
 import assert from "node:assert/strict";
+import {
+  decodePosition,
+  encodePosition,
+} from "../../../../net/service/topic_records/position.ts";
 import { record, TOPIC, TopicFixture } from "./topic_fixture.ts";
 
 const THREE = { partitionCount: 3 };
@@ -114,4 +118,15 @@ Deno.test("Fetch rejects a changed position and an unknown partition or offset",
     for (const [request, message] of rejections) {
       await assert.rejects(fixture.fetch(request), { message });
     }
+  }));
+
+Deno.test("Fetch accepts a position from a joining node, but not from another cluster", () =>
+  TopicFixture.use(THREE, async (fixture) => {
+    const { position } = await fixture.fetch();
+    const fetchFrom = (cluster: number) =>
+      fixture.fetch({
+        position: encodePosition({ ...decodePosition(position), cluster }),
+      });
+    assert.equal((await fetchFrom(0)).position, position);
+    await assert.rejects(fetchFrom(1), /deleted or replaced/);
   }));

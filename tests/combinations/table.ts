@@ -252,6 +252,8 @@ export const TABLE: Record<string, Record<string, Expectation>> = {
     },
     cursor_reset: continues,
     cursor_delete: continues,
+    group_reset: continues,
+    group_delete: continues,
     restore: ends(/another cluster/),
     leader_change: continues,
     long_outage: continues,
@@ -272,6 +274,8 @@ export const TABLE: Record<string, Record<string, Expectation>> = {
     cursor_delete: ends(
       /cursor "position": the cursor or its topic .* was deleted/,
     ),
+    group_reset: continues,
+    group_delete: continues,
     restore: ends(/another cluster/),
     leader_change: continues,
     long_outage: warns(/Retrying/),
@@ -287,6 +291,8 @@ export const TABLE: Record<string, Record<string, Expectation>> = {
     retention: continues,
     cursor_reset: continues,
     cursor_delete: continues,
+    group_reset: continues,
+    group_delete: continues,
     restore: {
       connected: ends(/cluster/),
       // The time limit may pass before the new cluster is reachable.

@@ -128,6 +128,7 @@ const PROTO_FILES = [
   "backups",
   "storage",
   "topics",
+  "topic_records",
   "groups",
 ];
 

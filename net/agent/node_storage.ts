@@ -175,6 +175,7 @@ function describeBackup(
     error: lastError?.message,
     problem: getArchiveProblem(lastError),
     holds: describeHolds(holds, prefix),
+    omittedHoldCount: Math.max(0, holds.length - HOLDS_MAX),
   };
 }
 

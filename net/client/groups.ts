@@ -74,6 +74,8 @@ export interface GroupTopic {
   readonly topic: string;
   /** The lag over all partitions. */
   readonly lag: GroupLag;
+  /** The number of partitions that have records but no committed offset. `lag` omits them. */
+  readonly uncommittedCount: number;
   /** All partitions in order. It is empty in the results of {@link Groups.list}. */
   readonly partitions: readonly GroupPartition[];
 }
@@ -344,9 +346,12 @@ function toGroupInfo(group: WireGroup): GroupInfo {
     memberCount,
     activeMs: Number(group.activeMs) || undefined,
     lag: toLag(group.lag),
-    topics: group.topics.map(({ topic, lag, partitions }) => ({
+    topics: group.topics.map((
+      { topic, lag, uncommittedCount, partitions },
+    ) => ({
       topic,
       lag: toLag(lag),
+      uncommittedCount,
       partitions: partitions.map(toPartition),
     })),
     members: group.members.map(toMember),

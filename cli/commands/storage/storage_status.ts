@@ -95,13 +95,13 @@ async function showStatus(options: ClientOptions): Promise<void> {
 }
 
 function formatSummary(storage: StorageStatus, nowMs: number): string[] {
+  const { holds = [], omittedHoldCount = 0 } = storage.backup ?? {};
   return [
     `archive   ${formatArchive(storage)}`,
     ...(storage.archive ? [`backup    ${formatBackup(storage)}`] : []),
     `packs     ${formatPacks(storage)}`,
-    ...(storage.backup?.holds ?? []).map((hold) =>
-      `held      for ${formatHold(hold)}`
-    ),
+    ...holds.map((hold) => `held      for ${formatHold(hold)}`),
+    ...(omittedHoldCount > 0 ? [`held      for ${omittedHoldCount} more`] : []),
     `erasure   ${formatErasure(storage, nowMs)}`,
     `settings  ${formatSettings(storage.settings ?? {})}`,
   ];

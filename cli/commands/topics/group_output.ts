@@ -25,19 +25,26 @@ export function formatGroupTable(
   { nowMs, width }: View,
 ): string[] {
   if (groups.length === 0) return ["no consumer groups"];
-  return formatEscapedTable([
+  const table = formatEscapedTable([
     ["GROUP", "STATE", "MEMBERS", "LAG", "BEHIND", "ACTIVE", "OWNER", "TOPICS"],
     ...groups.map((group) => [
       group.name || '""',
       group.state,
       `${group.memberCount}`,
-      formatLag(group.lag),
+      `${formatLag(group.lag)}${countUncommitted(group) > 0 ? "+" : ""}`,
       formatLagAge(group.lag),
       formatAge(group.activeMs, nowMs),
       group.owner ?? "-",
       formatTopicNames(group),
     ]),
   ], { width, optional: ["OWNER", "ACTIVE", "BEHIND", "TOPICS"] });
+  return groups.some((group) => countUncommitted(group) > 0)
+    ? [...table, "+ not counting partitions without a commit"]
+    : table;
+}
+
+function countUncommitted({ topics }: GroupInfo): number {
+  return topics.reduce((sum, topic) => sum + topic.uncommittedCount, 0);
 }
 
 /** Formats the state, the members and the partitions of a group. */
@@ -61,10 +68,9 @@ export function formatGroupDetails(group: GroupInfo, view: View): string[] {
   ];
 }
 
-function formatTotalLag({ lag, topics }: GroupInfo): string {
-  const unknownCount = topics.flatMap(({ partitions }) => partitions)
-    .filter((it) => it.committedOffset === undefined && it.nextOffset > 0)
-    .length;
+function formatTotalLag(group: GroupInfo): string {
+  const { lag } = group;
+  const unknownCount = countUncommitted(group);
   return [
     formatRecordCount(lag.records),
     lag.records > 0 && `about ${formatSize(lag.bytes)}`,
@@ -200,6 +206,6 @@ export function toJson(result: object): Record<string, unknown> {
 export function groupSummaryToJson(
   { members: _, topics, ...group }: GroupInfo,
 ): Record<string, unknown> {
-  const totals = topics.map(({ topic, lag }) => ({ topic, lag }));
+  const totals = topics.map(({ partitions: _, ...topic }) => topic);
   return toJson({ ...group, topics: totals });
 }

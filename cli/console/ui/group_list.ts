@@ -20,6 +20,8 @@ export interface LagSample {
 export interface TrackedGroup {
   readonly group: Group;
   readonly lag: LagTotals;
+  /** The number of partitions that `lag` omits, because they have no committed offset. */
+  readonly uncommittedCount: number;
   readonly samples: readonly LagSample[];
 }
 
@@ -81,7 +83,16 @@ export function trackGroups(
     const lag = sumLags(topics.map(({ lag }) => lag));
     const history = histories.get(group.name) ?? [];
     const samples = [...history, { atMs, records: lag.records }];
-    return { group, lag, samples: samples.slice(-samplesMax) };
+    const uncommittedCount = topics.reduce(
+      (sum, item) => sum + item.uncommittedCount,
+      0,
+    );
+    return {
+      group,
+      lag,
+      uncommittedCount,
+      samples: samples.slice(-samplesMax),
+    };
   }).sort((a, b) =>
     compareByUrgency(a.lag, b.lag) || compareNames(a.group.name, b.group.name)
   );

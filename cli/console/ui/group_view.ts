@@ -72,14 +72,14 @@ function describeGroup(group: Group): string {
   ].filter(Boolean).join(", ");
 }
 
-function renderDetails({ group, samples }: TrackedGroup) {
+function renderDetails({ group, samples, uncommittedCount }: TrackedGroup) {
   const lags = samples.map(({ records }) => records);
   const trend = findTrend(lags);
   const line = { name: trend ? `records, ${trend}` : "records", values: lags };
   return html`
     <${Chart} title="Total lag" times=${samples.map(({ atMs }) => atMs / 1_000)}
       lines=${[line]} formatValue=${formatShortCount} />
-    ${renderUncommittedNotice(group)}
+    ${renderUncommittedNotice(uncommittedCount)}
     ${group.topics.length > 0 && renderTopics(group)}
     ${group.members.length > 0 && renderMembers(group)}
     ${group.topics.length > 0 && renderPartitions(group)}
@@ -87,9 +87,7 @@ function renderDetails({ group, samples }: TrackedGroup) {
 }
 
 /** Renders a notice if partitions have records, but no offset from which to count a lag. */
-function renderUncommittedNotice({ topics }: Group) {
-  const count =
-    topics.flatMap(({ partitions }) => partitions).filter(hasUnknownLag).length;
+function renderUncommittedNotice(count: number) {
   return count > 0 && html`
     <p
       class="notice info">The lag does not include ${pluralize(

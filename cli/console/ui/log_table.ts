@@ -53,15 +53,15 @@ export function useLogs(
   const snapshot = useRef<LogsSnapshot>(undefined);
   const serverOrder = SERVER_ORDERS[order];
   const load = async () => {
-    const { logs, nextPage } = await call<
-      { logs: LogInfo[]; nextPage: string }
+    const { logs, nextPage, omittedCount = 0 } = await call<
+      { logs: LogInfo[]; nextPage: string; omittedCount?: number }
     >(
       "proglog.v1.Logs/List",
       { prefix, limit: limit + 1, order: serverOrder, mergePartitions: true },
     );
     const pollResult = { logs: logs.slice(0, limit), atMs: Date.now() };
     snapshot.current = createSnapshot(snapshot.current, pollResult);
-    const hasMore = logs.length > limit || nextPage !== "";
+    const hasMore = logs.length > limit || nextPage !== "" || omittedCount > 0;
     return { ...snapshot.current, hasMore };
   };
   return usePolling(load, POLL_INTERVAL_MS, [prefix, limit, serverOrder]);

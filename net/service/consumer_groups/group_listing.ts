@@ -18,8 +18,8 @@ import { ALL_GROUPS, listAssignments, selectGroups } from "./group_filter.ts";
 import { authorizeGroup, findOwner } from "./group_store.ts";
 
 const PAGE_SIZE_MAX = 1_000;
-/** The number of offsets after which a page ends, which bounds the work of a request. */
-const PAGE_OFFSETS_MAX = 10_000;
+/** The number of partitions after which a page ends, which bounds the work of a request. */
+const PAGE_PARTITIONS_MAX = 10_000;
 /** The length of the names after which a page ends, so that it fits into one message. */
 const PAGE_CHARS_MAX = 512 * 1024;
 
@@ -67,16 +67,19 @@ export async function listGroupPage(
   await groupBarrier(group, call);
   const countMax = Math.min(limit || PAGE_SIZE_MAX, PAGE_SIZE_MAX);
   const groups: Fields<api.GroupInfo>[] = [];
-  const size = { offsets: 0, chars: 0 };
+  const size = { partitions: 0, chars: 0 };
   for await (const name of selectGroups(group, call, { filter, from: page })) {
     const isFull = groups.length === countMax ||
-      size.offsets >= PAGE_OFFSETS_MAX || size.chars >= PAGE_CHARS_MAX;
+      size.partitions >= PAGE_PARTITIONS_MAX || size.chars >= PAGE_CHARS_MAX;
     if (isFull) return { groups, nextPage: name };
     const snapshot = takeSnapshot(group, name);
     if (snapshot === undefined) continue;
     const progress = await readProgress(group, call, snapshot);
-    groups.push(summarize(snapshot, progress));
-    size.offsets += snapshot.logIds.length;
+    groups.push(summarize(group, snapshot, progress));
+    size.partitions += Math.max(
+      snapshot.logIds.length,
+      progress.reduce((sum, { topic }) => sum + topic.logIds.length, 0),
+    );
     size.chars += name.length + snapshot.protocolType.length +
       snapshot.protocolName.length;
     for (const { topic } of progress) size.chars += topic.name.length;
@@ -96,9 +99,9 @@ export async function inspectGroup(
   if (snapshot === undefined) throw noSuchGroupError(name);
   const progress = await readProgress(group, call, snapshot);
   return {
-    ...summarize(snapshot, progress),
+    ...summarize(group, snapshot, progress),
     topics: progress.map((item) => ({
-      ...summarizeTopic(item),
+      ...summarizeTopic(group, item),
       partitions: describePartitions(group, item),
     })),
     members: snapshot.members.map((member, index) => ({
@@ -196,11 +199,12 @@ function readPosition(
 }
 
 function summarize(
+  group: RaftGroup,
   snapshot: GroupSnapshot,
   progress: readonly TopicProgress[],
 ): Fields<api.GroupInfo> {
   const { name, state, owner, protocolType, activeMs } = snapshot;
-  const topics = progress.map(summarizeTopic);
+  const topics = progress.map((item) => summarizeTopic(group, item));
   return {
     name,
     state,
@@ -215,10 +219,18 @@ function summarize(
 }
 
 function summarizeTopic(
+  { replica: { logs } }: RaftGroup,
   { topic, positions }: TopicProgress,
-): { readonly topic: string; readonly lag: LagStats } {
+): Fields<api.GroupTopic> & { readonly lag: LagStats } {
   const lags = positions.values().map(({ lag }) => lag);
-  return { topic: topic.name, lag: lags.reduce(addLag, NO_LAG) };
+  const uncommitted = topic.logIds.filter((logId, partition) =>
+    !positions.has(partition) && (logs.get(logId)?.nextOffset ?? 0) > 0
+  );
+  return {
+    topic: topic.name,
+    lag: lags.reduce(addLag, NO_LAG),
+    uncommittedCount: uncommitted.length,
+  };
 }
 
 function describePartitions(

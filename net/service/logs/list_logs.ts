@@ -26,6 +26,8 @@ export interface LogPage {
   readonly logs: readonly LogInfo[];
   /** The token for the next page. Empty after the last one. */
   readonly nextPage: string;
+  /** The number of logs within the limit of a sorted listing that do not fit. */
+  readonly omittedCount?: number;
 }
 
 /**
@@ -40,8 +42,11 @@ export async function listLogs(
   const limit = Math.min(request.limit || PAGE_SIZE_MAX, PAGE_SIZE_MAX);
   if (request.order !== LogOrder.NAME) {
     const topLogs = await findTopLogs(group, call, { ...request, limit });
-    const logs = topLogs.map((log) => describeLog(group.replica, log));
-    return { logs, nextPage: "" };
+    let labelCount = 0;
+    const logs = topLogs
+      .filter(({ labels }) => (labelCount += labels.size) <= PAGE_LABELS_MAX)
+      .map((log) => describeLog(group.replica, log));
+    return { logs, nextPage: "", omittedCount: topLogs.length - logs.length };
   }
   const logs: LogInfo[] = [];
   let labelCount = 0;
@@ -81,10 +86,7 @@ async function findTopLogs(
     topLogs.splice(index === -1 ? topLogs.length : index, 0, log);
     if (topLogs.length > limit) topLogs.pop();
   }
-  let labelCount = 0;
-  return topLogs.filter(({ labels }) =>
-    (labelCount += labels.size) <= PAGE_LABELS_MAX
-  );
+  return topLogs;
 }
 
 /** Returns a function that maps a log to its entry, or to undefined if it has none. */

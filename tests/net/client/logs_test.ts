@@ -93,6 +93,28 @@ Deno.test("ListLogs orders logs by size, last append or name", async () => {
   });
 });
 
+Deno.test("ListLogs by size counts the logs whose labels do not fit", async () => {
+  await withClient(async (client) => {
+    const labels = Object.fromEntries(
+      Array.from({ length: 32 }, (_, n) => [`label${n}`, "x"]),
+    );
+    await Promise.all(Array.from({ length: 130 }, async (_, n) => {
+      await client.logs.create(`log${n}`, { labels });
+      await client.produce("x", { log: `log${n}` });
+    }));
+    const request = { order: LogOrder.SIZE, limit: 130 };
+    const { logs, omittedCount } = fromBinary(
+      ListLogsResponseSchema,
+      await client.proxyUnary(
+        "/proglog.v1.Logs/List",
+        toBinary(ListLogsRequestSchema, create(ListLogsRequestSchema, request)),
+        { isRepeatable: "yes" },
+      ),
+    );
+    assert.deepEqual([logs.length, omittedCount], [125, 5]);
+  });
+});
+
 Deno.test("describe() reports the lowest offset and size after a trim, also after a restart", async () => {
   const assertTrimmed = async (client: ProglogClient) => {
     const { lowestOffset, nextOffset, sizeBytes } = await client.logs.describe(

@@ -54,6 +54,14 @@ Deno.test("proglog groups manages a group in all partitions", async (t) => {
     assert.match(out, /orders +2 +- +0 +- +- +-\n/);
   });
 
+  await t.step("list marks a lag that omits a partition", async () => {
+    const { out } = await run("list");
+    assert.match(out, /billing +Stable +1 +3\+ /);
+    assert.match(out, /\n\+ not counting partitions without a commit\n$/);
+    const [{ topics }] = (await json("list")).groups;
+    assert.equal(topics[0].uncommitted_count, 1);
+  });
+
   await t.step("a group with members is not reset or deleted", async () => {
     for (const line of ["reset billing --to latest", "delete billing"]) {
       for (const suffix of ["", " --dry-run"]) {

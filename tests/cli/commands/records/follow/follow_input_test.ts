@@ -52,7 +52,11 @@ Deno.test("followFile() makes the same records as produce < FILE", async () => {
     fixture.write(text);
     await fixture.run();
     assert.deepEqual(fixture.records, [...records, ...records], name);
-    assert.deepEqual(fixture.warnings, [], name);
+    assert.match(
+      fixture.warnings.join("\n"),
+      name === "binary data" ? /^the input has a NUL byte[^\n]*$/ : /^$/,
+      name,
+    );
   }
 });
 

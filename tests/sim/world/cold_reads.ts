@@ -3,6 +3,7 @@
  * complete after a virtual delay. It also checks that only the reads listed in
  * `BLOCKING_READERS` ever block a process on cold data.
  */
+import { withStackTrace } from "../../support/stack_trace.ts";
 import { isCold } from "../../../core/cold_read.ts";
 import { offset } from "../../../core/ids.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
@@ -16,7 +17,6 @@ const COLD_SEED_SHARE = 0.5;
 /** A small page, because simulated segments are small. */
 const PAGE_BYTES = 128;
 const CLIENT_READ_BYTES = 1_000;
-const STACK_FRAMES_MAX = 60;
 
 /**
  * The functions that may block on cold data. Exemption: they are rare, and match
@@ -92,12 +92,9 @@ export class ColdReads {
 
   #checkBlockingRead(path: string): void {
     if (!/\.(segment|index|pack)$/.test(path)) return;
-    const { stackTraceLimit } = Error;
-    Error.stackTraceLimit = STACK_FRAMES_MAX;
-    const error = new Error(
-      `No blocking: a read of ${path} waited for the disk`,
+    const error = withStackTrace(() =>
+      new Error(`No blocking: a read of ${path} waited for the disk`)
     );
-    Error.stackTraceLimit = stackTraceLimit;
     if (BLOCKING_READERS.test(error.stack ?? "")) return;
     this.#observer.reportViolation(error);
   }

@@ -3,12 +3,12 @@
  * complete after a virtual delay. It also checks that only the reads listed in
  * `BLOCKING_READERS` ever block a process on cold data.
  */
-import { withStackTrace } from "../../support/stack_trace.ts";
 import { isCold } from "../../../core/cold_read.ts";
 import { offset } from "../../../core/ids.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import type { MemoryDisk } from "../../support/memory_disk.ts";
 import { MemoryPageCache } from "../../support/memory_page_cache.ts";
+import { withStackTrace } from "../../support/stack_trace.ts";
 import type { Machine } from "./host.ts";
 import { SeededRandom } from "./random.ts";
 

@@ -152,11 +152,13 @@ export class SimLinks implements Links {
     };
     const bytes = concatBytes(pieces);
     const { current } = route;
-    const outcome = this.#wire.message(
-      this.#instance,
-      parseHost(current),
-      (links) => links.#accept(hello, bytes, this),
-    );
+    const outcome = this.#isRejectionLost(to, current)
+      ? "timed out"
+      : this.#wire.message(
+        this.#instance,
+        parseHost(current),
+        (links) => links.#accept(hello, bytes, this),
+      );
     if (outcome === "sent") route.isDown = false;
     else this.#failOver(to, current);
     return outcome === "sent" ? "queued" : "dropped";
@@ -174,6 +176,17 @@ export class SimLinks implements Links {
     for (const [id, { current }] of this.#routes) {
       if (parseHost(current) === address) this.#options.onPeerExited(id);
     }
+  }
+
+  /**
+   * Reports whether another node than `to` is at `address`, and a partition keeps
+   * it from rejecting the hello. A real handshake would time out.
+   */
+  #isRejectionLost(to: string, address: string): boolean {
+    const other = this.#wire.findLinks(parseHost(address));
+    if (other === undefined || other.#options.self.id === to) return false;
+    return !this.#wire.isOpen(this.#instance, other.#instance) ||
+      !this.#wire.isOpen(other.#instance, this.#instance);
   }
 
   /**

@@ -84,6 +84,11 @@ export class Wire {
     if (served?.instance === instance) served.links = links;
   }
 
+  /** Returns the peer links of the process at an address. */
+  findLinks(address: string): SimLinks | undefined {
+    return this.#served.get(address)?.links;
+  }
+
   /** Reports whether both processes are running and `from` can reach `to`. */
   isOpen(from: ProcessInstance, to: ProcessInstance): boolean {
     const isUp = (instance: ProcessInstance) =>

@@ -270,7 +270,7 @@ const PLACEHOLDER_PACKS: PackReport = {
   stagedIndex: logIndex(0),
   wantedIndex: logIndex(0),
   erasedIndex: logIndex(0),
-  isInstallingManifest: false,
+  isAdopting: false,
   isOnMajority: false,
 };
 
@@ -295,7 +295,7 @@ function writeStorageReport(
   writer.u64(packs.wantedIndex);
   writer.u64(packs.erasedIndex);
   writer.u8(
-    (packs.isInstallingManifest ? 1 : 0) | (packs.isOnMajority ? 2 : 0) |
+    (packs.isAdopting ? 1 : 0) | (packs.isOnMajority ? 2 : 0) |
       (ARCHIVE_ACCESS.indexOf(packs.archiveAccess) << 2) |
       (packs.sync ? 16 : 0) | (packs.sync?.isDeferred ? 32 : 0) |
       (forcedElections ? FLAG_HAS_FORCED_ELECTIONS : 0) |
@@ -525,7 +525,7 @@ function readPackReport(
   const packs = {
     ...indexes,
     ...(archiveAccess && { archiveAccess }),
-    isInstallingManifest: (flags & 1) !== 0,
+    isAdopting: (flags & 1) !== 0,
     isOnMajority: (flags & 2) !== 0,
     manifestName,
     ...(sync && { sync }),

@@ -183,7 +183,7 @@ export interface PackReport {
   /** The last erasure request that is complete on the sender, or 0. */
   readonly erasedIndex: LogIndex;
   /** Whether the sender is making progress in installing a newer manifest. */
-  readonly isInstallingManifest: boolean;
+  readonly isAdopting: boolean;
   /** Whether a majority of the voters has the manifest. Only a leader sets it. */
   readonly isOnMajority: boolean;
   /**

@@ -52,7 +52,7 @@ export interface StorageReportsParts {
 /** The fields of a `PackReport` that the `PackManager` supplies. */
 type PackProgress = Pick<
   PackReport,
-  "wantedIndex" | "erasedIndex" | "isInstallingManifest"
+  "wantedIndex" | "erasedIndex" | "isAdopting"
 >;
 
 /** The latest storage reports of this node, its leader and its followers. */
@@ -64,7 +64,7 @@ export class StorageReports {
   getPackProgress: () => PackProgress = () => ({
     wantedIndex: logIndex(0),
     erasedIndex: logIndex(0),
-    isInstallingManifest: false,
+    isAdopting: false,
   });
   /** The value of `PackReport.archiveAccess` in this node's next report. */
   archiveAccess: PackReport["archiveAccess"];
@@ -138,7 +138,7 @@ export class StorageReports {
     const sync = this.getSyncReport();
     const isUnused = manifest.name === "" && staged === undefined &&
       progress.wantedIndex === 0 && progress.erasedIndex === 0 &&
-      !progress.isInstallingManifest && this.archiveAccess === undefined &&
+      !progress.isAdopting && this.archiveAccess === undefined &&
       sync === undefined;
     return isUnused ? undefined : {
       ...progress,

@@ -53,7 +53,7 @@ export class LaggingFollowers {
     const followers = new Map(reports.followers());
     return peers.filter(({ id, state }) => {
       const packs = followers.get(id)?.packs;
-      return state !== "snapshot" && packs?.isInstallingManifest === true &&
+      return state !== "snapshot" && packs?.isAdopting === true &&
         packs.manifestName < previous.name &&
         nowMs - this.#recordLag(id, packs.manifestName, nowMs) < WAIT_MAX_MS;
     }).length > 0;

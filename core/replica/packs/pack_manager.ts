@@ -132,7 +132,7 @@ export class PackManager {
     parts.reports.getPackProgress = () => ({
       wantedIndex: logIndex(this.#localWantedIndex),
       erasedIndex: this.#erasedIndex,
-      isInstallingManifest: !this.#task.failure?.isPersistent &&
+      isAdopting: !this.#task.failure?.isPersistent &&
         manifestInstaller.isDue,
     });
     this.#task = parts.tasks.add({

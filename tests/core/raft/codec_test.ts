@@ -209,7 +209,7 @@ Deno.test("heartbeats and vote responses carry forced elections", () => {
     stagedIndex: none,
     wantedIndex: none,
     erasedIndex: none,
-    isInstallingManifest: false,
+    isAdopting: false,
     isOnMajority: true,
     sync: { index, isDeferred: true },
   };

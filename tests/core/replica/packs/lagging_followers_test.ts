@@ -5,7 +5,7 @@ import { VirtualTime } from "../../../support/virtual_time.ts";
 
 function createFollowers() {
   const time = new VirtualTime();
-  const packs = { manifestName: "m1", isInstallingManifest: true };
+  const packs = { manifestName: "m1", isAdopting: true };
   const followers = new LaggingFollowers({
     options: { clock: time },
     loop: { raft: { status: { peers: [{ id: "b", state: "replicate" }] } } },

@@ -218,6 +218,8 @@ export function drawOptions(seed: number, mode?: StorageMode): NodeSimOptions {
   return {
     ...options,
     ...(options.machineCount === 7 && { spareCount: 0 }),
+    // The quota would delay the reader of a large record for hours.
+    ...(options.limits.length > 0 && { largeRecordEveryMs: Infinity }),
     ...(isRestored && { restoreAtMs: 0.6 * safetyMs }),
     ...(random.chance(0.3) && options.machineCount >= 3 && LIVENESS_MODE),
   };

@@ -307,7 +307,7 @@ export class Producer {
 
   /**
    * Keeps a stream open, reconnecting as needed, until the producer is closed
-   * or fails.
+   * or fails, or loses its stream while it is idle.
    */
   async #run(): Promise<void> {
     const retry = new RetryState(this.#options, this.#options.timeoutMs);
@@ -320,6 +320,11 @@ export class Producer {
         });
       } catch (error) {
         if (this.#isFinished()) return;
+        if (this.#unacknowledged.length === 0) {
+          // The next batch reconnects. No response would reset the timeout meanwhile.
+          this.#runPromise = undefined;
+          return;
+        }
         const failure = asProglogError(error);
         if (this.#restartIfExpired(failure)) continue;
         this.#lastStreamError = failure;

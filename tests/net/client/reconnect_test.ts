@@ -202,3 +202,29 @@ Deno.test("a subscription that is disposed during an outage does not subscribe a
   assert.equal(seen.result, "stopped");
   assert.equal(agent.streamCount, 1);
 });
+
+Deno.test("an idle producer survives outages, and gives each batch the whole timeout", async (t) => {
+  const idlePeriods = {
+    "two lost connections": async ({ agent, sleep }) => {
+      agent.become("up");
+      await sleep(2 * TIMEOUT_MS);
+      agent.become("up");
+      await sleep(100);
+    },
+    "an outage that ends after the send": async ({ time, agent, sleep }) => {
+      agent.become("down");
+      await sleep(OUTAGE_MS);
+      time.after(TIMEOUT_MS / 2, () => agent.state = "up");
+    },
+  };
+  for (const [name, idle] of Object.entries(idlePeriods)) {
+    await t.step(name, async () => {
+      const fixture = setUp();
+      await using client = fixture.client;
+      await using producer = client.producer();
+      assert.equal((await producer.send("one")).offset, 0);
+      await idle(fixture);
+      assert.equal((await producer.send("two")).offset, 1);
+    });
+  }
+});

@@ -165,6 +165,17 @@ const RAFT_MUTANTS: readonly Mutant[] = [
 ];
 
 const NODE_MUTANTS: readonly Mutant[] = [
+  mutant("idle_producer_uses_up_its_timeout", {
+    file: "net/client/producer.ts",
+    find: "        if (this.#unacknowledged.length === 0) {",
+    replace: "        if (false) {",
+  }, "tests/net/client/reconnect_test.ts"),
+  mutant("write_stays_on_a_follower_that_cannot_forward", {
+    file: "net/client/routing.ts",
+    find:
+      '    else if (kind === "write") await this.#returnToLeader(address);\n',
+    replace: "",
+  }, "tests/net/client/routing_test.ts"),
   mutant("suspicion_restarts_the_reservation_of_a_name", {
     file: "core/swim/apply_claims.ts",
     find: "Math.min(member.deadSinceMs, state.nowMs)",

@@ -15,6 +15,7 @@ import { isRetriable } from "../../core/outcomes.ts";
 import { readOptions } from "../os/options.ts";
 import type { PartitionOffset } from "../rpc/types.ts";
 import {
+  type CheckedSubscribeOptions,
   SUBSCRIBE_CHECKS,
   type SubscribeOptions,
   Subscription,
@@ -93,9 +94,9 @@ export interface SubscriberDependencies extends ReaderDependencies {
  * {@link TopicSubscribeOptions} after validation.
  * @internal
  */
-type CheckedOptions = {
-  readonly [Name in keyof typeof CHECKS]: ReturnType<typeof CHECKS[Name]>;
-};
+type CheckedOptions =
+  & Omit<CheckedSubscribeOptions, "log" | "appendTimes" | "onLease">
+  & { readonly onLease: TopicSubscribeOptions["onLease"] };
 
 /**
  * Validates the options of `subscribe`. Throws `invalid_argument`.

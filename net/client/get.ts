@@ -41,7 +41,7 @@ export const GET_CHECKS = {
 
 /** Returns the record of a response. */
 export function toFoundRecord(
-  { record, appendTimeMs, partition }: GetResponse,
+  { record, appendTimeMs, location }: GetResponse,
 ): FoundRecord {
   if (record === undefined) {
     throw new ProglogError("corrupt", "The agent's response has no record");
@@ -55,6 +55,6 @@ export function toFoundRecord(
     ...flagProperties(record.flags),
     offset: Number(record.offset),
     appendTimeMs: Number(appendTimeMs),
-    ...(partition !== undefined && { partition }),
+    ...(location.case === "partition" && { partition: location.value }),
   };
 }

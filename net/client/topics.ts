@@ -192,7 +192,7 @@ export class Topics {
     });
     const request = { name: text(name, "name"), includePartitions: partitions };
     const response = await this.#callLeader(Service.method.describe, request);
-    if (response.recordCount !== undefined) return toTopicInfo(response);
+    if (response.hasTotals) return toTopicInfo(response);
     throw olderLeaderError(`describe topic "${name}"`);
   }
 

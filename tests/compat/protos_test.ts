@@ -1,5 +1,6 @@
 /** Tests that breaking changes to the released protos are detected. */
 import assert from "node:assert/strict";
+import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { testWithEachRelease } from "./support/released_program.ts";
 
@@ -22,6 +23,24 @@ testWithEachRelease(
     } finally {
       Deno.removeSync(directory, { recursive: true });
     }
+  },
+);
+
+// Older code generators, such as protoc-gen-go 1.3, reject a file with such a field.
+testWithEachRelease(
+  "the proto of a released service gets no first optional field",
+  ({ sources }) => {
+    const hasOptional = (root: string, file: string) =>
+      /^\s*optional /m.test(Deno.readTextFileSync(join(root, PROTOS, file)));
+    const files = readdirSync(join(sources, PROTOS), { recursive: true })
+      .map(String).filter((file) => file.endsWith(".proto"));
+    assert.ok(files.includes("log/v1/log.proto"));
+    assert.deepEqual(
+      files.filter((file) =>
+        hasOptional(ROOT, file) && !hasOptional(sources, file)
+      ),
+      [],
+    );
   },
 );
 

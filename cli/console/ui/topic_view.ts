@@ -83,7 +83,7 @@ async function loadTopic(
   request: { readonly name: string; readonly includePartitions: boolean },
 ): Promise<TopicState> {
   const topic = await call<Topic>("proglog.v1.Topics/Describe", request);
-  if (topic.recordCount === undefined) throw new Error(OLDER_AGENT_MESSAGE);
+  if (!topic.hasTotals) throw new Error(OLDER_AGENT_MESSAGE);
   const { name } = topic;
   const log = await call<LogInfo>("proglog.v1.Logs/Describe", { name });
   return { topic, log };

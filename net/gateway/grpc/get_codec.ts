@@ -32,6 +32,8 @@ export function encodeGetResponse(
       timestampMs: Math.min(record.timestampMs, Number.MAX_SAFE_INTEGER),
     },
     appendTimeMs,
-    partition,
+    location: partition === undefined
+      ? undefined
+      : { case: "partition", value: partition },
   });
 }

@@ -62,14 +62,17 @@ function partitionLogs({ replica }: RaftGroup, topic: Topic): LogState[] {
 
 function sumPartitions(
   logs: readonly LogState[],
-): Record<"recordCount" | "sizeBytes" | "appendedMs", number> {
+): Pick<
+  Fields<api.TopicInfo>,
+  "recordCount" | "sizeBytes" | "appendedMs" | "hasTotals"
+> {
   const totals = { recordCount: 0, sizeBytes: 0, appendedMs: 0 };
   for (const log of logs) {
     totals.recordCount += log.nextOffset - log.startOffset;
     totals.sizeBytes += log.sizeBytes;
     totals.appendedMs = Math.max(totals.appendedMs, log.appendedMs);
   }
-  return totals;
+  return { ...totals, hasTotals: true };
 }
 
 function describePartition(

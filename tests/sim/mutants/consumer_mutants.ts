@@ -111,6 +111,9 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
       find: "    await written;\n",
       replace: "",
     }],
-    killers: [NODES],
+    killers: [{
+      kind: "test",
+      file: "tests/net/service/consumers/cursor_changes_test.ts",
+    }],
   },
 ];

@@ -29,8 +29,15 @@ Deno.test("the table has exactly one cell for every activity and event", () => {
 Deno.test("every activity continues correctly after every event, or ends with a clear error", async (t) => {
   using _ = isolateCommands();
   const running = [];
-  for (const [name, { timings = TIMINGS }] of EVENTS) {
+  for (const [name, { timings = TIMINGS, agents = 1 }] of EVENTS) {
     for (const timing of timings) {
+      if (agents > 1) {
+        // All agents share one event loop, and other clusters would delay the
+        // heartbeats of this one enough to cause elections.
+        await Promise.all(running);
+        running.push(await runEvent(name, timing, () => {}));
+        continue;
+      }
       // Starting all clusters at once would starve them on a busy machine.
       const started = Promise.withResolvers<void>();
       const run = runEvent(name, timing, started.resolve);

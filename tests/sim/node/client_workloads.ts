@@ -177,6 +177,7 @@ export class ClientWorkloads {
     const isDone = () =>
       readCount === this.#machines.length && !this.#findUnfinished();
     await this.#until(isDone, fromMs + FINISH_MAX_MS);
+    await this.#until(isDone, fromMs + FINISH_MAX_MS + this.#getThrottleMs());
     if (!isDone()) {
       fail(
         `Clients: ${this.#findUnfinished() ?? "a read"} did not finish in time`,
@@ -193,6 +194,15 @@ export class ClientWorkloads {
     const isClosed = () => closedCount === this.#machines.length;
     await this.#until(isClosed, world.events.nowMs + CLOSE_MAX_MS);
     if (!isClosed()) fail("Clients: a client did not close in time");
+  }
+
+  /**
+   * Returns the time that the quota of the Kafka clients allots to the bytes that
+   * they have fetched. One fetch of a backlog can throttle them for that long.
+   */
+  #getThrottleMs(): number {
+    const quota = this.#options.limits.find((it) => it.resource === "bytes");
+    return quota ? 1_000 * this.model.kafkaFetchedBytes / quota.max : 0;
   }
 
   /** Returns the name of a workload that has not finished, if any. */

@@ -30,7 +30,7 @@ const RECONVERGE_MAX_MS = 5_000;
 const PACKING_MAX_MS = 60_000;
 /** The time for which reads may still fail after the last fault of the store. */
 const STORE_RECOVERY_MS = 3_000;
-/** The time within which a node that is started has opened its log. */
+/** The time within which the nodes that were down are started. */
 const START_MS = 200;
 /** This many events within `LIVELOCK_WINDOW_MS` indicate a message loop. */
 const LIVELOCK_EVENT_COUNT = 20_000;
@@ -100,7 +100,6 @@ async function run(world: NodeWorld, options: NodeSimOptions, trace: Trace) {
   world.isSafetyPhase = false;
   if (options.healing === "majority") disableMinority(world, options.seed);
   for (const faults of [nemesis, disks, world.archive]) faults.stopFaults();
-  // The bound on the recovery depends on what the nodes find when they start.
   const hasArchive = options.storage.mode === "archive";
   await runUntil(
     world,
@@ -108,7 +107,8 @@ async function run(world: NodeWorld, options: NodeSimOptions, trace: Trace) {
   );
   const servingAfterMs = await runUntilSolved(
     world,
-    servingMaxMs(world, options),
+    // The bound depends on what the nodes find when they open their logs.
+    () => servingMaxMs(world, options),
     findServingProblem,
   );
   const convergedAfterMs = servingAfterMs + await runUntilSolved(
@@ -176,7 +176,7 @@ function servingMaxMs(world: NodeWorld, options: NodeSimOptions): number {
  */
 async function runUntilSolved(
   world: NodeWorld,
-  maxMs: number,
+  maxMs: number | (() => number),
   findProblem: typeof findConvergenceProblem,
 ): Promise<number> {
   const fromMs = world.events.nowMs;
@@ -184,7 +184,8 @@ async function runUntilSolved(
     await runUntil(world, fromMs + tookMs);
     const reason = findProblem(world, liveNodes(world));
     if (reason === undefined) return tookMs;
-    if (tookMs >= maxMs) fail(`Convergence: ${reason}`);
+    const limitMs = typeof maxMs === "number" ? maxMs : maxMs();
+    if (tookMs >= limitMs) fail(`Convergence: ${reason}`);
   }
 }
 

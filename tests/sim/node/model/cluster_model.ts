@@ -15,6 +15,8 @@ const STALE_PICK_CHANCE = 0.15;
 
 /** The model against which the clients of every protocol are checked. */
 export class ClusterModel {
+  /** The total size of the record batches that the Kafka reader has received. */
+  kafkaFetchedBytes = 0;
   /** The logs whose creation has been acknowledged, including deleted ones. */
   readonly logs: LogModel[];
   readonly #world: NodeWorld;

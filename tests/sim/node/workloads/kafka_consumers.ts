@@ -86,8 +86,9 @@ export class KafkaReader implements Workload {
     log: LogModel,
     { errorCode, records }: { errorCode: number; records: Uint8Array },
   ): Promise<void> {
-    const { world } = this.#context.machine;
+    const { model, machine: { world } } = this.#context;
     world.countEvent(`kafka_fetch_${errorCode}`);
+    model.kafkaFetchedBytes += records.length;
     if (errorCode === KAFKA_ERROR.OFFSET_OUT_OF_RANGE) {
       return await this.#reset(log);
     }

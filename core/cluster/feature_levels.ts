@@ -49,6 +49,8 @@ export const FEATURES = {
   archiveFork: { level: 6, version: "0.6.0", name: "a new archive prefix" },
   manifestParts: { level: 6, version: "0.6.0", name: "manifests with parts" },
   lostPacks: { level: 6, version: "0.6.0", name: "the acceptance of a loss" },
+  tableHeadroom: { level: 7, version: "0.6.0", name: "the headroom of tables" },
+  longNames: { level: 7, version: "0.6.0", name: "long topic names" },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 /** The highest level that this version supports. */

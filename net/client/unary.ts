@@ -1,5 +1,10 @@
 /** Helpers for the client's unary gRPC calls. */
-import { ProglogError } from "../../core/errors.ts";
+import {
+  type ErrorCode,
+  outcomeOf,
+  ProglogError,
+  withOutcome,
+} from "../../core/errors.ts";
 import type { Repeatable } from "../../core/outcomes.ts";
 import type {
   DescMessage,
@@ -74,5 +79,34 @@ export function unresponsiveError(address: string): ProglogError {
     "unavailable",
     `The agent ${address} is not responding, and another agent is the leader`,
     { outcome: "unknown" },
+  );
+}
+
+/** The names of the methods that fail if their change has already been made. */
+const ONE_TIME_CHANGE_PATTERN = /^(Adopt|Create|Delete|Grow|Rename)/;
+/** The codes with which those methods then fail. */
+const ALREADY_CHANGED_CODES: readonly ErrorCode[] = [
+  "already_exists",
+  "conflict",
+  "not_found",
+];
+
+/**
+ * Returns the error for a call of which one attempt may have been applied. It
+ * keeps the code of `error`, the failure of the last attempt.
+ */
+export function withUnknownOutcome(
+  error: ProglogError,
+  method: Pick<DescMethodUnary, "name">,
+): ProglogError {
+  if (outcomeOf(error) === "unknown") return error;
+  const { code, message, details } = error;
+  const mayBeOwnChange = ONE_TIME_CHANGE_PATTERN.test(method.name) &&
+    ALREADY_CHANGED_CODES.includes(code);
+  if (!mayBeOwnChange) return withOutcome(error, "unknown");
+  return new ProglogError(
+    code,
+    `${message} (an earlier attempt of this request got no response, and may have made the change)`,
+    { details, outcome: "unknown", cause: error },
   );
 }

@@ -158,6 +158,11 @@ export interface AgentOptions {
    */
   readonly scrubBytesPerSecond: number;
   /**
+   * Raft's election timeout. It has no flag. Agents that share an event loop
+   * delay each other's heartbeats, and need more than the default.
+   */
+  readonly electionTimeoutMs?: number;
+  /**
    * Whether producing to a log that does not exist creates it. Defaults to
    * false.
    */

@@ -13,6 +13,8 @@ import { waitFor } from "./wait.ts";
 
 const HOST = "127.0.0.1";
 const ADMIN_TIMEOUT_MS = 30_000;
+/** Longer than any pause of the event loop that the agents and activities share. */
+const ELECTION_TIMEOUT_MS = 5_000;
 
 interface Node {
   readonly name: string;
@@ -72,8 +74,11 @@ export class Cluster {
     await this.admin?.close();
     const addrs = this.directAddrs;
     this.admin = createClient({ addrs, timeoutMs: ADMIN_TIMEOUT_MS });
+    // A client that was used before the election would write through a follower,
+    // and abandon its requests there if they are slow.
+    await using observer = createClient({ addrs, timeoutMs: ADMIN_TIMEOUT_MS });
     await waitFor(() => "the cluster to form", async () => {
-      const servers = await this.admin.servers();
+      const servers = await observer.servers();
       return servers.length === addrs.length &&
         servers.some(({ isLeader }) => isLeader);
     });
@@ -122,6 +127,7 @@ export class Cluster {
       rpcAddress: { host: HOST, port: rpcPort },
       bindAddress: { host: HOST, port: gossipPort },
       kafkaAddress: { host: HOST, port: kafkaPort },
+      ...(!isAlone && { electionTimeoutMs: ELECTION_TIMEOUT_MS }),
       bootstrap: isAlone,
       bootstrapExpect: isAlone ? undefined : nodes.length,
       joinSeeds: name === nodes[0].name

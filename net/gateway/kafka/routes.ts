@@ -1,6 +1,8 @@
 /** Lists the Kafka APIs that an authenticated client may call. */
+import { aclRoutes } from "./acls.ts";
 import { clusterRoutes } from "./cluster.ts";
 import { configRoutes } from "./configs.ts";
+import { logDirRoutes } from "./log_dirs.ts";
 import { metadataRoutes } from "./metadata.ts";
 import { topicRoutes } from "./topics.ts";
 import { membershipRoutes } from "./membership.ts";
@@ -17,6 +19,8 @@ const ROUTE_GROUPS: readonly ((context: KafkaContext) => readonly Route[])[] = [
   metadataRoutes,
   topicRoutes,
   configRoutes,
+  logDirRoutes,
+  aclRoutes,
   produceRoutes,
   fetchRoutes,
   partitionOffsetRoutes,

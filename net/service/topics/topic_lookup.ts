@@ -81,6 +81,13 @@ export class TopicLookup {
     return infos;
   }
 
+  /** Returns the size in bytes of each partition, or none if the topic is deleted. */
+  getPartitionSizes({ id }: TopicInfo): number[] {
+    const { logs, topics } = this.#node.groupFor(ANY_LOG).replica;
+    const logIds = topics.findByLog(id as LogId)?.topic.logIds ?? [];
+    return logIds.map((logId) => logs.get(logId)!.sizeBytes);
+  }
+
   /** Returns the actions that the caller may perform on a topic. */
   permittedActions({ peer }: Call, log: string): Action[] {
     return ACTIONS.filter((action) =>

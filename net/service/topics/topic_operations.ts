@@ -51,6 +51,8 @@ export interface TopicOperations {
   readonly find: UnaryOperation<readonly TopicRef[], LookupResult[]>;
   /** Lists topics on this node, as `TopicLookup.list` does. */
   readonly list: UnaryOperation<void, TopicInfo[]>;
+  /** Returns the size of each partition of a topic that `find` or `list` returned. */
+  getPartitionSizes(topic: TopicInfo): readonly number[];
   /** Returns the caller's permissions on a topic, or on the cluster for `ANY_LOG`. */
   permittedActions(call: Call, name: string): readonly Action[];
   /** Returns the retention limits of the topics that have none of their own. */
@@ -121,6 +123,7 @@ export function topicOperations(
     }),
     find: dispatcher.unary(read, (call, refs) => lookup.find(call, refs)),
     list: dispatcher.unary(read, (call) => lookup.list(call)),
+    getPartitionSizes: (topic) => lookup.getPartitionSizes(topic),
     permittedActions: (call, name) => lookup.permittedActions(call, name),
     defaultRetention: () => node.groupFor(ANY_LOG).replica.retention,
   };

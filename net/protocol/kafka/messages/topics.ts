@@ -6,10 +6,12 @@ import {
   boolean,
   int16,
   int32,
+  int64,
   int8,
   nullableArray,
   nullableString,
   optionalInt32,
+  optionalInt64,
   since,
   string,
   struct,
@@ -218,4 +220,37 @@ export const INCREMENTAL_ALTER_CONFIGS = {
     validateOnly: boolean,
   }),
   response: struct(ALTER_RESPONSE_FIELDS),
+} as const satisfies Api;
+
+/** Reports the sizes of the partitions on one broker. Null selects all topics. */
+export const DESCRIBE_LOG_DIRS = {
+  key: 35,
+  name: "DescribeLogDirs",
+  versionMin: 0,
+  versionMax: 4,
+  flexibleVersionMin: 2,
+  request: struct({
+    topics: nullableArray(
+      struct({ name: string, partitionIndexes: array(int32) }),
+    ),
+  }),
+  response: struct({
+    throttleTimeMs: int32,
+    errorCode: since(3, int16),
+    results: arrayOf({
+      errorCode: int16,
+      logDir: string,
+      topics: arrayOf({
+        name: string,
+        partitions: arrayOf({
+          partitionIndex: int32,
+          sizeBytes: int64,
+          offsetLag: int64,
+          isFuture: boolean,
+        }),
+      }),
+      totalBytes: since(4, optionalInt64),
+      usableBytes: since(4, optionalInt64),
+    }),
+  }),
 } as const satisfies Api;

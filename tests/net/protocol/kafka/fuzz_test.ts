@@ -10,6 +10,7 @@ import {
   decodeRequestBody,
   decodeRequestHeader,
 } from "../../../../net/protocol/kafka/header.ts";
+import * as acls from "../../../../net/protocol/kafka/messages/acls.ts";
 import * as cluster from "../../../../net/protocol/kafka/messages/cluster.ts";
 import * as connection from "../../../../net/protocol/kafka/messages/connection.ts";
 import * as groups from "../../../../net/protocol/kafka/messages/groups.ts";
@@ -24,6 +25,7 @@ import { fc } from "../../../support/property.ts";
 import { REPLAY_HINT, SEED } from "../../../support/seed.ts";
 
 const APIS: readonly Api[] = [
+  acls,
   cluster,
   connection,
   groups,

@@ -1,4 +1,5 @@
 /** The Kafka APIs. The permissions are those of docs/kafka.md. */
+import * as acls from "../../../../net/protocol/kafka/messages/acls.ts";
 import * as cluster from "../../../../net/protocol/kafka/messages/cluster.ts";
 import * as groups from "../../../../net/protocol/kafka/messages/groups.ts";
 import * as offsets from "../../../../net/protocol/kafka/messages/offsets.ts";
@@ -62,6 +63,25 @@ function clusterOperations(): Operation[] {
       "any node",
     ),
     row(kafka(cluster.DESCRIBE_CLUSTER, {}), AUTHENTICATED, "any node"),
+    ...[null, [{ name: "orders", partitionIndexes: [0] }]].map((selected) =>
+      row(
+        kafka(topics.DESCRIBE_LOG_DIRS, { topics: selected }),
+        canSee("orders"),
+        "any node",
+        {
+          variant: selected ? "of one topic" : "of all topics",
+          lists: "orders",
+        },
+      )
+    ),
+    ...Object.values(acls).map((api) =>
+      row(
+        kafka(api, { creations: [{}], filters: [{}] }),
+        AUTHENTICATED,
+        "any node",
+        { status: "SECURITY_DISABLED" },
+      )
+    ),
   ];
 }
 

@@ -1,0 +1,47 @@
+/** Serves DescribeLogDirs. Every node has one directory with all partitions. */
+import { isProglogError } from "../../../core/errors.ts";
+import { DESCRIBE_LOG_DIRS } from "../../protocol/kafka/messages/topics.ts";
+import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
+import {
+  type KafkaCall,
+  type KafkaContext,
+  type Route,
+  route,
+} from "./route.ts";
+
+/** The name of the directory. Clients need not know the node's real path. */
+const LOG_DIR = "/proglog";
+
+/** Returns the route of DescribeLogDirs. */
+export function logDirRoutes(context: KafkaContext): readonly Route[] {
+  return [
+    route(
+      DESCRIBE_LOG_DIRS,
+      (call, request) => describeLogDirs(context, call, request),
+    ),
+  ];
+}
+
+/** Omits the partitions that do not exist or that the caller may not see. */
+async function describeLogDirs(
+  { service }: KafkaContext,
+  call: KafkaCall,
+  request: RequestOf<typeof DESCRIBE_LOG_DIRS>,
+): Promise<ResponseOf<typeof DESCRIBE_LOG_DIRS>> {
+  const requested = request.topics &&
+    Map.groupBy(request.topics, ({ name }) => name);
+  const found = requested === null
+    ? await service.topics.list(call)
+    : await service.topics.find(call, [...requested.keys()]);
+  const topics = found.flatMap((info) => {
+    if (isProglogError(info)) return [];
+    const { name } = info;
+    const sizes = service.topics.getPartitionSizes(info);
+    const indexes = requested?.get(name)?.flatMap((it) => it.partitionIndexes);
+    const partitions = [...new Set(indexes ?? sizes.keys())]
+      .filter((index) => index in sizes)
+      .map((index) => ({ partitionIndex: index, sizeBytes: sizes[index] }));
+    return partitions.length === 0 ? [] : { name, partitions };
+  });
+  return { results: [{ logDir: LOG_DIR, topics }] };
+}

@@ -216,11 +216,13 @@ export const RESTORED_STATE_BYTES_MAX = 128 * 1024 * 1024;
 
 // Service (net/service).
 
+/** An upper bound on the bytes of a message with one record, besides that record. */
+export const RECORD_FRAMING_BYTES = 1024;
 /**
  * Default maximum size of a record. With its framing, it fits the 4 MiB default
  * message limit of gRPC clients.
  */
-export const RECORD_BYTES_DEFAULT = 4 * 1024 * 1024 - 1024;
+export const RECORD_BYTES_DEFAULT = 4 * 1024 * 1024 - RECORD_FRAMING_BYTES;
 /**
  * Maximum size of one batch sent to a consumer, regardless of the requested
  * size.

@@ -41,14 +41,7 @@ import {
   partitionLogName,
   type Rejection,
 } from "./topic_rules.ts";
-
-/** The settings of a topic that affect its records. */
-export interface TopicSettings {
-  /** Maximum size of a record batch, or Infinity if the topic sets no limit. */
-  readonly messageBytesMax: number;
-  /** Whether a record's time is that of its producer or of its append. */
-  readonly timestampType: "CreateTime" | "LogAppendTime";
-}
+import { parseTopicSettings, type TopicSettings } from "./topic_settings.ts";
 
 /** A named list of logs. It is immutable: a change replaces the object. */
 export interface Topic {
@@ -74,7 +67,7 @@ export interface TopicDependencies {
 }
 
 const NO_CONFIGS: TopicConfigs = new Map();
-const DEFAULT_SETTINGS = parseSettings(NO_CONFIGS);
+const DEFAULT_SETTINGS = parseTopicSettings(NO_CONFIGS);
 const SUCCESS: CommandResult = { ok: true, response: new Uint8Array(0) };
 
 /** Maps topics and partitions to logs. */
@@ -83,6 +76,8 @@ export class Topics implements ReplicatedState {
   readonly #logs: Logs;
   /** The partitions of all stored topics. */
   readonly #partitions = new Map<LogId, Partition>();
+  /** The stored topics that have a maximum compaction lag. */
+  readonly #lagLimitedTopics = new Set<Topic>();
   #configChars = 0;
   #lastDeletionMs = 0;
 
@@ -132,6 +127,11 @@ export class Topics implements ReplicatedState {
         yield name;
       }
     }
+  }
+
+  /** Returns the topics that have a maximum compaction lag. */
+  listWithCompactionLagMax(): Topic[] {
+    return [...this.#lagLimitedTopics];
   }
 
   /** Returns the rejection of a command, or undefined if it can be executed now. */
@@ -276,9 +276,17 @@ export class Topics implements ReplicatedState {
     for (const id of logIds) this.#forget(id);
     if (logIds.length === 1 && configs.size === 0) return;
     const name = this.#logs.name(logIds[0]!)!;
-    const topic = { name, logIds, configs, settings: parseSettings(configs) };
+    const topic = {
+      name,
+      logIds,
+      configs,
+      settings: parseTopicSettings(configs),
+    };
     for (const [partition, id] of logIds.entries()) {
       this.#partitions.set(id, { topic, partition });
+    }
+    if (topic.settings.compactionLagMaxMs < Infinity) {
+      this.#lagLimitedTopics.add(topic);
     }
     this.#configChars += countConfigChars(configs);
   }
@@ -288,6 +296,7 @@ export class Topics implements ReplicatedState {
     const topic = this.#partitions.get(id)?.topic;
     if (topic === undefined) return undefined;
     for (const logId of topic.logIds) this.#partitions.delete(logId);
+    this.#lagLimitedTopics.delete(topic);
     this.#configChars -= countConfigChars(topic.configs);
     return topic;
   }
@@ -316,6 +325,7 @@ export class Topics implements ReplicatedState {
    */
   reset(bytes: Uint8Array): void {
     this.#partitions.clear();
+    this.#lagLimitedTopics.clear();
     this.#configChars = 0;
     this.#lastDeletionMs = 0;
     if (bytes.length === 0) return;
@@ -340,14 +350,5 @@ function plainTopic(name: string, id: LogId): Topic {
     logIds: [id],
     settings: DEFAULT_SETTINGS,
     configs: NO_CONFIGS,
-  };
-}
-
-function parseSettings(configs: TopicConfigs): TopicSettings {
-  const isAppendTime =
-    configs.get("message.timestamp.type") === "LogAppendTime";
-  return {
-    messageBytesMax: Number(configs.get("max.message.bytes") ?? Infinity),
-    timestampType: isAppendTime ? "LogAppendTime" : "CreateTime",
   };
 }

@@ -81,6 +81,8 @@ export interface AgentNodeOptions extends NodeParts {
   readonly host: Host;
   readonly guard: Guard;
   readonly recordBytesMax?: number | undefined;
+  /** Maximum size of a gRPC request. */
+  readonly messageBytesMax?: number | undefined;
   /** Whether producing to a log that does not exist creates it. */
   readonly createsLogs?: boolean | undefined;
   /**
@@ -127,6 +129,7 @@ export class AgentNode implements Node, LeaderFinder {
       leaders: this,
       transport: new GrpcTransport(dial),
       recordBytesMax: options.recordBytesMax,
+      messageBytesMax: options.messageBytesMax,
       createsLogs: options.createsLogs,
     });
     this.guard = this.#group.guard;

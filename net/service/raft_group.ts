@@ -1,6 +1,10 @@
 /** Bundles the parts of one Raft group that the service's operations need. */
 import type { Clock, Random, Scheduler } from "../../core/env.ts";
-import { RECORD_BYTES_DEFAULT } from "../../core/limits.ts";
+import type { LogId } from "../../core/ids.ts";
+import {
+  RECORD_BYTES_DEFAULT,
+  RECORD_FRAMING_BYTES,
+} from "../../core/limits.ts";
 import { TimeSlicer } from "../../core/timing/time_slicer.ts";
 import { Coordinator } from "./consumer_groups/coordinator.ts";
 import { generationStore } from "./consumer_groups/group_store.ts";
@@ -30,6 +34,8 @@ export interface RaftGroupOptions {
   readonly random: Random;
   /** Maximum size of a record, including its tag and length. */
   readonly recordBytesMax?: number | undefined;
+  /** Maximum size of a gRPC request. The default is no limit. */
+  readonly messageBytesMax?: number | undefined;
   /** Whether producing to a log that does not exist creates it. */
   readonly createsLogs?: boolean | undefined;
 }
@@ -48,8 +54,9 @@ export class RaftGroup {
   readonly scheduler: Scheduler;
   /** Lets long scans yield to the event loop. */
   readonly timeSlicer: TimeSlicer;
-  /** Maximum size of a record, including its tag and length. */
+  /** Maximum size of a record, including its tag and length, unless its topic allows more. */
   readonly recordBytesMax: number;
+  readonly #messageBytesMax: number;
   /**
    * Creates logs on their first append. Undefined if automatic creation is
    * disabled.
@@ -72,6 +79,7 @@ export class RaftGroup {
     this.scheduler = options.scheduler;
     this.timeSlicer = new TimeSlicer(options);
     this.recordBytesMax = options.recordBytesMax ?? RECORD_BYTES_DEFAULT;
+    this.#messageBytesMax = options.messageBytesMax ?? Infinity;
     this.autoCreator = options.createsLogs
       ? new AutoCreator(options)
       : undefined;
@@ -86,6 +94,23 @@ export class RaftGroup {
       leaderTerm: this.leaderTerm,
       store: generationStore(options.replica),
     });
+  }
+
+  /**
+   * Returns the maximum size of a record in a log. The `max.message.bytes` of its
+   * topic raises the limit as far as a record fits into a gRPC request, because
+   * a restore or a copy must be able to write the record again.
+   */
+  getRecordBytesMax(logId: LogId | undefined): number {
+    const found = logId === undefined
+      ? undefined
+      : this.replica.topics.findByLog(logId);
+    const topicBytesMax = found?.topic.settings.messageBytesMax ?? Infinity;
+    if (topicBytesMax === Infinity) return this.recordBytesMax;
+    return Math.max(
+      this.recordBytesMax,
+      Math.min(topicBytesMax, this.#messageBytesMax - RECORD_FRAMING_BYTES),
+    );
   }
 
   /** Must be called whenever the group's leader may have changed. */

@@ -115,6 +115,8 @@ export async function restoreLogs(options: RestoreLogsOptions): Promise<void> {
       await openRestoreTarget(options, selection),
     ]);
   }
+  // The records may be as large as the configuration of their topic allows.
+  for (const selection of selections) await restoreTopic(options, selection);
   for await (const batch of readBackupRecords(disk, path)) {
     for (const target of targets.get(batch.logId) ?? []) {
       await appendBatch(target, batch);
@@ -128,7 +130,6 @@ export async function restoreLogs(options: RestoreLogsOptions): Promise<void> {
     if (overrun !== undefined) throw foreignRecordError(overrun.endOffset - 1);
   }
   for (const selection of selections) {
-    await restoreTopic(options, selection);
     await restoreCursors(options, selection);
     await restoreQueues(client, { ...selection, sections: contents.sections });
     const label = positionLabel(toSourceId(contents, selection.log));

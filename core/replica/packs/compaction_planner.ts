@@ -9,6 +9,7 @@ import {
 } from "../../cluster/compaction_settings.ts";
 import type { Logs, LogState } from "../../cluster/logs.ts";
 import type { Erasure } from "../../cluster/storage_state.ts";
+import type { Topics } from "../../cluster/topics.ts";
 import type { LogId } from "../../ids.ts";
 import type {
   CompactionTask,
@@ -28,6 +29,7 @@ import {
   findExpiredRanges,
   NO_PROGRESS,
 } from "../../pack/compaction/progress.ts";
+import { getDueAgeMs } from "./compaction_deadline.ts";
 
 /**
  * The minimum size of the new records in packs that justifies a job, as a
@@ -49,7 +51,8 @@ export interface CompactionInput extends CompactionState {
   /** The names of the packs that cannot be read. */
   readonly damaged: ReadonlySet<string>;
   readonly limits: PackLimits;
-  readonly clock: Pick<CompactionTimes, "getCutoffMs">;
+  readonly clock: CompactionTimes;
+  readonly topics: Pick<Topics, "findByLog">;
 }
 
 /** The result of `planCompaction`. */
@@ -115,7 +118,8 @@ export async function planCompaction(
     const isHalfNew = sizes.readyBytes > 0 && sizes.readyBytes >= cleanBytes;
     if (isHalfNew) newBytes += sizes.readyBytes;
     const isDue = log.spans.length > 0 &&
-      (log.progress.pass !== undefined || isDueForErasure(log, input));
+      (log.progress.pass !== undefined || isDueForErasure(log, input) ||
+        isDueForLagMax(log, input));
     const hasExpired = hasExpiredTombstones(log, input);
     if (!isDue && !isHalfNew && !hasExpired) continue;
     const { lagMs, tombstoneAgeMs } = log;
@@ -271,6 +275,22 @@ function isDueForErasure(
   const cutoffMs = clock.getCutoffMs(log.lagMs);
   return isReady(log, cutoffMs) &&
     (isReady(log, erasure.timeMs - log.lagMs) || cutoffMs >= erasure.timeMs);
+}
+
+/** Reports whether the maximum compaction lag of its topic requires compacting a log. */
+function isDueForLagMax(
+  log: CompactedLog,
+  { topics, clock }: CompactionInput,
+): boolean {
+  const { state, firstNew, progress, lagMs } = log;
+  const lagMaxMs =
+    topics.findByLog(state.id)?.topic.settings.compactionLagMaxMs ?? Infinity;
+  if (firstNew === undefined || lagMaxMs === Infinity) return false;
+  const appendedMs = Math.max(firstNew.timeMinMs, progress.nextTimeMs);
+  // A time far in the future is from a wrong clock, and must not delay compaction.
+  const ageMs = Math.abs(clock.getStampMs() - appendedMs);
+  return ageMs >= getDueAgeMs({ lagMs, lagMaxMs }) &&
+    isReady(log, clock.getCutoffMs(lagMs));
 }
 
 /** Reports whether a log may have new records that precede an erasure request. */

@@ -94,22 +94,31 @@ export class ErasureSchedule {
       : this.#deletedSinceMs + eraseWithinMs;
   }
 
-  /** Whether the active segment holds entries that the last erasure covers. */
-  get needsSeal(): boolean {
-    const { log, sections } = this.#parts;
-    return log.activeIndex <= sections.storage.erasure.index;
-  }
-
   /**
    * The last entry that must be packed before this node can drop all entries
    * that the last erasure covers, or 0 if it has dropped them.
    */
   get wantedIndex(): number {
     const { log, sections: { storage: { erasure } } } = this.#parts;
-    if (log.firstIndex > erasure.index) return 0;
-    if (this.needsSeal) return erasure.index;
-    return log.segmentStats().find(({ lastIndex }) =>
-      lastIndex >= erasure.index
-    )!.lastIndex;
+    return findIndexToPack(log, erasure.index);
   }
+}
+
+/** Reports whether the active segment holds an entry up to `index`. */
+export function needsSeal(
+  log: Pick<Log, "activeIndex">,
+  index: number,
+): boolean {
+  return log.activeIndex <= index;
+}
+
+/**
+ * Returns the last entry that must be packed before a node can drop the segment
+ * that holds the entry `index`, or 0 if it has dropped that segment.
+ */
+export function findIndexToPack(log: Log, index: number): number {
+  if (log.firstIndex > index) return 0;
+  if (needsSeal(log, index)) return index;
+  return log.segmentStats().find(({ lastIndex }) => lastIndex >= index)!
+    .lastIndex;
 }

@@ -21,8 +21,9 @@ import type { SegmentReclaimer } from "../segment_reclaimer.ts";
 import type { Task, TaskScheduler } from "../tasks/scheduler.ts";
 import { ManifestInstaller } from "./manifest_installer.ts";
 import { CompactedSizes, type CompactedSizesParts } from "./compacted_sizes.ts";
+import { CompactionDeadline } from "./compaction_deadline.ts";
 import { awaitsCompaction } from "./compaction_planner.ts";
-import { ErasureSchedule } from "./erasure.ts";
+import { ErasureSchedule, findIndexToPack, needsSeal } from "./erasure.ts";
 import { PackJobBackoff } from "./pack_job_backoff.ts";
 import { PackJobRunner } from "./pack_job_runner.ts";
 import { LocalPacks } from "./local_packs.ts";
@@ -94,6 +95,7 @@ export class PackManager {
   readonly #jobParts: PackerParts;
   readonly #packer: Packer;
   readonly #erasure: ErasureSchedule;
+  readonly #compactionDeadline: CompactionDeadline;
   readonly #sizes: CompactedSizes;
   #lossRequest: LossRequest | undefined;
   #backlog = NO_BACKLOG;
@@ -128,6 +130,7 @@ export class PackManager {
     };
     this.#packer = new Packer(this.#jobParts);
     this.#erasure = new ErasureSchedule(parts);
+    this.#compactionDeadline = new CompactionDeadline(parts);
     this.#sizes = new CompactedSizes(parts);
     parts.reports.getPackProgress = () => ({
       wantedIndex: logIndex(this.#localWantedIndex),
@@ -316,6 +319,9 @@ export class PackManager {
     await this.#localPacks.removeDead();
     await pause();
     await this.#refreshErasure(pause);
+    await this.#compactionDeadline.refresh(pause);
+    const { dueIndex } = this.#compactionDeadline;
+    if (dueIndex >= log.firstIndex) await this.#releaseSegments(dueIndex);
     await pause();
     this.#backlog = assessSegments(this.#parts);
     // Segments that are dead need no job.
@@ -331,15 +337,13 @@ export class PackManager {
    * is complete.
    */
   async #refreshErasure(pause: Pause): Promise<void> {
-    const { reclaimer, sections } = this.#parts;
-    const { index } = sections.storage.erasure;
+    const { index } = this.#parts.sections.storage.erasure;
     // An operator who has removed the cause of a failure must not wait for a retry.
     if (index !== this.#seenErasureIndex) this.#jobParts.backoff.clear();
     this.#seenErasureIndex = index;
     await this.#erasure.refresh();
     if (index <= this.#erasedIndex) return;
-    if (this.#erasure.needsSeal) await reclaimer.sealActiveSegment();
-    await reclaimer.dropDeadSegments();
+    await this.#releaseSegments(index);
     const oldest = (await this.#localPacks.measure()).unerased.first;
     const isComplete = this.#erasure.wantedIndex === 0 &&
       (oldest === undefined || !needsErasure(oldest, index));
@@ -347,6 +351,13 @@ export class PackManager {
     const state = this.#packer.getCompactionState(pause);
     if (await awaitsCompaction(state)) return;
     if (await this.#localPacks.removeUnlisted()) this.#erasedIndex = index;
+  }
+
+  /** Seals the segment that holds an entry, and drops the segments that are dead. */
+  async #releaseSegments(index: number): Promise<void> {
+    const { log, reclaimer } = this.#parts;
+    if (needsSeal(log, index)) await reclaimer.sealActiveSegment();
+    await reclaimer.dropDeadSegments();
   }
 
   /** Returns a `Pause` that abandons its task if the log or manifest is replaced. */
@@ -393,7 +404,11 @@ export class PackManager {
 
   /** The log index up to which this node needs entries to be packed, or 0. */
   get #localWantedIndex(): number {
-    return Math.max(this.#backlog.wantedIndex, this.#erasure.wantedIndex);
+    return Math.max(
+      this.#backlog.wantedIndex,
+      this.#erasure.wantedIndex,
+      findIndexToPack(this.#parts.log, this.#compactionDeadline.dueIndex),
+    );
   }
 
   /** Whether this node has no record left that the last erasure covers. */

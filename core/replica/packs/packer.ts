@@ -153,10 +153,11 @@ export class Packer {
     wantedIndex: number,
     pause: Pause,
   ): Promise<PackJob[]> {
-    const { storage, log } = this.#parts;
+    const { storage, log, sections } = this.#parts;
     this.#clock.update();
     const compaction = await planCompaction({
       ...this.getCompactionState(pause),
+      topics: sections.topics,
       damaged: storage.damaged,
       limits: storage.limits,
       clock: this.#clock,

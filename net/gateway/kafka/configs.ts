@@ -13,6 +13,7 @@ import {
 import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
 import {
   CONFIG_KEYS,
+  configError,
   type ConfigKey,
 } from "../../service/topics/config_keys.ts";
 import { formatLimit } from "../../service/topics/config_mapping.ts";
@@ -43,6 +44,9 @@ const TYPES: Readonly<Record<ConfigKey["type"], number>> = {
   double: 6,
   list: 7,
 };
+
+const LAG_MIN_KEY = "min.compaction.lag.ms";
+const LAG_MAX_KEY = "max.compaction.lag.ms";
 
 /** A setting as a response describes it. */
 export interface ConfigDescription {
@@ -214,8 +218,11 @@ async function alter(
       { key: name, value: value ?? "", operation: configOperation ?? 0 }
     ));
     try {
-      const name = resource.resourceName;
-      await service.topics.configure(call, { name, changes, replace, dryRun });
+      const request = { name: resource.resourceName, changes, replace };
+      await changeWithLagCheck(
+        { entries, dryRun },
+        (options) => service.topics.configure(call, { ...request, ...options }),
+      );
       return {};
     } catch (error) {
       const overrides = { invalid_argument: KAFKA_ERROR.INVALID_CONFIG };
@@ -227,6 +234,32 @@ async function alter(
   );
   const keyOf = resourceKey;
   return { results: await runDistinct(resources, { keyOf, identify, run }) };
+}
+
+/**
+ * Creates or configures a topic, unless its minimum compaction lag would exceed the
+ * maximum. The native API accepts that, so the check uses the result of a dry run.
+ */
+export async function changeWithLagCheck(
+  { entries, dryRun }: {
+    readonly entries: readonly ConfigEntry[];
+    readonly dryRun: boolean;
+  },
+  change: (options: { readonly dryRun: boolean }) => Promise<TopicInfo>,
+): Promise<TopicInfo> {
+  if (
+    entries.some(({ name }) => name === LAG_MIN_KEY || name === LAG_MAX_KEY)
+  ) {
+    const { configs } = await change({ dryRun: true });
+    const { [LAG_MIN_KEY]: minMs = 0, [LAG_MAX_KEY]: maxMs = Infinity } =
+      configs;
+    if (Number(minMs) > Number(maxMs)) {
+      throw configError(
+        `Invalid configuration: ${LAG_MIN_KEY} (${minMs}) exceeds ${LAG_MAX_KEY} (${maxMs})`,
+      );
+    }
+  }
+  return await change({ dryRun });
 }
 
 function checkAlterable({ resourceType }: Alteration): ErrorFields | undefined {

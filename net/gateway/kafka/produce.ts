@@ -82,7 +82,7 @@ async function produce(
       connection: call.connection,
       isAcknowledged,
       writes,
-      decode: createDecoder(context),
+      decode,
       isRetriable,
     }));
   const topics = toTopics(call, request, outcomes);
@@ -149,18 +149,12 @@ function checkRequest(
   return transactionalId ? transactionError() : undefined;
 }
 
-/** Returns the decoder of batches. */
-function createDecoder(
-  { recordBytesMax }: KafkaContext,
-): WriteRequest["decode"] {
-  return (encoded, { timestampType }, budget) => {
-    const keepsTimestamps = timestampType === "CreateTime";
-    const options = { recordBytesMax, budget, keepsTimestamps };
-    const decoded = decodeBatches(encoded, options);
-    if (!decoded.ok) return rejection(decoded.errorCode, decoded.message);
-    return decoded.isTransactional ? transactionError() : decoded;
-  };
-}
+/** Validates a batch, and converts it to stored records. */
+const decode: WriteRequest["decode"] = (encoded, rules, budget) => {
+  const decoded = decodeBatches(encoded, { ...rules, budget });
+  if (!decoded.ok) return rejection(decoded.errorCode, decoded.message);
+  return decoded.isTransactional ? transactionError() : decoded;
+};
 
 function toTopics(
   call: KafkaCall,

@@ -15,7 +15,11 @@ import {
   reportAdminError,
   runDistinct,
 } from "./admin_results.ts";
-import { checkConfigEntries, describeTopicConfigs } from "./configs.ts";
+import {
+  changeWithLagCheck,
+  checkConfigEntries,
+  describeTopicConfigs,
+} from "./configs.ts";
 import type { ErrorFields } from "./errors.ts";
 import {
   type ClusterView,
@@ -94,8 +98,12 @@ async function create(scope: Scope, topic: NewTopic): Promise<CreationResult> {
     topic.configs.map(({ name, value }) => [name, value ?? ""]),
   );
   try {
-    const request = { name, partitionCount, configs, dryRun };
-    const info = await context.service.topics.create(call, request);
+    const request = { name, partitionCount, configs };
+    const info = await changeWithLagCheck(
+      { entries: topic.configs, dryRun },
+      (options) =>
+        context.service.topics.create(call, { ...request, ...options }),
+    );
     return {
       topicId: dryRun ? undefined : ids.fromLogId(info.id),
       numPartitions: info.partitionCount,

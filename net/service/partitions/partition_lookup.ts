@@ -1,6 +1,7 @@
 /** Authorizes the partitions of a request, and finds their logs on the leader. */
 import type { Action } from "../../../core/actions.ts";
-import type { Topic, TopicSettings } from "../../../core/cluster/topics.ts";
+import type { TopicSettings } from "../../../core/cluster/topic_settings.ts";
+import type { Topic } from "../../../core/cluster/topics.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { isLogName, quoteName } from "../../../core/names.ts";

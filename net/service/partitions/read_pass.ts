@@ -3,7 +3,7 @@
  * synchronous, so a fetch holds no records while it waits.
  */
 import type { BufferSource } from "../../../core/bytes/buffer_pool.ts";
-import type { TopicSettings } from "../../../core/cluster/topics.ts";
+import type { TopicSettings } from "../../../core/cluster/topic_settings.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { type LogId, offset } from "../../../core/ids.ts";

@@ -3,7 +3,6 @@ import type {
   Accepted,
   ProducerRequest,
 } from "../../../core/cluster/proposal.ts";
-import type { TopicSettings } from "../../../core/cluster/topics.ts";
 import { isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { PROPOSAL_BYTES_MAX } from "../../../core/limits.ts";
@@ -33,6 +32,15 @@ export interface PartitionWrite extends AddressedBatch {
   readonly encoded: Uint8Array;
 }
 
+/** The rules that a topic sets for the records of a batch. */
+export interface RecordRules {
+  readonly recordBytesMax: number;
+  /** Whether the producer's timestamps are stored. */
+  readonly keepsTimestamps: boolean;
+  /** The inclusive range of the timestamps that may be stored. */
+  readonly timestampRange: { readonly minMs: number; readonly maxMs: number };
+}
+
 /** A request to append batches. */
 export interface WriteRequest {
   /**
@@ -49,7 +57,7 @@ export interface WriteRequest {
    */
   readonly decode: (
     encoded: Uint8Array,
-    settings: TopicSettings,
+    rules: RecordRules,
     budget: { remainingBytes: number },
   ) => Outcome<ValidatedRecords>;
   /** Reports whether producers send a batch again after an error. */
@@ -144,7 +152,7 @@ function startWrite(
   if (name === undefined) {
     return new ProglogError("not_found", "The topic was deleted");
   }
-  const decoded = decodeWrite(task, write, partition.settings);
+  const decoded = decodeWrite(task, write, partition);
   if (decoded instanceof ProglogError) return decoded;
   const { records } = decoded;
   const error = admitAppend(group.replica, { logId, records });
@@ -178,17 +186,18 @@ export function getInvalidIndexes({ details }: ProglogError): number[] {
 }
 
 function decodeWrite(
-  { request, meter }: WriteTask,
+  { group, request, meter }: WriteTask,
   { encoded }: PartitionWrite,
-  settings: TopicSettings,
+  partition: Partition,
 ): Outcome<ValidatedRecords> {
+  const { settings } = partition;
   const budget = { remainingBytes: PROPOSAL_BYTES_MAX };
   const decoded = encoded.length > settings.messageBytesMax
     ? new ProglogError(
       "too_large",
       `Cannot append a batch of ${encoded.length} bytes: the limit of the topic is ${settings.messageBytesMax}`,
     )
-    : request.decode(encoded, settings, budget);
+    : request.decode(encoded, getRecordRules(group, partition), budget);
   const decompressedBytes = PROPOSAL_BYTES_MAX - budget.remainingBytes;
   // A batch may have been decompressed before it failed, to an unknown size.
   meter.charge(
@@ -197,6 +206,21 @@ function decodeWrite(
       : Math.max(decoded.records.length, decompressedBytes),
   );
   return decoded;
+}
+
+function getRecordRules(
+  group: RaftGroup,
+  { logId, settings }: Partition,
+): RecordRules {
+  const nowMs = Math.floor(group.clock.wallMs());
+  return {
+    recordBytesMax: group.getRecordBytesMax(logId),
+    keepsTimestamps: settings.timestampType === "CreateTime",
+    timestampRange: {
+      minMs: Math.max(0, nowMs - settings.timestampBeforeMaxMs),
+      maxMs: nowMs + settings.timestampAfterMaxMs,
+    },
+  };
 }
 
 /** Proposes a batch that is in the window, and removes it when it completes. */

@@ -99,7 +99,7 @@ export class JobBatch {
   add(job: NewRecord | undefined): string | undefined {
     if (job === undefined) return "its record was deleted";
     const record = encodeRecords([job]);
-    const bytesMax = this.#group.recordBytesMax;
+    const bytesMax = this.#group.getRecordBytesMax(getLogId(this.#log));
     if (record.length > bytesMax) {
       return `its record has ${record.length} bytes, and the limit is ${bytesMax}`;
     }

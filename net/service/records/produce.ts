@@ -111,7 +111,7 @@ async function appendNow(
     if (id !== undefined && logId !== id) throw wrongLogIdError(name, id);
     const proposal = "count" in input
       ? input
-      : toProposal(input, group.recordBytesMax);
+      : toProposal(input, group.getRecordBytesMax(logId));
     const offsetDeltas = "count" in input ? undefined : input.offsetDeltas;
     const error = admitAppend(group.replica, {
       logId,

@@ -116,7 +116,11 @@ export class StreamAppender {
     request: StreamAppendRequest,
     { call, trace }: Pick<PendingAppend, "call" | "trace">,
   ): Promise<StreamAppendResponse> {
-    const append = validateAppend(request, this.#group.recordBytesMax);
+    const logId = this.#group.replica.logs.findId(request.name);
+    const append = validateAppend(
+      request,
+      this.#group.getRecordBytesMax(logId),
+    );
     const { name } = append;
     const bytes = appendRequestBytes(append) + REQUEST_OVERHEAD_BYTES;
     const queue = this.#queues.get(name) ?? [];
@@ -237,12 +241,13 @@ export class StreamAppender {
     pendingAppends: readonly PendingAppend[],
   ): Promise<boolean> {
     const { log: { name, id, nextOffset }, records, count, tail } = write;
-    const { replica, recordBytesMax } = this.#group;
+    const { replica } = this.#group;
+    const logId = replica.logs.findId(name);
+    if (logId !== id) return false;
+    const recordBytesMax = this.#group.getRecordBytesMax(logId);
     if (write.lastRecordBytes > recordBytesMax) {
       throw recordTooLargeError(write.lastRecordBytes, recordBytesMax);
     }
-    const logId = replica.logs.findId(name);
-    if (logId !== id) return false;
     // The next attempt finds that the log has expired or is compacted.
     if (admitAppend(replica, { logId, records }) !== undefined) return false;
     const log = this.#group.log(name)!;

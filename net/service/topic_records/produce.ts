@@ -142,7 +142,7 @@ class TopicAppend {
     const { topic: log, records: encoded } = this.#request;
     const { records } = toProposal(
       { log, records: encoded, producerId: 0n, sequence: 0 },
-      this.#group.recordBytesMax,
+      this.#group.getRecordBytesMax(this.#group.replica.logs.findId(log)),
     );
     const error = checkCompactedRecords(this.#group, log, records);
     if (error !== undefined) throw error;

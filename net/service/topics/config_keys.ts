@@ -1,7 +1,7 @@
 /**
  * The configuration keys of a Kafka topic, with their types, defaults and valid
- * values. config_mapping.ts applies some of them to logs, and the others are only
- * stored.
+ * values. config_mapping.ts applies some of them to logs, and
+ * core/cluster/topic_settings.ts parses others. The rest are only stored.
  */
 import { COMPACTION_DURATIONS } from "../../../core/cluster/setting_table.ts";
 import { ProglogError } from "../../../core/errors.ts";

@@ -55,6 +55,8 @@ export interface DecodeOptions {
   readonly budget: DecompressionBudget;
   /** Whether the producer's timestamps are stored. False for LogAppendTime. */
   readonly keepsTimestamps: boolean;
+  /** The inclusive range of the timestamps that may be stored. By default, all may. */
+  readonly timestampRange?: { readonly minMs: number; readonly maxMs: number };
 }
 
 /** The idempotent producer of a batch. No field is negative. */
@@ -261,13 +263,24 @@ class RecordDecoder {
 
   /** Validates a timestamp, and returns the flag that represents it, or 0. */
   #getTimeFlag(timeMs: number): number {
-    if (timeMs > 0 && timeMs <= Number.MAX_SAFE_INTEGER) return 0;
-    if (!this.#options.keepsTimestamps) return 0;
-    if (timeMs === 0) return ZERO_TIMESTAMP_FLAG;
+    const { keepsTimestamps, timestampRange: range } = this.#options;
+    if (!keepsTimestamps) return 0;
     if (timeMs === NO_TIMESTAMP) return NO_TIMESTAMP_FLAG;
-    throw new BatchError(
+    if (!(timeMs >= 0 && timeMs <= Number.MAX_SAFE_INTEGER)) {
+      throw this.#timestampError("is not between -1 and 2^53 - 1");
+    }
+    if (range !== undefined && (timeMs < range.minMs || timeMs > range.maxMs)) {
+      throw this.#timestampError(
+        `is ${timeMs}, and the topic's message.timestamp settings allow ${range.minMs} to ${range.maxMs}`,
+      );
+    }
+    return timeMs === 0 ? ZERO_TIMESTAMP_FLAG : 0;
+  }
+
+  #timestampError(problem: string): BatchError {
+    return new BatchError(
       KAFKA_ERROR.INVALID_TIMESTAMP,
-      `the timestamp of record ${this.#index} is not between -1 and 2^53 - 1`,
+      `the timestamp of record ${this.#index} ${problem}`,
     );
   }
 
@@ -344,7 +357,7 @@ class RecordDecoder {
     if (sizeBytes <= recordBytesMax) return;
     throw new BatchError(
       KAFKA_ERROR.MESSAGE_TOO_LARGE,
-      `record ${this.#index} exceeds the limit of ${recordBytesMax} bytes, which --record-bytes-max sets`,
+      `record ${this.#index} exceeds the limit of ${recordBytesMax} bytes; raise --record-bytes-max, or the topic's max.message.bytes, which applies up to --message-bytes-max`,
     );
   }
 

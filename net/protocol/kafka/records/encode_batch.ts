@@ -61,7 +61,10 @@ export interface StoredBatch {
 
 /** The options of `encodeBatch`. */
 export interface EncodeOptions {
-  /** Whether consumers see the producer's timestamps or the append times. */
+  /**
+   * The type that consumers see for a record that is stored without a timestamp,
+   * and therefore has its append time. A stored timestamp is always a CreateTime.
+   */
   readonly timestampType: "CreateTime" | "LogAppendTime";
 }
 
@@ -88,8 +91,8 @@ const ABORT_MARKER = [32, 0, 0, 0, 8, 0, 0, 0, 0, 12, 0, 0, 0, 0, 0, 0, 0];
 
 /**
  * Encodes records as Kafka batches, and returns no bytes if there are none. A
- * new batch starts where an offset delta would exceed 32 bits and, for
- * LogAppendTime, where the append time changes.
+ * new batch starts where an offset delta would exceed 32 bits, where the
+ * timestamp type changes and, for LogAppendTime, where the append time changes.
  */
 export function encodeBatch(
   batch: StoredBatch,
@@ -98,7 +101,9 @@ export function encodeBatch(
   const { baseOffset, count, laterTimes, offsetDeltas } = batch;
   if (count === 0) return EMPTY_BYTES;
   const input = batch.buffer.subarray(batch.recordsStart);
-  const workspace = openWorkspace(input, getOutputBytesMax(batch, input));
+  const outputBytesMax = input.length +
+    getGrowthBytesMax(batch, { timestampType });
+  const workspace = openWorkspace(input, outputBytesMax);
   const encoder = new RecordEncoder(workspace, { timestampType });
   let { appendTimeMs } = batch;
   let changeIndex = 0;
@@ -143,11 +148,16 @@ export function encodeGap(
   return workspace.takeOutput();
 }
 
-function getOutputBytesMax(batch: StoredBatch, input: Uint8Array): number {
+/** Returns an upper bound on the bytes by which records grow in Kafka's encoding. */
+function getGrowthBytesMax(
+  batch: StoredBatch,
+  { timestampType }: EncodeOptions,
+): number {
   const lastDelta = batch.offsetDeltas?.at(-1) ?? 0;
-  const splitsMax = (batch.laterTimes?.length ?? 0) +
-    Math.floor(lastDelta / OFFSET_DELTA_MAX);
-  return input.length + batch.count * RECORD_GROWTH_BYTES_MAX +
+  const splitsMax = timestampType === "LogAppendTime"
+    ? batch.count
+    : Math.floor(lastDelta / OFFSET_DELTA_MAX);
+  return batch.count * RECORD_GROWTH_BYTES_MAX +
     Math.min(batch.count, 1 + splitsMax) * BATCH_HEADER_BYTES;
 }
 
@@ -198,15 +208,20 @@ class RecordEncoder {
   /** Appends the next record, in a new batch if necessary. */
   transcode(offset: number, appendTimeMs: number): void {
     assert(this.#cursor.next(), "Cannot encode a missing or invalid record");
-    const timeMs = this.#usesAppendTime
-      ? appendTimeMs
-      : getCreateTime(this.#cursor, appendTimeMs);
+    const timeMs = getRecordTime(this.#cursor, appendTimeMs);
+    const isAppendTime = this.#usesAppendTime && this.#cursor.usesAppendTime;
+    const attributes = isAppendTime ? LOG_APPEND_TIME_BIT : 0;
     let batch = this.#batch;
     if (
       batch === undefined || offset - batch.baseOffset > OFFSET_DELTA_MAX ||
-      (this.#usesAppendTime && timeMs !== batch.baseTimeMs)
+      attributes !== batch.attributes ||
+      (isAppendTime && timeMs !== batch.baseTimeMs)
     ) {
-      batch = this.#startBatch(offset, timeMs);
+      batch = this.#startBatch({
+        attributes,
+        baseOffset: offset,
+        baseTimeMs: timeMs,
+      });
     }
     if (timeMs > batch.maxTimeMs) batch.maxTimeMs = timeMs;
     batch.lastOffsetDelta = offset - batch.baseOffset | 0;
@@ -219,14 +234,19 @@ class RecordEncoder {
     if (this.#batch !== undefined) writeHeader(this.#workspace, this.#batch);
   }
 
-  #startBatch(baseOffset: number, timeMs: number): BatchHeader {
+  #startBatch(
+    { attributes, baseOffset, baseTimeMs }: Pick<
+      BatchHeader,
+      "attributes" | "baseOffset" | "baseTimeMs"
+    >,
+  ): BatchHeader {
     this.finishBatch();
     this.#batch = {
       start: this.#workspace.writeAt,
-      attributes: this.#usesAppendTime ? LOG_APPEND_TIME_BIT : 0,
+      attributes,
       baseOffset,
-      baseTimeMs: timeMs,
-      maxTimeMs: timeMs,
+      baseTimeMs,
+      maxTimeMs: baseTimeMs,
       lastOffsetDelta: 0,
       count: 0,
     };
@@ -321,10 +341,10 @@ class RecordEncoder {
 }
 
 /**
- * Returns the timestamp of a record, or its append time if a native producer
- * set none. A stored timestamp has 64 bits, and is capped at 2^53 - 1.
+ * Returns the timestamp of a record, or its append time if it is stored
+ * without one. A stored timestamp has 64 bits, and is capped at 2^53 - 1.
  */
-function getCreateTime(cursor: RecordCursor, appendTimeMs: number): number {
+function getRecordTime(cursor: RecordCursor, appendTimeMs: number): number {
   if (cursor.usesAppendTime) return appendTimeMs;
   const { timestampMs, flags } = cursor;
   if (timestampMs === 0 && flags & NO_TIMESTAMP_FLAG) return NO_TIMESTAMP;

@@ -248,7 +248,8 @@ export class CompactedLogs {
   get state(): CompactionInput {
     const { manifest, logs, erasure, damaged, limits, clock } = this;
     const state = { manifest, logs, erasure, damaged, limits, clock };
-    return { ...state, pause: NO_PAUSE } as unknown as CompactionInput;
+    const topics = { findByLog: () => undefined };
+    return { ...state, topics, pause: NO_PAUSE } as unknown as CompactionInput;
   }
 
   /** Runs a compaction job, and resolves to whether one was due. */

@@ -1,7 +1,7 @@
 /** Tests what pack jobs refuse to trust or to do twice. */
 import assert from "node:assert/strict";
 import { encodeStorageCommand } from "../../../../core/cluster/storage_state.ts";
-import { ErasureSchedule } from "../../../../core/replica/packs/erasure.ts";
+import { needsSeal } from "../../../../core/replica/packs/erasure.ts";
 import { DAY_MS } from "../../../../core/timing/time.ts";
 import { ArchiveWorld, CLUSTER } from "../../archive/archive_world.ts";
 import { packName } from "../../archive/listed_objects.ts";
@@ -77,9 +77,7 @@ Deno.test("a follower that stops during an installation keeps its manifest", asy
   assert.deepEqual(await world.readValues(reopened.log(id)), values);
 });
 
-Deno.test("ErasureSchedule.needsSeal holds up to a segment that starts with the erase command", () => {
-  const sections = { storage: { erasure: { index: 5 } } };
-  const needsSeal = (activeIndex: number) =>
-    new ErasureSchedule({ sections, log: { activeIndex } }).needsSeal;
-  assert.deepEqual([4, 5, 6].map(needsSeal), [true, true, false]);
+Deno.test("needsSeal() holds up to a segment that starts with the entry", () => {
+  const results = [4, 5, 6].map((activeIndex) => needsSeal({ activeIndex }, 5));
+  assert.deepEqual(results, [true, true, false]);
 });

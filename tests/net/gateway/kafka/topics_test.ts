@@ -522,3 +522,18 @@ Deno.test("a follower forwards changes, and then describes their result", () =>
       });
     });
   }));
+
+Deno.test("the Kafka port rejects a minimum compaction lag above the maximum", () =>
+  withBroker({}, async (admin, { client }) => {
+    const [min, max] = ["min.compaction.lag.ms", "max.compaction.lag.ms"];
+    const { INVALID_CONFIG } = KAFKA_ERROR;
+    const configs = { [min]: "10", [max]: "9" };
+    assert.equal((await admin.create("a", configs)).errorCode, INVALID_CONFIG);
+    assert.equal((await admin.create("a", { [min]: "10" })).errorCode, 0);
+    assert.equal(await admin.alter("a", [max, SET, "9"]), INVALID_CONFIG);
+    assert.equal(await admin.alter("a", [max, SET, "10"]), 0);
+    assert.equal(await admin.alter("a", [min, SET, "11"]), INVALID_CONFIG);
+    assert.deepEqual(await admin.configs("a"), { [min]: "10", [max]: "10" });
+    await client().topics.create("native", { configs });
+    assert.equal(await admin.alter("native", ["retention.ms", SET, "5"]), 0);
+  }));

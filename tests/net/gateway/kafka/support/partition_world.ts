@@ -119,6 +119,8 @@ export class TestBroker {
         logById: { value: logById },
       }),
       log: replica.findLog,
+      recordBytesMax: MIB,
+      messageBytesMax: 3 * MIB,
       guard: { generation: 0, authorize },
     });
     this.group = testNode.groupFor("");

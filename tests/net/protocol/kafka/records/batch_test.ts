@@ -269,7 +269,7 @@ Deno.test("encodeBatch() gives a record without a timestamp its append time", ()
 });
 
 Deno.test("encodeBatch() starts a LogAppendTime batch for each append time", () => {
-  const batches = parseBatches(encode(recordsAt(1, 2, 3), {
+  const batches = parseBatches(encode(recordsAt(0, 0, 0), {
     timestampType: "LogAppendTime",
     appendTimeMs: 10,
     laterTimes: [{ first: 2, appendTimeMs: 20 }],
@@ -279,6 +279,18 @@ Deno.test("encodeBatch() starts a LogAppendTime batch for each append time", () 
       batch,
     ) => [batch.attributes, batch.maxTimeMs, batch.records.length]),
     [[8, 10, 2], [8, 20, 1]],
+  );
+});
+
+Deno.test("encodeBatch() keeps stored timestamps among LogAppendTime records", () => {
+  const times = Array.from({ length: 2_000 }, (_, n) => n % 2 * 7);
+  const batches = parseBatches(encode(recordsAt(...times), {
+    timestampType: "LogAppendTime",
+    appendTimeMs: 10,
+  }));
+  assert.deepEqual(
+    batches.map(({ attributes, maxTimeMs }) => [attributes, maxTimeMs]),
+    times.map((timeMs) => timeMs === 0 ? [8, 10] : [0, 7]),
   );
 });
 

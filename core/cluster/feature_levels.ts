@@ -51,6 +51,7 @@ export const FEATURES = {
   lostPacks: { level: 6, version: "0.6.0", name: "the acceptance of a loss" },
   tableHeadroom: { level: 7, version: "0.6.0", name: "the headroom of tables" },
   longNames: { level: 7, version: "0.6.0", name: "long topic names" },
+  topicEpochs: { level: 7, version: "0.6.0", name: "the epochs of topics" },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 /** The highest level that this version supports. */

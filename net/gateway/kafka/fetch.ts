@@ -6,6 +6,7 @@ import { FETCH } from "../../protocol/kafka/messages/records.ts";
 import {
   encodeBatch,
   encodeGap,
+  setLeaderEpoch,
 } from "../../protocol/kafka/records/encode_batch.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
 import type { Fetched } from "../../service/partitions/fetch_partitions.ts";
@@ -31,6 +32,7 @@ const THROTTLE_DELAY_MAX_MS = 1_000;
 export const READ_ERROR_CODES: ErrorTable = {
   cancelled: KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER,
   deadline_exceeded: KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER,
+  fenced: KAFKA_ERROR.FENCED_LEADER_EPOCH,
   not_leader: KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER,
   overloaded: KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER,
   unavailable: KAFKA_ERROR.KAFKA_STORAGE_ERROR,
@@ -54,12 +56,15 @@ const FORMAT: ResponseFormat<
   Fetched,
   PartitionResponse
 > = {
-  succeeded: ({ parts, lowestOffset, nextOffset }, { partitionIndex }) => ({
+  succeeded: (
+    { parts, epoch, lowestOffset, nextOffset },
+    { partitionIndex },
+  ) => ({
     partitionIndex,
     highWatermark: nextOffset,
     lastStableOffset: nextOffset,
     logStartOffset: lowestOffset,
-    records: parts,
+    records: parts.map((batches) => setLeaderEpoch(batches, epoch)),
   }),
   failed: ({ errorCode }, { partitionIndex }) => ({
     partitionIndex,
@@ -89,6 +94,7 @@ async function fetchRecords(
     reads: flattenPartitions(topics, (topic, entry) => ({
       topic,
       partition: entry.partitionIndex,
+      epoch: entry.currentLeaderEpoch,
       offset: entry.fetchOffset,
       bytesMax: entry.partitionMaxBytes,
     })),

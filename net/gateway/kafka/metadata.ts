@@ -1,7 +1,7 @@
 /**
  * Serves Metadata. The Raft leader leads every partition, and the voters are its
- * replicas. The leader epoch is always -1: readers see only committed records, so
- * there is no truncation for them to detect.
+ * replicas. The leader epoch is that of the topic. An election does not change it:
+ * readers see only committed records, so there is no truncation for them to detect.
  */
 import type { Action } from "../../../core/actions.ts";
 import { isProglogError, type ProglogError } from "../../../core/errors.ts";
@@ -83,12 +83,15 @@ async function describe(
     ? firstView
     : await context.viewCluster(call.signal);
   const placement = describePlacement(view);
-  const describeTopic = ({ name, id, partitionCount }: TopicInfo) => ({
+  const describeTopic = (
+    { name, id, partitionCount }: TopicInfo,
+    leaderEpoch: number,
+  ) => ({
     name,
     topicId: ids.fromLogId(id),
     partitions: Array.from(
       { length: partitionCount },
-      (_, partitionIndex) => ({ partitionIndex, ...placement }),
+      (_, partitionIndex) => ({ partitionIndex, leaderEpoch, ...placement }),
     ),
     topicAuthorizedOperations: request.includeTopicAuthorizedOperations
       ? context.service.topics.permittedActions(call, name)
@@ -100,7 +103,9 @@ async function describe(
     clusterId: view.clusterId,
     controllerId: view.leader?.id,
     topics: found.map((topic) =>
-      "info" in topic ? describeTopic(topic.info) : topic.failure
+      "info" in topic
+        ? describeTopic(topic.info, context.service.topics.getEpoch(topic.info))
+        : topic.failure
     ),
     clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
       ? clusterOperations(context, call)

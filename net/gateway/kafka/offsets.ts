@@ -63,11 +63,13 @@ async function commit(
   const { groupId, generationId, memberId, groupInstanceId, topics } = request;
   const instanceId = groupInstanceId ?? undefined;
   const offsets = topics.flatMap(({ name, partitions }) =>
-    partitions.map(({ partitionIndex, committedOffset, metadata }) => ({
+    partitions.map((entry) => ({
       topic: name,
-      partition: partitionIndex,
-      offset: committedOffset,
-      metadata: metadata ?? "",
+      partition: entry.partitionIndex,
+      offset: entry.committedOffset,
+      metadata: entry.metadata ?? "",
+      // A tool that is not a member may copy offsets from another topic or cluster.
+      ...(memberId !== "" && { epoch: entry.committedLeaderEpoch }),
     }))
   );
   const claim = { generationId, memberId, instanceId };
@@ -165,6 +167,7 @@ function toFetchedTopics(
     partitions: partitions.map((fetched) => ({
       partitionIndex: fetched.partition,
       committedOffset: fetched.committed?.offset,
+      committedLeaderEpoch: fetched.epoch,
       metadata: fetched.committed?.metadata,
       errorCode: getCode(fetched),
     })),

@@ -1,13 +1,15 @@
-/** Serves ListOffsets and DeleteRecords. */
+/** Serves ListOffsets, OffsetForLeaderEpoch and DeleteRecords. */
 import {
   DELETE_RECORDS,
   LIST_OFFSETS,
+  OFFSET_FOR_LEADER_EPOCH,
 } from "../../protocol/kafka/messages/records.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
 import type {
   FoundOffset,
   OffsetQuery,
 } from "../../service/partitions/partition_offsets.ts";
+import { isOtherEpoch } from "../../service/topics/topic_epochs.ts";
 import { NODE_ERROR_CODES, READ_ERROR_CODES } from "./fetch.ts";
 import { flattenPartitions, nestOutcomes, settle } from "./partition_lists.ts";
 import {
@@ -26,11 +28,20 @@ const SPECIAL_TARGETS: ReadonlyMap<number, OffsetQuery["target"]> = new Map([
 
 /** The offset of DeleteRecords that denotes the end of the partition. */
 const HIGH_WATERMARK = -1;
+/**
+ * The end offset of an epoch that has not ended. The end of the partition would move
+ * a consumer that is beyond it there, although it must apply `auto.offset.reset`.
+ */
+const OPEN_END = Number.MAX_SAFE_INTEGER;
 
-/** Returns the routes of ListOffsets and DeleteRecords. */
+/** Returns the routes of the requests about the offsets of partitions. */
 export function partitionOffsetRoutes(context: KafkaContext): readonly Route[] {
   return [
     route(LIST_OFFSETS, (call, request) => listOffsets(context, call, request)),
+    route(
+      OFFSET_FOR_LEADER_EPOCH,
+      (call, request) => findEpochEnds(context, call, request),
+    ),
     route(
       DELETE_RECORDS,
       (call, request) => deleteRecords(context, call, request),
@@ -58,8 +69,45 @@ async function listOffsets(
         partitionIndex,
         offset: found?.offset,
         timestamp: found?.timeMs,
+        leaderEpoch: found?.epoch,
         oldStyleOffsets: found && maxNumOffsets > 0 ? [found.offset] : [],
       }),
+      failed: ({ errorCode }, { partitionIndex }) => ({
+        partitionIndex,
+        errorCode,
+      }),
+    }),
+  };
+}
+
+/**
+ * Reports that the epoch of an earlier topic ended at the start of the partition.
+ * Consumers treat that as a truncation, and continue there.
+ */
+async function findEpochEnds(
+  { service }: KafkaContext,
+  call: KafkaCall,
+  { topics }: RequestOf<typeof OFFSET_FOR_LEADER_EPOCH>,
+): Promise<ResponseOf<typeof OFFSET_FOR_LEADER_EPOCH>> {
+  const queries = flattenPartitions(topics, (topic, entry) => ({
+    topic,
+    partition: entry.partitionIndex,
+    target: "earliest" as const,
+  }));
+  const outcomes = await settle<FoundOffset | undefined>(
+    service.partitions.findOffsets(call, queries),
+  );
+  return {
+    topics: nestOutcomes(call, { topics, outcomes }, {
+      errorCodes: NODE_ERROR_CODES,
+      succeeded: (start, { partitionIndex, leaderEpoch }): object =>
+        start && isOtherEpoch(start, leaderEpoch)
+          ? {
+            partitionIndex,
+            leaderEpoch: start.epoch,
+            endOffset: start.offset,
+          }
+          : { partitionIndex, leaderEpoch, endOffset: OPEN_END },
       failed: ({ errorCode }, { partitionIndex }) => ({
         partitionIndex,
         errorCode,

@@ -13,6 +13,11 @@ import { quoteName } from "../../../core/names.ts";
 import { HOUR_MS } from "../../../core/timing/time.ts";
 import { leaderBarrier } from "../barriers.ts";
 import type { RaftGroup } from "../raft_group.ts";
+import {
+  getTopicEpoch,
+  isOtherEpoch,
+  replacedTopicError,
+} from "../topics/topic_epochs.ts";
 import type { Call } from "../types.ts";
 import {
   checkStateComplete,
@@ -31,6 +36,8 @@ const REFRESH_INTERVAL_MS = HOUR_MS;
 export interface PartitionOffset extends PartitionRef {
   readonly offset: number;
   readonly metadata: string;
+  /** The epoch of the topic from which the client has read up to `offset`. */
+  readonly epoch?: number;
 }
 
 /** A request to commit offsets. */
@@ -59,7 +66,7 @@ export async function commitOffsets(
   checkStateComplete(group);
   authorizeGroup(group, call.peer, groupId);
   const resolver = new PartitionResolver(group, call.peer);
-  const checked = offsets.map((offset) => checkOffset(resolver, offset));
+  const checked = offsets.map((offset) => checkOffset(group, resolver, offset));
   const rejection = group.coordinator.checkCommit(groupId, claim);
   if (rejection !== undefined) {
     return checked.map((item) => "failure" in item ? item.failure : rejection);
@@ -79,12 +86,17 @@ export async function commitOffsets(
 }
 
 function checkOffset(
+  { replica }: RaftGroup,
   resolver: PartitionResolver,
   request: PartitionOffset,
 ): CommittedOffset | { readonly failure: CommitFailure } {
   const { offset, metadata } = request;
   const logId = resolver.resolve(request);
   if (logId instanceof ProglogError) return { failure: logId };
+  // The next consumer would skip the first records of the new topic.
+  if (isOtherEpoch({ epoch: getTopicEpoch(replica, logId) }, request.epoch)) {
+    return { failure: replacedTopicError("not_found") };
+  }
   if (utf8Bytes(metadata) > COMMIT_METADATA_BYTES_MAX) {
     return { failure: "metadata_too_large" };
   }

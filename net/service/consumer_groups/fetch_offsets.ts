@@ -2,6 +2,7 @@
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { isDenial } from "../dispatcher.ts";
 import type { RaftGroup } from "../raft_group.ts";
+import { getTopicEpoch } from "../topics/topic_epochs.ts";
 import type { Call, Caller } from "../types.ts";
 import {
   groupBarrier,
@@ -23,6 +24,8 @@ export interface FetchedOffset extends PartitionRef {
   readonly committed?:
     | { readonly offset: number; readonly metadata: string }
     | undefined;
+  /** The epoch of the topic. Absent if there is no offset. */
+  readonly epoch?: number;
   /** Set if the caller may not consume the topic. */
   readonly denial?: ProglogError;
 }
@@ -70,7 +73,8 @@ function readOffsets(
       identity,
       logId,
     );
-    return { ...ref, committed };
+    if (committed === undefined) return ref;
+    return { ...ref, committed, epoch: getTopicEpoch(group.replica, logId) };
   };
   return partitions?.map(read) ??
     listPartitions(group, groupId).map(read).filter(({ committed }) =>

@@ -5,6 +5,7 @@ import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { offsetAfter } from "../../../core/log/batch_offsets.ts";
 import type { RaftGroup } from "../raft_group.ts";
+import { isOtherEpoch, replacedTopicError } from "../topics/topic_epochs.ts";
 import type { Call } from "../types.ts";
 import {
   confirmState,
@@ -37,6 +38,8 @@ const WARM_UP = { waitMs: 100, intervalMs: 1_000 };
 
 /** The position and the limit of a read of one partition. */
 export interface PartitionRead extends PartitionName {
+  /** The epoch that the client last learned for the topic. */
+  readonly epoch?: number;
   readonly offset: number;
   readonly bytesMax: number;
 }
@@ -56,6 +59,7 @@ export interface FetchPartitionsRequest {
 /** The records and the bounds of one partition. */
 export interface Fetched {
   readonly parts: readonly Uint8Array[];
+  readonly epoch: number;
   readonly lowestOffset: number;
   readonly nextOffset: number;
 }
@@ -147,9 +151,13 @@ export class PartitionFetch {
     const lookup = new PartitionLookup(group, call, "consume");
     const cursors: PartitionCursor[] = [];
     let rangeError: ProglogError | undefined;
+    let epochError: ProglogError | undefined;
     const outcomes = request.reads.map((read) => {
       const partition = lookup.find(read);
       if (partition instanceof ProglogError) return partition;
+      if (isOtherEpoch(partition, read.epoch)) {
+        return epochError ??= replacedTopicError("fenced");
+      }
       const { offset, bytesMax } = read;
       const { log } = partition;
       if (offset < log.lowestOffset || offset > log.nextOffset) {
@@ -299,9 +307,14 @@ export class PartitionFetch {
 
 function toFetched(outcome: Outcome<PartitionCursor>): Outcome<Fetched> {
   if (outcome instanceof ProglogError) return outcome;
-  const { error, parts, partition: { log } } = outcome;
+  const { error, parts, partition: { log, epoch } } = outcome;
   return error ??
-    { parts, lowestOffset: log.lowestOffset, nextOffset: log.nextOffset };
+    {
+      parts,
+      epoch,
+      lowestOffset: log.lowestOffset,
+      nextOffset: log.nextOffset,
+    };
 }
 
 function staleOffsetError({ topic, offset }: PartitionRead): ProglogError {

@@ -10,6 +10,7 @@ import { possiblyHiddenLogError } from "../logs/log_lookup.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { ServedLog } from "../replica.ts";
 import { findLiveTopic } from "../topics/topic_changes.ts";
+import { getTopicEpoch } from "../topics/topic_epochs.ts";
 import type { Call } from "../types.ts";
 
 /** A partition as a request names it. */
@@ -23,6 +24,8 @@ export interface Partition {
   readonly logId: LogId;
   readonly log: ServedLog;
   readonly settings: TopicSettings;
+  /** The epoch of the topic. */
+  readonly epoch: number;
 }
 
 /** The result for one partition. A request can fail for some and succeed for others. */
@@ -68,7 +71,8 @@ export class PartitionLookup {
     const logId = topic?.logIds[partition];
     if (topic === undefined || logId === undefined) return this.#miss(name);
     const log = this.#group.replica.logById(logId);
-    return { logId, log, settings: topic.settings };
+    const epoch = getTopicEpoch(this.#group.replica, logId);
+    return { logId, log, epoch, settings: topic.settings };
   }
 
   #findTopic(name: string): Outcome<Topic> | undefined {

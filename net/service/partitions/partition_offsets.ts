@@ -29,6 +29,8 @@ export interface OffsetQuery extends PartitionName {
 export interface FoundOffset {
   readonly offset: number;
   readonly timeMs?: number;
+  /** The epoch of the topic. */
+  readonly epoch: number;
 }
 
 /**
@@ -49,13 +51,19 @@ export async function findOffsets(
     const { target } = query;
     if (partition instanceof ProglogError) outcomes.push(partition);
     else if (target === "earliest") {
-      outcomes.push({ offset: partition.log.lowestOffset });
+      outcomes.push({
+        offset: partition.log.lowestOffset,
+        epoch: partition.epoch,
+      });
     } else if (target === "latest") {
-      outcomes.push({ offset: partition.log.nextOffset });
+      outcomes.push({
+        offset: partition.log.nextOffset,
+        epoch: partition.epoch,
+      });
     } else {
       await group.timeSlicer.yieldIfDue();
       const found = await findByRecordTime(group, partition.log, call, target)
-        .catch(toFailure);
+        .then((it) => it && { ...it, epoch: partition.epoch }, toFailure);
       lookup = new PartitionLookup(group, call, "consume");
       const current = lookup.find(query);
       outcomes.push(current instanceof ProglogError ? current : found);

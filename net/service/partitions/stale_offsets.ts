@@ -1,8 +1,8 @@
 /**
  * Detects a consumer that continues at its old offset in a topic that was deleted
- * and created again. A fetch names its topic, so the request does not show which
- * of the two topics it means. If the new partition has already grown past the
- * offset, the consumer would silently skip its first records.
+ * and created again, if it does not check the topic's epoch. Its request does not
+ * show which of the two topics it means. If the new partition has already grown past
+ * the offset, the consumer would silently skip its first records.
  */
 import type { LogId } from "../../../core/ids.ts";
 import { isLogName } from "../../../core/names.ts";

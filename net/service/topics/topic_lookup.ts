@@ -19,6 +19,7 @@ import {
   noSuchTopicError,
   type TopicInfo,
 } from "./topic_changes.ts";
+import { getTopicEpoch } from "./topic_epochs.ts";
 
 /** The name of a topic, or the ID of its first log. */
 export type TopicRef = string | number;
@@ -86,6 +87,11 @@ export class TopicLookup {
     const { logs, topics } = this.#node.groupFor(ANY_LOG).replica;
     const logIds = topics.findByLog(id as LogId)?.topic.logIds ?? [];
     return logIds.map((logId) => logs.get(logId)!.sizeBytes);
+  }
+
+  /** Returns the epoch of a topic. */
+  getEpoch({ id }: TopicInfo): number {
+    return getTopicEpoch(this.#node.groupFor(ANY_LOG).replica, id as LogId);
   }
 
   /** Returns the actions that the caller may perform on a topic. */

@@ -53,6 +53,8 @@ export interface TopicOperations {
   readonly list: UnaryOperation<void, TopicInfo[]>;
   /** Returns the size of each partition of a topic that `find` or `list` returned. */
   getPartitionSizes(topic: TopicInfo): readonly number[];
+  /** Returns the epoch of such a topic. */
+  getEpoch(topic: TopicInfo): number;
   /** Returns the caller's permissions on a topic, or on the cluster for `ANY_LOG`. */
   permittedActions(call: Call, name: string): readonly Action[];
   /** Returns the retention limits of the topics that have none of their own. */
@@ -124,6 +126,7 @@ export function topicOperations(
     find: dispatcher.unary(read, (call, refs) => lookup.find(call, refs)),
     list: dispatcher.unary(read, (call) => lookup.list(call)),
     getPartitionSizes: (topic) => lookup.getPartitionSizes(topic),
+    getEpoch: (topic) => lookup.getEpoch(topic),
     permittedActions: (call, name) => lookup.permittedActions(call, name),
     defaultRetention: () => node.groupFor(ANY_LOG).replica.retention,
   };

@@ -24,6 +24,7 @@ from confluent_kafka import (
     TopicPartition,
 )
 from confluent_kafka.admin import (
+    AclBindingFilter,
     AdminClient,
     AlterConfigOpType,
     ConfigEntry,
@@ -307,6 +308,38 @@ def a_static_member_restarts_without_a_rebalance():
     equal((restarted.partitions, first.revoked), (partitions, []))
     first.consumer.close()
     restarted.consumer.close()
+
+
+@check
+def a_consumer_reads_a_recreated_topic_from_its_start():
+    def fill(prefix, count):
+        create("recreated")
+        values = [f"{prefix}{n}".encode() for n in range(count)]
+        produce("recreated", [{"value": value} for value in values])
+        return values
+
+    # With this default, OFFSET_OUT_OF_RANGE would skip all new records.
+    consumer = new_consumer("recreated", {**ROOT, "auto.offset.reset": "latest"})
+    values = fill("old", 3)
+    partitions = [TopicPartition("recreated", 0, 0)]
+    consumer.assign(partitions)
+    for prefix, count in [("longer", 5), ("shorter", 2)]:
+        equal([take(consumer).value() for _ in values], values)
+        consumer.pause(partitions)
+        result(ADMIN.delete_topics(["recreated"]))
+        values = fill(prefix, count)
+        consumer.resume(partitions)
+    equal([take(consumer).value() for _ in values], values)
+    consumer.close()
+
+
+@check
+def acl_requests_report_that_acls_are_disabled():
+    everything = AclBindingFilter("ANY", None, "ANY", None, None, "ANY", "ANY")
+    disabled = KafkaError.SECURITY_DISABLED
+    # librdkafka ignores the error code of DescribeAcls.
+    equal(ADMIN.describe_acls(everything).result(TIMEOUT_SECONDS), [])
+    fails(disabled, lambda: result(ADMIN.delete_acls([everything])))
 
 
 @check

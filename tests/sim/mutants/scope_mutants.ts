@@ -2,6 +2,7 @@
 import type { Edit, Mutant } from "./mutant.ts";
 
 const TOPICS = "tests/net/gateway/kafka/topics_test.ts";
+const EPOCHS = "tests/net/gateway/kafka/epochs_test.ts";
 const STREAMS = "tests/net/gateway/streams/log_streams_test.ts";
 const RETENTION = "tests/core/replica/retention_test.ts";
 
@@ -33,6 +34,16 @@ export const SCOPE_MUTANTS: readonly Mutant[] = [
     file: "net/service/partitions/partition_offsets.ts",
     find: "if (found && settings &&",
     replace: "if (false && settings &&",
+  }),
+  mutant("fetch_continues_in_a_recreated_topic", EPOCHS, {
+    file: "net/service/partitions/fetch_partitions.ts",
+    find: "isOtherEpoch(partition, read.epoch)",
+    replace: "false",
+  }),
+  mutant("commit_applies_to_a_recreated_topic", EPOCHS, {
+    file: "net/gateway/kafka/offsets.ts",
+    find: 'memberId !== "" &&',
+    replace: "false &&",
   }),
   mutant("extend_only_partition_0", TOPICS, {
     file: "net/service/logs/log_changes.ts",

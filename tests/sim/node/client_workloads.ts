@@ -32,6 +32,7 @@ import {
 } from "./workloads/log_workloads.ts";
 import { NativeClient, QueueWorker } from "./workloads/native_clients.ts";
 import { PlainStreamWorkload } from "./workloads/plain_stream_workload.ts";
+import { RecreatedTopic } from "./workloads/recreated_topic.ts";
 import {
   TopicCursorModel,
   TopicFollower,
@@ -114,6 +115,7 @@ export class ClientWorkloads {
       kafka_idempotent: () => this.#startOne(IdempotentKafkaProducer),
       kafka_reader: () => this.#startOne(KafkaReader),
       kafka_group: () => this.#startPair(KafkaGroupMember, committed),
+      recreated_topic: () => this.#startOne(RecreatedTopic),
       http_writer: () => this.#startOne(HttpWriter),
       stream_reader: () => this.#startOne(StreamReader),
       group_operator: () => this.#startOne(GroupOperator),

@@ -86,6 +86,7 @@ export const RARE_EVENTS: readonly string[] = [
   "group_deleted",
   "kafka_commit_fenced",
   "kafka_fetch_1",
+  "kafka_position_truncated",
   "leave",
   "leave_for_good",
   "leave_of_leader",

@@ -25,6 +25,7 @@ export const WORKLOADS = [
   "kafka_idempotent",
   "kafka_reader",
   "kafka_group",
+  "recreated_topic",
   "http_writer",
   "stream_reader",
   "guest",

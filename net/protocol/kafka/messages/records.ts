@@ -158,6 +158,38 @@ export const LIST_OFFSETS = {
   }),
 } as const satisfies Api;
 
+/** Finds the offset at which an epoch of a partition ended. */
+export const OFFSET_FOR_LEADER_EPOCH = {
+  key: 23,
+  name: "OffsetForLeaderEpoch",
+  versionMin: 2,
+  versionMax: 4,
+  flexibleVersionMin: 4,
+  request: struct({
+    replicaId: since(3, optionalInt32),
+    topics: arrayOf({
+      name: string,
+      partitions: arrayOf({
+        partitionIndex: int32,
+        currentLeaderEpoch: optionalInt32,
+        leaderEpoch: int32,
+      }),
+    }),
+  }),
+  response: struct({
+    throttleTimeMs: int32,
+    topics: arrayOf({
+      name: string,
+      partitions: arrayOf({
+        errorCode: int16,
+        partitionIndex: int32,
+        leaderEpoch: optionalInt32,
+        endOffset: optionalInt64,
+      }),
+    }),
+  }),
+} as const satisfies Api;
+
 /** Deletes the records before an offset. */
 export const DELETE_RECORDS = {
   key: 21,

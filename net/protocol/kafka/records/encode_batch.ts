@@ -355,3 +355,16 @@ function getRecordTime(cursor: RecordCursor, appendTimeMs: number): number {
 function fieldBytes(length: number): number {
   return length > 0 ? zigzagBytes(length) + length : 1;
 }
+
+/**
+ * Writes a leader epoch into encoded batches, and returns them. Their checksums do
+ * not cover the field.
+ */
+export function setLeaderEpoch(batches: Uint8Array, epoch: number): Uint8Array {
+  const view = new DataView(batches.buffer, batches.byteOffset, batches.length);
+  for (let start = 0; start < batches.length;) {
+    view.setInt32(start + LEADER_EPOCH_AT, epoch);
+    start += LEADER_EPOCH_AT + view.getInt32(start + LENGTH_AT);
+  }
+  return batches;
+}

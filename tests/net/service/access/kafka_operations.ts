@@ -130,6 +130,11 @@ function recordOperations(): Operation[] {
         },
       )
     ),
+    row(
+      kafka(records.OFFSET_FOR_LEADER_EPOCH, partition({})),
+      CONSUME,
+      "leader",
+    ),
     ...[0, 1].map((offset) =>
       row(
         kafka(records.DELETE_RECORDS, partition({ offset })),

@@ -29,3 +29,15 @@ jobs:
       arguments: soak --slice ${{ matrix.slice }}/4
       seed: ${{ needs.seed.outputs.value }}
       timeout-minutes: 120
+
+  audit:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+      - run: npx --yes deno@2.9.6 audit --frozen

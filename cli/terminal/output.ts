@@ -9,7 +9,11 @@
  * exit code.
  */
 import { exitProcess } from "../../net/os/process.ts";
-import { tryWriteStderr, writeStream } from "../../net/os/terminal.ts";
+import {
+  isTerminal,
+  tryWriteStderr,
+  writeStream,
+} from "../../net/os/terminal.ts";
 import { AssertionError } from "../../core/assert.ts";
 import { isProglogError } from "../../core/errors.ts";
 import { escapeInvisible } from "../../core/names.ts";
@@ -63,8 +67,18 @@ export function printJson(value: unknown): void {
  * that a terminal might interpret.
  */
 export function toSafeJson(value: unknown): string {
-  return JSON.stringify(value).replace(
-    /[\p{C}\p{Zl}\p{Zp}]/gu,
+  return escapeJson(JSON.stringify(value));
+}
+
+/** Like `writeOut` for lines of JSON. On a terminal it escapes invisible characters. */
+export function writeJsonLines(lines: string): void {
+  writeOut(isTerminal("stdout") ? escapeJson(lines) : lines);
+}
+
+/** Escapes the invisible characters in lines of JSON. Their values do not change. */
+export function escapeJson(lines: string): string {
+  return lines.replace(
+    /(?!\n)[\p{C}\p{Zl}\p{Zp}]/gu,
     (character) => character.split("").map(escapeCodeUnit).join(""),
   );
 }

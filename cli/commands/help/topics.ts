@@ -66,6 +66,8 @@ this case; check with \`proglog consume --offset -10\`.`,
   --format TEXT  %o offset   %t time, %T in ms   %k key   %v value
                  %S size of the value   %h headers   %%   \\n \\t \\0
 
+On a terminal, every format except --raw escapes control characters.
+
 \`proglog produce\` reads lines of text that end in \\n or \\r\\n. It skips a byte
 order mark, and rejects compressed files and UTF-16. With --delimiter it keeps
 all other bytes; --file appends a whole file as one record.

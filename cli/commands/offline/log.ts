@@ -12,7 +12,7 @@ import {
   printJson,
   printLine,
   printNotice,
-  writeOut,
+  writeJsonLines,
 } from "../../terminal/output.ts";
 import { dumpLogFiles } from "../../../core/log/dump.ts";
 import {
@@ -135,7 +135,7 @@ function dumpCommand(): AnyCommand {
   })
     .argument("<dir>", "a data directory, or the directory of one log in it")
     .action(async (directory: string) => {
-      const write = (line: string) => writeOut(`${line}\n`);
+      const write = (line: string) => writeJsonLines(`${line}\n`);
       for (const log of findLogDirectories(directory)) {
         await dumpLog(log, write);
       }

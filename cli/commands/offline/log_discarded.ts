@@ -18,7 +18,11 @@ import {
   type OptionsOf,
 } from "../../options/commander.ts";
 import { commandLineOnly, defineCommand } from "../../options/options.ts";
-import { printEscaped, printNotice, writeOut } from "../../terminal/output.ts";
+import {
+  printEscaped,
+  printNotice,
+  writeJsonLines,
+} from "../../terminal/output.ts";
 import { formatRecordCount } from "../../text/units.ts";
 import { recordToJson } from "../records/record_json.ts";
 import { findLogDirectories } from "./log_directories.ts";
@@ -110,7 +114,7 @@ function printFiles(
           entry,
           selectedLog === undefined ? label : {},
         );
-        writeOut(lines.map((line) => `${line}\n`).join(""));
+        writeJsonLines(lines.map((line) => `${line}\n`).join(""));
         lineCount += lines.length;
       }
     } catch (error) {

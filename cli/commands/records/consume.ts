@@ -186,11 +186,11 @@ function createPrinter(command: ConsumeCommand): Printer {
 function selectFormat(options: ConsumeValues): PrintOptions["format"] {
   const { json, raw, format, table, exec } = options;
   const isOnTerminal = isTerminal("stdout") && exec === undefined;
-  if (format !== undefined) return format;
+  if (format !== undefined) return isOnTerminal ? format.toSafe() : format;
   if (table) {
     return new RecordTable(isOnTerminal ? terminalSize().columns : Infinity);
   }
-  if (json) return "json";
+  if (json) return isOnTerminal ? "safe_json" : "json";
   if (raw) return "raw";
   return isOnTerminal ? SAFE_LINES : "lines";
 }

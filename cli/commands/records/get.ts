@@ -11,7 +11,7 @@ import {
 } from "../../options/options.ts";
 import { topicOption } from "../../options/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
-import { writeOut } from "../../terminal/output.ts";
+import { writeJsonLines, writeOut } from "../../terminal/output.ts";
 import { recordToJson } from "./record_json.ts";
 import { SAFE_LINES } from "./record_table.ts";
 
@@ -61,7 +61,7 @@ export function getCommand(): AnyCommand {
             ? client.get(key, { log, consistency })
             : client.topic(topic).get(key, { consistency }),
       );
-      if (options.json) writeOut(utf8.encode(`${recordToJson(record)}\n`));
+      if (options.json) writeJsonLines(`${recordToJson(record)}\n`);
       else writeOut(raw ? record.value : formatLine(record));
     });
 }

@@ -3,6 +3,7 @@
  * letters match those of kcat where possible.
  */
 import type { RecordHeader } from "../../../core/log/record.ts";
+import { escapeInvisible } from "../../../core/names.ts";
 import { formatLocalTime } from "../../text/times.ts";
 import type { Parsed } from "../../text/units.ts";
 
@@ -22,15 +23,18 @@ export interface FormattableRecord {
 /** The text that stands for the missing value of a tombstone. */
 export const TOMBSTONE_TEXT = "<tombstone>";
 
-/** A function that renders one field or literal of a format string. */
-type PartRenderer = (record: FormattableRecord) => Uint8Array;
+/** A function that renders one field of a format string. */
+type FieldRenderer = (record: FormattableRecord) => Uint8Array;
+/** A field or a literal of a format string. */
+type Part = FieldRenderer | Uint8Array;
 
 const utf8 = new TextEncoder();
+const decoder = new TextDecoder();
 const textField =
-  (format: (record: FormattableRecord) => string): PartRenderer => (record) =>
+  (format: (record: FormattableRecord) => string): FieldRenderer => (record) =>
     utf8.encode(format(record));
 
-const FIELDS: Readonly<Record<string, PartRenderer>> = {
+const FIELDS: Readonly<Record<string, FieldRenderer>> = {
   o: textField(({ offset }) => `${offset}`),
   p: textField(({ partition = 0 }) => `${partition}`),
   t: textField(({ appendTimeMs }) => formatLocalTime(appendTimeMs)),
@@ -42,9 +46,9 @@ const FIELDS: Readonly<Record<string, PartRenderer>> = {
     `${isTombstone ? -1 : value.length}`
   ),
   h: textField(({ headers }) =>
-    headers().map(({ name, value }) =>
-      `${name}=${new TextDecoder().decode(value)}`
-    ).join(",")
+    headers().map(({ name, value }) => `${name}=${decoder.decode(value)}`).join(
+      ",",
+    )
   ),
   "%": textField(() => "%"),
 };
@@ -65,24 +69,41 @@ export interface RecordFormatter {
 
 /** A parsed format string. */
 export class RecordFormat implements RecordFormatter {
-  readonly #parts: readonly PartRenderer[];
+  readonly #parts: readonly Part[];
 
-  constructor(parts: readonly PartRenderer[]) {
+  constructor(parts: readonly Part[]) {
     this.#parts = parts;
   }
 
   format(record: FormattableRecord): Uint8Array[] {
-    return this.#parts.map((part) => part(record));
+    return this.#parts.map((part) =>
+      part instanceof Uint8Array ? part : part(record)
+    );
   }
+
+  /** Returns the format for a terminal. It escapes the fields, but not the literals. */
+  toSafe(): RecordFormat {
+    return new RecordFormat(
+      this.#parts.map((part) =>
+        part instanceof Uint8Array
+          ? part
+          : textField((record) => toSafeText(part(record)))
+      ),
+    );
+  }
+}
+
+/** Decodes UTF-8, and escapes all control characters except newline and tab. */
+export function toSafeText(bytes: Uint8Array): string {
+  return decoder.decode(bytes).replace(/[^\n\t]+/g, escapeInvisible);
 }
 
 /** Parses a format string. Fails on an unknown field. */
 export function parseFormat(format: string): Parsed<RecordFormat> {
-  const parts: PartRenderer[] = [];
+  const parts: Part[] = [];
   for (const token of format.match(/%.|[^%]+|%$/gsu) ?? []) {
     if (!token.startsWith("%")) {
-      const literal = utf8.encode(unescapeText(token));
-      parts.push(() => literal);
+      parts.push(utf8.encode(unescapeText(token)));
       continue;
     }
     const field = FIELDS[token.slice(1)];

@@ -5,7 +5,7 @@
 import { concatBytes, equalBytes } from "../../../core/bytes/bytes.ts";
 import { RecordCursor } from "../../../core/log/record_walk.ts";
 import type { AppendTimes, ConsumeBatch } from "../../../net/client/mod.ts";
-import { writeOut } from "../../terminal/output.ts";
+import { escapeJson, writeOut } from "../../terminal/output.ts";
 import { type RecordFormatter, TOMBSTONE_TEXT } from "./record_format.ts";
 import { recordToJson } from "./record_json.ts";
 
@@ -17,7 +17,8 @@ export interface PrintableBatch extends Omit<ConsumeBatch, "nextOffset"> {
 
 /** Configures a {@link Printer}. */
 export interface PrintOptions {
-  readonly format: "lines" | "raw" | "json" | RecordFormatter;
+  /** The format "safe_json" is JSON with invisible characters escaped. */
+  readonly format: "lines" | "raw" | "json" | "safe_json" | RecordFormatter;
   /** Maximum number of records to print. */
   readonly countMax: number;
   /** The key to filter by. If set, only records with this key are printed. */
@@ -54,8 +55,7 @@ export class Printer {
    * compared with `untilMs`.
    */
   get appendTimes(): AppendTimes {
-    const printsTime = this.#format === "json" ||
-      typeof this.#format === "object";
+    const printsTime = this.#format !== "lines" && this.#format !== "raw";
     return printsTime || this.#untilMs < Infinity ? "all" : "first";
   }
 
@@ -82,7 +82,9 @@ export class Printer {
    */
   render(batch: PrintableBatch): Uint8Array {
     const cursor = new RecordCursor(batch.records);
-    if (this.#format === "json") return this.#renderJson(cursor, batch);
+    if (this.#format === "json" || this.#format === "safe_json") {
+      return this.#renderJson(cursor, batch);
+    }
     return typeof this.#format === "object"
       ? this.#renderWith(this.#format, cursor, batch)
       : this.#renderValues(cursor);
@@ -95,6 +97,7 @@ export class Printer {
       const headers = cursor.headers();
       text += `${recordToJson({ ...record, headers, timestampMs, flags })}\n`;
     }
+    if (this.#format === "safe_json") text = escapeJson(text);
     return new TextEncoder().encode(text);
   }
 

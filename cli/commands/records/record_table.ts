@@ -7,6 +7,7 @@ import {
   type FormattableRecord,
   type RecordFormatter,
   TOMBSTONE_TEXT,
+  toSafeText,
 } from "./record_format.ts";
 import { formatLocalTime } from "../../text/times.ts";
 import { alignLeft, elideEnd } from "../../text/width.ts";
@@ -94,10 +95,6 @@ const HEADINGS = {
 export const SAFE_LINES: RecordFormatter = {
   format: ({ value, isTombstone }) => {
     if (isTombstone) return [utf8.encode(`${TOMBSTONE_TEXT}\n`)];
-    const parts = decoder.decode(value).split(/([\n\t])/);
-    const escaped = parts.map((part) =>
-      /^[\n\t]$/.test(part) ? part : escapeInvisible(part)
-    );
-    return [utf8.encode(`${escaped.join("")}\n`)];
+    return [utf8.encode(`${toSafeText(value)}\n`)];
   },
 };

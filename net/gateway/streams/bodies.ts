@@ -8,6 +8,7 @@ import { checkElementCount, splitValues } from "../../rpc/json_scanner.ts";
 import { HttpError, isJson } from "./headers.ts";
 
 const utf8 = new TextEncoder();
+const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 const [OPEN_BRACKET, COMMA, CLOSE_BRACKET] = ["[", ",", "]"].map((text) =>
   utf8.encode(text)
 );
@@ -55,7 +56,22 @@ export function joinMessages(
 ): Uint8Array {
   if (!isJson(contentType)) return concatBytes(messages);
   const parts = messages.flatMap((message, index) =>
-    index === 0 ? [message] : [COMMA!, message]
+    index === 0 ? [toJsonValue(message)] : [COMMA!, toJsonValue(message)]
   );
   return concatBytes([OPEN_BRACKET!, ...parts, CLOSE_BRACKET!]);
+}
+
+/**
+ * Returns a message as one JSON value. Other protocols can append any bytes to a
+ * stream: an empty message becomes null, and any other that is not JSON a string.
+ */
+function toJsonValue(message: Uint8Array): Uint8Array {
+  if (message.length === 0) return utf8.encode("null");
+  const value = message.subarray(byteOrderMarkLength(message));
+  try {
+    JSON.parse(strictUtf8.decode(value));
+    return value;
+  } catch {
+    return utf8.encode(JSON.stringify(new TextDecoder().decode(value)));
+  }
 }

@@ -11,9 +11,15 @@
 export const DEFAULT_LOG = "default";
 
 /**
- * Maximum length of a log name. Log names are ASCII, so bytes equal characters.
+ * Maximum length of a log name: Kafka's 249 characters for a topic, and "/9999" for
+ * its last partition. Log names are ASCII, so bytes equal characters.
  */
-export const LOG_NAME_BYTES_MAX = 200;
+export const LOG_NAME_BYTES_MAX = 254;
+/**
+ * Maximum length of a cursor name, and of a log name below feature level 7. It is
+ * permanent, because derived names, such as those of dead-letter logs, depend on it.
+ */
+export const SHORT_NAME_BYTES_MAX = 200;
 /** Maximum length of any other name, in UTF-16 code units. */
 export const NAME_CHARS_MAX = 255;
 const QUOTED_CHARS_MAX = 64;
@@ -37,6 +43,11 @@ const INVISIBLE_GLOBAL = new RegExp(INVISIBLE, "gu");
 export function isLogName(name: string): boolean {
   return name.length <= LOG_NAME_BYTES_MAX && LOG_NAME.test(name) &&
     !DOTS_ONLY.test(name);
+}
+
+/** Reports whether `name` is a valid cursor name, and a log name at every feature level. */
+export function isShortName(name: string): boolean {
+  return name.length <= SHORT_NAME_BYTES_MAX && isLogName(name);
 }
 
 /**

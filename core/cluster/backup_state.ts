@@ -30,6 +30,7 @@ import {
 } from "./feature_levels.ts";
 import { encodeLevel, FEATURE_LEVEL } from "./feature_state.ts";
 import type { SectionTag } from "./replicated_state.ts";
+import { findStoredNameFeature } from "./name_features.ts";
 import { RESTORE, type RestoreState } from "./restore_state.ts";
 import { joinSections, splitSections } from "./section_codec.ts";
 import { PRODUCERS, Sections } from "./sections.ts";
@@ -181,6 +182,8 @@ function findContentLevel(sections: Sections): LevelVersion {
   const hasJobHistory = [...queues.values()].some(({ deletedCount, failed }) =>
     deletedCount > 0 || failed.values().some(({ reason }) => reason !== "")
   );
+  const nameFeature = findStoredNameFeature(sections);
+  if (nameFeature !== undefined) used.push(nameFeature);
   if (hasJobHistory) used.push(FEATURES.jobHistory);
   if ([...logs.ids()].some((id) => mayHaveGaps(logs.settings(id)!))) {
     used.push(FEATURES.packs);

@@ -6,8 +6,13 @@
  * command may have been committed in between. The rules are permanent.
  */
 import { isProglogError } from "../errors.ts";
+import type { LogId } from "../ids.ts";
 import { COMPACTION_LABELS, mayHaveGaps } from "./compaction_settings.ts";
-import { DEAD_LETTER_LOG_SUFFIX } from "./dead_letter_log.ts";
+import {
+  DEAD_LETTER_LOG_SUFFIX,
+  deadLetterLogName,
+  findDeadLetterLog,
+} from "./dead_letter_log.ts";
 import type { LogChange, LogCommand } from "./log_commands.ts";
 import {
   applyLogChange,
@@ -26,8 +31,8 @@ export const STREAM_TYPE_LABEL: string = LOG_SETTINGS.streamType.label;
 
 /** The parts of the replicated state that the rules read. */
 export interface CompactionRuleState {
-  readonly logs: Pick<Logs, "get">;
-  readonly queues: Pick<Queues, "listByLog">;
+  readonly logs: Pick<Logs, "get" | "name" | "findId">;
+  readonly queues: Pick<Queues, "listByLog" | "values">;
 }
 
 /** A log as it is before a change. */
@@ -50,13 +55,18 @@ export function checkCompactionRules(
 
 /** Like `checkCompactionRules`, for a decoded command of the logs section. */
 export function checkLogCommand(
-  { logs, queues }: CompactionRuleState,
+  state: CompactionRuleState,
   command: LogCommand,
 ): string | undefined {
+  const { logs, queues } = state;
   if (command.kind === "create") {
     const { name, change } = command;
     const settings = DEFAULT_LOG_SETTINGS;
-    return checkChange({ name, settings, findQueue: () => undefined }, change);
+    return checkChange(
+      state,
+      { name, settings, findQueue: () => undefined },
+      change,
+    );
   }
   if (command.kind !== "alter" && command.kind !== "rename") return undefined;
   const log = logs.get(command.id);
@@ -64,10 +74,31 @@ export function checkLogCommand(
   if (command.kind === "alter") {
     const findQueue = () => queues.listByLog(log.id)[0]?.name;
     const { name } = log;
-    return checkChange({ name, settings: log, findQueue }, command.change);
+    return checkChange(
+      state,
+      { name, settings: log, findQueue },
+      command.change,
+    );
   }
-  return mayHaveGaps(log) && command.name.endsWith(DEAD_LETTER_LOG_SUFFIX)
+  return mayHaveGaps(log) && receivesDeadLetters(state, command.name)
     ? `Cannot rename the compacted log "${log.name}" to "${command.name}": ${DEAD_LETTER_REASON}`
+    : undefined;
+}
+
+/**
+ * Returns an error message if a command would send the dead letters of a queue to
+ * a log with gaps. Such a log can exist from feature level 7 on.
+ */
+export function checkDeadLetterTarget(
+  state: CompactionRuleState,
+  command: Command,
+): string | undefined {
+  const name = findQueueLogName(state, command);
+  const target = name === undefined
+    ? undefined
+    : findDeadLetterLog(state.logs, name);
+  return target !== undefined && mayHaveGaps(target)
+    ? `Cannot use a work queue on log "${name}": its dead letters would go to log "${target.name}", which is or was compacted`
     : undefined;
 }
 
@@ -77,18 +108,49 @@ export function formatGapsConflict(feature: string, logName: string): string {
 }
 
 const DEAD_LETTER_REASON =
-  `a log whose name ends in "${DEAD_LETTER_LOG_SUFFIX}" holds dead letters`;
+  "a work queue writes its dead letters to the log of that name";
+
+/** Reports whether a log of this name is, or would be, the dead-letter log of a queue. */
+function receivesDeadLetters(
+  { logs, queues }: CompactionRuleState,
+  name: string,
+): boolean {
+  if (!name.endsWith(DEAD_LETTER_LOG_SUFFIX)) return false;
+  return [...queues.values()].some(({ logId }) => {
+    const parent = logs.name(logId) ?? "";
+    return name === `${parent}${DEAD_LETTER_LOG_SUFFIX}` ||
+      name === deadLetterLogName(parent);
+  });
+}
+
+/** Returns the name of a log that a command opens a queue on, or renames with its queues. */
+function findQueueLogName(
+  { logs, queues }: CompactionRuleState,
+  command: Command,
+): string | undefined {
+  const id = findQueueLogId(command);
+  if (id !== undefined) return logs.name(id);
+  const decoded = tryDecodeLogCommand(command);
+  return decoded?.kind === "rename" && queues.listByLog(decoded.id).length > 0
+    ? decoded.name
+    : undefined;
+}
 
 function checkQueueCommand(
   { logs }: CompactionRuleState,
-  { bytes }: Command,
+  command: Command,
 ): string | undefined {
+  const id = findQueueLogId(command);
+  const log = id === undefined ? undefined : logs.get(id);
+  return log !== undefined && mayHaveGaps(log)
+    ? formatGapsConflict("a work queue", log.name)
+    : undefined;
+}
+
+/** Returns the log on which a command opens a queue, if it does. */
+function findQueueLogId({ section, bytes }: Command): LogId | undefined {
   try {
-    const id = findOpenedQueueLogId(bytes);
-    const log = id === undefined ? undefined : logs.get(id);
-    return log !== undefined && mayHaveGaps(log)
-      ? formatGapsConflict("a work queue", log.name)
-      : undefined;
+    return section === QUEUES ? findOpenedQueueLogId(bytes) : undefined;
   } catch (error) {
     // The queues section rejects a malformed command.
     if (isProglogError(error, "corrupt")) return undefined;
@@ -96,7 +158,11 @@ function checkQueueCommand(
   }
 }
 
-function checkChange(log: ChangedLog, change: LogChange): string | undefined {
+function checkChange(
+  state: CompactionRuleState,
+  log: ChangedLog,
+  change: LogChange,
+): string | undefined {
   const { name, settings: before } = log;
   const after = applyLogChange(before, change);
   const problem = checkLabelValues(name, change, after);
@@ -112,7 +178,7 @@ function checkChange(log: ChangedLog, change: LogChange): string | undefined {
   }
   const action = `Cannot compact log "${name}"`;
   if (isStream) return `${action}: it is a Durable Stream`;
-  if (name.endsWith(DEAD_LETTER_LOG_SUFFIX)) {
+  if (receivesDeadLetters(state, name)) {
     return `${action}: ${DEAD_LETTER_REASON}`;
   }
   const queue = log.findQueue();

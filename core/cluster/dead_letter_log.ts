@@ -5,7 +5,7 @@
  * stored and must never change.
  */
 import { crc32 } from "../bytes/crc32.ts";
-import { isLogName, LOG_NAME_BYTES_MAX } from "../names.ts";
+import { isShortName, SHORT_NAME_BYTES_MAX } from "../names.ts";
 import type { CursorRef } from "./cursor_commands.ts";
 import type { Logs, LogState } from "./logs.ts";
 
@@ -36,20 +36,20 @@ export function isInternalCursor({ name }: Pick<CursorRef, "name">): boolean {
  */
 export function deadLetterLogName(logName: string): string {
   const name = `${logName}${DEAD_LETTER_LOG_SUFFIX}`;
-  if (name.length <= LOG_NAME_BYTES_MAX) return name;
+  if (name.length <= SHORT_NAME_BYTES_MAX) return name;
   const checksum = crc32(logName).toString(16).padStart(8, "0");
   const suffix = `-${checksum}${DEAD_LETTER_LOG_SUFFIX}`;
-  return `${logName.slice(0, LOG_NAME_BYTES_MAX - suffix.length)}${suffix}`;
+  return `${logName.slice(0, SHORT_NAME_BYTES_MAX - suffix.length)}${suffix}`;
 }
 
 /**
- * Reports whether a name has the form "NAME.dead" and exceeds the length limit.
- * Version 0.2.0 could create such logs.
+ * Reports whether a name has the form "NAME.dead" and is too long only because
+ * of its suffix. Version 0.2.0 could create such logs at feature level 2.
  */
 export function isOverlongDeadLetterLogName(name: string): boolean {
-  return name.length > LOG_NAME_BYTES_MAX &&
+  return name.length > SHORT_NAME_BYTES_MAX &&
     name.endsWith(DEAD_LETTER_LOG_SUFFIX) &&
-    isLogName(name.slice(0, -DEAD_LETTER_LOG_SUFFIX.length));
+    isShortName(name.slice(0, -DEAD_LETTER_LOG_SUFFIX.length));
 }
 
 /** Returns the dead-letter log of a log, if it exists. */

@@ -50,7 +50,21 @@ export const FEATURES = {
   manifestParts: { level: 6, version: "0.6.0", name: "manifests with parts" },
   lostPacks: { level: 6, version: "0.6.0", name: "the acceptance of a loss" },
   tableHeadroom: { level: 7, version: "0.6.0", name: "the headroom of tables" },
-  longNames: { level: 7, version: "0.6.0", name: "long topic names" },
+  longNames: {
+    level: 7,
+    version: "0.6.0",
+    name: "a log name of more than 200 characters",
+  },
+  deadLetterNames: {
+    level: 7,
+    version: "0.6.0",
+    name: 'compaction or partitions with a name that ends in ".dead"',
+  },
+  defaultPartitions: {
+    level: 7,
+    version: "0.6.0",
+    name: 'partitions in the topic "default"',
+  },
   topicEpochs: { level: 7, version: "0.6.0", name: "the epochs of topics" },
 } as const satisfies Readonly<Record<string, Feature>>;
 

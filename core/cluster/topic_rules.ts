@@ -2,6 +2,7 @@
  * The rules for the commands that concern a topic. The leader checks a command
  * before it proposes it, and every replica checks it again when it is applied,
  * so that it changes either all logs of a topic or none. The rules are permanent.
+ * name_features.ts has further rules for feature levels below 7.
  */
 import { DEFAULT_LOG_ID, type LogId } from "../ids.ts";
 import { LABEL_CHARS_MAX, LOG_COUNT_MAX, LOG_LABELS_MAX } from "../limits.ts";
@@ -12,7 +13,6 @@ import {
   STREAM_TYPE_LABEL,
 } from "./compaction_rules.ts";
 import { COMPACTION_LABELS } from "./compaction_settings.ts";
-import { DEAD_LETTER_LOG_SUFFIX } from "./dead_letter_log.ts";
 import type { LogChange, LogCommand } from "./log_commands.ts";
 import { LIFETIME_LABELS } from "./log_lifetime.ts";
 import {
@@ -135,16 +135,10 @@ function checkCreation(
     return reject("already_exists", `Topic "${name}" already exists`);
   }
   const action = `Cannot create topic "${name}"`;
-  if (partitionCount > 1 && name.endsWith(DEAD_LETTER_LOG_SUFFIX)) {
-    return reject("invalid_argument", `${action}: ${DEAD_LETTER_REASON}`);
-  }
   const logs = { name, previousCount: 0, partitionCount, change };
   return checkNewLogs(state, action, logs) ??
     checkConfigCapacity(state, action, countConfigChars(configs));
 }
-
-const DEAD_LETTER_REASON =
-  `a log whose name ends in "${DEAD_LETTER_LOG_SUFFIX}" holds dead letters, and has one partition`;
 
 function checkGrowth(
   state: TopicRuleState,
@@ -156,7 +150,7 @@ function checkGrowth(
     return reject("conflict", `${action}: it already has ${logIds.length}`);
   }
   const first = state.logs.settings(id)!;
-  const obstacle = findGrowthObstacle(id, name, first);
+  const obstacle = findGrowthObstacle(first);
   if (obstacle !== undefined) {
     return reject("invalid_argument", `${action}: ${obstacle}`);
   }
@@ -190,7 +184,7 @@ function checkAdoption(
       state.topics.findByLog(id)!.topic.logIds.length > 1;
     const obstacle = isTaken
       ? "it has partitions of its own"
-      : findGrowthObstacle(id, name, state.logs.settings(id)!);
+      : findGrowthObstacle(state.logs.settings(id)!);
     if (obstacle === undefined) continue;
     return reject(
       "invalid_argument",
@@ -200,13 +194,7 @@ function checkAdoption(
   return checkConfigCapacity(state, action, countConfigChars(configs));
 }
 
-function findGrowthObstacle(
-  id: LogId,
-  name: string,
-  first: LogSettings,
-): string | undefined {
-  if (id === DEFAULT_LOG_ID) return "the default log has one partition";
-  if (name.endsWith(DEAD_LETTER_LOG_SUFFIX)) return DEAD_LETTER_REASON;
+function findGrowthObstacle(first: LogSettings): string | undefined {
   if (first.labels.has(STREAM_TYPE_LABEL)) return "it is a Durable Stream";
   return hasExpiry(first) ? "its log is set to expire" : undefined;
 }

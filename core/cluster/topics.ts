@@ -63,7 +63,7 @@ export interface Partition {
 export interface TopicDependencies {
   readonly logs: Logs;
   readonly cursors: Pick<Cursors, "deleteByLogs">;
-  readonly queues: Pick<Queues, "listByLog">;
+  readonly queues: Pick<Queues, "listByLog" | "values">;
 }
 
 const NO_CONFIGS: TopicConfigs = new Map();

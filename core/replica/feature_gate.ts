@@ -30,6 +30,7 @@ import {
   createPinCommand,
   createRaiseLevelCommand,
 } from "../cluster/feature_state.ts";
+import { findNameFeature } from "../cluster/name_features.ts";
 import type { Command, CommandResult } from "../cluster/replicated_state.ts";
 import { createPartCommands, RESTORE } from "../cluster/restore_state.ts";
 import type { Sections } from "../cluster/sections.ts";
@@ -126,12 +127,13 @@ export class FeatureGate {
    * it.
    */
   execute(command: Command): Promise<CommandResult> {
-    const { sections: { features }, proposals } = this.#parts;
+    const { sections: { features, logs }, proposals } = this.#parts;
     this.#proposeMissingLevelLabel();
     if (command.section === RESTORE) {
       return this.#runSerialized(() => this.#restore(command));
     }
-    const feature = features.findFeature(command.section);
+    const feature = findNameFeature(logs, command) ??
+      features.findFeature(command.section);
     if (feature !== undefined && feature.level > features.level) {
       return this.#runSerialized(() => this.#raiseAndExecute(feature, command));
     }

@@ -166,7 +166,7 @@ export class Logs {
   /**
    * Creates a log.
    *
-   * @param name Up to 200 letters, digits and the characters `._-`, in parts
+   * @param name Up to 254 letters, digits and the characters `._-`, in parts
    *   separated by "/".
    * @param changes The initial settings.
    * @throws {ProglogError} `already_exists` if a log has this name.

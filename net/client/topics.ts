@@ -149,7 +149,7 @@ export class Topics {
   /**
    * Creates a topic with the logs of all its partitions.
    *
-   * @param name Up to 195 letters, digits and the characters `._-`.
+   * @param name Up to 249 letters, digits and the characters `._-`.
    * @param mode Pass "dry_run" to check the request without applying it.
    * @throws {ProglogError} `already_exists` if a topic or a log has this name.
    */

@@ -3,7 +3,6 @@
  * ACL, in which the object of a rule is the name of a log or a topic.
  */
 import type { Action } from "../../core/actions.ts";
-import { isOverlongDeadLetterLogName } from "../../core/cluster/dead_letter_log.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import {
   DEFAULT_LOG,
@@ -207,14 +206,6 @@ export function createAllowAllGuard(): Guard {
  * Throws `invalid_argument`.
  */
 export function parseLogName(name: string): string {
-  return isOverlongDeadLetterLogName(name) ? name : parseNewLogName(name);
-}
-
-/**
- * Like `parseLogName`, but also rejects the overlong names that only existing
- * dead-letter logs may have.
- */
-export function parseNewLogName(name: string): string {
   if (name === "") return DEFAULT_LOG;
   if (isLogName(name)) return name;
   throw new ProglogError(

@@ -8,13 +8,13 @@ Deno.test("isLogName() accepts slash-separated segments of letters, digits and .
   for (const name of ["default", "a", "orders/eu-west/2024.01", "_x", "a..b"]) {
     assert.equal(isLogName(name), true, name);
   }
-  assert.equal(isLogName("a".repeat(200)), true);
+  assert.equal(isLogName("a".repeat(254)), true);
 });
 
 Deno.test("isLogName() rejects long names, invalid characters and dot segments", () => {
   const invalid = [
     "",
-    "a".repeat(201),
+    "a".repeat(255),
     "/a",
     "a/",
     "a//b",

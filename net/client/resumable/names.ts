@@ -2,7 +2,7 @@
  * Maps the IDs of answers (stored streams of AI model output) to log names. The
  * mapping must never change, because existing answers depend on it.
  */
-import { LOG_NAME_BYTES_MAX } from "../../../core/names.ts";
+import { SHORT_NAME_BYTES_MAX } from "../../../core/names.ts";
 import { ResumableStoreError } from "./errors.ts";
 
 /** Validates an answer ID and returns it as a string. Throws `invalid-id`. */
@@ -26,7 +26,7 @@ export async function toLogName(prefix: string, id: string): Promise<string> {
     .replace(/[.!'()*~]/g, (char) => `%${toHex(char.charCodeAt(0))}`)
     .replaceAll("%", ".");
   const name = `${prefix}/${encoded}`;
-  if (name.length <= LOG_NAME_BYTES_MAX) return name;
+  if (name.length <= SHORT_NAME_BYTES_MAX) return name;
   const bytes = new TextEncoder().encode(id);
   const hash = new Uint8Array(await crypto.subtle.digest("SHA-256", bytes));
   // This cannot collide with an encoded ID, in which every dot is followed by

@@ -10,7 +10,7 @@
  */
 import { concatBytes } from "../../../core/bytes/bytes.ts";
 import { isProglogError } from "../../../core/errors.ts";
-import { isLogName } from "../../../core/names.ts";
+import { isShortName } from "../../../core/names.ts";
 import { sendResponse } from "../../protocol/http/response.ts";
 import { SECURITY_HEADERS } from "./headers.ts";
 import type { LiveReadOptions } from "./read.ts";
@@ -55,7 +55,7 @@ export async function findOutcome(
 /** Returns the name of an answer's 0.2.0 error stream, unless it is too long. */
 export function errorStreamName(name: string): string | undefined {
   const errorName = `${name}${ERROR_STREAM_SUFFIX}`;
-  return isLogName(errorName) ? errorName : undefined;
+  return isShortName(errorName) ? errorName : undefined;
 }
 
 /**
@@ -131,7 +131,7 @@ export async function serveErrorStream(
   if (head.method !== "GET" && head.method !== "HEAD") return false;
   if (!name.endsWith(ERROR_STREAM_SUFFIX)) return false;
   const answerName = name.slice(0, -ERROR_STREAM_SUFFIX.length);
-  if (answerName === "" || !isLogName(answerName)) return false;
+  if (answerName === "" || !isShortName(answerName)) return false;
   if (await store.find(name, "inspect") !== undefined) return false;
   const stream = await store.find(answerName, "read").catch((error) => {
     if (isProglogError(error, "permission_denied")) return undefined;

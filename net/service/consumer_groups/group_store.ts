@@ -20,9 +20,9 @@ import {
   GROUP_ID_BYTES_MAX,
 } from "../../../core/limits.ts";
 import {
-  isLogName,
-  LOG_NAME_BYTES_MAX,
+  isShortName,
   quoteName,
+  SHORT_NAME_BYTES_MAX,
 } from "../../../core/names.ts";
 import { ANY_LOG, type Guard } from "../guard.ts";
 import { executeCommand, type GroupReplica } from "../replica.ts";
@@ -180,10 +180,10 @@ export function authorizeGroup(
  */
 export function toCursorName(groupId: string): string {
   const plain = GROUP_CURSOR_PREFIX + groupId;
-  if (!groupId.includes("/") && isLogName(plain)) return plain;
-  const escaped = escapeGroupId(groupId.slice(0, LOG_NAME_BYTES_MAX));
+  if (!groupId.includes("/") && isShortName(plain)) return plain;
+  const escaped = escapeGroupId(groupId.slice(0, SHORT_NAME_BYTES_MAX));
   const name = `${GROUP_CURSOR_PREFIX}escaped/_${escaped}`;
-  if (name.length <= LOG_NAME_BYTES_MAX) return name;
+  if (name.length <= SHORT_NAME_BYTES_MAX) return name;
   const start = escaped.slice(0, HASHED_PREFIX_CHARS);
   const hash = createHash("sha256").update(groupId).digest("hex");
   return `${GROUP_CURSOR_PREFIX}hashed/_${start}-${hash}`;

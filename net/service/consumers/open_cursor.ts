@@ -6,7 +6,11 @@ import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
 import type { Cold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { isLogName, quoteName } from "../../../core/names.ts";
+import {
+  isShortName,
+  quoteName,
+  SHORT_NAME_BYTES_MAX,
+} from "../../../core/names.ts";
 import type { Call, Start } from "../types.ts";
 import { getLogId } from "../logs/live_logs.ts";
 import { findLog } from "../logs/log_lookup.ts";
@@ -71,10 +75,12 @@ export function cursorRef(
   { state }: OpenedLog,
   name: string,
 ): CursorRef {
-  if (isLogName(name)) return { logId: state.id, name };
+  if (isShortName(name)) return { logId: state.id, name };
   throw new ProglogError(
     "invalid_argument",
-    `Invalid cursor name ${quoteName(name)}: the rules for log names apply`,
+    `Invalid cursor name ${
+      quoteName(name)
+    }: expected up to ${SHORT_NAME_BYTES_MAX} letters, digits and ._-/`,
   );
 }
 

@@ -24,7 +24,7 @@ import type { LogId } from "../../../core/ids.ts";
 import { findLogState, isLogExpired } from "./live_logs.ts";
 import { noSuchLogError, wrongLogIdError } from "./log_lookup.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import { parseLogName, parseNewLogName } from "../guard.ts";
+import { parseLogName } from "../guard.ts";
 import { type PlanReport, planReport } from "../plan_report.ts";
 import { executeCommand } from "../replica.ts";
 import {
@@ -104,7 +104,7 @@ export async function createLog(
   call: Call,
   request: CreateLogRequest,
 ): Promise<LogInfo> {
-  const name = parseNewLogName(request.name);
+  const name = parseLogName(request.name);
   const existingId = group.replica.logs.findId(name);
   if (existingId !== undefined && isLogExpired(group.replica, existingId)) {
     await execute(group, { kind: "delete", id: existingId });
@@ -222,7 +222,7 @@ export async function handleRename(
 ): Promise<LogInfo | Cold> {
   const renameOptions = {
     name: parseLogName(request.name),
-    newName: parseNewLogName(request.newName),
+    newName: parseLogName(request.newName),
     caller: call.peer,
   };
   const renamedId = await completeDeadLetterLogRename(group, renameOptions);

@@ -10,6 +10,7 @@ import {
   deadLetterLogName,
   findDeadLetterLog,
 } from "../../../core/cluster/dead_letter_log.ts";
+import { FEATURES } from "../../../core/cluster/feature_levels.ts";
 import {
   encodeLogCommand,
   type LogCommand,
@@ -21,7 +22,7 @@ import { isProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { decodeLetterHead } from "../../../core/log/dead_letter.ts";
 import { decodeRecord } from "../../../core/log/record_walk.ts";
-import { DEFAULT_LOG } from "../../../core/names.ts";
+import { DEFAULT_LOG, isShortName } from "../../../core/names.ts";
 import { readUnlessLost } from "../../../core/pack/lost_records.ts";
 import { executeCommand, readSingleRecord } from "../replica.ts";
 import type { Caller } from "../types.ts";
@@ -38,7 +39,7 @@ export interface RenameOptions {
 
 /**
  * Renames a log. Its dead-letter log is renamed too, unless the new name is
- * taken or the caller lacks the permission. Throws the error of the rename
+ * taken, it has partitions, or the caller lacks the permission. Throws the error of the rename
  * command. If it returns `Cold`, it has changed nothing.
  */
 export async function renameLog(
@@ -46,6 +47,10 @@ export async function renameLog(
   id: LogId,
   options: RenameOptions,
 ): Promise<Cold | undefined> {
+  // The dead-letter log must keep its name if the level cannot be raised.
+  if (!isShortName(options.newName)) {
+    await group.replica.featureGate.require(FEATURES.longNames);
+  }
   const command = { kind: "rename", id, name: options.newName } as const;
   const canRename = options.name !== DEFAULT_LOG &&
     group.replica.logs.findId(options.newName) === undefined;
@@ -126,10 +131,13 @@ function findDeadLetterLogToRename(
   id: LogId,
   { name, newName, caller }: RenameOptions,
 ): LogState | undefined | Cold {
-  const { logs, queues } = group.replica;
+  const { logs, queues, topics } = group.replica;
   const deadLetterLog = findDeadLetterLog(logs, name);
   if (deadLetterLog === undefined || deadLetterLog.id === id) return undefined;
   if (findDeadLetterLog(logs, newName) !== undefined) return undefined;
+  if (topics.findByLog(deadLetterLog.id)!.topic.logIds.length > 1) {
+    return undefined;
+  }
   const hasQueue = [...queues.values()].some(({ logId }) => logId === id);
   const hasDeadLetters = hasQueue || startsWithDeadLetter(group, deadLetterLog);
   if (isCold(hasDeadLetters)) return hasDeadLetters;

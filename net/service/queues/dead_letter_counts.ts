@@ -7,7 +7,7 @@ import { findDeadLetterLog } from "../../../core/cluster/dead_letter_log.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { QUEUE_COUNT_MAX } from "../../../core/limits.ts";
-import { isLogName } from "../../../core/names.ts";
+import { isShortName } from "../../../core/names.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { DeadLetterLog } from "./dead_letter_log.ts";
 
@@ -100,7 +100,7 @@ export class DeadLetterCounts {
     try {
       for await (const entry of deadLetterLog.scanUnresolved(end)) {
         end = entry.offset + 1;
-        if (entry.letter !== undefined && isLogName(entry.letter.queue)) {
+        if (entry.letter !== undefined && isShortName(entry.letter.queue)) {
           lastQueue = entry.letter.queue;
           const count = counts.get(lastQueue) ?? 0;
           // Producers can forge dead letters, so the number of queue names must

@@ -287,6 +287,12 @@ Deno.test("reduceToBackup() lowers the level to what the contents need", () => {
       4,
     ],
     ["a topic", new ClusterState().createTopic("a"), 5],
+    ["a long name", new ClusterState().createLog("a".repeat(201)), 7],
+    [
+      "a dead-letter log of 0.2.0",
+      new ClusterState().createLog(`${"a".repeat(200)}.dead`),
+      1,
+    ],
     ["a group", new ClusterState().commit("g", "default"), 5],
   ];
   for (const [name, { sections }, level] of cases) {

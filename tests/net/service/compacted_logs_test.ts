@@ -140,17 +140,12 @@ Deno.test("a compacted log rejects records without a key, queues and streams", a
         assert.match(body, /Durable Stream .* compacted/);
       }
     }
-    await assert.rejects(client.logs.rename(log, "a.dead"), /dead letters/);
     await client.queues.put({ queue: "q" });
     await http("/v1/stream/chat", { method: "PUT" });
     const compact = (name) =>
       client.logs.alter(name, { compact: true }, "dry_run");
     await assert.rejects(compact("default"), /has the work queue "q"/);
     await assert.rejects(compact("chat"), /is a Durable Stream/);
-    await assert.rejects(
-      client.logs.create("a.dead", { compact: true }),
-      /dead letters/,
-    );
   });
 });
 

@@ -36,8 +36,8 @@ testRequests(
   withTopic,
   async (send) => {
     const cases = [
-      ["x".repeat(195), 1, "OK"],
-      ["x".repeat(196), 1, "INVALID_TOPIC"],
+      ["x".repeat(249), 1, "OK"],
+      ["x".repeat(250), 1, "INVALID_TOPIC"],
       ["new", 10_000, "OK"],
       ["new", 10_001, "INVALID_PARTITIONS"],
       ["orders-topic", 2, "TOPIC_ALREADY_EXISTS"],

@@ -176,7 +176,7 @@ Deno.test("CreateTopics rejects invalid requests and creates nothing", () =>
     const rows: [string, Record<string, string | null>, object, number][] = [
       ["default", {}, {}, 36],
       ["a/1", {}, {}, 17],
-      ["a".repeat(196), {}, {}, 17],
+      ["a".repeat(250), {}, {}, 17],
       ["a", {}, { numPartitions: 0 }, 37],
       ["a", {}, { numPartitions: 10_001 }, 37],
       ["a", {}, { replicationFactor: 0 }, 38],
@@ -536,4 +536,25 @@ Deno.test("the Kafka port rejects a minimum compaction lag above the maximum", (
     assert.deepEqual(await admin.configs("a"), { [min]: "10", [max]: "10" });
     await client().topics.create("native", { configs });
     assert.equal(await admin.alter("native", ["retention.ms", SET, "5"]), 0);
+  }));
+
+Deno.test("long and reserved topic names raise the feature level, unless it is pinned", () =>
+  withBroker({}, async (admin, running) => {
+    const client = running.client();
+    const { POLICY_VIOLATION } = KAFKA_ERROR;
+    const long = "a".repeat(249);
+    const useNames = async () => [
+      (await admin.create(long, {}, { numPartitions: 1 })).errorCode,
+      (await admin.create("b.dead", { "cleanup.policy": "compact" })).errorCode,
+      await admin.grow("default", 2),
+    ];
+    await client.pinFeatureLevel(6);
+    assert.deepEqual(await useNames(), Array(3).fill(POLICY_VIOLATION));
+    await client.unpinFeatureLevel();
+    assert.deepEqual(await useNames(), [0, 0, 0]);
+    assert.equal(await admin.grow(long, 10_000, true), 0);
+    assert.equal(await admin.grow(long, 2), 0);
+    assert.equal(await admin.delete({ name: long }), 0);
+    assert.equal(await admin.delete({ name: "default" }), POLICY_VIOLATION);
+    assert.equal((await admin.describe("default")).partitions.length, 2);
   }));

@@ -94,7 +94,7 @@ Deno.test("a job that was deleted while it ran gets a dead letter, and is not re
 
 Deno.test("a log with the longest name has a queue and dead letters", () =>
   withJobsLog(async ({ client }) => {
-    const name = { log: "x".repeat(200), queue: "mail" };
+    const name = { log: "x".repeat(254), queue: "mail" };
     await client.logs.create(name.log);
     await produce(client, ["a"], name.log);
     await new TestWorker(client, name).kill();
@@ -105,7 +105,27 @@ Deno.test("a log with the longest name has a queue and dead letters", () =>
     assert.deepEqual(requeued, { [name.log]: 1 });
   }));
 
-Deno.test("an overlong dead-letter log of version 0.2.0 can be listed and renamed, but not created", async () => {
+Deno.test("the dead-letter log of a queue is never compacted", () =>
+  withJobsLog(async ({ client }) => {
+    const { logs } = client;
+    const compact = { compact: true };
+    await logs.create("a");
+    await produce(client, ["job"], "a");
+    await new TestWorker(client, { log: "a", queue: "mail" }).kill();
+    await assert.rejects(logs.alter("a.dead", compact), /dead letters/);
+    await logs.delete("a.dead");
+    await assert.rejects(logs.create("a.dead", compact), /dead letters/);
+    await logs.create("b.dead", compact);
+    await assert.rejects(logs.rename("b.dead", "a.dead"), /dead letters/);
+    await assert.rejects(logs.rename("a", "b"), /dead letters/);
+    await logs.create("b");
+    await assert.rejects(
+      client.work({ log: "b", queue: "mail" }).run(() => {}),
+      /dead letters/,
+    );
+  }));
+
+Deno.test("an overlong dead-letter log of version 0.2.0 can be listed and renamed", async () => {
   const { log: replica, time } = await makeLogService();
   const group = toGroupReplica(replica, {
     bytesMax: undefined,
@@ -131,7 +151,6 @@ Deno.test("an overlong dead-letter log of version 0.2.0 can be listed and rename
   };
   const logs = new Logs((method, request) => callUnary(send, method, request));
   assert.deepEqual(await logNames({ logs }), ["default", name]);
-  await assert.rejects(logs.create(`y${name}`), { code: "invalid_argument" });
   await logs.rename(name, "letters");
   assert.deepEqual(await logNames({ logs }), ["default", "letters"]);
   await replica.stop();

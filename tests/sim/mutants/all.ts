@@ -13,6 +13,7 @@ import { IDENTITY_MUTANTS } from "./identity_mutants.ts";
 import { KAFKA_PRESSURE_MUTANTS } from "./kafka_pressure_mutants.ts";
 import { KEY_MUTANTS } from "./key_mutants.ts";
 import { TOPIC_RECORD_MUTANTS } from "./topic_record_mutants.ts";
+import { TOPIC_SETTING_MUTANTS } from "./topic_setting_mutants.ts";
 import { LOG_MUTANTS } from "./log_mutants.ts";
 import { LOST_ENTRIES_MUTANTS } from "./lost_entries_mutants.ts";
 import { TORN_TAIL_MUTANTS } from "./torn_tail_mutants.ts";
@@ -53,6 +54,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...RESTORE_MUTANTS,
   ...KEY_MUTANTS,
   ...TOPIC_RECORD_MUTANTS,
+  ...TOPIC_SETTING_MUTANTS,
   ...COMPACTION_MUTANTS,
   ...MANIFEST_MUTANTS,
   ...GAP_MUTANTS,

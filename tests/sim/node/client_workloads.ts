@@ -41,6 +41,7 @@ import {
   TopicWriter,
 } from "./workloads/topic_clients.ts";
 import { TopicOperator } from "./workloads/topic_operator.ts";
+import { TopicSettingsClient } from "./workloads/topic_settings.ts";
 import {
   type Workload,
   type WorkloadContext,
@@ -120,6 +121,7 @@ export class ClientWorkloads {
       stream_reader: () => this.#startOne(StreamReader),
       group_operator: () => this.#startOne(GroupOperator),
       guest: () => this.#startOne(Guest),
+      topic_settings: () => this.#startOne(TopicSettingsClient),
       topic_writer: () => this.#startOne(TopicWriter),
       topic_readers: () => {
         this.#startOne(TopicReader);

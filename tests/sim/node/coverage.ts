@@ -70,6 +70,7 @@ export const COMMON_EVENTS: readonly string[] = [
   "topic_created",
   "topic_deleted",
   "topic_grown",
+  "topic_settings_checked",
   "topic_trimmed",
   "transfer",
   "trim",

@@ -15,6 +15,7 @@ import { NodeNemesis } from "./node_nemesis.ts";
 import { NAME_IN_USE, NodeWorld, TORN_TAIL } from "./node_world.ts";
 import { drawOptions, type NodeSimOptions } from "./options.ts";
 import { RestoreDrill } from "./restore_drill.ts";
+import { COMPACTION_LAG_MAX_MS } from "./workloads/topic_settings.ts";
 import { DATA_DIRECTORY, type SimNode } from "./sim_node.ts";
 import {
   findConvergenceProblem,
@@ -132,6 +133,11 @@ async function checkNodes(
   operator: StorageOperator,
 ): Promise<void> {
   const nodes = liveNodes(world);
+  await runUntilSolved(
+    world,
+    COMPACTION_LAG_MAX_MS + PACKING_MAX_MS,
+    () => model.findUnerasedValue(nodes),
+  );
   await runUntilSolved(world, PACKING_MAX_MS, findPackingProblem);
   await world.runChecks(nodes.map((node) => model.checkNode(node)));
   // The nodes must stop at a moment when no entry is in flight.

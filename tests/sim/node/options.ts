@@ -33,6 +33,7 @@ export const WORKLOADS = [
   "topic_writer",
   "topic_readers",
   "topic_subscribers",
+  "topic_settings",
 ] as const;
 
 /** The name of a workload. */
@@ -40,6 +41,8 @@ export type WorkloadName = typeof WORKLOADS[number];
 
 /** The probability that a seed selects a workload. */
 const WORKLOAD_CHANCE = 0.45;
+/** Only one in this many seeds selects "topic_settings", which prolongs a run. */
+const TOPIC_SETTINGS_PERIOD = 6;
 
 /**
  * The cluster size, workload and fault rates of one run. A field that ends in
@@ -165,7 +168,11 @@ export function drawOptions(seed: number, mode?: StorageMode): NodeSimOptions {
     random.chance(0.4) ? random.pick(meansMs) : Infinity;
   const options: NodeSimOptions = {
     seed,
-    workloads: WORKLOADS.filter(() => random.chance(WORKLOAD_CHANCE)),
+    workloads: WORKLOADS.filter((name) =>
+      name === "topic_settings"
+        ? seed % TOPIC_SETTINGS_PERIOD === 0
+        : random.chance(WORKLOAD_CHANCE)
+    ),
     limits: random.chance(0.2) ? [KAFKA_QUOTA] : [],
     healing: "all",
     restoreAtMs: Infinity,

@@ -1,4 +1,5 @@
 /** The logs that the clients of a run share: the default log and the topics. */
+import { Buffer } from "node:buffer";
 import { checkRecords } from "../../replica/replica_checks.ts";
 import { fail } from "../../world/fail.ts";
 import type { SeededRandom } from "../../world/random.ts";
@@ -19,6 +20,8 @@ export class ClusterModel {
   kafkaFetchedBytes = 0;
   /** The logs whose creation has been acknowledged, including deleted ones. */
   readonly logs: LogModel[];
+  /** The values that a maximum compaction lag must erase. */
+  readonly supersededValues: string[] = [];
   readonly #world: NodeWorld;
   /** The partitions that may exist before their creation is acknowledged, by name. */
   readonly #futureLogs = new Map<string, LogModel>();
@@ -98,6 +101,23 @@ export class ClusterModel {
     const isStale = this.#world.isSafetyPhase &&
       random.chance(STALE_PICK_CHANCE);
     return random.pick(isStale ? this.logs : this.liveLogs);
+  }
+
+  /** Describes a superseded value that is still in a file of a node, if there is one. */
+  findUnerasedValue(nodes: readonly SimNode[]): string | undefined {
+    if (this.supersededValues.length === 0) return undefined;
+    for (const { id, disk } of nodes) {
+      for (const path of disk.paths()) {
+        // Exemption: only an operator removes saved copies of discarded entries.
+        if (path.includes("/discarded/")) continue;
+        const bytes = Buffer.from(disk.contentOf(path));
+        const value = this.supersededValues.find((it) => bytes.includes(it));
+        if (value) {
+          return `the superseded value ${value} is in ${path} on ${id}`;
+        }
+      }
+    }
+    return undefined;
   }
 
   /** Checks that a node which has caught up has exactly the logs and their records. */

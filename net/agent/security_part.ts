@@ -275,7 +275,7 @@ export class SecurityPart implements Part {
     const { logger } = this.#host;
     const authorizer = await openAuthorizer(security.acl);
     this.#guard = new AclGuard(authorizer, this.#tokens);
-    this.#warnAboutLiteralPatterns(authorizer);
+    this.#warnAboutIneffectiveRules(authorizer);
     this.#watches.push(watchAcl({
       files: security.acl,
       authorizer,
@@ -288,16 +288,24 @@ export class SecurityPart implements Part {
           return;
         }
         logger.info("reloaded the policy");
-        this.#warnAboutLiteralPatterns(authorizer);
+        this.#warnAboutIneffectiveRules(authorizer);
       },
     }));
   }
 
   /**
-   * Warns if the policy contains patterns that the model compares literally, as
-   * a model with `==` matchers does. Such rules grant nothing.
+   * Warns about rules that grant nothing: malformed rules for resources, and
+   * patterns that the model compares literally, as one with `==` matchers does.
    */
-  #warnAboutLiteralPatterns({ literalPatterns }: Authorizer): void {
+  #warnAboutIneffectiveRules(
+    { literalPatterns, ineffectiveRules }: Authorizer,
+  ): void {
+    if (ineffectiveRules.length > 0) {
+      this.#host.logger.warn("the policy contains rules that grant nothing", {
+        count: ineffectiveRules.length,
+        first: ineffectiveRules[0],
+      });
+    }
     if (literalPatterns.length === 0) return;
     this.#host.logger.warn(
       "the policy contains patterns that the ACL model compares literally",

@@ -1,9 +1,9 @@
 /**
  * Authorization and name validation. This is the only place that enforces the
- * ACL, in which the object of a rule is the name of a log or a topic.
+ * ACL's rules for logs and topics. ownership.ts enforces those for other resources.
  */
-import type { Action } from "../../core/actions.ts";
-import { isProglogError, ProglogError } from "../../core/errors.ts";
+import type { Action, ResourcePolicy } from "../../core/actions.ts";
+import { ProglogError } from "../../core/errors.ts";
 import {
   DEFAULT_LOG,
   isLogName,
@@ -32,6 +32,8 @@ export interface Guard {
    * without this method admits every caller.
    */
   authorizeSubject?(caller: Caller): void;
+  /** The rules for resources other than logs. Undefined if there is no policy. */
+  readonly resources?: ResourcePolicy | undefined;
   /**
    * A counter that increases whenever the results of `authorize` may have
    * changed.
@@ -43,6 +45,7 @@ export interface Guard {
 export interface AccessPolicy {
   /** A counter that increases with each reload of the policy. */
   readonly generation: number;
+  readonly resources: ResourcePolicy;
   authorize(request: AccessRequest): AccessDecision;
   /** Reports whether any rule grants a subject a permission. */
   hasAnyPermission(subject: string): boolean;
@@ -93,6 +96,10 @@ export class AclGuard implements Guard {
 
   get generation(): number {
     return this.#policy.generation + (this.#tokens?.generation ?? 0);
+  }
+
+  get resources(): ResourcePolicy {
+    return this.#policy.resources;
   }
 
   authorizeSubject(caller: Caller): void {
@@ -157,40 +164,6 @@ function requireSubject({ subject, isTokenExpired }: Caller): string {
     );
   }
   return subject;
-}
-
-/** A resource that a subject has created in a log, such as a cursor. */
-export interface OwnedResource {
-  readonly log: string;
-  /**
-   * The resource as it appears in error messages, such as `cursor "billing"`.
-   */
-  readonly description: string;
-  /** The subject that created the resource. Empty if it is unknown. */
-  readonly createdBy: string;
-}
-
-/**
- * Throws `permission_denied` unless the caller created the resource or has
- * "admin" on its log. A resource without a recorded creator has no owner, and
- * any caller may change it.
- */
-export function authorizeOwner(
-  guard: Guard,
-  caller: Caller,
-  { log, description, createdBy }: OwnedResource,
-): void {
-  if (createdBy === "" || createdBy === caller.subject) return;
-  try {
-    guard.authorize(caller, log, "admin");
-  } catch (cause) {
-    if (!isProglogError(cause, "permission_denied")) throw cause;
-    throw new ProglogError(
-      "permission_denied",
-      `${caller.subject} is not permitted to change ${description} of log "${log}": ${createdBy} created it, and others need the permission admin`,
-      { cause },
-    );
-  }
 }
 
 /**

@@ -7,7 +7,7 @@
  * operation that waits before it finds its log must therefore authorize again,
  * as `findLog` and `runOnLeader` do.
  */
-import type { Action } from "../../core/actions.ts";
+import type { Action, ResourcePolicy } from "../../core/actions.ts";
 import { isProglogError } from "../../core/errors.ts";
 import type { Guard } from "./guard.ts";
 import type { GroupReplica } from "./replica.ts";
@@ -33,6 +33,10 @@ export class TopicGuard implements Guard {
 
   get generation(): number {
     return this.#guard.generation;
+  }
+
+  get resources(): ResourcePolicy | undefined {
+    return this.#guard.resources;
   }
 
   authorizeSubject(caller: Caller): void {

@@ -57,7 +57,7 @@ export async function deleteGroup(
   groupId: string,
 ): Promise<void> {
   await groupBarrier(group, call, [groupId]);
-  authorizeGroup(group, call.peer, groupId);
+  authorizeGroup(group, call.peer, groupId, "manage");
   const description = group.coordinator.describe(groupId);
   if (description === undefined) throw noSuchGroupError(groupId);
   if (description.members.length > 0) throw hasMembersError(groupId);
@@ -66,7 +66,7 @@ export async function deleteGroup(
 
 /**
  * Deletes the groups that match a filter and have no members. It deletes nothing if
- * a named group does not exist, or if the caller may not use it.
+ * a named group does not exist, or if the caller may not delete it.
  */
 export async function deleteGroups(
   group: RaftGroup,
@@ -75,7 +75,9 @@ export async function deleteGroups(
 ): Promise<Fields<api.DeleteGroupsResponse>> {
   await groupBarrier(group, call, filter.names);
   checkDeletionFilter(group, call, filter);
-  const selected = await Array.fromAsync(selectGroups(group, call, { filter }));
+  const selected = await Array.fromAsync(
+    selectGroups(group, call, { filter, access: "manage" }),
+  );
   const names = { deleted: [] as string[], active: [] as string[] };
   try {
     for (const chunk of toChunks(selected, CONCURRENT_DELETIONS_MAX)) {
@@ -83,7 +85,7 @@ export async function deleteGroups(
       // A group may have changed, or been created by another subject, since the scan.
       const current = chunk.filter(createMatcher(group, filter))
         .filter((id) => findOwner(group, id) !== undefined);
-      for (const id of current) authorizeGroup(group, call.peer, id);
+      for (const id of current) authorizeGroup(group, call.peer, id, "manage");
       const removals = await Promise.all(
         current.map((id) =>
           currentMembers(group, id).length === 0 &&
@@ -119,7 +121,7 @@ function checkDeletionFilter(
     );
   }
   for (const name of names) {
-    authorizeGroup(group, call.peer, name);
+    authorizeGroup(group, call.peer, name, "manage");
     if (findOwner(group, name) === undefined) throw noSuchGroupError(name);
   }
 }
@@ -159,7 +161,7 @@ export async function deleteOffsets(
   { groupId, partitions }: DeleteOffsetsRequest,
 ): Promise<readonly DeletionFailure[]> {
   await groupBarrier(group, call, [groupId]);
-  authorizeGroup(group, call.peer, groupId);
+  authorizeGroup(group, call.peer, groupId, "manage");
   const description = group.coordinator.describe(groupId);
   if (description === undefined) throw noSuchGroupError(groupId);
   const { members, protocolType } = description;

@@ -2,8 +2,7 @@
 import type { GroupDescription } from "../../../core/kafka/types.ts";
 import type * as api from "../../rpc/gen/proglog/v1/groups_pb.ts";
 import type { Plain } from "../../rpc/types.ts";
-import { isPermitted } from "../logs/log_access.ts";
-import { ANY_LOG } from "../node.ts";
+import { type Access, createAccessPredicate } from "../ownership.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Call, Caller } from "../types.ts";
 import {
@@ -12,7 +11,7 @@ import {
   decodeAssignment,
 } from "./consumer_protocol.ts";
 import { currentMembers, pauseScan } from "./group_access.ts";
-import { findOwner } from "./group_store.ts";
+import { findOwner, toGroupResource } from "./group_store.ts";
 
 /** The conditions that a group must meet. Empty fields match every group. */
 export type GroupFilter = Plain<api.GroupFilter>;
@@ -26,29 +25,32 @@ export const ALL_GROUPS: GroupFilter = {
   topic: "",
 };
 
-/** Returns the IDs of the groups that a caller may use, in no particular order. */
-export function listUsableGroups(group: RaftGroup, caller: Caller): string[] {
-  const asAdmin = { log: ANY_LOG, actions: ["admin"] } as const;
-  const isAdmin = isPermitted(group.guard, caller, asAdmin);
+/** Returns the IDs of the groups that a caller may access, in no particular order. */
+export function listUsableGroups(
+  group: RaftGroup,
+  caller: Caller,
+  access: Access = "use",
+): string[] {
+  const mayAccess = createAccessPredicate(group.guard, caller);
   const groupIds = new Set(group.coordinator.groupIds());
   for (const { id } of group.replica.consumerGroups.values()) groupIds.add(id);
-  return [...groupIds].filter((groupId) => {
-    const owner = findOwner(group, groupId);
-    return isAdmin || owner === "" || owner === caller.subject;
-  });
+  return [...groupIds].filter((groupId) =>
+    mayAccess(toGroupResource(group, groupId), access)
+  );
 }
 
-/** Yields the IDs of the matching groups that a caller may use, in order, starting at `from`. */
+/** Yields the IDs of the matching groups that a caller may access, in order, starting at `from`. */
 export async function* selectGroups(
   group: RaftGroup,
   call: Call,
-  { filter, from = "" }: {
+  { filter, from = "", access }: {
     readonly filter: GroupFilter;
     readonly from?: string;
+    readonly access?: Access;
   },
 ): AsyncGenerator<string> {
   const matches = createMatcher(group, filter);
-  const groupIds = listUsableGroups(group, call.peer);
+  const groupIds = listUsableGroups(group, call.peer, access);
   for (const groupId of groupIds.filter((id) => id >= from).sort()) {
     await pauseScan(group, call);
     if (matches(groupId)) yield groupId;

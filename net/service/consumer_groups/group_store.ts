@@ -24,7 +24,8 @@ import {
   quoteName,
   SHORT_NAME_BYTES_MAX,
 } from "../../../core/names.ts";
-import { ANY_LOG, type Guard } from "../guard.ts";
+import type { Guard } from "../guard.ts";
+import { type Access, authorizeResource, type Resource } from "../ownership.ts";
 import { executeCommand, type GroupReplica } from "../replica.ts";
 import type { Caller } from "../types.ts";
 import type { Coordinator, GenerationStore } from "./coordinator.ts";
@@ -137,14 +138,15 @@ export function identifyGroup(
 }
 
 /**
- * Throws `permission_denied` or `unauthenticated` unless the caller may use a
- * group. It must own the group or have "admin" on all logs. In any case the policy
- * must grant it some permission. Throws `invalid_argument` for an overlong ID.
+ * Throws `permission_denied` or `unauthenticated` unless the caller may access a
+ * group. Even its creator needs some permission in the policy.
+ * Throws `invalid_argument` for an overlong ID.
  */
 export function authorizeGroup(
   group: Group,
   caller: Caller,
   groupId: string,
+  access: Access = "use",
 ): void {
   group.guard.authorizeSubject?.(caller);
   if (utf8Bytes(groupId) > GROUP_ID_BYTES_MAX) {
@@ -155,20 +157,13 @@ export function authorizeGroup(
       }: it is longer than ${GROUP_ID_BYTES_MAX} bytes`,
     );
   }
-  const owner = findOwner(group, groupId) ?? "";
-  if (owner === "" || owner === caller.subject) return;
-  try {
-    group.guard.authorize(caller, ANY_LOG, "admin");
-  } catch (cause) {
-    if (!isProglogError(cause, "permission_denied")) throw cause;
-    throw new ProglogError(
-      "permission_denied",
-      `${caller.subject} is not permitted to use consumer group ${
-        quoteName(groupId)
-      }: ${owner} created it, and others need the permission admin`,
-      { cause },
-    );
-  }
+  const resource = toGroupResource(group, groupId);
+  authorizeResource(group.guard, caller, { resource, access });
+}
+
+/** Returns a group as a resource whose access can be decided. */
+export function toGroupResource(group: Group, groupId: string): Resource {
+  return { kind: "group", name: groupId, createdBy: findOwner(group, groupId) };
 }
 
 /**
@@ -187,6 +182,25 @@ export function toCursorName(groupId: string): string {
   const start = escaped.slice(0, HASHED_PREFIX_CHARS);
   const hash = createHash("sha256").update(groupId).digest("hex");
   return `${GROUP_CURSOR_PREFIX}hashed/_${start}-${hash}`;
+}
+
+/**
+ * Returns the ID of the group whose cursors would have a name, or undefined if the
+ * name has none of the forms. For a hashed name it returns the start of the ID.
+ */
+export function parseCursorName(name: string): string | undefined {
+  if (!name.startsWith(GROUP_CURSOR_PREFIX)) return undefined;
+  const rest = name.slice(GROUP_CURSOR_PREFIX.length);
+  if (!rest.includes("/")) return rest;
+  const match = /^(?:escaped\/_(.*)|hashed\/_(.*)-[0-9a-f]{64})$/.exec(rest);
+  const escaped = match?.[1] ?? match?.[2];
+  if (escaped === undefined) return undefined;
+  const bytes = Uint8Array.from(
+    escaped.match(/_[0-9a-f]{2}|./g) ?? [],
+    (unit) =>
+      unit.length > 1 ? parseInt(unit.slice(1), 16) : unit.charCodeAt(0),
+  );
+  return new TextDecoder().decode(bytes);
 }
 
 function escapeGroupId(groupId: string): string {

@@ -4,41 +4,27 @@ import type { StoredGroup } from "../../../core/cluster/consumer_group_types.ts"
 import { ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import { authorizeOwner } from "../guard.ts";
 import type { Caller } from "../types.ts";
 import { currentMembers } from "./group_access.ts";
 
-/**
- * Throws if a cursor belongs to a consumer group and the caller may not lease,
- * move or delete it: `permission_denied` if another subject owns the group,
- * and `conflict` while it has members.
- */
-export function checkGroupCursorAccess(
-  group: RaftGroup,
-  caller: Caller,
-  cursor: CursorRef,
-): void {
+/** Throws `conflict` if a cursor belongs to a consumer group that has members. */
+export function checkNoGroupMembers(group: RaftGroup, cursor: CursorRef): void {
   const stored = findOwningGroup(group, cursor);
   if (stored === undefined) return;
-  authorizeGroupOwner(group, caller, { cursor, stored });
   if (currentMembers(group, stored.id).length === 0) return;
   throw conflictError(cursor, stored, "stop its members first");
 }
 
 /**
  * Returns the creator to record for a new cursor. For a cursor of a consumer group
- * that is the group's owner, so that the group can adopt it. Throws
- * `permission_denied` if the caller may not act for that owner.
+ * that is the group's owner, so that the group can adopt it.
  */
 export function resolveCursorCreator(
   group: RaftGroup,
   caller: Caller,
   cursor: CursorRef,
 ): string | undefined {
-  const stored = findOwningGroup(group, cursor);
-  if (stored === undefined) return caller.subject;
-  authorizeGroupOwner(group, caller, { cursor, stored });
-  return stored.owner;
+  return findOwningGroup(group, cursor)?.owner ?? caller.subject;
 }
 
 /** Throws `conflict` if a cursor belongs to a consumer group. */
@@ -52,28 +38,13 @@ export function checkNotGroupCursor(group: RaftGroup, cursor: CursorRef): void {
  * Returns the group that uses a cursor, or would create it. A cursor that only has
  * the name of a group's cursors belongs to its native readers.
  */
-function findOwningGroup(
+export function findOwningGroup(
   { replica }: RaftGroup,
   cursor: CursorRef,
 ): StoredGroup | undefined {
   const stored = replica.consumerGroups.findByCursorName(cursor.name);
   if (stored === undefined || stored.offsets.has(cursor.logId)) return stored;
   return replica.cursors.get(cursor) === undefined ? stored : undefined;
-}
-
-function authorizeGroupOwner(
-  { guard, replica }: RaftGroup,
-  caller: Caller,
-  { cursor, stored }: {
-    readonly cursor: CursorRef;
-    readonly stored: StoredGroup;
-  },
-): void {
-  authorizeOwner(guard, caller, {
-    log: replica.logs.get(cursor.logId)?.name ?? "",
-    description: `cursor "${cursor.name}"`,
-    createdBy: stored.owner,
-  });
 }
 
 function conflictError(

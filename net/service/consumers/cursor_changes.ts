@@ -24,16 +24,16 @@ import type {
 } from "../../rpc/gen/proglog/v1/consumers_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
 import {
-  checkGroupCursorAccess,
+  checkNoGroupMembers,
   resolveCursorCreator,
 } from "../consumer_groups/native_access.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import { authorizeOwner } from "../guard.ts";
 import { repeatOnLeader } from "../leader_reads.ts";
 import { planReport } from "../plan_report.ts";
 import { executeCommand } from "../replica.ts";
 import type { Call } from "../types.ts";
 import { commitError } from "./commit_queue.ts";
+import { authorizeCursor } from "./cursor_access.ts";
 import { computeLag } from "./cursor_lag.ts";
 import {
   cursorRef,
@@ -80,7 +80,9 @@ export async function putCursor(
   // Removing a hold lets retention delete records that the cursor's owner has
   // not processed.
   if (holdBytesMax === 0 && existing?.holdBytesMax) {
-    authorizeCursorOwner(group, call, { openedLog, cursor: existing });
+    authorizeCursor(group, call.peer, { cursor: ref, access: "manage" });
+  } else if (existing === undefined) {
+    authorizeCursor(group, call.peer, { cursor: ref, access: "use" });
   }
   const createdBy = existing === undefined
     ? resolveCursorCreator(group, call.peer, ref)
@@ -117,7 +119,8 @@ export async function commitCursor(
   if (release !== undefined) await release;
   const cursor = requireCursor(group, openedLog, name);
   checkNotQueue(group, cursor);
-  checkGroupCursorAccess(group, call.peer, cursor);
+  authorizeCursor(group, call.peer, { cursor, access: "use" });
+  checkNoGroupMembers(group, cursor);
   checkCommitOffset(openedLog, offset);
   const isFenced = epoch !== cursor.epoch &&
     (epoch !== 0 || cursor.holder !== "");
@@ -140,8 +143,8 @@ export async function resetCursor(
   const position = search === undefined ? request : await search;
   const openedLog = openLog(group, request.log, call);
   const cursor = requireCursor(group, openedLog, request.name);
-  authorizeCursorOwner(group, call, { openedLog, cursor });
-  checkGroupCursorAccess(group, call.peer, cursor);
+  authorizeCursor(group, call.peer, { cursor, access: "manage" });
+  checkNoGroupMembers(group, cursor);
   const offset = resolvePosition(openedLog, position);
   if (isCold(offset)) return offset;
   const plan = planCursorMove(openedLog.state, cursor, offset);
@@ -160,8 +163,8 @@ export async function deleteCursor(
 ): Promise<Fields<DeleteCursorResponse> | Cold> {
   const openedLog = openLog(group, request.log, call);
   const cursor = requireCursor(group, openedLog, request.name);
-  authorizeCursorOwner(group, call, { openedLog, cursor });
-  checkGroupCursorAccess(group, call.peer, cursor);
+  authorizeCursor(group, call.peer, { cursor, access: "manage" });
+  checkNoGroupMembers(group, cursor);
   const info = describeCursor(group, openedLog, request.name);
   if (isCold(info)) return info;
   const plan = planCursorDeletion(openedLog.state, cursor);
@@ -260,21 +263,6 @@ function requireCursor(
     `There is no cursor "${name}" on log "${openedLog.name}"`,
     { details: { log: openedLog.name, cursor: name } },
   );
-}
-
-function authorizeCursorOwner(
-  { guard }: RaftGroup,
-  call: Call,
-  { openedLog, cursor }: {
-    readonly openedLog: OpenedLog;
-    readonly cursor: CursorState;
-  },
-): void {
-  authorizeOwner(guard, call.peer, {
-    log: openedLog.name,
-    description: `cursor "${cursor.name}"`,
-    createdBy: cursor.createdBy,
-  });
 }
 
 /**

@@ -17,7 +17,7 @@ import {
 } from "../../rpc/gen/proglog/v1/consumers_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
 import {
-  checkGroupCursorAccess,
+  checkNoGroupMembers,
   resolveCursorCreator,
 } from "../consumer_groups/native_access.ts";
 import type { RaftGroup } from "../raft_group.ts";
@@ -41,6 +41,7 @@ import type {
   RequestStream,
   Sink,
 } from "../types.ts";
+import { authorizeCursor } from "./cursor_access.ts";
 import {
   changeCursor,
   checkCommitOffset,
@@ -123,7 +124,8 @@ async function ensureCursor(
 ): Promise<CursorRef | Cold> {
   const ref = cursorRef(log, open.cursor);
   checkNotQueue(group, ref);
-  checkGroupCursorAccess(group, call.peer, ref);
+  authorizeCursor(group, call.peer, { cursor: ref, access: "use" });
+  checkNoGroupMembers(group, ref);
   if (group.replica.cursors.get(ref) !== undefined) return ref;
   if (open.mustExist) throw noSuchCursorError(ref);
   const search = searchTailPosition(group, call, open);
@@ -136,6 +138,8 @@ async function ensureCursor(
     holdBytesMax: undefined,
     createdBy: resolveCursorCreator(group, call.peer, ref),
   });
+  // Another subject may have created the cursor first.
+  authorizeCursor(group, call.peer, { cursor: ref, access: "use" });
   return ref;
 }
 
@@ -209,7 +213,7 @@ class Subscription {
   }
 
   #commit({ nextOffset, durable }: Plain<SubscribeRequest_CommitPlace>): void {
-    const { group, log, cursor, call } = this.#options;
+    const { group, log, cursor } = this.#options;
     const { epoch } = this.#waiter;
     if (epoch === 0) {
       throw new ProglogError(
@@ -217,7 +221,8 @@ class Subscription {
         `Cannot commit cursor "${cursor.name}" before its lease is granted`,
       );
     }
-    checkGroupCursorAccess(group, call.peer, cursor);
+    this.#authorize();
+    checkNoGroupMembers(group, cursor);
     checkCommitOffset(log, nextOffset);
     const { commits } = group.consumers;
     const written = commits.add({ ...cursor, epoch, offset: nextOffset });
@@ -276,15 +281,23 @@ class Subscription {
    * from.
    */
   #announceLease(epoch: number): Offset {
-    const { group, log: { log }, cursor, call } = this.#options;
+    const { group, log: { log }, cursor } = this.#options;
+    this.#authorize();
     // Members may have joined the cursor's consumer group while the reader waited.
-    checkGroupCursorAccess(group, call.peer, cursor);
+    checkNoGroupMembers(group, cursor);
     const committed = group.replica.cursors.get(cursor)?.offset ?? 0;
     const from = offset(Math.max(committed, log.lowestOffset));
     this.#notify({
       lease: { epoch, nextOffset: from, lostRecords: from - committed },
     });
     return from;
+  }
+
+  /** Throws if the reader has lost its permission on the log or on the cursor. */
+  #authorize(): void {
+    const { group, log, cursor, call } = this.#options;
+    group.guard.authorize(call.peer, log.name, "consume");
+    authorizeCursor(group, call.peer, { cursor, access: "use" });
   }
 
   #notify(update: StatusUpdate): void {

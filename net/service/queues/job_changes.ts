@@ -10,7 +10,7 @@ import {
   JobState,
 } from "../../rpc/gen/proglog/v1/queues_pb.ts";
 import type { Plain } from "../../rpc/types.ts";
-import { authorizeOwner } from "../guard.ts";
+import { authorizeCursor } from "../consumers/cursor_access.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { JobInspector } from "./job_inspector.ts";
 import type { DeadLetterLog, StoredDeadLetter } from "./dead_letter_log.ts";
@@ -85,12 +85,9 @@ export class JobChange {
   }
 
   #authorizeOwner(): void {
-    const { openedLog, queue } = this.#inspector;
-    const { guard, replica } = this.#group;
-    authorizeOwner(guard, this.#options.call.peer, {
-      log: openedLog.name,
-      description: `queue "${queue.name}"`,
-      createdBy: replica.cursors.get(queue)?.createdBy ?? "",
+    authorizeCursor(this.#group, this.#options.call.peer, {
+      cursor: this.#inspector.queue,
+      access: "manage",
     });
   }
 

@@ -21,7 +21,10 @@ import {
 import type { Plain } from "../../rpc/types.ts";
 import type { QueueOptions as QueueOptionsMessage } from "../../rpc/gen/proglog/v1/queues_pb.ts";
 import { executeCommand } from "../replica.ts";
-import { authorizeOwner } from "../guard.ts";
+import {
+  authorizeCursor,
+  authorizeNewQueue,
+} from "../consumers/cursor_access.ts";
 import { checkNotGroupCursor } from "../consumer_groups/native_access.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { LeaderQueue } from "./leader_queue.ts";
@@ -42,20 +45,6 @@ export function findQueue(
     `There is no queue "${name}" on log "${openedLog.name}"`,
     { details: { log: openedLog.name, queue: name } },
   );
-}
-
-/** Throws `permission_denied` unless the caller created the queue or is an admin. */
-export function authorizeQueue(
-  { guard, replica }: RaftGroup,
-  { name: log }: OpenedLog,
-  { state, call }: { readonly state: QueueState; readonly call: Call },
-): void {
-  const createdBy = replica.cursors.get(state)?.createdBy ?? "";
-  authorizeOwner(guard, call.peer, {
-    log,
-    description: `queue "${state.name}"`,
-    createdBy,
-  });
 }
 
 /** Returns the options of a request. Throws `invalid_argument` if it has none. */
@@ -96,9 +85,13 @@ export async function openQueue(
     : changedSettings(existing, settings);
   if (existing === undefined) {
     checkNotGroupCursor(group, ref);
+    authorizeNewQueue(group, call.peer, ref);
     checkCursorNotLeased(group, openedLog, options.queue);
-  } else if (changes.length === 0) return consumers.queues.open(existing);
-  else authorizeQueue(group, openedLog, { state: existing, call });
+  } else {
+    const access = changes.length === 0 ? "use" : "manage";
+    authorizeCursor(group, call.peer, { cursor: ref, access });
+    if (changes.length === 0) return consumers.queues.open(existing);
+  }
   const offset = existing === undefined
     ? resolvePosition(openedLog, options)
     : 0;

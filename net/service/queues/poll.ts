@@ -2,6 +2,7 @@
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { deferred } from "../../../core/timing/deferred.ts";
 import type { Call } from "../types.ts";
+import { authorizeCursor } from "../consumers/cursor_access.ts";
 import { openLog } from "../consumers/open_cursor.ts";
 import { parseName } from "../guard.ts";
 import type { RaftGroup } from "../raft_group.ts";
@@ -12,12 +13,7 @@ import {
   type TakeJobsRequest,
   type WorkerUpdate,
 } from "./worker_messages.ts";
-import {
-  authorizeQueue,
-  findQueue,
-  openQueue,
-  requireOptions,
-} from "./open_queue.ts";
+import { findQueue, openQueue, requireOptions } from "./open_queue.ts";
 import { createAccessCheck } from "./work_stream.ts";
 import type { AssignedJob, WorkerLink } from "./worker_link.ts";
 
@@ -138,10 +134,11 @@ export async function settleJobs(
 ): Promise<WorkerUpdate> {
   const log = openLog(group, request.log, call);
   const state = findQueue(group, log, request.queue);
+  const access = request.worker === "" ? "manage" : "use";
+  authorizeCursor(group, call.peer, { cursor: state, access });
   const { results } = request;
   const queue = group.consumers.queues.open(state);
   if (request.worker === "") {
-    authorizeQueue(group, log, { state, call });
     return { lost: await queue.applyOperatorResults(results), leaseMs: 0 };
   }
   const worker = parseName(request.worker, { kind: "worker" });

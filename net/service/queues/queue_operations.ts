@@ -7,6 +7,7 @@ import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { readWhenWarm } from "../cold_reads.ts";
 import { leaderContext } from "../leader_reads.ts";
 import type { Call } from "../types.ts";
+import { authorizeCursor } from "../consumers/cursor_access.ts";
 import {
   authorizeRead,
   cursorRef,
@@ -37,7 +38,7 @@ import {
 } from "./worker_messages.ts";
 import { type JobOperations, jobOperations } from "./job_operations.ts";
 import { DeadLetterCounts } from "./dead_letter_counts.ts";
-import { authorizeQueue, openQueue, requireOptions } from "./open_queue.ts";
+import { openQueue, requireOptions } from "./open_queue.ts";
 import { truncateReason } from "./outcome_writer.ts";
 import { settleJobs, takeJobs } from "./poll.ts";
 import { computeQueueStats, type QueueStatsInput } from "./queue_stats.ts";
@@ -128,7 +129,7 @@ async function putQueue(
   const outcomes = parseProgress(request, log);
   const existing = group.replica.queues.get(cursorRef(log, options.queue));
   if (existing !== undefined && outcomes.length > 0) {
-    authorizeQueue(group, log, { state: existing, call });
+    authorizeCursor(group, call.peer, { cursor: existing, access: "manage" });
   }
   const queue = await openQueue(group, log, { options, call });
   if (isCold(queue)) return queue;

@@ -40,6 +40,7 @@ import {
   toLogChange,
   toPartialLogChange,
 } from "./config_mapping.ts";
+import { authorizeNewPartitions } from "./partition_access.ts";
 
 /** The description of a topic, without its records. */
 export type TopicInfo = Pick<
@@ -71,6 +72,13 @@ export async function createTopic(
   const configs = parseConfigs(request.configs);
   const info = { name, id: 0, partitionCount };
   const preview = { ...info, configs: Object.fromEntries(configs) };
+  if (findLiveTopic(group, name) === undefined) {
+    authorizeNewPartitions(group, call.peer, {
+      topic: name,
+      from: 1,
+      end: partitionCount,
+    });
+  }
   const existing = topics.find(name);
   if (existing !== undefined && hasTopicExpired(group, existing)) {
     if (dryRun) return preview;
@@ -150,6 +158,11 @@ export async function growTopic(
 ): Promise<TopicInfo> {
   const topic = requireTopic(group, name);
   checkPartitionCount(partitionCount);
+  authorizeNewPartitions(group, call.peer, {
+    topic: name,
+    from: topic.logIds.length,
+    end: partitionCount,
+  });
   const info = { ...describeTopic(group, topic), partitionCount };
   const command = {
     kind: "grow",

@@ -1,0 +1,164 @@
+/**
+ * Parses and evaluates the policy rules for consumer groups, cursors and queues.
+ * They bypass the Casbin model, in which the log pattern "*" would match them and
+ * give every reader of all logs the cursors of all other subjects.
+ */
+import {
+  type Action,
+  ACTIONS,
+  type ResourceName,
+  type ResourcePolicy,
+} from "../../core/actions.ts";
+import { normalizeName } from "../../core/names.ts";
+
+/** The fields of a "p" rule. */
+export interface PolicyRule {
+  readonly subject: string;
+  readonly object: string;
+  readonly action: string;
+}
+
+/** The resources that a rule selects. `log` and `name` may end in "*". */
+export interface ResourcePattern {
+  readonly kind: string;
+  readonly log: string;
+  readonly name: string;
+}
+
+/** The rest of the policy, on which the rules for resources depend. */
+export interface LogPolicy {
+  /** Returns the names under which rules apply to a subject, including its roles. */
+  listPrincipals(subject: string): Iterable<string>;
+  allows(request: PolicyRule & { readonly action: Action }): boolean;
+}
+
+type ResourceRule = PolicyRule & ResourcePattern;
+
+/** Ignores case, because spreadsheets capitalize the first letter of a cell. */
+const RESOURCE_OBJECT = /^(group|cursor|queue):(.*)$/i;
+/** Matches a pattern that can select partitions but not their topic. */
+const PARTITION_OBJECT = /^(.+)\/(?:\d+\*?|\*)$/;
+
+/**
+ * Parses "group:NAME", "cursor:[LOG:]NAME" or "queue:[LOG:]NAME". Returns undefined
+ * for any other object.
+ */
+export function parseResourcePattern(
+  object: string,
+): ResourcePattern | undefined {
+  const [, prefix, rest = ""] = RESOURCE_OBJECT.exec(object) ?? [];
+  if (prefix === undefined) return undefined;
+  const kind = prefix.toLowerCase();
+  // A group ID may contain colons.
+  const colon = kind === "group" ? -1 : rest.indexOf(":");
+  const log = colon < 0 ? "*" : rest.slice(0, colon);
+  return { kind, log, name: rest.slice(colon + 1) };
+}
+
+/** Returns the reason why a rule that looks like a resource rule has no effect, if any. */
+export function explainIneffectiveRule(
+  { object, action }: PolicyRule,
+): string | undefined {
+  const pattern = parseResourcePattern(object);
+  if (pattern === undefined) {
+    return /^[\w-]+:/.test(object)
+      ? 'a log name cannot contain ":", and the known prefixes are group:, cursor: and queue:'
+      : undefined;
+  }
+  const { kind, log, name } = pattern;
+  if (action === "produce") {
+    return `the actions on a ${kind} are consume, admin and create`;
+  }
+  if (kind === "group") return name === "" ? "expected group:NAME" : undefined;
+  return [log, name].every((part) => /^(?:[\w./-]+\*?|\*)$/.test(part))
+    ? undefined
+    : `expected ${kind}:NAME or ${kind}:LOG:NAME`;
+}
+
+/** The rules of one policy that grant and reserve resources. */
+export class ResourceRules implements ResourcePolicy {
+  readonly #logPolicy: LogPolicy;
+  readonly #rulesBySubject: ReadonlyMap<string, ResourceRule[]>;
+  readonly #reservations: readonly ResourceRule[];
+  /** The rules that permit creating logs with the names of partitions, by topic. */
+  readonly #partitionRules: ReadonlyMap<string | undefined, PolicyRule[]>;
+  /** The cached results of `#excludesTopic`. */
+  readonly #topicExclusions = new Map<PolicyRule, boolean>();
+
+  constructor(rules: readonly PolicyRule[], logPolicy: LogPolicy) {
+    const parsed = rules.flatMap((rule) => {
+      const pattern = parseResourcePattern(rule.object);
+      return pattern === undefined ? [] : { ...rule, ...pattern };
+    });
+    this.#logPolicy = logPolicy;
+    this.#rulesBySubject = Map.groupBy(parsed, ({ subject }) => subject);
+    // "*" does not reserve, so that a broad grant cannot lock other subjects out.
+    this.#reservations = parsed.filter(({ action }) => action === "create");
+    this.#partitionRules = Map.groupBy(
+      rules.filter((rule) => hasAction(rule, "create")),
+      ({ object }) => PARTITION_OBJECT.exec(object)?.[1],
+    );
+  }
+
+  grants(subject: string, resource: ResourceName, action: Action): boolean {
+    return this.#hasRule(
+      subject,
+      (rule) => hasAction(rule, action) && matchesResource(rule, resource),
+    );
+  }
+
+  /** Reports whether any rule grants a subject a consumer group. */
+  grantsAnyGroup(subject: string): boolean {
+    return this.#hasRule(subject, ({ kind }) => kind === "group");
+  }
+
+  isReserved(resource: ResourceName): boolean {
+    const { kind, name, topic = "" } = resource;
+    if (kind !== "partition") {
+      return this.#reservations.some((rule) => matchesResource(rule, resource));
+    }
+    return (this.#partitionRules.get(topic) ?? []).some((rule) =>
+      matchesName(rule.object, name) && this.#excludesTopic(rule, topic)
+    );
+  }
+
+  #hasRule(
+    subject: string,
+    predicate: (rule: ResourceRule) => boolean,
+  ): boolean {
+    if (this.#rulesBySubject.size === 0) return false;
+    for (const principal of this.#logPolicy.listPrincipals(subject)) {
+      if (this.#rulesBySubject.get(principal)?.some(predicate)) return true;
+    }
+    return false;
+  }
+
+  /** Reports whether the subject of a rule has no permission on a topic. */
+  #excludesTopic(rule: PolicyRule, topic: string): boolean {
+    const isExcluded = this.#topicExclusions.get(rule) ??
+      !ACTIONS.some((action) =>
+        this.#logPolicy.allows({ subject: rule.subject, object: topic, action })
+      );
+    this.#topicExclusions.set(rule, isExcluded);
+    return isExcluded;
+  }
+}
+
+function hasAction(rule: PolicyRule, action: Action): boolean {
+  return rule.action === action || rule.action === "*";
+}
+
+function matchesResource(
+  pattern: ResourcePattern,
+  { kind, name, log = "", topic = log }: ResourceName,
+): boolean {
+  return pattern.kind === kind &&
+    matchesName(pattern.name, normalizeName(name)) &&
+    (matchesName(pattern.log, log) || matchesName(pattern.log, topic));
+}
+
+function matchesName(pattern: string, name: string): boolean {
+  return pattern.endsWith("*")
+    ? name.startsWith(pattern.slice(0, -1))
+    : name === pattern;
+}

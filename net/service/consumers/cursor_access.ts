@@ -1,0 +1,70 @@
+/** Resolves a cursor to the resource that it stands for, and authorizes access to it. */
+import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
+import { parseCursorName } from "../consumer_groups/group_store.ts";
+import { findOwningGroup } from "../consumer_groups/native_access.ts";
+import { type Access, authorizeResource, type Resource } from "../ownership.ts";
+import type { RaftGroup } from "../raft_group.ts";
+import type { Caller } from "../types.ts";
+
+/**
+ * Throws `permission_denied` unless a caller may access a cursor, or create it if it
+ * does not exist. The cursor of a queue or consumer group has the rules of that resource.
+ */
+export function authorizeCursor(
+  group: RaftGroup,
+  caller: Caller,
+  { cursor, access }: { readonly cursor: CursorRef; readonly access: Access },
+): void {
+  for (const resource of resolveResources(group, cursor)) {
+    authorizeResource(group.guard, caller, { resource, access });
+  }
+}
+
+/**
+ * Throws `permission_denied` unless a caller may create a queue. The queue takes over
+ * the cursor of the same name, so the caller must be permitted to use that too.
+ */
+export function authorizeNewQueue(
+  group: RaftGroup,
+  caller: Caller,
+  cursor: CursorRef,
+): void {
+  authorizeCursor(group, caller, { cursor, access: "use" });
+  authorizeResource(group.guard, caller, {
+    resource: {
+      ...toResource(group, cursor),
+      kind: "queue",
+      createdBy: undefined,
+    },
+    access: "use",
+  });
+}
+
+function resolveResources(group: RaftGroup, cursor: CursorRef): Resource[] {
+  const resource = toResource(group, cursor);
+  if (group.replica.queues.get(cursor) !== undefined) {
+    return [{ ...resource, kind: "queue" }];
+  }
+  const stored = findOwningGroup(group, cursor);
+  if (stored !== undefined) {
+    const { id: name, owner: createdBy } = stored;
+    return [{ ...resource, kind: "group", name, createdBy }];
+  }
+  // A new cursor with the name of a future group's cursors would block its commits.
+  const groupId = resource.createdBy === undefined
+    ? parseCursorName(cursor.name)
+    : undefined;
+  return groupId === undefined
+    ? [resource]
+    : [resource, { ...resource, kind: "group", name: groupId }];
+}
+
+function toResource({ replica }: RaftGroup, cursor: CursorRef): Resource {
+  return {
+    kind: "cursor",
+    name: cursor.name,
+    log: replica.logs.get(cursor.logId)?.name,
+    topic: replica.topics.findByLog(cursor.logId)?.topic.name,
+    createdBy: replica.cursors.get(cursor)?.createdBy,
+  };
+}

@@ -13,6 +13,7 @@ import type { Repeatable } from "../../core/outcomes.ts";
 import type { ApiMethod, Fields, Plain } from "../rpc/types.ts";
 import { leaderBarrier } from "./barriers.ts";
 import { waitForRead } from "./cold_reads.ts";
+import { checkToken } from "./guard.ts";
 import type { RaftGroup } from "./raft_group.ts";
 import type { OpenStreams } from "./limits/open_streams.ts";
 import type {
@@ -77,6 +78,8 @@ export interface LeaderSpec<Request, Response>
   readonly authorize: (call: Call, request: Request) => string;
   /** Whether the request is idempotent. The default is "no". */
   readonly isRepeatable?: Repeatable;
+  /** Whether the response acknowledges an append, and must therefore never be withheld. */
+  readonly isAppend?: boolean;
   /**
    * Runs the request on the leader, after a read barrier. It may return `Cold`
    * only if it has changed nothing. The request then waits for the read, is
@@ -328,10 +331,18 @@ export function runOnLeader<Request, Response>(
 ): Promise<Response> {
   const log = spec.authorize(call, request);
   const group = node.groupFor(log);
+  const { generation } = node.guard;
+  const authorize = (): void => {
+    if (node.guard.generation === generation) return;
+    // A listing has no permission of its own to check.
+    checkToken(call.peer);
+    spec.authorize(call, request);
+  };
   return group.forwarder.unary(spec.method, call, {
     log,
     request,
     isRepeatable: spec.isRepeatable ?? "no",
+    authorize: spec.isAppend ? undefined : authorize,
     execute: async () => {
       for (;;) {
         await leaderBarrier(group, call);

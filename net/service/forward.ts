@@ -5,10 +5,15 @@
  * next leader until its deadline. If a retry could apply it twice, it fails
  * with an unknown outcome instead (core/outcomes.ts).
  */
-import { isProglogError, ProglogError } from "../../core/errors.ts";
+import {
+  isProglogError,
+  ProglogError,
+  withOutcome,
+} from "../../core/errors.ts";
 import type { Repeatable } from "../../core/outcomes.ts";
 import { type Trace, withChildSpan } from "../../core/trace.ts";
 import type { ApiMethod } from "../rpc/types.ts";
+import type { AccessWatcher } from "./access_watcher.ts";
 import type {
   ForwardedCall,
   ForwardedStream,
@@ -36,6 +41,7 @@ export interface LeaderFinder {
 export interface ForwarderOptions extends RetryEnvironment {
   readonly leaders: LeaderFinder;
   readonly transport: LeaderTransport;
+  readonly accessWatcher: AccessWatcher;
 }
 
 /** A request that must run on the leader. */
@@ -45,6 +51,12 @@ export interface LeaderTask<Request, Response> {
   /** The request that a follower sends to the leader. */
   readonly request: Request;
   readonly isRepeatable: Repeatable;
+  /**
+   * Throws if the caller has lost its access. A follower must check that itself,
+   * because the leader does not receive the caller's token. Appends have no such
+   * check: as on the leader, a committed append is always acknowledged.
+   */
+  readonly authorize?: (() => void) | undefined;
   /** Runs the request if this node is the leader. */
   readonly execute: (trace?: Trace) => Promise<Response>;
 }
@@ -105,15 +117,8 @@ export class Forwarder {
           if (call.trace === undefined) return await task.execute();
           return await withChildSpan(call.trace, "execute", task.execute);
         }
-        retries ??= this.startRetries(call);
         if (leader !== undefined) {
-          const connection = await this.#connect(leader.address);
-          if (retries.isExpired) throw deadlineError();
-          return await connection.unary(method, task.request, {
-            call,
-            clusterId: this.leaders.clusterId ?? "",
-            deadlineMs: retries.deadlineMs,
-          });
+          return await this.#forward(leader.address, { method, call, task });
         }
       } catch (error) {
         if (isForwarded || !isProglogError(error)) throw error;
@@ -121,8 +126,35 @@ export class Forwarder {
         await retries.waitAfterFailure(error, task.isRepeatable);
         continue;
       }
+      retries ??= this.startRetries(call);
       await this.waitForLeader(task.log, retries);
     }
+  }
+
+  /**
+   * Makes one attempt on the leader at `address`. As on the leader itself, only the
+   * caller's deadline limits its duration. Keepalives detect a dead connection.
+   */
+  async #forward<Request, Response>(
+    address: string,
+    { method, call, task }: {
+      readonly method: ApiMethod;
+      readonly call: ForwardedCall;
+      readonly task: LeaderTask<Request, Response>;
+    },
+  ): Promise<Response> {
+    const { clock, accessWatcher } = this.#options;
+    const { deadlineMs, signal } = call;
+    const connection = await this.#connect(address);
+    if (signal.aborted || clock.monotonicMs() >= (deadlineMs ?? Infinity)) {
+      throw deadlineError();
+    }
+    const clusterId = this.leaders.clusterId ?? "";
+    const send = (call: ForwardedCall): Promise<Response> =>
+      connection.unary(method, task.request, { call, clusterId, deadlineMs });
+    const { authorize } = task;
+    if (authorize === undefined) return await send(call);
+    return await sendWhileAuthorized(call, { accessWatcher, authorize, send });
   }
 
   /** Sends one request to the node at `address`, on behalf of the caller. */
@@ -273,6 +305,47 @@ export class Forwarder {
     const leader = this.leaders.leader();
     return leader?.kind === "remote" && leader.address === address;
   }
+}
+
+/**
+ * Sends a request, and authorizes its caller before, during and after the wait. A
+ * denial cancels the request, so that a waiting poll takes no job. Its outcome is
+ * "unknown" once the request has been sent.
+ */
+async function sendWhileAuthorized<Response>(
+  { trace, peer, metadata, deadlineMs, signal }: ForwardedCall,
+  { accessWatcher, authorize, send }: {
+    readonly accessWatcher: AccessWatcher;
+    readonly authorize: () => void;
+    readonly send: (call: ForwardedCall) => Promise<Response>;
+  },
+): Promise<Response> {
+  authorize();
+  const attempt = new AbortController();
+  const cancel = (): void => attempt.abort(signal.reason);
+  let denial: ProglogError | undefined;
+  const onDenied = (error: ProglogError): void => {
+    denial = withOutcome(error, "unknown");
+    attempt.abort();
+  };
+  const stopWatch = accessWatcher.watch(peer, { authorize, onDenied });
+  signal.addEventListener("abort", cancel, { once: true });
+  let response: Response;
+  try {
+    const context = { peer, metadata, deadlineMs, ...(trace && { trace }) };
+    response = await send({ ...context, signal: attempt.signal });
+  } catch (error) {
+    throw denial ?? error;
+  } finally {
+    stopWatch();
+    signal.removeEventListener("abort", cancel);
+  }
+  try {
+    authorize();
+  } catch (error) {
+    throw isProglogError(error) ? withOutcome(error, "unknown") : error;
+  }
+  return response;
 }
 
 function formerLeaderError(address: string): ProglogError {

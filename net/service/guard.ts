@@ -150,20 +150,26 @@ function copyText(text: string): string {
 }
 
 /** Returns the subject of a caller. Throws `unauthenticated`. */
-function requireSubject({ subject, isTokenExpired }: Caller): string {
+function requireSubject(caller: Caller): string {
+  const { subject } = caller;
   if (subject === undefined) {
     throw new ProglogError(
       "unauthenticated",
       "Authentication required: no client certificate was presented",
     );
   }
+  checkToken(caller);
+  return subject;
+}
+
+/** Throws `unauthenticated` if the caller's token has expired or was revoked. */
+export function checkToken({ isTokenExpired }: Caller): void {
   if (isTokenExpired?.()) {
     throw new ProglogError(
       "unauthenticated",
       "The token has expired or was revoked",
     );
   }
-  return subject;
 }
 
 /**

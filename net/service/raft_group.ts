@@ -6,6 +6,7 @@ import {
   RECORD_FRAMING_BYTES,
 } from "../../core/limits.ts";
 import { TimeSlicer } from "../../core/timing/time_slicer.ts";
+import { AccessWatcher } from "./access_watcher.ts";
 import { Coordinator } from "./consumer_groups/coordinator.ts";
 import { generationStore } from "./consumer_groups/group_store.ts";
 import { OffsetWriter } from "./consumer_groups/offset_writer.ts";
@@ -63,6 +64,7 @@ export class RaftGroup {
    */
   readonly autoCreator: AutoCreator | undefined;
   readonly consumers: ConsumerState;
+  readonly accessWatcher: AccessWatcher;
   readonly forwarder: Forwarder;
   readonly catchUpPacer: CatchUpPacer;
   readonly producePauses: ProducePauses;
@@ -84,7 +86,11 @@ export class RaftGroup {
       ? new AutoCreator(options)
       : undefined;
     this.consumers = new ConsumerState(options);
-    this.forwarder = new Forwarder(options);
+    this.accessWatcher = new AccessWatcher(this.guard, options.scheduler);
+    this.forwarder = new Forwarder({
+      ...options,
+      accessWatcher: this.accessWatcher,
+    });
     this.catchUpPacer = new CatchUpPacer(options);
     this.producePauses = new ProducePauses(options.scheduler);
     this.leaderTerm = new LeaderTerm(options);
@@ -128,6 +134,7 @@ export class RaftGroup {
     this.coordinator.close();
     this.consumers.close();
     this.forwarder.close();
+    this.accessWatcher.close();
     this.catchUpPacer.close();
     this.producePauses.resumeAll();
   }

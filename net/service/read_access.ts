@@ -49,6 +49,17 @@ export class ReadAccess {
     this.#generation = generation;
   }
 
+  /**
+   * Calls `onDenied` if the caller loses its permission, even while the stream is
+   * idle. Returns a function that stops the watch.
+   */
+  watch(onDenied: (error: ProglogError) => void): () => void {
+    const { accessWatcher, guard } = this.#group;
+    const { peer } = this.#call;
+    const authorize = (): void => guard.authorize(peer, this.#name, "consume");
+    return accessWatcher.watch(peer, { authorize, onDenied });
+  }
+
   get #currentGeneration(): number {
     const { guard, replica } = this.#group;
     return guard.generation + replica.logs.nameChangeCount;

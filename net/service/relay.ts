@@ -2,10 +2,11 @@
 import { ProglogError } from "../../core/errors.ts";
 import type { ApiMethod } from "../rpc/types.ts";
 import { leaderBarrier } from "./barriers.ts";
+import { checkToken } from "./guard.ts";
 import type { RaftGroup } from "./raft_group.ts";
 import type { ForwardedStream } from "./leader_transport.ts";
 import { ReadAccess } from "./read_access.ts";
-import type { Call, Sink } from "./types.ts";
+import type { Call, Caller, Sink } from "./types.ts";
 
 /** A bidirectional stream whose first request has been read and authorized. */
 export interface OpenedStream<Request, Response> {
@@ -50,25 +51,32 @@ async function relay<Request, Response>(
   const access = new ReadAccess(group, log, call);
   const upstream = await group.forwarder
     .openStream<Request, Response>(method, call, address);
+  const denied = Promise.withResolvers<never>();
+  const stopWatch = access.watch(denied.reject);
   await Promise.race([
+    denied.promise,
     copyResponses(upstream, { sink, access }),
     // Responses may continue after the last request, so this never resolves.
-    copyRequests(stream, upstream).then(() => new Promise(() => undefined)),
+    copyRequests(stream, upstream, call.peer).then(() =>
+      new Promise(() => undefined)
+    ),
   ]).catch((error) => {
     // A caller that ends its stream also cancels the relayed one. That is not a
     // failure.
     throw call.isClosed ? call.signal.reason : error;
-  });
+  }).finally(stopWatch);
 }
 
 async function copyRequests<Request>(
   { firstRequest, remainingRequests }: OpenedStream<Request, never>,
   upstream: ForwardedStream<Request, unknown>,
+  caller: Caller,
 ): Promise<void> {
   upstream.send(firstRequest);
   for (;;) {
     const { done, value } = await remainingRequests.next();
     if (done) return upstream.end();
+    checkToken(caller);
     if (upstream.send(value)) continue;
     try {
       await upstream.drained();

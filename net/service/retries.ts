@@ -17,8 +17,8 @@ import { sleep } from "../../core/timing/time.ts";
 import type { Call } from "./types.ts";
 
 /**
- * The timeout for callers without a deadline. If this node is the leader, its
- * first attempt does not count toward it.
+ * How long the request of a caller without a deadline is retried. The first
+ * attempt of a unary request does not count toward it.
  */
 const TIMEOUT_DEFAULT_MS = 10_000;
 /**
@@ -41,7 +41,7 @@ export interface RetryEnvironment {
 
 /** Tracks the attempts of one request, and backs off between them. */
 export class RetryState {
-  /** When the last attempt must end, in monotonic milliseconds. */
+  /** When the retries end, in monotonic milliseconds. */
   readonly deadlineMs: number;
   readonly #environment: RetryEnvironment;
   readonly #signal: AbortSignal;

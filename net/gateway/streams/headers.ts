@@ -26,9 +26,13 @@ export class HttpError extends Error {
   }
 }
 
-/** Security headers that keep browsers from rendering a stream as a page. */
+/**
+ * The security headers of responses with stored data. A writer chooses the content
+ * type, so a browser must not run a stream's scripts or give it the API's origin.
+ */
 export const SECURITY_HEADERS: HeaderList = [
   ["x-content-type-options", "nosniff"],
+  ["content-security-policy", "sandbox"],
   ["cross-origin-resource-policy", "cross-origin"],
 ];
 

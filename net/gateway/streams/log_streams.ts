@@ -16,6 +16,7 @@ import type {
   StreamSettings,
   StreamStore,
 } from "./store.ts";
+import { VIEW_ACTIONS } from "../../service/logs/log_access.ts";
 import type { LogInfo } from "../../service/logs/log_info.ts";
 import {
   type AppendState,
@@ -60,6 +61,9 @@ export class LogStreamStore implements StreamStore {
 
   async create(name: string, settings: StreamSettings, firstAppend: Append) {
     const identity = identifyFirstAppend(settings, firstAppend);
+    if (identity === undefined && !this.#mayView(name)) {
+      return await this.#createWithoutLookup(name, settings);
+    }
     const { isNew, labels, nextOffset } = await this.#ensureStream(name, {
       ...toLabels(settings),
       ...(identity && { [LABELS.firstAppend]: identity }),
@@ -71,6 +75,32 @@ export class LogStreamStore implements StreamStore {
     const stream = await this.find(name, "inspect");
     if (stream === undefined) throw deletedError(name);
     return { kind: isNew ? "created" as const : "exists" as const, stream };
+  }
+
+  #mayView(name: string): boolean {
+    return VIEW_ACTIONS.some((action) => {
+      try {
+        this.#calls.authorize(name, action);
+        return true;
+      } catch (error) {
+        if (isProglogError(error, "permission_denied")) return false;
+        throw error;
+      }
+    });
+  }
+
+  /**
+   * Creates an empty stream for a caller that may not look it up. Throws
+   * `already_exists`, because a comparison would reveal the existing settings.
+   */
+  async #createWithoutLookup(
+    name: string,
+    settings: StreamSettings,
+  ): Promise<{ kind: "created"; stream: StreamInfo }> {
+    const labels = toLabels(settings);
+    const log = await this.#calls.create({ name, settings: { labels } });
+    const state = { closedAt: undefined, outcome: undefined };
+    return { kind: "created", stream: toStreamInfo(log, state) };
   }
 
   /** Creates a stream with these labels, or turns an existing log into one. */

@@ -179,6 +179,11 @@ class Subscription {
 
   /** Runs until the reader ends the stream or loses its lease. */
   async run(requests: AsyncIterator<Request>): Promise<void> {
+    const { group, call } = this.#options;
+    const stopWatch = group.accessWatcher.watch(call.peer, {
+      authorize: () => this.#authorize(),
+      onDenied: (error) => this.#waiter.end(error),
+    });
     try {
       await Promise.race([
         this.#receiveCommits(requests),
@@ -190,8 +195,9 @@ class Subscription {
       if (isProglogError(error, "not_found")) this.#access.check();
       throw error;
     } finally {
+      stopWatch();
       this.#closed.abort();
-      this.#options.group.consumers.leases.leave(this.#waiter);
+      group.consumers.leases.leave(this.#waiter);
     }
   }
 

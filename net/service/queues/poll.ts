@@ -14,7 +14,7 @@ import {
   type WorkerUpdate,
 } from "./worker_messages.ts";
 import { findQueue, openQueue, requireOptions } from "./open_queue.ts";
-import { createAccessCheck } from "./work_stream.ts";
+import { createAccessCheck, watchWorkerAccess } from "./work_stream.ts";
 import type { AssignedJob, WorkerLink } from "./worker_link.ts";
 
 /** Maximum time that a poll waits for jobs. */
@@ -31,8 +31,9 @@ export async function takeJobs(
   const log = openLog(group, options.log, call);
   const queue = await openQueue(group, log, { options, call });
   if (isCold(queue)) return queue;
+  const access = { name: log.name, queue, call };
   const poll = new Poll(
-    createAccessCheck(group, { name: log.name, queue, call }),
+    createAccessCheck(group, access),
     () => queue.callEnded(worker, poll, "unknown"),
   );
   const { holding } = request;
@@ -53,6 +54,7 @@ export async function takeJobs(
   const waitMs = Math.min(request.waitMs, waitMaxMs, WAIT_MAX_MS);
   let cancelTimer = (): void => undefined;
   call.signal.addEventListener("abort", stop, { once: true });
+  const stopWatch = watchWorkerAccess(group, access, poll);
   try {
     if (call.signal.aborted) stop();
     // Even a request that does not wait gets the jobs that are due.
@@ -64,6 +66,7 @@ export async function takeJobs(
       leaseMs,
     };
   } finally {
+    stopWatch();
     cancelTimer();
     call.signal.removeEventListener("abort", stop);
     queue.callEnded(worker, poll, "unknown");

@@ -3,6 +3,7 @@ import { deferred } from "../../../core/timing/deferred.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { repeatOnLeader } from "../leader_reads.ts";
 import type { Call, RequestStream, Sink } from "../types.ts";
+import { authorizeCursor } from "../consumers/cursor_access.ts";
 import { authorizeRead, cursorRef, openLog } from "../consumers/open_cursor.ts";
 import { Queues } from "../../rpc/gen/proglog/v1/queues_pb.ts";
 import type { Node } from "../node.ts";
@@ -59,8 +60,38 @@ export async function serveWorkStream(
     return openQueue(group, log, { options, call });
   });
   const checkAccess = createAccessCheck(group, { name, queue, call });
-  await new WorkerCall({ queue, open, sink, call, checkAccess })
-    .run(remainingRequests, capacity ?? (open.capacity || 1));
+  const link = new WorkerCall({ queue, open, sink, call, checkAccess });
+  const stopWatch = watchWorkerAccess(group, { name, queue, call }, link);
+  try {
+    await link.run(remainingRequests, capacity ?? (open.capacity || 1));
+  } finally {
+    stopWatch();
+  }
+}
+
+/** The call of a worker, its queue, and the name by which it refers to the log. */
+interface WorkerAccess {
+  readonly name: string;
+  readonly queue: LeaderQueue;
+  readonly call: Call;
+}
+
+/**
+ * Ends a worker's call if it loses its permission on the log or on the queue.
+ * Returns a function that stops the watch.
+ */
+export function watchWorkerAccess(
+  group: RaftGroup,
+  { name, queue, call: { peer } }: WorkerAccess,
+  link: Pick<WorkerLink, "end">,
+): () => void {
+  return group.accessWatcher.watch(peer, {
+    authorize: () => {
+      group.guard.authorize(peer, name, "consume");
+      authorizeCursor(group, peer, { cursor: queue.state, access: "use" });
+    },
+    onDenied: (error) => link.end(error),
+  });
 }
 
 /**
@@ -69,11 +100,7 @@ export async function serveWorkStream(
  */
 export function createAccessCheck(
   group: RaftGroup,
-  { name, queue, call }: {
-    readonly name: string;
-    readonly queue: LeaderQueue;
-    readonly call: Call;
-  },
+  { name, queue, call }: WorkerAccess,
 ): () => void {
   const access = new ReadAccess(group, name, call);
   return () => {

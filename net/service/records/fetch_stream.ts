@@ -76,6 +76,7 @@ export async function fetchStream(
   checkGapsAccepted(readableLog.log, { acceptsGaps: canReadGaps(request) });
   const waiter = new AppendWaiter(readableLog, call);
   const access = new ReadAccess(readableLog.group, readableLog.name, call);
+  const stopWatch = access.watch((error) => waiter.fail(error));
   try {
     await sendRecords({
       group: readableLog.group,
@@ -88,6 +89,7 @@ export async function fetchStream(
       access,
     });
   } finally {
+    stopWatch();
     waiter.close();
   }
 }
@@ -260,27 +262,31 @@ class AppendWaiter {
   readonly #interruption = new AbortController();
   readonly #unsubscribe: () => void;
   #isWaiting = false;
-  #isLeaderless = false;
+  #failure: ProglogError | undefined;
 
   constructor(readableLog: ReadableLog, call: Call) {
     this.#readableLog = readableLog;
     this.#call = call;
     call.signal.addEventListener("abort", this.#interrupt, { once: true });
     this.#unsubscribe = readableLog.group.forwarder.onLeaderless(() => {
-      if (!this.#isWaiting) return;
-      this.#isLeaderless = true;
-      this.#interrupt();
+      if (this.#isWaiting) this.fail(leaderlessError(readableLog.name));
     });
   }
 
   /** Waits until an offset is readable. Throws `unavailable` if no leader is known. */
   async wait(from: Offset): Promise<"readable" | "closed"> {
-    const { log, name } = this.#readableLog;
+    const { log } = this.#readableLog;
     this.#isWaiting = true;
     await log.whenReadable(from, this.#interruption.signal);
     this.#isWaiting = false;
-    if (this.#isLeaderless) throw leaderlessError(name);
+    if (this.#failure !== undefined) throw this.#failure;
     return this.#call.signal.aborted ? "closed" : "readable";
+  }
+
+  /** Makes the current wait, or the next one, throw `error`. */
+  fail(error: ProglogError): void {
+    this.#failure ??= error;
+    this.#interrupt();
   }
 
   close(): void {

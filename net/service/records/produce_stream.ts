@@ -6,6 +6,7 @@
 import { isProglogError } from "../../../core/errors.ts";
 import { STREAM_IN_FLIGHT_BYTES_MAX } from "../../../core/limits.ts";
 import { withChildSpan } from "../../../core/trace.ts";
+import { checkToken } from "../guard.ts";
 import { ANY_LOG, type Node } from "../node.ts";
 import type {
   Call,
@@ -37,15 +38,21 @@ export async function produceStream(
   { requests, sink }: ProduceChannel,
 ): Promise<void> {
   // A stream is ordered across logs, so all its requests go to the same leader.
-  const { forwarder } = node.groupFor(ANY_LOG);
+  const { forwarder, accessWatcher } = node.groupFor(ANY_LOG);
   const bytesMax = STREAM_IN_FLIGHT_BYTES_MAX;
   const pipeline = new ProducePipeline(forwarder, call, { sink, bytesMax });
   const reader = new RequestReader(node, call, pipeline);
+  // Each request names its own log, so an idle stream has only a token to check.
+  const stopWatch = accessWatcher.watch(call.peer, {
+    authorize: () => checkToken(call.peer),
+    onDenied: (error) => pipeline.rejectNext(error),
+  });
   try {
     // Report a failure at once: a client that is waiting for responses may send
     // no further request.
     await Promise.race([reader.readAll(requests), pipeline.failed]);
   } finally {
+    stopWatch();
     pipeline.close();
   }
 }

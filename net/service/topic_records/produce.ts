@@ -53,6 +53,7 @@ export function produceToTopic(
   return runOnLeader(node, {
     method: TopicRecords.method.produce,
     isRepeatable: getRepeatability(request),
+    isAppend: true,
     authorize: () => {
       checkTopicName(request.topic);
       node.guard.authorize(call.peer, request.topic, "produce");

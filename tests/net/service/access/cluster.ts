@@ -45,6 +45,9 @@ const MESSAGE_BYTES_MAX = 1024 * 1024;
 /** The time within which the leader writes a commit that is not durable. */
 const COMMIT_DELAY_MS = 100;
 
+/** The bearer token of "alice". */
+export const TOKEN = "token";
+
 /** A client. "bob" may do everything, and undefined has no certificate. */
 export type Subject = "alice" | "bob" | undefined;
 
@@ -56,6 +59,7 @@ export class AccessCluster {
   readonly effects: string[] = [];
   /** The rate limits, which all nodes share. There are none at first. */
   readonly limits: SubjectLimits;
+  isTokenRevoked = false;
   readonly #nodes = new Map<string, AccessNode>();
   #policy = FULL_ACCESS;
   #generation = 1;
@@ -69,7 +73,11 @@ export class AccessCluster {
       rules: [],
     });
     const getGeneration = () => this.#generation;
+    const getResources = () => this.#policy.authorizer.resources;
     this.guard = new AclGuard({
+      get resources() {
+        return getResources();
+      },
       get generation() {
         return getGeneration();
       },
@@ -103,6 +111,12 @@ export class AccessCluster {
 
   setPolicy(policy: Policy): void {
     this.#policy = policy;
+    this.#generation += 1;
+  }
+
+  /** Revokes `TOKEN` on every node. */
+  revokeToken(): void {
+    this.isTokenRevoked = true;
     this.#generation += 1;
   }
 
@@ -183,7 +197,10 @@ export class AccessNode {
       ...timers,
       limits: cluster.limits,
       process: this.#createProcess(),
-      tokens: { findSubject: () => undefined },
+      tokens: {
+        findSubject: (token) =>
+          token === TOKEN && !cluster.isTokenRevoked ? "alice" : undefined,
+      },
     });
     this.group = node.groupFor("");
     this.group.leaderChanged();

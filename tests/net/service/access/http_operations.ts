@@ -22,7 +22,7 @@ function streamOperations(): Operation[] {
   return [
     row(
       http("PUT", newUrl, TEXT),
-      allOf(create, canSee("orders-new")),
+      create,
       "leader",
     ),
     row(

@@ -19,8 +19,9 @@ import {
   ANY_PERMISSION,
   AUTHENTICATED,
   canSee,
-  CLUSTER_ADMIN,
   has,
+  MAY_DELETE_FOREIGN_GROUP,
+  MAY_USE_FOREIGN_GROUP,
   type Requirement,
 } from "./permissions.ts";
 import { kafka } from "./requests.ts";
@@ -189,7 +190,11 @@ function topicOperations(): Operation[] {
 }
 
 /** Returns the rows of the operations on a group, for callers that meet `mayUse`. */
-function groupOperations(groupId: string, mayUse: Requirement): Operation[] {
+function groupOperations(
+  groupId: string,
+  mayUse: Requirement,
+  mayDelete: Requirement = mayUse,
+): Operation[] {
   const usesOffsets = allOf(mayUse, CONSUME);
   const fetch = (topics: unknown, versionMin = 0) =>
     kafka(offsets.OFFSET_FETCH, {
@@ -229,7 +234,7 @@ function groupOperations(groupId: string, mayUse: Requirement): Operation[] {
     }),
     row(
       kafka(offsets.OFFSET_DELETE, { groupId, ...partition({}) }),
-      usesOffsets,
+      allOf(mayDelete, CONSUME),
       "leader",
     ),
     row(
@@ -241,7 +246,11 @@ function groupOperations(groupId: string, mayUse: Requirement): Operation[] {
       "leader",
     ),
     row(kafka(groups.LIST_GROUPS, {}), mayUse, "leader", { lists: groupId }),
-    row(kafka(groups.DELETE_GROUPS, { groupIds: [groupId] }), mayUse, "leader"),
+    row(
+      kafka(groups.DELETE_GROUPS, { groupIds: [groupId] }),
+      mayDelete,
+      "leader",
+    ),
   ].map((operation) => ({ ...operation, setup: withGroups }));
   // Member IDs are random, so these rows send a wrong one.
   const fenced = { status: "FENCED_INSTANCE_ID" };
@@ -291,5 +300,9 @@ export const KAFKA_OPERATIONS: readonly Operation[] = [
     },
   ),
   ...groupOperations("own", ANY_PERMISSION),
-  ...groupOperations("foreign", CLUSTER_ADMIN),
+  ...groupOperations(
+    "foreign",
+    MAY_USE_FOREIGN_GROUP,
+    MAY_DELETE_FOREIGN_GROUP,
+  ),
 ];

@@ -29,6 +29,21 @@ export function has(action: Action, name: string): Requirement {
     grants.some((grant) => grant[0] === action && matches(grant[1]));
 }
 
+/** Requires one of some actions on a resource such as "group:billing". No rule for logs grants it. */
+export function isGranted(resource: string, ...actions: Action[]): Requirement {
+  const isMet = anyOf(...actions.map((action) => has(action, resource)));
+  return (grants) => isMet(grants.filter(([, name]) => name.includes(":")));
+}
+
+export const MAY_USE_FOREIGN_GROUP: Requirement = anyOf(
+  has("admin", "*"),
+  isGranted("group:foreign", "consume", "admin"),
+);
+export const MAY_DELETE_FOREIGN_GROUP: Requirement = anyOf(
+  has("admin", "*"),
+  isGranted("group:foreign", "admin"),
+);
+
 /** Requires all of `requirements`. */
 export function allOf(...requirements: Requirement[]): Requirement {
   return (grants) => requirements.every((isMet) => isMet(grants));
@@ -53,9 +68,18 @@ export const AUTHENTICATED: Requirement = () => true;
 const NAMED_LOGS = ["orders", "orders-answer", "orders-keys", "orders-topic"];
 const INDIRECT_LOGS = ["orders.dead", "orders-new", "orders-topic/1"];
 
+/** Patterns that select the resources named "foreign", and patterns that nearly do. */
+const FOREIGN = ["cursor:orders:foreign", "queue:orders:for*", "group:for*"];
+const NOT_FOREIGN = ["cursor:other:foreign", "queue:orders:for", "group:for"];
+const READER: readonly Grant[] = [["consume", "orders*"]];
+
 /** The policies. One that permits less comes before one that permits more. */
 export const POLICIES: readonly Policy[] = await Promise.all([
   ...subsetsOf(ACTIONS).map((actions) => createPolicy(actions, ["orders*"])),
+  createPolicy(["consume", "admin"], FOREIGN),
+  createPolicy(["consume", "admin"], NOT_FOREIGN, READER),
+  createPolicy(["consume"], FOREIGN, READER),
+  createPolicy(["admin"], FOREIGN, READER),
   createPolicy(ACTIONS, ["default"]),
   createPolicy(ACTIONS, NAMED_LOGS),
   createPolicy(ACTIONS, INDIRECT_LOGS),
@@ -81,20 +105,22 @@ function subsetsOf<T>(items: readonly T[]): T[][] {
   );
 }
 
-/** Returns a policy that gives "alice" each action on each pattern. */
+/** Returns a policy that gives "alice" each action on each pattern, and `otherGrants`. */
 export async function createPolicy(
   actions: readonly Action[],
   patterns: readonly string[],
+  otherGrants: readonly Grant[] = [],
 ): Promise<Policy> {
   const grants = actions.flatMap((action) =>
     patterns.map((pattern): Grant => [action, pattern])
-  );
+  ).concat(otherGrants);
   const policy = [
     "p, bob, *, *",
     ...grants.map(([action, pattern]) => `p, alice, ${pattern}, ${action}`),
   ].join("\n");
   return {
-    name: `${actions.join("+") || "nothing"} on ${patterns.join(",")}`,
+    name: `${actions.join("+") || "nothing"} on ${patterns.join(",")}` +
+      otherGrants.map((grant) => `, ${grant.join(" on ")}`).join(""),
     grants,
     authorizer: await Authorizer.create({ model: MODEL_TEMPLATE, policy }),
   };

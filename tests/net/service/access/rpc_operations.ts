@@ -2,6 +2,7 @@
  * The methods of the gRPC API. The permissions are those of docs/calls.md,
  * docs/security.md, docs/logs.md and docs/work_queues.md.
  */
+import type { Action } from "../../../../core/actions.ts";
 import { Log } from "../../../../net/rpc/gen/log/v1/log_pb.ts";
 import { Admin } from "../../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { Backups } from "../../../../net/rpc/gen/proglog/v1/backups_pb.ts";
@@ -25,13 +26,17 @@ import {
 import {
   allOf,
   ANY_PERMISSION,
+  anyOf,
   AUTHENTICATED,
   canSee,
   CLUSTER_ADMIN,
   has,
+  isGranted,
+  MAY_DELETE_FOREIGN_GROUP,
+  MAY_USE_FOREIGN_GROUP,
   type Requirement,
 } from "./permissions.ts";
-import { rpc } from "./requests.ts";
+import { type Request, rpc } from "./requests.ts";
 
 const log = "orders";
 const ORDERS_ID = 2;
@@ -188,17 +193,58 @@ const DRY_RUN = { variant: "as a dry run" };
 const OWN = { variant: "of the caller's" };
 const FOREIGN = { variant: "of another subject's" };
 
+/** Requires "consume" on the log, and "admin" on it or one of some actions on a resource. */
+function adminOrGranted(resource: string, ...actions: Action[]): Requirement {
+  return allOf(CONSUME, anyOf(ADMIN, isGranted(resource, ...actions)));
+}
+
+/** Returns the requests that advance a cursor. */
+function toAdvances(name: string): Request[] {
+  const { commit, subscribe } = Consumers.method;
+  return [
+    rpc(commit, { log, name, nextOffset: 2, durable: true }),
+    rpc(subscribe, { open: { log, cursor: name, clientId: "c" } }),
+  ];
+}
+
+/** Returns the rows of the cursor methods on the cursors of groups and queues. */
+function indirectCursorOperations(): Operation[] {
+  const { reset, deleteCursor } = Consumers.method;
+  const name = "kafka/foreign";
+  const ofGroup = { variant: "of another subject's group", setup: withGroups };
+  const ofQueue = { variant: "of another subject's queue", setup: withQueues };
+  const usesGroup = adminOrGranted("group:foreign", "consume", "admin");
+  const managesGroup = adminOrGranted("group:foreign", "admin");
+  const managesQueue = adminOrGranted("queue:orders:foreign", "admin");
+  return [
+    ...toAdvances(name).map((request) =>
+      row(request, usesGroup, "leader", ofGroup)
+    ),
+    ...[reset, deleteCursor].flatMap((method) => [
+      row(rpc(method, { log, name }), managesGroup, "leader", ofGroup),
+      row(
+        rpc(method, { log, name: "foreign" }),
+        managesQueue,
+        "leader",
+        ofQueue,
+      ),
+    ]),
+  ];
+}
+
 function cursorOperations(): Operation[] {
   const { method } = Consumers;
   const [own, foreign] = [{ log, name: "own" }, { log, name: "foreign" }];
-  const overrides = allOf(CONSUME, ADMIN);
+  const overrides = adminOrGranted("cursor:orders:foreign", "admin");
+  const shares = adminOrGranted("cursor:orders:foreign", "consume", "admin");
+  const worker = { options: { log, queue: "foreign" }, worker: "w" };
   const open = (cursor: string) => ({ open: { log, cursor, clientId: "c" } });
   return [
     row(rpc(method.putCursor, { log, name: "new" }), CONSUME, "leader"),
     row(rpc(method.putCursor, own), CONSUME, "leader", OWN),
     row(
       rpc(method.putCursor, { ...own, holdBytesMax: 1_000 }),
-      overrides,
+      allOf(CONSUME, ADMIN),
       "leader",
       { variant: "with a hold" },
     ),
@@ -216,11 +262,8 @@ function cursorOperations(): Operation[] {
         { variant: `with durable=${durable}` },
       )
     ),
-    row(
-      rpc(method.commit, { ...foreign, nextOffset: 1, durable: true }),
-      CONSUME,
-      "leader",
-      FOREIGN,
+    ...toAdvances("foreign").map((request) =>
+      row(request, shares, "leader", FOREIGN)
     ),
     ...[method.reset, method.deleteCursor].flatMap((method) => [
       row(rpc(method, own), CONSUME, "leader", OWN),
@@ -228,14 +271,20 @@ function cursorOperations(): Operation[] {
       row(rpc(method, { ...own, dryRun: true }), CONSUME, "leader", DRY_RUN),
     ]),
     row(rpc(method.subscribe, open("own")), CONSUME, "leader", OWN),
-    row(rpc(method.subscribe, open("foreign")), CONSUME, "leader", FOREIGN),
+    ...[
+      rpc(Queues.method.putQueue, { options: worker.options }),
+      rpc(Queues.method.takeJobs, worker),
+      rpc(Queues.method.work, { open: worker }),
+    ].map((request) =>
+      row(request, shares, "leader", { variant: "on another subject's cursor" })
+    ),
   ].map((operation) => ({ ...operation, setup: withCursors }));
 }
 
 function queueOperations(): Operation[] {
   const { method } = Queues;
   const [own, foreign] = [{ log, queue: "own" }, { log, queue: "foreign" }];
-  const overrides = allOf(CONSUME, ADMIN);
+  const overrides = adminOrGranted("queue:orders:foreign", "admin");
   const readsDead = allOf(CONSUME, has("consume", "orders.dead"));
   const requeues = allOf(readsDead, PRODUCE);
   const worker = { options: foreign, worker: "w" };
@@ -302,7 +351,7 @@ function queueOperations(): Operation[] {
     ),
     row(
       rpc(method.discardJobs, { ...foreign, ...dead }),
-      allOf(readsDead, ADMIN),
+      allOf(readsDead, overrides),
       "leader",
       { variant: "of another subject's dead jobs" },
     ),
@@ -440,7 +489,11 @@ function topicOperations(): Operation[] {
 }
 
 /** Returns the rows of the operations on a group, for callers that meet `mayUse`. */
-function groupOperations(name: string, mayUse: Requirement): Operation[] {
+function groupOperations(
+  name: string,
+  mayUse: Requirement,
+  mayDelete: Requirement = mayUse,
+): Operation[] {
   const { method } = Groups;
   const reset = { name, topics: [log], start: "START_EARLIEST" };
   const resets = allOf(mayUse, CONSUME);
@@ -456,11 +509,11 @@ function groupOperations(name: string, mayUse: Requirement): Operation[] {
       "leader",
       DRY_RUN,
     ),
-    row(rpc(method.delete, byPrefix), mayUse, "leader", {
+    row(rpc(method.delete, byPrefix), mayDelete, "leader", {
       variant: "by prefix",
       lists: name,
     }),
-    row(rpc(method.delete, { filter }), mayUse, "leader"),
+    row(rpc(method.delete, { filter }), mayDelete, "leader"),
   ].map((operation) => ({
     ...operation,
     setup: withGroups,
@@ -473,11 +526,16 @@ export const RPC_OPERATIONS: readonly Operation[] = [
   ...topicRecordOperations(),
   ...logOperations(),
   ...cursorOperations(),
+  ...indirectCursorOperations(),
   ...queueOperations(),
   ...adminOperations(),
   ...backupOperations(),
   ...storageOperations(),
   ...topicOperations(),
   ...groupOperations("own", ANY_PERMISSION),
-  ...groupOperations("foreign", CLUSTER_ADMIN),
+  ...groupOperations(
+    "foreign",
+    MAY_USE_FOREIGN_GROUP,
+    MAY_DELETE_FOREIGN_GROUP,
+  ),
 ];

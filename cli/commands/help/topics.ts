@@ -91,7 +91,15 @@ of a client certificate is its subject in policy.csv.
   $ proglog certs show               # show the days until they expire
   $ proglog certs renew              # agents reload the files automatically
 
-Keep ca-key.pem away from the agents: its holder can act as anyone.`,
+Keep ca-key.pem away from the agents: its holder can act as anyone.
+
+A line of policy.csv grants an action on logs, groups, cursors or queues. Here
+alice has the role shop, whose subjects share some groups and a cursor:
+
+  p, shop, orders, consume
+  p, shop, group:shop-*, *
+  p, shop, cursor:orders:billing, consume
+  g, alice, shop`,
   }],
   ["contexts", {
     summary:

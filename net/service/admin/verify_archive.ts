@@ -6,6 +6,7 @@ import type { Fields, Plain } from "../../rpc/types.ts";
 import { ANY_LOG } from "../node.ts";
 import { waitForCapacity } from "../records/fetch_stream.ts";
 import type { Sink } from "../types.ts";
+import { authorizeAdmin } from "./admin_access.ts";
 import { rethrowStoreError } from "./archive_probe.ts";
 import type { StorageContext } from "./enable_archive.ts";
 
@@ -40,6 +41,8 @@ export async function verifyArchive(
   const problems = report.problems.slice(0, PROBLEMS_MAX)
     .map((problem) => describeProblem(problem, replica.logs));
   await waitForCapacity(sink);
+  // The caller may have lost its access during a long verification.
+  authorizeAdmin(node, call);
   sink.send({
     report: { ...report, problems, problemCount: report.problems.length },
   });

@@ -24,7 +24,7 @@ import {
   type PartitionRef,
   PartitionResolver,
 } from "./group_access.ts";
-import { authorizeGroup, findOwner, identifyGroup } from "./group_store.ts";
+import { authorizeGroup, identifyGroup } from "./group_store.ts";
 
 /**
  * The idle time after which a commit is written even if it changes nothing, so
@@ -62,11 +62,6 @@ export async function commitOffsets(
 ): Promise<readonly CommitFailure[]> {
   const leaderTerm = group.leaderTerm.confirmed ??
     await group.leaderTerm.confirm();
-  // A commit in flight may be creating the group, which determines its owner.
-  const creation = findOwner(group, groupId) === undefined
-    ? group.offsetWriter.pending(groupId)
-    : undefined;
-  if (creation !== undefined) await creation;
   leaderTerm.throwIfAborted();
   checkStateComplete(group);
   authorizeGroup(group, call.peer, groupId);

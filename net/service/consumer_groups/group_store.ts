@@ -42,6 +42,7 @@ interface Group {
   readonly replica: GroupReplica;
   readonly guard: Guard;
   readonly coordinator: Pick<Coordinator, "ownerOf">;
+  readonly offsetWriter: { pendingOwner(groupId: string): string | undefined };
 }
 
 /** A generation to store. `owner` applies only if the group is new. */
@@ -124,6 +125,11 @@ export function findOwner(group: Group, groupId: string): string | undefined {
     group.coordinator.ownerOf(groupId);
 }
 
+/** Like `findOwner`, but includes a group that a commit in flight is creating. */
+function findCreator(group: Group, groupId: string): string | undefined {
+  return findOwner(group, groupId) ?? group.offsetWriter.pendingOwner(groupId);
+}
+
 /** Returns the identity of a group, or the one that the caller would create. */
 export function identifyGroup(
   group: Group,
@@ -133,7 +139,7 @@ export function identifyGroup(
   return group.replica.consumerGroups.get(id) ?? {
     id,
     cursorName: toCursorName(id),
-    owner: findOwner(group, id) ?? caller.subject ?? "",
+    owner: findCreator(group, id) ?? caller.subject ?? "",
   };
 }
 
@@ -163,7 +169,11 @@ export function authorizeGroup(
 
 /** Returns a group as a resource whose access can be decided. */
 export function toGroupResource(group: Group, groupId: string): Resource {
-  return { kind: "group", name: groupId, createdBy: findOwner(group, groupId) };
+  return {
+    kind: "group",
+    name: groupId,
+    createdBy: findCreator(group, groupId),
+  };
 }
 
 /**

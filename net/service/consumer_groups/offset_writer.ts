@@ -47,8 +47,11 @@ interface QueuedSlice extends Slice {
 export class OffsetWriter {
   readonly #replica: GroupReplica;
   readonly #queue: QueuedSlice[] = [];
-  /** The end of the latest unfinished commit of each group. */
-  readonly #lastWrites = new Map<string, Promise<unknown>>();
+  /** The end of the latest unfinished commit of each group, and the owner that it names. */
+  readonly #lastWrites = new Map<
+    string,
+    { readonly end: Promise<unknown>; readonly owner: string }
+  >();
   #queuedBytes = 0;
   #isWriting = false;
 
@@ -61,7 +64,12 @@ export class OffsetWriter {
    * succeeded or failed, or undefined if there are none.
    */
   pending(groupId: string): Promise<unknown> | undefined {
-    return this.#lastWrites.get(groupId);
+    return this.#lastWrites.get(groupId)?.end;
+  }
+
+  /** Returns the owner that a group's commits in flight name, if there are any. */
+  pendingOwner(groupId: string): string | undefined {
+    return this.#lastWrites.get(groupId)?.owner;
   }
 
   /**
@@ -85,11 +93,11 @@ export class OffsetWriter {
       return written.promise;
     });
     const end = Promise.allSettled(writes).then(() => {
-      if (this.#lastWrites.get(group.id) === end) {
+      if (this.#lastWrites.get(group.id)?.end === end) {
         this.#lastWrites.delete(group.id);
       }
     });
-    this.#lastWrites.set(group.id, end);
+    this.#lastWrites.set(group.id, { end, owner: group.owner });
     if (!this.#isWriting) void this.#drain();
     return end.then(() => Promise.all(writes)).then((lists) => lists.flat());
   }

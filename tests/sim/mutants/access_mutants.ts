@@ -22,6 +22,65 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     find: 'this.#calls.authorize(name, "produce");',
     replace: "",
   }),
+  killedByRow(
+    "commit_to_the_cursor_of_another_subject",
+    "Consumers/Commit of another",
+    {
+      file: "net/service/consumers/cursor_changes.ts",
+      find: 'authorizeCursor(group, call.peer, { cursor, access: "use" });',
+      replace: "",
+    },
+  ),
+  killedByRow(
+    "delete_a_group_with_the_grant_consume",
+    "DeleteGroups in the foreign",
+    {
+      file: "net/service/ownership.ts",
+      find: "isUse && isGranted",
+      replace: "isGranted",
+    },
+  ),
+  killedByOwnershipTest("ignore_reserved_names", "reserved queues", {
+    file: "net/service/ownership.ts",
+    find: "!resources?.isReserved(resource) ||",
+    replace: "true ||",
+  }),
+  killedByOwnershipTest(
+    "create_partitions_in_the_names_of_another_team",
+    "keeps partitions out",
+    {
+      file: "net/auth/resource_rules.ts",
+      find: "return isExcluded;",
+      replace: "return false;",
+    },
+  ),
+  killedByOwnershipTest(
+    "race_for_the_creation_of_a_shared_group",
+    "concurrent first commits",
+    {
+      file: "net/service/consumer_groups/group_store.ts",
+      find: " ?? group.offsetWriter.pendingOwner(groupId)",
+      replace: "",
+    },
+  ),
+  killedByRevocationTest(
+    "deliver_a_forwarded_response_after_a_revocation",
+    "withholds a job",
+    {
+      file: "net/service/forward.ts",
+      find: "  try {\n    authorize();",
+      replace: "  try {",
+    },
+  ),
+  killedByRevocationTest(
+    "keep_an_idle_stream_after_a_revocation",
+    "an idle ConsumeStream",
+    {
+      file: "net/service/access_watcher.ts",
+      find: "watch.onDenied(error);",
+      replace: "",
+    },
+  ),
   {
     name: "trust_a_provisional_permission_on_a_partition",
     edits: [{
@@ -54,5 +113,23 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
 /** Returns a mutant that the rows of one operation must kill. */
 function killedByRow(name: string, filter: string, edit: Edit): Mutant {
   const file = "tests/net/service/access/operations_test.ts";
+  return { name, edits: [edit], killers: [{ kind: "test", file, filter }] };
+}
+
+function killedByOwnershipTest(
+  name: string,
+  filter: string,
+  edit: Edit,
+): Mutant {
+  const file = "tests/net/service/ownership_test.ts";
+  return { name, edits: [edit], killers: [{ kind: "test", file, filter }] };
+}
+
+function killedByRevocationTest(
+  name: string,
+  filter: string,
+  edit: Edit,
+): Mutant {
+  const file = "tests/net/service/access/revocation_test.ts";
   return { name, edits: [edit], killers: [{ kind: "test", file, filter }] };
 }

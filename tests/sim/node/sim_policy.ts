@@ -11,8 +11,8 @@ import { AclGuard } from "../../../net/service/guard.ts";
 import { fail } from "../world/fail.ts";
 import type { Machine } from "../world/host.ts";
 
-/** The permissions that the guest can be given. */
-export const GRANTS = ["none", "produce", "consume", "admin"] as const;
+/** The permissions that the guest can be given. "team" is a role with `TEAM_RULES`. */
+export const GRANTS = ["none", "produce", "consume", "admin", "team"] as const;
 /** A permission of the guest. */
 export type Grant = typeof GRANTS[number];
 
@@ -20,11 +20,30 @@ export type Grant = typeof GRANTS[number];
 const RELOAD_MAX_MS = 4_000;
 const NO_TLS = { cert: "", key: "", ca: "" };
 
+/** The name of a cursor and a group that "root" creates and shares with the role "team". */
+export const SHARED_NAME = "team-shared";
+/** The name of a queue, and of a topic's partitions, that are reserved for another subject. */
+export const RESERVED_NAME = "reserved";
+
+const COMMON_RULES = [
+  "p, root, *, *",
+  "p, kafka, *, *",
+  `p, other, queue:${RESERVED_NAME}, create`,
+  `p, other, ${RESERVED_NAME}/*, create`,
+];
+const TEAM_RULES = [
+  "p, team, *, consume",
+  "p, team, cursor:team-*, consume",
+  "p, team, group:team-*, consume",
+  `p, team, ${RESERVED_NAME}, create`,
+];
+
 const AUTHORIZERS = new Map<Grant, Authorizer>();
 for (const grant of GRANTS) {
-  const rules = ["root, *, *", "kafka, *, *"];
-  if (grant !== "none") rules.push(`guest, *, ${grant}`);
-  const policy = rules.map((rule) => `p, ${rule}\n`).join("");
+  const rules = [...COMMON_RULES, ...TEAM_RULES];
+  if (grant === "team") rules.push("g, guest, team");
+  else if (grant !== "none") rules.push(`p, guest, *, ${grant}`);
+  const policy = rules.join("\n");
   AUTHORIZERS.set(
     grant,
     await Authorizer.create({ model: MODEL_TEMPLATE, policy }),
@@ -65,6 +84,9 @@ export class SimPolicy {
         get generation() {
           return holder.version + 1;
         },
+        get resources() {
+          return current().resources;
+        },
         authorize: (request) => current().authorize(request),
         hasAnyPermission: (subject) => current().hasAnyPermission(subject),
       }),
@@ -82,15 +104,18 @@ export class SimPolicy {
   }
 
   /**
-   * Begins a request of the guest that needs the permission `needed`. The result
+   * Begins a request of the guest that needs one of the permissions `needed`. The result
    * checks its decision against the versions that any agent held meanwhile.
    */
-  begin(operation: string, needed: Grant): (isAllowed: boolean) => void {
+  begin(
+    operation: string,
+    needed: readonly Grant[],
+  ): (isAllowed: boolean) => void {
     const held = [...this.#holders.values()].map(({ version }) => version);
     const oldest = Math.min(this.#versions.length - 1, ...held);
     return (isAllowed) => {
       const grants = this.#versions.slice(oldest);
-      if (grants.some((grant) => (grant === needed) === isAllowed)) return;
+      if (grants.some((grant) => needed.includes(grant) === isAllowed)) return;
       const decision = isAllowed ? "allowed" : "denied";
       fail(`Policy: ${operation} was ${decision} to a guest with ${grants}`);
     };

@@ -11,8 +11,16 @@ import {
   FETCH,
   PRODUCE,
 } from "../../../../net/protocol/kafka/messages/records.ts";
+import { OFFSET_FETCH } from "../../../../net/protocol/kafka/messages/offsets.ts";
+import { CREATE_TOPICS } from "../../../../net/protocol/kafka/messages/topics.ts";
+import { MAIN_TOPIC } from "../model/cluster_model.ts";
 import type { LogModel } from "../model/log_model.ts";
-import { type Grant, GRANTS } from "../sim_policy.ts";
+import {
+  type Grant,
+  GRANTS,
+  RESERVED_NAME,
+  SHARED_NAME,
+} from "../sim_policy.ts";
 import { appendOverHttp, type HttpProtocol } from "./http_clients.ts";
 import { sendHttp } from "./http_requests.ts";
 import { toFetchRequest } from "./kafka_consumers.ts";
@@ -35,20 +43,26 @@ export class Guest implements Workload {
   readonly #context: WorkloadContext;
   readonly #client: ProglogClient;
   readonly #session: KafkaSession;
-  /** The operations, with the permissions that the manual requires for them. */
+  /** The operations, each with the permissions that allow it according to the manual. */
   readonly #operations: readonly (readonly [
     name: string,
-    needed: Grant,
+    needed: readonly Grant[],
     run: (log: LogModel) => Promise<Decision>,
   ])[] = [
-    ["a native append", "produce", (log) => this.#append(log)],
-    ["a stream append", "produce", (log) => this.#post(log, "stream")],
-    ["a JSON append", "produce", (log) => this.#post(log, "json")],
-    ["Produce", "produce", (log) => this.#produce(log)],
-    ["a stream read", "consume", (log) => this.#readStream(log)],
-    ["Fetch", "consume", (log) => this.#fetch(log)],
-    ["a trim", "admin", (log) => this.#trim(log)],
-    ["DeleteRecords", "admin", (log) => this.#deleteRecords(log)],
+    ["a native append", ["produce"], (log) => this.#append(log)],
+    ["a stream append", ["produce"], (log) => this.#post(log, "stream")],
+    ["a JSON append", ["produce"], (log) => this.#post(log, "json")],
+    ["Produce", ["produce"], (log) => this.#produce(log)],
+    ["a stream read", ["consume", "team"], (log) => this.#readStream(log)],
+    ["Fetch", ["consume", "team"], (log) => this.#fetch(log)],
+    ["a trim", ["admin"], (log) => this.#trim(log)],
+    ["DeleteRecords", ["admin"], (log) => this.#deleteRecords(log)],
+    ["a commit to a shared cursor", ["team"], () => this.#commit()],
+    ["a group's description", ["team", "admin"], () => this.#describeGroup()],
+    ["OffsetFetch", ["team", "admin"], () => this.#fetchOffsets()],
+    ["a group's deletion", ["admin"], () => this.#deleteGroup()],
+    ["a reserved queue", [], () => this.#createQueue()],
+    ["a reserved partition", [], () => this.#createTopic()],
   ];
 
   constructor(context: WorkloadContext) {
@@ -113,14 +127,59 @@ export class Guest implements Workload {
     return this.#decideKafka(response?.topics[0]?.partitions[0]);
   }
 
-  async #trim(log: LogModel): Promise<Decision> {
-    try {
-      await this.#client.trim({ log: log.name, before: requestTrim(log) });
-      return true;
-    } catch (error) {
-      if (!isProglogError(error)) throw error;
-      return decide(false, error.code === "permission_denied");
-    }
+  #trim(log: LogModel): Promise<Decision> {
+    return decideNative(
+      this.#client.trim({ log: log.name, before: requestTrim(log) }),
+    );
+  }
+
+  /** Commits to a cursor that "root" has created. */
+  async #commit(): Promise<Decision> {
+    const cursor = { cursor: SHARED_NAME };
+    const { cursors } = this.#context.machine.client;
+    if (!await decideNative(cursors.put(cursor))) return undefined;
+    return decideNative(
+      this.#client.cursors.commit({ ...cursor, nextOffset: 0 }),
+    );
+  }
+
+  async #describeGroup(): Promise<Decision> {
+    if (!await this.#createGroup()) return undefined;
+    return decideNative(this.#client.groups.describe(SHARED_NAME));
+  }
+
+  async #deleteGroup(): Promise<Decision> {
+    if (!await this.#createGroup()) return undefined;
+    return decideNative(
+      this.#client.groups.delete({ names: [SHARED_NAME] }, "dry_run"),
+    );
+  }
+
+  async #fetchOffsets(): Promise<Decision> {
+    if (!await this.#createGroup()) return undefined;
+    const request = { groupId: SHARED_NAME, topics: null };
+    return this.#decideKafka(
+      await this.#session.request(OFFSET_FETCH, 7, request),
+    );
+  }
+
+  /** Creates the shared group as "root", unless it exists. */
+  #createGroup(): Promise<Decision> {
+    const { groups } = this.#context.machine.client;
+    return decideNative(
+      groups.reset(SHARED_NAME, { topics: [MAIN_TOPIC], offset: 0 }),
+    );
+  }
+
+  #createQueue(): Promise<Decision> {
+    return decideNative(this.#client.queues.put({ queue: RESERVED_NAME }));
+  }
+
+  async #createTopic(): Promise<Decision> {
+    const topics = [{ name: RESERVED_NAME, numPartitions: 2 }];
+    const request = { topics, timeoutMs: 5_000, validateOnly: true };
+    const response = await this.#session.request(CREATE_TOPICS, 5, request);
+    return this.#decideKafka(response?.topics[0]);
   }
 
   async #deleteRecords(log: LogModel): Promise<Decision> {
@@ -132,7 +191,8 @@ export class Guest implements Workload {
   #decideKafka(result: { errorCode: number } | undefined): Decision {
     const isAllowed = decide(
       result?.errorCode === KAFKA_ERROR.NONE,
-      result?.errorCode === KAFKA_ERROR.TOPIC_AUTHORIZATION_FAILED,
+      result?.errorCode === KAFKA_ERROR.TOPIC_AUTHORIZATION_FAILED ||
+        result?.errorCode === KAFKA_ERROR.GROUP_AUTHORIZATION_FAILED,
     );
     if (isAllowed === undefined) this.#session.forgetLeader();
     return isAllowed;
@@ -150,6 +210,16 @@ export function requestTrim({ history }: LogModel): number {
   const before = Math.floor(history.knownEnd / 2);
   history.deletions.recordTrimRequest(before);
   return before;
+}
+
+async function decideNative(request: Promise<unknown>): Promise<Decision> {
+  try {
+    await request;
+    return true;
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    return decide(false, error.code === "permission_denied");
+  }
 }
 
 function decideHttp(status: number | undefined): Decision {

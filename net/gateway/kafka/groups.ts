@@ -19,8 +19,9 @@ import {
   route,
 } from "./route.ts";
 
-/** The bits of READ, DELETE and DESCRIBE. Access to a group grants all three. */
-const GROUP_OPERATIONS = (1 << 3) | (1 << 6) | (1 << 8);
+/** The bits of READ and DESCRIBE, which every user of a group has. */
+const USE_OPERATIONS = (1 << 3) | (1 << 8);
+const DELETE_OPERATION = 1 << 6;
 /** The type of a group that uses JoinGroup and SyncGroup. */
 const GROUP_TYPE = "classic";
 
@@ -70,7 +71,8 @@ async function describe(
         groupInstanceId: member.instanceId,
       })),
       authorizedOperations: request.includeAuthorizedOperations
-        ? GROUP_OPERATIONS
+        ? USE_OPERATIONS |
+          (operations.mayDelete(call, groupId) ? DELETE_OPERATION : 0)
         : undefined,
     };
   });

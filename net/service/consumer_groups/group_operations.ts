@@ -5,6 +5,7 @@
 import { isProglogError, type ProglogError } from "../../../core/errors.ts";
 import type { GroupDescription } from "../../../core/kafka/types.ts";
 import type { Dispatcher, UnaryOperation } from "../dispatcher.ts";
+import { createAccessPredicate } from "../ownership.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { ANY_LOG } from "../node.ts";
 import type { Call } from "../types.ts";
@@ -26,7 +27,7 @@ import {
 } from "./fetch_offsets.ts";
 import { groupBarrier } from "./group_access.ts";
 import { listUsableGroups } from "./group_filter.ts";
-import { authorizeGroup } from "./group_store.ts";
+import { authorizeGroup, toGroupResource } from "./group_store.ts";
 
 /** A group, undefined if it does not exist, or why the caller cannot see it. */
 export type DescribedGroup = GroupDescription | ProglogError | undefined;
@@ -59,6 +60,8 @@ export interface ConsumerGroupOperations {
   /** Lists the groups that the caller may use. A follower lists none. */
   readonly list: UnaryOperation<undefined, readonly GroupSummary[]>;
   readonly delete: UnaryOperation<{ readonly groupId: string }, void>;
+  /** Reports whether the caller is permitted to delete a group that it may use. */
+  mayDelete(call: Call, groupId: string): boolean;
 }
 
 /** Returns the operations on consumer groups. */
@@ -89,6 +92,11 @@ export function consumerGroupOperations(
       (call, groupIds) => describeGroups(group(), call, groupIds),
     ),
     list: dispatcher.withoutMethod(spec, (call) => listGroups(group(), call)),
+    mayDelete: ({ peer }, groupId) =>
+      createAccessPredicate(group().guard, peer)(
+        toGroupResource(group(), groupId),
+        "manage",
+      ),
     delete: dispatcher.audited(
       "ConsumerGroups.Delete",
       dispatcher.withoutMethod(

@@ -130,7 +130,7 @@ Deno.test("commits of an older lease are fenced, and a reset ends the lease", as
   });
 });
 
-Deno.test("only a cursor's creator and the log's administrators can reset or delete it", async () => {
+Deno.test("only a cursor's creator and the log's administrators can move or delete it", async () => {
   const directory = Deno.makeTempDirSync({ prefix: "proglog_owners_" });
   try {
     initSecurityFiles({ directory });
@@ -166,10 +166,10 @@ Deno.test("only a cursor's creator and the log's administrators can reset or del
       await dashboard.cursors.delete(own);
       await dashboard.cursors.put(own);
       await team.cursors.delete(own);
-      for await (const { value } of dashboard.subscribe(theirs)) {
-        assert.equal(text.decode(value), "a");
-        break;
-      }
+      await assert.rejects(Array.fromAsync(dashboard.subscribe(theirs)), {
+        code: "permission_denied",
+        message: /root created it.*consume on "cursor:default:team-a"/,
+      });
     });
   } finally {
     Deno.removeSync(directory, { recursive: true });

@@ -2,7 +2,10 @@
 import assert from "node:assert/strict";
 import { MODEL_TEMPLATE } from "../../../certs/acl_templates.ts";
 import { Authorizer } from "../../../net/auth/authorizer.ts";
-import { JOIN_GROUP } from "../../../net/protocol/kafka/messages/groups.ts";
+import {
+  DESCRIBE_GROUPS,
+  JOIN_GROUP,
+} from "../../../net/protocol/kafka/messages/groups.ts";
 import { OFFSET_COMMIT } from "../../../net/protocol/kafka/messages/offsets.ts";
 import {
   CREATE_PARTITIONS,
@@ -226,5 +229,21 @@ Deno.test("authorizeResource() keeps partitions out of the log names of another 
     await setRules(cluster, owner, ...rules);
     await run(cluster, grow(index + 2), "alice");
   }
+  await cluster.stop();
+});
+
+Deno.test("DescribeGroups reports the operation DELETE only to a subject that may delete the group", async () => {
+  const cluster = await startCluster(withGroups);
+  await setRules(cluster, "p, shop, group:foreign, consume");
+  const request = kafka(DESCRIBE_GROUPS, {
+    groupIds: ["own", "foreign"],
+    includeAuthorizedOperations: true,
+  });
+  const { groups } = JSON.parse(await run(cluster, request, "alice"));
+  const [read, remove, describe] = [8, 64, 256];
+  assert.deepEqual(groups.map((group) => group.authorizedOperations), [
+    read + remove + describe,
+    read + describe,
+  ]);
   await cluster.stop();
 });

@@ -74,6 +74,10 @@ const COMMANDS: ReadonlyMap<string, () => Promise<AnyCommand>> = new Map([
     async () => (await import("./commands/monitor/doctor.ts")).doctorCommand(),
   ],
   [
+    "usage",
+    async () => (await import("./commands/monitor/usage.ts")).usageCommand(),
+  ],
+  [
     "members",
     async () =>
       (await import("./commands/cluster/members.ts")).membersCommand(),

@@ -150,7 +150,8 @@ export const PRODUCER_COUNT_MAX = 100_000;
 export const PRODUCER_REQUESTS_MAX = 1_280_000;
 
 // Logs of a group (core/cluster/logs.ts). These limits also affect the
-// replicated state.
+// replicated state. core/cluster/tables.ts adds headroom to the numbers of logs,
+// cursors, queues and consumer groups.
 
 /** Maximum number of logs, not counting "default". */
 export const LOG_COUNT_MAX = 100_000;

@@ -19,7 +19,7 @@ const GROUPS: readonly (readonly [heading: string, names: string])[] = [
     "Read and write:",
     "produce consume get work queues copy logs topics groups cursors trim",
   ],
-  ["Watch:", "status top health explain doctor console servers members"],
+  ["Watch:", "status top health explain doctor usage console servers members"],
   [
     "Change the cluster:",
     "transfer-leader drain remove leave gossip feature-level log-level",

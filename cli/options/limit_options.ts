@@ -23,7 +23,7 @@ export function limitOptions() {
     .addOption(
       listOption(
         "--limit <subject:resource=n>",
-        "per-subject limit on this node for connections, requests per second or bytes per second, such as *:requests=1000 (every subject) or alice:bytes=10MB",
+        "per-subject limit on requests or bytes per second, or on connections, logs, cursors, queues, groups or producers, such as *:requests=1000 (every subject) or alice:logs=500",
         parseLimitRule,
       ),
     )
@@ -44,7 +44,9 @@ function parseLimitRule(text: string): Parsed<LimitRule> {
   ): candidate is LimitedResource => candidate === name);
   if (resource === undefined) {
     const message =
-      `Invalid limit "${text}": use a form such as *:requests=1000, alice:bytes=10MB or alice:connections=20`;
+      `Invalid limit "${text}": use a form such as *:requests=1000, alice:bytes=10MB or alice:connections=20; the resources are ${
+        LIMITED_RESOURCES.join(", ")
+      }`;
     return { ok: false, message };
   }
   const range = { min: 1, max: Number.MAX_SAFE_INTEGER };

@@ -6,6 +6,13 @@ import { DAY_MS } from "../../core/timing/time.ts";
 import { formatDuration, formatSize } from "../../core/text/units.ts";
 import type { GetStatusResponse } from "../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import type { NodeStatus } from "../console/ui/messages.ts";
+import {
+  formatSubject,
+  formatUsedPercent,
+  isNearLimit,
+  listTables,
+  type NodeTable,
+} from "./table_usage.ts";
 
 const CERTIFICATE_DAYS_MIN = 30;
 const FREE_BYTES_MIN = 1e9;
@@ -21,6 +28,7 @@ export interface NodeProblem {
   readonly kind:
     | "certificate"
     | "low_disk"
+    | "full_table"
     | "disk_writable"
     | "records_complete"
     | "failed_check"
@@ -37,6 +45,8 @@ export interface NodeProblem {
   readonly summary: string;
   /** The cause or the extent of the problem, which may be long. */
   readonly detail?: string;
+  /** The name of the table, for "full_table". */
+  readonly table?: string;
 }
 
 /** Yields the problems of a node, except those of its packs and the archive. */
@@ -64,6 +74,21 @@ export function* checkNodeStatus(
     };
   }
   yield* checkLogs(status);
+  yield* listTables([{ status }]).filter(isNearLimit).map(describeFullTable);
+}
+
+function describeFullTable(table: NodeTable): NodeProblem {
+  const { name, port, limit, holders: [largest] } = table;
+  const user = port === "" ? "the cluster" : `its ${port} port`;
+  return {
+    kind: "full_table",
+    table: name,
+    summary: `${user} uses ${
+      formatUsedPercent(table)
+    } of the limit of ${limit} ${name}`,
+    ...(largest &&
+      { detail: `${formatSubject(largest.subject)} holds ${largest.used}` }),
+  };
 }
 
 function describeFailedCheck(name: string): NodeProblem {

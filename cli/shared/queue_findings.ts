@@ -7,6 +7,7 @@ import type { ClusterSnapshot } from "../commands/monitor/cluster_snapshot.ts";
 import { withClient } from "./connection.ts";
 import type { ClientOptions } from "../options/options.ts";
 import { formatCount, listQueues } from "./queue_table.ts";
+import { formatCommand } from "../text/command_line.ts";
 
 /**
  * Maximum time that a job may be overdue before it is reported as a problem.
@@ -26,6 +27,7 @@ export interface QueueFinding {
     | "deleted_jobs"
     | "holds_retention"
     | "dead_letters"
+    | "unwritten_letters"
     | "old_job"
     | "unknown";
   /** The affected queue, such as "queue mail of log jobs". */
@@ -59,7 +61,6 @@ export async function checkQueues(
 export function findQueueProblems(info: QueueInfo): QueueFinding[] {
   const { log, queue, oldest, workers, deleted, deadLetters = 0 } = info;
   const subject = `queue ${queue} of log ${log}`;
-  const queueArguments = `${log} --queue ${queue}`;
   const findings: QueueFinding[] = [];
   const addFinding = (
     kind: QueueFinding["kind"],
@@ -71,14 +72,18 @@ export function findQueueProblems(info: QueueInfo): QueueFinding[] {
     addFinding(
       "at_limit",
       `at its limit of ${limit} that are delayed, failed or blocked, so later jobs wait`,
-      `Move jobs with long delays to a separate log, or discard jobs: \`proglog queues jobs ${queueArguments}\` lists them`,
+      `Move jobs with long delays to a separate log, or discard jobs: ${
+        suggest("queues jobs", [log], { queue })
+      } lists them`,
     );
   }
   if (deleted > 0) {
     addFinding(
       "deleted_jobs",
       `a trim or retention has deleted ${formatCount(deleted, "open job")}`,
-      `Produce them again, and check the limits with \`proglog logs describe ${log}\``,
+      `Produce them again, and check the limits with ${
+        suggest("logs describe", [log])
+      }`,
     );
   }
   if (workers === 0 && info.retentionHeldMs > 0) {
@@ -86,20 +91,32 @@ export function findQueueProblems(info: QueueInfo): QueueFinding[] {
     addFinding(
       "holds_retention",
       `has no workers, and its open jobs keep records ${heldDuration} beyond the log's age limit`,
-      `Start a worker, or delete the queue with \`proglog cursors delete ${queue} --log ${log}\``,
+      `Start a worker, or delete the queue with ${
+        suggest("cursors delete", [queue], { log })
+      }`,
+    );
+  }
+  if (info.unwrittenLetters !== undefined) {
+    addFinding(
+      "unwritten_letters",
+      describeUnwrittenLetters(info.unwrittenLetters),
+      "The jobs stay open, and their dead letters are written when the cause is fixed",
     );
   }
   if (deadLetters > 0) {
     addFinding(
       "dead_letters",
       formatCount(deadLetters, "dead letter"),
-      `See the reasons with \`proglog queues failures ${queueArguments}\`, then retry or discard the jobs`,
+      `See the reasons with ${
+        suggest("queues failures", [log], { queue })
+      }, then retry or discard the jobs`,
     );
   }
   if (oldest !== undefined && oldest.ageMs > JOB_AGE_MAX_MS) {
     const age = formatDuration(oldest.ageMs);
-    const showCommand =
-      `\`proglog queues show ${log} ${oldest.offset} --queue ${queue}\``;
+    const showCommand = suggest("queues show", [log, `${oldest.offset}`], {
+      queue,
+    });
     addFinding(
       "old_job",
       `job ${oldest.offset} has been due for ${age}${describeOldestJob(info)}`,
@@ -109,6 +126,18 @@ export function findQueueProblems(info: QueueInfo): QueueFinding[] {
     );
   }
   return findings;
+}
+
+/** Describes the dead letters of a queue that cannot be written. */
+export function describeUnwrittenLetters(
+  { count, reason }: NonNullable<QueueInfo["unwrittenLetters"]>,
+): string {
+  return `${formatCount(count, "dead letter")} cannot be written: ${reason}`;
+}
+
+/** Returns a command line in backquotes. */
+function suggest(...command: Parameters<typeof formatCommand>): string {
+  return `\`${formatCommand(...command)}\``;
 }
 
 function describeOldestJob({ oldest, workers }: QueueInfo): string {

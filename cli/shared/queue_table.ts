@@ -109,6 +109,7 @@ export function queueToJson({ oldest, ...info }: QueueInfo) {
     deleted: info.deleted,
     dead_letters: info.deadLetters ?? null,
     dead_log: info.deadLog ?? null,
+    unwritten_letters: info.unwrittenLetters ?? null,
     at_limit: info.isAtLimit,
     retention_held_ms: info.retentionHeldMs,
     oldest: oldest === undefined ? null : {

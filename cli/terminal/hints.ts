@@ -178,6 +178,8 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   stdout_closed: "Keep the reader running, or redirect stdout to a file",
   state_missing:
     "Put the file back, or move the directory away and start with an empty one and --join",
+  table_limit:
+    "An operator can see who holds what with `proglog usage`, and set quotas with --limit on the agents",
   temporary_file:
     "Set TMPDIR to a directory with enough space, or use an uncompressed file",
   too_old: "Install that version and try again; the data is intact",

@@ -35,6 +35,7 @@ import { RESTORE, type RestoreState } from "./restore_state.ts";
 import { joinSections, splitSections } from "./section_codec.ts";
 import { PRODUCERS, Sections } from "./sections.ts";
 import { STORAGE } from "./storage_state.ts";
+import { COMMAND_TABLES, TABLE_LIMITS } from "./tables.ts";
 
 const NO_BYTES = new Uint8Array(0);
 const ALL_FEATURES: readonly Feature[] = Object.values(FEATURES);
@@ -188,6 +189,10 @@ function findContentLevel(sections: Sections): LevelVersion {
   if ([...logs.ids()].some((id) => mayHaveGaps(logs.settings(id)!))) {
     used.push(FEATURES.packs);
   }
+  const usesHeadroom = COMMAND_TABLES.some((table) =>
+    sections.getHoldings(table).total > TABLE_LIMITS[table]
+  );
+  if (usesHeadroom) used.push(FEATURES.tableHeadroom);
   const levels = used.map(({ level }) => level);
   return getLevelVersion(Math.max(FEATURES.logs.level, ...levels));
 }

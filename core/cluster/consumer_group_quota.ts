@@ -12,13 +12,14 @@ import type {
   GroupIdentity,
   OffsetDetails,
 } from "./consumer_group_types.ts";
+import { type Holdings, SubjectCounts } from "./subject_counts.ts";
 
 /** The size that a group, generation or member counts in addition to its strings. */
 const ITEM_OVERHEAD_BYTES = 32;
 /** The size that an offset counts in addition to its metadata. */
 const OFFSET_OVERHEAD_BYTES = 16;
 /** The share of each limit that one authenticated subject may use. */
-const OWNER_SHARE = 0.5;
+export const OWNER_SHARE = 0.5;
 
 /** An amount of state, or a change of it. */
 export interface Usage {
@@ -26,29 +27,52 @@ export interface Usage {
   readonly bytes: number;
 }
 
-const NO_USAGE: Usage = { groups: 0, bytes: 0 };
+const OWNER_LIMITS: Usage = {
+  groups: OWNER_SHARE * CONSUMER_GROUP_COUNT_MAX,
+  bytes: OWNER_SHARE * CONSUMER_GROUP_BYTES_MAX,
+};
 
 /** The amount of state that the consumer groups use. */
 export class GroupQuota {
-  #total = NO_USAGE;
-  readonly #byOwner = new Map<string, Usage>();
+  readonly #getCapacity: () => number;
+  readonly #groups = new SubjectCounts();
+  readonly #bytes = new SubjectCounts();
+
+  /** Creates an unused quota. `getCapacity` returns the maximum number of groups. */
+  constructor(getCapacity: () => number) {
+    this.#getCapacity = getCapacity;
+  }
+
+  /** The number of groups by owner. */
+  get holdings(): Holdings {
+    return this.#groups;
+  }
 
   /** Describes the limit that a change would exceed, or returns undefined. */
   check(owner: string, change: Usage): string | undefined {
-    const total = findExceededLimit(this.#total, change, 1);
+    const total = findExceededLimit(change, {
+      usage: { groups: this.#groups.total, bytes: this.#bytes.total },
+      limits: { groups: this.#getCapacity(), bytes: CONSUMER_GROUP_BYTES_MAX },
+    });
     if (total !== undefined) return `the limit of ${total} has been reached`;
     if (owner === "") return undefined;
-    const usage = this.#byOwner.get(owner) ?? NO_USAGE;
-    const own = findExceededLimit(usage, change, OWNER_SHARE);
+    const own = findExceededLimit(change, {
+      usage: { groups: this.#groups.get(owner), bytes: this.#bytes.get(owner) },
+      limits: OWNER_LIMITS,
+    });
     return own && `the limit of ${own} per subject has been reached`;
   }
 
   /** Records a change. */
-  add(owner: string, change: Usage): void {
-    this.#total = sum(this.#total, change);
-    const usage = sum(this.#byOwner.get(owner) ?? NO_USAGE, change);
-    if (usage.groups === 0) this.#byOwner.delete(owner);
-    else this.#byOwner.set(owner, usage);
+  add(owner: string, { groups, bytes }: Usage): void {
+    this.#groups.add(owner, groups);
+    this.#bytes.add(owner, bytes);
+  }
+
+  /** Resets the usage to zero. */
+  clear(): void {
+    this.#groups.clear();
+    this.#bytes.clear();
   }
 }
 
@@ -83,18 +107,11 @@ function itemBytes(strings: readonly string[]): number {
 }
 
 function findExceededLimit(
-  usage: Usage,
   change: Usage,
-  share: number,
+  { usage, limits }: { readonly usage: Usage; readonly limits: Usage },
 ): string | undefined {
-  const countMax = share * CONSUMER_GROUP_COUNT_MAX;
-  const bytesMax = share * CONSUMER_GROUP_BYTES_MAX;
-  const { groups, bytes } = sum(usage, change);
-  if (change.groups > 0 && groups > countMax) return `${countMax} groups`;
-  if (change.bytes > 0 && bytes > bytesMax) return `${bytesMax} bytes`;
-  return undefined;
-}
-
-function sum(a: Usage, b: Usage): Usage {
-  return { groups: a.groups + b.groups, bytes: a.bytes + b.bytes };
+  const exceeded = (["groups", "bytes"] as const).find((unit) =>
+    change[unit] > 0 && usage[unit] + change[unit] > limits[unit]
+  );
+  return exceeded && `${limits[exceeded]} ${exceeded}`;
 }

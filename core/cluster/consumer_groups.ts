@@ -46,6 +46,7 @@ import type {
   CommittedEntry,
   ReplicatedState,
 } from "./replicated_state.ts";
+import type { Holdings } from "./subject_counts.ts";
 
 /** The tag of this section. It is permanent. */
 export const CONSUMER_GROUPS = 9;
@@ -94,13 +95,22 @@ export class ConsumerGroups implements ReplicatedState, CursorObserver {
   /** The groups by ID, in creation order. */
   readonly #groups = new Map<string, MutableGroup>();
   readonly #groupsByCursorName = new Map<string, MutableGroup>();
-  #quota = new GroupQuota();
+  readonly #quota: GroupQuota;
   #upload: Upload | undefined;
 
-  /** Creates an empty section that observes `parts.cursors`. */
-  constructor(parts: ConsumerGroupsParts) {
+  /**
+   * Creates an empty section that observes `parts.cursors`. `getCapacity` returns
+   * the maximum number of groups.
+   */
+  constructor(parts: ConsumerGroupsParts, getCapacity: () => number) {
+    this.#quota = new GroupQuota(getCapacity);
     this.#parts = parts;
     parts.cursors.observe(this);
+  }
+
+  /** The number of groups by owner. */
+  get holdings(): Holdings {
+    return this.#quota.holdings;
   }
 
   /** The number of groups. */
@@ -443,7 +453,7 @@ export class ConsumerGroups implements ReplicatedState, CursorObserver {
   reset(bytes: Uint8Array): void {
     this.#groups.clear();
     this.#groupsByCursorName.clear();
-    this.#quota = new GroupQuota();
+    this.#quota.clear();
     this.#upload = undefined;
     if (bytes.length === 0) return;
     const { groups, upload } = decodeSection(bytes);

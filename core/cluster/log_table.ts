@@ -10,12 +10,13 @@
  *    compacted away once they outnumber the other rows.
  */
 import type { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
-import type { LogId } from "../ids.ts";
+import { DEFAULT_LOG_ID, type LogId } from "../ids.ts";
 import {
   countLabelChars,
   DEFAULT_LOG_SETTINGS,
   type LogSettings,
 } from "./log_settings.ts";
+import { type Holdings, SubjectCounts } from "./subject_counts.ts";
 
 /** The names of the numeric columns. */
 const COLUMNS = [
@@ -58,7 +59,13 @@ export class LogTable {
   #settings: LogSettings[] = [];
   readonly #idsByName = new Map<string, LogId>();
   readonly #nameIndex = new NameIndex(this.#idsByName);
+  readonly #holdings = new SubjectCounts();
   #labelChars = 0;
+
+  /** The number of logs by creator, without the default log. */
+  get holdings(): Holdings {
+    return this.#holdings;
+  }
 
   /** The number of logs. */
   get size(): number {
@@ -133,6 +140,7 @@ export class LogTable {
     this.#names.push(name);
     this.#settings.push(this.#intern(settings, row - 1));
     this.#labelChars += countLabelChars(settings);
+    if (id !== DEFAULT_LOG_ID) this.#holdings.add(settings.createdBy, 1);
     this.#idsByName.set(name, id);
     this.#nameIndex.add(name);
     return row;
@@ -148,6 +156,7 @@ export class LogTable {
 
   /** Removes the log in a row. */
   remove(row: number): void {
+    this.#holdings.add(this.settings(row).createdBy, -1);
     this.#idsByName.delete(this.name(row));
     this.#nameIndex.remove(this.name(row));
     this.#names[row] = undefined;
@@ -170,6 +179,7 @@ export class LogTable {
     this.#names = [];
     this.#settings = [];
     this.#labelChars = 0;
+    this.#holdings.clear();
     this.#idsByName.clear();
     this.#nameIndex.clear();
   }

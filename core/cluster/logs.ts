@@ -36,6 +36,7 @@ import type {
   CommittedEntry,
   ReplicatedState,
 } from "./replicated_state.ts";
+import type { Holdings } from "./subject_counts.ts";
 
 /** The tag of this section. It is permanent. */
 export const LOGS = 2;
@@ -95,9 +96,27 @@ export class Logs implements ReplicatedState {
   #firstUnknownIndex = Infinity;
   /** Whether records were seen for a log whose "create" command was lost. */
   #isCreateCommandLost = false;
+  readonly #getCapacity: () => number;
 
-  constructor() {
+  /** Creates a section with the default log. `getCapacity` bounds the other logs. */
+  constructor(getCapacity: () => number = () => LOG_COUNT_MAX) {
+    this.#getCapacity = getCapacity;
     this.#addDefaultLog();
+  }
+
+  /** The number of logs by creator, without the default log. */
+  get holdings(): Holdings {
+    return this.#table.holdings;
+  }
+
+  /** Returns the rejection of `count` new logs if the table has no space for them. */
+  checkCapacity(count: number): Rejection | undefined {
+    const capacity = this.#getCapacity();
+    if (this.holdings.total + count <= capacity) return undefined;
+    return createRejection(
+      "too_large",
+      `Cannot create more logs: that would exceed the limit of ${capacity} logs`,
+    );
   }
 
   /** The number of logs, including `default`. */
@@ -616,12 +635,8 @@ export class Logs implements ReplicatedState {
   ): CommandResult {
     const table = this.#table;
     if (table.findId(name) !== undefined) return nameTakenRejection(name);
-    if (table.size > LOG_COUNT_MAX) {
-      return createRejection(
-        "too_large",
-        `Cannot create ${name}: the limit of ${LOG_COUNT_MAX} logs has been reached`,
-      );
-    }
+    const rejection = this.checkCapacity(1);
+    if (rejection !== undefined) return rejection;
     const settings = applyLogChange(
       { ...DEFAULT_LOG_SETTINGS, createdBy },
       change,

@@ -33,6 +33,14 @@ export interface QueueStats {
    */
   readonly isAtLimit: boolean;
   /**
+   * The number of dead jobs whose dead letters cannot be written, and the reason.
+   * The jobs stay open, and the leader keeps trying. It is absent if there are none.
+   */
+  readonly unwrittenLetters?: {
+    readonly count: number;
+    readonly reason: string;
+  };
+  /**
    * The oldest job that is due or has failed, or otherwise the first open job.
    * It is undefined if no job is open.
    */

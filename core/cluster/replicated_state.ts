@@ -4,7 +4,7 @@
  * derives the same state from the same entries. sections.ts combines the
  * sections.
  */
-import type { ErrorCode } from "../errors.ts";
+import type { ErrorCode, ErrorDetails } from "../errors.ts";
 import type { LogId, LogIndex, Term } from "../ids.ts";
 
 /**
@@ -30,6 +30,7 @@ export type CommandResult =
     readonly ok: false;
     readonly reason: ErrorCode;
     readonly message: string;
+    readonly details?: ErrorDetails;
   };
 
 /**

@@ -5,7 +5,7 @@
  * name_features.ts has further rules for feature levels below 7.
  */
 import { DEFAULT_LOG_ID, type LogId } from "../ids.ts";
-import { LABEL_CHARS_MAX, LOG_COUNT_MAX, LOG_LABELS_MAX } from "../limits.ts";
+import { LABEL_CHARS_MAX, LOG_LABELS_MAX } from "../limits.ts";
 import { isLogName, LOG_NAME_BYTES_MAX } from "../names.ts";
 import {
   checkLogCommand,
@@ -215,11 +215,6 @@ function checkNewLogs(
     return reject("invalid_argument", `${action}: ${reason}`);
   }
   const count = partitionCount - previousCount;
-  // The default log does not count.
-  if (state.logs.size - 1 + count > LOG_COUNT_MAX) {
-    const reason = `that would exceed the limit of ${LOG_COUNT_MAX} logs`;
-    return reject("too_large", `${action}: ${reason}`);
-  }
   for (let index = previousCount; index < partitionCount; index++) {
     const logName = partitionLogName(name, index);
     if (state.logs.findId(logName) === undefined) continue;

@@ -134,7 +134,10 @@ export class Topics implements ReplicatedState {
     return [...this.#lagLimitedTopics];
   }
 
-  /** Returns the rejection of a command, or undefined if it can be executed now. */
+  /**
+   * Returns the rejection of a command, or undefined if it is valid now. It ignores
+   * the number of logs, whose limit the leader may raise before it proposes the command.
+   */
   check(command: TopicCommand): Rejection | undefined {
     const { logs, queues } = this.#sections;
     return checkTopicCommand({ logs, queues, topics: this }, command);
@@ -162,7 +165,7 @@ export class Topics implements ReplicatedState {
       const message = "Cannot read a topic command: it is malformed";
       return { ok: false, reason: "corrupt", message };
     }
-    const rejection = this.check(command);
+    const rejection = this.check(command) ?? this.#checkCapacity(command);
     if (rejection !== undefined) return rejection;
     if (command.kind === "create") this.#create(command, appendTimeMs);
     else if (command.kind === "grow") this.#grow(command, appendTimeMs);
@@ -171,6 +174,12 @@ export class Topics implements ReplicatedState {
       this.#store(command.logIds, command.configs);
     } else this.#delete(command.logIds, appendTimeMs);
     return SUCCESS;
+  }
+
+  #checkCapacity(command: TopicCommand): Rejection | undefined {
+    if (command.kind !== "create" && command.kind !== "grow") return undefined;
+    const previousCount = command.kind === "grow" ? command.previousCount : 0;
+    return this.#logs.checkCapacity(command.partitionCount - previousCount);
   }
 
   /**

@@ -357,9 +357,7 @@ export class GroupMachine {
     request: JoinRequest,
     { ticket, nowMs }: RequestContext,
   ): GroupError | undefined {
-    if (this.#pendingIds.size >= PENDING_IDS_MAX) {
-      return "coordinator_not_available";
-    }
+    if (this.#pendingIds.size >= PENDING_IDS_MAX) return "group_too_large";
     const memberId = createMemberId(request, this.#random);
     this.#pendingIds.set(memberId, nowMs + request.sessionTimeoutMs);
     this.#output.joins.push({

@@ -258,6 +258,33 @@ groups:
           summary: "Queue {{ $labels.queue }} of log {{ $labels.log }} has no workers and holds back retention"
           description: "The age limit keeps its open jobs and all later records. Start a worker, or delete the queue with `proglog cursors delete {{ $labels.queue }} --log {{ $labels.log }}`."
 
+      - alert: ProglogDeadLettersUnwritten
+        expr: max by (job, log, queue) (proglog_queue_unwritten_letters) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Queue {{ $labels.queue }} of log {{ $labels.log }} cannot write its dead letters"
+          description: "The jobs stay open until the cause is fixed. `proglog queues` shows it."
+
+      - alert: ProglogQuotaFilling
+        expr: max by (job, table, subject) (proglog_table_subject_entries / proglog_table_subject_quota_entries) >= 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Subject {{ $labels.subject }} uses {{ $value | humanizePercentage }} of its quota of {{ $labels.table }}"
+          description: "At the quota, its new entries are rejected. `proglog doctor` shows how to free entries, and --limit sets quotas."
+
+      - alert: ProglogTableFilling
+        expr: max by (job, table) (proglog_table_entries / proglog_table_limit_entries) >= 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} uses {{ $value | humanizePercentage }} of its limit of {{ $labels.table }}"
+          description: "`proglog usage` shows who holds the entries, and `proglog doctor` how to free them."
+
       - alert: ProglogPackBacklog
         expr: |
           proglog_pack_backlog_bytes > 2 ^ 30

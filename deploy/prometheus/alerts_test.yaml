@@ -590,3 +590,57 @@ tests:
             exp_annotations:
               summary: "Requests of a to the archive fail"
               description: "Old records cannot be read on this node. Repeat `proglog storage enable` to test the access of every node."
+
+  - name: a table and a quota are 80% full, and a dead letter cannot be written
+    interval: 1m
+    input_series:
+      - series: 'proglog_table_entries{job="proglog", instance="a", table="logs"}'
+        values: "80x10"
+      - series: 'proglog_table_limit_entries{job="proglog", instance="a", table="logs"}'
+        values: "100x10"
+      - series: 'proglog_table_entries{job="proglog", instance="a", table="cursors"}'
+        values: "79x10"
+      - series: 'proglog_table_limit_entries{job="proglog", instance="a", table="cursors"}'
+        values: "100x10"
+      - series: 'proglog_table_subject_entries{job="proglog", instance="a", table="logs", subject="ci"}'
+        values: "8x10"
+      - series: 'proglog_table_subject_quota_entries{job="proglog", instance="a", table="logs", subject="ci"}'
+        values: "10x10"
+      - series: 'proglog_table_subject_entries{job="proglog", instance="a", table="logs", subject="shop"}'
+        values: "72x10"
+      - series: 'proglog_queue_unwritten_letters{job="proglog", instance="a", log="jobs", queue="mail"}'
+        values: "1x10"
+      - series: 'proglog_queue_unwritten_letters{job="proglog", instance="a", log="jobs", queue="audit"}'
+        values: "0x10"
+    alert_rule_test:
+      - alertname: ProglogTableFilling
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { job: proglog, table: logs, severity: warning }
+            exp_annotations:
+              summary: "proglog uses 80% of its limit of logs"
+              description: "`proglog usage` shows who holds the entries, and `proglog doctor` how to free them."
+      - alertname: ProglogQuotaFilling
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {
+              job: proglog,
+              table: logs,
+              subject: ci,
+              severity: warning,
+            }
+            exp_annotations:
+              summary: "Subject ci uses 80% of its quota of logs"
+              description: "At the quota, its new entries are rejected. `proglog doctor` shows how to free entries, and --limit sets quotas."
+      - alertname: ProglogDeadLettersUnwritten
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {
+              job: proglog,
+              log: jobs,
+              queue: mail,
+              severity: warning,
+            }
+            exp_annotations:
+              summary: "Queue mail of log jobs cannot write its dead letters"
+              description: "The jobs stay open until the cause is fixed. `proglog queues` shows it."

@@ -9,6 +9,7 @@ import type { LimitRule } from "../service/limits/limit_rules.ts";
 import type { FsyncPolicy } from "../../core/replica/fsync.ts";
 import type { StoreSettings } from "../store/types.ts";
 import type { LogFormat, LogLevel } from "../telemetry/logger.ts";
+import type { TableLimits } from "../../core/cluster/tables.ts";
 
 /**
  * How the agent encrypts connections, and authenticates and authorizes callers.
@@ -184,8 +185,12 @@ export interface AgentOptions {
    * on the size of the disk.
    */
   readonly diskFreeMinBytes?: number | undefined;
-  /** The per-subject rate limits on this node. There are none by default. */
+  /** The per-subject rate limits and quotas on this node. There are none by default. */
   readonly limits?: readonly LimitRule[] | undefined;
+  /** Lower limits for the shared tables. Only tests and simulators set them. */
+  readonly tableLimits?: Partial<TableLimits> | undefined;
+  /** Replaces the file limit that bounds the connections of the RPC port, for tests. */
+  readonly openFilesMax?: number | undefined;
   /**
    * The file to which denied calls and administrative calls are appended, in
    * addition to the agent's diagnostic log.

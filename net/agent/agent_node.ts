@@ -131,6 +131,8 @@ export class AgentNode implements Node, LeaderFinder {
       recordBytesMax: options.recordBytesMax,
       messageBytesMax: options.messageBytesMax,
       createsLogs: options.createsLogs,
+      onLetterError: (failure) =>
+        host.logger.warn("cannot write a dead letter", failure),
     });
     this.guard = this.#group.guard;
     this.#stopGroupExpiry = startGroupExpiry(this.#group, host);

@@ -22,6 +22,7 @@ import { Readiness } from "./readiness.ts";
 import { RpcPart } from "./rpc_part.ts";
 import type { Security } from "./security_part.ts";
 import { StallMonitor } from "./stall_monitor.ts";
+import { reportTables, type TableReport } from "./table_usage.ts";
 
 /** The dependencies of an agent. */
 export interface AgentEnvironment {
@@ -58,7 +59,9 @@ export function assembleAgent(
   const onBytes = memory.recordTraffic;
   const limits = new SubjectLimits({ ...host, rules: options.limits ?? [] });
   const archives = new ArchiveAccess(logger, options.storeSettings, platform);
-  const shared = { security, sockets, limits, drain, onBytes };
+  const tables = (): TableReport[] =>
+    reportTables({ groups, ports: { rpc, kafka } }, host.clock.wallMs());
+  const shared = { security, sockets, limits, drain, onBytes, tables };
   const node = assembleNode(options, host, {
     security,
     openLinks: (links) => platform.openLinks({ ...links, onBytes }),
@@ -107,7 +110,7 @@ export function assembleAgent(
     host,
     checks: () => readiness.checks,
     metrics: createNodeMetrics({
-      ...{ ...options, stalls, archives, groups, limits, disk, kafka },
+      ...{ ...options, stalls, archives, groups, limits, disk, kafka, tables },
       clock: host.clock,
       scheduler: host.scheduler,
       events: host.events,

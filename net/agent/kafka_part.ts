@@ -28,6 +28,7 @@ import type { Part } from "./parts.ts";
 import type { OpenPort, Sockets } from "./platform.ts";
 import { findHostMismatch, type Security } from "./security_part.ts";
 import { ThrottledLogger } from "./throttled_logger.ts";
+import type { TableCounts } from "../../core/cluster/subject_counts.ts";
 
 const PROTOCOL_KAFKA = "kafka";
 /** How long Produce requests may continue during shutdown. */
@@ -73,6 +74,11 @@ export class KafkaPart implements Part {
   /** The number of open connections, or undefined if the part is not listening. */
   get connectionCount(): number | undefined {
     return this.#listener?.connectionCount;
+  }
+
+  /** The connections of clients, or undefined if the port is not open. */
+  get connections(): TableCounts | undefined {
+    return this.#listener?.clients;
   }
 
   async start(): Promise<void> {

@@ -15,6 +15,7 @@ import type { GroupPart } from "./group_part.ts";
 import type { Replica } from "../../core/replica/replica.ts";
 import { getStorageStatus } from "./node_storage.ts";
 import type { Check } from "./readiness.ts";
+import type { TableReport } from "./table_usage.ts";
 
 /** Maximum time that a status request waits for a read from disk. */
 const COLD_READ_WAIT_MAX_MS = 500;
@@ -25,6 +26,7 @@ export interface StatusSources {
   readonly host: Host;
   readonly groups: GroupPart;
   readonly checks: readonly Check[];
+  readonly tables: readonly TableReport[];
   /**
    * The earliest expiry time of the node's certificates, or undefined without
    * TLS.
@@ -55,6 +57,7 @@ export async function getNodeStatus(
       problem === undefined ? [] : [{ name, problem }]
     ),
     certificateEndsMs: sources.certificateExpiryMs ?? 0,
+    tables: sources.tables,
     storage: groups.groupZero && getStorageStatus(groups.groupZero),
     logs: replicas.map((replica, index) => ({
       name: DEFAULT_LOG,

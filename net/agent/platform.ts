@@ -24,11 +24,13 @@ import { createHost, type Host } from "./host.ts";
 import type { MemoryManager } from "./memory_manager.ts";
 import { type Security, SecurityPart } from "./security_part.ts";
 
-/** A listening port and its connections. */
-export type OpenPort = Pick<
-  Listener,
-  "port" | "connectionCount" | "setSecureContext" | "close"
->;
+/** A listening port and its connections. A simulated one has no admission control. */
+export type OpenPort =
+  & Pick<
+    Listener,
+    "port" | "connectionCount" | "setSecureContext" | "close"
+  >
+  & Partial<Pick<Listener, "clients">>;
 
 /** The sockets on which an agent serves clients and forwards their calls. */
 export interface Sockets {

@@ -391,6 +391,12 @@ function toQueueInfo(queue: Queue): QueueInfo {
       : Number(queue.deadLetters),
     deadLog: queue.deadLog || undefined,
     isAtLimit: queue.isAtLimit,
+    ...(queue.unwrittenLetters > 0 && {
+      unwrittenLetters: {
+        count: queue.unwrittenLetters,
+        reason: queue.letterError,
+      },
+    }),
     retentionHeldMs: Number(queue.retentionHeldMs),
     oldest: oldestOffset === undefined ? undefined : {
       offset: Number(oldestOffset),

@@ -5,6 +5,7 @@ import { forEachConcurrently } from "../../core/timing/concurrency.ts";
 import type { QueueInfo, Queues } from "./queues.ts";
 import type { TopicInfo } from "./topics.ts";
 import type { QueueOptions } from "./work_session.ts";
+import { fitsTable } from "../../core/cluster/tables.ts";
 
 /** Maximum number of requests in flight. */
 const CONCURRENCY = 32;
@@ -29,7 +30,8 @@ export async function createTopicQueues(
   const missing = topic.partitions.map(({ log }) => log)
     .filter((log) => !existing.has(log));
   const queueCount = all.length + missing.length;
-  if (queueCount > QUEUE_COUNT_MAX) {
+  const occupancy = { total: queueCount, held: missing.length };
+  if (missing.length > 0 && !fitsTable(occupancy, QUEUE_COUNT_MAX)) {
     throw new ProglogError(
       "too_large",
       `Cannot create queue "${options.queue}" in all partitions of topic "${topic.name}": the cluster would have ${queueCount} queues, and the limit is ${QUEUE_COUNT_MAX}`,

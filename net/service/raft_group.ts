@@ -21,6 +21,7 @@ import { RecordTimeIndexes } from "./records/record_time_index.ts";
 import type { GroupReplica, ServedLog } from "./replica.ts";
 import { LeaderTerm } from "./leader_term.ts";
 import { TopicGuard } from "./topic_guard.ts";
+import type { LetterErrorListener } from "./queues/dead_letter_writer.ts";
 
 /** The dependencies and settings of a `RaftGroup`. */
 export interface RaftGroupOptions {
@@ -37,6 +38,7 @@ export interface RaftGroupOptions {
   readonly recordBytesMax?: number | undefined;
   /** Maximum size of a gRPC request. The default is no limit. */
   readonly messageBytesMax?: number | undefined;
+  readonly onLetterError?: LetterErrorListener | undefined;
   /** Whether producing to a log that does not exist creates it. */
   readonly createsLogs?: boolean | undefined;
 }

@@ -24,6 +24,7 @@ import { type LogId, type Offset, offset } from "../../core/ids.ts";
 import type { CommittedReadRequest } from "../../core/log/record_run.ts";
 import type { CommitListener } from "../../core/replica/reader.ts";
 import type { Consistency, RecordBatch } from "./types.ts";
+import type { Origin, TableGate } from "./limits/table_gate.ts";
 
 /** One log on the local replica. */
 export interface ServedLog {
@@ -165,6 +166,8 @@ export interface GroupReplica {
   readonly topics: Topics;
   readonly consumerGroups: ConsumerGroups;
   readonly producers: Pick<ProducerTable, "find">;
+  /** The admission control of the tables that all subjects share. */
+  readonly tables: TableGate;
   /** The progress of restoring a backup into the cluster. */
   readonly restored: RestoreState;
   /**
@@ -193,9 +196,9 @@ export interface GroupReplica {
   state(): { readonly index: number; readonly bytes: Uint8Array };
   /**
    * Proposes a command, and resolves when this node has applied it. Rejects
-   * like `ServedLog.propose`.
+   * like `ServedLog.propose`, and like `TableGate.run` if it adds entries to a table.
    */
-  execute(command: Command): Promise<CommandResult>;
+  execute(command: Command, origin?: Origin): Promise<CommandResult>;
   /**
    * The retention limits of logs that have none of their own. Infinity means no
    * limit.
@@ -210,8 +213,10 @@ export interface GroupReplica {
 export async function executeCommand(
   replica: GroupReplica,
   command: Command,
+  origin?: Origin,
 ): Promise<Uint8Array> {
-  const result = await replica.execute(command);
+  const result = await replica.execute(command, origin);
   if (result.ok) return result.response;
-  throw new ProglogError(result.reason, result.message);
+  const { reason, message, details = {} } = result;
+  throw new ProglogError(reason, message, { details });
 }

@@ -3,13 +3,19 @@
  * until its certificate is known. When there are too many pending connections,
  * the oldest one from the busiest network is evicted, so unauthenticated
  * clients cannot lock others out. Some slots are reserved for peers (other
- * cluster nodes), and no certificate subject may take all client slots.
+ * cluster nodes), and subjects that hold few connections have headroom above
+ * the limit. It takes its file descriptors from the pending connections.
  *
  * A live reader is a request that waits for new records, by long polling or
  * server-sent events. Over HTTP/1.1 it occupies a whole connection, so each
  * live reader raises the limits by one, as far as the file descriptor limit
  * allows.
  */
+import {
+  SubjectCounts,
+  type TableCounts,
+} from "../../core/cluster/subject_counts.ts";
+import { fitsTable } from "../../core/cluster/tables.ts";
 
 /** The connection limits of a port. */
 export interface AdmissionLimits {
@@ -87,6 +93,7 @@ const RAISED_QUOTA_FRACTION_MAX = 3 / 4;
 
 interface AdmittedConnection {
   readonly kind: ConnectionClass;
+  readonly network: string;
   /**
    * The subject of a client's certificate; undefined for peers and anonymous
    * clients.
@@ -106,13 +113,9 @@ export class Admission<Connection> {
   /** The network of each pending connection. */
   readonly #networkByConnection = new Map<Connection, string>();
   readonly #admitted = new Map<Connection, AdmittedConnection>();
-  /** The number of admitted connections of each subject. */
-  readonly #subjectCounts = new Map<string, number>();
-  readonly #counts: Record<ConnectionClass, number> = {
-    anonymous: 0,
-    client: 0,
-    peer: 0,
-  };
+  /** The admitted connections of clients, with or without a certificate. */
+  readonly #bySubject = new SubjectCounts();
+  readonly #anonymousByNetwork = new SubjectCounts();
 
   constructor(limits: AdmissionLimits, countReaders: ReaderCounter = () => 0) {
     this.#countReaders = countReaders;
@@ -129,7 +132,7 @@ export class Admission<Connection> {
    * which the caller must close.
    */
   enter(connection: Connection, address: string): Connection | undefined {
-    const evicted = this.#networkByConnection.size >= this.#limits.pendingMax
+    const evicted = this.#networkByConnection.size >= this.#pendingSlots
       ? this.#findEvictionCandidate()
       : undefined;
     if (evicted !== undefined) this.leave(evicted);
@@ -149,44 +152,110 @@ export class Admission<Connection> {
     kind: ConnectionClass,
     subject?: string,
   ): string | undefined {
+    const network = this.#networkByConnection.get(connection) ?? "";
     this.leave(connection);
-    const { admittedMax, reservedPeerSlots, readerSlots = 0 } = this.#limits;
-    const extraSlots = Math.min(this.#countReaders(), readerSlots);
-    const { anonymous, client } = this.#counts;
-    const clientsMax = admittedMax - reservedPeerSlots;
-    if (kind !== "peer" && anonymous + client >= clientsMax + extraSlots) {
-      return `reached the limit of ${
-        clientsMax + extraSlots
-      } client connections`;
-    }
-    const anonymousMax = this.#raiseQuota(Math.floor(clientsMax / 2));
-    if (kind === "anonymous" && anonymous >= anonymousMax) {
-      return `reached the limit of ${anonymousMax} connections without a certificate`;
-    }
-    // Count at most `clientsMax` clients, so that connections left open by
-    // finished live readers cannot take the slots reserved for peers.
-    const clients = Math.min(anonymous + client, clientsMax);
-    if (clients + this.#counts.peer >= admittedMax) {
-      return `reached the limit of ${this.#admitted.size} connections`;
-    }
-    const clientSubject = kind === "client" ? subject : undefined;
-    const quota = Math.floor(clientsMax * SUBJECT_QUOTA_FRACTION);
-    const subjectMax = this.#raiseQuota(
-      Math.max(SUBJECT_SLOTS_MIN, quota),
-      subject,
-    );
-    if (this.#getSubjectCount(clientSubject) >= subjectMax) {
-      return `reached the limit of ${subjectMax} connections for subject ${clientSubject}`;
-    }
-    this.#admitted.set(connection, { kind, subject: clientSubject });
-    this.#counts[kind] += 1;
-    if (clientSubject !== undefined) {
-      this.#subjectCounts.set(
-        clientSubject,
-        this.#getSubjectCount(clientSubject) + 1,
-      );
-    }
+    const admitted = {
+      kind,
+      network,
+      subject: kind === "client" ? subject : undefined,
+    };
+    const reason = this.#checkTotal(admitted) ?? this.#checkQuota(admitted);
+    if (reason !== undefined) return reason;
+    this.#admitted.set(connection, admitted);
+    this.#count(admitted, 1);
     return undefined;
+  }
+
+  /** The client connections. Those without a certificate have the empty subject. */
+  get clients(): TableCounts {
+    return {
+      used: this.#bySubject.total,
+      limit: this.#clientLimit,
+      holdings: this.#bySubject,
+      getQuota: (subject) => {
+        if (subject !== "") return this.#getSubjectQuota(subject);
+        return this.#anonymousByNetwork.total > 0
+          ? this.#anonymousQuota
+          : Infinity;
+      },
+    };
+  }
+
+  /** The number of client slots without those of live readers. */
+  get #clientSlots(): number {
+    return this.#limits.admittedMax - this.#limits.reservedPeerSlots;
+  }
+
+  get #clientLimit(): number {
+    const { readerSlots = 0 } = this.#limits;
+    return this.#clientSlots + Math.min(this.#countReaders(), readerSlots);
+  }
+
+  get #anonymousQuota(): number {
+    return this.#raiseQuota(Math.floor(this.#clientSlots / 2));
+  }
+
+  #getSubjectQuota(subject: string): number {
+    const quota = Math.floor(this.#clientSlots * SUBJECT_QUOTA_FRACTION);
+    return this.#raiseQuota(Math.max(SUBJECT_SLOTS_MIN, quota), subject);
+  }
+
+  /** Returns the reason why the port has no slot for a connection, if any. */
+  #checkTotal({ kind, subject }: AdmittedConnection): string | undefined {
+    const { total } = this.#bySubject;
+    const limit = this.#clientLimit;
+    if (kind !== "peer" && total >= limit) {
+      const held = subject === undefined
+        ? Infinity
+        : this.#bySubject.get(subject);
+      const fits = total - limit < this.#borrowedMax &&
+        fitsTable({ total: total + 1, held: held + 1 }, limit);
+      if (!fits) return `reached the limit of ${limit} client connections`;
+    }
+    // Count at most the client slots, so that connections left open by finished
+    // live readers cannot take the slots reserved for peers.
+    const peerCount = this.#admitted.size - total;
+    const count = Math.min(total, this.#clientSlots) + peerCount;
+    if (count < this.#limits.admittedMax) return undefined;
+    return `reached the limit of ${this.#admitted.size} connections`;
+  }
+
+  /** Returns the reason why a connection exceeds the quota of its holder, if any. */
+  #checkQuota(
+    { kind, subject, network }: AdmittedConnection,
+  ): string | undefined {
+    if (kind === "anonymous") {
+      // The subject of a token is not known yet, so its network stands for it.
+      const total = this.#anonymousByNetwork.total + 1;
+      const held = this.#anonymousByNetwork.get(network) + 1;
+      const quota = this.#anonymousQuota;
+      if (fitsTable({ total, held }, quota)) return undefined;
+      return `reached the limit of ${quota} connections without a certificate`;
+    }
+    if (subject === undefined) return undefined;
+    const quota = this.#getSubjectQuota(subject);
+    if (this.#bySubject.get(subject) < quota) return undefined;
+    return `reached the limit of ${quota} connections for subject ${subject}`;
+  }
+
+  /** Maximum number of pending slots that connections in the headroom may take. */
+  get #borrowedMax(): number {
+    return Math.floor(this.#limits.pendingMax / 2);
+  }
+
+  /** The number of pending slots, without those that the headroom has taken. */
+  get #pendingSlots(): number {
+    const { pendingMax, readerSlots = 0 } = this.#limits;
+    const borrowed = this.#bySubject.total - this.#clientSlots - readerSlots;
+    return pendingMax - Math.max(0, borrowed);
+  }
+
+  #count(
+    { kind, subject = "", network }: AdmittedConnection,
+    delta: 1 | -1,
+  ): void {
+    if (kind !== "peer") this.#bySubject.add(subject, delta);
+    if (kind === "anonymous") this.#anonymousByNetwork.add(network, delta);
   }
 
   /**
@@ -199,10 +268,6 @@ export class Admission<Connection> {
     const raisedMax = Math.floor(slots * RAISED_QUOTA_FRACTION_MAX);
     const raised = Math.min(quota + this.#countReaders(subject), raisedMax);
     return Math.max(quota, raised);
-  }
-
-  #getSubjectCount(subject: string | undefined): number {
-    return subject === undefined ? 0 : this.#subjectCounts.get(subject) ?? 0;
   }
 
   /**
@@ -222,12 +287,7 @@ export class Admission<Connection> {
     const admitted = this.#admitted.get(connection);
     if (admitted === undefined) return;
     this.#admitted.delete(connection);
-    const { kind, subject } = admitted;
-    this.#counts[kind] -= 1;
-    if (subject === undefined) return;
-    const remaining = this.#getSubjectCount(subject) - 1;
-    if (remaining === 0) this.#subjectCounts.delete(subject);
-    else this.#subjectCounts.set(subject, remaining);
+    this.#count(admitted, -1);
   }
 
   #findEvictionCandidate(): Connection | undefined {

@@ -6,6 +6,7 @@ import { ProglogError } from "../../core/errors.ts";
 import { Sections } from "../../core/cluster/sections.ts";
 import type { GroupReplica } from "../../net/service/replica.ts";
 import type { Node } from "../../net/service/node.ts";
+import { TableGate } from "../../net/service/limits/table_gate.ts";
 
 /** The cluster operations of a `Node`. */
 export type ClusterCalls = Pick<
@@ -70,6 +71,7 @@ export function fakeGroup(): GroupReplica {
     topics: sections.topics,
     consumerGroups: sections.consumerGroups,
     producers: sections.producers,
+    tables: new TableGate({ sections, featureGate: { require: reject } }),
     restored,
     features: sections.features,
     featureGate: {

@@ -39,6 +39,7 @@ import {
 } from "../../shared/queue_table.ts";
 import { formatTable } from "../../text/table.ts";
 import { changeTopicCursor, selectByTopic } from "./topic_cursors.ts";
+import { formatCommand } from "../../text/command_line.ts";
 
 /** Creates the `proglog cursors` command. */
 export function cursorsCommand(): AnyCommand {
@@ -184,7 +185,7 @@ async function runChange(
   const options = readClientOptions(cmd);
   const advice = {
     log: topic === undefined ? log : undefined,
-    command: `proglog cursors ${cmd.name()} ${cursor} --topic ${log}`,
+    command: formatCommand(`cursors ${cmd.name()}`, [cursor], { topic: log }),
   };
   const plan = await withClient(
     options,

@@ -45,6 +45,7 @@ import {
 import { formatTable } from "../../text/table.ts";
 import { formatLocalSeconds } from "../../text/times.ts";
 import { type Parsed } from "../../text/units.ts";
+import { formatCommand } from "../../text/command_line.ts";
 
 /** Creates the `proglog logs` command. */
 export function logsCommand(): AnyCommand {
@@ -128,7 +129,7 @@ function setCommand(): AnyCommand {
       },
     );
     const options = readClientOptions(cmd);
-    const advice = { log: name, command: `proglog topics set ${name}` };
+    const advice = { log: name, command: formatCommand("topics set", [name]) };
     const { log, plan } = await withClient(
       options,
       (client) =>
@@ -212,7 +213,10 @@ function describeCommand(): AnyCommand {
     .action(async (log: string, _, cmd) => {
       const options = readClientOptions(cmd);
       await withClient(options, async (client) => {
-        const advice = { log, command: `proglog topics describe ${log}` };
+        const advice = {
+          log,
+          command: formatCommand("topics describe", [log]),
+        };
         const info = await withTopicWarning(
           client,
           advice,

@@ -11,6 +11,7 @@ import type { ClusterSnapshot, NodeSnapshot } from "./cluster_snapshot.ts";
 import type { Finding } from "./finding.ts";
 import { toFindings } from "./node_findings.ts";
 import { checkStorage } from "./storage_findings.ts";
+import { formatCommand } from "../../text/command_line.ts";
 
 export type { Finding };
 
@@ -155,7 +156,9 @@ function checkNode(
       : "";
     return [createWarning(
       `is unreachable at ${node.address}${stateNote}`,
-      `Start it again${versionNote}, or remove it with \`proglog remove ${name}\``,
+      `Start it again${versionNote}, or remove it with \`${
+        formatCommand("remove", [name])
+      }\``,
     )];
   }
   const findings = toFindings(name, status, checkNodeStatus(status, nowMs));

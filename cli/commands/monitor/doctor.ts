@@ -28,6 +28,14 @@ import { EXIT, ExitError, printJson } from "../../terminal/output.ts";
 import { checkQueues } from "../../shared/queue_findings.ts";
 import { type Line, printLines } from "../../terminal/lines.ts";
 import { checkStockGrpcClient } from "./grpc_check.ts";
+import {
+  formatSubject,
+  formatTableName,
+  getTableRemedy,
+  isNearLimit,
+  listTables,
+  type NodeTable,
+} from "../../shared/table_usage.ts";
 
 /** Creates the `proglog doctor` command. */
 export function doctorCommand(): AnyCommand {
@@ -99,6 +107,7 @@ async function checkCluster(
         ...nodeDiagnoses,
         ...grpcDiagnoses,
         ...healthDiagnoses,
+        ...listTables(snapshot.nodes).flatMap(checkQuotas),
         ...queueDiagnoses,
       ],
     };
@@ -110,6 +119,18 @@ async function checkCluster(
     }];
     return { isReachable: false, clusterDiagnoses };
   }
+}
+
+/** Reports the subjects that are near their quota. They do not affect `health`. */
+function checkQuotas(table: NodeTable): Diagnosis[] {
+  return table.holders
+    .filter(({ used, quota }) => isNearLimit({ used, limit: quota }))
+    .map(({ subject, used, quota }) => ({
+      observation: `subject ${
+        formatSubject(subject)
+      }: holds ${used} of its quota of ${quota} ${formatTableName(table)}`,
+      remedy: getTableRemedy(table.name),
+    }));
 }
 
 function isOk({ remedy, isHistorical = false }: Diagnosis): boolean {

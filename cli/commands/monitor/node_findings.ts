@@ -4,6 +4,8 @@ import type { GetStatusResponse } from "../../../net/rpc/gen/proglog/v1/admin_pb
 import { findArchiveRemedy } from "../../shared/archive_remedies.ts";
 import type { NodeProblem } from "../../shared/node_problems.ts";
 import type { Finding } from "./finding.ts";
+import { getTableRemedy } from "../../shared/table_usage.ts";
+import { formatCommand } from "../../text/command_line.ts";
 
 /** Returns the warnings for the problems of the node with this name and status. */
 export function toFindings(
@@ -11,16 +13,16 @@ export function toFindings(
   status: GetStatusResponse,
   problems: Iterable<NodeProblem>,
 ): Finding[] {
-  return Array.from(problems, ({ kind, summary, detail }) => ({
+  return Array.from(problems, ({ summary, detail, ...problem }) => ({
     severity: "care",
     node,
     problem: detail === undefined ? summary : `${summary}: ${detail}`,
-    remedy: getRemedy(kind, status),
+    remedy: getRemedy(problem, status),
   }));
 }
 
 function getRemedy(
-  kind: NodeProblem["kind"],
+  { kind, table }: Pick<NodeProblem, "kind" | "table">,
   { nodeName, storage, dataDirectory }: GetStatusResponse,
 ): string {
   switch (kind) {
@@ -28,6 +30,8 @@ function getRemedy(
       return "Renew the certificates with `proglog certs renew`: agents reload them without a restart";
     case "low_disk":
       return "Free space, lower --retention-bytes, or drop old records with `proglog trim --before 7d`";
+    case "full_table":
+      return getTableRemedy(table);
     case "disk_writable":
       return "Appends resume automatically when the cause is fixed";
     case "records_complete":
@@ -35,12 +39,14 @@ function getRemedy(
     case "failed_check":
       return "The check passes again when its cause is fixed";
     case "damaged_log":
-      return `See them with \`proglog status ${nodeName}\`; the node repairs them from other nodes that have the entries`;
+      return `See them with \`${
+        formatCommand("status", [nodeName])
+      }\`; the node repairs them from other nodes that have the entries`;
     case "at_risk":
       return "Let it finish its repair before you restart it";
     case "discarded":
-      return `On its machine, print them with \`proglog log discarded ${
-        quoteForShell(dataDirectory)
+      return `On its machine, print them with \`${
+        formatCommand("log discarded", [dataDirectory])
       }\` and produce again those that you need; then add --delete to dismiss this report`;
     case "late_erasure":
       return "Run `proglog storage pack`, which shows what blocks the erasure";
@@ -60,9 +66,4 @@ function getRemedy(
     default:
       return unreachable(kind);
   }
-}
-
-/** Quotes a path if a shell would not take it as one literal word. */
-function quoteForShell(path: string): string {
-  return /^[\w./-]+$/.test(path) ? path : `'${path.replaceAll("'", "'\\''")}'`;
 }

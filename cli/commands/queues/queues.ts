@@ -23,7 +23,10 @@ import {
 import { topicOption, withTopicWarning } from "../../options/topic_option.ts";
 import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import { discardCommand, retryCommand } from "./queue_changes.ts";
-import { findQueueProblems } from "../../shared/queue_findings.ts";
+import {
+  describeUnwrittenLetters,
+  findQueueProblems,
+} from "../../shared/queue_findings.ts";
 import {
   defineJobCommand,
   formatJobDetails,
@@ -195,6 +198,8 @@ interface Listing {
   readonly queue: string;
   readonly jobs: readonly JobInfo[];
   readonly isTruncated: boolean;
+  /** The dead jobs that are missing from `jobs`, if dead jobs were requested. */
+  readonly unwritten: QueueInfo["unwrittenLetters"];
 }
 
 async function listJobs(
@@ -210,7 +215,7 @@ async function listJobs(
     readonly limit: number;
   },
 ): Promise<Listing> {
-  const { log, queue } = await resolveQueue(
+  const { log, queue, unwrittenLetters } = await resolveQueue(
     client,
     requested.log,
     requested.queue,
@@ -228,11 +233,12 @@ async function listJobs(
       jobs.push(job);
     }
   }
-  return { log, queue, jobs, isTruncated };
+  const unwritten = states.includes("dead") ? unwrittenLetters : undefined;
+  return { log, queue, jobs, isTruncated, unwritten };
 }
 
 function printJobs(
-  { log, queue, jobs, isTruncated }: Listing,
+  { log, queue, jobs, isTruncated, unwritten }: Listing,
   { json, emptyMessage }: {
     readonly json: boolean;
     readonly emptyMessage: string;
@@ -240,9 +246,17 @@ function printJobs(
 ): void {
   if (json) {
     const jobsJson = jobs.map(jobToJson);
-    return printJson({ log, queue, jobs: jobsJson, truncated: isTruncated });
+    return printJson({
+      log,
+      queue,
+      jobs: jobsJson,
+      truncated: isTruncated,
+      ...(unwritten && { unwritten_letters: unwritten }),
+    });
   }
-  if (jobs.length === 0) return printEscaped(emptyMessage);
+  if (unwritten) printEscaped(describeUnwrittenLetters(unwritten));
+  else if (jobs.length === 0) printEscaped(emptyMessage);
+  if (jobs.length === 0) return;
   for (const line of formatJobTable(jobs, Date.now(), outputWidth())) {
     printEscaped(line);
   }

@@ -28,6 +28,7 @@ import {
   NULS_WARNING,
   openInput,
 } from "./text_input.ts";
+import { isTableLimitError } from "../../../core/cluster/tables.ts";
 
 /** The size at which a batch is sent. */
 const BATCH_BYTES = 256 * 1024;
@@ -307,7 +308,8 @@ function formatResumeAdvice(
 ): string | undefined {
   const nextLine = acknowledgedLine + 1;
   const skipAdvice = `\`tail -n +${nextLine + 1} FILE\` skips line ${nextLine}`;
-  const isTooLarge = isProglogError(failure, "too_large");
+  const isTooLarge = isProglogError(failure, "too_large") &&
+    !isTableLimitError(failure);
   if (acknowledgedLine === 0) {
     return isTooLarge ? `nothing was appended; ${skipAdvice}` : undefined;
   }

@@ -25,6 +25,7 @@ import {
 import type { ComponentChild } from "preact";
 import { type Change, ChangeDialog } from "./change_dialog.ts";
 import { Menu } from "./menu.ts";
+import { renderUsage } from "./usage_table.ts";
 
 const QUEUES_SHOWN_MAX = 6;
 const INCIDENTS_SHOWN_MAX = 3;
@@ -79,6 +80,7 @@ export function ClusterView({ cluster }: { readonly cluster: Cluster }) {
       html`<${QueueTable} rows=${
         mergeQueues(queues)
       } initialRows=${QUEUES_SHOWN_MAX} />`}
+    ${renderUsage(cluster)}
     ${report?.findings.map(renderFinding)}
     ${report !== undefined && report.explanations.length > 0 && html`
       <section class="card lately" aria-label="Recent incidents">

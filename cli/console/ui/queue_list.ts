@@ -120,6 +120,7 @@ export function createQueueCursorMatcher(queues: readonly Queue[] = []) {
 export interface Problem {
   readonly kind:
     | "dead_letters"
+    | "unwritten_letters"
     | "old_job"
     | "at_limit"
     | "holds_retention"
@@ -141,6 +142,12 @@ export function findProblems(queue: Queue): Problem[] {
   const heldMs = Number(queue.retentionHeldMs);
   const ageMs = Number(queue.oldestMs);
   const problems: (Problem | false)[] = [
+    queue.unwrittenLetters > 0 && {
+      kind: "unwritten_letters",
+      text: `cannot write ${pluralize(queue.unwrittenLetters, "dead letter")}`,
+      remedy: `${queue.letterError}.`,
+      target: "open",
+    },
     queue.isAtLimit && {
       kind: "at_limit",
       text: "is at its limit of delayed, failed and blocked jobs",

@@ -22,6 +22,8 @@ import {
   createStorageMetrics,
   type StorageSources,
 } from "./storage_metrics.ts";
+import { createTableMetrics } from "./table_metrics.ts";
+import type { TableReport } from "../table_usage.ts";
 
 /** The subsystems from which the metrics are read. */
 export interface MetricSources extends ConsumerSources, QueueSources {
@@ -33,6 +35,7 @@ export interface MetricSources extends ConsumerSources, QueueSources {
   readonly disk: Pick<DiskMonitor, "metrics">;
   readonly server: () => GrpcServer | undefined;
   readonly kafka: KafkaSources;
+  readonly tables: () => readonly TableReport[];
   readonly members: () => readonly MemberView[];
   /** Returns the expiry time of each certificate, keyed by its use. */
   readonly certificates: () => ReadonlyMap<string, number>;
@@ -56,6 +59,7 @@ export function createNodeMetrics(sources: MetricSources): readonly Metric[] {
     ...createStorageMetrics(sources),
     ...sources.events.metrics,
     ...createLimitMetrics(sources.limits),
+    ...createTableMetrics(sources.tables),
     ...sources.disk.metrics,
     {
       name: "proglog_members",

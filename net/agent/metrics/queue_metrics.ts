@@ -85,6 +85,12 @@ const QUEUE_METRICS: readonly (Omit<Metric, "read"> & {
     read: ({ dead }) => dead,
   },
   {
+    name: "proglog_queue_unwritten_letters",
+    help: "Dead jobs whose dead letters cannot be written.",
+    type: "gauge",
+    read: ({ unwrittenLetters }) => unwrittenLetters?.count ?? 0,
+  },
+  {
     name: "proglog_queue_oldest_job_seconds",
     help: "Age of the oldest job that is due or has failed; 0 without one.",
     type: "gauge",

@@ -11,6 +11,7 @@ import {
   type KafkaErrorCode,
 } from "../../protocol/kafka/error_codes.ts";
 import type { KafkaCall } from "./route.ts";
+import { isTableLimitError } from "../../../core/cluster/tables.ts";
 
 /** The Kafka codes of errors. An API overrides those that it reports differently. */
 export type ErrorTable = Readonly<Partial<Record<ErrorCode, KafkaErrorCode>>>;
@@ -66,6 +67,7 @@ export function toKafkaCode(
   error: ProglogError,
   overrides: ErrorTable,
 ): KafkaErrorCode {
+  if (isTableLimitError(error)) return KAFKA_ERROR.POLICY_VIOLATION;
   // A consumer retries a storage error silently, and lost records never return.
   const errorCode = findLostRange(error) !== undefined
     ? KAFKA_ERROR.CORRUPT_MESSAGE

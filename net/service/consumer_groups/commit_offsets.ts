@@ -4,7 +4,6 @@ import type {
   CommittedOffset,
   GroupIdentity,
 } from "../../../core/cluster/consumer_group_types.ts";
-import type { OffsetResult } from "../../../core/cluster/consumer_groups.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import type { GroupError, MemberClaim } from "../../../core/kafka/types.ts";
@@ -25,6 +24,11 @@ import {
   PartitionResolver,
 } from "./group_access.ts";
 import { authorizeGroup, identifyGroup } from "./group_store.ts";
+import {
+  TABLE_LIMIT_KIND,
+  TABLE_REMEDIES,
+} from "../../../core/cluster/tables.ts";
+import type { WriteResult } from "./offset_writer.ts";
 
 /**
  * The idle time after which a commit is written even if it changes nothing, so
@@ -74,7 +78,7 @@ export async function commitOffsets(
   const identity = identifyGroup(group, call.peer, groupId);
   const valid = checked.flatMap((item) => "failure" in item ? [] : item);
   const results = await store(group, call, { identity, valid, leaderTerm });
-  const failures = new Map<OffsetResult, CommitFailure>();
+  const failures = new Map<WriteResult, CommitFailure>();
   for (const result of new Set(results.values())) {
     failures.set(result, toFailure(result, { groupId, resolver }));
   }
@@ -114,7 +118,7 @@ async function store(
     readonly valid: readonly CommittedOffset[];
     readonly leaderTerm: AbortSignal;
   },
-): Promise<ReadonlyMap<LogId, OffsetResult>> {
+): Promise<ReadonlyMap<LogId, WriteResult>> {
   // If a request names a partition twice, the last offset applies.
   const latest = new Map(valid.map((offset) => [offset.logId, offset]));
   const offsets = omitUnchanged(group, identity, [...latest.values()]);
@@ -125,7 +129,7 @@ async function store(
   }
   const commit = { group: identity, offsets };
   const results = await group.offsetWriter.write(commit, leaderTerm);
-  const byLog = new Map<LogId, OffsetResult>();
+  const byLog = new Map<LogId, WriteResult>();
   for (const [index, { logId }] of offsets.entries()) {
     byLog.set(logId, results[index] ?? "done");
     // The commit has fenced the native reader of the cursor, if there was one.
@@ -150,12 +154,13 @@ function omitUnchanged(
 }
 
 function toFailure(
-  result: OffsetResult,
+  result: WriteResult,
   { groupId, resolver }: {
     readonly groupId: string;
     readonly resolver: PartitionResolver;
   },
 ): CommitFailure {
+  if (result instanceof ProglogError) return result;
   switch (result) {
     case "done":
       return undefined;
@@ -174,7 +179,8 @@ function toFailure(
         "too_large",
         `Cannot commit for consumer group ${
           quoteName(groupId)
-        }: the limit on groups, commit metadata or cursors has been reached`,
+        }: the limit on the size of all groups or on the cursors of a partition has been reached. ${TABLE_REMEDIES.groups}`,
+        { details: { kind: TABLE_LIMIT_KIND, table: "groups" } },
       );
   }
 }

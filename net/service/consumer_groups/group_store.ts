@@ -29,6 +29,8 @@ import { type Access, authorizeResource, type Resource } from "../ownership.ts";
 import { executeCommand, type GroupReplica } from "../replica.ts";
 import type { Caller } from "../types.ts";
 import type { Coordinator, GenerationStore } from "./coordinator.ts";
+import { isTableLimitError } from "../../../core/cluster/tables.ts";
+import { findGroupClaims } from "../limits/table_claims.ts";
 
 /** The start of the name of every cursor of a consumer group. */
 const GROUP_CURSOR_PREFIX = "kafka/";
@@ -81,6 +83,20 @@ export async function saveGeneration(
     );
   }
   await requireGroupFeature(replica);
+  try {
+    const claims = findGroupClaims(replica, group);
+    await replica.tables.run(claims, () => writeParts(replica, whole));
+  } catch (error) {
+    // A rejected group has nothing to store once its members have left.
+    if (!isTableLimitError(error) || generation.members.length > 0) throw error;
+  }
+}
+
+/** Replicates an encoded generation in as many commands as it needs. */
+async function writeParts(
+  replica: GroupReplica,
+  whole: Uint8Array,
+): Promise<void> {
   const checksum = crc32(whole);
   // The parts are proposed in one step, so that no other generation comes between.
   const writes: Promise<unknown>[] = [];

@@ -18,7 +18,8 @@ import { ANY_LOG } from "../node.ts";
 import type { Call } from "../types.ts";
 import type { Coordinator } from "./coordinator.ts";
 import { checkStateComplete } from "./group_access.ts";
-import { authorizeGroup } from "./group_store.ts";
+import { authorizeGroup, identifyGroup } from "./group_store.ts";
+import { findGroupClaims } from "../limits/table_claims.ts";
 
 /** An operation on one group. */
 type GroupOperation<Request, Response> = UnaryOperation<
@@ -30,7 +31,7 @@ type GroupOperation<Request, Response> = UnaryOperation<
  * The operations of the group protocol. They return the protocol's errors, and
  * throw `not_leader`, `unavailable` if the replicated state is incomplete,
  * `invalid_argument` for an invalid group ID, and the errors of
- * authorization and rate limits.
+ * authorization, rate limits and quotas.
  */
 export interface MembershipOperations {
   /** Resolves when the next generation has been formed. */
@@ -53,6 +54,9 @@ export function membershipOperations(
     join: onCoordinator(dispatcher, (coordinator, call, request) => {
       const { subject = "", address } = call.peer;
       const clientHost = `/${parseEndpoint(address)?.host ?? address}`;
+      const group = dispatcher.node.groupFor(ANY_LOG);
+      const identity = identifyGroup(group, call.peer, request.groupId);
+      group.replica.tables.check(findGroupClaims(group.replica, identity));
       const joining = { ...request, subject, clientHost };
       return whileOpen(call, coordinator.join(request.groupId, joining));
     }),

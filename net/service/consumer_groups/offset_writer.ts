@@ -24,11 +24,16 @@ import {
   PAYLOAD_BYTES_MAX,
   requireGroupFeature,
 } from "./group_store.ts";
+import { isTableLimitError } from "../../../core/cluster/tables.ts";
+import { type Claim, findGroupClaims } from "../limits/table_claims.ts";
 
 /** The size of the queue at which further commits are rejected. */
 const QUEUED_BYTES_MAX = 8 * 1024 * 1024;
 /** Maximum encoded size of an offset without its metadata. */
 const OFFSET_BYTES_MAX = 20;
+
+/** The result of one offset, or the error of the table that has no space for it. */
+export type WriteResult = OffsetResult | ProglogError;
 
 /** The part of a commit that fits in one command. */
 interface Slice extends GroupCommit {
@@ -40,7 +45,9 @@ interface Slice extends GroupCommit {
 interface QueuedSlice extends Slice {
   /** The leadership under which the commit was accepted. */
   readonly leaderTerm: AbortSignal;
-  readonly written: PromiseWithResolvers<readonly OffsetResult[]>;
+  readonly written: PromiseWithResolvers<readonly WriteResult[]>;
+  /** The reason why the slice may not create its group or cursors, if any. */
+  limitError?: ProglogError;
 }
 
 /** The commits of consumer groups that have not been applied yet. */
@@ -79,7 +86,7 @@ export class OffsetWriter {
   write(
     { group, offsets }: GroupCommit,
     leaderTerm: AbortSignal,
-  ): Promise<readonly OffsetResult[]> {
+  ): Promise<readonly WriteResult[]> {
     if (this.#queuedBytes >= QUEUED_BYTES_MAX) {
       throw new ProglogError(
         "overloaded",
@@ -87,7 +94,7 @@ export class OffsetWriter {
       );
     }
     const writes = split(group, offsets).map((slice) => {
-      const written = Promise.withResolvers<readonly OffsetResult[]>();
+      const written = Promise.withResolvers<readonly WriteResult[]>();
       this.#queue.push({ ...slice, leaderTerm, written });
       this.#queuedBytes += slice.sizeBytes;
       return written.promise;
@@ -128,20 +135,57 @@ export class OffsetWriter {
 
   async #writeBatch(batch: readonly QueuedSlice[]): Promise<void> {
     await requireGroupFeature(this.#replica);
+    const { tables } = this.#replica;
+    const reserved: Claim[] = [];
+    try {
+      for (const slice of batch) {
+        const logIds = slice.offsets.map(({ logId }) => logId);
+        const claims = findGroupClaims(this.#replica, slice.group, logIds);
+        if (claims.length === 0) continue;
+        try {
+          await tables.reserve(claims);
+          reserved.push(...claims);
+        } catch (error) {
+          if (!isTableLimitError(error)) throw error;
+          slice.limitError = error;
+        }
+      }
+      await this.#commit(batch);
+    } finally {
+      tables.release(reserved);
+    }
+  }
+
+  async #commit(batch: readonly QueuedSlice[]): Promise<void> {
     // Another leader may have accepted newer commits since a term ended.
     for (const { leaderTerm, written } of batch) {
       if (leaderTerm.aborted) written.reject(leaderTerm.reason);
     }
-    const commits = batch.filter(({ leaderTerm }) => !leaderTerm.aborted);
-    if (commits.length === 0) return;
-    const codes = await changeGroups(this.#replica, {
-      kind: "commit",
-      commits,
-    });
+    const slices = batch.filter(({ leaderTerm }) => !leaderTerm.aborted);
+    const admitted = slices.map((slice) => this.#selectAdmitted(slice));
+    const commits = admitted.filter(({ offsets }) => offsets.length > 0);
+    const codes = commits.length === 0
+      ? []
+      : await changeGroups(this.#replica, { kind: "commit", commits });
     let position = 0;
-    for (const { offsets, written } of commits) {
-      written.resolve(offsets.map(() => toResult(codes[position++])));
+    for (const [index, { offsets, written, limitError }] of slices.entries()) {
+      const proposed = new Set(limitError && admitted[index]!.offsets);
+      written.resolve(
+        offsets.map((offset) =>
+          limitError && !proposed.has(offset)
+            ? limitError
+            : toResult(codes[position++])
+        ),
+      );
     }
+  }
+
+  /** Returns the part of a slice to propose. At a limit, existing offsets still move. */
+  #selectAdmitted(slice: QueuedSlice): GroupCommit {
+    if (slice.limitError === undefined) return slice;
+    const stored = this.#replica.consumerGroups.get(slice.group.id)?.offsets;
+    const offsets = slice.offsets.filter(({ logId }) => stored?.has(logId));
+    return { group: slice.group, offsets };
   }
 }
 

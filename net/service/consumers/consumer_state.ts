@@ -7,6 +7,7 @@ import type { GroupReplica, ServedLog } from "../replica.ts";
 import { LeaderQueues } from "../queues/leader_queues.ts";
 import { CommitQueue } from "./commit_queue.ts";
 import { Leases } from "./leases.ts";
+import type { LetterErrorListener } from "../queues/dead_letter_writer.ts";
 
 /** The consumer state of one Raft group. */
 export class ConsumerState {
@@ -20,6 +21,7 @@ export class ConsumerState {
     readonly clock: Clock;
     readonly scheduler: Scheduler;
     readonly recordBytesMax?: number | undefined;
+    readonly onLetterError?: LetterErrorListener | undefined;
   }) {
     this.commits = new CommitQueue(options);
     this.leases = new Leases({ ...options, commits: this.commits });

@@ -1,10 +1,11 @@
 /** The rules that limit how much of a node's resources one subject may use. */
+import { TABLE_NAMES } from "../../../core/cluster/tables.ts";
 
 /**
- * The resources that can be limited: open connections, requests per second, and
- * bytes per second in both directions.
+ * The resources that can be limited: the entries of each shared table, requests per
+ * second, and bytes per second in both directions.
  */
-export const LIMITED_RESOURCES = ["connections", "requests", "bytes"] as const;
+export const LIMITED_RESOURCES = [...TABLE_NAMES, "requests", "bytes"] as const;
 /** A resource that can be limited. */
 export type LimitedResource = typeof LIMITED_RESOURCES[number];
 

@@ -157,6 +157,13 @@ function startWrite(
   const { records } = decoded;
   const error = admitAppend(group.replica, { logId, records });
   if (error !== undefined) return withKeylessIndexes(error, records);
+  const overQuota = write.producer && group.replica.tables.admitProducer({
+    logId,
+    producerId: write.producer.id,
+    subject: call.peer.subject,
+    nowMs: group.clock.wallMs(),
+  });
+  if (overQuota !== undefined) return overQuota;
   task.window.add(records.length);
   return group.producePauses.run(
     name,

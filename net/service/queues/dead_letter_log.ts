@@ -171,14 +171,22 @@ export class DeadLetterLog {
     return parts;
   }
 
+  /**
+   * Creates the queue that `resolve` needs. A retry calls it before it appends
+   * jobs, so that a full table fails the request before it has an effect.
+   */
+  async prepareResolve(): Promise<void> {
+    if (this.#resolvedQueue !== undefined) return;
+    const ref = { logId: this.id, name: RESOLVED_QUEUE };
+    const createdBy = this.#createdBy;
+    await this.#execute({ kind: "open", ...ref, offset: 0, createdBy });
+  }
+
   /** Marks dead letters as resolved. All of them must fit into one command. */
   async resolve(letters: readonly StoredDeadLetter[]): Promise<void> {
     if (letters.length === 0) return;
     const ref = { logId: this.id, name: RESOLVED_QUEUE };
-    if (this.#resolvedQueue === undefined) {
-      const createdBy = this.#createdBy;
-      await this.#execute({ kind: "open", ...ref, offset: 0, createdBy });
-    }
+    await this.prepareResolve();
     const runs = [{ offset: 0, count: this.log.lowestOffset as number }];
     for (const letter of letters) {
       const count = 1 + (await this.#readParts(letter)).length;
@@ -194,6 +202,6 @@ export class DeadLetterLog {
 
   async #execute(command: QueueCommand): Promise<void> {
     const bytes = encodeQueueCommand(command);
-    await executeCommand(this.#replica, { section: QUEUES, bytes });
+    await executeCommand(this.#replica, { section: QUEUES, bytes }, "internal");
   }
 }

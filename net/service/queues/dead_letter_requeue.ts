@@ -217,8 +217,10 @@ async function requeueBatch(
     }
   }
   const requeued = batch?.count ? { [batch.logName]: batch.count } : {};
+  // A full table must fail the request before any job is appended.
+  if (from > 0) await ensureCursor(group, deadLetterLog, call);
   await batch?.append();
-  await moveCursor(group, { deadLetterLog, offset: from, call });
+  await moveCursor(group, deadLetterLog, from);
   return { requeued, skipped, next: from < end ? { from, end } : undefined };
 }
 
@@ -270,24 +272,29 @@ function findTargetLog(
  */
 async function moveCursor(
   group: RaftGroup,
-  { deadLetterLog, offset, call }: {
-    readonly deadLetterLog: DeadLetterLog;
-    readonly offset: number;
-    readonly call: Call;
-  },
+  deadLetterLog: DeadLetterLog,
+  offset: number,
 ): Promise<void> {
   const ref = { logId: deadLetterLog.id, name: REQUEUE_CURSOR };
   const cursor = group.replica.cursors.get(ref);
   if (offset <= (cursor?.offset ?? 0)) return;
-  if (cursor !== undefined) {
-    return await changeCursor(group, { kind: "reset", ...ref, offset });
-  }
+  await changeCursor(group, { kind: "reset", ...ref, offset });
+}
+
+/** Creates the requeue cursor at the start of the log, unless it exists. */
+async function ensureCursor(
+  group: RaftGroup,
+  deadLetterLog: DeadLetterLog,
+  call: Call,
+): Promise<void> {
+  const ref = { logId: deadLetterLog.id, name: REQUEUE_CURSOR };
+  if (group.replica.cursors.get(ref) !== undefined) return;
   const bytes = encodeCursorCommand({
     kind: "put",
     ...ref,
-    offset,
+    offset: deadLetterLog.log.lowestOffset,
     holdBytesMax: undefined,
     createdBy: call.peer.subject,
   });
-  await executeCommand(group.replica, { section: CURSORS, bytes });
+  await executeCommand(group.replica, { section: CURSORS, bytes }, "internal");
 }

@@ -32,6 +32,13 @@ import { readRecord } from "./record_scan.ts";
 const PRODUCER_ID_PREFIX = 0xdead_0000_0000_0000n;
 const RETRY_DELAY_MS = 1_000;
 
+/** A function that is called when a queue starts to fail to write dead letters. */
+export type LetterErrorListener = (failure: {
+  readonly log: string;
+  readonly queue: string;
+  readonly reason: string;
+}) => void;
+
 /** The dependencies of `DeadLetterWriter`. */
 export interface DeadLetterWriterOptions {
   readonly ref: CursorRef;
@@ -49,6 +56,7 @@ export interface DeadLetterWriterOptions {
   readonly pendingJobs: () => readonly DeadJob[];
   /** Called with the offset of a job once its dead letter is written. */
   readonly onWritten: (offset: number) => void;
+  readonly onLetterError?: LetterErrorListener | undefined;
 }
 
 /** Writes the dead letters of one queue. */
@@ -56,10 +64,16 @@ export class DeadLetterWriter {
   readonly #options: DeadLetterWriterOptions;
   #isWriting = false;
   #isStopped = false;
+  #error: ProglogError | undefined;
   #cancelRetry: () => void = () => undefined;
 
   constructor(options: DeadLetterWriterOptions) {
     this.#options = options;
+  }
+
+  /** The error of the last attempt, or undefined if that succeeded. */
+  get error(): ProglogError | undefined {
+    return this.#error;
   }
 
   /**
@@ -69,12 +83,15 @@ export class DeadLetterWriter {
   async writePending(): Promise<void> {
     if (this.#isWriting || this.#isStopped) return;
     this.#isWriting = true;
+    this.#cancelRetry();
     try {
       for (;;) {
         const [job] = this.#options.pendingJobs();
+        if (job === undefined) this.#error = undefined;
         if (job === undefined || this.#isStopped) break;
         await this.#append(job);
         await this.#confirm(job);
+        this.#error = undefined;
         this.#options.onWritten(job.offset);
       }
     } catch (error) {
@@ -82,6 +99,7 @@ export class DeadLetterWriter {
       // The job stays unfinished until a retry writes its dead letter.
       const retry = () => void this.writePending();
       if (!this.#isStopped) {
+        this.#recordError(error);
         this.#cancelRetry = this.#options.scheduler.after(
           RETRY_DELAY_MS,
           retry,
@@ -96,6 +114,20 @@ export class DeadLetterWriter {
   stop(): void {
     this.#isStopped = true;
     this.#cancelRetry();
+  }
+
+  #recordError(error: ProglogError): void {
+    // The next leader writes the dead letter, so this needs no attention.
+    if (error.code === "not_leader") return;
+    const { logName, ref, onLetterError } = this.#options;
+    if (error.code !== this.#error?.code) {
+      onLetterError?.({
+        log: logName(),
+        queue: ref.name,
+        reason: error.message,
+      });
+    }
+    this.#error = error;
   }
 
   async #append(job: DeadJob): Promise<void> {
@@ -153,9 +185,11 @@ export class DeadLetterWriter {
       const name = deadLetterLogName(logName());
       const command = { kind: "create", name, createdBy, change: {} } as const;
       const bytes = encodeLogCommand(command);
-      await executeCommand(replica, { section: LOGS, bytes }).catch((error) => {
-        if (!isProglogError(error, "already_exists")) throw error;
-      });
+      await executeCommand(replica, { section: LOGS, bytes }, "internal").catch(
+        (error) => {
+          if (!isProglogError(error, "already_exists")) throw error;
+        },
+      );
     }
     throw new ProglogError(
       "not_found",

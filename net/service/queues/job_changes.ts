@@ -178,7 +178,8 @@ export class JobChange {
     let pending: StoredDeadLetter[] = [];
     const commit = async () => {
       if (request.dryRun) batch = undefined;
-      else {
+      else if (pending.length > 0) {
+        await deadLetterLog.prepareResolve();
         await batch?.append();
         await deadLetterLog.resolve(pending);
       }

@@ -29,7 +29,10 @@ import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { QUEUE_LEASE_DEFAULT_MS } from "../../../core/limits.ts";
 import type { GroupReplica, ServedLog } from "../replica.ts";
-import { DeadLetterWriter } from "./dead_letter_writer.ts";
+import {
+  DeadLetterWriter,
+  type LetterErrorListener,
+} from "./dead_letter_writer.ts";
 import { JobPump } from "./job_pump.ts";
 import { OutcomeWriter, truncateReason } from "./outcome_writer.ts";
 import { WorkerLeases } from "./worker_leases.ts";
@@ -56,6 +59,7 @@ export interface LeaderQueueOptions {
   readonly takeoverMs: number;
   /** Maximum size of a record. The default is `RECORD_BYTES_DEFAULT`. */
   readonly recordBytesMax?: number | undefined;
+  readonly onLetterError?: LetterErrorListener | undefined;
   /** Called once when the queue ends. */
   readonly onEnd: () => void;
 }
@@ -150,6 +154,11 @@ export class LeaderQueue {
       },
     });
     this.#deadLetterWriter.writePending();
+  }
+
+  /** The reason why dead letters cannot be written, if there is one. */
+  get letterError(): string | undefined {
+    return this.#deadLetterWriter.error?.message;
   }
 
   /** Whether the queue has ended. */

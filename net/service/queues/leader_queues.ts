@@ -10,6 +10,7 @@ import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import type { GroupReplica, ServedLog } from "../replica.ts";
 import { LeaderQueue } from "./leader_queue.ts";
+import type { LetterErrorListener } from "./dead_letter_writer.ts";
 
 /** The dependencies of `LeaderQueues`. */
 export interface LeaderQueuesOptions {
@@ -20,6 +21,7 @@ export interface LeaderQueuesOptions {
   readonly scheduler: Scheduler;
   /** Maximum size of a record. The default is `RECORD_BYTES_DEFAULT`. */
   readonly recordBytesMax?: number | undefined;
+  readonly onLetterError?: LetterErrorListener | undefined;
 }
 
 /** The open queues of one group. */
@@ -75,6 +77,7 @@ export class LeaderQueues {
     const queue = new LeaderQueue({
       ...{ state, replica, log, findLog, logName, clock, scheduler },
       recordBytesMax: this.#options.recordBytesMax,
+      onLetterError: this.#options.onLetterError,
       takeoverMs: this.#leadership ? this.#takeoverMs : clock.monotonicMs(),
       onEnd: () => {
         if (queue.state.workers.size > 0) {

@@ -241,6 +241,8 @@ function describeWithStats({ replica }: RaftGroup, input: QueueStatsInput) {
     ...stats,
     byKey: input.state.isByKey,
     retentionHeldMs: heldMs,
+    unwrittenLetters: stats.unwrittenLetters?.count,
+    letterError: stats.unwrittenLetters?.reason,
     oldestOffset: oldest?.offset,
     oldestAttempts: oldest?.attempts,
     oldestMs: oldest?.ageMs,

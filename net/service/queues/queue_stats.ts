@@ -57,6 +57,9 @@ export function countJobs({ state, log, queue }: QueueStatsInput): JobCounts {
     dead: state.deadLetterCount,
     deleted: state.deletedCount + trimmedCount - recoverableCount,
     isAtLimit: queue?.isAtLimit ?? false,
+    ...(queue?.letterError !== undefined && {
+      unwrittenLetters: { count: state.dead.length, reason: queue.letterError },
+    }),
   };
 }
 

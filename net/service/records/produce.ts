@@ -109,7 +109,7 @@ async function appendNow(
     const logId = getLogId(log);
     // An expired log may have been replaced during the barrier.
     if (id !== undefined && logId !== id) throw wrongLogIdError(name, id);
-    const proposal = "count" in input
+    const proposal: Proposal = "count" in input
       ? input
       : toProposal(input, group.getRecordBytesMax(logId));
     const offsetDeltas = "count" in input ? undefined : input.offsetDeltas;
@@ -117,7 +117,12 @@ async function appendNow(
       logId,
       records: proposal.records,
       isSparseCopy: offsetDeltas !== undefined,
-    });
+    }) ?? (proposal.producer && group.replica.tables.admitProducer({
+      logId,
+      producerId: proposal.producer.id,
+      subject: call.peer.subject,
+      nowMs: group.clock.wallMs(),
+    }));
     if (error !== undefined) throw error;
     if (offsetDeltas !== undefined) {
       const target = { log, featureGate: group.replica.featureGate };

@@ -41,6 +41,7 @@ import {
   toPartialLogChange,
 } from "./config_mapping.ts";
 import { authorizeNewPartitions } from "./partition_access.ts";
+import { findTopicClaims } from "../limits/table_claims.ts";
 
 /** The description of a topic, without its records. */
 export type TopicInfo = Pick<
@@ -308,11 +309,13 @@ function hasTopicExpired({ replica }: RaftGroup, topic: Topic): boolean {
   return isLogExpired(replica, topic.logIds[0]!);
 }
 
-/** Throws the error with which the state machine would reject a command now. */
+/** Throws the error with which a command would be rejected now. */
 function check({ replica }: RaftGroup, command: TopicCommand): void {
   const rejection = replica.topics.check(command);
-  if (rejection === undefined) return;
-  throw new ProglogError(rejection.reason, rejection.message);
+  if (rejection !== undefined) {
+    throw new ProglogError(rejection.reason, rejection.message);
+  }
+  replica.tables.check(findTopicClaims(replica, command));
 }
 
 /** Throws `invalid_argument` unless a topic can have this name. */

@@ -322,3 +322,19 @@ export function drawUnsyncedOptions(seed: number): NodeSimOptions {
     transferEveryMs: Infinity,
   };
 }
+
+/** Generates options with frequent leader changes, in which no node loses data. */
+export function drawTableOptions(seed: number): NodeSimOptions {
+  return {
+    ...drawOptions(seed),
+    ...NO_OTHER_FAULTS,
+    machineCount: 3,
+    safetyMs: 20_000,
+    fsync: { kind: "always" },
+    olderNodes: "none",
+    largeRecordEveryMs: Infinity,
+    crashEveryMs: 6_000,
+    partitionEveryMs: 8_000,
+    transferEveryMs: 1_000,
+  };
+}

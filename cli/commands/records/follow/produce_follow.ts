@@ -28,6 +28,7 @@ import { PositionFile } from "./follow_position.ts";
 import { recoverPosition } from "./follow_recovery.ts";
 import { printNotice } from "../../../terminal/output.ts";
 import type { LineFormat } from "../produce_options.ts";
+import { isTableLimitError } from "../../../../core/cluster/tables.ts";
 
 /** The arguments of {@link followFile}. */
 export interface FollowOptions extends LineFormat {
@@ -171,7 +172,7 @@ class Follower {
       accepted = await retry(this.#context, append, whileWaiting);
     } catch (error) {
       if (!isProglogError(error)) throw error;
-      if (error.code === "too_large") {
+      if (error.code === "too_large" && !isTableLimitError(error)) {
         return this.#splitOrSkip(batch, error.message);
       }
       if (error.code !== "fenced") throw this.#explainError(error);

@@ -1,0 +1,77 @@
+/**
+ * Interprets the usage of the shared tables in the status of a node. The CLI and
+ * the console both use it, so this file must run in a browser.
+ */
+import {
+  TABLE_NAMES,
+  TABLE_REMEDIES,
+  USAGE_WARNING_RATIO,
+} from "../../core/cluster/tables.ts";
+import type { TableUsage } from "../../net/rpc/gen/proglog/v1/admin_pb.ts";
+import type { Plain } from "../../net/rpc/types.ts";
+
+/** The usage of a table, and the node that has it. */
+export interface NodeTable extends Plain<TableUsage> {
+  /** The name of the node. It is empty for a table of the whole cluster. */
+  readonly node: string;
+}
+
+/** The fields of a node's status that this file reads. */
+interface Status {
+  readonly nodeName: string;
+  /** Absent in the JSON of an agent before version 0.6.0. */
+  readonly tables?: readonly Plain<TableUsage>[];
+  readonly logs: readonly {
+    readonly raft?: { readonly isLeader: boolean } | undefined;
+  }[];
+}
+
+/** Returns the replicated tables of the leader, then the connections of each node. */
+export function listTables(
+  nodes: readonly { readonly status: Status | undefined }[],
+): NodeTable[] {
+  const statuses = nodes.flatMap(({ status }) => status ?? []);
+  const leader = statuses.find(({ logs }) => logs[0]?.raft?.isLeader);
+  return [
+    ...(leader?.tables ?? []).filter(({ port }) => port === "")
+      .map((table) => ({ ...table, node: "" })),
+    ...statuses.flatMap(({ nodeName: node, tables = [] }) =>
+      tables.filter(({ port }) => port !== "").map((table) => ({
+        ...table,
+        node,
+      }))
+    ),
+  ];
+}
+
+/** Reports whether a count is high enough for a warning. A limit of 0 means none. */
+export function isNearLimit(
+  { used, limit }: Pick<NodeTable, "used" | "limit">,
+): boolean {
+  return limit > 0 && used / limit >= USAGE_WARNING_RATIO;
+}
+
+/** Returns the name of a table, such as "logs" or "connections (log1 kafka)". */
+export function formatTableName({ name, node, port }: NodeTable): string {
+  return port === "" ? name : `${name} (${node} ${port})`;
+}
+
+/** Returns the used part of a table's limit, such as "83%". */
+export function formatUsedPercent(
+  { used, limit }: Pick<NodeTable, "used" | "limit">,
+): string {
+  return `${Math.floor(100 * used / limit)}%`;
+}
+
+/** Returns the display name of a subject. */
+export function formatSubject(subject: string): string {
+  return subject === "" ? "(anonymous)" : subject;
+}
+
+/** Returns the advice for a table that is nearly full. */
+export function getTableRemedy(name: string | undefined): string {
+  const known = TABLE_NAMES.find((candidate) => candidate === name);
+  const advice =
+    "`proglog usage` shows who holds what, and --limit sets quotas";
+  return known === undefined ? advice : `${TABLE_REMEDIES[known]}. ${advice}`;
+}

@@ -1,0 +1,25 @@
+/** Formats the command lines that messages suggest, so that they can be pasted. */
+
+/**
+ * Returns a `proglog` command line. Values are quoted for the shell, and one that
+ * begins with "-" is placed so that it cannot be parsed as an option.
+ */
+export function formatCommand(
+  command: string,
+  operands: readonly string[],
+  options: Readonly<Record<string, string>> = {},
+): string {
+  const flags = Object.entries(options).map(([name, value]) =>
+    `--${name}${value.startsWith("-") ? "=" : " "}${quoteForShell(value)}`
+  );
+  const quoted = operands.map(quoteForShell);
+  const words = operands.some((operand) => operand.startsWith("-"))
+    ? [...flags, "--", ...quoted]
+    : [...quoted, ...flags];
+  return ["proglog", command, ...words].join(" ");
+}
+
+/** Quotes a value if a shell would not take it as one literal word. */
+function quoteForShell(text: string): string {
+  return /^[\w./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+}

@@ -1,0 +1,59 @@
+/** Metrics of the tables that all subjects share. */
+import type { Labels, Metric, Sample } from "../../telemetry/metrics.ts";
+import type { TableReport } from "../table_usage.ts";
+import { oncePerScrape } from "./per_scrape.ts";
+
+/** Returns the size and the limit of each table, in total and for its main holders. */
+export function createTableMetrics(
+  report: () => readonly TableReport[],
+): readonly Metric[] {
+  const getTables = oncePerScrape(report);
+  const readTables = (field: "used" | "limit" | "omittedHolders"): Sample[] =>
+    getTables().map((table) => ({
+      labels: toLabels(table),
+      value: table[field],
+    }));
+  const readHolders = (field: "used" | "quota"): Sample[] =>
+    getTables().flatMap((table) =>
+      table.holders.filter((holder) => holder[field] > 0).map((holder) => ({
+        labels: { ...toLabels(table), subject: holder.subject },
+        value: holder[field],
+      }))
+    );
+  return [
+    {
+      name: "proglog_table_entries",
+      help: "Entries of a table that all subjects share.",
+      type: "gauge",
+      read: () => readTables("used"),
+    },
+    {
+      name: "proglog_table_limit_entries",
+      help: "Limit of a shared table, without its headroom.",
+      type: "gauge",
+      read: () => readTables("limit"),
+    },
+    {
+      name: "proglog_table_subject_entries",
+      help: "Entries that a subject holds in a shared table.",
+      type: "gauge",
+      read: () => readHolders("used"),
+    },
+    {
+      name: "proglog_table_subject_quota_entries",
+      help: "Quota of a subject in a shared table, if it has one.",
+      type: "gauge",
+      read: () => readHolders("quota"),
+    },
+    {
+      name: "proglog_table_omitted_subjects",
+      help: "Subjects that hold entries of a shared table but have no series.",
+      type: "gauge",
+      read: () => readTables("omittedHolders"),
+    },
+  ];
+}
+
+function toLabels({ name, port }: TableReport): Labels {
+  return port === "" ? { table: name } : { table: name, port };
+}

@@ -1,0 +1,61 @@
+/** Reports the usage of the shared tables, for the node's status and its metrics. */
+import { REPLICATED_TABLES } from "../../core/cluster/tables.ts";
+import type { TableCounts } from "../../core/cluster/subject_counts.ts";
+import type { TableUsage } from "../rpc/gen/proglog/v1/admin_pb.ts";
+import type { Plain } from "../rpc/types.ts";
+import { findLimit } from "../service/limits/limit_rules.ts";
+import type { GroupPart } from "./group_part.ts";
+import { selectWorst } from "./metrics/worst_cases.ts";
+
+/** Maximum number of subjects that are reported for one table. */
+const HOLDERS_MAX = 20;
+
+/** The usage of one table. */
+export type TableReport = Plain<TableUsage>;
+
+/** The state from which the usage is read. */
+export interface TableSources {
+  readonly groups: Pick<GroupPart, "group" | "groupZero" | "limitRules">;
+  /** The client ports by name. A port that is not open has no counts. */
+  readonly ports: Readonly<
+    Record<string, { readonly connections: TableCounts | undefined }>
+  >;
+}
+
+/** Returns the usage of the replicated tables and of each open port. */
+export function reportTables(
+  { groups, ports }: TableSources,
+  nowMs: number,
+): TableReport[] {
+  if (groups.groupZero === undefined) return [];
+  const { group: { tables }, limitRules } = groups;
+  const reports: TableReport[] = REPLICATED_TABLES.map((name) => (
+    { name, port: "", ...summarize(tables.count(name, nowMs)) }
+  ));
+  for (const [port, { connections }] of Object.entries(ports)) {
+    if (connections === undefined) continue;
+    const name = "connections";
+    const getQuota = (subject: string): number =>
+      Math.min(
+        connections.getQuota(subject),
+        findLimit(limitRules, subject, name),
+      );
+    reports.push({ name, port, ...summarize({ ...connections, getQuota }) });
+  }
+  return reports;
+}
+
+/** Selects the subjects that hold the most, and those closest to their quota. */
+function summarize(
+  { used, limit, holdings, getQuota }: TableCounts,
+): Omit<TableReport, "name" | "port"> {
+  const all = Array.from(holdings.entries(), ([subject, used]) => {
+    const quota = getQuota(subject);
+    return { subject, used, quota: quota <= limit ? quota : 0 };
+  });
+  const holders = selectWorst(all, HOLDERS_MAX, [
+    ({ used }) => used,
+    ({ used, quota }) => quota === 0 ? 0 : used / quota,
+  ]).toSorted((a, b) => b.used - a.used || (a.subject < b.subject ? -1 : 1));
+  return { used, limit, holders, omittedHolders: all.length - holders.length };
+}

@@ -242,7 +242,7 @@ Deno.test("join() limits the members and the pending IDs to 1,000 each", () => {
   }
   assert.deepEqual(
     outcome(group.join({ requiresMemberId: true })),
-    "coordinator_not_available",
+    "group_too_large",
   );
   for (let count = 0; count < 1_000; count++) group.join();
   assert.deepEqual(outcome(group.join()), "group_too_large");

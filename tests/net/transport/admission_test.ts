@@ -121,3 +121,21 @@ Deno.test("admit() allows one more connection for each live reader", () => {
   assert.match(admission.admit(-2, "client", "web") ?? "", /limit of 9744/);
   assert.equal(admission.admit(-3, "peer"), undefined);
 });
+
+Deno.test("admit() gives headroom to another address when one has all anonymous slots", () => {
+  const admission = new Admission<number>(LIMITS);
+  const isAdmitted = ["a", "a", "a", "b", "c"].map((address, n) => {
+    admission.enter(n, address);
+    return admission.admit(n, "anonymous") === undefined;
+  });
+  assert.deepEqual(isAdmitted, [true, true, false, true, false]);
+});
+
+Deno.test("admit() takes the headroom from the pending slots, and keeps those of peers", () => {
+  const admission = new Admission<number>(LIMITS);
+  for (let n = 0; n < 4; n++) admission.admit(n, "client", "ann");
+  assert.equal(admission.admit(4, "client", "bob"), undefined);
+  for (const n of [5, 6]) assert.equal(admission.admit(n, "peer"), undefined);
+  for (let n = 7; n < 20; n++) admission.enter(n, "a");
+  assert.equal(admission.count, LIMITS.admittedMax + LIMITS.pendingMax);
+});

@@ -33,6 +33,7 @@ import { SEED_MUTANTS } from "./seed_mutants.ts";
 import { STORE_MUTANTS } from "./store_mutants.ts";
 import { STREAM_MUTANTS } from "./stream_mutants.ts";
 import { TASK_MUTANTS } from "./task_mutants.ts";
+import { TABLE_MUTANTS } from "./table_mutants.ts";
 
 /** All mutants. */
 export const MUTANTS: readonly Mutant[] = [
@@ -60,6 +61,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...GAP_MUTANTS,
   ...PACK_MUTANTS,
   ...ARCHIVE_MUTANTS,
+  ...TABLE_MUTANTS,
   ...TASK_MUTANTS,
   ...OWNERSHIP_MUTANTS,
   ...QUEUE_MUTANTS,

@@ -3,7 +3,10 @@
  * leader changes. The other workloads are absent, because they need free entries.
  */
 import assert from "node:assert/strict";
-import { COMMAND_TABLES, type CommandTable } from "../../../core/cluster/tables.ts";
+import {
+  COMMAND_TABLES,
+  type CommandTable,
+} from "../../../core/cluster/tables.ts";
 import { scale } from "../../support/scale.ts";
 import { SeededRandom } from "../world/random.ts";
 import { Trace } from "../world/trace.ts";
@@ -23,7 +26,7 @@ const FINISH_MAX_MS = 100_000;
 
 for (const [index, table] of COMMAND_TABLES.entries()) {
   Deno.test(`the limit, the headroom and a quota of ${table} hold during faults`, async () => {
-    for (let round = 0; round < Number(Deno.env.get("R")); round++) {
+    for (let round = 0; round < scale({ small: 1, full: 10 }); round++) {
       await simulate(1 + index + round * COMMAND_TABLES.length, table);
     }
   });
@@ -42,19 +45,38 @@ async function simulate(seed: number, table: CommandTable): Promise<void> {
   const runner = new WorkloadRunner();
   const runUntil = async (endMs: number): Promise<void> => {
     while (runner.unfinishedName !== undefined && await world.step(endMs)) {
-      assert.equal(world.violation, undefined, `seed ${seed}: ${world.violation}`);
+      assert.equal(
+        world.violation,
+        undefined,
+        `seed ${seed}: ${world.violation}`,
+      );
     }
   };
   nemesis.start();
   const heldMax = table === "groups" ? LIMIT / 2 : LIMIT;
   const heldMin = Math.min(heldMax, LIMIT - QUOTA);
-  runner.start(machine, new Tenant(machine, { subject: "root", table, heldMin, heldMax }));
+  runner.start(
+    machine,
+    new Tenant(machine, { subject: "root", table, heldMin, heldMax }),
+  );
   await runUntil(SECOND_START_MS);
-  runner.start(machine, new Tenant(machine, { subject: "kafka", table, heldMin: 1, heldMax: QUOTA }));
+  runner.start(
+    machine,
+    new Tenant(machine, {
+      subject: "kafka",
+      table,
+      heldMin: 1,
+      heldMax: QUOTA,
+    }),
+  );
   await runUntil(options.safetyMs);
   world.isSafetyPhase = false;
   nemesis.stopFaults();
   runner.finish();
   await runUntil(options.safetyMs + FINISH_MAX_MS);
-  assert.equal(runner.unfinishedName, undefined, `seed ${seed}: a tenant did not reach its limit`);
+  assert.equal(
+    runner.unfinishedName,
+    undefined,
+    `seed ${seed}: a tenant did not reach its limit`,
+  );
 }

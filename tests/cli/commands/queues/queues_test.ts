@@ -21,8 +21,10 @@ function withCli(test) {
   return withJobsLog(({ client, address }) =>
     test(
       client,
-      (line: string) =>
-        proglog([...line.split(" "), "--addr", address, "--insecure"]),
+      (line: string) => {
+        const flags = ` --addr ${address} --insecure`;
+        return proglog(line.replace(/(?= -- )|$/, flags).split(" "));
+      },
     )
   );
 }
@@ -136,6 +138,22 @@ Deno.test("health and doctor report dead letters, and health still succeeds", ()
     assert.equal(doctor.code, 3);
     await client.queues.discardJobs({ ...MAIL, offsets: [1] });
     assert.deepEqual(JSON.parse((await run("health --json")).out).queues, []);
+  }));
+
+Deno.test("findQueueProblems() suggests a command that works for names that begin with a hyphen", () =>
+  withCli(async (client, run) => {
+    const queue = { log: "--yes", queue: "--all" };
+    await client.logs.create(queue.log);
+    await produce(client, ["a"], queue.log);
+    await client.queues.put(queue);
+    await client.queues.discardJobs({ ...queue, offsets: [0] });
+    const findSuggestion = async () =>
+      /`proglog (queues failures.*?)`/.exec((await run("health")).out)?.[1];
+    await until(
+      "the job is dead",
+      async () => await findSuggestion() !== undefined,
+    );
+    assert.match((await run(await findSuggestion())).out, /^0 +dead /m);
   }));
 
 Deno.test("queues reports deleted jobs, and a queue without workers that holds back retention", () =>

@@ -94,7 +94,9 @@ export class Tenant implements Workload {
   #delete(name: string): Promise<unknown> {
     const { table } = this.#options;
     if (table === "logs") return this.#client.logs.delete(name);
-    if (table === "groups") return this.#client.groups.delete({ name });
+    if (table === "groups") {
+      return this.#client.groups.delete({ names: [name] });
+    }
     return this.#client.cursors.delete({ cursor: name });
   }
 
@@ -106,6 +108,9 @@ export class Tenant implements Workload {
     if (errorCode === KAFKA_ERROR.NONE) return;
     const isAtLimit = errorCode === KAFKA_ERROR.POLICY_VIOLATION;
     if (!isAtLimit) this.#session.forgetLeader();
-    throw new ProglogError(isAtLimit ? "too_large" : "unavailable", `Kafka error ${errorCode}`);
+    throw new ProglogError(
+      isAtLimit ? "too_large" : "unavailable",
+      `Kafka error ${errorCode}`,
+    );
   }
 }

@@ -1,0 +1,95 @@
+/** Tests the capacity that replicas enforce, at the real limits. */
+import assert from "node:assert/strict";
+import { decodeBackupState } from "../../../core/cluster/backup_state.ts";
+import { encodeGroupCommand } from "../../../core/cluster/consumer_group_codec.ts";
+import { CONSUMER_GROUPS } from "../../../core/cluster/consumer_groups.ts";
+import { encodeCursorCommand } from "../../../core/cluster/cursor_commands.ts";
+import { CURSORS } from "../../../core/cluster/cursors.ts";
+import { getLevelVersion } from "../../../core/cluster/feature_levels.ts";
+import { encodeQueueCommand } from "../../../core/cluster/queue_commands.ts";
+import { QUEUES } from "../../../core/cluster/queues.ts";
+import type { Command } from "../../../core/cluster/replicated_state.ts";
+import { Sections } from "../../../core/cluster/sections.ts";
+import { type CommandTable, fitsTable } from "../../../core/cluster/tables.ts";
+import { encodeTopicCommand } from "../../../core/cluster/topic_commands.ts";
+import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
+import { committedEntry } from "../../support/committed_entry.ts";
+
+const POSITION = { logId: DEFAULT_LOG_ID, offset: 0 };
+
+const ROWS: readonly (readonly [
+  table: CommandTable,
+  limit: number,
+  create: (entry: { name: string; createdBy: string }) => Command,
+])[] = [
+  [
+    "logs",
+    100_000,
+    (entry) =>
+      encodeTopicCommand({
+        kind: "create",
+        ...entry,
+        partitionCount: 5_000,
+        change: {},
+        configs: new Map(),
+      }),
+  ],
+  [
+    "cursors",
+    100_000,
+    (entry) => ({
+      section: CURSORS,
+      bytes: encodeCursorCommand({ kind: "put", ...POSITION, ...entry }),
+    }),
+  ],
+  [
+    "queues",
+    1_000,
+    (entry) => ({
+      section: QUEUES,
+      bytes: encodeQueueCommand({ kind: "open", ...POSITION, ...entry }),
+    }),
+  ],
+  ["groups", 50_000, ({ name, createdBy: owner }) => {
+    const commits = Array.from({ length: 500 }, (_, n) => ({
+      group: { id: `${name}-${n}`, cursorName: `${name}-${n}`, owner },
+      offsets: [{ ...POSITION, metadata: "" }],
+    }));
+    return {
+      section: CONSUMER_GROUPS,
+      bytes: encodeGroupCommand({ kind: "commit", commits }),
+    };
+  }],
+];
+
+for (const [table, limit, create] of ROWS) {
+  Deno.test(`Sections holds a quarter more ${table} from feature level 7 on`, () => {
+    const sections = new Sections({});
+    const state = table === "groups"
+      ? sections.consumerGroups
+      : sections[table];
+    let index = 0;
+    for (const [level, expected] of [[6, limit], [7, 1.25 * limit]]) {
+      sections.features.raiseTo(getLevelVersion(level));
+      for (let size = -1; size < state.size && size < 2 * limit;) {
+        size = state.size;
+        const command = create({
+          name: `n${++index}`,
+          createdBy: `s${index % 20}`,
+        });
+        sections.apply(committedEntry(index, { command }));
+      }
+      assert.equal(sections.getHoldings(table).total, expected);
+    }
+    const backup = decodeBackupState(sections.encode());
+    assert.equal(backup.getHoldings(table).total, 1.25 * limit);
+    assert.equal(backup.features.level, 7);
+  });
+}
+
+Deno.test("fitsTable() grants 20% of headroom to subjects that hold at most 5%", () => {
+  assert.equal(fitsTable({ total: 1_000, held: 1_000 }, 1_000), true);
+  assert.equal(fitsTable({ total: 1_001, held: 51 }, 1_000), false);
+  assert.equal(fitsTable({ total: 1_200, held: 50 }, 1_000), true);
+  assert.equal(fitsTable({ total: 1_201, held: 1 }, 1_000), false);
+});

@@ -1,0 +1,68 @@
+/** Tests the rules of `TableGate` that depend on time or on a change of leader. */
+import assert from "node:assert/strict";
+import { Sections } from "../../../../core/cluster/sections.ts";
+import { DEFAULT_LOG_ID as logId } from "../../../../core/ids.ts";
+import { HOUR_MS } from "../../../../core/timing/time.ts";
+import { TableGate } from "../../../../net/service/limits/table_gate.ts";
+
+function createGate(sections = new Sections({})): TableGate {
+  const featureGate = { require: () => Promise.resolve() };
+  return new TableGate({ sections, featureGate }, {
+    getRules: () => [{ subject: "*", resource: "producers", max: 1 }],
+    limits: { logs: 100 },
+  });
+}
+
+function admit(
+  gate: TableGate,
+  producerId: bigint,
+  nowMs: number,
+): string | undefined {
+  return gate.admitProducer({ logId, producerId, subject: "ann", nowMs })?.code;
+}
+
+Deno.test("admitProducer() charges a producer for an hour after its last append", () => {
+  const gate = createGate();
+  assert.equal(admit(gate, 1n, 0), undefined);
+  assert.equal(admit(gate, 1n, HOUR_MS / 2), undefined);
+  assert.equal(admit(gate, 2n, HOUR_MS), "overloaded");
+  assert.equal(admit(gate, 2n, 1.5 * HOUR_MS), undefined);
+});
+
+Deno.test("admitProducer() admits a stored producer beyond the quota on a new leader", () => {
+  const sections = new Sections({});
+  const marks = [{
+    producerId: 1n,
+    epoch: 0,
+    sequence: 1,
+    relativeOffset: 0,
+    count: 1,
+  }];
+  sections.producers.apply({ logId, baseOffset: 0, appendTimeMs: 1, marks });
+  const gate = createGate(sections);
+  assert.equal(admit(gate, 2n, 1), undefined);
+  assert.equal(admit(gate, 1n, 1), undefined);
+  assert.equal(gate.count("producers", HOUR_MS).used, 1);
+  assert.equal(gate.count("producers", HOUR_MS + 1).used, 0);
+});
+
+Deno.test("run() releases the entries of a failed change, and bounds the internal entries of a subject", async () => {
+  const gate = createGate();
+  const claim = (
+    count: number,
+  ) => [
+    {
+      table: "logs",
+      subject: "ann",
+      count,
+      key: "",
+      action: "create",
+    } as const,
+  ];
+  await assert.rejects(
+    gate.run(claim(100), () => Promise.reject(new Error("deposed"))),
+    /deposed/,
+  );
+  gate.check(claim(105), "internal");
+  assert.throws(() => gate.check(claim(106), "internal"), /limit of 100 logs/);
+});

@@ -69,6 +69,9 @@ export class Guest implements Workload {
     this.#context = context;
     this.#client = context.machine.createClient(SUBJECT);
     this.#session = new KafkaSession(context.machine, SUBJECT);
+    // A run has few changes, so the guest would mostly have no permission.
+    const { random, world } = context.machine;
+    world.policy.grant(random.chance(0.4) ? "team" : random.pick(GRANTS));
   }
 
   async step(): Promise<boolean> {

@@ -65,3 +65,23 @@ Deno.test("the commands keep the partitions of a topic together", async (t) => {
     assert.equal(await readTopic(cluster, "other"), undefined);
   });
 });
+
+Deno.test("restore handles the longest topic name, and records that only the topic allows", async () => {
+  await using cluster = await TestCluster.start({ recordBytesMax: 1_000 });
+  const [name, newName] = ["a".repeat(249), "b".repeat(249)];
+  const value = "x".repeat(2_000);
+  const configs = { "max.message.bytes": "5000" };
+  await cluster.client.topics.create(name, { partitionCount: 2, configs });
+  const file = `${cluster.directory}/a.backup`;
+  const run = async (...args: string[]) => {
+    const { code, err } = await cluster.run(args);
+    assert.equal(code, 0, err);
+  };
+  await run("produce", "--topic", name, "--partition", "1", value);
+  await run("backup", file);
+  await run("restore", file, "--log", `${name}=${newName}`);
+  assert.deepEqual(await cluster.values(`${newName}/1`), [value]);
+  await cluster.replace();
+  await run("restore", file);
+  assert.deepEqual(await cluster.values(`${name}/1`), [value]);
+});

@@ -196,7 +196,7 @@ export class TopicSettingsClient implements Workload {
     const [{ attributes, records: [{ offset, timeMs }] }] = parseBatches(bytes);
     if (offset !== fetchOffset || timeMs !== TIMESTAMP_MS || attributes !== 0) {
       fail(
-        `Settings: offset ${fetchOffset} was read as ${offset} with the time ${timeMs}`,
+        `Settings: offset ${fetchOffset} was read as ${offset} with the time ${timeMs} and the attributes ${attributes}`,
       );
     }
     this.#context.machine.world.countEvent("topic_settings_checked");

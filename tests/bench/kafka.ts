@@ -7,6 +7,14 @@ import { runGoalTable } from "./goal_table.ts";
 import { measureCpu, measurePartitions } from "./kafka/cpu_rows.ts";
 import { measureFailover, runAcceptance } from "./kafka/failover_rows.ts";
 import { measureConnections } from "./kafka/memory_row.ts";
+import {
+  backlogRow,
+  expansionRow,
+  measureBurst,
+  measureLargeRequests,
+  measureQuota,
+  unreadRow,
+} from "./kafka/pressure_rows.ts";
 
 await runGoalTable({
   task: "bench:kafka",
@@ -16,5 +24,14 @@ await runGoalTable({
     "failover": measureFailover,
     "connections": measureConnections,
     "acceptance": runAcceptance,
+    "backlog-350ms": backlogRow(350),
+    "backlog-1s": backlogRow(1_000),
+    "burst": measureBurst,
+    "large": measureLargeRequests,
+    "gzip": expansionRow("gzip"),
+    "zstd": expansionRow("zstd"),
+    "unread": unreadRow(1_000),
+    "unread-large": unreadRow(1_000_000),
+    "quota": measureQuota,
   },
 });

@@ -10,7 +10,7 @@ import {
   decodeTextBatches,
   encodeTextBatch,
 } from "../../interop/kafka/text_batch.ts";
-import { KafkaClient } from "../../support/kafka_client.ts";
+import type { KafkaClient } from "../../support/kafka_client.ts";
 import {
   forEachConcurrently,
   formatNumber,
@@ -35,17 +35,9 @@ export async function measureConnections(
   const partitions = Math.ceil(500 * scale);
   const settings = cluster.withCertificate();
   await runLoad("create", { settings, topic: TOPIC, partitions });
-  const read = (name: string) => Deno.readTextFileSync(settings[name]!);
-  const tls = {
-    ca: read("ssl.ca.location"),
-    cert: read("ssl.certificate.location"),
-    key: read("ssl.key.location"),
-  };
-  const [[name, port]] = cluster.ports;
   await using connections = new AsyncDisposableStack();
-  const connect = async () =>
-    connections.use(await KafkaClient.connect(port, { tls }));
-  const agent = cluster.nodes.agent(name);
+  const connect = async () => connections.use(await cluster.connect());
+  const agent = cluster.nodes.agent("node-1");
   const { beforeMib, peakMib } = await watchMemory(agent, async () => {
     const pairs: Pair[] = [];
     await forEachConcurrently(partitions, async (partitionIndex) => {

@@ -1,8 +1,9 @@
 /** Runs agent processes with Kafka listeners, and configures their clients. */
 import assert from "node:assert/strict";
-import { Cluster } from "../../e2e/support/cluster.ts";
+import { Cluster, type ClusterOptions } from "../../e2e/support/cluster.ts";
 import { program, type Workspace } from "../../e2e/support/process.ts";
 import { freePort } from "../../support/free_port.ts";
+import { KafkaClient } from "../../support/kafka_client.ts";
 
 /** Configuration properties of librdkafka. */
 export type ClientSettings = Readonly<Record<string, string>>;
@@ -25,6 +26,7 @@ export class KafkaCluster {
   static async start(
     workspace: Workspace,
     count: number,
+    options: ClusterOptions = {},
   ): Promise<KafkaCluster> {
     const issued = await workspace.run(["tokens", "issue", "alice"]);
     assert.equal(issued.code, 0, issued.stderr);
@@ -32,10 +34,14 @@ export class KafkaCluster {
     await Deno.writeTextFile(policyFile, ALICE_POLICY, { append: true });
     const ports = new Map<string, number>();
     for (let n = 1; n <= count; n++) ports.set(`node-${n}`, await freePort());
+    const getHost = (name: string) =>
+      options.location?.(name).host ?? "127.0.0.1";
     const nodes = await Cluster.start(workspace, {
+      ...options,
       count,
       args: (name) => [
-        `--kafka-addr=127.0.0.1:${ports.get(name)}`,
+        ...options.args?.(name) ?? [],
+        `--kafka-addr=${getHost(name)}:${ports.get(name)}`,
         `--tokens-file=${workspace.path("config/tokens")}`,
       ],
     });
@@ -54,7 +60,19 @@ export class KafkaCluster {
 
   /** The Kafka addresses of all nodes, as "host:port". */
   get brokers(): string[] {
-    return [...this.ports.values()].map((port) => `127.0.0.1:${port}`);
+    return [...this.ports].map(([name, port]) =>
+      `${this.nodes.location(name).host}:${port}`
+    );
+  }
+
+  /** Opens a connection as `root` to the first node, which must be on loopback. */
+  connect(): Promise<KafkaClient> {
+    const [ca, cert, key] = ["ca", "root-client", "root-client-key"].map((
+      name,
+    ) => Deno.readTextFileSync(this.#pemFile(name)));
+    return KafkaClient.connect(this.ports.get("node-1"), {
+      tls: { ca, cert, key },
+    });
   }
 
   /** Returns the settings of a client that presents a subject's certificate. */

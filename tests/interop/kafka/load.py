@@ -74,6 +74,47 @@ def drain(settings, topic, partitions, count):
     consumer.close()
 
 
+def backlog(settings, topic, count):
+    """Writes records of 10 kB at once, with compression and otherwise the defaults."""
+    errors = []
+    producer = Producer({**settings, "compression.type": "zstd"})
+    for number in range(count):
+        producer.produce(topic, value_of(number) * 100, on_delivery=lambda e, _: errors.append(e))
+    producer.flush()
+    assert errors == [None] * count, set(map(str, errors))
+
+
+def verify_backlog(settings, topic, count):
+    """Verifies that a topic has each record of `backlog` once, and in order."""
+    consumer = Consumer({
+        **settings,
+        "group.id": topic,
+        "enable.auto.commit": False,
+        "fetch.queue.backoff.ms": 5,
+    })
+    partition = TopicPartition(topic, 0, 0)
+    bounds = consumer.get_watermark_offsets(partition, TIMEOUT_SECONDS)
+    assert bounds == (0, count), bounds
+    consumer.assign([partition])
+    for number in range(count):
+        message = consumer.poll(TIMEOUT_SECONDS)
+        assert message is not None, f"record {number} did not arrive"
+        assert message.value() == value_of(number) * 100, (number, message.value()[:100])
+    consumer.close()
+
+
+def relay(settings, topic):
+    """Writes each line of stdin with the defaults, and prints it once it is acknowledged."""
+    def report(error, message):
+        assert error is None, error
+        emit(message.value().decode())
+
+    producer = Producer(settings)
+    for line in sys.stdin:
+        producer.produce(topic, line.strip(), on_delivery=report)
+        producer.flush()
+
+
 class Deliveries:
     """Checks acknowledgements, and measures the longest wait for one."""
 
@@ -180,5 +221,8 @@ def member(settings, topic, group):
     consumer.close()
 
 
-COMMANDS = {command.__name__: command for command in (create, fill, drain, produce, member)}
+COMMANDS = {
+    command.__name__: command
+    for command in (create, fill, drain, backlog, verify_backlog, relay, produce, member)
+}
 COMMANDS[sys.argv[1]](**json.loads(sys.argv[2]))

@@ -30,14 +30,13 @@ export function encodeTextBatch(
   const records = values.flatMap((text, index) => {
     const value = Buffer.from(text);
     const head = [0, ...[0, index, -1, value.length].flatMap(encodeVarint)];
-    return [
-      ...encodeVarint(head.length + value.length + 1),
-      ...head,
-      ...value,
-      0,
-    ];
+    const length = encodeVarint(head.length + value.length + 1);
+    return [Buffer.from([...length, ...head]), value, Buffer.alloc(1)];
   });
-  const batch = Buffer.concat([Buffer.alloc(AT.records), Buffer.from(records)]);
+  const batch = Buffer.concat([
+    Buffer.alloc(AT.records),
+    Buffer.concat(records),
+  ]);
   batch.writeInt32BE(batch.length - AT.leaderEpoch, AT.length);
   batch.writeInt8(2, AT.magic);
   batch.writeInt32BE(values.length - 1, AT.lastOffsetDelta);

@@ -56,8 +56,6 @@ export interface OperationSpec<Request, Response> {
   readonly method: ApiMethod;
   /** Whether the operation is exempt from the caller's rate limits. */
   readonly isUnlimited?: boolean;
-  /** Whether the adapter charges a unary request to `Dispatcher.quota` itself. */
-  readonly isPrepaid?: boolean;
   /**
    * Whether the operation serves records or positions, and is therefore
    * rejected by a fenced node. Other operations remain available to operators.
@@ -143,7 +141,7 @@ export function unlessDryRun(
 /** Wraps the implementations of operations in the steps that all of them share. */
 export class Dispatcher {
   readonly node: Node;
-  /** The rate limits of the operations that are prepaid. */
+  /** The rate limits of the calls that are prepaid. */
   readonly quota: PrepaidQuota;
   readonly #options: DispatcherOptions;
   /** The specifications of the unary and server-streaming operations. */
@@ -176,11 +174,9 @@ export class Dispatcher {
     return async (call, request) => {
       const account = this.#admit(spec, call);
       if (account === undefined) return await execute(call, request);
-      if (spec.isPrepaid) {
-        limits.checkConnection(account, call.peer);
-        return await execute(call, request);
-      }
-      const bytes = spec.requestBytes?.(request) ?? 0;
+      // A commit or a heartbeat must not wait for the records of its subject.
+      const bytes = spec.requestBytes?.(request) ??
+        (spec.responseBytes === undefined ? undefined : 0);
       const delay = limits.admit(account, call, bytes);
       if (delay !== undefined) await delay;
       const response = await execute(call, request);

@@ -113,7 +113,7 @@ export function authenticateToken(
     );
   }
   const isTokenExpired = () => tokens.findSubject(token) !== subject;
-  return { ...call.peer, subject, isTokenExpired };
+  return { ...call.peer, subject, isTokenExpired, connectionPeer: call.peer };
 }
 
 /**

@@ -29,6 +29,8 @@ export interface Caller {
   readonly address: string;
   /** Reports whether the caller's token has expired or was revoked, if it has one. */
   readonly isTokenExpired?: () => boolean;
+  /** The peer of the connection, if a token has identified the caller. */
+  readonly connectionPeer?: Caller;
   /** Set if another node forwarded the request for the subject. */
   readonly isForwarded?: true;
 }
@@ -82,6 +84,11 @@ export interface Call {
    * Rate limits count the request once.
    */
   readonly parent?: Call;
+  /**
+   * Whether the adapter has already delayed the request as `PrepaidQuota` requires.
+   * Its operations are then never delayed or rejected for the caller's rate.
+   */
+  readonly isPrepaid?: boolean;
 }
 
 /** A call that has not been authenticated yet. */

@@ -9,6 +9,7 @@ import {
   setLeaderEpoch,
 } from "../../protocol/kafka/records/encode_batch.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
+import type { QuotaDelay } from "../../service/limits/subject_limits.ts";
 import type { Fetched } from "../../service/partitions/fetch_partitions.ts";
 import type { RecordEncoder } from "../../service/partitions/read_pass.ts";
 import type { ErrorTable } from "./errors.ts";
@@ -20,6 +21,7 @@ import {
 } from "./partition_lists.ts";
 import {
   type KafkaCall,
+  type KafkaConnection,
   type KafkaContext,
   type Route,
   route,
@@ -27,6 +29,11 @@ import {
 
 /** Maximum time for which the response to a throttled fetch is delayed. */
 const THROTTLE_DELAY_MAX_MS = 1_000;
+/**
+ * The size below which a quota does not shrink a response. A response is otherwise
+ * limited to one second of the quota, because its subject's writes wait for it.
+ */
+const THROTTLED_BYTES_MIN = 64 * 1024;
 
 /** The codes for reads. Consumers treat most other codes as fatal. */
 export const READ_ERROR_CODES: ErrorTable = {
@@ -44,6 +51,8 @@ export const NODE_ERROR_CODES: ErrorTable = {
   unavailable: KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER,
 };
 
+/** The delays of the connections whose last fetch was throttled. */
+type ReadDelays = WeakMap<KafkaConnection, QuotaDelay>;
 type FetchResponse = ResponseOf<typeof FETCH>;
 type PartitionResponse = NonNullable<
   NonNullable<FetchResponse["topics"]>[number]["partitions"]
@@ -74,9 +83,34 @@ const FORMAT: ResponseFormat<
 
 /** Returns the route of Fetch. */
 export function fetchRoutes(context: KafkaContext): readonly Route[] {
+  const delays: ReadDelays = new WeakMap();
   return [
-    route(FETCH, (call, request) => fetchRecords(context, call, request)),
+    route(FETCH, async (call, request) => {
+      const throttleTimeMs = await waitForQuota(context, call, delays);
+      if (throttleTimeMs > 0) return { throttleTimeMs };
+      return await fetchRecords(context, call, request);
+    }),
   ];
+}
+
+/**
+ * Waits a limited time for the caller's byte quota, and returns the remaining
+ * delay. The connection keeps its place in the queue until its next fetch.
+ */
+async function waitForQuota(
+  { service, scheduler }: KafkaContext,
+  { connection, peer, signal }: KafkaCall,
+  delays: ReadDelays,
+): Promise<number> {
+  const delay = delays.get(connection) ??
+    service.partitions.quota.scheduleRead(peer);
+  if (delay === undefined) return 0;
+  const waitMs = Math.min(delay.getRemainingMs(), THROTTLE_DELAY_MAX_MS);
+  if (waitMs > 0) await sleep(scheduler, waitMs, signal);
+  const remainingMs = delay.getRemainingMs();
+  if (remainingMs > 0) delays.set(connection, delay);
+  else delays.delete(connection);
+  return remainingMs;
 }
 
 async function fetchRecords(
@@ -89,6 +123,7 @@ async function fetchRecords(
     return { errorCode: KAFKA_ERROR.FETCH_SESSION_ID_NOT_FOUND };
   }
   const { topics } = request;
+  const byteRate = context.service.partitions.quota.getByteRate(call.peer);
   const outcomes = await settle(context.service.partitions.fetch(call, {
     connection: call.connection,
     reads: flattenPartitions(topics, (topic, entry) => ({
@@ -99,7 +134,10 @@ async function fetchRecords(
       bytesMax: entry.partitionMaxBytes,
     })),
     bytesMin: request.minBytes,
-    bytesMax: request.maxBytes,
+    bytesMax: Math.min(
+      request.maxBytes,
+      Math.max(byteRate, THROTTLED_BYTES_MIN),
+    ),
     waitMaxMs: request.maxWaitMs,
     encoder: ENCODER,
   }));
@@ -114,8 +152,8 @@ async function fetchRecords(
 }
 
 /**
- * Returns the empty response with which Kafka throttles a consumer. It is also
- * delayed, because not every client observes the throttle time.
+ * Returns the empty response for a connection beyond its subject's limit. It is
+ * also delayed, because not every client observes the throttle time.
  */
 async function throttle(
   { scheduler }: KafkaContext,

@@ -33,8 +33,6 @@ import {
 
 /** The values of `acks`: none, the leader, and all replicas. */
 const VALID_ACKS: readonly number[] = [0, 1, -1];
-/** The largest value of the field `throttle_time_ms`. */
-const THROTTLE_TIME_MAX_MS = 2 ** 31 - 1;
 /** The codes that Produce reports differently from other APIs. */
 const ERROR_CODES: ErrorTable = {
   invalid_argument: KAFKA_ERROR.INVALID_RECORD,
@@ -88,8 +86,7 @@ async function produce(
   const topics = toTopics(call, request, outcomes);
   if (!isAcknowledged) return void closeOnFailure(call, outcomes);
   finishOnRetriableFailure(call, writes, outcomes);
-  const throttleMs = partitions.writeQuota.getThrottleMs(call.peer);
-  const throttleTimeMs = Math.min(Math.ceil(throttleMs), THROTTLE_TIME_MAX_MS);
+  const throttleTimeMs = partitions.quota.getThrottleMs(call.peer, "bytes");
   return { topics, throttleTimeMs };
 }
 

@@ -21,7 +21,7 @@ import type { Route } from "./route.ts";
 import { Session, type SessionHost } from "./session.ts";
 
 /** The size of the large requests of all connections at which the next one waits. */
-const LARGE_REQUESTS_BYTES = 96 * 1024 * 1024;
+const LARGE_REQUESTS_BYTES = 64 * 1024 * 1024;
 /**
  * The size of the small requests of all connections at which the next one waits.
  * They never wait behind large ones.

@@ -7,7 +7,9 @@ import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type {
   RequestHandler,
   Response,
+  Throttle,
 } from "../../protocol/kafka/connection.ts";
+import type { PartialMessage } from "../../protocol/kafka/frame.ts";
 import { KAFKA_ERROR } from "../../protocol/kafka/error_codes.ts";
 import {
   decodeRequestBody,
@@ -41,6 +43,8 @@ const CONTROL_REQUEST_BYTES_MAX = 32 * 1024 * 1024;
 export const ANONYMOUS_REQUEST_BYTES_MAX = 64 * 1024;
 /** Maximum number of errors that one request reports to the service. */
 const REPORTED_ERRORS_MAX = 16;
+/** The largest value of the field `throttle_time_ms`. */
+const THROTTLE_TIME_MAX_MS = 2 ** 31 - 1;
 /** The APIs that set up a connection. They need no authentication. */
 const SETUP_APIS: readonly Api[] = [
   API_VERSIONS,
@@ -120,6 +124,10 @@ export class Session implements RequestHandler, KafkaConnection {
     return this.#options.isDisconnected();
   }
 
+  get subject(): string {
+    return this.#caller.subject ?? "";
+  }
+
   get requestBytesMax(): number {
     return this.isAuthenticated
       ? REQUEST_BYTES_MAX
@@ -130,10 +138,19 @@ export class Session implements RequestHandler, KafkaConnection {
     return peekApiKey(message) === PRODUCE.key && !this.#sasl.expectsRawMessage;
   }
 
-  throttle(sizeBytes: number): number {
-    if (!this.isAuthenticated) return 0;
-    const { writeQuota } = this.#host.service.partitions;
-    return writeQuota.prepay(this.#caller, sizeBytes);
+  waitForCharges(): Promise<void> | undefined {
+    const { partitions } = this.#host.service;
+    const hasQuota = partitions.quota.getByteRate(this.#caller) < Infinity;
+    return hasQuota ? partitions.waitForCharges(this) : undefined;
+  }
+
+  throttle({ received, sizeBytes }: PartialMessage): Throttle | undefined {
+    if (!this.isAuthenticated || this.#sasl.expectsRawMessage) return undefined;
+    const { routes, service } = this.#host;
+    const apiKey = peekApiKey(received);
+    if (apiKey === undefined || !routes.has(apiKey)) return undefined;
+    const bytes = apiKey === PRODUCE.key ? sizeBytes : undefined;
+    return service.partitions.quota.prepay(this.#caller, bytes);
   }
 
   handle(
@@ -304,6 +321,7 @@ interface CallOptions {
 class SessionCall implements KafkaCall, IncomingCall {
   readonly metadata = NO_METADATA;
   readonly deadlineMs = undefined;
+  readonly isPrepaid = true;
   readonly path: string;
   readonly apiVersion: number;
   readonly clientId: string;
@@ -357,12 +375,21 @@ class SessionCall implements KafkaCall, IncomingCall {
     }
   }
 
-  /** Encodes the result of the handler. */
+  /** Encodes the result of the handler, with the longest delay that a quota imposes. */
   encode(response: unknown): Response {
+    if (response === undefined) return undefined;
     const { api, header } = this.#options;
-    return response === undefined
-      ? undefined
-      : encodeResponse(api, header, response);
+    const fields = response as { readonly throttleTimeMs?: number };
+    const throttleMs = Math.max(
+      fields.throttleTimeMs ?? 0,
+      this.#host.service.partitions.quota.getThrottleMs(this.peer, "requests"),
+    );
+    if (throttleMs === 0) return encodeResponse(api, header, response);
+    const throttleTimeMs = Math.min(
+      Math.ceil(throttleMs),
+      THROTTLE_TIME_MAX_MS,
+    );
+    return encodeResponse(api, header, { ...fields, throttleTimeMs });
   }
 
   /** Ends a call that has a response. Its first error is its status. */

@@ -6,6 +6,7 @@
  * A request that exceeds a quota or lacks memory is delayed, never rejected: the
  * connection stops reading until the request can be admitted.
  */
+import { releaseBytes } from "../../../core/bytes/releasable_bytes.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { MINUTE_MS } from "../../../core/timing/time.ts";
@@ -29,6 +30,8 @@ export const READ_AHEAD_BYTES = 64 * 1024;
 export const PROGRESS_INTERVAL_MS = 5_000;
 /** The time within which a large request must arrive while others wait for memory. */
 const RECEIVE_TIMEOUT_MS = MINUTE_MS;
+/** The interval at which a long throttle delay is checked, since a quota may change. */
+const THROTTLE_CHECK_INTERVAL_MS = 1_000;
 /** The throttle delay above which the requests of a closed socket are dropped. */
 const DISCONNECTED_DELAY_MAX_MS = 10 * MINUTE_MS;
 /**
@@ -43,8 +46,15 @@ const LINGER_MS = 1_000;
 /** The chunks of a response, or undefined if the request has none. */
 export type Response = readonly Uint8Array[] | undefined;
 
+/** The delay that a quota imposes on a request. It may grow or end early. */
+export interface Throttle {
+  getRemainingMs(): number;
+}
+
 /** Serves the requests of one connection. */
 export interface RequestHandler {
+  /** The subject of the client. Subjects that wait for memory take turns. */
+  readonly subject: string;
   /** Maximum size of the next request. */
   readonly requestBytesMax: number;
   /**
@@ -54,13 +64,16 @@ export interface RequestHandler {
    */
   isPipelined(message: Uint8Array): boolean;
   /**
-   * Charges a pipelined request to the client's quota, and returns the delay
-   * before it may start.
+   * Resolves when the running requests have been charged in full, which requires
+   * their decompression. Returns undefined if the next request need not wait.
    */
-  throttle(sizeBytes: number): number;
+  waitForCharges(): Promise<void> | undefined;
+  /** Charges a request to the client's quota, and returns its delay, if any. */
+  throttle(message: PartialMessage): Throttle | undefined;
   /**
    * Serves a request. If it throws, the connection closes after the earlier
-   * responses. If it rejects, the connection closes immediately.
+   * responses. If it rejects, the connection closes immediately. The memory of a
+   * pipelined request is freed when the result resolves.
    */
   handle(
     message: Uint8Array,
@@ -121,8 +134,10 @@ export class ServerConnection implements WireProtocol, OutputState {
   #isPaused = false;
   #isAdvancing = false;
   #cancelLinger: (() => void) | undefined;
-  /** When the throttle delay of the next request ends. Undefined until it is charged. */
-  #throttledUntilMs: number | undefined;
+  /** Whether the next request has been charged, or waits for earlier charges. */
+  #chargeState: "uncharged" | "waiting" | "charged" = "uncharged";
+  /** The delay of the next request, if it has been charged and has one. */
+  #throttle: Throttle | undefined;
   /** Cancels the throttle delay. Undefined unless a request is throttled. */
   #cancelThrottle: (() => void) | undefined;
   /** The memory of the next request, once it has been requested. */
@@ -307,7 +322,8 @@ export class ServerConnection implements WireProtocol, OutputState {
         this.#start(received, mode, reservation);
       } else reservation.release();
       // If the handler throws, `finish` releases the reservation.
-      this.#reservation = this.#throttledUntilMs = undefined;
+      this.#reservation = this.#throttle = undefined;
+      this.#chargeState = "uncharged";
     }
     return false;
   }
@@ -316,20 +332,27 @@ export class ServerConnection implements WireProtocol, OutputState {
    * Requests the memory of the next request. Returns undefined if the request must
    * first wait for earlier ones, or for its quota.
    */
-  #admit({ sizeBytes }: PartialMessage, mode: Mode): Reservation | undefined {
+  #admit(message: PartialMessage, mode: Mode): Reservation | undefined {
+    const { sizeBytes } = message;
     const { large, small } = this.#options.memory;
     const memory = sizeBytes > READ_AHEAD_BYTES ? large : small;
     if (!this.#hasCapacity(mode, memory)) return undefined;
-    if (mode === "pipelined" && this.#throttle(sizeBytes)) return undefined;
+    const willRun = mode === "pipelined" || !this.isDisconnected;
+    if (willRun && (!this.#charge(message) || this.#waitForQuota())) {
+      return undefined;
+    }
     // A connection has only one exclusive request, which may run for minutes.
     if (mode === "exclusive" && memory === small) return small.take(0);
     const heldBytes = sizeBytes + MESSAGE_OVERHEAD_BYTES;
     if (this.isDisconnected) return memory.take(heldBytes);
     this.#dueBytes = 0;
     if (memory === large) this.#scheduleProgressCheck();
-    return memory.reserve(heldBytes, () => {
-      this.#dueBytes = 0;
-      this.#advance();
+    return memory.reserve(heldBytes, {
+      subject: this.#options.handler.subject,
+      onGranted: () => {
+        this.#dueBytes = 0;
+        this.#advance();
+      },
     });
   }
 
@@ -344,25 +367,44 @@ export class ServerConnection implements WireProtocol, OutputState {
       Math.min(IN_FLIGHT_BYTES_MAX, this.#options.handler.requestBytesMax);
   }
 
-  /** Charges the next request once, and reports whether it must still wait. */
-  #throttle(sizeBytes: number): boolean {
-    const { handler, clock, scheduler } = this.#options;
-    if (this.#throttledUntilMs === undefined) {
-      const delayMs = handler.throttle(sizeBytes);
-      this.#throttledUntilMs = delayMs > 0 ? clock.monotonicMs() + delayMs : 0;
-      if (delayMs > 0 && !this.isDisconnected) {
-        this.#cancelThrottle = scheduler.after(delayMs, () => {
-          this.#cancelThrottle = undefined;
-          this.#lastActiveMs = clock.monotonicMs();
-          this.#advance();
-        });
-      }
+  /** Charges the next request once. Returns false while earlier charges are pending. */
+  #charge(message: PartialMessage): boolean {
+    if (this.#chargeState !== "uncharged") {
+      return this.#chargeState === "charged";
     }
-    if (!this.isDisconnected) return this.#cancelThrottle !== undefined;
-    // Waiting would only hold memory. The charge delays the client's next requests.
-    const remainingMs = this.#throttledUntilMs - clock.monotonicMs();
-    if (remainingMs <= DISCONNECTED_DELAY_MAX_MS) return false;
-    throw droppedError("it is far above its quota");
+    const { handler } = this.#options;
+    const pending = handler.waitForCharges();
+    if (pending === undefined) {
+      this.#throttle = handler.throttle(message);
+      this.#chargeState = "charged";
+      return true;
+    }
+    this.#chargeState = "waiting";
+    pending.then(() => {
+      this.#chargeState = "uncharged";
+      this.#advance();
+    }, (error) => this.fail(error));
+    return false;
+  }
+
+  /** Reports whether the next request is throttled, and if so schedules its next check. */
+  #waitForQuota(): boolean {
+    if (this.#cancelThrottle !== undefined) return true;
+    const remainingMs = this.#throttle?.getRemainingMs() ?? 0;
+    if (remainingMs === 0) return false;
+    if (this.isDisconnected) {
+      // Waiting would only hold memory. The charge delays the client's next requests.
+      if (remainingMs <= DISCONNECTED_DELAY_MAX_MS) return false;
+      throw droppedError("it is far above its quota");
+    }
+    const { clock, scheduler } = this.#options;
+    const delayMs = Math.min(remainingMs, THROTTLE_CHECK_INTERVAL_MS);
+    this.#cancelThrottle = scheduler.after(delayMs, () => {
+      this.#cancelThrottle = undefined;
+      this.#lastActiveMs = clock.monotonicMs();
+      this.#advance();
+    });
+    return true;
   }
 
   #scheduleProgressCheck(): void {
@@ -408,7 +450,10 @@ export class ServerConnection implements WireProtocol, OutputState {
     this.#exchangeBytes += exchange.heldBytes;
     if (isComplete) return;
     result.then(
-      (response) => this.#complete(exchange, response),
+      (response) => {
+        if (isPipelined) releaseBytes(message);
+        this.#complete(exchange, response);
+      },
       (error) => {
         const isCancelled = signal.aborted && isProglogError(error);
         if (!isCancelled) this.fail(error);

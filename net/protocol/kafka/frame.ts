@@ -4,6 +4,7 @@
  *     | size: int32, big-endian | message: `size` bytes |
  */
 import { EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
+import { allocateReleasable } from "../../../core/bytes/releasable_bytes.ts";
 import { ProglogError } from "../../../core/errors.ts";
 
 const SIZE_BYTES = 4;
@@ -72,11 +73,16 @@ export class FrameReader {
     return { sizeBytes: size, received: this.#buffer.subarray(start, end) };
   }
 
-  /** Allocates the memory for all of the next message, so that it is not moved again. */
+  /**
+   * Allocates the memory for all of the next message, so that it is not moved again.
+   * Once the message is taken, its last user may pass it to `releaseBytes`.
+   */
   preallocate({ sizeBytes }: PartialMessage): void {
     const frameBytes = SIZE_BYTES + sizeBytes;
+    // `take` would leave later input in the buffer of a smaller message.
+    if (sizeBytes <= CHUNK_BYTES) return;
     if (this.#start + frameBytes <= this.#buffer.length) return;
-    this.#moveTo(new Uint8Array(frameBytes + CHUNK_BYTES));
+    this.#moveTo(allocateReleasable(frameBytes + CHUNK_BYTES));
   }
 
   /** Takes the message that `peek` returned. Its bytes stay valid. */

@@ -1,8 +1,9 @@
 /**
- * Shares the memory for requests among connections, in order of arrival. A
- * reservation covers a whole request, so its holder never waits for more memory,
- * and connections cannot deadlock.
+ * Shares the memory for requests among connections. Waiting subjects are served
+ * round-robin. A reservation covers a whole request, so its holder never waits for
+ * more memory, and connections cannot deadlock.
  */
+import { FairQueue } from "../../../core/fair_queue.ts";
 
 /** A claim on the memory of one request. */
 export interface Reservation {
@@ -15,6 +16,14 @@ export interface Reservation {
 
 interface Claim extends Reservation {
   isGranted: boolean;
+  /** Set if the claim has had to wait. */
+  waiter?: Waiter;
+}
+
+/** The requester of a reservation that may have to wait. */
+export interface Waiter {
+  readonly subject: string;
+  readonly onGranted: () => void;
 }
 
 /**
@@ -23,8 +32,8 @@ interface Claim extends Reservation {
  */
 export class RequestMemory {
   readonly #limitBytes: number;
-  /** The callbacks of the waiting claims, oldest first. Each connection has at most one. */
-  readonly #waiters = new Map<Claim, () => void>();
+  /** The waiting claims by subject. Each connection has at most one. */
+  readonly #waiters = new FairQueue<Claim>();
   #heldBytes = 0;
 
   constructor(limitBytes: number) {
@@ -48,14 +57,15 @@ export class RequestMemory {
 
   /** Whether a reservation is waiting. */
   get hasWaiters(): boolean {
-    return this.#waiters.size > 0;
+    return !this.#waiters.isEmpty;
   }
 
   /** Reserves memory. If the reservation must wait, `onGranted` is called later. */
-  reserve(bytes: number, onGranted: () => void): Reservation {
+  reserve(bytes: number, waiter: Waiter): Reservation {
     if (!this.isExhausted) return this.take(bytes);
     const claim = this.#createClaim(bytes);
-    this.#waiters.set(claim, onGranted);
+    claim.waiter = waiter;
+    this.#waiters.push(waiter.subject, claim);
     return claim;
   }
 
@@ -81,16 +91,17 @@ export class RequestMemory {
   }
 
   #release(claim: Claim): void {
-    if (!claim.isGranted) return void this.#waiters.delete(claim);
+    if (!claim.isGranted) {
+      if (claim.waiter) this.#waiters.delete(claim.waiter.subject, claim);
+      return;
+    }
     claim.isGranted = false;
     this.#heldBytes -= claim.bytes;
-    if (!this.hasWaiters) return;
-    for (const [waiter, onGranted] of this.#waiters) {
-      if (this.isExhausted) return;
-      this.#waiters.delete(waiter);
-      this.#grant(waiter);
+    while (this.hasWaiters && !this.isExhausted) {
+      const next = this.#waiters.shift()!;
+      this.#grant(next);
       // The caller may be in the middle of changing its own state.
-      queueMicrotask(onGranted);
+      queueMicrotask(next.waiter!.onGranted);
     }
   }
 }

@@ -25,6 +25,7 @@ const SUBJECTS_MAX = 10_000;
 export interface Account {
   readonly subject: string;
   readonly connectionsMax: number;
+  readonly bytesPerSecondMax: number;
   readonly requests: RateLimiter;
   /**
    * The bytes of unary calls only. They are limited separately so that streams
@@ -36,6 +37,8 @@ export interface Account {
    * the limit that unary calls do not.
    */
   readonly totalBytes: RateLimiter;
+  /** The total delay that `chargeExpansion` has added to `unaryBytes`. */
+  expansionDelayMs: number;
   /**
    * The metrics of the account, shared by all subjects that have no rule of
    * their own.
@@ -54,10 +57,31 @@ export interface LimitCounts {
  * holds no memory while it waits, so it is never rejected for its rate.
  */
 export interface PrepaidQuota {
-  /** Charges a request of `bytes`, and returns the delay before it may be read. */
-  prepay(peer: Caller, bytes: number): number;
-  /** Returns the time until a caller is within its rate limits again. */
-  getThrottleMs(peer: Caller): number;
+  /**
+   * Charges a request that writes `bytes`, or no records if that is undefined.
+   * Returns the delay before it may be read, if any.
+   */
+  prepay(peer: Caller, bytes: number | undefined): QuotaDelay | undefined;
+  /**
+   * Charges the bytes by which the records of a prepaid request have grown in
+   * decompression. It also extends the delays of the writes that already wait.
+   */
+  chargeExpansion(peer: Caller, bytes: number): void;
+  /**
+   * Returns the delay before a caller may read records, if any. Later requests do
+   * not extend it, so they cannot starve the read.
+   */
+  scheduleRead(peer: Caller): QuotaDelay | undefined;
+  /** Returns a caller's limit in bytes per second, which may be Infinity. */
+  getByteRate(peer: Caller): number;
+  /** Returns the time until a caller is within a rate limit again. */
+  getThrottleMs(peer: Caller, resource: "requests" | "bytes"): number;
+}
+
+/** The wait of a request for its subject's quota. It ends when the rules change. */
+export interface QuotaDelay {
+  /** Returns the remaining time, or 0 if the request may run. */
+  getRemainingMs(): number;
 }
 
 /** The dependencies and initial rules of `SubjectLimits`. */
@@ -75,6 +99,8 @@ export class SubjectLimits implements PrepaidQuota {
   readonly #options: SubjectLimitsOptions;
   /** The open connections of each subject, oldest first. */
   readonly #connections = new Map<string, Set<Caller>>();
+  /** The subjects for which each open connection counts. */
+  readonly #connectionSubjects = new Map<Caller, Set<string>>();
   readonly #accounts = new Map<string, Account>();
   readonly #counts = new Map<string, LimitCounts>();
   /** The requests that have been admitted, and may run further operations. */
@@ -106,13 +132,26 @@ export class SubjectLimits implements PrepaidQuota {
 
   /** Registers a connection. Returns the function to call when it closes. */
   registerConnection(peer: Caller): () => void {
-    const { subject = "" } = peer;
+    const subjects = new Set<string>();
+    this.#connectionSubjects.set(peer, subjects);
+    this.#countConnection(peer, peer.subject ?? "");
+    return () => {
+      this.#connectionSubjects.delete(peer);
+      for (const subject of subjects) {
+        const connections = this.#connections.get(subject);
+        connections?.delete(peer);
+        if (connections?.size === 0) this.#connections.delete(subject);
+      }
+    };
+  }
+
+  /** Counts a connection for a subject, unless it has closed or is counted already. */
+  #countConnection(peer: Caller, subject: string): void {
+    const subjects = this.#connectionSubjects.get(peer);
+    if (subjects === undefined || subjects.has(subject)) return;
+    subjects.add(subject);
     const connections = this.#connections.get(subject) ?? new Set();
     this.#connections.set(subject, connections.add(peer));
-    return () => {
-      connections.delete(peer);
-      if (connections.size === 0) this.#connections.delete(subject);
-    };
   }
 
   /**
@@ -129,23 +168,27 @@ export class SubjectLimits implements PrepaidQuota {
    * Admits and charges an operation. Returns the delay to await, if any. Only the
    * first operation of a request counts as a request, and may throw `overloaded`.
    * Later ones are only throttled by their bytes, because the request may already
-   * have had an effect.
+   * have had an effect. `bytes` is undefined if the operation transfers no records,
+   * which exempts it from the byte rate.
    */
   admit(
     account: Account,
     call: Call,
-    bytes: number,
+    bytes: number | undefined,
   ): Promise<void> | undefined {
     const { nowMs } = this;
+    const bytesWaitMs = bytes === undefined
+      ? 0
+      : account.unaryBytes.waitMs(nowMs);
     const request = call.parent ?? call;
     if (this.#admittedCalls.has(request)) {
-      const waitMs = account.unaryBytes.waitMs(nowMs);
-      this.charge(account, bytes);
-      return this.#delay(account, waitMs, call.signal);
+      this.charge(account, bytes ?? 0);
+      return this.#delay(account, bytesWaitMs, call.signal);
     }
-    this.checkConnection(account, call.peer);
+    this.#checkConnection(account, call.peer);
+    if (request.isPrepaid) return undefined;
     const { requests } = account;
-    const waitMs = getUnaryWaitMs(account, nowMs);
+    const waitMs = Math.max(requests.waitMs(nowMs), bytesWaitMs);
     if (waitMs > REQUEST_WAIT_MAX_MS) {
       const resource = requests.waitMs(nowMs) === waitMs ? "requests" : "bytes";
       throw overloadError(account, {
@@ -155,12 +198,12 @@ export class SubjectLimits implements PrepaidQuota {
     }
     this.#admittedCalls.add(request);
     requests.take(1, nowMs);
-    this.charge(account, bytes);
+    this.charge(account, bytes ?? 0);
     return this.#delay(account, waitMs);
   }
 
   /** Throws `overloaded` if a connection is beyond its subject's limit. */
-  checkConnection(account: Account, peer: Caller): void {
+  #checkConnection(account: Account, peer: Caller): void {
     if (!this.#exceedsConnectionLimit(account, peer)) return;
     throw overloadError(account, {
       limit: `${account.connectionsMax} connections`,
@@ -168,22 +211,68 @@ export class SubjectLimits implements PrepaidQuota {
     });
   }
 
-  prepay(peer: Caller, bytes: number): number {
+  prepay(peer: Caller, bytes: number | undefined): QuotaDelay | undefined {
     const account = this.getAccount({ peer });
-    if (account === undefined) return 0;
+    if (account === undefined) return undefined;
     // The request will be rejected, so it must not delay the other connections.
-    if (this.#exceedsConnectionLimit(account, peer)) return 0;
+    if (this.#exceedsConnectionLimit(account, peer)) return undefined;
     const { nowMs } = this;
-    const waitMs = getUnaryWaitMs(account, nowMs);
-    account.requests.take(1, nowMs);
+    const requestDueMs = nowMs + account.requests.take(1, nowMs);
+    if (bytes === undefined) {
+      return this.#delayUntil(account, () => requestDueMs);
+    }
+    const bytesDueMs = nowMs + account.unaryBytes.waitMs(nowMs);
+    const { expansionDelayMs } = account;
     this.charge(account, bytes);
-    account.counts.waitedMs += waitMs;
-    return waitMs;
+    return this.#delayUntil(account, () => {
+      const addedMs = account.expansionDelayMs - expansionDelayMs;
+      return Math.max(requestDueMs, bytesDueMs + addedMs);
+    });
   }
 
-  getThrottleMs(peer: Caller): number {
+  chargeExpansion(peer: Caller, bytes: number): void {
     const account = this.getAccount({ peer });
-    return account === undefined ? 0 : getUnaryWaitMs(account, this.nowMs);
+    if (account === undefined || bytes <= 0) return;
+    const { nowMs } = this;
+    const waitMs = account.unaryBytes.waitMs(nowMs);
+    this.charge(account, bytes);
+    account.expansionDelayMs += account.unaryBytes.waitMs(nowMs) - waitMs;
+  }
+
+  scheduleRead(peer: Caller): QuotaDelay | undefined {
+    const account = this.getAccount({ peer });
+    if (account === undefined) return undefined;
+    const { nowMs } = this;
+    const dueMs = nowMs + account.unaryBytes.waitMs(nowMs);
+    return this.#delayUntil(account, () => dueMs);
+  }
+
+  getByteRate(peer: Caller): number {
+    return this.getAccount({ peer })?.bytesPerSecondMax ?? Infinity;
+  }
+
+  getThrottleMs(peer: Caller, resource: "requests" | "bytes"): number {
+    const account = this.getAccount({ peer });
+    const limiter = resource === "bytes"
+      ? account?.unaryBytes
+      : account?.requests;
+    return limiter?.waitMs(this.nowMs) ?? 0;
+  }
+
+  /** Returns a delay that ends at a time which may move, or undefined if it has passed. */
+  #delayUntil(
+    account: Account,
+    getDueMs: () => number,
+  ): QuotaDelay | undefined {
+    let countedUntilMs = this.nowMs;
+    const getRemainingMs = (): number => {
+      if (this.#accounts.get(account.subject) !== account) return 0;
+      const dueMs = Math.max(getDueMs(), countedUntilMs);
+      account.counts.waitedMs += dueMs - countedUntilMs;
+      countedUntilMs = dueMs;
+      return Math.max(0, Math.ceil(dueMs - this.nowMs));
+    };
+    return getRemainingMs() > 0 ? { getRemainingMs } : undefined;
   }
 
   /** Charges the bytes of a unary request or response to an account. */
@@ -224,12 +313,15 @@ export class SubjectLimits implements PrepaidQuota {
       : DEFAULT_SUBJECT;
     const counts = this.#counts.get(name) ?? { rejectedCount: 0, waitedMs: 0 };
     this.#counts.set(name, counts);
+    const bytesPerSecondMax = findLimit(rules, subject, "bytes");
     const account = {
       subject,
       connectionsMax: findLimit(rules, subject, "connections"),
       requests: new RateLimiter(findLimit(rules, subject, "requests")),
-      unaryBytes: new RateLimiter(findLimit(rules, subject, "bytes")),
-      totalBytes: new RateLimiter(findLimit(rules, subject, "bytes")),
+      bytesPerSecondMax,
+      unaryBytes: new RateLimiter(bytesPerSecondMax),
+      totalBytes: new RateLimiter(bytesPerSecondMax),
+      expansionDelayMs: 0,
       counts,
     };
     if (this.#accounts.size >= SUBJECTS_MAX) this.#evictIdle();
@@ -248,12 +340,15 @@ export class SubjectLimits implements PrepaidQuota {
 
   /**
    * Reports whether a connection is beyond the subject's limit. The oldest
-   * connections keep working.
+   * connections keep working. A connection without a certificate counts for a
+   * subject from its first request with one of that subject's tokens.
    */
   #exceedsConnectionLimit(
     { subject, connectionsMax }: Account,
-    peer: Caller,
+    caller: Caller,
   ): boolean {
+    const peer = caller.connectionPeer ?? caller;
+    if (peer !== caller) this.#countConnection(peer, subject);
     const connections = this.#connections.get(subject);
     if (connections === undefined || connections.size <= connectionsMax) {
       return false;
@@ -263,8 +358,7 @@ export class SubjectLimits implements PrepaidQuota {
       if (connection === peer) return index >= connectionsMax;
       index += 1;
     }
-    // The caller was identified by a token, so its connection is not counted
-    // for its subject.
+    // The connection has closed.
     return false;
   }
 
@@ -281,12 +375,6 @@ export class SubjectLimits implements PrepaidQuota {
     counts.waitedMs += waitMs;
     return sleep(this.#options.scheduler, waitMs, signal);
   }
-}
-
-/** Returns how long the next unary request of an account would have to wait. */
-function getUnaryWaitMs(account: Account, nowMs: number): number {
-  const { requests, unaryBytes } = account;
-  return Math.max(requests.waitMs(nowMs), unaryBytes.waitMs(nowMs));
 }
 
 function overloadError(

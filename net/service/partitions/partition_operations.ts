@@ -45,11 +45,16 @@ import { WriteWindow } from "./write_window.ts";
 export interface PartitionOperations {
   /**
    * Appends batches and waits for their commit. If it rejects, none was appended.
-   * The caller must have charged the request to `writeQuota`.
+   * The caller must have charged the request to `quota`.
    */
   readonly write: UnaryOperation<WriteRequest, Outcome<Written>[]>;
-  /** The rate limits of writes, which apply before a request is read. */
-  readonly writeQuota: PrepaidQuota;
+  /**
+   * Resolves when the writes that a connection has started are decompressed and
+   * charged. Returns undefined if they already are.
+   */
+  readonly waitForCharges: (connection: object) => Promise<void> | undefined;
+  /** The rate limits, which apply before a request is read. */
+  readonly quota: PrepaidQuota;
   readonly fetch: UnaryOperation<FetchPartitionsRequest, Outcome<Fetched>[]>;
   readonly findOffsets: UnaryOperation<
     readonly OffsetQuery[],
@@ -73,9 +78,11 @@ export function partitionOperations(
     { method: Admin.method.trim, isUnlimited: true, isAudited: always },
     (_call, request: LogTrim) => trimLog(getGroup(), request),
   );
+  const lanes = new WeakMap<object, WriteLane>();
   return {
-    write: writeOperation(dispatcher),
-    writeQuota: dispatcher.quota,
+    write: writeOperation(dispatcher, lanes),
+    waitForCharges: (connection) => lanes.get(connection)?.waitForUnlock(),
+    quota: dispatcher.quota,
     fetch: fetchOperation(dispatcher),
     findOffsets: dispatcher.unary(
       READ_SPEC,
@@ -93,12 +100,15 @@ export function partitionOperations(
  * Returns the write operation. A request holds the lock of its connection until
  * its batches are proposed, so no wait reorders them.
  */
-function writeOperation(dispatcher: Dispatcher): PartitionOperations["write"] {
-  const lanes = new WeakMap<object, WriteLane>();
+function writeOperation(
+  dispatcher: Dispatcher,
+  lanes: WeakMap<object, WriteLane>,
+): PartitionOperations["write"] {
+  const { quota } = dispatcher;
   const window = new WriteWindow();
   const meter = new WorkMeter();
   const propose = dispatcher.unary<WriteTask, PendingWrite[]>(
-    { ...WRITE_SPEC, isPrepaid: true },
+    WRITE_SPEC,
     (_call, task) => proposeWrites(task),
   );
   return async (call, request) => {
@@ -107,7 +117,7 @@ function writeOperation(dispatcher: Dispatcher): PartitionOperations["write"] {
     lanes.set(request.connection, lane);
     const turn = lane.lock();
     if (turn !== undefined) await turn;
-    const task = { group, call, request, lane, window, meter };
+    const task = { group, call, request, lane, window, meter, quota };
     let outcomes: Promise<Outcome<Written>[]>;
     try {
       outcomes = lane.track(Promise.all(await propose(call, task)));

@@ -61,6 +61,11 @@ export class WriteLane {
     else next();
   }
 
+  /** Resolves when the current holder and waiters, if any, have released the lock. */
+  waitForUnlock(): Promise<void> | undefined {
+    return this.#isLocked ? this.lock()?.then(() => this.unlock()) : undefined;
+  }
+
   /** Tracks a proposed request until it completes, and returns its result. */
   async track<T>(request: Promise<T>): Promise<T> {
     this.#inFlight.add(request);

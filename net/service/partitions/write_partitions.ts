@@ -1,4 +1,5 @@
 /** Appends one batch to each of several partitions, on the leader. */
+import { releaseBytes } from "../../../core/bytes/releasable_bytes.ts";
 import type {
   Accepted,
   ProducerRequest,
@@ -6,6 +7,7 @@ import type {
 import { isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { PROPOSAL_BYTES_MAX } from "../../../core/limits.ts";
+import type { PrepaidQuota } from "../limits/subject_limits.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { admitAppend } from "../records/admit_append.ts";
 import { findKeylessRecords } from "../records/compacted_records.ts";
@@ -83,6 +85,7 @@ export interface WriteTask {
   readonly lane: WriteLane;
   readonly window: WriteWindow;
   readonly meter: WorkMeter;
+  readonly quota: PrepaidQuota;
 }
 
 /**
@@ -98,7 +101,7 @@ export async function proposeWrites(task: WriteTask): Promise<PendingWrite[]> {
   const results: PendingWrite[] = [];
   const { reopenCount } = window;
   for (const write of writes) {
-    const granted = window.lock();
+    const granted = window.lock(call.peer.subject ?? "");
     if (granted !== undefined) await granted;
     try {
       for (let turn; (turn = meter.yieldIfDue(group.catchUpPacer));) await turn;
@@ -155,6 +158,7 @@ function startWrite(
   const decoded = decodeWrite(task, write, partition);
   if (decoded instanceof ProglogError) return decoded;
   const { records } = decoded;
+  task.quota.chargeExpansion(call.peer, records.length - write.encoded.length);
   const error = admitAppend(group.replica, { logId, records });
   if (error !== undefined) return withKeylessIndexes(error, records);
   const overQuota = write.producer && group.replica.tables.admitProducer({
@@ -266,6 +270,7 @@ function propose(
   if (!isQueued) lane.markRejected(write);
   return accepted.then(({ offset }: Accepted): Written => {
     window.remove(sizeBytes);
+    releaseBytes(records);
     lane.markAppended(write);
     const appendTimeMs = settings.timestampType === "LogAppendTime"
       ? readAppendTimeMs(log, offset) ?? group.clock.wallMs()

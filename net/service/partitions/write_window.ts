@@ -4,6 +4,7 @@
  * queue. It waits before it is decoded, because decompression multiplies its size.
  */
 import { assert } from "../../../core/assert.ts";
+import { FairQueue } from "../../../core/fair_queue.ts";
 import {
   PENDING_BYTES_MAX,
   REQUEST_OVERHEAD_BYTES,
@@ -16,12 +17,12 @@ import {
 export const WRITE_WINDOW_BYTES = PENDING_BYTES_MAX / 4;
 
 /**
- * A first-in, first-out lock that is granted only while the window has space. A
- * connection queues for each batch, so connections are served round-robin.
+ * A lock that is granted only while the window has space. Subjects are served
+ * round-robin, and so are the connections of a subject, which queue for each batch.
  */
 export class WriteWindow {
   /** The batches that wait for the lock. Each connection has at most one. */
-  readonly #waiting: (() => void)[] = [];
+  readonly #waiting = new FairQueue<() => void>();
   #isLocked = false;
   #inFlightBytes = 0;
   #reopenCount = 0;
@@ -39,9 +40,9 @@ export class WriteWindow {
   }
 
   /** Takes the lock. Returns a promise to await if it cannot be granted now. */
-  lock(): Promise<void> | undefined {
+  lock(subject: string): Promise<void> | undefined {
     if (this.#isLocked || this.#isFull) {
-      return new Promise((resolve) => this.#waiting.push(resolve));
+      return new Promise((resolve) => this.#waiting.push(subject, resolve));
     }
     this.#isLocked = true;
     return undefined;

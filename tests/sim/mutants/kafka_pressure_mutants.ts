@@ -4,6 +4,10 @@ import type { Edit, Mutant } from "./mutant.ts";
 const WRITES = "net/service/partitions/write_partitions.ts";
 const CONNECTION = "net/protocol/kafka/connection.ts";
 const ORDER_TEST = "tests/net/gateway/kafka/produce_order_test.ts";
+const LIMITS = "net/service/limits/subject_limits.ts";
+const QUOTA_TEST = "tests/net/gateway/kafka/quota_test.ts";
+const CHARGES_TEST = "tests/net/service/limits/request_charges_test.ts";
+const LIMITS_TEST = "tests/net/service/limits/subject_limits_test.ts";
 const RAFT_TEST = "tests/core/raft/scenario_test.ts";
 const BROKERS_TEST = "tests/net/agent/kafka_brokers_test.ts";
 const CONNECTION_TEST = "tests/net/protocol/kafka/connection_test.ts";
@@ -29,10 +33,45 @@ export const KAFKA_PRESSURE_MUTANTS: readonly Mutant[] = [
     find: "  if (drained !== undefined) await drained;\n",
     replace: "",
   }),
-  killedBy(ORDER_TEST, "reject_a_kafka_batch_above_its_quota", {
-    file: "net/service/partitions/partition_operations.ts",
-    find: "isPrepaid: true",
-    replace: "isPrepaid: false",
+  killedBy(QUOTA_TEST, "reject_a_kafka_request_above_its_quota", {
+    file: "net/gateway/kafka/session.ts",
+    find: "isPrepaid = true",
+    replace: "isPrepaid = false",
+  }),
+  killedBy(QUOTA_TEST, "charge_a_kafka_batch_as_sent", {
+    file: WRITES,
+    find: "records.length - write.encoded.length",
+    replace: "0",
+  }),
+  killedBy(QUOTA_TEST, "pipeline_kafka_requests_ahead_of_their_charges", {
+    file: CONNECTION,
+    find: "handler.waitForCharges()",
+    replace: "undefined",
+  }),
+  killedBy(QUOTA_TEST, "keep_a_delay_when_an_earlier_batch_expands", {
+    file: LIMITS,
+    find: "bytesDueMs + addedMs",
+    replace: "bytesDueMs",
+  }),
+  killedBy(QUOTA_TEST, "queue_a_throttled_fetch_again", {
+    file: "net/gateway/kafka/fetch.ts",
+    find: "delays.get(connection)",
+    replace: "undefined",
+  }),
+  killedBy(CHARGES_TEST, "apply_the_byte_rate_to_every_operation", {
+    file: "net/service/dispatcher.ts",
+    find: "spec.responseBytes === undefined ? undefined : 0",
+    replace: "0",
+  }),
+  killedBy(LIMITS_TEST, "count_no_connection_with_a_token", {
+    file: LIMITS,
+    find: "caller.connectionPeer ?? caller",
+    replace: "caller",
+  }),
+  killedBy(ORDER_TEST, "share_the_disk_by_connection", {
+    file: WRITES,
+    find: 'window.lock(call.peer.subject ?? "")',
+    replace: 'window.lock("")',
   }),
   killedBy(CONNECTION_TEST, "read_a_kafka_request_without_memory", {
     file: CONNECTION,

@@ -4,6 +4,10 @@
  * buffers would allocate a view for every field.
  */
 import { assert } from "../../../../core/assert.ts";
+import {
+  allocateReleasable,
+  releaseBytes,
+} from "../../../../core/bytes/releasable_bytes.ts";
 
 const SHARED_BYTES = 4 * 1024 * 1024;
 /** Up to this length, a loop is faster than a call of `copyWithin`. */
@@ -49,7 +53,7 @@ export class Workspace {
   writeAt = 0;
 
   constructor(sizeBytes: number) {
-    this.bytes = new Uint8Array(sizeBytes);
+    this.bytes = allocateReleasable(sizeBytes);
     this.view = new DataView(this.bytes.buffer);
   }
 
@@ -147,10 +151,13 @@ export class Workspace {
     this.writeAt = writeAt + length;
   }
 
-  /** Returns a copy of the output. */
+  /** Returns a copy of the output, which `releaseBytes` can free, and closes the workspace. */
   takeOutput(): Uint8Array<ArrayBuffer> {
     assert(this.writeAt <= this.bytes.length, "The output exceeds its bound");
-    return this.bytes.slice(this.inputEnd, this.writeAt);
+    const output = allocateReleasable(this.writeAt - this.inputEnd);
+    output.set(this.bytes.subarray(this.inputEnd, this.writeAt));
+    if (this !== shared) releaseBytes(this.bytes);
+    return output;
   }
 }
 

@@ -3,14 +3,12 @@
  * idempotence, and that no failure reorders them.
  */
 import assert from "node:assert/strict";
-import { gzipSync } from "node:zlib";
-import { concatBytes } from "../../../../core/bytes/bytes.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import { PENDING_BYTES_MAX } from "../../../../core/limits.ts";
 import { NodeMemory } from "../../../../core/replica/node_memory.ts";
-import { crc32c } from "../../../../net/protocol/kafka/records/crc32c.ts";
 import { WRITE_WINDOW_BYTES } from "../../../../net/service/partitions/write_window.ts";
 import { ReplicaWorld } from "../../../core/replica/support/replica_world.ts";
+import { compressBatch } from "../../../support/kafka_compression.ts";
 import { createTestCall } from "../../../support/test_service.ts";
 import { batchOf, TestBroker, testBroker } from "./support/partition_world.ts";
 import type { TestConnection } from "./support/test_connection.ts";
@@ -20,15 +18,7 @@ const NOT_LEADER = 6;
 
 /** Returns a gzip batch of a few kilobytes that holds one record of `sizeBytes`. */
 function compressedBatch(sizeBytes: number): Uint8Array {
-  const plain = batchOf(["x".repeat(sizeBytes)], { attributes: 1 });
-  const bytes = concatBytes([
-    plain.subarray(0, 61),
-    gzipSync(plain.subarray(61)),
-  ]);
-  const view = new DataView(bytes.buffer, bytes.byteOffset);
-  view.setInt32(8, bytes.length - 12);
-  view.setInt32(17, crc32c(bytes.subarray(21)));
-  return bytes;
+  return compressBatch(batchOf(["x".repeat(sizeBytes)]));
 }
 
 const LARGE_BATCH = compressedBatch(MIB - 100);
@@ -106,6 +96,22 @@ testSingle("a slow disk delays a compressed backlog", async (broker, parts) => {
   const turn = BATCHES_PER_WINDOW + 1;
   assert.deepEqual(getOffsets(other), [turn]);
   assert.deepEqual(getOffsets(backlog), countTo(count + 1).toSpliced(turn, 1));
+});
+
+testSingle("subjects take turns at a slow disk", async (broker) => {
+  const { time } = broker.world;
+  const resume = stallDisk(broker);
+  fillWindow(broker, "a");
+  await time.run(100);
+  for (let n = 0; n < 20; n++) broker.connect().produce("b", [batchOf(["x"])]);
+  broker.connect("other").produce("b", [batchOf(["other"])]);
+  await time.run(100);
+  resume();
+  await time.run(1_000);
+  assert.deepEqual(await readValues(broker, "b"), [
+    "other",
+    ...Array(20).fill("x"),
+  ]);
 });
 
 for (const codec of ["none", "gzip"]) {

@@ -18,6 +18,7 @@ import { settle, VirtualTime } from "../../../support/virtual_time.ts";
 const MIB = 1024 * 1024;
 
 interface Started extends PromiseWithResolvers<Response> {
+  readonly message: Uint8Array;
   readonly signal: AbortSignal;
 }
 
@@ -43,10 +44,10 @@ class Fixture {
   isPaused = false;
   isClosed = false;
 
-  /** The throttle delay of each pipelined request. */
+  /** The throttle delay of each request. */
   throttleMs = 0;
 
-  constructor(readonly memory = createMemory(256 * MIB)) {
+  constructor(readonly memory = createMemory(256 * MIB), subject = "") {
     this.connection = new ServerConnection({
       memory,
       clock: this.time,
@@ -54,9 +55,21 @@ class Fixture {
       handler: {
         requestBytesMax: 32 * MIB,
         isPipelined: ([letter = 0]) => letter >= 0x61,
-        throttle: () => this.throttleMs,
-        handle: ([letter = 0], signal) => {
-          const started = { ...Promise.withResolvers<Response>(), signal };
+        subject,
+        waitForCharges: () => undefined,
+        throttle: () => {
+          const dueMs = this.time.monotonicMs() + this.throttleMs;
+          return {
+            getRemainingMs: () => Math.max(0, dueMs - this.time.monotonicMs()),
+          };
+        },
+        handle: (message, signal) => {
+          const [letter = 0] = message;
+          const started = {
+            ...Promise.withResolvers<Response>(),
+            message,
+            signal,
+          };
           this.started.set(String.fromCharCode(letter), started);
           return started.promise;
         },
@@ -359,4 +372,25 @@ Deno.test("ping() closes an idle connection, but not one whose request waits", (
     }
     assert.deepEqual([idle.isClosed, waiting.isClosed], [isClosed, false]);
   }
+});
+
+Deno.test("ServerConnection shares memory among subjects, not among connections", async () => {
+  const memory = createMemory(1);
+  const fixtures = ["busy", "busy", "busy", "other"].map((subject) =>
+    new Fixture(memory, subject)
+  );
+  for (const fixture of fixtures) fixture.send("a");
+  for (const fixture of fixtures.slice(0, 2)) await fixture.respond("a");
+  assert.deepEqual(fixtures.map(({ order }) => order), ["a", "a", "", "a"]);
+});
+
+Deno.test("ServerConnection frees a large request without the input that follows it", async () => {
+  const fixture = new Fixture();
+  const input = concatBytes([frameOf("a", MIB), frameOf("B", 1)]);
+  fixture.receive(input.subarray(0, MIB / 2));
+  fixture.receive(input.subarray(MIB / 2));
+  const { message } = fixture.started.get("a")!;
+  assert.equal(message.length, MIB);
+  await fixture.respond("a");
+  assert.deepEqual([message.length, fixture.order], [0, "aB"]);
 });

@@ -57,3 +57,15 @@ Deno.test("SubjectLimits charges the bytes of every operation of a request", asy
   assert.ok(elapsedMs >= 3_500, `${elapsedMs} ms`);
   await cluster.stop();
 });
+
+Deno.test("SubjectLimits exempts an operation without records from the byte rate", async () => {
+  const cluster = await startCluster();
+  cluster.limits.rules = [{ subject: "*", resource: "bytes", max: 10 }];
+  await run(
+    cluster,
+    http("PUT", `${URL}0`, { ...TEXT, body: "x".repeat(5_000) }),
+  );
+  const elapsedMs = await measureMs(cluster, 1, () => http("HEAD", URL));
+  assert.ok(elapsedMs < 500, `${elapsedMs} ms`);
+  await cluster.stop();
+});

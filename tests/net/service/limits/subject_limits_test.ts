@@ -7,6 +7,7 @@ import type { ServerCall } from "../../../../net/protocol/grpc/types.ts";
 import { toStatusError } from "../../../../net/rpc/error_status.ts";
 import { RetryInfoSchema } from "../../../../net/rpc/gen/google/rpc/error_details_pb.ts";
 import { StatusSchema } from "../../../../net/rpc/gen/google/rpc/status_pb.ts";
+import { authenticateToken } from "../../../../net/service/gate.ts";
 import {
   DEFAULT_SUBJECT,
   type LimitedResource,
@@ -157,4 +158,32 @@ Deno.test("an overload is RESOURCE_EXHAUSTED with google.rpc.RetryInfo", () => {
   const info = sent.map((any) => anyUnpack(any, RetryInfoSchema)).find(Boolean);
   assert.equal(info?.retryDelay?.seconds, 1n);
   assert.equal(info?.retryDelay?.nanos, 250_000_000);
+});
+
+Deno.test("connections with a token and with a certificate share their subject's limit", () => {
+  const time = new VirtualTime();
+  const rules = [{
+    subject: "alice",
+    resource: "connections",
+    max: 2,
+  }] as const;
+  const limits = new SubjectLimits({ clock: time, scheduler: time, rules });
+  const connect = (subject?: string) => {
+    const peer = { ...CLIENT, subject };
+    const request = () => {
+      const caller = authenticateToken({ peer, header: () => "Bearer token" }, {
+        findSubject: () => "alice",
+      });
+      const call = { peer: caller ?? peer } as ServerCall;
+      limits.admit(limits.getAccount(call)!, call, 0);
+    };
+    return { request, close: limits.registerConnection(peer) };
+  };
+  const [certified, first, second] = [connect("alice"), connect(), connect()];
+  first.request();
+  assert.throws(second.request, /alice is over its limit of 2 connections/);
+  certified.request();
+  first.request();
+  first.close();
+  second.request();
 });

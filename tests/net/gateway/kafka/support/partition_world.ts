@@ -180,6 +180,7 @@ export class TestBroker {
     };
     const call = {
       ...createTestCall(),
+      isPrepaid: true,
       apiVersion,
       clientId: "test",
       connection: this.#connection,

@@ -1,4 +1,4 @@
-/** A producer's connection to a `KafkaServer`, over an in-memory socket. */
+/** A client's connection to a `KafkaServer`, over an in-memory socket. */
 import { EventEmitter } from "node:events";
 import { concatBytes } from "../../../../../core/bytes/bytes.ts";
 import type { KafkaServer } from "../../../../../net/gateway/kafka/server.ts";
@@ -9,7 +9,11 @@ import {
 import { toMessageVersion } from "../../../../../net/protocol/kafka/header.ts";
 import { MessageReader } from "../../../../../net/protocol/kafka/message_reader.ts";
 import { PRODUCE } from "../../../../../net/protocol/kafka/messages/records.ts";
-import type { ValueOf } from "../../../../../net/protocol/kafka/schema.ts";
+import type {
+  Api,
+  InputOf,
+  ValueOf,
+} from "../../../../../net/protocol/kafka/schema.ts";
 import { encodeRequest } from "../../../../support/kafka_client.ts";
 
 const VERSION = 8;
@@ -24,6 +28,8 @@ export class TestConnection {
   readonly #frames = new FrameReader();
   /** The chunks that the server has not read. Null is the end of the stream. */
   readonly #unread: (Uint8Array | null)[] = [];
+  /** The callbacks of `request`, by correlation ID. Produce requests have ID 0. */
+  readonly #receivers = new Map<number, (message: Uint8Array) => void>();
   #isPaused = false;
 
   constructor(server: KafkaServer, subject = "root") {
@@ -65,7 +71,29 @@ export class TestConnection {
       records,
     }));
     const fields = { acks, topics: [{ name, partitions }] };
-    const request = encodeRequest(PRODUCE, { version: VERSION }, fields);
+    this.#send(encodeRequest(PRODUCE, { version: VERSION }, fields));
+  }
+
+  /** Sends the oldest flexible version of a request, and resolves to its response. */
+  async request<A extends Api>(
+    api: A,
+    fields: InputOf<A["request"]>,
+  ): Promise<ValueOf<A["response"]>> {
+    const version = api.flexibleVersionMin;
+    const correlationId = this.#receivers.size + 1;
+    const { promise, resolve } = Promise.withResolvers<Uint8Array>();
+    this.#receivers.set(correlationId, resolve);
+    this.#send(encodeRequest(api, { version, correlationId }, fields));
+    const reader = new MessageReader(
+      await promise,
+      toMessageVersion(api, version),
+    );
+    reader.int32();
+    reader.skipTaggedFields();
+    return api.response.read(reader) as ValueOf<A["response"]>;
+  }
+
+  #send(request: Uint8Array): void {
     const frame = concatBytes(encodeFrame([request]));
     for (let at = 0; at < frame.length; at += CHUNK_BYTES) {
       this.#unread.push(frame.subarray(at, at + CHUNK_BYTES));
@@ -92,8 +120,9 @@ export class TestConnection {
       this.#frames.take(message);
       const version = toMessageVersion(PRODUCE, VERSION);
       const reader = new MessageReader(message, version);
-      reader.int32();
-      this.responses.push(PRODUCE.response.read(reader));
+      const receiver = this.#receivers.get(reader.int32());
+      if (receiver !== undefined) receiver(message);
+      else this.responses.push(PRODUCE.response.read(reader));
     }
     return true;
   }

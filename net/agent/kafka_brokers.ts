@@ -10,7 +10,7 @@ import {
 } from "../../core/membership/node_view.ts";
 import { crc32 } from "../../core/bytes/crc32.ts";
 import type { Clock, Scheduler } from "../../core/env.ts";
-import { ProglogError } from "../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../core/errors.ts";
 import type { Member } from "../../core/raft/configuration.ts";
 import type { MemberView } from "../../core/swim/serf/events.ts";
 import { sleep } from "../../core/timing/time.ts";
@@ -59,7 +59,7 @@ export class BrokerDirectory {
   readonly #options: BrokerDirectoryOptions;
   /** The next reading of the state, which all waiting requests share. */
   #poll: Promise<Reading> | undefined;
-  /** When a request last waited in vain, if this node has been cut off since. */
+  /** When a client was last turned away, if this node has been cut off since. */
   #cutOffAtMs: number | undefined;
 
   constructor(options: BrokerDirectoryOptions) {
@@ -95,11 +95,32 @@ export class BrokerDirectory {
     );
   }
 
+  /**
+   * Reports whether new connections are refused, because a request has found this
+   * node cut off and it still is. KafkaJS tries its next bootstrap address only if
+   * it cannot connect.
+   */
+  refusesConnections(): boolean {
+    if (!this.#wasCutOffRecently) return false;
+    try {
+      if (!isCutOff(this.#read().sources)) return false;
+    } catch (error) {
+      // The node must not serve clients for another reason.
+      if (!isProglogError(error)) throw error;
+    }
+    this.#cutOffAtMs = this.#options.clock.monotonicMs();
+    return true;
+  }
+
+  get #wasCutOffRecently(): boolean {
+    const nowMs = this.#options.clock.monotonicMs();
+    return nowMs - (this.#cutOffAtMs ?? -Infinity) <= CUT_OFF_MEMORY_MS;
+  }
+
   /** Reports whether a request keeps waiting for a leader. */
   #mayWait(deadlineMs: number): boolean {
-    const nowMs = this.#options.clock.monotonicMs();
-    const cutOffMs = nowMs - (this.#cutOffAtMs ?? -Infinity);
-    return nowMs < deadlineMs && cutOffMs > CUT_OFF_MEMORY_MS;
+    return this.#options.clock.monotonicMs() < deadlineMs &&
+      !this.#wasCutOffRecently;
   }
 
   async #readLater(): Promise<Reading> {

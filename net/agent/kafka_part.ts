@@ -93,8 +93,9 @@ export class KafkaPart implements Part {
         }: it is not a loopback address`,
       );
     }
-    const server = await this.#createServer(kafkaAddress);
-    const listener = await this.#listen(kafkaAddress, server);
+    const brokers = this.#createDirectory(kafkaAddress);
+    const server = await this.#createServer(brokers);
+    const listener = await this.#listen(kafkaAddress, server, brokers);
     this.#listener = listener;
     security.onRotation((material) => listener.setSecureContext(material));
     const advertised = this.#getAdvertisedAddress(kafkaAddress);
@@ -140,26 +141,25 @@ export class KafkaPart implements Part {
     );
   }
 
-  async #createServer(bound: Endpoint): Promise<KafkaServer> {
+  async #createServer(brokers: BrokerDirectory): Promise<KafkaServer> {
     const { KafkaServer } = await import("../gateway/kafka/server.ts");
     const { kafkaRoutes } = await import("../gateway/kafka/routes.ts");
-    const { limits, onBytes } = this.#options;
-    const context = this.#createContext(bound);
+    const { limits } = this.#options;
+    const context = this.#createContext(brokers);
     return new KafkaServer({
       ...context,
       routes: kafkaRoutes(context),
       stats: this.stats,
       getStatusName,
-      onBytes,
       onConnection: (peer) => limits.registerConnection(peer),
       onClientError: (client, error) => this.#logClientError(client, error),
     });
   }
 
-  #createContext(bound: Endpoint): KafkaContext {
-    const { options, host: { clock, scheduler, random } } = this.#options;
+  #createDirectory(bound: Endpoint): BrokerDirectory {
+    const { clock, scheduler } = this.#options.host;
     const service = this.#options.service();
-    const brokers = new BrokerDirectory({
+    return new BrokerDirectory({
       clock,
       scheduler,
       read: () => {
@@ -168,6 +168,11 @@ export class KafkaPart implements Part {
       },
       onLeaderWithoutAddress: (name) => this.#logLeaderWithoutAddress(name),
     });
+  }
+
+  #createContext(brokers: BrokerDirectory): KafkaContext {
+    const { options, host: { clock, scheduler, random } } = this.#options;
+    const service = this.#options.service();
     return {
       service,
       clock,
@@ -176,6 +181,7 @@ export class KafkaPart implements Part {
       partitionsDefault: options.kafkaPartitions ?? 1,
       createsTopics: options.autoCreate ?? false,
       recordBytesMax: options.recordBytesMax,
+      onBytes: this.#options.onBytes,
       viewCluster: (signal) => brokers.view(signal),
     };
   }
@@ -197,7 +203,11 @@ export class KafkaPart implements Part {
     };
   }
 
-  #listen(address: Endpoint, server: KafkaServer): Promise<OpenPort> {
+  #listen(
+    address: Endpoint,
+    server: KafkaServer,
+    brokers: BrokerDirectory,
+  ): Promise<OpenPort> {
     const { host: { clock, scheduler, logger }, security } = this.#options;
     return this.#options.sockets.listen({
       ...address,
@@ -213,6 +223,10 @@ export class KafkaPart implements Part {
       scheduler,
       limits: kafkaListenerLimits(),
       onBytes: this.#options.onBytes,
+      getRefusal: () =>
+        brokers.refusesConnections()
+          ? "this node has no contact with a leader"
+          : undefined,
       onRejected: (rejection) => this.#logRejection(rejection),
       onError: (reason) => logger.error("error on the Kafka port", { reason }),
     });

@@ -80,7 +80,7 @@ async function produce(
       connection: call.connection,
       isAcknowledged,
       writes,
-      decode,
+      decode: createDecoder(context),
       isRetriable,
     }));
   const topics = toTopics(call, request, outcomes);
@@ -146,12 +146,17 @@ function checkRequest(
   return transactionalId ? transactionError() : undefined;
 }
 
-/** Validates a batch, and converts it to stored records. */
-const decode: WriteRequest["decode"] = (encoded, rules, budget) => {
-  const decoded = decodeBatches(encoded, { ...rules, budget });
-  if (!decoded.ok) return rejection(decoded.errorCode, decoded.message);
-  return decoded.isTransactional ? transactionError() : decoded;
-};
+/** Returns the function that validates a batch and converts it to stored records. */
+function createDecoder({ onBytes }: KafkaContext): WriteRequest["decode"] {
+  return (encoded, rules, budget) => {
+    const { remainingBytes } = budget;
+    const decoded = decodeBatches(encoded, { ...rules, budget });
+    // Socket traffic does not reflect the garbage that decompression leaves.
+    onBytes?.(remainingBytes - budget.remainingBytes);
+    if (!decoded.ok) return rejection(decoded.errorCode, decoded.message);
+    return decoded.isTransactional ? transactionError() : decoded;
+  };
+}
 
 function toTopics(
   call: KafkaCall,

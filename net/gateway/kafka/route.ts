@@ -61,6 +61,8 @@ export interface KafkaContext {
   readonly createsTopics: boolean;
   /** Maximum size of a stored record, including its tag and length. */
   readonly recordBytesMax: number;
+  /** Called with the size of temporary buffers, so that they are collected early. */
+  readonly onBytes?: (count: number) => void;
   /**
    * Resolves to the view of the cluster. During an election it waits up to two
    * seconds for a leader. Rejects with `unavailable` if the node then has no cluster

@@ -16,6 +16,11 @@ import type { RequestMemory, Reservation } from "./request_memory.ts";
 
 /** The size of running requests and unsent responses at which no request starts. */
 export const IN_FLIGHT_BYTES_MAX = 16 * 1024 * 1024;
+/**
+ * The size of unsent responses at which no exclusive request starts. Its response
+ * may be large, and would only wait for a client that does not read.
+ */
+const UNSENT_BYTES_MAX = 16 * 1024;
 /** The time without requests after which a connection is closed. */
 export const IDLE_TIMEOUT_MS = 10 * MINUTE_MS;
 /** Estimated memory of a request or response in addition to its bytes. */
@@ -358,6 +363,9 @@ export class ServerConnection implements WireProtocol, OutputState {
 
   /** Reports whether the earlier requests and responses allow another request. */
   #hasCapacity(mode: Mode, memory: RequestMemory): boolean {
+    if (mode === "exclusive" && this.#outputBytes >= UNSENT_BYTES_MAX) {
+      return false;
+    }
     const [oldest] = this.#exchanges;
     if (oldest !== undefined) {
       const arePipelined = oldest.isPipelined && mode === "pipelined";

@@ -107,3 +107,18 @@ Deno.test("view() reports a leader only if it is known to have no Kafka address"
   assert.deepEqual(await findReported({ gossipMembers: [] }), []);
   assert.deepEqual(await findReported({ leaderId: "c" }), []);
 });
+
+Deno.test("refusesConnections() holds from a failed view until there is a leader", async () => {
+  const { time, sources, directory, view } = startView({ leaderId: undefined });
+  assert.equal(directory.refusesConnections(), false);
+  await assert.rejects(time.settled(view));
+  for (let n = 0; n < 3; n++) {
+    await time.run(8_000);
+    assert.equal(directory.refusesConnections(), true);
+  }
+  sources.leaderId = "b";
+  assert.equal(directory.refusesConnections(), false);
+  // An election alone refuses no client.
+  sources.leaderId = undefined;
+  assert.equal(directory.refusesConnections(), false);
+});

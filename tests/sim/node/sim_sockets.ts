@@ -62,6 +62,7 @@ class SimPort implements OpenPort {
     this.port = options.port;
     this.#scheduler = options.scheduler;
     this.#stopListening = tcp.listen(instance, options.port, (socket, peer) => {
+      if (options.getRefusal?.() !== undefined) return void socket.destroy();
       const protocol = options.fixedProtocol ?? peer.protocol;
       const connection = options.protocols.get(protocol)!({
         socket: socket.asSocket,

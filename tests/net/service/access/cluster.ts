@@ -245,6 +245,13 @@ export class AccessNode {
     return this.#connect(toPeer(subject)).client;
   }
 
+  /** Resolves after a delay in virtual time. */
+  sleep(delayMs: number): Promise<void> {
+    return new Promise((resolve) =>
+      this.#cluster.world.time.after(delayMs, resolve)
+    );
+  }
+
   openKafkaSession(subject: Subject): Session {
     const { time } = this.#cluster.world;
     return new Session({

@@ -249,10 +249,11 @@ async function sendKafka(
 ): Promise<Result> {
   let chunks: readonly Uint8Array[];
   try {
-    chunks = await node.openKafkaSession(subject).handle(
-      encodeRequest(api, { version }, fields),
-      new AbortController().signal,
-    );
+    const session = node.openKafkaSession(subject);
+    const received = encodeRequest(api, { version }, fields);
+    const throttle = session.throttle({ received, sizeBytes: received.length });
+    if (throttle !== undefined) await node.sleep(throttle.getRemainingMs());
+    chunks = await session.handle(received, new AbortController().signal);
   } catch (error) {
     // The server closes the connection.
     if (!isProglogError(error)) throw error;

@@ -22,6 +22,7 @@ import {
   IdempotentKafkaProducer,
   PlainKafkaProducer,
 } from "./workloads/kafka_producers.ts";
+import { ThrottledKafkaProducer } from "./workloads/kafka_throttled.ts";
 import {
   ConsumerWorkload,
   produceOneAtATime,
@@ -114,6 +115,7 @@ export class ClientWorkloads {
       queue: () => this.#startPair(QueueWorker, completedJobs),
       kafka_plain: () => this.#startOne(PlainKafkaProducer),
       kafka_idempotent: () => this.#startOne(IdempotentKafkaProducer),
+      kafka_throttled: () => this.#startOne(ThrottledKafkaProducer),
       kafka_reader: () => this.#startOne(KafkaReader),
       kafka_group: () => this.#startPair(KafkaGroupMember, committed),
       recreated_topic: () => this.#startOne(RecreatedTopic),
@@ -205,7 +207,9 @@ export class ClientWorkloads {
    * they have fetched. One fetch of a backlog can throttle them for that long.
    */
   #getThrottleMs(): number {
-    const quota = this.#options.limits.find((it) => it.resource === "bytes");
+    const quota = this.#options.limits.find((it) =>
+      it.subject === "kafka" && it.resource === "bytes"
+    );
     return quota ? 1_000 * this.model.kafkaFetchedBytes / quota.max : 0;
   }
 

@@ -5,6 +5,7 @@
  */
 import { isProglogError, type ProglogError } from "../../../core/errors.ts";
 import type { LogFields } from "../../../net/telemetry/logger.ts";
+import { fail } from "../world/fail.ts";
 import type { Host } from "../world/host.ts";
 import { Network } from "../world/network.ts";
 import { SeededRandom } from "../world/random.ts";
@@ -250,6 +251,9 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
     // terms.
     if (this.startOverrides.get(node.name)?.bootstrap === true) return;
     switch (message) {
+      case "closed a Kafka connection":
+        if (!/limit of \w+ per second/.test(String(fields["reason"]))) return;
+        return fail(`Quota: ${node.id} ${message}: ${fields["reason"]}`);
       case "role changed":
         if (fields["role"] !== "leader") return;
         this.history.recordLeader(node.id, Number(fields["term"]));

@@ -11,6 +11,7 @@ import {
   type StorageOptions,
 } from "../world/storage_options.ts";
 import { SeededRandom } from "../world/random.ts";
+import { THROTTLED_QUOTA } from "./workloads/kafka_throttled.ts";
 
 /** The workloads from which each seed selects some. client_workloads.ts starts them. */
 export const WORKLOADS = [
@@ -25,6 +26,7 @@ export const WORKLOADS = [
   "kafka_idempotent",
   "kafka_reader",
   "kafka_group",
+  "kafka_throttled",
   "recreated_topic",
   "http_writer",
   "stream_reader",
@@ -228,9 +230,23 @@ export function drawOptions(seed: number, mode?: StorageMode): NodeSimOptions {
     ...(options.machineCount === 7 && { spareCount: 0 }),
     // The quota would delay the reader of a large record for hours.
     ...(options.limits.length > 0 && { largeRecordEveryMs: Infinity }),
+    ...withThrottledProducer(options),
     ...(isRestored && { restoreAtMs: 0.6 * safetyMs }),
     ...(random.chance(0.3) && options.machineCount >= 3 && LIVENESS_MODE),
   };
+}
+
+/**
+ * Adds the quota of the workload "kafka_throttled". Exemption: the workload does
+ * not run with `KAFKA_QUOTA`, under which its records would take minutes to read.
+ */
+function withThrottledProducer(
+  { workloads, limits }: NodeSimOptions,
+): Partial<NodeSimOptions> {
+  if (!workloads.includes("kafka_throttled")) return {};
+  return limits.includes(KAFKA_QUOTA)
+    ? { workloads: workloads.filter((name) => name !== "kafka_throttled") }
+    : { limits: [...limits, THROTTLED_QUOTA] };
 }
 
 /** A quota that the Kafka clients exceed. */

@@ -28,6 +28,7 @@ export const RESERVED_NAME = "reserved";
 const COMMON_RULES = [
   "p, root, *, *",
   "p, kafka, *, *",
+  "p, throttled, *, *",
   `p, other, queue:${RESERVED_NAME}, create`,
   `p, other, ${RESERVED_NAME}/*, create`,
 ];

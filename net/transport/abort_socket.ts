@@ -5,6 +5,7 @@
  */
 import { Socket } from "node:net";
 import { TLSSocket } from "node:tls";
+import { findTcpHandle } from "./tcp_handle.ts";
 
 /** Closes a plain or TLS socket with a TCP reset. */
 export function abortSocket(socket: Socket): void {
@@ -12,24 +13,4 @@ export function abortSocket(socket: Socket): void {
     findTcpHandle(socket)?.reset(() => undefined);
   } else if (!socket.destroyed) socket.resetAndDestroy();
   socket.destroy();
-}
-
-interface Resettable {
-  reset(done: () => void): unknown;
-}
-
-/**
- * Returns the TCP handle beneath a TLS socket. The runtime's public API can
- * reset only plain sockets.
- */
-function findTcpHandle(socket: TLSSocket): Resettable | undefined {
-  const handle: unknown = Reflect.get(socket, "_handle");
-  if (typeof handle !== "object" || handle === null) return undefined;
-  const tcp: unknown = Reflect.get(handle, "_parent");
-  return isResettable(tcp) ? tcp : undefined;
-}
-
-function isResettable(value: unknown): value is Resettable {
-  return typeof value === "object" && value !== null && "reset" in value &&
-    typeof value.reset === "function";
 }

@@ -9,9 +9,9 @@ import type { MemoryBudget } from "../../transport/memory_budget.ts";
  * The smallest grant, which keeps clients that do not read from stopping the
  * others. A thousand such grants fit in the other half of the server's budget.
  */
-const GRANT_BYTES_MIN = 32 * 1024;
+const GRANT_BYTES_MIN = 16 * 1024;
 /** The fraction of the free memory that one response may take. */
-const GRANT_FRACTION = 1 / 4;
+const GRANT_FRACTION = 1 / 3;
 
 /** The permission to build a response of up to `bytes`. */
 export interface Reservation {

@@ -12,6 +12,7 @@ import { RequestMemory } from "../../protocol/kafka/request_memory.ts";
 import type { Caller } from "../../service/types.ts";
 import { MemoryBudget } from "../../transport/memory_budget.ts";
 import { type PumpLimits, SocketPump } from "../../transport/socket_pump.ts";
+import { pauseReading, resumeReading } from "../../transport/tcp_handle.ts";
 import type {
   AcceptedConnection,
   ServedConnection,
@@ -21,14 +22,14 @@ import type { Route } from "./route.ts";
 import { Session, type SessionHost } from "./session.ts";
 
 /** The size of the large requests of all connections at which the next one waits. */
-const LARGE_REQUESTS_BYTES = 64 * 1024 * 1024;
+const LARGE_REQUESTS_BYTES = 48 * 1024 * 1024;
 /**
  * The size of the small requests of all connections at which the next one waits.
  * They never wait behind large ones.
  */
 const SMALL_REQUESTS_BYTES = 32 * 1024 * 1024;
 /** Maximum size of the responses that clients have not read. */
-const RESPONSES_BYTES_MAX = 64 * 1024 * 1024;
+const RESPONSES_BYTES_MAX = 48 * 1024 * 1024;
 /** How long a client without a certificate has to present a token. */
 const LOGIN_TIMEOUT_MS = 30_000;
 /**
@@ -93,8 +94,8 @@ export class KafkaServer {
       scheduler,
       socket: {
         wake: () => pump.wake(),
-        pause: () => socket.pause(),
-        resume: () => socket.resume(),
+        pause: () => pauseReading(socket),
+        resume: () => resumeReading(socket),
         destroy: (reason) => pump.destroy(reason),
       },
     });

@@ -20,7 +20,7 @@ export const IN_FLIGHT_BYTES_MAX = 16 * 1024 * 1024;
  * The size of unsent responses at which no exclusive request starts. Its response
  * may be large, and would only wait for a client that does not read.
  */
-const UNSENT_BYTES_MAX = 16 * 1024;
+const UNSENT_BYTES_MAX = 8 * 1024;
 /** The time without requests after which a connection is closed. */
 export const IDLE_TIMEOUT_MS = 10 * MINUTE_MS;
 /** Estimated memory of a request or response in addition to its bytes. */

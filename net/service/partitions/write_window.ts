@@ -57,13 +57,13 @@ export class WriteWindow {
   /** Adds a batch to the window. The caller must hold the lock. */
   add(sizeBytes: number): void {
     assert(this.#isLocked, "A batch entered the window without its lock");
-    this.#inFlightBytes += sizeBytes + REQUEST_OVERHEAD_BYTES;
+    this.#inFlightBytes += getWeightBytes(sizeBytes);
   }
 
   /** Removes a batch that was committed or has failed. */
   remove(sizeBytes: number): void {
     const wasFull = this.#isFull;
-    this.#inFlightBytes -= sizeBytes + REQUEST_OVERHEAD_BYTES;
+    this.#inFlightBytes -= getWeightBytes(sizeBytes);
     assert(this.#inFlightBytes >= 0, "A batch left the window twice");
     if (wasFull && !this.#isFull) this.#reopenCount += 1;
     this.#grantNext();
@@ -75,4 +75,14 @@ export class WriteWindow {
     this.#isLocked = next !== undefined;
     next?.();
   }
+}
+
+/**
+ * Returns the part of the window that a batch takes. One of more than half the
+ * window fills it, because a second one would nearly double the memory in use.
+ */
+function getWeightBytes(sizeBytes: number): number {
+  return sizeBytes > WRITE_WINDOW_BYTES / 2
+    ? WRITE_WINDOW_BYTES
+    : sizeBytes + REQUEST_OVERHEAD_BYTES;
 }

@@ -44,7 +44,7 @@ import {
 } from "./batch_format.ts";
 import type { DecompressionBudget } from "./budget.ts";
 import { crc32c } from "./crc32c.ts";
-import { decompress } from "./decompress.ts";
+import { decompress, releaseDecompressed } from "./decompress.ts";
 import { openWorkspace, varintBytes, type Workspace } from "./workspace.ts";
 
 /** The options of `decodeBatches`. */
@@ -125,6 +125,7 @@ function decodeBatch(bytes: Uint8Array, options: DecodeOptions): DecodedBatch {
     options.budget,
   );
   const workspace = openWorkspace(body, body.length * EXPANSION_MAX);
+  releaseDecompressed(attributes & CODEC_MASK, body);
   const decoder = new RecordDecoder(workspace, readBaseTime(view), options);
   for (let index = 0; index < count; index++) decoder.transcode(index);
   if (workspace.readAt !== workspace.inputEnd) {

@@ -6,6 +6,9 @@ import { decompressLz4 } from "./lz4.ts";
 import { decompressSnappy } from "./snappy.ts";
 import { decompressGzip, decompressZstd } from "./zlib_codecs.ts";
 
+/** The size from which an output has a buffer of its own, and is worth freeing. */
+const RELEASED_BYTES_MIN = 1024 * 1024;
+
 /** The decompressors, indexed by codec number. Codec 0 is no compression. */
 const DECOMPRESSORS = [
   (input: Uint8Array) => input,
@@ -38,4 +41,13 @@ export function decompress(
     budget.remainingBytes = 0;
     throw error;
   }
+}
+
+/**
+ * Frees a large result of `decompress` without waiting for a garbage collection.
+ * The result of codec 0 is the input, which stays valid.
+ */
+export function releaseDecompressed(codec: number, output: Uint8Array): void {
+  if (codec === 0 || output.length < RELEASED_BYTES_MIN) return;
+  (output.buffer as ArrayBuffer).transfer(0);
 }

@@ -25,6 +25,11 @@ const { gunzipSync, zstdDecompressSync } = zlib as unknown as Readonly<
  */
 const CALL_BYTES_MIN = 1024;
 const CHUNK_BYTES_MAX = 256 * 1024;
+/**
+ * The size above which output is produced again, into a single buffer. Joining
+ * chunks would double its memory, whereas the unused part of a buffer takes none.
+ */
+const CHUNKED_BYTES_MAX = 4 * 1024 * 1024;
 
 const ZSTD_MAGIC = 0xfd2fb528;
 /** The magic number of a skippable frame, whose low four bits are arbitrary. */
@@ -103,17 +108,33 @@ function inflate(
   budget: DecompressionBudget,
 ): Uint8Array {
   checkBudget(budget, 1);
-  let output: Uint8Array;
-  try {
-    output = run(input, {
-      maxOutputLength: budget.remainingBytes,
-      chunkSize: Math.min(CALL_BYTES_MIN + 4 * input.length, CHUNK_BYTES_MAX),
+  const { remainingBytes } = budget;
+  let output = tryInflate(run, input, {
+    maxOutputLength: Math.min(remainingBytes, CHUNKED_BYTES_MAX),
+    chunkSize: Math.min(CALL_BYTES_MIN + 4 * input.length, CHUNK_BYTES_MAX),
+  });
+  if (remainingBytes > CHUNKED_BYTES_MAX) {
+    output ??= tryInflate(run, input, {
+      maxOutputLength: remainingBytes,
+      chunkSize: remainingBytes + 1,
     });
-  } catch (error) {
-    const { code, message } = error as Error & { readonly code?: string };
-    if (code === "ERR_BUFFER_TOO_LARGE") throw budgetError(budget);
-    throw invalidBatchError(`decompression failed: ${message}`);
   }
+  if (output === undefined) throw budgetError(budget);
   chargeBudget(budget, Math.max(output.length, CALL_BYTES_MIN));
   return output;
+}
+
+/** Returns the decompressed bytes, or undefined if they exceed `maxOutputLength`. */
+function tryInflate(
+  run: Inflate,
+  input: Uint8Array,
+  options: Parameters<Inflate>[1],
+): Uint8Array | undefined {
+  try {
+    return run(input, options);
+  } catch (error) {
+    const { code, message } = error as Error & { readonly code?: string };
+    if (code === "ERR_BUFFER_TOO_LARGE") return undefined;
+    throw invalidBatchError(`decompression failed: ${message}`);
+  }
 }

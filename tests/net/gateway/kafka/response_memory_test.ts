@@ -5,7 +5,7 @@ import { ResponseMemory } from "../../../../net/gateway/kafka/response_memory.ts
 const MIB = 1024 * 1024;
 
 Deno.test("reserve() keeps simultaneous unread responses within the budget", async () => {
-  const budget = { maxBytes: 64 * MIB, heldBytes: 0 };
+  const budget = { maxBytes: 48 * MIB, heldBytes: 0 };
   const memory = new ResponseMemory(budget);
   const grants = await Promise.all(Array.from({ length: 1_000 }, async () => {
     const { bytes, release } = await memory.reserve(8 * MIB);
@@ -14,12 +14,12 @@ Deno.test("reserve() keeps simultaneous unread responses within the budget", asy
     return bytes;
   }));
   assert.equal(grants[0], 8 * MIB);
-  assert.equal(grants.at(-1), 32 * 1024);
+  assert.equal(grants.at(-1), 16 * 1024);
   assert.ok(budget.heldBytes < budget.maxBytes);
 });
 
 Deno.test("reserve() grants the full size to every client that reads", async () => {
-  const memory = new ResponseMemory({ maxBytes: 64 * MIB, heldBytes: 0 });
+  const memory = new ResponseMemory({ maxBytes: 48 * MIB, heldBytes: 0 });
   await Promise.all(Array.from({ length: 300 }, async () => {
     const { bytes, release } = await memory.reserve(8 * MIB);
     release();

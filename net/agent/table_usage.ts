@@ -35,11 +35,12 @@ export function reportTables(
   for (const [port, { connections }] of Object.entries(ports)) {
     if (connections === undefined) continue;
     const name = "connections";
-    const getQuota = (subject: string): number =>
-      Math.min(
-        connections.getQuota(subject),
-        findLimit(limitRules, subject, name),
-      );
+    const getQuota = (subject: string): number => {
+      const quota = connections.getQuota(subject);
+      // The anonymous holder combines the subjects of all tokens.
+      if (subject === "") return quota;
+      return Math.min(quota, findLimit(limitRules, subject, name));
+    };
     reports.push({ name, port, ...summarize({ ...connections, getQuota }) });
   }
   return reports;

@@ -15,7 +15,7 @@ import {
   SubjectCounts,
   type TableCounts,
 } from "../../core/cluster/subject_counts.ts";
-import { fitsTable } from "../../core/cluster/tables.ts";
+import { fitsTable, TABLE_REMEDIES } from "../../core/cluster/tables.ts";
 
 /** The connection limits of a port. */
 export interface AdmissionLimits {
@@ -160,7 +160,7 @@ export class Admission<Connection> {
       subject: kind === "client" ? subject : undefined,
     };
     const reason = this.#checkTotal(admitted) ?? this.#checkQuota(admitted);
-    if (reason !== undefined) return reason;
+    if (reason !== undefined) return `${reason}. ${TABLE_REMEDIES.connections}`;
     this.#admitted.set(connection, admitted);
     this.#count(admitted, 1);
     return undefined;

@@ -80,7 +80,6 @@ export function ClusterView({ cluster }: { readonly cluster: Cluster }) {
       html`<${QueueTable} rows=${
         mergeQueues(queues)
       } initialRows=${QUEUES_SHOWN_MAX} />`}
-    ${renderUsage(cluster)}
     ${report?.findings.map(renderFinding)}
     ${report !== undefined && report.explanations.length > 0 && html`
       <section class="card lately" aria-label="Recent incidents">
@@ -98,6 +97,7 @@ export function ClusterView({ cluster }: { readonly cluster: Cluster }) {
         `}
       </section>
     `}
+    ${renderUsage(cluster)}
   `;
 }
 

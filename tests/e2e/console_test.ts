@@ -79,8 +79,9 @@ async function checkClusterView(
   await page.getByText("All 3 nodes are up; tolerates 1 more failure")
     .waitFor();
   for (const name of cluster.names) {
-    await page.getByRole("row", { name }).waitFor();
+    await page.getByRole("row", { name: new RegExp(`^${name}`) }).waitFor();
   }
+  await page.getByRole("row", { name: /^queues 0 1,000 0%/ }).waitFor();
   await page.getByRole("img", { name: /^Commit latency.*: median/ })
     .waitFor();
   await page.getByText(/^expire in 36\d days$/).waitFor();

@@ -35,7 +35,7 @@ Deno.test("admit() reserves slots for peers", () => {
   assert.match(connect("c5", "client") ?? "", /limit of 4 client connections/);
   assert.equal(connect("p1", "peer"), undefined);
   assert.equal(connect("p2", "peer"), undefined);
-  assert.match(connect("p3", "peer") ?? "", /limit of 6 connections$/);
+  assert.match(connect("p3", "peer") ?? "", /limit of 6 connections\. Reuse/);
   admission.leave("p1");
   admission.leave("c1");
   assert.equal(connect("p4", "peer"), undefined);

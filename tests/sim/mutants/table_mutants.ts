@@ -6,7 +6,7 @@ const AGENT_TEST = "tests/net/agent/shared_tables_test.ts";
 const SIM_TEST = "tests/sim/node/tables_test.ts";
 
 export const TABLE_MUTANTS: readonly Mutant[] = [
-  killedBy([SIM_TEST, "of logs"], "give_the_headroom_to_every_subject", {
+  killedBy([SIM_TEST, "the headroom"], "give_the_headroom_to_every_subject", {
     file: "core/cluster/tables.ts",
     find: "held <= getHeadroomShare(limit) && ",
     replace: "",

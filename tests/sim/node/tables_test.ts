@@ -20,8 +20,6 @@ import { WorkloadRunner } from "./workloads/workload.ts";
 const LIMIT = 8;
 /** The quota of the second subject. */
 const QUOTA = 2;
-/** The time at which the second subject starts. The table is usually full by then. */
-const SECOND_START_MS = 6_000;
 const FINISH_MAX_MS = 100_000;
 
 for (const [index, table] of COMMAND_TABLES.entries()) {
@@ -43,8 +41,11 @@ async function simulate(seed: number, table: CommandTable): Promise<void> {
   const machine = new ClientMachine(world, "client", new SeededRandom(seed));
   const nemesis = new NodeNemesis(world, options);
   const runner = new WorkloadRunner();
-  const runUntil = async (endMs: number): Promise<void> => {
-    while (runner.unfinishedName !== undefined && await world.step(endMs)) {
+  const runUntil = async (
+    endMs: number,
+    isDone = () => runner.unfinishedName === undefined,
+  ): Promise<void> => {
+    while (!isDone() && await world.step(endMs)) {
       assert.equal(
         world.violation,
         undefined,
@@ -55,11 +56,15 @@ async function simulate(seed: number, table: CommandTable): Promise<void> {
   nemesis.start();
   const heldMax = table === "groups" ? LIMIT / 2 : LIMIT;
   const heldMin = Math.min(heldMax, LIMIT - QUOTA);
-  runner.start(
-    machine,
-    new Tenant(machine, { subject: "root", table, heldMin, heldMax }),
-  );
-  await runUntil(SECOND_START_MS);
+  const filler = new Tenant(machine, {
+    subject: "root",
+    table,
+    heldMin,
+    heldMax,
+  });
+  runner.start(machine, filler);
+  // The second subject starts when the table is full, so it needs the headroom.
+  await runUntil(options.safetyMs, () => filler.hasReachedLimit);
   runner.start(
     machine,
     new Tenant(machine, {

@@ -28,6 +28,8 @@ export interface TenantOptions {
 export class Tenant implements Workload {
   readonly name: string;
   readonly pauseMaxMs = 200;
+  /** Whether a request has been rejected at a limit. */
+  hasReachedLimit = false;
   readonly #machine: ClientMachine;
   readonly #options: TenantOptions;
   readonly #client: ProglogClient;
@@ -63,6 +65,7 @@ export class Tenant implements Workload {
         this.#uncertainCount += 1;
         return false;
       }
+      this.hasReachedLimit = true;
       const count = this.#held.length + this.#uncertainCount;
       if (count >= heldMin) return true;
       fail(`Tables: ${subject} was rejected with at most ${count} ${table}`);

@@ -12,6 +12,7 @@ import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { MINUTE_MS } from "../../../core/timing/time.ts";
 import type { OutputState, WireProtocol } from "../../transport/types.ts";
 import { encodeFrame, FrameReader, type PartialMessage } from "./frame.ts";
+import { OutputQueue } from "./output_queue.ts";
 import type { RequestMemory, Reservation } from "./request_memory.ts";
 
 /** The size of running requests and unsent responses at which no request starts. */
@@ -39,12 +40,6 @@ const RECEIVE_TIMEOUT_MS = MINUTE_MS;
 const THROTTLE_CHECK_INTERVAL_MS = 1_000;
 /** The throttle delay above which the requests of a closed socket are dropped. */
 const DISCONNECTED_DELAY_MAX_MS = 10 * MINUTE_MS;
-/**
- * The size at which `takeOutput` stops adding chunks. The runtime copies and
- * encrypts what a socket is given, which multiplies the memory of a response
- * that the client does not read.
- */
-export const WRITE_BYTES_TARGET = 256 * 1024;
 /** How long a client has to read the last responses of a closing connection. */
 const LINGER_MS = 1_000;
 
@@ -130,8 +125,7 @@ export class ServerConnection implements WireProtocol, OutputState {
   readonly #disconnected = new AbortController();
   /** Aborts the pipelined requests, when this side gives up the connection. */
   readonly #abandoned = new AbortController();
-  #output: Uint8Array[] = [];
-  #outputBytes = 0;
+  readonly #output = new OutputQueue();
   #outputOverheadBytes = 0;
   #exchangeBytes = 0;
   #lastActiveMs: number;
@@ -163,7 +157,7 @@ export class ServerConnection implements WireProtocol, OutputState {
   }
 
   get queuedBytes(): number {
-    return this.#outputBytes;
+    return this.#output.sizeBytes;
   }
 
   get isDone(): boolean {
@@ -184,15 +178,9 @@ export class ServerConnection implements WireProtocol, OutputState {
   }
 
   takeOutput(): readonly Uint8Array[] {
-    if (this.#output.length === 0) return [];
-    let count = 0;
-    let bytes = 0;
-    while (count < this.#output.length && bytes < WRITE_BYTES_TARGET) {
-      bytes += this.#output[count++]!.length;
-    }
-    const output = this.#output.splice(0, count);
-    this.#outputBytes -= bytes;
-    if (this.#output.length === 0) this.#outputOverheadBytes = 0;
+    if (this.#output.sizeBytes === 0) return [];
+    const output = this.#output.take();
+    if (this.#output.sizeBytes === 0) this.#outputOverheadBytes = 0;
     this.#lastActiveMs = this.#options.clock.monotonicMs();
     // The caller must write this output before any later one.
     if (this.#frames.bufferedBytes > 0) queueMicrotask(() => this.#advance());
@@ -249,8 +237,8 @@ export class ServerConnection implements WireProtocol, OutputState {
       this.#options.handler.onError(droppedError("memory is exhausted"));
       this.#discardInput();
     } else this.#leftover = small.take(bufferedBytes);
-    this.#output = [];
-    this.#outputBytes = this.#outputOverheadBytes = 0;
+    this.#output.clear();
+    this.#outputOverheadBytes = 0;
     this.#disconnected.abort(
       new ProglogError("cancelled", reason.message, { cause: reason }),
     );
@@ -300,7 +288,7 @@ export class ServerConnection implements WireProtocol, OutputState {
       isBlocked && this.#frames.bufferedBytes >= READ_AHEAD_BYTES,
     );
     if (this.isDone) this.#linger();
-    if (this.isDone || this.#outputBytes > 0) this.#options.socket.wake();
+    if (this.isDone || this.#output.sizeBytes > 0) this.#options.socket.wake();
   }
 
   /** Starts requests in order. Returns true if it stops for any reason but input. */
@@ -363,7 +351,7 @@ export class ServerConnection implements WireProtocol, OutputState {
 
   /** Reports whether the earlier requests and responses allow another request. */
   #hasCapacity(mode: Mode, memory: RequestMemory): boolean {
-    if (mode === "exclusive" && this.#outputBytes >= UNSENT_BYTES_MAX) {
+    if (mode === "exclusive" && this.#output.sizeBytes >= UNSENT_BYTES_MAX) {
       return false;
     }
     const [oldest] = this.#exchanges;
@@ -371,7 +359,8 @@ export class ServerConnection implements WireProtocol, OutputState {
       const arePipelined = oldest.isPipelined && mode === "pipelined";
       if (!arePipelined || memory.isUnderPressure) return false;
     }
-    return this.#exchangeBytes + this.#outputBytes + this.#outputOverheadBytes <
+    return this.#exchangeBytes + this.#output.sizeBytes +
+        this.#outputOverheadBytes <
       Math.min(IN_FLIGHT_BYTES_MAX, this.#options.handler.requestBytesMax);
   }
 
@@ -483,10 +472,7 @@ export class ServerConnection implements WireProtocol, OutputState {
       reservation.release();
       if (response === undefined || this.isDisconnected) continue;
       this.#outputOverheadBytes += MESSAGE_OVERHEAD_BYTES;
-      for (const chunk of encodeFrame(response)) {
-        this.#output.push(chunk);
-        this.#outputBytes += chunk.length;
-      }
+      for (const chunk of encodeFrame(response)) this.#output.push(chunk);
     }
   }
 

@@ -93,6 +93,25 @@ export const KAFKA_PRESSURE_MUTANTS: readonly Mutant[] = [
     find: "if (isCutOff(reading.sources)) {",
     replace: "if (false) {",
   }),
+  killedBy(BROKERS_TEST, "accept_kafka_connections_while_cut_off", {
+    file: "net/agent/kafka_brokers.ts",
+    find: "if (!this.#wasCutOffRecently) return false;",
+    replace: "return false;",
+  }),
+  killedBy(
+    "tests/net/transport/tcp_handle_test.ts",
+    "keep_reading_a_paused_tls_socket",
+    {
+      file: "net/transport/tcp_handle.ts",
+      find: "else handle.readStop();",
+      replace: "",
+    },
+  ),
+  {
+    name: "ignore_expansion_in_the_quota",
+    edits: [{ file: LIMITS, find: "bytes <= 0", replace: "true" }],
+    killers: [{ kind: "seeds", simulator: "node", seedsMax: 40 }],
+  },
 ];
 
 function killedBy(file: string, name: string, edit: Edit): Mutant {

@@ -9,9 +9,9 @@ import {
   READ_AHEAD_BYTES,
   type Response,
   ServerConnection,
-  WRITE_BYTES_TARGET,
 } from "../../../../net/protocol/kafka/connection.ts";
 import { encodeFrame } from "../../../../net/protocol/kafka/frame.ts";
+import { WRITE_BYTES_TARGET } from "../../../../net/protocol/kafka/output_queue.ts";
 import { RequestMemory } from "../../../../net/protocol/kafka/request_memory.ts";
 import { settle, VirtualTime } from "../../../support/virtual_time.ts";
 
@@ -114,7 +114,11 @@ class Fixture {
 
   /** Takes the output, and returns the letters of its responses. */
   read(): string {
-    const bytes = concatBytes(this.connection.takeOutput());
+    const parts: Uint8Array[] = [];
+    while (this.connection.queuedBytes > 0) {
+      parts.push(...this.connection.takeOutput());
+    }
+    const bytes = concatBytes(parts);
     return new TextDecoder().decode(bytes).replace(/[^a-z]/gi, "");
   }
 
@@ -162,7 +166,7 @@ Deno.test("ServerConnection starts no request while too many responses are unsen
   fixture.send("XY");
   await fixture.respond("X", IN_FLIGHT_BYTES_MAX);
   assert.equal(fixture.order, "X");
-  fixture.connection.takeOutput();
+  fixture.read();
   await settle();
   assert.equal(fixture.order, "XY");
 });

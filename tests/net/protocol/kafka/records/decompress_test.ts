@@ -1,7 +1,7 @@
 /** Tests the decompressors with concatenated, truncated and oversized input. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { gzipSync } from "node:zlib";
+import { gzipSync, zstdCompressSync } from "node:zlib";
 import { compress as compressZstd } from "../../../../../net/os/zstd.ts";
 import { decompress } from "../../../../../net/protocol/kafka/records/decompress.ts";
 import { seededBytes } from "../../../../support/seed.ts";
@@ -108,4 +108,19 @@ Deno.test("decompress() rejects a match that precedes the output", () => {
   assert.throws(() => run(SNAPPY, Buffer.from("0500610102", "hex")), {
     errorCode: 87,
   });
+});
+
+Deno.test("decompress() applies the budget to a large output exactly", () => {
+  const plain = Buffer.alloc(5 * 2 ** 20, "0123456789");
+  const inputs = new Map([[GZIP, gzipSync(plain)], [
+    ZSTD,
+    zstdCompressSync(plain),
+  ]]);
+  for (const [codec, input] of inputs) {
+    assert.ok(run(codec, input, plain.length).equals(plain));
+    assert.throws(() => run(codec, input, plain.length - 1), { errorCode: 10 });
+    assert.throws(() => run(codec, input.subarray(0, -1), 2 * plain.length), {
+      errorCode: 87,
+    });
+  }
 });

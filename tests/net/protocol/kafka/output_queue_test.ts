@@ -1,0 +1,47 @@
+/** Tests how responses are split and freed. */
+import assert from "node:assert/strict";
+import { concatBytes } from "../../../../core/bytes/bytes.ts";
+import { allocateReleasable } from "../../../../core/bytes/releasable_bytes.ts";
+import {
+  OutputQueue,
+  WRITE_BYTES_TARGET,
+} from "../../../../net/protocol/kafka/output_queue.ts";
+
+function createChunk(sizeBytes: number): Uint8Array {
+  const chunk = allocateReleasable(sizeBytes);
+  for (let at = 0; at < sizeBytes; at++) chunk[at] = at % 251;
+  return chunk;
+}
+
+Deno.test("take() returns all output in order, and frees the chunks that it splits", () => {
+  const sizes = [4, 2.5 * WRITE_BYTES_TARGET, WRITE_BYTES_TARGET, 9];
+  const chunks = sizes.map(createChunk);
+  const expected = concatBytes(chunks);
+  const queue = new OutputQueue();
+  for (const chunk of chunks) queue.push(chunk);
+  const parts: Uint8Array[] = [];
+  while (queue.sizeBytes > 0) parts.push(...queue.take());
+  assert.deepEqual(concatBytes(parts), expected);
+  assert.ok(parts.every(({ length }) => length <= WRITE_BYTES_TARGET));
+  assert.deepEqual(chunks.map(({ length }) => length), sizes.with(1, 0));
+});
+
+Deno.test("clear() frees a chunk, but not the part that a socket is writing", () => {
+  const chunk = createChunk(2 * WRITE_BYTES_TARGET);
+  const queue = new OutputQueue();
+  queue.push(chunk);
+  const [part] = queue.take();
+  queue.clear();
+  assert.deepEqual([chunk.length, queue.sizeBytes], [0, 0]);
+  assert.deepEqual(part, createChunk(WRITE_BYTES_TARGET));
+});
+
+Deno.test("OutputQueue does not free the buffer behind a view", () => {
+  const request = createChunk(3 * WRITE_BYTES_TARGET);
+  const queue = new OutputQueue();
+  queue.push(request.subarray(4));
+  while (queue.sizeBytes > 0) queue.take();
+  queue.push(request.subarray(4));
+  queue.clear();
+  assert.equal(request.length, 3 * WRITE_BYTES_TARGET);
+});

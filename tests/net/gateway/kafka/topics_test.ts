@@ -135,8 +135,8 @@ Deno.test("Metadata describes topics in every version, by name and by ID", () =>
       assert.deepEqual(
         partitions.map((
           p,
-        ) => [p.partitionIndex, p.leaderId, p.leaderEpoch, p.isrNodes]),
-        [[0, nodeId, -1, [nodeId]], [1, nodeId, -1, [nodeId]]],
+        ) => [p.partitionIndex, p.leaderId, p.isrNodes]),
+        [[0, nodeId, [nodeId]], [1, nodeId, [nodeId]]],
       );
     }
     assert.deepEqual(

@@ -11,4 +11,6 @@ export interface Finding {
   readonly node: string;
   readonly problem: string;
   readonly remedy: string;
+  /** The name of the shared table, if the problem is that it is nearly full. */
+  readonly table?: string;
 }

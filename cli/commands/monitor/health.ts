@@ -107,7 +107,7 @@ export function healthCommand(): AnyCommand {
         ? await waitUntilHealthy(cmd)
         : await checkHealth(readClientOptions(cmd));
       printLines(formatHealth(health, cmd.opts()));
-      if (health.status === "healthy") return;
+      if (wait ? isReady(health) : health.status === "healthy") return;
       throw new ExitError(
         health.status === "down" ? EXIT.failed : EXIT.needsAttention,
       );
@@ -150,7 +150,7 @@ async function waitUntilHealthy(command: ClientCommand): Promise<Health> {
     try {
       const options = { ...readClientOptions(command), timeoutMs };
       const health = await checkHealthOrDown(options);
-      if (health.status === "healthy" || isLastAttempt) return health;
+      if (isReady(health) || isLastAttempt) return health;
     } catch (error) {
       const hasAddress = optionSource(command, "addr") !== "default";
       if (isLastAttempt || hasAddress || !isProglogError(error, "not_found")) {
@@ -159,6 +159,15 @@ async function waitUntilHealthy(command: ClientCommand): Promise<Health> {
     }
     await pause(POLL_INTERVAL_MS);
   }
+}
+
+/**
+ * Reports whether `--wait` succeeds. It ignores full tables, so that the entries of
+ * one subject cannot stop a deployment or a rolling upgrade.
+ */
+function isReady({ status, findings }: Health): boolean {
+  return status !== "down" &&
+    findings.every(({ table }) => table !== undefined);
 }
 
 async function checkHealth(options: ClientOptions): Promise<Health> {

@@ -18,6 +18,7 @@ export function toFindings(
     node,
     problem: detail === undefined ? summary : `${summary}: ${detail}`,
     remedy: getRemedy(problem, status),
+    ...(problem.table !== undefined && { table: problem.table }),
   }));
 }
 

@@ -303,7 +303,11 @@ Deno.test("usage, health and doctor name the holder of a table that is 80% full"
     assert.doesNotMatch((await run("health")).out, /limit/);
     await run("logs create a");
     const finding = /uses 80% of the limit of 20 logs: nobody holds 15/;
-    assert.match((await run("health")).out, finding);
+    for (const [command, exitCode] of [["health", 3], ["health --wait", 0]]) {
+      const { code, out } = await run(command);
+      assert.match(out, finding);
+      assert.equal(code, exitCode, out);
+    }
     const doctor = await run(`doctor --dir ${CERTIFICATES}`);
     assert.match(doctor.out, finding);
     assert.match(doctor.out, /subject root: holds 1 of its quota of 1 logs/);

@@ -169,6 +169,8 @@ export type {
   RateSample,
   ReplicaStatus,
   SetLogLevelResponse,
+  TableHolder,
+  TableUsage,
   TransferLeaderResponse,
 } from "../rpc/gen/proglog/v1/admin_pb.ts";
 export type { VoterSet } from "../rpc/gen/proglog/v1/plan_pb.ts";

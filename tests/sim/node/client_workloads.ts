@@ -204,7 +204,7 @@ export class ClientWorkloads {
 
   /**
    * Returns the time that the quota of the Kafka clients allots to the bytes that
-   * they have fetched. One fetch of a backlog can throttle them for that long.
+   * they have fetched. Exemption: one fetch can throttle them for that long.
    */
   #getThrottleMs(): number {
     const quota = this.#options.limits.find((it) =>

@@ -42,9 +42,22 @@ async function run(cluster: Cluster, disk: string) {
 
   await using writer = clusterClient(cluster, { timeoutMs: 3_000 });
   let count = 0;
-  await assert.rejects(async () => {
-    for (;; count++) await writer.produce(VALUE, { log });
-  }, { code: "disk_full" });
+  // The writer retries while the disk is full. If an attempt is in flight at its
+  // deadline, the record may have been appended.
+  let unknownCount = 0;
+  await until("an append fails with disk_full", async () => {
+    try {
+      for (;;) {
+        count = (await writer.produce(VALUE, { log })).offset + 1;
+        unknownCount = 0;
+      }
+    } catch (error) {
+      if (error.code === "disk_full") return true;
+      assert.equal(error.code, "deadline_exceeded");
+      unknownCount += 1;
+      return false;
+    }
+  });
   assert.ok(count * VALUE.length > DISK_BYTES / 2, `${count} records`);
 
   let nextOffset = 0;
@@ -63,5 +76,6 @@ async function run(cluster: Cluster, disk: string) {
     "the agent accepts records",
     async () => (await cluster.logStatus("node-1"))?.append_blocked === "",
   );
-  assert.equal((await client.produce(VALUE, { log })).offset, count);
+  const { offset } = await client.produce(VALUE, { log });
+  assert.ok(offset >= count && offset <= count + unknownCount, `${offset}`);
 }

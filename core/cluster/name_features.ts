@@ -23,7 +23,7 @@ import {
   type TopicTable,
 } from "./topic_rules.ts";
 
-/** What a command or a state does with the name of a log or topic. */
+/** A use of the name of a log or topic, by a command or in the stored state. */
 interface NameUse {
   readonly name: string;
   /** The longest name that it gives to a log, if any. */

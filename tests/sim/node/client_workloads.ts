@@ -217,7 +217,12 @@ export class ClientWorkloads {
       readCount === this.#machines.length && !this.#findUnfinished();
     const endMs = fromMs + FINISH_MAX_MS + world.outsiders.size * OUTSIDER_MS;
     await this.#until(isDone, endMs);
-    await this.#until(isDone, endMs + this.#getThrottleMs());
+    // A fetch during this wait extends it, because the quota throttles it too.
+    let throttleMs = 0;
+    while (!isDone() && throttleMs < this.#getThrottleMs()) {
+      throttleMs = this.#getThrottleMs();
+      await this.#until(isDone, endMs + throttleMs);
+    }
     if (!isDone()) {
       fail(
         `Clients: ${this.#findUnfinished() ?? "a read"} did not finish in time`,

@@ -82,8 +82,25 @@ export function generateNodeId(random: Random): NodeId {
  * clusters show which is older.
  */
 export function generateClusterId(random: Random, createdMs: number): string {
+  return formatClusterId(createdMs, random.nextU32());
+}
+
+/**
+ * Returns the ID of a cluster that was bootstrapped with the given voters. The
+ * first Raft entry stores both arguments, so each voter can derive the ID
+ * without the node that wrote the entry.
+ */
+export function deriveClusterId(
+  voters: readonly NodeId[],
+  createdMs: number,
+): string {
+  const ids = new TextEncoder().encode(voters.toSorted().join());
+  return formatClusterId(createdMs, crc32(ids));
+}
+
+function formatClusterId(createdMs: number, suffix: number): string {
   return Math.max(0, Math.floor(createdMs)).toString(16).padStart(12, "0") +
-    randomHex(random);
+    suffix.toString(16).padStart(8, "0");
 }
 
 /**

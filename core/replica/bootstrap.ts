@@ -1,17 +1,23 @@
 /**
  * Bootstraps a new Raft group. Every initial member writes the same first
  * entry, a configuration that lists all of them, so that any of them can be
- * elected. If a single member bootstraps the group, its second entry may store
- * the initial feature level.
+ * elected. If a single member bootstraps the group, the first entry may store
+ * the creation time, and a second entry the initial feature level.
  */
 import { encodeCommand } from "../cluster/command_codec.ts";
 import { FEATURES } from "../cluster/feature_levels.ts";
 import { createInitialLevelCommand } from "../cluster/feature_state.ts";
+import { isProglogError } from "../errors.ts";
 import { logIndex, term } from "../ids.ts";
-import { type Bootstrap, makeBootstrap } from "../raft/bootstrap.ts";
+import {
+  type Bootstrap,
+  BOOTSTRAP_INDEX,
+  makeBootstrap,
+} from "../raft/bootstrap.ts";
 import { createRaft } from "./loop/create_raft.ts";
 import type { ReplicaLoop } from "./loop/replica_loop.ts";
-import { ENTRY_HEADER_BYTES } from "../log/entry.ts";
+import { decodeEntries, ENTRY_HEADER_BYTES } from "../log/entry.ts";
+import type { Log } from "../log/log.ts";
 import { createInternalEntry, createNoopEntry } from "./stored/entries.ts";
 import type { Recovered } from "./stored/recover.ts";
 import type {
@@ -21,10 +27,12 @@ import type {
 } from "./types.ts";
 
 /**
- * The append time of the first entry. It is fixed because the entry must be
- * identical on all members.
+ * The append time of a first entry without a creation time. It is fixed because
+ * the entry must be identical on all members that write it.
  */
-const FIRST_ENTRY_APPEND_TIME_MS = 0;
+const NO_CREATION_TIME_MS = 0;
+
+type FirstEntry = Bootstrap["entry"] & { readonly appendTimeMs: number };
 
 /**
  * Writes and syncs the first entries, then restarts Raft from them. Changes
@@ -37,15 +45,18 @@ export async function bootstrap(
     readonly loop: ReplicaLoop;
     readonly initialMembers: readonly BootstrapMember[];
     readonly initialLevel: number | undefined;
+    readonly createdMs: number | undefined;
   },
 ): Promise<BootstrapResult> {
   const { recovered, loop, initialLevel = FEATURES.logs.level } = parts;
+  const { createdMs: appendTimeMs = NO_CREATION_TIME_MS } = parts;
   const { hardState, entry } = makeBootstrap(parts.initialMembers);
   const currentTerm = await loop.call((raft) => {
     if (recovered.log.lastIndex > 0) return undefined;
-    writeFirstEntry(recovered, entry);
+    const firstEntry = { ...entry, appendTimeMs };
+    writeFirstEntry(recovered, firstEntry);
     if (initialLevel > FEATURES.logs.level) {
-      writeInitialLevel(recovered, { firstEntry: entry, initialLevel });
+      writeInitialLevel(recovered, { firstEntry, initialLevel });
     }
     loop.pauseRaft();
     return raft.status.term;
@@ -72,14 +83,28 @@ export async function bootstrap(
   return { ok: true };
 }
 
+/**
+ * Returns the creation time that the first entry of a log stores. Returns
+ * undefined if it stores none, or if the entry is deleted or unreadable.
+ */
+export function readCreationTimeMs(log: Log): number | undefined {
+  try {
+    const request = { from: BOOTSTRAP_INDEX, bytesMax: 1, countMax: 1 };
+    const range = log.entriesFrom(request);
+    const decoded = range && decodeEntries(range.bytes);
+    const timeMs = decoded?.ok ? decoded.entries[0]?.appendTimeMs : undefined;
+    return timeMs === NO_CREATION_TIME_MS ? undefined : timeMs;
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    return undefined;
+  }
+}
+
 function writeFirstEntry(
   { log, pendingEntries }: Recovered,
-  entry: Bootstrap["entry"],
+  entry: FirstEntry,
 ): void {
-  const pendingEntry = createInternalEntry({
-    ...entry,
-    appendTimeMs: FIRST_ENTRY_APPEND_TIME_MS,
-  });
+  const pendingEntry = createInternalEntry(entry);
   log.append(pendingEntry);
   pendingEntries.append(pendingEntry);
 }
@@ -91,7 +116,7 @@ function writeFirstEntry(
 function writeInitialLevel(
   { log, pendingEntries }: Recovered,
   { firstEntry, initialLevel }: {
-    readonly firstEntry: Bootstrap["entry"];
+    readonly firstEntry: FirstEntry;
     readonly initialLevel: number;
   },
 ): void {
@@ -101,7 +126,7 @@ function writeInitialLevel(
     kind: "control",
     index: logIndex(firstEntry.index + 1),
     term: firstEntry.term,
-    appendTimeMs: FIRST_ENTRY_APPEND_TIME_MS,
+    appendTimeMs: firstEntry.appendTimeMs,
     sizeBytes: ENTRY_HEADER_BYTES + meta.length,
     command,
     meta,

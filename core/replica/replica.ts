@@ -28,7 +28,7 @@ import {
 } from "./errors.ts";
 import type { ArchiveManager } from "./archive/archive_manager.ts";
 import type { Ownership } from "./archive/ownership.ts";
-import { bootstrap } from "./bootstrap.ts";
+import { bootstrap, readCreationTimeMs } from "./bootstrap.ts";
 import { type Components, createComponents } from "./components.ts";
 import type { ExpiryClock } from "./expiry_clock.ts";
 import type { FeatureGate } from "./feature_gate.ts";
@@ -479,11 +479,12 @@ export class Replica {
    * list. A sole member is the leader when the promise resolves, unless other
    * voters have joined by then. Rejects with `unavailable` if the replica stops
    * first. If only one member bootstraps the group, it may set the feature level
-   * that the group starts with.
+   * that the group starts with, and its creation time in whole milliseconds.
    */
   async bootstrap(
     initialMembers: readonly BootstrapMember[],
     initialLevel?: number,
+    createdMs?: number,
   ): Promise<BootstrapResult> {
     if (this.#fence.failure !== undefined) throw this.#fence.failure;
     const parts = {
@@ -491,10 +492,19 @@ export class Replica {
       loop: this.#loop,
       initialMembers,
       initialLevel,
+      createdMs,
     };
     const result = await bootstrap(this.#options, parts);
     await this.#whenReady();
     return result;
+  }
+
+  /**
+   * Returns the creation time that was passed to `bootstrap` on any member, or
+   * undefined if the log does not hold it.
+   */
+  readCreationTimeMs(): number | undefined {
+    return readCreationTimeMs(this.#recovered.log);
   }
 
   /**

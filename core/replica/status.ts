@@ -136,7 +136,7 @@ function estimateLag(
   return {
     lagRecords: countRecordsFrom({ log, pendingEntries }, firstMissingEntry),
     lagBytes,
-    // The bootstrap entry has no append time.
+    // The bootstrap entry may have no append time.
     lagMs: firstMissingEntry.appendTimeMs === 0
       ? 0
       : Math.max(0, follower.nowMs - firstMissingEntry.appendTimeMs),

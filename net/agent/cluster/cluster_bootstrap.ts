@@ -4,6 +4,7 @@
  * logs the reason for waiting.
  */
 import { findCommonLevel } from "../../../core/cluster/feature_levels.ts";
+import { deriveClusterId } from "../../../core/cluster/node_identity.ts";
 import { toNodeViews } from "../../../core/membership/node_view.ts";
 import type { PeerConnections } from "../../../core/membership/reconcile_types.ts";
 import { isProglogError } from "../../../core/errors.ts";
@@ -78,8 +79,8 @@ export class ClusterBootstrap {
   }
 
   /**
-   * Whether this node has started to bootstrap a cluster, in which case it will
-   * generate the cluster ID.
+   * Whether this node has started to bootstrap a cluster, in which case
+   * `tryBootstrap` returns the cluster ID.
    */
   get hasStarted(): boolean {
     return this.#state !== "waiting";
@@ -98,31 +99,32 @@ export class ClusterBootstrap {
   }
 
   /**
-   * Bootstraps a cluster if the rules allow it. Returns true if this call did
-   * so.
+   * Bootstraps a cluster if the rules allow it. Returns its ID if this call
+   * did so.
    */
-  async tryBootstrap(replica: Replica): Promise<boolean> {
-    if (this.hasStarted) return false;
+  async tryBootstrap(replica: Replica): Promise<string | undefined> {
+    if (this.hasStarted) return undefined;
     if (replica.status().lastIndex > 0) {
       this.#waitReason = undefined;
       this.#setVoterChecksum("");
-      return false;
+      return undefined;
     }
     const view = this.#buildView(replica);
     const decision = decideBootstrap(this.#buildConfig(), view);
     if (decision.kind === "wait") {
       this.#logWaiting(decision.reason);
       await this.#updateAgreement(replica);
-      return false;
+      return undefined;
     }
     this.#state = "in_progress";
-    const outcome = await replica.bootstrap(
-      this.#toRaftMembers(decision.voters),
-      this.#chooseInitialLevel(),
-    );
+    const members = this.#toRaftMembers(decision.voters);
+    const createdMs = Math.floor(this.#options.host.clock.wallMs());
+    const level = this.#chooseInitialLevel();
+    const outcome = await replica.bootstrap(members, level, createdMs);
     this.#state = outcome.ok ? "done" : "waiting";
-    if (outcome.ok) this.#waitReason = undefined;
-    return outcome.ok;
+    if (!outcome.ok) return undefined;
+    this.#waitReason = undefined;
+    return deriveClusterId(members.map(({ id }) => id), createdMs);
   }
 
   /**

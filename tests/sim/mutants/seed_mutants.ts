@@ -240,6 +240,15 @@ const NODE_MUTANTS: readonly Mutant[] = [
     find: 'isNew ? "bootstrapped" : "unknown"',
     replace: '"unknown"',
   }, "tests/net/agent/cluster/bootstrap_rules_test.ts"),
+  mutant("initial_voters_wait_for_the_id_of_a_dead_founder", {
+    file: "net/agent/cluster/cluster_bootstrap.ts",
+    find: "replica.bootstrap(members, level, createdMs)",
+    replace: "replica.bootstrap(members, level)",
+  }, {
+    kind: "test",
+    file: "tests/sim/node/membership_test.ts",
+    filter: "fails before gossip delivers it",
+  }),
   mutant("new_leader_generates_a_second_cluster_id", {
     file: "net/agent/cluster_part.ts",
     find: "return this.#startMissingIdTimer();",

@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { TAG_CLUSTER_ID } from "../../../core/membership/node_view.ts";
 import { voterIds } from "../../../core/raft/configuration.ts";
+import { Replica } from "../../../core/replica/replica.ts";
 import { GossipPart } from "../../../net/agent/gossip_part.ts";
 import { IdentityPart } from "../../../net/agent/identity_part.ts";
 import { Trace } from "../world/trace.ts";
@@ -179,13 +180,8 @@ Deno.test("a new member that leads before gossip delivers the cluster ID generat
     new Trace({ mode: "off" }),
   );
   const nodes = [...world.nodes.values()];
-  const { members } = GossipPart.prototype;
-  GossipPart.prototype.members = function () {
-    return members.call(this).map((member) => (
-      { ...member, tags: { ...member.tags, [TAG_CLUSTER_ID]: "" } }
-    ));
-  };
-  try {
+  {
+    using _ = hideClusterIdsInGossip();
     for (const host of world.hosts.values()) host.start();
     await runUntil(world, 20_000);
     const [first] = nodes.toSorted((a, b) => a.nodeId < b.nodeId ? -1 : 1);
@@ -193,19 +189,39 @@ Deno.test("a new member that leads before gossip delivers the cluster ID generat
     findLeader(world).transferLeadership(first.nodeId);
     await runUntil(world, 50_000);
     assert.ok(first.replica.isLeader);
-  } finally {
-    GossipPart.prototype.members = members;
   }
   findLeader(world).transferLeadership(nodes[0].nodeId);
   await runUntil(world, 150_000);
   assert.equal(findProblem(world), undefined);
 });
 
-Deno.test("members generate a cluster ID after the removal of a founder that stored none", async () => {
+Deno.test("initial voters get the ID of a founder that fails before gossip delivers it", async () => {
   const world = new NodeWorld(
     { ...NO_FAULTS, machineCount: 3, bootstrapMode: "expect" },
     new Trace({ mode: "off" }),
   );
+  using _ = hideClusterIdsInGossip();
+  for (const host of world.hosts.values()) host.start();
+  await runUntil(world, 20_000);
+  const [founder, ...others] = [...world.nodes.values()]
+    .sort((a, b) => a.nodeId < b.nodeId ? -1 : 1);
+  const { clusterId } = founder;
+  assert.notEqual(clusterId, "");
+  world.hosts.get(founder.name).crash();
+  await runUntil(world, 30_000);
+  assert.deepEqual(others.map((it) => it.clusterId), [clusterId, clusterId]);
+});
+
+Deno.test("members generate a cluster ID after the removal of an older founder that stored none", async () => {
+  const world = new NodeWorld(
+    { ...NO_FAULTS, machineCount: 3, bootstrapMode: "expect" },
+    new Trace({ mode: "off" }),
+  );
+  // An older founder does not store the creation time in the first entry.
+  const { bootstrap } = Replica.prototype;
+  Replica.prototype.bootstrap = function (members, level) {
+    return bootstrap.call(this, members, level);
+  };
   const { adopt } = IdentityPart.prototype;
   IdentityPart.prototype.adopt = () => new Promise(() => {});
   try {
@@ -213,6 +229,7 @@ Deno.test("members generate a cluster ID after the removal of a founder that sto
     await runUntil(world, 20_000);
   } finally {
     IdentityPart.prototype.adopt = adopt;
+    Replica.prototype.bootstrap = bootstrap;
   }
   const [founder, ...others] = [...world.nodes.values()]
     .sort((a, b) => a.nodeId < b.nodeId ? -1 : 1);
@@ -226,6 +243,17 @@ Deno.test("members generate a cluster ID after the removal of a founder that sto
   assert.notEqual(others[0].clusterId, "");
   assert.equal(others[1].clusterId, others[0].clusterId);
 });
+
+/** Removes the cluster IDs from every node's view of gossip, until disposal. */
+function hideClusterIdsInGossip() {
+  const { members } = GossipPart.prototype;
+  GossipPart.prototype.members = function () {
+    return members.call(this).map((member) => (
+      { ...member, tags: { ...member.tags, [TAG_CLUSTER_ID]: "" } }
+    ));
+  };
+  return { [Symbol.dispose]: () => GossipPart.prototype.members = members };
+}
 
 function findLeader(world: NodeWorld) {
   return [...world.nodes.values()].find(({ replica }) => replica?.isLeader)

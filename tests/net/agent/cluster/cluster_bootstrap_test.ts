@@ -55,13 +55,14 @@ class TestNode {
   }
 
   /** Reports whether the node bootstraps when gossip lists `members`. */
-  discover(members: readonly MemberView[]): Promise<boolean> {
+  async discover(members: readonly MemberView[]): Promise<boolean> {
     this.#members = members;
-    return this.bootstrap.tryBootstrap({
+    const clusterId = await this.bootstrap.tryBootstrap({
       nodeId: "c",
       status: () => ({ lastIndex: 0 }),
       bootstrap: () => Promise.resolve({ ok: true }),
     } as never);
+    return clusterId !== undefined;
   }
 
   #start(): ClusterBootstrap {
@@ -76,7 +77,7 @@ class TestNode {
       },
       host: {
         disk: this.disk,
-        clock: { monotonicMs: () => this.nowMs },
+        clock: { monotonicMs: () => this.nowMs, wallMs: () => this.nowMs },
         logger: { info() {}, warn: (text: string) => this.warnings.push(text) },
       },
       gossip: () => ({

@@ -275,6 +275,15 @@ function hasRecentLeaderContact(state: RaftState): boolean {
 }
 
 /**
+ * Reports whether this node is not the leader, and has heard from none within the
+ * maximum election timeout before `nowMs`.
+ */
+export function isLeaderSilent(state: RaftState, nowMs: number): boolean {
+  if (state.role.kind === "leader") return false;
+  return nowMs - state.leaderContactAtMs > 2 * state.config.electionTimeoutMs;
+}
+
+/**
  * Reports whether the candidate's log is at least as up to date as this node's
  * (Raft paper, section 5.4.1): the higher last term wins, then the longer log.
  */

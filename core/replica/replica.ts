@@ -303,6 +303,15 @@ export class Replica {
     return this.leadership.role === "leader";
   }
 
+  /**
+   * Whether this node has processed no message from a leader within the maximum
+   * election timeout. Its `leaderId` may then name a former leader indefinitely,
+   * if the node cannot campaign or a hung disk blocks its loop.
+   */
+  get isLeaderSilent(): boolean {
+    return this.#loop.raft.isLeaderSilent(this.#options.clock.monotonicMs());
+  }
+
   /** Returns the Raft status, including the lag of each follower. */
   status(): ReplicaStatus {
     const { worker, missing } = this.#parts;

@@ -40,7 +40,10 @@ export interface BrokerSources {
   readonly leaderId: string | undefined;
   readonly raftMembers: readonly Pick<Member, "id" | "name" | "role">[];
   readonly gossipMembers: readonly Pick<MemberView, "tags" | "status">[];
-  /** Whether this node leads, or has a connection to the leader. */
+  /**
+   * Whether this node leads, or has a connection to the leader and has heard from
+   * it recently.
+   */
   readonly isLeaderReachable: boolean;
 }
 

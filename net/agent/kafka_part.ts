@@ -206,6 +206,8 @@ export class KafkaPart implements Part {
     const replica = groups.groupZero!;
     const { nodeId } = replica;
     const { leaderId, configuration, followers } = replica.status();
+    const hasLeaderLink =
+      cluster.links?.getConnectedAddress(leaderId ?? "") !== undefined;
     return {
       nodeId,
       address: this.#getAdvertisedAddress(bound),
@@ -217,8 +219,9 @@ export class KafkaPart implements Part {
       leaderId,
       raftMembers: configuration.members,
       gossipMembers: gossip.members(),
+      // A link to a former leader stays up, so a link alone is not enough.
       isLeaderReachable: leaderId === nodeId ||
-        cluster.links?.getConnectedAddress(leaderId ?? "") !== undefined,
+        (hasLeaderLink && !replica.isLeaderSilent),
     };
   }
 

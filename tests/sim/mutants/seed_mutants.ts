@@ -191,6 +191,11 @@ const NODE_MUTANTS: readonly Mutant[] = [
     find: "this.#lastResponder = address;",
     replace: "",
   }, "tests/net/client/routing_test.ts"),
+  mutant("kafka_metadata_keeps_naming_a_former_leader", {
+    file: "net/agent/kafka_part.ts",
+    find: "hasLeaderLink && !replica.isLeaderSilent",
+    replace: "hasLeaderLink",
+  }, "tests/sim/node/former_leader_test.ts"),
   mutant("suspicion_restarts_the_reservation_of_a_name", {
     file: "core/swim/apply_claims.ts",
     find: "Math.min(member.deadSinceMs, state.nowMs)",

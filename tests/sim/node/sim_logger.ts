@@ -27,6 +27,12 @@ export function simLogger(
 /** Formats log fields as "name=value" pairs on one line. */
 export function renderFields(fields: LogFields): string {
   return Object.entries(fields)
-    .map(([name, value]) => `${name}=${value}`)
+    .map(([name, value]) => `${name}=${renderValue(value)}`)
     .join(" ");
+}
+
+/** Formats an object or an array as JSON, and an error or a scalar as text. */
+function renderValue(value: unknown): string {
+  const isStructured = typeof value === "object" && !(value instanceof Error);
+  return isStructured ? JSON.stringify(value) : String(value);
 }

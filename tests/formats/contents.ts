@@ -53,6 +53,16 @@ export async function checkContents(
   assert.deepEqual(found, cursors);
 }
 
+/** Returns the contents after a complete compaction, which leaves no superseded record. */
+export function toCompacted(
+  { logs, cursors }: ClusterContents,
+): ClusterContents {
+  const compacted = Object.entries(logs).map((
+    [name, log],
+  ) => [name, { ...log, supersededOffsets: [] }]);
+  return { logs: Object.fromEntries(compacted), cursors };
+}
+
 /** Asserts that the given logs have the expected settings and records. */
 export async function checkLogs(
   client: ProglogClient,

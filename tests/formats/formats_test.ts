@@ -27,7 +27,7 @@ import { type AgentProcess, Workspace } from "../e2e/support/process.ts";
 import { listFiles, PACKS } from "../e2e/support/storage.ts";
 import { LINUX, stepWith } from "../support/requirements.ts";
 import { Archive, type ArchiveCase, produce } from "./archive.ts";
-import { checkContents } from "./contents.ts";
+import { checkContents, toCompacted } from "./contents.ts";
 import { checkFollowedFiles } from "./followed_files.ts";
 import { HttpApi } from "./http_api.ts";
 import { checkContinuedBackup, STORE_URL } from "./object_store.ts";
@@ -146,7 +146,7 @@ async function checkCase(
   if (!hasStore) {
     assert.notDeepEqual(listFiles(archive.directory, `*/${PACKS}`), []);
   }
-  await checkContents(client, expected);
+  await checkContents(client, toCompacted(expected));
   if (expected.kafka !== undefined) {
     await using kafka = await archive.connectKafka(agent);
     await checkKafka(kafka, expected.kafka, expected);

@@ -64,12 +64,12 @@ async function writeSingleNode(
   const opened = {
     nodes,
     featureLevel: SUPPORTED_LEVEL,
-    ...data.toExpected("opened"),
+    ...data.toExpected("directories"),
   };
   return {
     one: opened,
     one_from_base: { ...opened, withoutCheckpoint: true },
-    backup: { nodes: [], backup: BACKUP, ...data.toExpected("restored") },
+    backup: { nodes: [], backup: BACKUP, ...data.toExpected("backup_file") },
   };
 }
 
@@ -91,7 +91,7 @@ async function writeCluster(
   await untilBackedUp(client, archive, agent);
   const earlier = {
     restoreTo: new Date().toISOString(),
-    ...data.toExpected("restored"),
+    ...data.toExpected("object_store"),
   };
   await data.writeUnpacked();
   await untilBackedUp(client, archive, agent);
@@ -99,9 +99,9 @@ async function writeCluster(
   await archive.run(["restore", STORE_URL, "--data-dir", "restored"]);
   const opened = {
     featureLevel: SUPPORTED_LEVEL,
-    ...data.toExpected("opened"),
+    ...data.toExpected("directories"),
   };
-  const restored = data.toExpected("restored");
+  const restored = data.toExpected("object_store");
   return {
     three: { nodes, withoutCheckpoint: true, hasStore: true, ...opened },
     archive: { nodes: [], hasStore: true, ...restored },

@@ -22,7 +22,15 @@ interface ModelLog {
   lowestOffset: number;
   nextOffset: number;
   records: SentRecord[];
+  /** The offsets of the records that compaction has removed from `records`. */
+  readonly compactedOffsets: number[];
 }
+
+/**
+ * The source of a cluster's data: its own data directories, a backup file, or the
+ * continuous backup in an object store.
+ */
+export type DataSource = "directories" | "backup_file" | "object_store";
 
 /** The logs of a cluster according to the requests that it has acknowledged. */
 export class LogModel {
@@ -41,6 +49,7 @@ export class LogModel {
       lowestOffset: 0,
       nextOffset: 0,
       records: [],
+      compactedOffsets: [],
     });
   }
 
@@ -125,7 +134,11 @@ export class LogModel {
 
   /** Removes the records that a completed pack job has compacted. */
   compact(): void {
-    for (const log of this.#logs.values()) log.records = split(log).current;
+    for (const log of this.#logs.values()) {
+      const { current, superseded } = split(log);
+      log.records = current;
+      log.compactedOffsets.push(...superseded.map(({ offset }) => offset));
+    }
   }
 
   /** Returns the records of a partition that a Kafka client must find. */
@@ -135,12 +148,19 @@ export class LogModel {
     ) => record);
   }
 
-  /** Returns all logs as `expected.json` lists them. */
-  toExpected(): Record<string, ExpectedLog> {
+  /**
+   * Returns all logs as `expected.json` lists them. A restore from an object store
+   * may start at a restore point that precedes a compaction, and then has the
+   * compacted records until it has compacted them again.
+   */
+  toExpected(source: DataSource): Record<string, ExpectedLog> {
     return Object.fromEntries([...this.#logs].map(([name, log]) => {
       const { settings, lowestOffset, nextOffset } = log;
       const { current, superseded } = split(log);
-      const supersededOffsets = superseded.map(({ offset }) => offset);
+      const supersededOffsets = [
+        ...source === "object_store" ? log.compactedOffsets : [],
+        ...superseded.map(({ offset }) => offset),
+      ];
       const records = current.map(toExpectedRecord);
       return [name, {
         ...settings,

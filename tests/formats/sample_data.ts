@@ -10,7 +10,7 @@ import { GroupClient } from "../net/gateway/kafka/support/group_client.ts";
 import { type ArchiveCase, produce, type ProducerRequest } from "./archive.ts";
 import type { HttpApi } from "./http_api.ts";
 import type { KafkaApi } from "./kafka_api.ts";
-import { LogModel, type SampleRecord } from "./model.ts";
+import { type DataSource, LogModel, type SampleRecord } from "./model.ts";
 import { QUEUE_CONTENTS, writeQueues } from "./queues.ts";
 import { STREAM_LOGS, writeStreams } from "./streams.ts";
 import {
@@ -175,12 +175,13 @@ export class SampleData {
    * Returns what a cluster with the data so far must have. A restore removes the
    * members of consumer groups, and aborts the open transaction.
    */
-  toExpected(origin: "opened" | "restored"): Omit<ArchiveCase, "nodes"> {
+  toExpected(source: DataSource): Omit<ArchiveCase, "nodes"> {
+    const isRestored = source !== "directories";
     const hasQueuesAndStreams = this.#hasQueuesAndStreams;
     const { identity } = this.#transactionalProducer;
     return structuredClone({
       logs: {
-        ...this.#logs.toExpected(),
+        ...this.#logs.toExpected(source),
         ...TRANSACTION_LOGS,
         ...hasQueuesAndStreams && { ...QUEUE_CONTENTS.logs, ...STREAM_LOGS },
       },
@@ -193,12 +194,12 @@ export class SampleData {
       ...this.#hasOpenTransaction && {
         transactions: {
           producer: { ...identity, producerId: `${identity.producerId}` },
-          isAborted: origin === "restored",
+          isAborted: isRestored,
         },
       },
       kafka: {
         ...this.#toExpectedKafka(),
-        members: origin === "opened" ? this.#members : [],
+        members: isRestored ? [] : this.#members,
       },
     });
   }

@@ -36,6 +36,12 @@ export interface ArchiveCase extends ClusterContents {
   readonly backup?: string;
   /** Whether the cluster uses the directory of object_store.ts. */
   readonly hasStore?: boolean;
+  /**
+   * Whether the cluster needs `storage claim` before it uses the object store.
+   * Since 0.6.0, an agent that has used the store detects that its extracted data
+   * directory is a copy.
+   */
+  readonly needsClaim?: boolean;
   /** The time to which the object store is restored. Defaults to its end. */
   readonly restoreTo?: string;
   /** The feature level of the data, which an upgrade must not change. */

@@ -142,6 +142,7 @@ async function checkCase(
     await using kafka = await archive.connectKafka(agent);
     await checkTransactions({ client, api, kafka }, expected.transactions);
   }
+  if (expected.needsClaim) await archive.call(agent, ["storage", "claim"]);
   await archive.call(agent, ["storage", "pack"]);
   if (!hasStore) {
     assert.notDeepEqual(listFiles(archive.directory, `*/${PACKS}`), []);

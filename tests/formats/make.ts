@@ -103,7 +103,13 @@ async function writeCluster(
   };
   const restored = data.toExpected("object_store");
   return {
-    three: { nodes, withoutCheckpoint: true, hasStore: true, ...opened },
+    three: {
+      nodes,
+      withoutCheckpoint: true,
+      hasStore: true,
+      needsClaim: true,
+      ...opened,
+    },
     archive: { nodes: [], hasStore: true, ...restored },
     archive_earlier: { nodes: [], hasStore: true, ...earlier },
     restored: { nodes: ["restored"], hasStore: true, ...restored },

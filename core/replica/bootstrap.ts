@@ -7,6 +7,7 @@
 import { encodeCommand } from "../cluster/command_codec.ts";
 import { FEATURES } from "../cluster/feature_levels.ts";
 import { createInitialLevelCommand } from "../cluster/feature_state.ts";
+import { type Cold, isCold } from "../cold_read.ts";
 import { isProglogError } from "../errors.ts";
 import { logIndex, term } from "../ids.ts";
 import {
@@ -87,10 +88,11 @@ export async function bootstrap(
  * Returns the creation time that the first entry of a log stores. Returns
  * undefined if it stores none, or if the entry is deleted or unreadable.
  */
-export function readCreationTimeMs(log: Log): number | undefined {
+export function readCreationTimeMs(log: Log): number | undefined | Cold {
   try {
     const request = { from: BOOTSTRAP_INDEX, bytesMax: 1, countMax: 1 };
-    const range = log.entriesFrom(request);
+    const range = log.withoutBlocking(() => log.entriesFrom(request));
+    if (isCold(range)) return range;
     const decoded = range && decodeEntries(range.bytes);
     const timeMs = decoded?.ok ? decoded.entries[0]?.appendTimeMs : undefined;
     return timeMs === NO_CREATION_TIME_MS ? undefined : timeMs;

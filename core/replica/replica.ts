@@ -512,7 +512,7 @@ export class Replica {
    * Returns the creation time that was passed to `bootstrap` on any member, or
    * undefined if the log does not hold it.
    */
-  readCreationTimeMs(): number | undefined {
+  readCreationTimeMs(): number | undefined | Cold {
     return readCreationTimeMs(this.#recovered.log);
   }
 

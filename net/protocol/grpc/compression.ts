@@ -3,6 +3,7 @@
  * enforced during decompression, which protects against decompression bombs.
  */
 import { gunzip, gunzipSync, gzipSync } from "node:zlib";
+import { assert } from "../../../core/assert.ts";
 import { STATUS, StatusError } from "./status.ts";
 import { setImmediate } from "node:timers";
 
@@ -69,8 +70,12 @@ export function tooLargeError(size: number, sizeMax: number): StatusError {
 
 /** Maximum number of concurrent decompressions per server. */
 const CONCURRENT_INFLATES_MAX = 4;
-/** The size of the chunks in which zlib produces its output. */
-const CHUNK_BYTES = 64 * 1024;
+/** The output size from which a task is followed by a turn of the event loop. */
+const YIELD_THRESHOLD_BYTES = 64 * 1024;
+/** The smallest output buffer that zlib accepts. */
+const OUTPUT_BUFFER_BYTES_MIN = 64;
+/** The highest compression ratio of DEFLATE: a match of 258 bytes in two bits. */
+const COMPRESSION_RATIO_MAX = 1_032;
 
 /** A received message that stays compressed until the handler reads it. */
 export class CompressedMessage {
@@ -181,6 +186,27 @@ export class InflateSemaphore {
   }
 }
 
+/**
+ * A decompressed message that can be taken once. The promises of a queued call
+ * are promoted to V8's old generation. If they resolved to the bytes themselves,
+ * they would keep the buffer alive until the next full garbage collection.
+ */
+export class InflatedMessage {
+  #bytes: Uint8Array | undefined;
+
+  constructor(bytes: Uint8Array) {
+    this.#bytes = bytes;
+  }
+
+  /** Returns the bytes and drops the reference to them. */
+  take(): Uint8Array {
+    const bytes = this.#bytes;
+    assert(bytes !== undefined, "The message has already been taken");
+    this.#bytes = undefined;
+    return bytes;
+  }
+}
+
 /** A decompression task for an `Inflater`. */
 export interface InflaterTask<T> {
   readonly run: () => Promise<T>;
@@ -195,17 +221,23 @@ export interface InflaterTask<T> {
 }
 
 /**
- * The decompression queue of one connection. It runs one task at a time, in
- * chunks on the event loop, within the server's shared slots. One client
- * therefore cannot exhaust the CPU or memory with small requests.
+ * The decompression queue of one connection. It runs one task at a time on the
+ * event loop, within the server's shared slots. One client therefore cannot
+ * exhaust the CPU or memory with small requests.
  */
 export class Inflater {
   readonly #semaphore: InflateSemaphore;
-  /** Settles when the most recently queued task has finished. */
-  #lastTask: Promise<unknown> = Promise.resolve();
+  readonly #onBytes: ((count: number) => void) | undefined;
+  /**
+   * Resolves when the most recently queued task has finished. It has no value,
+   * so that an idle connection does not retain the task's output.
+   */
+  #lastTask: Promise<void> = Promise.resolve();
 
-  constructor(semaphore: InflateSemaphore) {
+  /** `onBytes` is called with the size of each buffer that `inflate` allocates. */
+  constructor(semaphore: InflateSemaphore, onBytes?: (count: number) => void) {
     this.#semaphore = semaphore;
+    this.#onBytes = onBytes;
   }
 
   /**
@@ -217,12 +249,20 @@ export class Inflater {
   inflate(
     message: CompressedMessage,
     isWanted: () => boolean,
-  ): Promise<Uint8Array> {
-    const { uncompressedBytes } = message;
+  ): Promise<InflatedMessage> {
+    const outputBytes = Math.min(
+      message.uncompressedBytes,
+      COMPRESSION_RATIO_MAX * message.length,
+    );
     return this.enqueue({
-      run: () => gunzipMessage(message),
+      run: () => {
+        // The callback may collect garbage. It runs first, so that the new
+        // buffer does not survive a collection and get promoted.
+        this.#onBytes?.(outputBytes);
+        return gunzipMessage(message, outputBytes);
+      },
       isWanted,
-      producedBytes: () => uncompressedBytes,
+      producedBytes: () => outputBytes,
     });
   }
 
@@ -233,7 +273,7 @@ export class Inflater {
    */
   enqueue<T>(task: InflaterTask<T>): Promise<T> {
     const result = this.#lastTask.then(() => this.#run(task));
-    this.#lastTask = result.catch(() => undefined);
+    this.#lastTask = result.then(() => undefined, () => undefined);
     return result;
   }
 
@@ -247,20 +287,26 @@ export class Inflater {
       // The runtime continues zlib work before it polls sockets and timers.
       // Yield after a large task, so that a series of them does not starve
       // other work.
-      if (producedBytes() < CHUNK_BYTES) this.#semaphore.release();
+      if (producedBytes() < YIELD_THRESHOLD_BYTES) this.#semaphore.release();
       else setImmediate(() => this.#semaphore.release());
     }
   }
 }
 
-function gunzipMessage(message: CompressedMessage): Promise<Uint8Array> {
+/** Decompresses a message of at most `outputBytes` bytes into a single buffer. */
+function gunzipMessage(
+  message: CompressedMessage,
+  outputBytes: number,
+): Promise<InflatedMessage> {
   const options = {
-    maxOutputLength: Math.max(1, message.uncompressedBytes),
-    chunkSize: CHUNK_BYTES,
+    maxOutputLength: Math.max(1, outputBytes),
+    // The runtime allocates another chunk as soon as one is full, and joins
+    // several chunks by copying them. The spare byte avoids both.
+    chunkSize: Math.max(OUTPUT_BUFFER_BYTES_MIN, outputBytes + 1),
   };
   return new Promise((resolve, reject) =>
     gunzip(message.bytes, options, (cause, decompressed) => {
-      if (cause === null) resolve(decompressed);
+      if (cause === null) resolve(new InflatedMessage(decompressed));
       else {
         reject(
           new StatusError(STATUS.INTERNAL, "Cannot decompress a message", {

@@ -150,6 +150,11 @@ export interface ServerHooks {
    * instead.
    */
   readonly onCallEnd?: (call: ServerCall, code: StatusCode) => void;
+  /**
+   * Called before a request message is decompressed, with the size of the buffer
+   * that it needs.
+   */
+  readonly onInflate?: (bytes: number) => void;
 }
 
 /** The input of `createServerSettings`. */

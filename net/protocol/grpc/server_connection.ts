@@ -127,7 +127,10 @@ export class ServerConnection implements WireProtocol, ConnectionHost {
       () => this.#evict(),
       CONNECTION_INBOUND_MAX_BYTES,
     );
-    this.inflater = new Inflater(options.inflateSemaphore);
+    this.inflater = new Inflater(
+      options.inflateSemaphore,
+      options.settings.onInflate,
+    );
     this.responseBudget = new ResponseBudget(
       options.session,
       options.outputBudget,

@@ -11,6 +11,7 @@ import {
   CompressedMessage,
   type Compression,
   detachMessage,
+  type InflatedMessage,
   type ReceivedMessage,
 } from "./compression.ts";
 import {
@@ -178,7 +179,11 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
     }
     if (method.kind === "bidi") {
       const requests = new MessageQueue({
-        decompress: (message) => this.#decompress(message),
+        decompress: async (message) => {
+          const bytes = (await this.#decompress(message)).take();
+          if (this.failure !== undefined) throw this.failure;
+          return bytes;
+        },
         onTaken: () => this.#onMessageRead(),
         onAbandoned: () => undefined,
       });
@@ -230,9 +235,9 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
 
   /**
    * Handles the end of the request, which starts a unary or server-streaming
-   * handler. Never rejects: errors fail the call.
+   * handler.
    */
-  async onRequestEnd(): Promise<void> {
+  onRequestEnd(): void {
     this.#isRequestDone = true;
     if (this.isClosed) return;
     if (this.#decoder.partialBytes > 0) {
@@ -244,17 +249,26 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
     if (request === undefined) {
       return this.fail(messageCountError("no message"));
     }
+    if (request instanceof Uint8Array) return void this.#runHandler(request);
+    this.#decompress(request).then(
+      (inflated) => this.#runHandler(inflated.take()),
+      (error) => this.failWith(error),
+    );
+  }
+
+  /**
+   * Runs a unary or server-streaming handler. Never rejects: errors fail the
+   * call.
+   */
+  async #runHandler(request: Uint8Array): Promise<void> {
+    if (this.isClosed) return;
     const method = this.#method;
     try {
-      const decompressed = request instanceof Uint8Array
-        ? request
-        : await this.#decompress(request);
-      if (this.isClosed) return;
       this.#lifecycle.markRunning();
       if (method?.kind === "server_stream") {
-        this.#runStreaming((sink) => method.handle(decompressed, sink, this));
+        this.#runStreaming((sink) => method.handle(request, sink, this));
       } else if (method?.kind === "unary") {
-        const response = await method.handle(decompressed, this);
+        const response = await method.handle(request, this);
         if (this.isClosed) return;
         // Do not wake the connection yet: the trailers belong in the same write.
         this.#openSink(doNothing).send(response);
@@ -302,15 +316,10 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
    * Charges the decompressed size of a message to the connection, then
    * decompresses it.
    */
-  async #decompress(message: CompressedMessage): Promise<Uint8Array> {
+  #decompress(message: CompressedMessage): Promise<InflatedMessage> {
     this.#decompressedBytes = message.uncompressedBytes;
     this.#updateHeldBytes();
-    const decompressed = await this.#host.inflater.inflate(
-      message,
-      () => !this.isClosed,
-    );
-    if (this.failure !== undefined) throw this.failure;
-    return decompressed;
+    return this.#host.inflater.inflate(message, () => !this.isClosed);
   }
 
   /**

@@ -8,6 +8,7 @@ import { compress } from "../../../../net/protocol/grpc/compression.ts";
 import { frameMessage } from "../../../../net/protocol/grpc/framing.ts";
 import {
   GrpcServer,
+  type GrpcServerOptions,
   INBOUND_MAX_BYTES,
 } from "../../../../net/protocol/grpc/server.ts";
 import type { Methods } from "../../../../net/protocol/grpc/types.ts";
@@ -91,7 +92,7 @@ class RawClient {
 
 function makeServer(
   methods: Methods,
-  options: { inboundMaxBytes?: number } = {},
+  options: Pick<GrpcServerOptions, "inboundMaxBytes" | "onInflate"> = {},
 ): { server: GrpcServer; time: VirtualTime; dial: () => RawClient } {
   const time = new VirtualTime();
   const server = new GrpcServer({
@@ -220,6 +221,28 @@ Deno.test("a gzip request is decompressed when its handler starts, up to its dec
   assert.deepEqual(taken, [3 * MIB]);
   assert.deepEqual(client.statuses().sort(), ["0", "13", "8"]);
   assert.equal(server.inboundBytes, 0);
+});
+
+Deno.test("onInflate reports the buffer of a gzip request, up to the size that its data can fill", async () => {
+  const reported: number[] = [];
+  const { dial } = makeServer(
+    new Map([["/t/Unary", { kind: "unary", handle: () => new Uint8Array(0) }]]),
+    { onInflate: (bytes) => void reported.push(bytes) },
+  );
+  const client = dial();
+  const forged = compress(new Uint8Array(1));
+  new DataView(forged.buffer, forged.byteOffset)
+    .setUint32(forged.length - 4, 8 * MIB, true);
+  for (const message of [compress(new Uint8Array(8 * MIB)), forged]) {
+    const id = client.call("/t/Unary", [["grpc-encoding", "gzip"]]);
+    client.send(id, frameMessage(message, "compressed"), true);
+  }
+  while (client.statuses().length < 2) {
+    await new Promise((resolve) => setTimeout(resolve, 1));
+    client.exchange();
+  }
+  assert.deepEqual(client.statuses(), ["0", "13"]);
+  assert.deepEqual(reported, [8 * MIB, 1_032 * forged.length]);
 });
 
 Deno.test("an incomplete request times out", () => {

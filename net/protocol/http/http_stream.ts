@@ -38,7 +38,7 @@ import type {
  * Buffers a request body up to a size limit and detects clients that send it
  * too slowly.
  */
-class RequestBody {
+export class RequestBody {
   readonly #bytesMax: number;
   readonly #initialBytes: number;
   readonly #progress: ReceiveProgress;
@@ -67,13 +67,17 @@ class RequestBody {
   }
 
   /**
-   * Appends a copy of `bytes`. If the body exceeds the limit, discards all of
+   * Appends a copy of `bytes`. If the body exceeds the limit, frees all of
    * it and returns "too_large".
    */
   add(bytes: Uint8Array): "added" | "too_large" {
     this.#progress.bytes += bytes.length;
     const length = this.#length + bytes.length;
     if (length > this.#bytesMax) {
+      // No handler has seen the buffer, and it may be in V8's old generation,
+      // where it would stay until the next full garbage collection.
+      const { buffer } = this.#buffer;
+      if (this.#length > 0 && buffer instanceof ArrayBuffer) buffer.transfer(0);
       this.drop();
       return "too_large";
     }

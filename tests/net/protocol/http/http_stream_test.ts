@@ -11,7 +11,10 @@ import {
   sendResponse,
   sendText,
 } from "../../../../net/protocol/http/response.ts";
-import { createHttpStreamOpener } from "../../../../net/protocol/http/http_stream.ts";
+import {
+  createHttpStreamOpener,
+  RequestBody,
+} from "../../../../net/protocol/http/http_stream.ts";
 import { Http1Connection } from "../../../../net/protocol/http1/http1_connection.ts";
 import {
   createClientConnection,
@@ -329,4 +332,12 @@ Deno.test("the body of an unauthenticated request is not decompressed", async ()
     `${HEAD}${fields}Content-Length: 1\r\n\r\nx`,
   );
   assert.match(response, /^HTTP\/1.1 401 [^]*Who are you\?\n$/);
+});
+
+Deno.test("RequestBody.add() frees the buffer of a body that exceeds the limit", () => {
+  const body = new RequestBody({ bytesMax: 10, nowMs: 0 });
+  assert.equal(body.add(new Uint8Array(10)), "added");
+  const { buffer } = body.contents();
+  assert.equal(body.add(new Uint8Array(1)), "too_large");
+  assert.equal(buffer.byteLength, 0);
 });

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import {
   HandshakeLimiter,
   HANDSHAKES_MAX,
+  STALL_EVICTION_RATE,
   STALL_TIMEOUT_MS,
   WAITING_HANDSHAKES_MAX,
 } from "../../../net/transport/tls_server.ts";
@@ -52,6 +53,30 @@ Deno.test("HandshakeLimiter evicts a stalled handshake only if another connectio
   enter("late");
   assert.deepEqual(rejected, ["0"]);
   assert.equal(started.at(-1), "late");
+});
+
+Deno.test("HandshakeLimiter spreads the eviction of stalled handshakes over the stall timeout", () => {
+  const { intervalMs, evictionsPerInterval } = STALL_EVICTION_RATE;
+  const { time, rejected, enter, fill } = newHandshakes();
+  fill();
+  for (let n = 0; n < HANDSHAKES_MAX; n++) enter(`waits ${n}`);
+  time.advance(STALL_TIMEOUT_MS + BATCH_MS + 1);
+  assert.equal(rejected.length, evictionsPerInterval);
+  enter("new");
+  assert.equal(rejected.length, evictionsPerInterval);
+  time.advance(intervalMs);
+  assert.equal(rejected.length, 2 * evictionsPerInterval);
+  time.advance(STALL_TIMEOUT_MS - 2 * intervalMs);
+  assert.equal(rejected.length, HANDSHAKES_MAX);
+});
+
+Deno.test("HandshakeLimiter starts a connection from another network while stall evictions are throttled", () => {
+  const { time, started, enter, fill } = newHandshakes();
+  fill();
+  time.advance(2 * STALL_TIMEOUT_MS);
+  for (let n = 0; n < HANDSHAKES_MAX; n++) enter(`flood ${n}`);
+  enter("client", "10.0.0.2");
+  assert.equal(started.at(-1), "client");
 });
 
 Deno.test("HandshakeLimiter does not evict handshakes whose input arrived while the process was busy", () => {

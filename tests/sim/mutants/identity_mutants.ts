@@ -86,7 +86,7 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
     }],
     killers: [
       test("tests/core/replica/bootstrap_test.ts"),
-      { kind: "seeds", simulator: "node", seedsMax: 100 },
+      { ...NODES, filter: "lost its log" },
     ],
   },
   {

@@ -80,6 +80,16 @@ function wipeFirst(world: NodeWorld): void {
   getNode(world, "a").wipe();
 }
 
+Deno.test("a node that has kept its identity but lost its log does not start", async () => {
+  const world = await startCluster();
+  world.hosts.get("b")?.crash();
+  getNode(world, "b").loseLog();
+  world.hosts.get("b")?.start();
+  await runFor(world, 500);
+  assert.equal(getNode(world, "b").replica, undefined);
+  assert.equal(await write(world, "a"), "acknowledged");
+});
+
 Deno.test("a wiped first node without seeds does not bootstrap, and rejoins the existing cluster", async () => {
   const world = await startCluster();
   wipeFirst(world);

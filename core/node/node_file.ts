@@ -109,13 +109,15 @@ export class NodeFile {
 
   /**
    * Durably records the cluster that the node has joined. It does nothing if
-   * the node already has a cluster or the ID is invalid.
+   * the node already has a cluster or the ID is invalid. It can be called again
+   * after it has rejected.
    */
   adopt(clusterId: string): Promise<void> {
     if (this.clusterId !== "" || !isClusterId(clusterId)) {
       return Promise.resolve();
     }
-    this.#pendingAdoption ??= this.#write(clusterId);
+    this.#pendingAdoption ??= this.#write(clusterId)
+      .finally(() => this.#pendingAdoption = undefined);
     return this.#pendingAdoption;
   }
 

@@ -38,6 +38,16 @@ async function createFileContent(): Promise<Uint8Array> {
   return disk.contentOf(PATH);
 }
 
+Deno.test("adopt() succeeds after it has failed on a full disk", async () => {
+  const disk = new MemoryDisk();
+  const file = await open(disk);
+  disk.capacityBytes = 0;
+  await assert.rejects(file.adopt(CLUSTER), { code: "disk_full" });
+  disk.capacityBytes = Infinity;
+  await file.adopt(CLUSTER);
+  assert.equal(file.clusterId, CLUSTER);
+});
+
 Deno.test("open() generates the node ID once, and both IDs survive a power loss", async () => {
   const disk = new MemoryDisk();
   const { nodeId } = await open(disk, 1);

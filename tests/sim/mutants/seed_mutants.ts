@@ -254,6 +254,15 @@ const NODE_MUTANTS: readonly Mutant[] = [
     file: "tests/sim/node/membership_test.ts",
     filter: "fails before gossip delivers it",
   }),
+  mutant("exit_if_the_cluster_id_does_not_fit_on_the_disk", {
+    file: "net/agent/cluster_part.ts",
+    find: 'if (!isProglogError(error, "disk_full")) throw error;',
+    replace: "if (isProglogError(error)) throw error;",
+  }, {
+    kind: "test",
+    file: "tests/sim/node/membership_test.ts",
+    filter: "full disks have space again",
+  }),
   mutant("new_leader_generates_a_second_cluster_id", {
     file: "net/agent/cluster_part.ts",
     find: "return this.#startMissingIdTimer();",

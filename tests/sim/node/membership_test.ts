@@ -3,6 +3,7 @@
  * rarely produce.
  */
 import assert from "node:assert/strict";
+import { ProglogError } from "../../../core/errors.ts";
 import { TAG_CLUSTER_ID } from "../../../core/membership/node_view.ts";
 import { voterIds } from "../../../core/raft/configuration.ts";
 import { Replica } from "../../../core/replica/replica.ts";
@@ -210,6 +211,24 @@ Deno.test("initial voters get the ID of a founder that fails before gossip deliv
   world.hosts.get(founder.name).crash();
   await runUntil(world, 30_000);
   assert.deepEqual(others.map((it) => it.clusterId), [clusterId, clusterId]);
+});
+
+Deno.test("nodes store the cluster ID once their full disks have space again", async () => {
+  const world = new NodeWorld(
+    { ...NO_FAULTS, machineCount: 3, bootstrapMode: "expect" },
+    new Trace({ mode: "off" }),
+  );
+  const { adopt } = IdentityPart.prototype;
+  IdentityPart.prototype.adopt = () =>
+    Promise.reject(new ProglogError("disk_full", "The disk is full"));
+  try {
+    for (const host of world.hosts.values()) host.start();
+    await runUntil(world, 20_000);
+  } finally {
+    IdentityPart.prototype.adopt = adopt;
+  }
+  await runUntil(world, 25_000);
+  assert.equal(findProblem(world), undefined);
 });
 
 Deno.test("members generate a cluster ID after the removal of an older founder that stored none", async () => {

@@ -12,6 +12,7 @@ import {
   type LogPoint,
   type Term,
 } from "../../ids.ts";
+import { BLOCKS_PER_READ_MAX } from "../../limits.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import type { Log } from "../../log/log.ts";
 import { isDamageError } from "../errors.ts";
@@ -103,8 +104,9 @@ export class ReplicaLogView implements LogView {
   ): { to: LogIndex; sizeBytes: number } | undefined {
     const { from } = range;
     if (this.#entries.hasCachedSize(from)) {
-      const run = this.#entries.measure(range);
-      return tryRead(() => this.readRaw({ from, to: run.to })) && run;
+      const { to } = this.#entries.measure(range);
+      const run = tryRead(() => this.#readPrefix({ from, to }, LOAD_READS_MAX));
+      return run && { to: run.to, sizeBytes: run.sizeBytes };
     }
     const cached = this.#findCachedPrefix(range);
     const run = cached !== undefined && cached.sizeBytes <= range.bytesMax
@@ -146,14 +148,23 @@ export class ReplicaLogView implements LogView {
    * `corrupt` if one is damaged.
    */
   readRaw(range: { from: LogIndex; to: LogIndex }): readonly Uint8Array[] {
+    return this.#readPrefix(range, Infinity).chunks;
+  }
+
+  /** Reads as much of a range as `readsMax` reads from the engine return. */
+  #readPrefix(
+    range: { from: LogIndex; to: LogIndex },
+    readsMax: number,
+  ): RawRange {
     const { from, to } = range;
     const prefix = this.#findCachedPrefix(range);
-    if (prefix?.to === to) return prefix.chunks;
+    if (prefix?.to === to) return prefix;
     const written = this.#readFromWriteBuffer(from, to);
-    if (written !== undefined) return this.#addToCache(written).chunks;
+    if (written !== undefined) return this.#addToCache(written);
     const chunks = [...prefix?.chunks ?? []];
     let sizeBytes = prefix?.sizeBytes ?? 0;
-    for (let next = prefix ? logIndex(prefix.to + 1) : from; next <= to;) {
+    let next = prefix ? logIndex(prefix.to + 1) : from;
+    for (let count = 0; next <= to && count < readsMax; count++) {
       const bytesMax = this.#entries.hasCachedSize(next)
         ? this.#entries.measure({ from: next, to, bytesMax: Infinity })
           .sizeBytes
@@ -163,7 +174,12 @@ export class ReplicaLogView implements LogView {
       sizeBytes += run.sizeBytes;
       next = logIndex(run.to + 1);
     }
-    return this.#addToCache({ from, to, chunks, sizeBytes }).chunks;
+    return this.#addToCache({
+      from,
+      to: logIndex(next - 1),
+      chunks,
+      sizeBytes,
+    });
   }
 
   /**
@@ -227,6 +243,12 @@ export class ReplicaLogView implements LogView {
     return read;
   }
 }
+
+/**
+ * Maximum number of reads from the engine for one append message. Each covers one
+ * segment, and a non-blocking read blocks once it has fetched too many blocks.
+ */
+const LOAD_READS_MAX = BLOCKS_PER_READ_MAX / 4;
 
 /** Maximum size of one read from the engine. */
 const READ_BYTES_MAX = 8 * 1024 * 1024;

@@ -263,6 +263,11 @@ const NODE_MUTANTS: readonly Mutant[] = [
     file: "tests/sim/node/membership_test.ts",
     filter: "full disks have space again",
   }),
+  mutant("read_any_number_of_segments_for_one_append", {
+    file: "core/replica/stored/log_view.ts",
+    find: " && count < readsMax",
+    replace: "",
+  }, "tests/core/replica/stored/log_view_test.ts"),
   mutant("new_leader_generates_a_second_cluster_id", {
     file: "net/agent/cluster_part.ts",
     find: "return this.#startMissingIdTimer();",

@@ -1,9 +1,11 @@
-/** Tests how the log view presents damaged entries to Raft. */
+/** Tests how the log view presents damaged entries and many segments to Raft. */
 import assert from "node:assert/strict";
 import { emptyState } from "../../../../core/cluster/applied_state.ts";
 import { Sections } from "../../../../core/cluster/sections.ts";
 import { logIndex, term } from "../../../../core/ids.ts";
+import { BLOCKS_PER_READ_MAX } from "../../../../core/limits.ts";
 import { SEGMENT_HEADER_BYTES } from "../../../../core/log/segment_header.ts";
+import { createInternalEntry } from "../../../../core/replica/stored/entries.ts";
 import { PendingEntries } from "../../../../core/replica/stored/pending_entries.ts";
 import { ReplicaLogView } from "../../../../core/replica/stored/log_view.ts";
 import {
@@ -29,4 +31,29 @@ Deno.test("termAt() returns undefined if an unreadable sector hides a change of 
   assert.equal(view.termAt(logIndex(2)), undefined);
   assert.equal(view.termAt(logIndex(10)), 10);
   await reopened.close();
+});
+
+Deno.test("measure() spans fewer segments than a non-blocking read can fetch", async () => {
+  const { log } = await newLog({ segmentBytesMax: 200 });
+  const pendingEntries = new PendingEntries(emptyState(), new Sections({}));
+  const to = logIndex(BLOCKS_PER_READ_MAX + 50);
+  for (let n = 1; n <= to; n++) {
+    const entry = createInternalEntry({
+      kind: "noop",
+      index: logIndex(n),
+      term: term(1),
+      appendTimeMs: 1,
+    });
+    log.append(entry);
+    pendingEntries.append(entry);
+    await log.sync();
+  }
+  assert.equal(log.segmentStats().length, to);
+  const view = new ReplicaLogView(log, emptyState(), pendingEntries);
+  const from = logIndex(1);
+  const run = view.measure({ from, to, bytesMax: 1_000_000 });
+  assert.ok(run.to > from && run.to < BLOCKS_PER_READ_MAX, `${run.to}`);
+  const chunks = view.readRaw({ from, to: run.to });
+  assert.equal(chunks.flatMap((chunk) => [...chunk]).length, run.sizeBytes);
+  await log.close();
 });

@@ -134,7 +134,9 @@ function drawWorker(random: SeededRandom): WorkerOptions | undefined {
     delayMaxMs: random.pick([1, 5, 20]),
     exitRate: random.pick([0, 0.002, 0.02]),
     throttle: {
-      spanBytesMin: 0,
+      // A job packs a fifth of the span, which must exceed the entries that the
+      // job itself appends. Otherwise the backlog never shrinks.
+      spanBytesMin: 2_000,
       bytesPerSecondMin: random.pick([4_000, 20_000]),
       stallTimeoutMs: 1_000,
     },

@@ -16,6 +16,7 @@ import {
   type SubscribeResponse,
 } from "../../rpc/gen/proglog/v1/consumers_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
+import { leaderBarrier } from "../barriers.ts";
 import {
   checkNoGroupMembers,
   resolveCursorCreator,
@@ -207,12 +208,20 @@ class Subscription {
    * is durable.
    */
   async #receiveCommits(requests: AsyncIterator<Request>): Promise<void> {
-    const { clock, consumers: { commits } } = this.#options.group;
+    const { group, log: { log }, call } = this.#options;
+    const { clock, consumers: { commits } } = group;
     for (;;) {
       const { done, value } = await requests.next();
       if (done) break;
       this.#waiter.lastContactMs = clock.monotonicMs();
-      if (value.commit !== undefined) this.#commit(value.commit);
+      if (value.commit === undefined) continue;
+      // The reader may have fetched records from another node, as the subscriber of
+      // a topic does. The offset is invalid only if this node is not stale.
+      if (value.commit.nextOffset > log.endOffset) {
+        await leaderBarrier(group, call);
+        if (this.#isClosed) return;
+      }
+      this.#commit(value.commit);
     }
     if (this.#lastCommit === undefined) return;
     commits.flush();

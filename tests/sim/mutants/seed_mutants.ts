@@ -320,6 +320,11 @@ const NODE_MUTANTS: readonly Mutant[] = [
       'if (this.#state === "PreparingRebalance") return "rebalance_in_progress";\n    if (\n',
     replace: "if (\n",
   }, "tests/core/kafka/group_machine_test.ts"),
+  mutant("deposed_leader_rejects_a_commit_beyond_its_log", {
+    file: "net/service/consumers/subscribe.ts",
+    find: "await leaderBarrier(group, call);",
+    replace: "",
+  }, "tests/net/service/consumers/subscribe_test.ts"),
 ];
 
 export const SEED_MUTANTS: readonly Mutant[] = [

@@ -33,9 +33,16 @@ function checkError(
   machine.world.countEvent(`topic_client_${code}`);
   if (code === "not_found") model.getPartition(topic, 0).checkMissing(client);
   if (code !== "offset_out_of_range") return error;
-  if (details["lowest_offset"] === undefined) fail(`Topics: ${message}`);
-  model.getPartition(topic, Number(details["partition"]))
-    .checkStart(Number(details["lowest_offset"]), client);
+  // These clients use only offsets that they have read, so the only valid cause is
+  // the deletion of unread records from a partition.
+  const { partition, lowest_offset: start } = details;
+  if (partition === undefined || start === undefined) {
+    fail(`Topics: ${client} failed: ${message}`);
+  }
+  model.getPartition(topic, Number(partition)).checkStart(
+    Number(start),
+    client,
+  );
   return error;
 }
 

@@ -451,10 +451,12 @@ export class LeaderQueue {
 
   /**
    * Requeues the jobs that are assigned to a worker but that it does not claim,
-   * as after a lost response.
+   * as after a lost response. A stream renews the leases of all its jobs, so they
+   * would never expire.
    */
   #requeueUnclaimedJobs(name: string, holding: readonly HeldJob[]): void {
-    const claimed = new Set(holding.map(({ offset }) => offset));
+    const claims = holding.filter((job) => this.#matchesAssignment(job));
+    const claimed = new Set(claims.map(({ offset }) => offset));
     const offsets = this.listRunningJobs(name).map(({ offset }) => offset)
       .filter((offset) => !claimed.has(offset));
     this.#dispatcher.join(name, 0);
@@ -463,6 +465,25 @@ export class LeaderQueue {
       offsets,
       `worker ${name} reconnected without the job`,
     );
+  }
+
+  /**
+   * Reports whether a claim refers to the current assignment of its job. A worker
+   * that missed a redelivery still claims the earlier attempt.
+   */
+  #matchesAssignment(claim: HeldJob): boolean {
+    if (!this.#isCurrentEpoch(claim)) return false;
+    // A success completes the job, regardless of the attempt.
+    if (claim.outcome === "done") return true;
+    const attempt = this.#dispatcher.get(claim.offset)?.attempt;
+    return claim.attempt === attempt && !this.#isFailureCommitted(claim);
+  }
+
+  /** Reports whether a claim carries a failure that is already committed. */
+  #isFailureCommitted(claim: HeldJob): boolean {
+    if (isRunning(claim) || claim.outcome === "done") return false;
+    const failedCount = this.#state.failed.get(claim.offset)?.attempts ?? 0;
+    return failedCount >= claim.attempt;
   }
 
   #resolveClaims(
@@ -484,16 +505,11 @@ export class LeaderQueue {
   /** Decides whether a worker's claim to a job is granted. */
   #checkClaim(name: string, job: HeldJob): "granted" | "lost" | "settled" {
     if (!this.#isCurrentEpoch(job)) return "lost";
-    const { offset, attempt, outcome } = job;
-    // A worker of version 0.2.0 sends no epoch, and does not report whether it
-    // has a result.
-    const isRunning = outcome === undefined && job.epoch !== 0;
+    const { offset } = job;
     if (offset < this.#options.log.nextOffset && !this.#isOpen(offset)) {
-      return isRunning ? "lost" : "settled";
+      return isRunning(job) ? "lost" : "settled";
     }
-    const hasFailed =
-      (this.#state.failed.get(offset)?.attempts ?? 0) >= attempt;
-    if (hasFailed && !isRunning && outcome !== "done") return "settled";
+    if (this.#isFailureCommitted(job)) return "settled";
     return this.#dispatcher.claim(name, job) ? "granted" : "lost";
   }
 
@@ -654,4 +670,12 @@ export class LeaderQueue {
     }
     if (!result.ok) throw new ProglogError(result.reason, result.message);
   }
+}
+
+/**
+ * Reports whether a worker is known to be running a job that it claims. A worker
+ * of version 0.2.0 sends no epoch, and does not report whether it has a result.
+ */
+function isRunning({ outcome, epoch }: HeldJob): boolean {
+  return outcome === undefined && epoch !== 0;
 }

@@ -196,6 +196,11 @@ const NODE_MUTANTS: readonly Mutant[] = [
     find: "hasLeaderLink && !replica.isLeaderSilent",
     replace: "hasLeaderLink",
   }, "tests/sim/node/former_leader_test.ts"),
+  mutant("stale_claim_hides_a_missed_redelivery", {
+    file: "net/service/queues/leader_queue.ts",
+    find: "holding.filter((job) => this.#matchesAssignment(job))",
+    replace: "holding",
+  }, "tests/net/service/queues/leader_queue_test.ts"),
   mutant("suspicion_restarts_the_reservation_of_a_name", {
     file: "core/swim/apply_claims.ts",
     find: "Math.min(member.deadSinceMs, state.nowMs)",

@@ -158,6 +158,18 @@ function testQueue(name, test, settings = {}) {
 const formatJobs = ({ jobs }) =>
   jobs.map((job) => `${job.offset}/${job.attempt}`);
 
+/**
+ * Fails the first attempt of a job, so that the second is assigned to the same
+ * worker, "w". Returns the first delivery.
+ */
+async function failFirstAttempt(fixture: Fixture): Promise<AssignedJob> {
+  await fixture.add(1);
+  const worker = await fixture.join("w");
+  await fixture.settle("w", worker.jobs, "retry", { retryAfterMs: 0 });
+  assert.deepEqual(formatJobs(worker), ["0/1", "0/2"]);
+  return worker.jobs[0];
+}
+
 testQueue(
   "a new leader removes workers that do not reconnect",
   async (fixture) => {
@@ -224,6 +236,66 @@ testQueue(
       ["0/1"],
       true,
     ]);
+  },
+);
+
+testQueue(
+  "a worker that reconnects with a committed failure gets the redelivery that it missed",
+  async (fixture) => {
+    const failed = await failFirstAttempt(fixture);
+    const worker = await fixture.join("w", {
+      holding: [{ ...failed, outcome: "retry" }],
+    });
+    assert.deepEqual(worker.claims.settled, [0]);
+    assert.deepEqual(formatJobs(worker), ["0/2"]);
+  },
+);
+
+testQueue(
+  "a worker that reconnects while running an earlier attempt can report its failure",
+  async (fixture) => {
+    const holding = [await failFirstAttempt(fixture)];
+    const worker = await fixture.join("w", { holding });
+    assert.deepEqual([worker.claims.lost, formatJobs(worker)], [[], []]);
+    const now = { retryAfterMs: 0 };
+    assert.deepEqual(await fixture.settle("w", holding, "retry", now), []);
+    assert.deepEqual(formatJobs(worker), ["0/3"]);
+  },
+);
+
+testQueue(
+  "a worker that reconnects with the failure of a reclaimed attempt gets the job again",
+  async (fixture) => {
+    const job = await failFirstAttempt(fixture);
+    await fixture.join("w", { holding: [job] });
+    const worker = await fixture.join("w", {
+      holding: [{ ...job, outcome: "retry" }],
+    });
+    assert.deepEqual(worker.claims.settled, [0]);
+    assert.deepEqual(formatJobs(worker), ["0/2"]);
+  },
+);
+
+testQueue(
+  "a worker that reconnects with a job of an earlier queue gets the delivery that it missed",
+  async (fixture) => {
+    await fixture.add(1);
+    const { jobs: [job] } = await fixture.join("w");
+    const worker = await fixture.join("w", {
+      holding: [{ ...job, epoch: job.epoch - 1, outcome: "done" }],
+    });
+    assert.deepEqual([worker.claims.lost, formatJobs(worker)], [[0], ["0/1"]]);
+  },
+);
+
+testQueue(
+  "a worker that reconnects with the success of an earlier attempt completes the job",
+  async (fixture) => {
+    const holding = [{ ...await failFirstAttempt(fixture), outcome: "done" }];
+    const worker = await fixture.join("w", { holding });
+    assert.deepEqual(await fixture.settle("w", holding, "done"), []);
+    assert.deepEqual(formatJobs(worker), []);
+    assert.ok(fixture.state.finished.has(0));
   },
 );
 

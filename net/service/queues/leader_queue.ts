@@ -323,6 +323,16 @@ export class LeaderQueue {
   }
 
   /**
+   * Requeues the jobs that are still assigned to a worker whose stream has reported
+   * them as lost. The worker stops them by offset, including a redelivery that was
+   * in flight when it sent a stale result.
+   */
+  requeueRevokedJobs(name: string, offsets: readonly number[]): void {
+    const reason = `worker ${name} sent the result of an earlier delivery`;
+    this.#requeueLostJobs(name, offsets, reason);
+  }
+
+  /**
    * Reports whether a worker may complete a job in a transaction. The worker keeps the
    * job meanwhile, and the replicated state lets only one transaction complete it.
    */

@@ -126,7 +126,7 @@ interface WorkerCallOptions {
 }
 
 /** The stream of one worker on the leader. */
-class WorkerCall implements WorkerLink {
+export class WorkerCall implements WorkerLink {
   readonly kind = "stream";
   readonly #options: WorkerCallOptions;
   readonly #worker: string;
@@ -244,8 +244,12 @@ class WorkerCall implements WorkerLink {
   }
 
   #settle(results: readonly JobResult[]): void {
-    const { lost, written } = this.#options.queue.settle(this.#worker, results);
-    if (lost.length > 0) this.revoke(lost);
+    const { queue } = this.#options;
+    const { lost, written } = queue.settle(this.#worker, results);
+    if (lost.length > 0) {
+      this.revoke(lost);
+      queue.requeueRevokedJobs(this.#worker, lost);
+    }
     const settled = results.flatMap(({ offset }) =>
       lost.includes(offset) ? [] : offset
     );

@@ -64,6 +64,17 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     }],
   },
   {
+    name: "keep_a_job_that_a_stream_reported_as_lost",
+    edits: [{
+      file: "net/service/queues/work_stream.ts",
+      find: "queue.requeueRevokedJobs(this.#worker, lost);",
+      replace: "",
+    }],
+    killers: [
+      { kind: "test", file: "tests/net/service/queues/leader_queue_test.ts" },
+    ],
+  },
+  {
     name: "keep_jobs_that_a_worker_never_received",
     edits: [{
       file: LEADER,

@@ -7,9 +7,11 @@ import { DEFAULT_LOG_ID, offset as offsetOf } from "../../../../core/ids.ts";
 import { QUEUE_WAITING_JOBS_MAX } from "../../../../core/limits.ts";
 import { encodeRecords } from "../../../../core/log/record.ts";
 import { lostRecordsError } from "../../../../core/pack/lost_records.ts";
+import { sleep } from "../../../../core/timing/time.ts";
 import { toGroupReplica } from "../../../../net/agent/group_part.ts";
 import { LeaderQueues } from "../../../../net/service/queues/leader_queues.ts";
 import { computeQueueStats } from "../../../../net/service/queues/queue_stats.ts";
+import { WorkerCall } from "../../../../net/service/queues/work_stream.ts";
 import type { AssignedJob } from "../../../../net/service/queues/worker_link.ts";
 import { makeLogService } from "../../../support/log_service.ts";
 
@@ -296,6 +298,36 @@ testQueue(
     assert.deepEqual(await fixture.settle("w", holding, "done"), []);
     assert.deepEqual(formatJobs(worker), []);
     assert.ok(fixture.state.finished.has(0));
+  },
+);
+
+testQueue(
+  "a stream delivers a job again after it has rejected a stale result for that job",
+  async (fixture) => {
+    await fixture.add(1);
+    const jobs: AssignedJob[] = [];
+    const events: string[] = [];
+    const send = (update) => {
+      jobs.push(...update.jobs ?? []);
+      for (const { offset } of update.jobs ?? []) events.push(`job ${offset}`);
+      for (const offset of update.lost ?? []) events.push(`lost ${offset}`);
+      return true;
+    };
+    async function* requests() {
+      await sleep(fixture.time, 100);
+      const [job] = jobs;
+      yield { results: [{ ...job, epoch: job.epoch - 1, outcome: "done" }] };
+      await sleep(fixture.time, 100);
+    }
+    const call = new WorkerCall({
+      queue: fixture.queue,
+      open: { worker: "w", holding: [], leaseMs: LEASE_MS },
+      sink: { send },
+      call: { isClosed: false, peer: { isForwarded: false } },
+      checkAccess: () => undefined,
+    });
+    await fixture.time.settled(call.run(requests(), 1));
+    assert.deepEqual(events, ["job 0", "lost 0", "job 0"]);
   },
 );
 

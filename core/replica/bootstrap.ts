@@ -8,7 +8,6 @@ import { encodeCommand } from "../cluster/command_codec.ts";
 import { FEATURES } from "../cluster/feature_levels.ts";
 import { createInitialLevelCommand } from "../cluster/feature_state.ts";
 import { type Cold, isCold } from "../cold_read.ts";
-import { isProglogError } from "../errors.ts";
 import { logIndex, term } from "../ids.ts";
 import {
   type Bootstrap,
@@ -17,9 +16,10 @@ import {
 } from "../raft/bootstrap.ts";
 import { createRaft } from "./loop/create_raft.ts";
 import type { ReplicaLoop } from "./loop/replica_loop.ts";
-import { decodeEntries, ENTRY_HEADER_BYTES } from "../log/entry.ts";
+import { ENTRY_HEADER_BYTES } from "../log/entry.ts";
 import type { Log } from "../log/log.ts";
 import { createInternalEntry, createNoopEntry } from "./stored/entries.ts";
+import { tryReadEntry } from "./stored/read_entry.ts";
 import type { Recovered } from "./stored/recover.ts";
 import type {
   BootstrapMember,
@@ -89,17 +89,10 @@ export async function bootstrap(
  * undefined if it stores none, or if the entry is deleted or unreadable.
  */
 export function readCreationTimeMs(log: Log): number | undefined | Cold {
-  try {
-    const request = { from: BOOTSTRAP_INDEX, bytesMax: 1, countMax: 1 };
-    const range = log.withoutBlocking(() => log.entriesFrom(request));
-    if (isCold(range)) return range;
-    const decoded = range && decodeEntries(range.bytes);
-    const timeMs = decoded?.ok ? decoded.entries[0]?.appendTimeMs : undefined;
-    return timeMs === NO_CREATION_TIME_MS ? undefined : timeMs;
-  } catch (error) {
-    if (!isProglogError(error)) throw error;
-    return undefined;
-  }
+  const entry = tryReadEntry(log, BOOTSTRAP_INDEX);
+  if (entry === undefined || isCold(entry)) return entry;
+  const { appendTimeMs } = entry;
+  return appendTimeMs === NO_CREATION_TIME_MS ? undefined : appendTimeMs;
 }
 
 function writeFirstEntry(

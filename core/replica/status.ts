@@ -5,10 +5,10 @@ import type {
   ReplicaStatus,
 } from "../cluster/replica_status.ts";
 import type { Clock } from "../env.ts";
-import { isProglogError, type ProglogError } from "../errors.ts";
+import type { ProglogError } from "../errors.ts";
 import { DEFAULT_LOG_ID, type LogIndex, logIndex, NO_LOG } from "../ids.ts";
 import { describeDamage } from "../log/damage.ts";
-import { decodeEntries, type Entry } from "../log/entry.ts";
+import type { Entry } from "../log/entry.ts";
 import type { Log } from "../log/log.ts";
 import type { PeerStatus } from "../raft/status.ts";
 import type { ReadyWorker } from "./loop/ready_worker.ts";
@@ -18,6 +18,7 @@ import type { MissingRecords } from "./missing_records.ts";
 import type { Proposals } from "./proposals/proposals.ts";
 import type { ReplicaReader } from "./reader.ts";
 import type { Repair } from "./repair/repair.ts";
+import { tryReadEntry } from "./stored/read_entry.ts";
 import type { Recovered } from "./stored/recover.ts";
 
 /**
@@ -127,7 +128,7 @@ function estimateLag(
   }
   const from = logIndex(Math.max(follower.matchIndex + 1, log.firstIndex));
   const lagBytes = estimateBytesFrom(log, from);
-  const firstMissingEntry = tryReadEntry(log, from);
+  const firstMissingEntry = readEntryIfInMemory(log, from);
   if (firstMissingEntry === undefined) {
     // The entry is unreadable, so count entries instead of records. Its age is
     // unknown.
@@ -177,7 +178,10 @@ function countRecordsFrom(
     if (logId !== NO_LOG && !isCarried) {
       return pendingEntries.nextOffset(logId) - baseOffset;
     }
-    entry = tryReadEntry(log, logIndex(firstMissingEntry.index + distance));
+    entry = readEntryIfInMemory(
+      log,
+      logIndex(firstMissingEntry.index + distance),
+    );
   }
   return 0;
 }
@@ -186,17 +190,7 @@ function countRecordsFrom(
  * Returns the entry at `index`, or undefined if it is unreadable or not in
  * memory yet. A status request must neither fail nor block on disk I/O.
  */
-function tryReadEntry(log: Log, index: LogIndex): Entry | undefined {
-  try {
-    const rawEntries = log.withoutBlocking(() =>
-      log.entriesFrom({ from: index, bytesMax: 1, countMax: 1 })
-    );
-    const decoded = rawEntries === undefined || isCold(rawEntries)
-      ? undefined
-      : decodeEntries(rawEntries.bytes);
-    return decoded?.ok ? decoded.entries[0] : undefined;
-  } catch (error) {
-    if (!isProglogError(error)) throw error;
-    return undefined;
-  }
+function readEntryIfInMemory(log: Log, index: LogIndex): Entry | undefined {
+  const entry = tryReadEntry(log, index);
+  return isCold(entry) ? undefined : entry;
 }

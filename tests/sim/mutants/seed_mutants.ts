@@ -260,7 +260,7 @@ const NODE_MUTANTS: readonly Mutant[] = [
     filter: "fails before gossip delivers it",
   }),
   mutant("exit_if_the_cluster_id_does_not_fit_on_the_disk", {
-    file: "net/agent/cluster_part.ts",
+    file: "net/agent/cluster/cluster_id_adoption.ts",
     find: 'if (!isProglogError(error, "disk_full")) throw error;',
     replace: "if (isProglogError(error)) throw error;",
   }, {
@@ -274,7 +274,7 @@ const NODE_MUTANTS: readonly Mutant[] = [
     replace: "",
   }, "tests/core/replica/stored/log_view_test.ts"),
   mutant("new_leader_generates_a_second_cluster_id", {
-    file: "net/agent/cluster_part.ts",
+    file: "net/agent/cluster/cluster_id_adoption.ts",
     find: "return this.#startMissingIdTimer();",
     replace: "return await this.#storeNewId();",
   }, {

@@ -79,8 +79,8 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
   // Fixed seeds that reach every common event. The first tier runs the same
   // simulators with the seeds of the commit.
   { tier: "soak", pattern: "tests/sim/{node,replica}/*_simulation_test.ts" },
-  // Builds the npm packages.
-  { tier: "ci", pattern: "tests/scripts/pack_test.ts" },
+  // Builds the bundle and the npm packages.
+  { tier: "ci", pattern: "tests/scripts/{bundle,pack}_test.ts" },
   // Checks that a hostile client cannot bypass security.
   {
     tier: "ci",

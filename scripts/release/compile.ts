@@ -84,7 +84,18 @@ async function compileSelfExtracting(output: string): Promise<void> {
 }
 
 /** Matches the machine-specific prefix of package paths in a bundle. */
-const PACKAGE_PATH_PREFIX = /^(\/\/ | {2}")\S*?\/npm\/[^/\s]+\//gm;
+const PACKAGE_PATH_PREFIX = /^\/\/ \S*?\/npm\/[^/\s]+\//gm;
+
+/**
+ * Matches the key of the object literal in which the bundler wraps a module.
+ *
+ * The key is the module's path, and it is replaced with a constant. V8 keeps at
+ * most 1,536 transitions from one hidden class. If distinct keys use them up,
+ * later literals with one property, such as protobuf messages, each get a hidden
+ * class of their own, which doubles the CPU time of a request.
+ */
+const MODULE_WRAPPER_KEY =
+  /(?<== __(?:esm|commonJS)\(\{\n {2}(?:async )?)"[^"\n]*"/g;
 
 /**
  * The package that is loaded on demand, because only `proglog doctor` uses it.
@@ -149,10 +160,9 @@ async function bundleModule(
     if (!result.ok) {
       throw new Error(`Cannot bundle ${entry}: ${result.message}`);
     }
-    return Deno.readTextFileSync(output).replaceAll(
-      PACKAGE_PATH_PREFIX,
-      "$1npm/",
-    );
+    return Deno.readTextFileSync(output)
+      .replaceAll(PACKAGE_PATH_PREFIX, "// npm/")
+      .replaceAll(MODULE_WRAPPER_KEY, "load");
   } finally {
     Deno.removeSync(output);
   }

@@ -20,15 +20,22 @@ const PREFETCH_EXTENTS = 3;
 /** Maximum number of skipped ranges that a reader remembers. */
 const SKIPPED_RANGES_MAX = 16_384;
 
+/** A range of an extent in which a read has found no record. */
+interface SkippedRange {
+  readonly end: number;
+  /** Whether the range has an abort marker, and not only gaps. */
+  readonly hasMarker: boolean;
+}
+
 /** A reader of packed records, backed by a cache of blocks. */
 export class PackReader {
   readonly cache: PackBlockCache;
   /**
-   * The ends of the ranges in which reads found only abort markers, by their starts.
+   * The ranges in which reads found only abort markers and gaps, by their starts.
    * A cold read is repeated from its start. Without these, it would never finish if
    * the blocks before its first record did not fit in the cache together.
    */
-  readonly #skippedEnds = new LruCache<string, number>(SKIPPED_RANGES_MAX);
+  readonly #skipped = new LruCache<string, SkippedRange>(SKIPPED_RANGES_MAX);
 
   constructor(cache: PackBlockCache) {
     this.cache = cache;
@@ -43,11 +50,11 @@ export class PackReader {
    * is the end of the extent, which may be below `request.endOffset`.
    */
   read(extent: Extent, request: CommittedReadRequest): PackedBatch | Cold {
-    const skippedEnd = this.#skippedEnds.size === 0
+    const skipped = this.#skipped.size === 0
       ? undefined
-      : this.#skippedEnds.get(positionKey(extent, request.offset));
+      : this.#skipped.get(positionKey(extent, request.offset));
     const range = {
-      fromOffset: skippedEnd ?? request.offset,
+      fromOffset: skipped?.end ?? request.offset,
       endOffset: Math.min(request.endOffset, extent.endOffset) as Offset,
     };
     const builder = new BatchBuilder({
@@ -55,28 +62,35 @@ export class PackReader {
       endOffset: range.endOffset,
     });
     if (range.fromOffset >= range.endOffset) return builder.finish();
+    let cold: Cold | undefined;
     try {
-      const cold = this.#collect(extent, range, builder);
-      if (builder.isEmpty && builder.markerEnd !== undefined) {
-        this.#skippedEnds.set(
-          positionKey(extent, request.offset),
-          builder.markerEnd,
-        );
-      }
-      if (cold !== undefined && builder.isEmpty) return cold;
+      cold = this.#collect(extent, range, builder);
     } catch (error) {
       // Return the records collected so far. The next read starts at the
       // unreadable record, and throws.
       if (builder.isEmpty || !isProglogError(error)) throw error;
+    }
+    const { markerEnd } = builder;
+    const hasMarker = markerEnd !== undefined || skipped?.hasMarker === true;
+    const skipTo = (end: number): void =>
+      this.#skipped.set(positionKey(extent, request.offset), {
+        end,
+        hasMarker,
+      });
+    if (cold !== undefined && builder.isEmpty) {
+      if (markerEnd !== undefined) skipTo(markerEnd);
+      return cold;
     }
     const batch = builder.finish();
     const hasGaps = extent.count < extent.endOffset - extent.fromOffset;
     const isComplete = hasGaps
       ? batch.count > 0 || range.endOffset < extent.endOffset
       : batch.baseOffset === request.offset;
-    const hasSkippedMarker = (builder.markerEnd ?? skippedEnd) !== undefined;
-    if (isComplete || hasSkippedMarker) return batch;
-    throw missingRecordError(extent, request.offset);
+    if (!isComplete && !hasMarker) {
+      throw missingRecordError(extent, request.offset);
+    }
+    if (batch.count === 0) skipTo(range.endOffset);
+    return batch;
   }
 
   /**

@@ -383,3 +383,38 @@ Deno.test("PackReader.read() passes more blocks of abort markers than its cache 
   const gap = await read(5);
   assert.deepEqual([gap.baseOffset, gap.count], [5, 0]);
 });
+
+Deno.test("PackReader.read() passes more gaps between aborted ranges than its cache holds", async () => {
+  const extentCount = 20;
+  const fixture = new PackFixture();
+  // Compaction has left only the last of the three offsets of each extent.
+  for (let n = 0; n < extentCount; n++) {
+    const run = createRun(LOG, 3 * n + 2, ["aborted"]);
+    await fixture.pack([{ ...run, fromOffset: 3 * n }]);
+  }
+  const lastOffset = 3 * extentCount;
+  await fixture.pack([createRun(LOG, lastOffset, ["committed"])]);
+  const reader = fixture.createReader(100);
+  const log = {
+    findVisible: (from) => {
+      const start = from % 3 === 2 ? from + 1 : from;
+      return { from: start, end: start + 2 };
+    },
+    read: (request) =>
+      reader.read(fixture.manifest.findExtent(LOG, request.offset), request),
+  };
+  fixture.readCount = 0;
+  const { baseOffset, count } = await whenWarm(() => {
+    assert.ok(
+      fixture.readCount <= 2 * (extentCount + 1),
+      "A block was loaded again",
+    );
+    return readVisible(log, {
+      offset: 0,
+      endOffset: lastOffset + 1,
+      bytesMax: 100,
+      headroomBytes: 0,
+    });
+  });
+  assert.deepEqual([baseOffset, count], [lastOffset, 1]);
+});

@@ -33,8 +33,17 @@ export const TRANSACTION_SEED_MUTANTS: readonly Mutant[] = [
     "tests/core/pack/pack_reader_test.ts",
     {
       file: "core/pack/pack_reader.ts",
-      find: "skippedEnd ?? request.offset",
+      find: "skipped?.end ?? request.offset",
       replace: "request.offset",
+    },
+  ),
+  mutant(
+    "reload_gaps_between_aborted_ranges_forever",
+    "tests/core/pack/pack_reader_test.ts",
+    {
+      file: "core/pack/pack_reader.ts",
+      find: "if (batch.count === 0) skipTo(range.endOffset);",
+      replace: "if (batch.count === 0 && hasMarker) skipTo(range.endOffset);",
     },
   ),
   mutant(

@@ -117,6 +117,8 @@ export class PackManager {
   #settledName = "";
   /** Whether the removal of the packs of earlier manifests was deferred. */
   #hasUnlistedPacks = false;
+  /** The term of the last failed job whose output may remain on disk, if any. */
+  #failedJobTerm = Infinity;
   /** The index of the last erasure request that this node has acted on. */
   #seenErasureIndex = 0;
   /** The index of the last erasure request that is complete on this node. */
@@ -231,7 +233,7 @@ export class PackManager {
 
   /** Takes the most important step, and resolves to whether there was one. */
   async #step(): Promise<boolean> {
-    const { commands, manifests } = this.#parts;
+    const { commands } = this.#parts;
     // The request must be answered even if the other steps keep failing.
     await this.#serveLossRequest();
     await this.#refresh();
@@ -260,20 +262,35 @@ export class PackManager {
       if (!result.ok) throw rejectedError(result);
       return true;
     }
+    const { term } = this.#parts.leadership;
     try {
       return await this.#packer.run(this.#wantedIndex, pause);
     } catch (error) {
+      this.#failedJobTerm = term;
       // Free the output of a job, unless its manifest may have been published.
       const isUnpublished = isProglogError(error, "disk_full") &&
-        manifests.stored.manifest.name ===
-          this.#parts.sections.storage.published.name;
+        this.#hasPublishedManifest;
       if (isUnpublished) await this.#localPacks.removeUnlisted();
-      // A deposed leader runs no further job that would remove the output.
-      else if (isProglogError(error, "not_leader")) {
-        this.#hasUnlistedPacks = true;
-      }
       throw error;
     }
+  }
+
+  /** Whether this node's manifest is the last one that it knows to be published. */
+  get #hasPublishedManifest(): boolean {
+    const { manifests, sections } = this.#parts;
+    return manifests.stored.manifest.name === sections.storage.published.name;
+  }
+
+  /**
+   * Schedules the removal of a failed job's output once its term has ended, because
+   * a deposed leader runs no further job that would remove it. Until an entry of a
+   * later term is applied, the manifest of the job may still be published.
+   */
+  #releaseFailedJob(): void {
+    const { term } = this.#parts.pendingEntries.applied;
+    if (term <= this.#failedJobTerm || !this.#hasPublishedManifest) return;
+    this.#failedJobTerm = Infinity;
+    this.#hasUnlistedPacks = true;
   }
 
   /**
@@ -335,6 +352,7 @@ export class PackManager {
     }
     // Most of these steps make a pass over all logs.
     const pause = this.#createPause();
+    this.#releaseFailedJob();
     const { name } = manifests.stored.manifest;
     if (name !== this.#settledName) {
       if (missing.mayExist) missing.check();

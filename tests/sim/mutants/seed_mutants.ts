@@ -60,6 +60,11 @@ const PACK_MUTANTS: readonly Mutant[] = [
     find: "this.#packer.hasMajorityCaughtUp ||",
     replace: "",
   }, `${REPLICA}/packs/packer_test.ts`),
+  mutant("deposed_leader_keeps_the_packs_of_its_last_job", {
+    file: "core/replica/packs/pack_manager.ts",
+    find: "this.#failedJobTerm = term;",
+    replace: "",
+  }, `${REPLICA}/packs/failed_job_test.ts`),
   mutant("report_dead_packs_as_damaged_during_their_removal", {
     file: "core/replica/packs/local_packs.ts",
     find: "storage.removedDead = names;\n    await this.#remove(added);",

@@ -7,6 +7,7 @@ import { ArchiveWorld } from "../../archive/archive_world.ts";
 import { executeOnLogs } from "../support/replica_world.ts";
 import {
   addLog,
+  createWorkerOptions,
   listUnlistedPacks,
   locate,
   packAll,
@@ -125,6 +126,35 @@ Deno.test("a leader that cannot tell whether its manifest was published deletes 
   bucket.unreachableFrom.clear();
   await packAll(cluster);
   assert.deepEqual(await world.readValues(leader.replica.log(id)), values);
+});
+
+Deno.test("a deposed leader removes its local packs once it knows that their manifest was not published", async () => {
+  await using cluster = new ArchiveWorld();
+  const { world, time } = cluster;
+  // Later jobs fail, because a new manifest would also cause the removal.
+  let shouldExit = false;
+  cluster.getPackOptions = () =>
+    createWorkerOptions(cluster, { shouldExit: () => shouldExit });
+  await cluster.start(["a", "b", "c"]);
+  await addLog(cluster, "log", 5);
+  const leader = await cluster.leader();
+  const { replica, disk } = leader;
+  const countPacks = () =>
+    disk.paths().filter((path) => path.endsWith(".pack")).length;
+  world.filter = ({ from }) => from !== leader.id || countPacks() === 0;
+  await requestErasure(cluster);
+  await time.until(() => countPacks() > 0);
+  world.isolate(leader.id);
+  await time.run(50);
+  shouldExit = true;
+  assert.ok(replica.status().lastIndex > replica.status().commitIndex);
+  await time.run(30_000);
+  assert.equal(countPacks(), 1);
+  world.filter = () => true;
+  world.heal();
+  await time.run(30_000);
+  assert.equal(replica.sections.storage.published.name, "");
+  assert.equal(countPacks(), 0);
 });
 
 /** Returns a node with three logs in their own packs, the first of which fails. */

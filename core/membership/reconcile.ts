@@ -276,8 +276,8 @@ function createFailedFinding({ name: node }: Member): Finding {
 
 /**
  * Returns the live node that has taken over a member's name with another ID, if
- * any. A node at a different address may have the name by mistake, so it
- * qualifies only after the grace period.
+ * any. It may be the leader itself. A node at a different address may have the
+ * name by mistake, so it qualifies only after the grace period.
  */
 function findReplacement(
   context: Context,
@@ -289,7 +289,7 @@ function findReplacement(
     node.status === "alive" && node.id !== member.id &&
     isStable(context, node) && !context.claims.isConflicted(node.id) &&
     isSameCluster(context, node) && node.name === member.name &&
-    context.peers.isAuthenticated(node.id) &&
+    (node.id === context.raft.id || context.peers.isAuthenticated(node.id)) &&
     checkFeatureLevel(context, node) === undefined &&
     (node.rpcAddress === member.address || isGraceExpired)
   );

@@ -487,6 +487,13 @@ const ROWS: readonly Row[] = [
     expect: "remove id-c",
   },
   {
+    name: "removes a wiped node's old ID if the new ID is the leader",
+    gossip: [node("a"), node("b"), node("c")],
+    members: [...ABC, member("a", { id: "id-a0" })],
+    silentIds: ["id-a0"],
+    expect: "remove id-a0",
+  },
+  {
     name: "removes a wiped node's old ID first if there are enough voters",
     gossip: [...gossipABD, node("c", { id: "id-c2" })],
     members: ABCD,
@@ -621,7 +628,9 @@ function toInput(row: Omit<Row, "name" | "expect">): ReconcileInput {
     clusterId: "c1",
     featureLevel: { level: 2, version: "0.2.0" },
     peers: {
+      // A node has no connection to itself.
       isAuthenticated: (id) =>
+        id !== "id-a" &&
         !(row.unauthenticated ?? []).includes(id.replace("id-", "")),
       getConnectedAddress: (id) =>
         row.getConnectedAddress?.[id] ??

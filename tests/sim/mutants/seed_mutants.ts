@@ -180,6 +180,11 @@ const RAFT_MUTANTS: readonly Mutant[] = [
 ];
 
 const NODE_MUTANTS: readonly Mutant[] = [
+  mutant("leader_keeps_its_own_former_id_as_a_voter", {
+    file: "core/membership/reconcile.ts",
+    find: "node.id === context.raft.id || ",
+    replace: "",
+  }, "tests/core/membership/reconcile_test.ts"),
   mutant("idle_producer_uses_up_its_timeout", {
     file: "net/client/producer.ts",
     find: "        if (this.#unacknowledged.length === 0) {",

@@ -79,8 +79,9 @@ export class SimLinks implements Links {
   /** Never called, because the simulator has no peer listener. */
   readonly handler = (): never => fail("Simulated links have no sockets");
 
-  isAuthenticated(): boolean {
-    return true;
+  /** Reports true for every other node. A node never connects to itself. */
+  isAuthenticated(id: string): boolean {
+    return id !== this.#options.self.id;
   }
 
   getConnectedAddress(id: string): string | undefined {

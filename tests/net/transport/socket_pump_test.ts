@@ -5,6 +5,7 @@ import { EventEmitter } from "node:events";
 import type { ProglogError } from "../../../core/errors.ts";
 import { MemoryBudget } from "../../../net/transport/memory_budget.ts";
 import {
+  LARGE_WRITE_BYTES,
   type PumpLimits,
   SERVER_PUMP_LIMITS,
   SocketPump,
@@ -17,6 +18,7 @@ import { VirtualTime } from "../../support/virtual_time.ts";
 
 class FakeSocket extends EventEmitter {
   readonly written: Uint8Array[] = [];
+  readonly callbacks: ((error?: Error) => void)[] = [];
   isFull = false;
   isPaused = false;
   isEnded = false;
@@ -27,8 +29,9 @@ class FakeSocket extends EventEmitter {
     return this;
   }
 
-  write(bytes: Uint8Array): boolean {
+  write(bytes: Uint8Array, onDone?: (error?: Error) => void): boolean {
     this.written.push(bytes);
+    if (onDone !== undefined) this.callbacks.push(onDone);
     this.writableLength = this.isFull ? bytes.length : 0;
     return !this.isFull;
   }
@@ -57,6 +60,7 @@ class FakeProtocol implements WireProtocol {
   output: Uint8Array[] = [];
   isDone = false;
   pings = 0;
+  released: Uint8Array[] = [];
   received: number[] = [];
   closeReason: ProglogError | undefined;
 
@@ -70,6 +74,10 @@ class FakeProtocol implements WireProtocol {
 
   get queuedBytes(): number {
     return this.output.reduce((sum, { length }) => sum + length, 0);
+  }
+
+  markWritten(bytes: Uint8Array): void {
+    this.released.push(bytes);
   }
 
   ping(): void {
@@ -115,6 +123,21 @@ Deno.test("wake() batches the output of one event loop turn into one write", asy
   pump.wake();
   await turn();
   assert.deepEqual(socket.written.map(({ length }) => length), [7]);
+});
+
+Deno.test("the buffer of a failed write is released once the socket has also closed", async () => {
+  const { socket, protocol, pump } = makePump();
+  const output = [0, 1].map(() => new Uint8Array(LARGE_WRITE_BYTES));
+  protocol.output.push(...output);
+  pump.wake();
+  await turn();
+  socket.callbacks[0](new Error("canceled"));
+  assert.equal(protocol.released.length, 0);
+  socket.emit("close");
+  assert.equal(protocol.released.length, 1);
+  assert.equal(protocol.released[0], output[0]);
+  socket.callbacks[1](new Error("canceled"));
+  assert.equal(protocol.released[1], output[1]);
 });
 
 Deno.test("writing pauses while the socket is full", async () => {

@@ -26,7 +26,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: "net/transport/socket_pump.ts",
       find: `    return this.#options.socket.write(bytes, (error) => {
-      if (error) return;
+      if (error) return this.#releaseFailedWrite(bytes);
       buffers?.markWritten(bytes);
       this.#protocol.markWritten?.(bytes);
     });`,

@@ -418,3 +418,49 @@ Deno.test("PackReader.read() passes more gaps between aborted ranges than its ca
   });
   assert.deepEqual([baseOffset, count], [lastOffset, 1]);
 });
+
+/** Returns a reader of one extent that has records only at the given offsets. */
+async function createSparseExtent(offsets: readonly number[]) {
+  const fixture = new PackFixture();
+  await fixture.pack(offsets.map((at, n) => ({
+    ...createRun(LOG, at, [`value ${at}`]),
+    fromOffset: n === 0 ? 0 : offsets[n - 1] + 1,
+  })));
+  const reader = fixture.createReader();
+  const read = (extent, from: number, end: number) =>
+    whenWarm(() =>
+      reader.read(extent, {
+        offset: from,
+        endOffset: end,
+        bytesMax: 1_000,
+        headroomBytes: 0,
+        gaps: "span",
+      })
+    );
+  return { extent: fixture.manifest.findExtent(LOG, 0), read };
+}
+
+Deno.test("PackReader.read() omits no record after earlier reads have skipped gaps", async () => {
+  const offsets = [3, 4, 9];
+  const { extent, read } = await createSparseExtent(offsets);
+  for (let from = 0; from < 10; from++) {
+    for (let end = from + 1; end <= 10; end++) {
+      const { buffer } = await read(extent, from, end);
+      assert.deepEqual(
+        decodeRecords(buffer).map(({ value }) =>
+          new TextDecoder().decode(value)
+        ),
+        offsets.filter((at) => at >= from && at < end)
+          .map((at) => `value ${at}`),
+      );
+    }
+  }
+});
+
+Deno.test("PackReader.read() reports a missing last record after it has skipped the gap before it", async () => {
+  const { extent, read } = await createSparseExtent([0, 9]);
+  // This extent claims a record at offset 7, which the pack lacks.
+  const wrongExtent = { ...extent, endOffset: 8 };
+  assert.equal((await read(wrongExtent, 1, 4)).count, 0);
+  await assert.rejects(read(wrongExtent, 1, 8), { code: "corrupt" });
+});

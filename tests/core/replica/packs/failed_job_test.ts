@@ -128,6 +128,10 @@ Deno.test("a leader that cannot tell whether its manifest was published deletes 
   assert.deepEqual(await world.readValues(leader.replica.log(id)), values);
 });
 
+function countLocalPacks({ disk }): number {
+  return disk.paths().filter((path) => path.endsWith(".pack")).length;
+}
+
 Deno.test("a deposed leader removes its local packs once it knows that their manifest was not published", async () => {
   await using cluster = new ArchiveWorld();
   const { world, time } = cluster;
@@ -138,23 +142,53 @@ Deno.test("a deposed leader removes its local packs once it knows that their man
   await cluster.start(["a", "b", "c"]);
   await addLog(cluster, "log", 5);
   const leader = await cluster.leader();
-  const { replica, disk } = leader;
-  const countPacks = () =>
-    disk.paths().filter((path) => path.endsWith(".pack")).length;
-  world.filter = ({ from }) => from !== leader.id || countPacks() === 0;
+  const { replica } = leader;
+  world.filter = ({ from }) =>
+    from !== leader.id || countLocalPacks(leader) === 0;
   await requestErasure(cluster);
-  await time.until(() => countPacks() > 0);
+  await time.until(() => countLocalPacks(leader) > 0);
   world.isolate(leader.id);
   await time.run(50);
   shouldExit = true;
   assert.ok(replica.status().lastIndex > replica.status().commitIndex);
   await time.run(30_000);
-  assert.equal(countPacks(), 1);
+  assert.equal(countLocalPacks(leader), 1);
   world.filter = () => true;
   world.heal();
   await time.run(30_000);
   assert.equal(replica.sections.storage.published.name, "");
-  assert.equal(countPacks(), 0);
+  assert.equal(countLocalPacks(leader), 0);
+});
+
+Deno.test("a deposed leader keeps the local packs of a manifest that was published", async () => {
+  await using cluster = new ArchiveWorld();
+  const { world, time } = cluster;
+  // Later jobs fail, so that the successor does not replace the manifest.
+  let shouldExit = false;
+  cluster.getPackOptions = () =>
+    createWorkerOptions(cluster, { shouldExit: () => shouldExit });
+  await cluster.start(["a", "b", "c"]);
+  await addLog(cluster, "log", 5);
+  const leader = await cluster.leader();
+  // The command reaches the followers, and their responses are lost.
+  world.filter = ({ to }) => to !== leader.id || countLocalPacks(leader) === 0;
+  await requestErasure(cluster);
+  await time.until(() => countLocalPacks(leader) > 0);
+  await time.run(50);
+  shouldExit = true;
+  const successor = await world.leader(
+    world.getFollowers(leader).map(({ id }) => id),
+  );
+  const { name } = successor.replica.sections.storage.published;
+  assert.notEqual(name, "");
+  await time.until(
+    () => leader.replica.packStatus.counters.failures > 0,
+    30_000,
+  );
+  world.filter = () => true;
+  await time.run(30_000);
+  assert.equal(leader.replica.sections.storage.published.name, name);
+  assert.equal(countLocalPacks(leader), 1);
 });
 
 /** Returns a node with three logs in their own packs, the first of which fails. */

@@ -109,7 +109,7 @@ export class ReplicaReader {
    * Returns the stable offset, at which reads stop: the offset of the first record of
    * an open transaction, or else `endOffset`.
    */
-  nextOffset(logId: LogId): Offset {
+  stableOffset(logId: LogId): Offset {
     const { transactions, isSuspended } = this.#parts.sections;
     const endOffset = this.endOffset(logId);
     const firstOpenOffset = transactions.getFirstOpenOffset(logId);
@@ -153,7 +153,7 @@ export class ReplicaReader {
    * or in entries that are not packed yet.
    */
   countRecords(logId: LogId, from: number): number {
-    const range = { fromOffset: from, endOffset: this.nextOffset(logId) };
+    const range = { fromOffset: from, endOffset: this.stableOffset(logId) };
     let count = Math.max(range.endOffset - from, 0);
     if (count === 0 || !this.mayHaveGaps(logId)) return count;
     const { transactions } = this.#parts.sections;
@@ -215,7 +215,7 @@ export class ReplicaReader {
     if (!mayHaveHidden) return this.#readStored(logId, request);
     const end = Math.min(
       request.endOffset,
-      request.includesOpen ? this.endOffset(logId) : this.nextOffset(logId),
+      request.includesOpen ? this.endOffset(logId) : this.stableOffset(logId),
     );
     const from = request.offset;
     if (from < this.lowestOffset(logId) || from >= end) return undefined;
@@ -428,7 +428,7 @@ export class ReplicaReader {
     const { missing } = this.#parts;
     const [startOffset, endOffset] = [
       this.lowestOffset(logId),
-      this.nextOffset(logId),
+      this.stableOffset(logId),
     ];
     if (startOffset === endOffset) return endOffset;
     this.#checkReadable(logId, startOffset);
@@ -572,7 +572,7 @@ export class ReplicaReader {
     signal: AbortSignal,
   ): Promise<void> {
     if (signal.aborted) return;
-    if (from < this.nextOffset(logId)) return;
+    if (from < this.stableOffset(logId)) return;
     if (this.#closeError !== undefined) throw this.#closeError;
     const waiters = this.#waiting.get(logId) ?? new Waiters();
     this.#waiting.set(logId, waiters);

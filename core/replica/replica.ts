@@ -196,9 +196,9 @@ export class Replica {
     return this.#parts.reader.endOffset(DEFAULT_LOG_ID);
   }
 
-  /** The stable offset, at which reads stop. See `ReplicaReader.nextOffset`. */
-  get nextOffset(): Offset {
-    return this.#parts.reader.nextOffset(DEFAULT_LOG_ID);
+  /** The stable offset, at which reads stop. See `ReplicaReader.stableOffset`. */
+  get stableOffset(): Offset {
+    return this.#parts.reader.stableOffset(DEFAULT_LOG_ID);
   }
 
   /** Whether the offsets of the default log may have gaps. */

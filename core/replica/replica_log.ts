@@ -47,9 +47,9 @@ export class ReplicaLog {
     return this.#reader.endOffset(this.#id);
   }
 
-  /** The stable offset, at which reads stop. See `ReplicaReader.nextOffset`. */
-  get nextOffset(): Offset {
-    return this.#reader.nextOffset(this.#id);
+  /** The stable offset, at which reads stop. See `ReplicaReader.stableOffset`. */
+  get stableOffset(): Offset {
+    return this.#reader.stableOffset(this.#id);
   }
 
   /** Whether compaction or transactions may have left gaps between the offsets. */

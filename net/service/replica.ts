@@ -40,7 +40,7 @@ export interface ServedLog {
    * The stable offset, at which reads stop: the offset of the first record of an open
    * transaction, or else `endOffset`.
    */
-  readonly nextOffset: Offset;
+  readonly stableOffset: Offset;
   /** The offset after the last record, even if that is open or aborted. */
   readonly endOffset: Offset;
   /** Whether compaction or transactions may have left gaps between the offsets. */

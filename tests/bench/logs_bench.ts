@@ -355,7 +355,7 @@ async function benchDisk(logCount: number): Promise<void> {
     while (!isDone()) {
       await new Promise((resolve) => setTimeout(resolve, 100));
       const kept = 64 * MIB / value.length;
-      await replica.trim(offset(Math.max(0, replica.nextOffset - kept)));
+      await replica.trim(offset(Math.max(0, replica.stableOffset - kept)));
       const share = replica.stats.sizeBytes / replica.sections.logs.sizeBytes;
       if (produced > gib * GIB / 4) worst = Math.max(worst, share);
     }
@@ -366,7 +366,7 @@ async function benchDisk(logCount: number): Promise<void> {
   ]);
   const shortCount = Math.ceil(turn / 20);
   const longRecords = (turn - shortCount) * long.count;
-  assert.equal(replica.nextOffset, longRecords, "records in the long log");
+  assert.equal(replica.stableOffset, longRecords, "records in the long log");
   verifyGrowth({
     before: { records: 0, bytes: 0 },
     after: readTotals(replica, ids),

@@ -300,7 +300,7 @@ export class MemoryNode {
       get endOffset() {
         return end();
       },
-      get nextOffset() {
+      get stableOffset() {
         return end();
       },
       readBarrier: this.readBarrier,

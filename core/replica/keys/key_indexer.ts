@@ -146,7 +146,7 @@ export class KeyIndexer {
   /** Reports whether the estimated size of a log's unindexed records is too large. */
   #isBehind(id: LogId): boolean {
     const { sections, reader, unpackedKeys } = this.#parts;
-    const count = reader.nextOffset(id) - unpackedKeys.getEndOffset(id);
+    const count = reader.stableOffset(id) - unpackedKeys.getEndOffset(id);
     const log = count > 0 ? sections.logs.get(id) : undefined;
     if (log === undefined || sections.isSuspended) return false;
     const recordBytes = log.sizeBytes /
@@ -159,7 +159,7 @@ export class KeyIndexer {
     try {
       await unpackedKeys.extend({
         id,
-        nextOffset: reader.nextOffset(id),
+        stableOffset: reader.stableOffset(id),
         read: (request) => reader.readUnmetered(id, request),
       }, { signal: this.#stopping.signal, pause });
     } catch (error) {

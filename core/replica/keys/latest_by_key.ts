@@ -62,7 +62,7 @@ export async function findLatestByKey(
   const getProgress = (): string =>
     summarizeProgress(manifests.current.logs.get(log.id)?.compaction);
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    const { lowestOffset, nextOffset } = log;
+    const { lowestOffset, stableOffset } = log;
     const progress = getProgress();
     const latest = await search.findOffset();
     const batch = latest === undefined ? undefined : await search.read(latest);
@@ -70,7 +70,9 @@ export async function findLatestByKey(
     // compacted or trimmed before the search reached it.
     if (getProgress() !== progress) continue;
     if (batch !== undefined) return batch;
-    if (log.lowestOffset === lowestOffset || log.nextOffset === nextOffset) {
+    if (
+      log.lowestOffset === lowestOffset || log.stableOffset === stableOffset
+    ) {
       return undefined;
     }
   }
@@ -99,7 +101,7 @@ class KeySearch {
   /** Searches the entire log. */
   async findOffset(): Promise<number | undefined> {
     const { log, manifests, unpackedKeys, signal, slicer } = this.#lookup;
-    const { id, lowestOffset, nextOffset } = log;
+    const { id, lowestOffset, stableOffset } = log;
     this.#lastRead = undefined;
     // A scan from the end may find the key before it reaches the damage.
     await unpackedKeys.extend(log, { signal, pause: () => slicer.yieldIfDue() })
@@ -108,7 +110,7 @@ class KeySearch {
     let endOffset = Math.max(lowestOffset, manifest.getEndOffset(id));
     let found = await this.#findUnpacked({
       fromOffset: endOffset,
-      endOffset: nextOffset,
+      endOffset: stableOffset,
     });
     if (found !== undefined) return found;
     const packed = { fromOffset: lowestOffset, endOffset };

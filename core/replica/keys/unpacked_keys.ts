@@ -48,7 +48,7 @@ export interface ScannedBatch {
 /** A log whose records can be indexed. */
 export interface IndexedLog {
   readonly id: LogId;
-  readonly nextOffset: number;
+  readonly stableOffset: number;
   read(request: CommittedReadRequest): ScannedBatch | undefined | Cold;
 }
 
@@ -158,12 +158,12 @@ export class UnpackedKeys {
     log: IndexedLog,
     { signal, pause }: { signal: AbortSignal; pause: Pause },
   ): Promise<void> {
-    const { id, nextOffset } = log;
+    const { id, stableOffset } = log;
     await this.#load();
     for (;;) {
       signal.throwIfAborted();
       const fromOffset = this.getEndOffset(id);
-      if (fromOffset >= nextOffset || this.#isClosed) return;
+      if (fromOffset >= stableOffset || this.#isClosed) return;
       const table = this.#getOrAddOpenTable();
       if (table === undefined) {
         if (await this.#writeFullTable()) continue;
@@ -171,7 +171,7 @@ export class UnpackedKeys {
       }
       const batch = log.read({
         offset: offset(fromOffset),
-        endOffset: offset(nextOffset),
+        endOffset: offset(stableOffset),
         bytesMax: BATCH_BYTES,
         headroomBytes: 0,
       });
@@ -182,7 +182,7 @@ export class UnpackedKeys {
       }
       const { baseOffset, count } = batch;
       table.add(id, createCursor(batch), { fromOffset, baseOffset });
-      if (baseOffset + count < nextOffset) await pause();
+      if (baseOffset + count < stableOffset) await pause();
     }
   }
 

@@ -184,8 +184,8 @@ async function sendRange(
         });
       }
       if (mayHaveTransactions(group, range)) throw overtakenError(name);
-      if (end >= log.nextOffset) throw laggingError();
-      end = log.nextOffset;
+      if (end >= log.stableOffset) throw laggingError();
+      end = log.stableOffset;
       continue;
     }
     await send(sink, { logId, ...toLogRecords(batch, from) });

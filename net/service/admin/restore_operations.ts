@@ -104,7 +104,7 @@ async function restoreRecords(
   for (let start = 0; start < proposals.length; start += APPEND_RUNS_MAX) {
     await appendMissing(log, proposals.slice(start, start + APPEND_RUNS_MAX));
   }
-  return { nextOffset: log.nextOffset };
+  return { nextOffset: log.stableOffset };
 }
 
 /** Proposes all missing records at once, so that they share one disk sync. */
@@ -113,7 +113,7 @@ async function appendMissing(
   proposals: readonly RunProposal[],
 ): Promise<void> {
   const isPresent = ({ expectedOffset, skipCount, count }: RunProposal) =>
-    expectedOffset + skipCount + count <= log.nextOffset;
+    expectedOffset + skipCount + count <= log.stableOffset;
   const missing = proposals.filter((proposal) => !isPresent(proposal));
   const results = await Promise.allSettled(
     missing.map((proposal) => log.propose(proposal)),

@@ -195,7 +195,7 @@ function readPosition(
   const input = { cursor, queue: undefined, state, log, retention, nowMs };
   const lag = computeLag(input);
   if (isCold(lag)) return lag;
-  return { committedOffset, nextOffset: log.nextOffset, lag };
+  return { committedOffset, nextOffset: log.stableOffset, lag };
 }
 
 function summarize(

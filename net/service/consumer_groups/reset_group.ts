@@ -146,7 +146,7 @@ async function resolveMove(
     const isPastEnd = position.start === Start.OFFSET &&
       position.offset > opened.log.endOffset;
     const toOffset = isPastEnd
-      ? opened.log.nextOffset
+      ? opened.log.stableOffset
       : resolvePosition(opened, position);
     if (isCold(toOffset)) return toOffset;
     const fromOffset = findResumeOffset(group, identity, opened);

@@ -79,9 +79,9 @@ export function computeLag(input: LagInput): LagStats | Cold {
 
 /** Returns the size of a cursor's lag. It reads no records. */
 export function countLag({ cursor, queue, state, log }: LagInput): LagCounts {
-  const { lowestOffset, nextOffset } = log;
+  const { lowestOffset, stableOffset } = log;
   const from = Math.max(cursor.offset, lowestOffset);
-  const offsetCount = Math.max(0, nextOffset - from);
+  const offsetCount = Math.max(0, stableOffset - from);
   const records = log.mayHaveGaps ? log.countRecords(from) : offsetCount;
   const lostRecords = queue === undefined
     ? countLostRecords(log, cursor.offset)
@@ -132,7 +132,7 @@ function estimateBytesPerMs(
 ): number | Cold {
   const windowStartOffset = estimateOffsetAtTime(log, nowMs - RATE_WINDOW_MS);
   if (isCold(windowStartOffset)) return windowStartOffset;
-  const records = log.nextOffset - windowStartOffset;
+  const records = log.stableOffset - windowStartOffset;
   if (records <= 0) return 0;
   const first = estimateAppendTimeMs(log, windowStartOffset);
   if (isCold(first)) return first;

@@ -266,7 +266,7 @@ class Subscription {
         (bytesMax) => {
           if (this.#isClosed) return undefined;
           this.#access.check();
-          const isCatchingUp = !isTailing && from < log.nextOffset;
+          const isCatchingUp = !isTailing && from < log.stableOffset;
           return (isCatchingUp && group.catchUpPacer.deferIfDue()) ||
             readBatch(log, {
               from,

@@ -385,7 +385,7 @@ function toFetched(outcome: Outcome<PartitionCursor>): Outcome<Fetched> {
       epoch,
       followerId,
       lowestOffset: log.lowestOffset,
-      nextOffset: log.nextOffset,
+      nextOffset: log.stableOffset,
       endOffset: log.endOffset,
     };
 }

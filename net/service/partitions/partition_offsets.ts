@@ -61,7 +61,7 @@ export async function findOffsets(
       outcomes.push({
         offset: query.includesOpen
           ? partition.log.endOffset
-          : partition.log.nextOffset,
+          : partition.log.stableOffset,
         epoch: partition.epoch,
       });
     } else {

@@ -271,7 +271,7 @@ export class ReadPass {
 
 /** Reports whether a partition has offsets that the fetch has not read. */
 export function hasRecords({ partition, offset }: PartitionCursor): boolean {
-  return offset < partition.log.nextOffset;
+  return offset < partition.log.stableOffset;
 }
 
 /**
@@ -285,7 +285,7 @@ function readRecords(
 ): RecordBatch | Cold {
   const batch = log.read({
     offset: offset(from),
-    endOffset: log.nextOffset,
+    endOffset: log.stableOffset,
     bytesMax: Math.max(
       1,
       Math.min(Math.floor(bytesMax), CONSUME_BATCH_BYTES_MAX),

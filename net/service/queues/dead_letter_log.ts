@@ -108,15 +108,15 @@ export class DeadLetterLog {
 
   /** Returns the number of unresolved records from an offset on. */
   countUnresolvedFrom(from: number): number {
-    const { resolvedOffsets, log: { nextOffset } } = this;
-    if (from >= nextOffset) return 0;
-    if (resolvedOffsets === undefined) return nextOffset - from;
-    return resolvedOffsets.countOpenBelow(nextOffset) -
+    const { resolvedOffsets, log: { stableOffset } } = this;
+    if (from >= stableOffset) return 0;
+    if (resolvedOffsets === undefined) return stableOffset - from;
+    return resolvedOffsets.countOpenBelow(stableOffset) -
       resolvedOffsets.countOpenBelow(from);
   }
 
   /** Yields the unresolved records of a range. */
-  scanUnresolved(from = 0, end: number = this.log.nextOffset) {
+  scanUnresolved(from = 0, end: number = this.log.stableOffset) {
     from = Math.max(from, this.firstUnresolvedOffset);
     return this.scan({ from, end, skip: this.resolvedOffsets });
   }
@@ -137,7 +137,7 @@ export class DeadLetterLog {
   /** Returns the dead letter that starts at an offset, if there is one. */
   async readLetter(offset: number): Promise<StoredDeadLetter | undefined> {
     const range = { from: offset, end: offset + 1 };
-    if (offset >= this.log.nextOffset) return undefined;
+    if (offset >= this.log.stableOffset) return undefined;
     const [entry] = await Array.fromAsync(this.scan(range));
     return entry?.letter;
   }
@@ -159,7 +159,7 @@ export class DeadLetterLog {
     { letterOffset, partCount }: StoredDeadLetter,
   ): Promise<NewRecord[]> {
     const from = letterOffset + 1;
-    const end = Math.min(from + partCount, this.log.nextOffset);
+    const end = Math.min(from + partCount, this.log.stableOffset);
     const parts: NewRecord[] = [];
     let sizeBytes = 0;
     const records = scanRecords(this.log, { from, end }, this.#context);

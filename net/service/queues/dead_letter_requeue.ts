@@ -156,7 +156,7 @@ export async function requeueLetters(
   group.guard.authorize(call.peer, state.name, "consume");
   const context = leaderAccessContext(group, state.name, call);
   const deadLetterLog = new DeadLetterLog(group, state, context);
-  const end = Math.min(range?.end ?? Infinity, deadLetterLog.log.nextOffset);
+  const end = Math.min(range?.end ?? Infinity, deadLetterLog.log.stableOffset);
   return await locks.run(
     state.id,
     () => requeueBatch(group, { deadLetterLog, end, call }),

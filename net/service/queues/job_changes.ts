@@ -225,7 +225,7 @@ export class JobChange {
     const { isLetter } = this.#options.request;
     const from = isLetter ? Math.min(...missing) : 0;
     const lastOffset = isLetter ? Math.max(...missing) : Infinity;
-    const end = Math.min(lastOffset + 1, deadLetterLog.log.nextOffset);
+    const end = Math.min(lastOffset + 1, deadLetterLog.log.stableOffset);
     for await (const { letter } of deadLetterLog.scanUnresolved(from, end)) {
       if (letter?.queue !== this.#inspector.queue.name) continue;
       if (!missing.has(isLetter ? letter.letterOffset : letter.offset)) {

@@ -147,9 +147,9 @@ export class JobInspector {
 
   /** Reports whether a job exists and is neither done nor dead. */
   isOpen(offset: number): boolean {
-    const { lowestOffset, nextOffset } = this.openedLog.log;
+    const { lowestOffset, stableOffset } = this.openedLog.log;
     const { finished, deadOffsets } = this.queue;
-    return offset >= lowestOffset && offset < nextOffset &&
+    return offset >= lowestOffset && offset < stableOffset &&
       !finished.has(offset) && !deadOffsets.has(offset);
   }
 
@@ -195,10 +195,10 @@ export class JobInspector {
    * Returns the reason why `isOpen` is false for a job, for use in a message.
    */
   explainNotOpen(offset: number): string {
-    const { name, log: { lowestOffset, nextOffset } } = this.openedLog;
-    if (offset >= nextOffset) {
+    const { name, log: { lowestOffset, stableOffset } } = this.openedLog;
+    if (offset >= stableOffset) {
       return offset < this.openedLog.log.endOffset
-        ? `an open transaction withholds the records from offset ${nextOffset} on`
+        ? `an open transaction withholds the records from offset ${stableOffset} on`
         : `the next offset of log "${name}" is ${this.openedLog.log.endOffset}`;
     }
     if (this.queue.deadOffsets.has(offset)) {
@@ -228,7 +228,7 @@ export class JobInspector {
       earliestOffset,
     );
     let resolved: StoredDeadLetter | undefined;
-    const range = { from, end: deadLetterLog.log.nextOffset };
+    const range = { from, end: deadLetterLog.log.stableOffset };
     for await (const { letter } of deadLetterLog.scan(range)) {
       if (letter?.offset !== offset || letter.queue !== this.queue.name) {
         continue;
@@ -299,7 +299,7 @@ export class JobInspector {
     const log = state === JobState.DEAD
       ? deadLetterLog?.log
       : this.openedLog.log;
-    const { from, end } = range ?? { from: 0, end: log?.nextOffset ?? 0 };
+    const { from, end } = range ?? { from: 0, end: log?.stableOffset ?? 0 };
     const visits = deadLetterLog === undefined
       ? this.#visitOpen(state, { from, end })
       : this.#visitDead(deadLetterLog, { from, end });

@@ -92,7 +92,7 @@ export class JobPump {
       onGap: (range) => this.#skip("done", range),
     });
     this.#takeoverEndOffset = options.state.workers.size > 0
-      ? options.log.nextOffset
+      ? options.log.stableOffset
       : 0;
     options.signal.addEventListener("abort", () => this.#cancelTimer());
   }
@@ -269,7 +269,7 @@ export class JobPump {
       const batch = readSingleRecord(log, offset);
       // A compaction that was running when it was turned off may remove a job.
       const isInGap = batch === undefined && log.mayHaveGaps &&
-        offset >= log.lowestOffset && offset < log.nextOffset;
+        offset >= log.lowestOffset && offset < log.stableOffset;
       return isInGap ? "lost" : batch;
     } catch (error) {
       if (!isUnreadable(error)) throw error;
@@ -365,7 +365,7 @@ export class JobPump {
     if (this.#isWaitingForRecords || !this.#needsMoreJobs) return;
     if (!this.#scanner.isAtEnd) return;
     this.#isWaitingForRecords = true;
-    log.whenReadable(toOffset(log.nextOffset), signal).then(() => {
+    log.whenReadable(toOffset(log.stableOffset), signal).then(() => {
       this.#isWaitingForRecords = false;
       this.run();
     }).catch(onFailure);

@@ -64,7 +64,7 @@ export class JobScanner {
 
   /** Whether all records of the log have been read. */
   get isAtEnd(): boolean {
-    return this.nextOffset >= this.#options.log.nextOffset;
+    return this.nextOffset >= this.#options.log.stableOffset;
   }
 
   /** Reads the next records, and adds their open jobs to the dispatcher. */
@@ -115,7 +115,7 @@ export class JobScanner {
       const request = {
         offset: toOffset(from),
         endOffset: toOffset(
-          Math.min(log.nextOffset, from + this.#recordsPerStep),
+          Math.min(log.stableOffset, from + this.#recordsPerStep),
         ),
         bytesMax: STEP_BYTES_MAX,
         headroomBytes: 0,
@@ -124,7 +124,7 @@ export class JobScanner {
       const batch = log.read(request);
       if (isCold(batch) || batch?.count !== 0) return batch;
       // Cross a gap in one step, however long it is.
-      return log.read({ ...request, endOffset: log.nextOffset, bytesMax: 1 });
+      return log.read({ ...request, endOffset: log.stableOffset, bytesMax: 1 });
     } catch (error) {
       if (!isUnreadable(error)) throw error;
       return findLostRange(error);

@@ -455,7 +455,7 @@ export class LeaderQueue {
 
   #isOpen(offset: number): boolean {
     const { finished, deadOffsets } = this.#state;
-    return offset < this.#options.log.nextOffset && !finished.has(offset) &&
+    return offset < this.#options.log.stableOffset && !finished.has(offset) &&
       !deadOffsets.has(offset);
   }
 
@@ -516,7 +516,7 @@ export class LeaderQueue {
   #checkClaim(name: string, job: HeldJob): "granted" | "lost" | "settled" {
     if (!this.#isCurrentEpoch(job)) return "lost";
     const { offset } = job;
-    if (offset < this.#options.log.nextOffset && !this.#isOpen(offset)) {
+    if (offset < this.#options.log.stableOffset && !this.#isOpen(offset)) {
       return isRunning(job) ? "lost" : "settled";
     }
     if (this.#isFailureCommitted(job)) return "settled";

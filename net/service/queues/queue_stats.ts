@@ -46,7 +46,7 @@ export function countJobs({ state, log, queue }: QueueStatsInput): JobCounts {
   );
   const open = Math.max(
     0,
-    finished.countOpenBelow(log.nextOffset) - trimmedCount - gapCount,
+    finished.countOpenBelow(log.stableOffset) - trimmedCount - gapCount,
   );
   // These jobs are deleted from the log, but may still complete or get a dead
   // letter.
@@ -70,8 +70,8 @@ export function countJobs({ state, log, queue }: QueueStatsInput): JobCounts {
 
 /** Returns a lower bound on the number of offsets without a record, from `from` on. */
 function countGapOffsets(log: ServedLog, from: number): number {
-  if (!log.mayHaveGaps || from >= log.nextOffset) return 0;
-  return log.nextOffset - from - log.countRecords(from);
+  if (!log.mayHaveGaps || from >= log.stableOffset) return 0;
+  return log.stableOffset - from - log.countRecords(from);
 }
 
 /**

@@ -156,7 +156,7 @@ export function toResponse(
   batch: RecordBatch,
   selection?: Selection,
 ): FetchResponse {
-  const response = { batch, nextOffset: log.nextOffset, logId: log.id };
+  const response = { batch, nextOffset: log.stableOffset, logId: log.id };
   return selection === undefined ? response : { ...response, selection };
 }
 
@@ -186,7 +186,8 @@ export async function openForReading(
   // An expired log may have been replaced during the barrier.
   checkLogId(group, expected, call.peer);
   const { consistency, start } = request;
-  const isBeyondEnd = start === "offset" && requiredEndOffset > log.nextOffset;
+  const isBeyondEnd = start === "offset" &&
+    requiredEndOffset > log.stableOffset;
   if (consistency === "local" && !isBeyondEnd) return { group, name, log };
   const level = consistency === "local" ? "linearizable" : consistency;
   const { forwarder } = group;
@@ -241,14 +242,14 @@ export function resolveStart(
   log: ServedLog,
   request: Pick<FetchRequest, "start" | "offset">,
 ): Offset | Cold {
-  const { lowestOffset, nextOffset } = log;
+  const { lowestOffset, stableOffset } = log;
   switch (request.start) {
     case "earliest":
       return lowestOffset;
     case "latest":
-      return nextOffset;
+      return stableOffset;
     case "tail":
-      return offset(Math.max(lowestOffset, nextOffset - request.offset));
+      return offset(Math.max(lowestOffset, stableOffset - request.offset));
     case "time":
       return log.offsetAtTime(request.offset);
     case "offset": {
@@ -296,10 +297,10 @@ export function keyFilterError(): ProglogError {
 
 /** Explains why a log has no readable record at or after an offset. */
 function describeRange(log: ServedLog, from: Offset): string {
-  const { lowestOffset, nextOffset, endOffset } = log;
+  const { lowestOffset, stableOffset, endOffset } = log;
   if (from >= lowestOffset && from < endOffset) {
-    return nextOffset < endOffset
-      ? `an open transaction withholds the records from offset ${nextOffset} on`
+    return stableOffset < endOffset
+      ? `an open transaction withholds the records from offset ${stableOffset} on`
       : `the records from there to offset ${endOffset - 1} were aborted`;
   }
   return endOffset === lowestOffset
@@ -308,7 +309,7 @@ function describeRange(log: ServedLog, from: Offset): string {
 }
 
 function outOfRangeError(log: ServedLog, from: Offset): ProglogError {
-  const { lowestOffset, nextOffset } = log;
+  const { lowestOffset, stableOffset } = log;
   return new ProglogError(
     "offset_out_of_range",
     `offset out of range: ${from} (${describeRange(log, from)})`,
@@ -316,7 +317,7 @@ function outOfRangeError(log: ServedLog, from: Offset): ProglogError {
       details: {
         offset: from,
         lowest_offset: lowestOffset,
-        highest_offset: nextOffset - 1,
+        highest_offset: stableOffset - 1,
       },
     },
   );

@@ -101,7 +101,7 @@ async function sendRecords(stream: StreamState): Promise<void> {
     call.batchBytesMax ?? Infinity,
   );
   const acceptsGaps = canReadGaps(request);
-  let end = request.stopsAtEnd ? log.nextOffset : NO_END;
+  let end = request.stopsAtEnd ? log.stableOffset : NO_END;
   const bytesMax = Math.max(batchBytesMax, CHUNK_BYTES_MIN);
   const { key } = request;
   // A key filter needs all append times, because its first match may be
@@ -138,7 +138,7 @@ async function sendRecords(stream: StreamState): Promise<void> {
         access.check();
         if (isStartRelative) from = offset(Math.max(from, log.lowestOffset));
         if (request.stopsAtEnd) end = extendEnd(log, end);
-        const isCatchingUp = !isTailing && from < log.nextOffset;
+        const isCatchingUp = !isTailing && from < log.stableOffset;
         return (isCatchingUp && group.catchUpPacer.deferIfDue()) ||
           readBatch(log, {
             appendTimes,
@@ -195,7 +195,7 @@ async function sendChunk(
   for (const batch of batches) {
     if (!hasCapacity) await waitForCapacity(sink);
     isPooled = batch === chunk;
-    const response = { batch, nextOffset: log.nextOffset, logId, isPooled };
+    const response = { batch, nextOffset: log.stableOffset, logId, isPooled };
     hasCapacity = sink.send(response);
   }
   if (!isPooled) call.buffers?.giveBack(chunk.buffer.buffer);

@@ -110,14 +110,14 @@ class TailReader implements TailWaiter {
     this.from = from;
     this.#context = context;
     this.#access = new ReadAccess(group, name, context.call);
-    this.#initialEnd = log.nextOffset;
+    this.#initialEnd = log.stableOffset;
   }
 
   /** Resolves when there is a record at `from`, or the call has ended. */
   async waitForRecord(): Promise<void> {
     const { call, opened: { log } } = this.#context;
     this.#checkReadable();
-    while (!call.isClosed && this.from >= log.nextOffset) {
+    while (!call.isClosed && this.from >= log.stableOffset) {
       await this.#waitAtTail();
       this.#checkReadable();
     }

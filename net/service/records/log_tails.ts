@@ -130,7 +130,7 @@ export class LogTail {
     this.#opened = opened;
     this.#shared = shared;
     this.#logId = group.replica.logs.findId(name);
-    this.#end = log.nextOffset;
+    this.#end = log.stableOffset;
     // A node without a leader may be partitioned, and its readers would stall.
     this.#unsubscribe = group.forwarder.onLeaderless(() => {
       if (this.#waiters.size === 0) return;
@@ -218,7 +218,7 @@ export class LogTail {
       if (group.replica.logs.findId(name) === this.#logId) {
         await log.whenReadable(this.#end, this.#interruption.signal);
       }
-      this.#end = offset(Math.max(this.#end, log.nextOffset));
+      this.#end = offset(Math.max(this.#end, log.stableOffset));
       return this.#isLeaderless ? leaderlessError(name) : undefined;
     } catch (error) {
       return error;

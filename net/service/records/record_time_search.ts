@@ -85,7 +85,7 @@ class RecordTimeSearch {
     this.#call = call;
     this.#restoreId = getRestoreId(group.replica);
     this.#index = group.recordTimes.acquire(this.#logId, this.#restoreId);
-    this.#endOffset = log.nextOffset;
+    this.#endOffset = log.stableOffset;
   }
 
   /** Returns the first record with a timestamp of at least `timeMs`. */

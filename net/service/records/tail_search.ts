@@ -33,7 +33,7 @@ export async function findTailOffset(
   count: number,
 ): Promise<Offset> {
   const { log } = search;
-  let end: number = log.nextOffset;
+  let end: number = log.stableOffset;
   let remaining = count;
   if (remaining === 0) return offset(end);
   for (let length = count; end - log.lowestOffset > remaining; length *= 2) {

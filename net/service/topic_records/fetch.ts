@@ -186,7 +186,7 @@ export class TopicFetch {
     const { replica } = this.#group;
     const isLagging = this.#position?.stopsAtEnd &&
       this.#position.partitions.some(({ partition, endOffset }) =>
-        endOffset > replica.logById(logIds[partition]!).nextOffset
+        endOffset > replica.logById(logIds[partition]!).stableOffset
       );
     if (!isLagging) return undefined;
     return new ProglogError(
@@ -295,7 +295,9 @@ export class TopicFetch {
     const logIds: LogId[] = [];
     for (const { partition, offset } of position.partitions) {
       const logId = topic.logIds[partition]!;
-      if (replica.logById(logId).nextOffset > offset) return Promise.resolve();
+      if (replica.logById(logId).stableOffset > offset) {
+        return Promise.resolve();
+      }
       logIds.push(logId);
     }
     if (hasTopicChanged()) return Promise.resolve();

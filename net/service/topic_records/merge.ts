@@ -88,7 +88,7 @@ export class Merge {
       const log = options.getLog(position.partition);
       const endOffset = extendEnd(
         log,
-        offset(Math.min(position.endOffset, log.nextOffset)),
+        offset(Math.min(position.endOffset, log.stableOffset)),
       );
       const state = { readCount: 0, chunk: undefined, heapIndex: 0 };
       this.#requeue({ position, log, endOffset, ...state });

@@ -43,7 +43,7 @@ export async function findStart(
     const id = topic.logIds[partition]!;
     const log = replica.logById(id);
     const { appendedMs } = replica.logs.get(id)!;
-    const endOffset = request.stopsAtEnd ? log.nextOffset : Infinity;
+    const endOffset = request.stopsAtEnd ? log.stableOffset : Infinity;
     return { partition, log, appendedMs, endOffset };
   });
   const searched = partitions.filter(({ partition }) =>
@@ -80,7 +80,7 @@ async function findOffsets(
     case "earliest":
       return partitions.map(({ log }) => log.lowestOffset);
     case "latest":
-      return partitions.map(({ log }) => log.nextOffset);
+      return partitions.map(({ log }) => log.stableOffset);
     case "offset":
       return partitions.map(({ log }) =>
         Math.min(Math.max(offset, log.lowestOffset), log.endOffset)
@@ -98,7 +98,7 @@ async function findOffsetsAtTime(
   partitions: readonly TailPartition[],
   timeMs: number,
 ): Promise<number[]> {
-  const offsets: number[] = partitions.map(({ log }) => log.nextOffset);
+  const offsets: number[] = partitions.map(({ log }) => log.stableOffset);
   await forEachConcurrently(
     partitions.entries().filter(([, { appendedMs }]) => appendedMs >= timeMs),
     CONCURRENT_SEARCHES,

@@ -63,7 +63,11 @@ export async function findTopicTail(
   );
   if (totalCount <= count) return partitions.map(({ log }) => log.lowestOffset);
   const scans = partitions.map(({ log, appendedMs: timeMs }, index): Scan => {
-    const range = { start: log.nextOffset, readFrom: log.nextOffset, width: 1 };
+    const range = {
+      start: log.stableOffset,
+      readFrom: log.stableOffset,
+      width: 1,
+    };
     return { index, log, ...range, stamps: [], timeMs, heapIndex: 0 };
   });
   const heap = new Heap<Scan>((a, b) =>

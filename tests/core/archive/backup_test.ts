@@ -121,7 +121,7 @@ Deno.test("a slow archive delays the freeing of segments only briefly", async ()
   for (const maxMs of [2_100, 100]) {
     await cluster.produce(20);
     assert.ok(
-      await cluster.time.settled(replica.trim(replica.nextOffset), maxMs) > 0,
+      await cluster.time.settled(replica.trim(replica.stableOffset), maxMs) > 0,
     );
   }
 });

@@ -35,7 +35,7 @@ async function eraseSource(cluster: ArchiveWorld) {
     { kind: "configure", change: { archiveKeepMs: 0 } },
     node,
   );
-  await cluster.time.settled(node.replica.trim(node.replica.nextOffset));
+  await cluster.time.settled(node.replica.trim(node.replica.stableOffset));
   await cluster.execute({ kind: "erase" }, node);
   await cluster.time.run(4_000);
   return node;

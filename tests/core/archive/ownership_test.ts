@@ -20,7 +20,7 @@ async function createPacked({ honoursConditions = true } = {}) {
 
 /** Deletes and erases all records of a node, and gives its sweeps time to run. */
 async function eraseAll(cluster: ArchiveWorld, node: WorldNode) {
-  await cluster.time.settled(node.replica.trim(node.replica.nextOffset));
+  await cluster.time.settled(node.replica.trim(node.replica.stableOffset));
   await cluster.execute({ kind: "erase" }, node);
   await cluster.time.run(20 * CHECK_INTERVAL_MS);
 }
@@ -291,7 +291,7 @@ async function dropHeadEntry(cluster: ArchiveWorld, node: WorldNode) {
   for (let n = 0; n < 40; n++) {
     await world.produce(node, [`${node.id}-`.padEnd(200, "x")]);
   }
-  await time.settled(node.replica.trim(offset(node.replica.nextOffset - 1)));
+  await time.settled(node.replica.trim(offset(node.replica.stableOffset - 1)));
   await world.stop(node.id);
   bucket.unreachableFrom.clear();
   return await cluster.openCopy(node.id);

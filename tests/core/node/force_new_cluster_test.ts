@@ -119,7 +119,7 @@ Deno.test("forceNewCluster() creates a single-node cluster that keeps all data a
   const change = { kind: "add_learner", member } as const;
   assert.ok((await world.time.settled(up.changeMembership(change))).ok);
   await world.time.until(() =>
-    world.node("d").replica.nextOffset === VALUES.length
+    world.node("d").replica.stableOffset === VALUES.length
   );
   await world.produce(world.node("b"), ["five"]);
   await world.stopAll();

@@ -51,7 +51,7 @@ Deno.test("whenReadable() on a follower immediately requests a deferred notifica
   await world.produce(leader, ["x"]);
   await world.time.run(NOTIFY_MS);
   assert.equal(
-    follower.replica.nextOffset,
+    follower.replica.stableOffset,
     0,
     "the follower does not know of the commit yet",
   );
@@ -71,7 +71,7 @@ Deno.test("readBarrier() on a follower does not wait for a heartbeat", async () 
     await world.time.run(NOTIFY_MS);
   });
   assert.equal(isFresh, true);
-  assert.equal(follower.replica.nextOffset, 1);
+  assert.equal(follower.replica.stableOffset, 1);
   // One heartbeat round confirms the read and carries the commit index.
   assert.deepEqual(kinds, {
     read_request: 1,
@@ -111,8 +111,8 @@ function tailLog({ replica }: WorldNode): number[] {
   const ends: number[] = [];
   const next = async (from: number): Promise<void> => {
     await replica.whenReadable(offset(from), NEVER_ABORTED);
-    ends.push(replica.nextOffset);
-    await next(replica.nextOffset);
+    ends.push(replica.stableOffset);
+    await next(replica.stableOffset);
   };
   next(0).catch(() => undefined);
   return ends;

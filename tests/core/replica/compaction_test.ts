@@ -38,10 +38,10 @@ async function createCluster(labels = {}, ids = IDS) {
   const read = async (name) => {
     const log = world.node(name).replica.log(id);
     const records = [];
-    for (let offset = log.lowestOffset; offset < log.nextOffset;) {
+    for (let offset = log.lowestOffset; offset < log.stableOffset;) {
       const request = {
         offset,
-        endOffset: log.nextOffset,
+        endOffset: log.stableOffset,
         bytesMax: 1_000,
         headroomBytes: 0,
       };

@@ -133,7 +133,7 @@ Deno.test("open() recovers from a power loss during a trim and a write", async (
     }
     const result = await world.produce(node, ["again"], producer);
     assert.deepEqual(result, { offset: 8, count: 1 }, `seed ${seed}`);
-    assert.equal(node.replica.nextOffset, 9);
+    assert.equal(node.replica.stableOffset, 9);
     await world.stop("a");
   }
 });

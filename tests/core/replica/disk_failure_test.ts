@@ -75,7 +75,7 @@ Deno.test("readBarrier() on a sole voter with a full disk succeeds only if its e
   // After the restart, the node cannot know that its record was committed.
   a.disk.capacityBytes -= 100;
   await world.restart("a");
-  assert.equal(a.replica.nextOffset, 0);
+  assert.equal(a.replica.stableOffset, 0);
   await assert.rejects(
     world.time.settled(a.replica.readBarrier("linearizable")),
     { code: "unavailable" },
@@ -98,7 +98,7 @@ Deno.test("a leader with a full disk steps down, and catches up once space is fr
   await world.produce(next, ["after"]);
   await world.time.run(2_000);
   assert.equal(leader.replica.status().role, "follower");
-  assert.equal(leader.replica.nextOffset, 1, "the next entry does not fit");
+  assert.equal(leader.replica.stableOffset, 1, "the next entry does not fit");
   leader.disk.capacityBytes = Infinity;
   await world.converge();
   assert.deepEqual(readValues(leader.replica), ["before", BIG, "after"]);

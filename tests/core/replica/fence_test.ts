@@ -72,8 +72,8 @@ Deno.test("fence() silences a leader, so that another node is elected", async ()
   before.replica.fence(undefined);
   await world.time.run(2_000);
   assert.equal(
-    before.replica.nextOffset,
-    next.replica.nextOffset,
+    before.replica.stableOffset,
+    next.replica.stableOffset,
     "it catches up",
   );
   await world.stopAll();

@@ -394,7 +394,7 @@ async function advanceStart(world: ReplicaWorld): Promise<void> {
   const leader = await world.leader();
   for (let n = 0; n < 5; n++) await world.produce(leader, ["x".repeat(600)]);
   const { replica } = leader;
-  await world.time.settled(replica.trim(offset(replica.nextOffset)));
+  await world.time.settled(replica.trim(offset(replica.stableOffset)));
   await world.time.run(1_000);
 }
 

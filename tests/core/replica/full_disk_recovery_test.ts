@@ -188,7 +188,7 @@ Deno.test("a leader with space rejects records when a majority has full disks, a
   assert.ok(results.some(({ status }) => status === "rejected"));
   assert.match(leader.replica.stats.appendBlocked, /no majority has space/);
   const log = leader.replica.log(busy);
-  await world.time.settled(log.trim(log.nextOffset));
+  await world.time.settled(log.trim(log.stableOffset));
   await untilWritable(world);
   for (const { replica } of followers) {
     assert.deepEqual(await world.readValues(replica.log(kept)), VALUES);
@@ -205,7 +205,7 @@ Deno.test("a follower with a full disk keeps its reserved space while the others
   full!.disk.setFreeBytes(0);
   for (const value of VALUES.slice(0, 20)) await append(world, busy, value);
   await world.time.run(10_000);
-  assert.equal(full!.replica.log(busy).nextOffset, COUNT);
+  assert.equal(full!.replica.log(busy).stableOffset, COUNT);
   // Sealing the active segment takes the size of a header, with some slack.
   assert.ok(reserveOf(full!) > 0.9 * RESERVE_BYTES);
   await world.stopAll();
@@ -266,7 +266,7 @@ Deno.test("writes continue while a retained log occupies 85% of the disk", async
   while (replica.sections.logs.sizeBytes < 0.85 * disk.capacityBytes) {
     await append(world, kept, value);
   }
-  const keptCount = replica.log(kept).nextOffset;
+  const keptCount = replica.log(kept).stableOffset;
   for (let n = 0; n < 100; n++) {
     await world.time.until(() => replica.stats.appendBlocked === "", 60_000);
     await append(world, busy, value);

@@ -85,7 +85,7 @@ class ModelLog {
     return this.logs.logs.startOffset(1);
   }
 
-  get nextOffset() {
+  get stableOffset() {
     return this.logs.appended.get(1)!.length;
   }
 
@@ -179,7 +179,7 @@ Deno.test("findLatestByKey() returns a record that was the newest during the cal
           if (action === "trim") {
             logs.startOffsets.set(
               1,
-              Math.min(log.nextOffset, log.lowestOffset + 9),
+              Math.min(log.stableOffset, log.lowestOffset + 9),
             );
           }
           if (action === "maintain") await log.unpackedKeys.maintain();

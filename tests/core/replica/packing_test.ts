@@ -74,8 +74,8 @@ function expected(id: LogId, count = 6): string[] {
 Deno.test("packing frees mostly dead segments on every node", async () => {
   const { world, leader, logs } = await createSparseLogs(IDS);
   await world.converge();
-  const { nextOffset } = leader.replica;
-  await world.time.settled(leader.replica.trim(offset(nextOffset - 2)));
+  const { stableOffset } = leader.replica;
+  await world.time.settled(leader.replica.trim(offset(stableOffset - 2)));
   assert.ok(leader.replica.stats.sizeBytes > 60_000);
   await world.time.run(30_000);
   for (const id of IDS) {
@@ -125,7 +125,7 @@ Deno.test("packed records keep their append time and can be found by it", async 
   await world.time.run(10_000);
   await produce(world, leader, { id: log, value: `${log}:7`, sequence: 7 });
   const times = [await timeOf(0), await timeOf(3), await timeOf(6)];
-  await world.time.settled(replica.trim(replica.nextOffset));
+  await world.time.settled(replica.trim(replica.stableOffset));
   await world.time.run(30_000);
   assert.ok(replica.stats.sizeBytes < 4 * SEGMENT_BYTES);
   assert.deepEqual([await timeOf(0), await timeOf(3), await timeOf(6)], times);
@@ -150,9 +150,9 @@ Deno.test("a trim during a job frees the segment that is being packed", async ()
   // Slow syncs leave time for a trim between two packs.
   leader.disk.beforeSync = () =>
     new Promise((resolve) => world.time.after(5, resolve));
-  await world.time.settled(replica.trim(replica.nextOffset));
+  await world.time.settled(replica.trim(replica.stableOffset));
   await world.time.until(() => replica.packStatus.runningJob === "pack");
-  await world.time.settled(old.trim(old.nextOffset));
+  await world.time.settled(old.trim(old.stableOffset));
   await world.time.run(10_000);
   assert.equal(leader.failure, undefined);
   assert.equal(replica.stats.segmentCount, 1);
@@ -175,7 +175,7 @@ Deno.test("dead bytes stay below 40% of the live bytes plus two segments", async
   const allowedBytes = 1.4 * replica.stats.sizeBytes + 2 * 10_000;
   for (let round = 0; round < 100; round++) {
     await world.produce(leader, Array(9).fill(value));
-    await world.time.settled(replica.trim(replica.nextOffset));
+    await world.time.settled(replica.trim(replica.stableOffset));
     await world.time.run(100);
     assert.ok(replica.stats.sizeBytes <= allowedBytes, `in round ${round}`);
   }
@@ -211,7 +211,7 @@ Deno.test("packed records survive a power loss with --fsync never", async () => 
   for (let n = 0; n < 40; n++) await world.produce(leader, ["x".repeat(500)]);
   await world.stop("a");
   const replica = await world.open("a");
-  await world.time.settled(replica.trim(replica.nextOffset));
+  await world.time.settled(replica.trim(replica.stableOffset));
   await world.time.until(() => replica.stats.segmentCount < 3, 60_000);
   world.crash("a", { nextU32: () => 0 });
   assert.deepEqual(await world.readValues((await world.open("a")).log(id)), [
@@ -234,7 +234,7 @@ Deno.test("packing frees dead segments although the live records decode to more 
     log.propose({ records, count: values.length, expansionBytes }),
   );
   for (let n = 0; n < 100; n++) await world.produce(leader, ["x".repeat(500)]);
-  await world.time.settled(replica.trim(replica.nextOffset));
+  await world.time.settled(replica.trim(replica.stableOffset));
   await world.time.run(30_000);
   assert.ok(replica.stats.sizeBytes < 4 * SEGMENT_BYTES);
   assert.deepEqual(await world.readValues(log), values);

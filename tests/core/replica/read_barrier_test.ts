@@ -17,7 +17,7 @@ Deno.test("readBarrier(linearizable) on a follower waits for acknowledged writes
   // Withhold the entry from this follower. The other two nodes commit it.
   world.filter = ({ kind, to }) => kind !== "append" || to !== follower.id;
   await world.produce(leader, ["x"]);
-  assert.equal(follower.replica.nextOffset, 0);
+  assert.equal(follower.replica.stableOffset, 0);
   let isFresh = false;
   const barrier = follower.replica.readBarrier("linearizable")
     .then(() => isFresh = true);

@@ -16,7 +16,7 @@ Deno.test("propose() on a sole voter returns the offsets of readable records", a
   const a = await world.leader();
   assert.deepEqual(await world.produce(a, ["x", "y"]), { offset: 0, count: 2 });
   assert.deepEqual(await world.produce(a, ["z"]), { offset: 2, count: 1 });
-  assert.equal(a.replica.nextOffset, 3);
+  assert.equal(a.replica.stableOffset, 3);
   assert.deepEqual(readValues(a.replica), ["x", "y", "z"]);
   await world.stopAll();
 });
@@ -98,11 +98,11 @@ Deno.test("whenReadable() resolves when a record is committed, not before", asyn
   });
   await world.time.run(150);
   assert.equal(isReadable, false, "no follower has acknowledged the record");
-  assert.equal(follower.replica.nextOffset, 0);
+  assert.equal(follower.replica.stableOffset, 0);
   world.filter = () => true;
   await world.time.settled(result);
   await world.time.until(() => isReadable);
-  assert.equal(follower.replica.nextOffset, 1);
+  assert.equal(follower.replica.stableOffset, 1);
   await world.stopAll();
 });
 

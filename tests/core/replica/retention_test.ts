@@ -357,8 +357,8 @@ async function checkKept(
       const timeMs = time.wallMs();
       if (!isOther) entries.push({ offset: accepted.offset, bytes, timeMs });
     }
-    const { nextOffset } = replica.log(other);
-    if (isTrimmed) await time.settled(replica.log(other).trim(nextOffset));
+    const { stableOffset } = replica.log(other);
+    if (isTrimmed) await time.settled(replica.log(other).trim(stableOffset));
     await time.run(waitMs);
     check(false);
   }

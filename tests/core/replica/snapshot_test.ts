@@ -182,7 +182,7 @@ Deno.test("a live record is unavailable, not deleted, while a snapshot is being 
   const { world, behind } = await createLaggingFollower({
     firstValues: ["x", "y"],
   });
-  assert.equal(behind.replica.nextOffset, 2);
+  assert.equal(behind.replica.stableOffset, 2);
   behind.disk.setFreeBytes(0);
   world.heal();
   await world.time.run(1_500);

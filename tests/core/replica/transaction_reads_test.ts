@@ -56,7 +56,7 @@ Deno.test("read() stops at the first open record and skips aborted ones on every
   await world.time.run(500);
   const replicas = [...world.nodes.values()].map((node) => node.replica);
   for (const log of replicas) {
-    assert.deepEqual([log.nextOffset, log.endOffset], [1, 4]);
+    assert.deepEqual([log.stableOffset, log.endOffset], [1, 4]);
     assert.equal(read(log, 0), "0:a");
     assert.equal(read(log, 2), undefined);
     assert.equal(read(log, 1, { includesOpen: true }), "1:x 2:b 3:y");
@@ -123,7 +123,7 @@ Deno.test("read() hides the rest of a transaction after a trim and a restart", a
   await world.stop("a");
   const restarted = await world.open("a");
   await world.leader();
-  assert.deepEqual([restarted.lowestOffset, restarted.nextOffset], [1, 1]);
+  assert.deepEqual([restarted.lowestOffset, restarted.stableOffset], [1, 1]);
   await settled(new DirectProducer(restarted).end("aborted"));
   assert.equal(read(restarted, 1), "2:a");
 });

@@ -621,7 +621,7 @@ for (
       for (const { group } of cluster.nodes.values()) {
         const log = group.log("");
         assert.ok(log !== undefined);
-        log.offsetAtTime = () => log.nextOffset;
+        log.offsetAtTime = () => log.stableOffset;
         Object.assign(group, { log: () => log });
       }
       const batches = client.consume({ ...range, follow: true });

@@ -465,7 +465,7 @@ testCold(
     await f.time.run(10_000);
     assert.equal(log.lowestOffset, 0);
     await setAgeLimit(3_000);
-    await f.time.until(() => log.lowestOffset === log.nextOffset);
+    await f.time.until(() => log.lowestOffset === log.stableOffset);
   },
   createColdDisk,
 );
@@ -568,7 +568,7 @@ async function appendDeadLetters(f) {
 function readRequeuedJobs(log) {
   const batch = log.read({
     offset: RECORD_COUNT,
-    endOffset: log.nextOffset,
+    endOffset: log.stableOffset,
     bytesMax: 100_000,
     headroomBytes: 0,
   });

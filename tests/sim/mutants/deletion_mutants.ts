@@ -73,7 +73,7 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
         "    return offset(this.#parts.sections.logs.startOffset(logId) ?? 0);",
       replace:
         `    let start = this.#parts.sections.logs.startOffset(logId) ?? 0;
-    while (!this.isResetting && start < this.nextOffset(logId) &&
+    while (!this.isResetting && start < this.stableOffset(logId) &&
       this.#parts.missing.includes(logId, start)) start += 1;
     return offset(start);`,
     }],

@@ -57,7 +57,7 @@ export const TRANSACTION_STORAGE_MUTANTS: readonly Mutant[] = [
     file: "net/service/admin/backup_operations.ts",
     find: "    end = updateEnd();\n    if (from >= end)",
     replace:
-      "    end = updateEnd();\n    if (from >= Math.min(end, log.nextOffset))",
+      "    end = updateEnd();\n    if (from >= Math.min(end, log.stableOffset))",
   }),
   mutant("backup_ignores_compaction_of_open_records", BACKUP_TEST, {
     file: "net/service/admin/backup_operations.ts",

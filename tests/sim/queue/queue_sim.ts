@@ -232,7 +232,7 @@ export class QueueSim {
         const log = withColdReads(this.#log.log(id), () => this.#missCache());
         return Object.create(log, {
           lowestOffset: { get: () => log.lowestOffset },
-          nextOffset: { get: () => log.nextOffset },
+          stableOffset: { get: () => log.stableOffset },
           mayHaveGaps: { get: () => log.mayHaveGaps },
           read: { value: log.read.bind(log) },
           whenReadable: { value: log.whenReadable.bind(log) },
@@ -322,9 +322,9 @@ export class QueueSim {
     if (id === undefined) return [];
     const log = this.#log.log(id);
     const letters: number[] = [];
-    for (let next = 0; next < log.nextOffset;) {
+    for (let next = 0; next < log.stableOffset;) {
       const batch = assertWarm(log.read({
-        ...{ offset: offsetOf(next), endOffset: log.nextOffset },
+        ...{ offset: offsetOf(next), endOffset: log.stableOffset },
         ...{ bytesMax: 1_000_000, headroomBytes: 0 },
       }));
       assert.ok(batch);

@@ -116,7 +116,7 @@ export function createHistoryAudit(
 ): Audit {
   return async (log, { node, isAbandoned }) => {
     const { id, disk } = node;
-    const { lowestOffset, nextOffset: end } = log;
+    const { lowestOffset, stableOffset: end } = log;
     history.deletions.checkStart(lowestOffset, { end, node: id });
     // Exercise the page cache as a client does.
     isColdAt(disk, log, lowestOffset);

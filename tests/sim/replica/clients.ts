@@ -125,7 +125,7 @@ export class Clients {
     // Exemption: after data loss, other nodes may hold records that the voters
     // lost, and will discard them.
     if (history.hasLostData && !isIntactVoter(node)) return;
-    const { lowestOffset = 0, nextOffset: end = 0 } = node.replica ?? {};
+    const { lowestOffset = 0, stableOffset: end = 0 } = node.replica ?? {};
     history.deletions.checkStart(lowestOffset, { end, node: node.id });
     for (const record of node.readNewRecords()) {
       history.recordRead(record, node.id);
@@ -292,10 +292,10 @@ export class Clients {
       if (incarnation !== node.incarnation) return;
       this.#cluster.countEvent(`read_${freshness}`);
       this.#observe(node);
-      const { nextOffset } = replica;
-      if (nextOffset >= floor) return;
+      const { stableOffset } = replica;
+      if (stableOffset >= floor) return;
       fail(
-        `Stale read: the log ends at ${nextOffset} on ${node.id}, expected at least ${floor}`,
+        `Stale read: the log ends at ${stableOffset} on ${node.id}, expected at least ${floor}`,
       );
     }, () => this.#cluster.countEvent("read_refused"))
       .catch((error) => this.#cluster.reportViolation(error));

@@ -76,7 +76,7 @@ export class CompactedLog {
   async check(node: CheckedNode): Promise<void> {
     const log = node.replica?.findLog(NAME);
     const end = Math.max(-1, ...this.#writesByOffset.keys()) + 1;
-    if ((log?.nextOffset ?? 0) < end) {
+    if ((log?.stableOffset ?? 0) < end) {
       fail(`Durability: ${NAME} ends before offset ${end} on ${node.id}`);
     }
     if (log === undefined) return;
@@ -148,7 +148,7 @@ export class CompactedLog {
   }
 
   async #checkLookup(log: AuditedLog, node: string, key: string) {
-    const end = log.nextOffset;
+    const end = log.stableOffset;
     const { signal } = new AbortController();
     const batch = await log.findLatest(utf8.encode(key), signal);
     const [record] = batch === undefined ? [] : decodeBatch(batch);
@@ -171,7 +171,7 @@ export class CompactedLog {
     isAbandoned = () => false,
   ): Promise<boolean> {
     const manifestName = replica?.packStatus.manifestName;
-    const end = log.nextOffset;
+    const end = log.stableOffset;
     const newest = new Map<string, number>();
     let count = 0;
     await scanLog({ disk, log, mayHaveGaps: true }, {

@@ -35,7 +35,7 @@ export async function checkRecords(
   if (log === undefined) return fail(`Convergence: ${id} is not up`);
   // Clients may append more records during the scan.
   const end = history.knownEnd;
-  const { nextOffset } = log;
+  const { stableOffset } = log;
   const values = new Map<number, string>();
   await scanLog({ disk, log }, {
     onRecord: (record) => {
@@ -48,7 +48,7 @@ export async function checkRecords(
   for (const offset of values.keys()) {
     if (offset < lowestOffset) values.delete(offset);
   }
-  const scanEnd = Math.max(nextOffset, lowestOffset + values.size);
+  const scanEnd = Math.max(stableOffset, lowestOffset + values.size);
   for (let offset: number = lowestOffset; offset < scanEnd; offset++) {
     if (!values.has(offset)) fail(`No gaps: ${id} lacks offset ${offset}`);
   }

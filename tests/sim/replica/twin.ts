@@ -192,8 +192,8 @@ export class Twin implements NodeObserver {
 
   async #eraseAll(replica: Replica): Promise<void> {
     await execute(replica, { kind: "configure", change: { archiveKeepMs: 0 } });
-    this.#trimmedEnd = Math.max(this.#trimmedEnd, replica.nextOffset);
-    await replica.trim(replica.nextOffset);
+    this.#trimmedEnd = Math.max(this.#trimmedEnd, replica.stableOffset);
+    await replica.trim(replica.stableOffset);
     await execute(replica, { kind: "erase" });
   }
 
@@ -333,9 +333,9 @@ export class Twin implements NodeObserver {
     end: number,
   ): Promise<void> {
     const name = TWIN_PREFIX + id;
-    const { lowestOffset, nextOffset } = replica!;
-    if (nextOffset !== end) {
-      fail(`Twin: ${name} ends at offset ${nextOffset}, not ${end}`);
+    const { lowestOffset, stableOffset } = replica!;
+    if (stableOffset !== end) {
+      fail(`Twin: ${name} ends at offset ${stableOffset}, not ${end}`);
     }
     if (lowestOffset > this.#trimmedEnd) {
       fail(`Twin: ${name} starts at offset ${lowestOffset}`);

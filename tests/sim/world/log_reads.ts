@@ -31,7 +31,7 @@ export interface SimRecord {
 /** One log on one node. */
 export interface LogSource {
   readonly disk: MemoryDisk;
-  readonly log: Pick<Replica, "lowestOffset" | "nextOffset" | "read">;
+  readonly log: Pick<Replica, "lowestOffset" | "stableOffset" | "read">;
   /** Whether the test has enabled compaction for the log. */
   readonly mayHaveGaps?: boolean;
   /** Whether the last offsets of the log may belong to aborted transactions. */
@@ -70,7 +70,7 @@ export function readBatch(
       headroomBytes: 0,
     }));
   if (isCold(batch)) return batch;
-  const isFinalGap = batch?.count === 0 && batch.baseOffset >= log.nextOffset;
+  const isFinalGap = batch?.count === 0 && batch.baseOffset >= log.stableOffset;
   if (isFinalGap && mayEndInGap) return [];
   if (batch === undefined || batch.count === 0) {
     return fail(
@@ -88,7 +88,7 @@ export function* readWarmRecords(
   source: LogSource,
   from: number,
 ): Generator<SimRecord> {
-  for (let next = from; next < source.log.nextOffset;) {
+  for (let next = from; next < source.log.stableOffset;) {
     const records = readBatch(source, next);
     if (isCold(records) || records.length === 0) return;
     yield* records;
@@ -112,7 +112,7 @@ export async function scanLog(
   let [next, coldCount] = [0, 0];
   while (!isAbandoned()) {
     next = Math.max(next, log.lowestOffset);
-    if (next >= log.nextOffset) return;
+    if (next >= log.stableOffset) return;
     const records = readBatch(source, next);
     if (!isCold(records)) {
       if (records.length === 0) return;

@@ -43,10 +43,10 @@ async function acceptLoss(cluster: ArchiveWorld, options = {}) {
 async function readAll({ time }: ArchiveWorld, { replica }: WorldNode, logId) {
   const log = replica.log(logId);
   const items: string[] = [];
-  for (let from: number = log.lowestOffset; from < log.nextOffset;) {
+  for (let from: number = log.lowestOffset; from < log.stableOffset;) {
     const request = {
       offset: offset(from),
-      endOffset: log.nextOffset,
+      endOffset: log.stableOffset,
       bytesMax: 1_000,
       headroomBytes: 0,
     };

@@ -117,7 +117,7 @@ Deno.test("a node that is catching up reports no loss of a pack that a later tri
     message.kind !== "append" ||
     (message.to === other.id
       ? message.entries.every(({ index }) => index <= trimIndex)
-      : lagging.instance?.nextOffset === 0);
+      : lagging.instance?.stableOffset === 0);
   await world.time.settled(leader.replica.trim(offset(VALUES.length)));
   await world.time.until(() => other.replica.packStatus.packCount === 0);
   const replica = await world.open(lagging.id);

@@ -65,7 +65,7 @@ Deno.test("a cluster writes version 1 until its manifest is large and the level 
       cluster.values,
     );
   }
-  await cluster.time.settled(leader.replica.trim(leader.replica.nextOffset));
+  await cluster.time.settled(leader.replica.trim(leader.replica.stableOffset));
   await packAll(cluster);
   for (const node of cluster.world.nodes.values()) {
     assert.deepEqual(listParts(node), []);

@@ -108,10 +108,10 @@ async function read(
 ) {
   const log = replica.log(logId);
   const lines: string[] = [];
-  for (let offset = log.lowestOffset; offset < log.nextOffset;) {
+  for (let offset = log.lowestOffset; offset < log.stableOffset;) {
     const request = {
       offset,
-      endOffset: log.nextOffset,
+      endOffset: log.stableOffset,
       bytesMax: 1_000,
       headroomBytes: 0,
     };
@@ -415,7 +415,7 @@ Deno.test("an erasure ends only after replacing a checkpoint that has the record
   await time.settled(node.replica.execute({ section: ATOMIC_WRITES, bytes }));
   await world.stop("a");
   const replica = await cluster.open("a");
-  await time.until(() => replica.nextOffset === 1);
+  await time.until(() => replica.stableOffset === 1);
   await time.settled(replica.trim(1));
   assert.ok(findFiles().some((path) => path.endsWith("/checkpoint")));
   await requestErasure(cluster);

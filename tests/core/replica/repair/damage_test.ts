@@ -57,11 +57,11 @@ Deno.test("a single node with a damaged entry starts and leads", async () => {
   killDamaged(world, a, 6);
   await world.open("a");
   assert.equal(a.replica.isLeader, true);
-  const end = a.replica.nextOffset;
+  const end = a.replica.stableOffset;
   const lost = readableOffsets(a.replica).lost;
   assert.equal(lost.length, 1);
   await world.produce(a, ["more"]);
-  assert.equal(a.replica.nextOffset, end + 1);
+  assert.equal(a.replica.stableOffset, end + 1);
   assert.match(a.warnings.join(), /found damaged entries/);
   assert.equal(a.replica.stats.damage[0]?.firstIndex, 6);
   assert.match(a.replica.stats.atRisk, /can no longer be recognized/);

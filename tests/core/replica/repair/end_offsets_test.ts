@@ -86,7 +86,7 @@ Deno.test("a follower passes no read barrier until it has replayed its damaged e
   await world.open(follower.id);
   const readEnd = () =>
     follower.replica.readBarrier("linearizable").then(
-      () => follower.replica.nextOffset,
+      () => follower.replica.stableOffset,
       (error) => error.code,
     );
   // The repair cannot be written.
@@ -103,8 +103,8 @@ Deno.test("offsets continue after a damaged entry that was dropped before the ne
   const { world, a } = await createNode();
   await startDamaged(world, a, /checkpoint$/);
   // The node cannot count the damaged record.
-  assert.equal(a.replica.nextOffset, 2);
-  await world.time.settled(a.replica.trim(a.replica.nextOffset));
+  assert.equal(a.replica.stableOffset, 2);
+  await world.time.settled(a.replica.trim(a.replica.stableOffset));
   await world.time.until(() => a.replica.stats.atRisk === "");
   await world.restart("a");
   assert.equal((await world.produce(a, ["4"])).offset, 3);
@@ -130,7 +130,7 @@ Deno.test("without a segment index or entry header, appends are rejected until a
   await assert.rejects(world.produce(a, ["4"]), isUnknownEndError);
   assert.deepEqual(readableOffsets(a.replica), { read: [0, 1], lost: [] });
 
-  await world.time.settled(a.replica.trim(a.replica.nextOffset));
+  await world.time.settled(a.replica.trim(a.replica.stableOffset));
   await world.time.until(() => a.replica.stats.atRisk === "");
   const accepted = await world.produce(a, ["4"]);
   assert.ok(accepted.offset >= 3, `got ${accepted.offset}`);

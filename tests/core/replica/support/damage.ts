@@ -72,7 +72,7 @@ export function readableOffsets(
   const lost: number[] = [];
   for (
     let position = replica.lowestOffset;
-    position < replica.nextOffset;
+    position < replica.stableOffset;
     position++
   ) {
     try {

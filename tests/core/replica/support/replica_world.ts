@@ -298,7 +298,7 @@ export class ReplicaWorld {
       );
       const logPositions = running.map((replica) => {
         const { commitIndex, lastIndex } = replica.status();
-        return `${commitIndex} ${lastIndex} ${replica.nextOffset}`;
+        return `${commitIndex} ${lastIndex} ${replica.stableOffset}`;
       });
       return new Set(logPositions).size === 1;
     };
@@ -425,7 +425,7 @@ export function encodeValues(values: readonly string[]): Uint8Array {
   );
 }
 
-type ReadableLog = Pick<Replica, "lowestOffset" | "nextOffset" | "read">;
+type ReadableLog = Pick<Replica, "lowestOffset" | "stableOffset" | "read">;
 
 /** Returns the values of all committed records in a log. No read may be cold. */
 export function readValues(log: ReadableLog): string[] {
@@ -436,7 +436,7 @@ export function readValues(log: ReadableLog): string[] {
 
 /** Adds the values from an offset on to `values`, up to the first cold read. */
 function readWarmValues(log: ReadableLog, from: number, values: string[]) {
-  for (let next = offset(from); next < log.nextOffset;) {
+  for (let next = offset(from); next < log.stableOffset;) {
     const batch = log.read({
       offset: next,
       bytesMax: 1_000,

@@ -213,5 +213,5 @@ Deno.test("Produce quickly strips the offsets of 150,000 records", async () => {
   await assertCheap(async () => {
     await pair.client.unary("/log.v1.Log/Produce", message);
   });
-  assert.equal(log.nextOffset, 3 * REQUEST_RECORDS_MAX);
+  assert.equal(log.stableOffset, 3 * REQUEST_RECORDS_MAX);
 });

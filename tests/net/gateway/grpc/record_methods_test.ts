@@ -165,7 +165,7 @@ Deno.test("Produce with a repeated sequence appends once and returns the origina
   assert.equal((await first).offset, 0n);
   assert.equal((await duplicate).offset, 0n);
   assert.equal((await produce(service, request)).offset, 0n);
-  assert.equal(service.log.nextOffset, 1);
+  assert.equal(service.log.stableOffset, 1);
 });
 
 Deno.test("Produce that skips a sequence is ABORTED and names the expected one", async () => {
@@ -186,7 +186,7 @@ Deno.test("idempotency keys survive a power loss", async () => {
   service.disk.crash({ nextU32: () => 0 });
   const reopened = await makeLogService(service.disk);
   assert.equal((await produce(reopened, request)).offset, 0n);
-  assert.equal(reopened.log.nextOffset, 1);
+  assert.equal(reopened.log.stableOffset, 1);
 });
 
 Deno.test("Produce on a full disk is UNAVAILABLE, reads continue, and appends resume when there is space", async () => {
@@ -226,7 +226,7 @@ Deno.test("an acknowledgement waits for the sync of its record", async () => {
   );
   await turns(50);
   assert.equal(isAcknowledged, false);
-  assert.equal(service.log.nextOffset, 0, "readable before it is durable");
+  assert.equal(service.log.stableOffset, 0, "readable before it is durable");
   sync.resolve();
   await produced;
 });

@@ -24,7 +24,7 @@ function limitBytes({ limits }: TestBroker, max = BYTES_PER_SECOND): void {
 }
 
 function countRecords({ node }: TestBroker): number {
-  return node.replica.findLog("a")!.nextOffset;
+  return node.replica.findLog("a")!.stableOffset;
 }
 
 for (const connectionCount of [1, 10]) {

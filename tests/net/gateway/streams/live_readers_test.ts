@@ -34,7 +34,7 @@ function createLog() {
     get endOffset() {
       return records.length;
     },
-    get nextOffset() {
+    get stableOffset() {
       return records.length;
     },
     readBarrier: () => Promise.resolve(),
@@ -254,7 +254,7 @@ Deno.test("readers that join, stall and leave at any time receive the text that 
         for (const reader of readers) {
           assert.equal(reader.text, text.replace(/\r\n?/g, "\n"));
           assert.deepEqual(reader.control, {
-            streamNextOffset: formatOffset(log.nextOffset - 1),
+            streamNextOffset: formatOffset(log.stableOffset - 1),
             streamClosed: true,
             upToDate: true,
           });

@@ -24,7 +24,7 @@ const VALUE = new Uint8Array(100_000);
 class ListLog {
   id = 1;
   lowestOffset = 0;
-  nextOffset = 0;
+  stableOffset = 0;
   packedOffset = 0;
   mayHaveGaps = true;
   /** The live records. `timeMs` is the expected timestamp, or -1 for none. */
@@ -40,7 +40,7 @@ class ListLog {
       flags: { 0: 4, [-1]: 8 }[timeMs],
     };
     const appendTimeMs = isAppendTime ? timeMs : 1_000_000;
-    const offset = this.nextOffset++;
+    const offset = this.stableOffset++;
     this.records.push({ offset, timeMs, appendTimeMs, fields });
   }
 
@@ -138,7 +138,7 @@ Deno.test("findByRecordTime() agrees with a scan after appends, trims and compac
         for (const [timeMs, isAppendTime] of appended) {
           log.append(timeMs, { isAppendTime });
         }
-        log.trim(Math.min(log.lowestOffset + trimmed, log.nextOffset));
+        log.trim(Math.min(log.lowestOffset + trimmed, log.stableOffset));
         for (const offset of removed) log.remove(offset);
         const targets = [...times.map((timeMs) => ({ timeMs })), "max"];
         assert.deepEqual(

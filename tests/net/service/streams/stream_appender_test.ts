@@ -381,7 +381,7 @@ Deno.test("a full queue rejects further appends, and stores those that it holds"
     message: /4096 appends are already queued/,
   });
   await time.settled(Promise.all(appends));
-  assert.equal(cluster.log(leader.id).nextOffset, STREAM_QUEUE_APPENDS_MAX);
+  assert.equal(cluster.log(leader.id).stableOffset, STREAM_QUEUE_APPENDS_MAX);
 });
 
 Deno.test("the memory limit of the queues includes the conditions of an append", async () => {

@@ -86,6 +86,7 @@ export const FEATURES = {
     name: "transactions",
     section: ATOMIC_WRITES,
   },
+  recoveryGuards: { level: 10, version: "0.7.0", name: "recovery guards" },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 /** The highest level that this version supports. */

@@ -265,7 +265,9 @@ export class ReadyWorker {
     readyNumber: number,
     { hardState, entries }: Persist<EntryProposal>,
   ): boolean {
-    const { leadership } = this.#parts;
+    const { leadership, recovered: { log } } = this.#parts;
+    // The messages of this `Ready` read its entries back, and must not block.
+    if (entries.length > 0) log.markBatchStart();
     this.syncer.recordWrite(readyNumber, hardState);
     if (hardState !== undefined) leadership.term = hardState.term;
     try {

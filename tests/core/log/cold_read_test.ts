@@ -292,3 +292,34 @@ Deno.test("dropBefore() cancels the rebuild of a dropped segment's index", async
   await log.close();
   assert.equal(disk.openFiles, 0);
 });
+
+Deno.test("entriesFrom() reads any entry of the latest batch without blocking", async () => {
+  for (const segmentBytesMax of [9 * KIB, MIB]) {
+    const { disk, device, pageCache } = createColdDisk();
+    const shape = { logCount: 1, recordCount: 50, valueBytes: 30 };
+    const log = await openLog(disk, { ...shape, segmentBytesMax });
+    for (let batch = 0; batch < 10; batch++) {
+      const firstIndex = log.lastIndex + 1;
+      pageCache.evict();
+      log.markBatchStart();
+      for (let index = firstIndex; index < firstIndex + 40; index++) {
+        log.append({
+          index: logIndex(index),
+          term: term(1),
+          kind: "data",
+          logId: 1 as never,
+          baseOffset: offset(index - 1),
+          recordCount: 1,
+          appendTimeMs: index,
+          records: encodeRecords([{ value: new Uint8Array(100) }]),
+        });
+      }
+      // In descending order, no read can resume where another one ended.
+      for (let from = log.lastIndex; from >= firstIndex; from--) {
+        const read = log.entriesFrom({ from, bytesMax: 1, countMax: 1 });
+        assert.equal(read?.lastIndex, from);
+      }
+    }
+    assert.equal(device.blockingReads, 0);
+  }
+});

@@ -8,6 +8,7 @@ import { CONSUMER_GROUP_MUTANTS } from "./consumer_group_mutants.ts";
 import { CONSUMER_MUTANTS } from "./consumer_mutants.ts";
 import { DELETION_MUTANTS } from "./deletion_mutants.ts";
 import { FEATURE_LEVEL_MUTANTS } from "./feature_level_mutants.ts";
+import { DISK_MUTANTS } from "./disk_mutants.ts";
 import { GAP_MUTANTS } from "./gap_mutants.ts";
 import { IDENTITY_MUTANTS } from "./identity_mutants.ts";
 import { FETCH_MUTANTS } from "./fetch_mutants.ts";
@@ -72,6 +73,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...COMPACTION_MUTANTS,
   ...WORKER_MUTANTS,
   ...MANIFEST_MUTANTS,
+  ...DISK_MUTANTS,
   ...GAP_MUTANTS,
   ...TRANSACTION_STATE_MUTANTS,
   ...PACK_MUTANTS,

@@ -73,7 +73,7 @@ export interface ServedLog {
   read(request: CommittedReadRequest): RecordBatch | undefined | Cold;
   /**
    * Returns the offset of the first record appended at or after a time,
-   * `nextOffset` if there is none, or `Cold`. Throws `unavailable` if this node
+   * `stableOffset` if there is none, or `Cold`. Throws `unavailable` if this node
    * lacks records that the search needs.
    */
   offsetAtTime(timeMs: number): Offset | Cold;

@@ -1,10 +1,12 @@
 /**
  * Runs the commands of docs/runbook.md and the backup of docs/storage.md, each
- * on a cluster in the state that its section describes.
+ * on a cluster in the state that its section describes. Transactions commit and
+ * abort throughout, and one is open during each procedure.
  */
 import assert from "node:assert/strict";
 import { rm } from "node:fs/promises";
 import { Cluster } from "./support/cluster.ts";
+import { Ledger } from "./support/ledger.ts";
 import {
   readShellBlocks,
   runShell,
@@ -33,7 +35,7 @@ const ON_MACHINES = ["Add, replace, move", "Upgrade and roll back"];
  */
 const SECTIONS: readonly [
   heading: string,
-  test: (cluster: Cluster, run: Run) => Promise<void>,
+  test: (cluster: Cluster, run: Run, ledger: Ledger) => Promise<void>,
 ][] = [
   ["First look", async (cluster, run) => {
     const output = await run();
@@ -93,7 +95,8 @@ Deno.test("docs/runbook.md: every command has the documented effect", async (t) 
     [...SECTIONS.map(([heading]) => heading), ...ON_MACHINES].sort(),
   );
   await Workspace.use(async (workspace) => {
-    const cluster = await Cluster.start(workspace);
+    const cluster = await Cluster.start(workspace, { hasKafka: true });
+    await using ledger = await Ledger.start(cluster);
     await cluster.run("logs", "create", LOG);
     for (const log of [LOG, "default"]) {
       const values = ["produce", "a", "b", "c", "--log", log];
@@ -110,9 +113,16 @@ Deno.test("docs/runbook.md: every command has the documented effect", async (t) 
           addresses,
         });
       };
-      const passed = await t.step(heading, () => test(cluster, run));
+      const passed = await t.step(heading, async () => {
+        const finishTransfer = await ledger.open();
+        await test(cluster, run, ledger);
+        // Only a procedure that may lose history fences the producers.
+        assert.equal(await finishTransfer(), heading !== "Lost majority");
+        await ledger.untilCommitted();
+      });
       if (!passed) return;
     }
+    await ledger.check({ mayLose: true });
   });
 });
 
@@ -121,13 +131,22 @@ function listAddresses(cluster: Cluster): string[] {
 }
 
 /** Backs up the cluster and restores the backup into a separate cluster. */
-async function checkBackup(cluster: Cluster, run: Run): Promise<void> {
+async function checkBackup(
+  cluster: Cluster,
+  run: Run,
+  ledger: Ledger,
+): Promise<void> {
   const { workspace } = cluster;
   const other = await workspace.agent({ name: "other", args: ["--bootstrap"] });
   const values = { NEW: `127.0.0.1:${other.rpcPort}` };
   await run(values);
   const restored = await workspace.run(["consume", ...other.address]);
   assert.equal(restored.stdout, "a\nb\nc\n", restored.stderr);
+  const transfers = await ledger.checkCopy({
+    run: async (...args) =>
+      (await workspace.run([...args, ...other.address])).stdout,
+  });
+  assert.ok(transfers.includes("transfer-1"));
   await other.stop("SIGTERM");
 }
 

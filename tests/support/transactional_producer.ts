@@ -1,5 +1,4 @@
 /** A minimal transactional Kafka producer, with which a test leaves a transaction open. */
-import assert from "node:assert/strict";
 import {
   INIT_PRODUCER_ID,
   PRODUCE,
@@ -17,6 +16,20 @@ import { type CodecName, compressBatch } from "./kafka_compression.ts";
 const TIMEOUT_MS = 900_000;
 const TRANSACTIONAL_ATTRIBUTE = 0x10;
 
+type Connection = Pick<KafkaClient, "request">;
+
+/** An error code in a response. */
+export class KafkaError extends Error {
+  constructor(readonly code: number) {
+    super(`The broker returned error ${code}`);
+  }
+
+  /** Throws unless the code is 0. */
+  static check(code: number): void {
+    if (code !== 0) throw new KafkaError(code);
+  }
+}
+
 interface Identity {
   readonly transactionalId: string;
   readonly producerId: bigint;
@@ -25,13 +38,13 @@ interface Identity {
 
 /** A producer on one connection to the leader. It does not retry. */
 export class TransactionalProducer {
-  readonly #kafka: KafkaClient;
+  readonly #kafka: Connection;
   readonly identity: Identity;
   readonly #sequences = new Map<string, number>();
 
   /** Initializes a transactional ID, with a timeout of 15 minutes. */
   static async start(
-    kafka: KafkaClient,
+    kafka: Connection,
     transactionalId: string,
   ): Promise<TransactionalProducer> {
     const { errorCode, producerId, producerEpoch } = await kafka.request(
@@ -39,7 +52,7 @@ export class TransactionalProducer {
       1,
       { transactionalId, transactionTimeoutMs: TIMEOUT_MS },
     );
-    assert.equal(errorCode, 0);
+    KafkaError.check(errorCode);
     return new TransactionalProducer(kafka, {
       transactionalId,
       producerId,
@@ -48,7 +61,7 @@ export class TransactionalProducer {
   }
 
   /** Resumes an initialized producer. Its sequence numbers restart at 0. */
-  constructor(kafka: KafkaClient, identity: Identity) {
+  constructor(kafka: Connection, identity: Identity) {
     this.#kafka = kafka;
     this.identity = identity;
   }
@@ -63,7 +76,7 @@ export class TransactionalProducer {
       ...this.identity,
       topics: [{ name, partitions: [partition] }],
     });
-    assert.equal(added.topics[0].partitions[0].errorCode, 0);
+    KafkaError.check(added.topics[0].partitions[0].errorCode);
     if (values.length === 0) return;
     const batch = this.#buildBatch(`${name}/${partition}`, values, key);
     const records = codec ? compressBatch(batch, codec) : batch;
@@ -73,7 +86,7 @@ export class TransactionalProducer {
       timeoutMs: TIMEOUT_MS,
       topics: [{ name, partitions: [{ partitionIndex: partition, records }] }],
     });
-    assert.equal(topics[0].partitions[0].errorCode, 0);
+    KafkaError.check(topics[0].partitions[0].errorCode);
   }
 
   /** Adds a group's offset in partition 0 of a topic to the transaction. */
@@ -90,7 +103,7 @@ export class TransactionalProducer {
       ...fields,
       topics: [{ name: topic, partitions: [{ committedOffset: offset }] }],
     });
-    assert.equal(topics[0].partitions[0].errorCode, 0);
+    KafkaError.check(topics[0].partitions[0].errorCode);
   }
 
   /** Commits the transaction, and returns the error code. */
@@ -102,7 +115,9 @@ export class TransactionalProducer {
   /** Aborts the transaction. */
   async abort(): Promise<void> {
     const request = { ...this.identity, committed: false };
-    assert.equal((await this.#kafka.request(END_TXN, 3, request)).errorCode, 0);
+    KafkaError.check(
+      (await this.#kafka.request(END_TXN, 3, request)).errorCode,
+    );
   }
 
   #buildBatch(

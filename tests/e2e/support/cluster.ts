@@ -53,6 +53,8 @@ interface Ports {
 export interface ClusterOptions {
   /** The number of nodes. Defaults to 3. */
   readonly count?: number;
+  /** Whether each node listens for Kafka clients. */
+  readonly hasKafka?: boolean;
   /** Returns extra arguments that the agent receives on every start. */
   readonly args?: (name: string) => string[];
   /** Returns the data directory. Defaults to a directory in the workspace. */
@@ -80,6 +82,7 @@ export class Cluster {
   readonly names: readonly string[];
   readonly #options: ClusterOptions;
   readonly #ports = new Map<string, Ports>();
+  readonly #kafkaPorts = new Map<string, number>();
   readonly #agents = new Map<string, AgentProcess>();
 
   private constructor(workspace: Workspace, options: ClusterOptions) {
@@ -125,12 +128,17 @@ export class Cluster {
     for (const name of names.length > 0 ? names : this.names) {
       const rpcPort = await freePort();
       this.#ports.set(name, { rpcPort, gossipPort: await freePort() });
+      if (this.#options.hasKafka) this.#kafkaPorts.set(name, await freePort());
     }
   }
 
   /** Starts or restarts a node, reusing its data directory. */
   async launch(name: string, args: string[] = []): Promise<AgentProcess> {
     const { dataDirectory, args: commonArgs, env, program } = this.#options;
+    const kafkaPort = this.#kafkaPorts.get(name);
+    const kafkaArgs = kafkaPort
+      ? ["--kafka-addr", `127.0.0.1:${kafkaPort}`]
+      : [];
     const agent = await this.workspace.agent({
       name,
       ...this.location(name),
@@ -138,7 +146,7 @@ export class Cluster {
       ...(dataDirectory && { dataDirectory: dataDirectory(name) }),
       ...(env && { env: env(name) }),
       ...(program && { program: program(name) }),
-      args: [...commonArgs?.(name) ?? [], ...args],
+      args: [...kafkaArgs, ...commonArgs?.(name) ?? [], ...args],
     });
     this.#agents.set(name, agent);
     return agent;
@@ -172,6 +180,11 @@ export class Cluster {
       "--addr",
       `${this.location(name).host}:${this.#ports.get(name)?.rpcPort}`,
     ]);
+  }
+
+  /** The Kafka ports of all nodes, on loopback. */
+  get kafkaPorts(): number[] {
+    return [...this.#kafkaPorts.values()];
   }
 
   /** Returns the names of all nodes except the given ones. */

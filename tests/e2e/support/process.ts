@@ -114,6 +114,17 @@ export class Workspace {
     return join(this.directory, name);
   }
 
+  /** Returns the PEM texts with which a subject connects over mutual TLS. */
+  readCredentials(subject = "root"): { ca: string; cert: string; key: string } {
+    const read = (name: string) =>
+      Deno.readTextFileSync(this.path(`config/${name}.pem`));
+    return {
+      ca: read("ca"),
+      cert: read(`${subject}-client`),
+      key: read(`${subject}-client-key`),
+    };
+  }
+
   /** Runs a CLI command and waits for it to exit. */
   async run(args: string[], options: RunOptions = {}): Promise<CommandResult> {
     const { stdin: input = "", env, namespace, program } = options;

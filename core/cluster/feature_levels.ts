@@ -87,6 +87,16 @@ export const FEATURES = {
     section: ATOMIC_WRITES,
   },
   recoveryGuards: { level: 10, version: "0.7.0", name: "recovery guards" },
+  deletionGuards: {
+    level: 10,
+    version: "0.7.0",
+    name: "the replicated clock and erasure deadline",
+  },
+  producerFences: {
+    level: 10,
+    version: "0.7.0",
+    name: "the fences of evicted producers",
+  },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 /** The highest level that this version supports. */

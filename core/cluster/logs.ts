@@ -437,6 +437,14 @@ export class Logs implements ReplicatedState {
     return latestMs;
   }
 
+  /** Lowers the latest append times to `timeMs`, so that wrong ones delay no expiry. */
+  limitAppendTimes(timeMs: number): void {
+    const { appendedMs } = this.#table;
+    this.#table.forEachRow((row) => {
+      appendedMs[row] = Math.min(appendedMs[row]!, Math.floor(timeMs));
+    });
+  }
+
   /** Returns the names of all logs in no particular order. */
   names(): Iterable<string> {
     return this.#table.names();

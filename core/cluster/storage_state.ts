@@ -1,7 +1,7 @@
 /**
  * The storage section of the replicated state: the storage settings, the last
- * published manifest, and the last request to erase deleted records. It
- * describes one cluster, so backups omit it. The layouts are permanent.
+ * published manifest, the requests to erase deleted records, and the trusted
+ * time. It describes one cluster, so backups omit it. The layouts are permanent.
  */
 import { unreachable } from "../assert.ts";
 import { EMPTY_BYTES } from "../bytes/bytes.ts";
@@ -10,6 +10,7 @@ import {
   decode,
   encode,
   type Layout,
+  optional,
   optionalVarint,
   struct,
   text,
@@ -31,6 +32,11 @@ import type {
   CommittedEntry,
   ReplicatedState,
 } from "./replicated_state.ts";
+import {
+  CLOCK_STATE,
+  type ClockState,
+  getLatestTimeMs,
+} from "./trusted_time.ts";
 
 /** The tag of this section. It is permanent. */
 export const STORAGE = 7;
@@ -66,6 +72,9 @@ export interface Erasure {
   /** The deletions that had happened by then. */
   readonly mark: DeletionMark;
 }
+
+/** The position and the time of a request to erase deleted records. */
+export type ErasureRequest = Pick<Erasure, "index" | "timeMs">;
 
 /**
  * A prefix that replaces a cluster's ID in the archive. It does not apply to a
@@ -110,6 +119,10 @@ const MANIFEST: Layout<ManifestReference> = struct({
   index: LOG_INDEX,
 });
 const FORK: Layout<Fork> = struct({ clusterId: text, prefix: text });
+const ERASURE_REQUEST: Layout<ErasureRequest> = struct({
+  index: LOG_INDEX,
+  timeMs: varint,
+});
 
 const COMMAND = union({
   configure: variant(1, { change: SETTINGS }),
@@ -120,6 +133,10 @@ const COMMAND = union({
   relocate: variant(5, { address: ADDRESS }),
   /** Moves to a new prefix. It needs the level of `FEATURES.archiveFork`. */
   fork: variant(6, { fork: FORK }),
+  /** Saves the leader's clock. It needs the level of `FEATURES.deletionGuards`. */
+  clock: variant(7, { state: CLOCK_STATE }),
+  /** Like "erase", while an earlier request is unfinished. It needs the same level. */
+  extend_erasure: variant(8, { oldest: ERASURE_REQUEST }),
 });
 
 const SECTION = struct({
@@ -133,8 +150,14 @@ const SECTION = struct({
   }),
   resetIndex: LOG_INDEX,
   fork: trailing(FORK),
+  guards: trailing(struct({
+    clock: optional(CLOCK_STATE),
+    unfinishedErasure: optional(ERASURE_REQUEST),
+  })),
 });
 
+/** The placeholder for an absent fork that other fields follow. */
+const NO_FORK: Fork = { clusterId: "", prefix: "" };
 const NO_ARCHIVE: ArchiveAddress = { url: "", endpoint: "", region: "" };
 const NO_MANIFEST: ManifestReference = {
   name: "",
@@ -156,6 +179,8 @@ export class StorageState implements ReplicatedState {
   #erasure = NO_ERASURE;
   #resetIndex = logIndex(0);
   #fork: Fork | undefined;
+  #clock: ClockState | undefined;
+  #unfinishedErasure: ErasureRequest | undefined;
 
   constructor(logs: Logs) {
     this.#logs = logs;
@@ -184,6 +209,16 @@ export class StorageState implements ReplicatedState {
   /** The last request to erase deleted records. */
   get erasure(): Erasure {
     return this.#erasure;
+  }
+
+  /** The oldest request that some member had not finished at the last request. */
+  get oldestErasure(): ErasureRequest {
+    return this.#unfinishedErasure ?? this.#erasure;
+  }
+
+  /** The state of the leader's clock when it was last saved, if it ever was. */
+  get clock(): ClockState | undefined {
+    return this.#clock;
   }
 
   /**
@@ -230,11 +265,21 @@ export class StorageState implements ReplicatedState {
         return undefined;
       case "publish":
         return this.#publish(command.manifest, entry);
-      case "erase": {
+      case "erase":
+      case "extend_erasure": {
         const { index, appendTimeMs: timeMs } = entry;
         this.#erasure = { index, timeMs, mark: this.#logs.deletionMark };
+        this.#unfinishedErasure = command.kind === "erase"
+          ? undefined
+          : command.oldest;
         return undefined;
       }
+      case "clock":
+        this.#clock = command.state;
+        this.#logs.limitAppendTimes(
+          Math.max(getLatestTimeMs(command.state), entry.appendTimeMs),
+        );
+        return undefined;
       case "fork":
         this.#fork = command.fork;
         return undefined;
@@ -261,13 +306,16 @@ export class StorageState implements ReplicatedState {
 
   /** Encodes the section, which is empty until it is first used. */
   encode(): Uint8Array {
+    const [clock, unfinishedErasure] = [this.#clock, this.#unfinishedErasure];
+    const guards = (clock ?? unfinishedErasure) && { clock, unfinishedErasure };
     const bytes = encode(SECTION, {
       settings: this.#settings,
       archive: this.#archive,
       published: this.#published,
       erasure: this.#erasure,
       resetIndex: this.#resetIndex,
-      fork: this.#fork,
+      fork: this.#fork ?? (guards && NO_FORK),
+      guards,
     });
     return bytes.every((byte) => byte === 0) ? EMPTY_BYTES : bytes.slice();
   }
@@ -280,6 +328,8 @@ export class StorageState implements ReplicatedState {
     this.#erasure = NO_ERASURE;
     this.#resetIndex = logIndex(0);
     this.#fork = undefined;
+    this.#clock = undefined;
+    this.#unfinishedErasure = undefined;
     if (bytes.length === 0) return;
     const section = decode(SECTION, bytes, "the storage state of a group");
     this.#settings = section.settings;
@@ -287,7 +337,9 @@ export class StorageState implements ReplicatedState {
     this.#published = section.published;
     this.#erasure = section.erasure;
     this.#resetIndex = section.resetIndex;
-    this.#fork = section.fork;
+    this.#fork = section.fork?.prefix === "" ? undefined : section.fork;
+    this.#clock = section.guards?.clock;
+    this.#unfinishedErasure = section.guards?.unfinishedErasure;
   }
 }
 

@@ -250,7 +250,14 @@ function addLogTaskLayer(
     repair,
     onFailure,
   });
-  const expiryClock = new ExpiryClock({ options, sections });
+  const expiryClock = new ExpiryClock({
+    options,
+    sections,
+    loop,
+    tasks,
+    reports,
+    commands: lower.commands,
+  });
   const reclaimer = new SegmentReclaimer({
     options,
     log,

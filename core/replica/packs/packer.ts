@@ -9,10 +9,7 @@ import { ProglogError } from "../../errors.ts";
 import { LOCAL } from "../../pack/names.ts";
 import { planRewrite } from "../../pack/planner.ts";
 import type { Pause } from "../../pack/run.ts";
-import {
-  CompactionClock,
-  type CompactionClockParts,
-} from "./compaction_clock.ts";
+import type { ExpiryClock } from "../expiry_clock.ts";
 import {
   type CompactionPlan,
   type CompactionState,
@@ -52,13 +49,12 @@ export interface PackerParts extends PackJobRunnerParts {
   readonly runner: PackJobRunner;
   readonly transfers: SnapshotTransfers;
   readonly intake: Pick<IntakeController, "isBehind" | "jobBytes">;
-  readonly expiryClock: CompactionClockParts["expiryClock"];
+  readonly expiryClock: ExpiryClock;
 }
 
 /** Plans and starts jobs while this node is the leader. */
 export class Packer {
   readonly #parts: PackerParts;
-  readonly #clock: CompactionClock;
   readonly #laggingFollowers: LaggingFollowers;
   #lastJob: PackJobReason | undefined;
   /** The reason for the last job that rewrote packs. */
@@ -71,7 +67,6 @@ export class Packer {
   constructor(parts: PackerParts) {
     this.#parts = parts;
     this.#laggingFollowers = new LaggingFollowers(parts);
-    this.#clock = new CompactionClock(parts);
   }
 
   /** Whether this node may start a job, and has a manifest that it may build on. */
@@ -169,13 +164,12 @@ export class Packer {
     pause: Pause,
   ): Promise<PackJob[]> {
     const { storage, log, sections } = this.#parts;
-    this.#clock.update();
     const compaction = await planCompaction({
       ...this.getCompactionState(pause),
       topics: sections.topics,
       damaged: storage.damaged,
       limits: storage.limits,
-      clock: this.#clock,
+      clock: this.#parts.expiryClock,
     });
     // Packing the active segment would free nothing, and be due again at once.
     const sealedIndex = Math.min(compaction.wantedIndex, log.activeIndex - 1);
@@ -292,7 +286,7 @@ export class Packer {
   /** Returns the job that carries out a plan, or undefined if no log is due. */
   #toJob({ tasks, level, erasureIndex }: CompactionPlan): PackJob | undefined {
     if (tasks.length === 0) return undefined;
-    const clock = this.#clock;
+    const clock = this.#parts.expiryClock;
     return {
       reason: "compact",
       level,

@@ -143,13 +143,13 @@ export const MANIFEST_MUTANTS: readonly Mutant[] = [
     "return undefined;",
   ]),
   mutant("compaction_follows_a_jump_ahead", CLOCK, [
-    `${PACKS}/compaction_clock.ts`,
-    "this.#parts.expiryClock.nowMs(ageMs)",
+    "core/replica/expiry_clock.ts",
+    "this.nowMs(ageMs)",
     "this.#parts.options.clock.wallMs()",
   ]),
   mutant("tombstone_is_stamped_by_a_clock_that_is_behind", CLOCK, [
-    `${PACKS}/compaction_clock.ts`,
-    "return clock.monotonicMs() + this.#offsetMs;",
-    "return clock.wallMs();",
+    "core/replica/expiry_clock.ts",
+    "return getLatestTimeMs(this.#read().state);",
+    "return this.#wallMs;",
   ]),
 ];

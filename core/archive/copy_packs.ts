@@ -23,15 +23,21 @@ export interface CopyPacksOptions {
   readonly onProgress: (progress: ArchiveProgress) => void;
 }
 
+/** The packs that a restore has left out. */
+export interface SkippedPacks {
+  readonly missing: readonly Pack[];
+  readonly damaged: readonly Pack[];
+}
+
 /**
  * Copies the archived packs that the destination does not have yet, and verifies
- * their checksums. Resolves to the error of a pack that has disappeared from the
- * source, if any, and rejects with `corrupt` if one is damaged.
+ * their checksums. Unless packs may be left out, it resolves to the error of one that
+ * has disappeared from the source, and rejects with `corrupt` if one is damaged.
  */
 export async function copyPacks(
   manifest: Manifest,
   options: CopyPacksOptions,
-): Promise<ProglogError | undefined> {
+): Promise<SkippedPacks | ProglogError> {
   const { destination, prefix: home, allowMissingPacks, onProgress } = options;
   const present = new FolderListing(destination);
   await present.list(`${home}/packs/`);
@@ -46,12 +52,14 @@ export async function copyPacks(
     doneObjects: 0,
     doneBytes: 0,
   };
+  const [missing, damaged]: [Pack[], Pack[]] = [[], []];
   const failures: unknown[] = [];
   const copyRemaining = async (): Promise<void> => {
     while (packs.length > 0 && failures.length === 0) {
       const pack = packs.pop()!;
       await copyPack(pack, options).catch((error) => {
         if (!allowMissingPacks || !isObjectError(error)) failures.push(error);
+        else (error.code === "not_found" ? missing : damaged).push(pack);
       });
       progress.doneObjects += 1;
       progress.doneBytes += pack.sizeBytes;
@@ -62,9 +70,8 @@ export async function copyPacks(
     Array.from({ length: COPIES_IN_FLIGHT_MAX }, copyRemaining),
   );
   const [failure] = failures;
-  if (failure === undefined || isProglogError(failure, "not_found")) {
-    return failure;
-  }
+  if (failure === undefined) return { missing, damaged };
+  if (isProglogError(failure, "not_found")) return failure;
   throw failure;
 }
 

@@ -13,6 +13,7 @@ import {
   decodeRestorePoint,
   decodeTail,
   isObjectError,
+  type RestorePoint,
   type Tail,
 } from "./objects.ts";
 import { explainDamage, notRestorableError } from "./restore_errors.ts";
@@ -52,7 +53,10 @@ export interface RestoreSink {
    * Called with the manifest once all entries have been read. If it resolves to the
    * error of an object that has disappeared, the restore is planned again.
    */
-  finish(manifest: EncodedManifest): Promise<ProglogError | undefined>;
+  finish(
+    point: RestorePoint,
+    manifest: EncodedManifest,
+  ): Promise<ProglogError | undefined>;
 }
 
 /** The state that a restore has read. */
@@ -149,7 +153,7 @@ async function readPlan(
   }
   const end = cut.finish();
   const { manifest } = start;
-  const error = manifest && await sink?.finish(manifest);
+  const error = manifest && await sink?.finish(point, manifest);
   return error ? { error } : { ...end, manifest };
 }
 

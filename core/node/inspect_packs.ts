@@ -103,7 +103,8 @@ export async function* dumpManifest(
   }
 }
 
-async function loadManifest(
+/** Loads the installed manifest in the directory of a replica, if it has one. */
+export async function loadManifest(
   disk: Disk,
   directory: string,
 ): Promise<Manifest | undefined> {

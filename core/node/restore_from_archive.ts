@@ -1,18 +1,17 @@
 /**
- * Builds the data directory of a new single-node cluster from an archive, which it
- * only reads. Either it copies the packs to the new cluster's archive, or the new
- * cluster reads the old packs until it has copied them to its own prefix.
+ * Builds the data directory of a new single-node cluster from an archive. Either it
+ * copies the packs to the new cluster's archive, or it holds the old packs, which the
+ * new cluster reads until it has copied them to its own prefix.
  *
  * The identity file has a temporary name until all other files are durable. An
  * agent therefore refuses an incomplete directory, and a repeated restore
  * recognizes it and starts again.
  */
-import { copyPacks } from "../archive/copy_packs.ts";
+import type { RestorePoint } from "../archive/objects.ts";
 import { createPrefix } from "../archive/owner_objects.ts";
 import {
   readRestore,
   type RestoreRead,
-  type RestoreReadOptions,
   type RestoreSink,
 } from "../archive/restore_reader.ts";
 import { byteWindow } from "../bytes/bytes.ts";
@@ -25,6 +24,8 @@ import {
   generateNodeId,
   type NodeIdentity,
 } from "../cluster/node_identity.ts";
+import { FEATURES } from "../cluster/feature_levels.ts";
+import { createRaiseLevelCommand } from "../cluster/feature_state.ts";
 import { splitSections } from "../cluster/section_codec.ts";
 import type { Sections } from "../cluster/sections.ts";
 import { encodeStorageCommand } from "../cluster/storage_state.ts";
@@ -39,14 +40,14 @@ import { ProglogError } from "../errors.ts";
 import { logIndex, type LogPoint, term } from "../ids.ts";
 import type { Entry, NewEntry } from "../log/entry.ts";
 import { Log } from "../log/log.ts";
-import type { ArchiveAddress, ObjectStore } from "../object_store.ts";
+import type { ArchiveAddress } from "../object_store.ts";
 import { Manifest } from "../pack/manifest.ts";
 import {
   type EncodedManifest,
   encodeManifest,
 } from "../pack/manifest_codec.ts";
 import { renameManifest } from "../pack/manifest_rename.ts";
-import { isArchived, NameSequence } from "../pack/names.ts";
+import { NameSequence } from "../pack/names.ts";
 import { NO_PAUSE } from "../pack/run.ts";
 import { makeConfiguration } from "../raft/configuration.ts";
 import { encodeConfiguration } from "../raft/configuration_codec.ts";
@@ -64,6 +65,11 @@ import { offlineReplicaOptions } from "./force_new_cluster.ts";
 import { groupZeroDirectory } from "./inspect.ts";
 import { NODE_FILE_NAME, RESTORING_FILE_NAME } from "./node_file.ts";
 import {
+  type PackOutcome,
+  RestoredPacks,
+  type RestoredPacksOptions,
+} from "./restored_packs.ts";
+import {
   appendAbortAll,
   cancelForget,
   isTransactionEntry,
@@ -73,12 +79,9 @@ import {
 const PLACEHOLDER_NAME = "restored";
 
 /** The options of `restoreFromArchive`. */
-export interface ArchiveRestoreOptions
-  extends Omit<RestoreReadOptions, "nowMs"> {
+export interface ArchiveRestoreOptions extends RestoredPacksOptions {
   /** The address of the new cluster's archive: that of `destination`, or of `store`. */
   readonly address: ArchiveAddress;
-  /** The store to which the packs are copied, so that the source is not needed again. */
-  readonly destination?: ObjectStore | undefined;
   /** The data directory. It must be empty, or hold an interrupted restore. */
   readonly directory: string;
   /** Options of the replica that differ from those of an agent, for simulators. */
@@ -86,16 +89,12 @@ export interface ArchiveRestoreOptions
 }
 
 /** The identity and the state of a restored cluster. */
-export interface ArchiveRestoreResult extends NodeIdentity {
+export interface ArchiveRestoreResult extends NodeIdentity, PackOutcome {
   /** The last entry of the old cluster that was restored. */
   readonly lastIndex: number;
   /** The time up to which the old cluster is known to be restored. */
   readonly timeMs: number;
   readonly sections: Sections;
-  /** The size of the packs that remain under the prefixes of earlier clusters. */
-  readonly packBytes: number;
-  /** The size of the packs that are in the destination. */
-  readonly copiedPackBytes: number;
 }
 
 /**
@@ -127,6 +126,7 @@ class ArchiveRestore implements RestoreSink {
   readonly #options: ArchiveRestoreOptions;
   readonly #replica: ReplicaOptions;
   readonly #identity: NodeIdentity;
+  readonly #packs: RestoredPacks;
   /** The log of the current attempt. */
   #log: Log | undefined;
   /** Whether the state or the entries of the current attempt use transactions. */
@@ -140,6 +140,7 @@ class ArchiveRestore implements RestoreSink {
       generateClusterId(random, clock.wallMs());
     const nodeId = options.replica?.nodeId ?? generateNodeId(random);
     this.#identity = { nodeId, clusterId };
+    this.#packs = new RestoredPacks(options, clock, clusterId);
     this.#replica = {
       ...offlineReplicaOptions(env, { nodeId, directory: options.directory }),
       ...options.replica,
@@ -148,6 +149,18 @@ class ArchiveRestore implements RestoreSink {
   }
 
   async run(): Promise<ArchiveRestoreResult> {
+    const { disk } = this.#replica;
+    const result = await this.#build().catch(async (error) => {
+      await this.#packs.abandon();
+      throw error;
+    });
+    disk.rename(this.#path(RESTORING_FILE_NAME), this.#path(NODE_FILE_NAME));
+    await disk.syncDirectory(this.#options.directory);
+    return result;
+  }
+
+  /** Writes all files of the node. The identity file keeps its temporary name. */
+  async #build(): Promise<ArchiveRestoreResult> {
     const nowMs = this.#replica.clock.wallMs();
     let read: RestoreRead;
     let end: LogPoint;
@@ -160,18 +173,12 @@ class ArchiveRestore implements RestoreSink {
       await this.#closeLog();
     }
     const { manifest, lastIndex, timeMs } = read;
-    const sections = await this.#commit(end, manifest);
-    const sizeBytes = (manifest?.manifest.packs.values() ?? [].values())
-      .reduce((sum, pack) => sum + (isArchived(pack) ? pack.sizeBytes : 0), 0);
-    const isCopied = this.#options.destination !== undefined;
-    return {
-      ...this.#identity,
-      lastIndex,
-      timeMs,
+    const sections = await this.#commit(end);
+    const packs = await this.#writeManifest(end, {
+      stored: manifest,
       sections,
-      packBytes: isCopied ? 0 : sizeBytes,
-      copiedPackBytes: isCopied ? sizeBytes : 0,
-    };
+    });
+    return { ...this.#identity, ...packs, lastIndex, timeMs, sections };
   }
 
   async start(state: AppliedState): Promise<void> {
@@ -209,18 +216,11 @@ class ArchiveRestore implements RestoreSink {
     await this.#log!.sync();
   }
 
-  async finish(
+  finish(
+    point: RestorePoint,
     { manifest }: EncodedManifest,
   ): Promise<ProglogError | undefined> {
-    const { store, destination, allowMissingPacks = false, onProgress } =
-      this.#options;
-    return destination && await copyPacks(manifest, {
-      source: store,
-      destination,
-      prefix: this.#identity.clusterId,
-      allowMissingPacks,
-      onProgress: (progress) => onProgress?.(progress),
-    });
+    return this.#packs.secure(point, manifest);
   }
 
   async #closeLog(): Promise<void> {
@@ -238,29 +238,32 @@ class ArchiveRestore implements RestoreSink {
     const { nodeId: id } = this.#identity;
     const member = { id, name: PLACEHOLDER_NAME, address: "" };
     const configuration = makeConfiguration([{ ...member, role: "voter" }]);
-    const command = encodeStorageCommand({ kind: "relocate", address });
+    const commands = [encodeStorageCommand({ kind: "relocate", address })];
+    if (this.#packs.hasDamage) {
+      commands.push(createRaiseLevelCommand(FEATURES.lostPacks));
+    }
     const common = { term: term(log.lastTerm + 1), appendTimeMs };
     log.append({
       ...common,
       index: logIndex(log.lastIndex + 1),
       kind: "configuration",
       meta: encodeConfiguration(configuration),
-    }, {
-      ...common,
-      index: logIndex(log.lastIndex + 2),
-      kind: "control",
-      meta: encodeCommand(command),
     });
+    for (const command of commands) {
+      log.append({
+        ...common,
+        index: logIndex(log.lastIndex + 1),
+        kind: "control",
+        meta: encodeCommand(command),
+      });
+    }
   }
 
   /**
-   * Marks all entries as committed, applies them as an agent would, and gives the
-   * identity file its name. Resolves to the restored state.
+   * Marks all entries as committed, and applies them as an agent would. Resolves to
+   * the restored state.
    */
-  async #commit(
-    end: LogPoint,
-    manifest: EncodedManifest | undefined,
-  ): Promise<Sections> {
+  async #commit(end: LogPoint): Promise<Sections> {
     const { disk, directory, fsync } = this.#replica;
     const hintFile = await StateFile.open(disk, { directory, fsync });
     try {
@@ -281,11 +284,6 @@ class ArchiveRestore implements RestoreSink {
       stateFile.close();
       await log.close();
     }
-    if (sections.storage.published.name !== "") {
-      await this.#writeManifest(end, manifest);
-    }
-    disk.rename(this.#path(RESTORING_FILE_NAME), this.#path(NODE_FILE_NAME));
-    await disk.syncDirectory(this.#options.directory);
     return sections;
   }
 
@@ -296,15 +294,25 @@ class ArchiveRestore implements RestoreSink {
    */
   async #writeManifest(
     end: LogPoint,
-    stored: EncodedManifest | undefined,
-  ): Promise<void> {
+    { stored, sections: { logs, storage } }: {
+      readonly stored: EncodedManifest | undefined;
+      readonly sections: Sections;
+    },
+  ): Promise<PackOutcome> {
     const { disk, directory, random } = this.#replica;
     const names = new NameSequence(end.term, random);
+    const { manifest, ...outcome } = await this.#packs.salvage(
+      stored?.manifest ?? new Manifest(),
+      { logs, names },
+    );
+    if (storage.published.name === "") return outcome;
     const home = this.#options.destination && this.#identity.clusterId;
-    const renamed = stored === undefined
+    const salvaged = stored && { ...stored, manifest };
+    const renamed = salvaged === undefined
       ? await createEmptyManifest(names.next())
-      : await renameManifest(stored, { names, home, pause: NO_PAUSE });
+      : await renameManifest(salvaged, { names, home, pause: NO_PAUSE });
     await createManifestFiles(disk, directory, renamed);
+    return outcome;
   }
 
   #path(name: string): string {

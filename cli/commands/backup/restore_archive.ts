@@ -21,11 +21,12 @@ import {
   restoreFromArchive,
 } from "../../../core/node/restore_from_archive.ts";
 import { NO_PAUSE } from "../../../core/pack/run.ts";
-import { formatSize } from "../../../core/text/units.ts";
+import { formatDuration, formatSize } from "../../../core/text/units.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import { createDisk } from "../../../net/os/disk.ts";
 import { getEnv } from "../../../net/os/process.ts";
 import { createRandom } from "../../../net/os/random.ts";
+import { compress, decompress } from "../../../net/os/zstd.ts";
 import {
   type ArchiveAddressInput,
   parseArchiveAddress,
@@ -34,6 +35,9 @@ import { openObjectStore } from "../../../net/store/open.ts";
 import type { StoreSettings } from "../../../net/store/types.ts";
 import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import { Progress } from "../../terminal/progress.ts";
+
+/** Maximum number of lost ranges in the text output. */
+const LISTED_RANGES_MAX = 20;
 
 /** The arguments of a restore from an archive. */
 export interface ArchiveRestoreArguments extends ArchiveAddressInput {
@@ -75,6 +79,7 @@ export async function restoreArchive(
       ...common,
       address: address ?? source,
       destination,
+      compression: { compress, decompress },
       directory: resolve(directory),
     };
     const env = {
@@ -88,6 +93,7 @@ export async function restoreArchive(
     );
     if (json) printJson(resultToJson(options, result));
     else for (const line of formatResult(options, result)) printEscaped(line);
+    if (result.holdError !== undefined) printNotice(formatHoldWarning(result));
   } finally {
     store.close();
     destination?.close();
@@ -213,15 +219,47 @@ function* formatResult(
   yield `logs: ${sections.logs.size}, cursors and queues: ${sections.cursors.size}`;
   yield `${directory} is now the single-node cluster ${clusterId}`;
   yield `start its agent with --data-dir ${directory}, then start the others with empty data directories and --join`;
+  yield* formatLost(result);
   if (destination !== undefined) {
-    yield `its archive is ${address.url}, which has all ${
-      formatSize(result.copiedPackBytes)
-    } of its packs`;
+    const size = formatSize(result.copiedPackBytes);
+    yield `its archive is ${address.url}, which has ${
+      result.lost.length === 0
+        ? `all ${size} of its packs`
+        : `the ${size} of its packs that could be read`
+    }`;
   }
   if (packBytes === 0) return;
   yield `keep the old cluster's objects until \`proglog storage\` shows that ${
     formatSize(packBytes)
   } of packs have moved`;
+  if (result.holdError !== undefined) return;
+  yield "these packs are held; if you discard this directory, remove the hold with `proglog storage claim` on the old cluster";
+}
+
+function* formatLost(
+  { lost, sections }: ArchiveRestoreResult,
+): Generator<string> {
+  for (
+    const { logId, fromOffset, endOffset, pack } of lost.slice(
+      0,
+      LISTED_RANGES_MAX,
+    )
+  ) {
+    const log = sections.logs.name(logId);
+    yield `lost: offsets ${fromOffset} to ${
+      endOffset - 1
+    } of log ${log}, in pack ${pack}`;
+  }
+  if (lost.length <= LISTED_RANGES_MAX) return;
+  yield `lost: ${lost.length - LISTED_RANGES_MAX} more ranges`;
+}
+
+function formatHoldWarning(
+  { holdError, timeMs, sections }: ArchiveRestoreResult,
+): string {
+  const keep = formatDuration(sections.storage.settings.archiveKeepMs);
+  const time = new Date(timeMs).toISOString();
+  return `warning: the packs are not held (${holdError?.message}). If the old cluster runs, it may delete them ${keep} after ${time}: start the agent before then, with write access to the archive, or restore with --archive`;
 }
 
 function resultToJson(
@@ -240,5 +278,12 @@ function resultToJson(
     cursors: result.sections.cursors.size,
     pack_bytes: result.packBytes,
     copied_pack_bytes: result.copiedPackBytes,
+    hold_error: result.holdError?.message ?? null,
+    lost: result.lost.map(({ logId, fromOffset, endOffset, pack }) => ({
+      log: result.sections.logs.name(logId),
+      from_offset: fromOffset,
+      end_offset: endOffset,
+      pack,
+    })),
   };
 }

@@ -4,9 +4,9 @@
  * must be stopped. With --yes, it turns the most up-to-date directory into a
  * new single-node cluster.
  */
-import type { AnyCommand } from "../../options/commander.ts";
+import { addOptions, type AnyCommand } from "../../options/commander.ts";
 import type { Configuration } from "../../../core/raft/configuration.ts";
-import { ProglogError } from "../../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import { createDisk } from "../../../net/os/disk.ts";
 import { createRandom } from "../../../net/os/random.ts";
@@ -16,17 +16,30 @@ import {
 } from "../../../core/node/force_new_cluster.ts";
 import {
   findMostUpToDate,
+  groupZeroDirectory,
   hasQuorum,
   inspectNode,
   type Survivor,
 } from "../../../core/node/inspect.ts";
+import {
+  findMissingPacks,
+  holdPacks,
+} from "../../../core/archive/restore_holds.ts";
+import { loadManifest } from "../../../core/node/inspect_packs.ts";
+import { getEnv } from "../../../net/os/process.ts";
+import { openObjectStore } from "../../../net/store/open.ts";
+import type { StoreSettings } from "../../../net/store/types.ts";
+import {
+  readStoreSettings,
+  storeOptions,
+} from "../../options/store_options.ts";
 import { defineCommand } from "../../options/options.ts";
-import { printEscaped, printJson } from "../../terminal/output.ts";
+import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import { formatTable } from "../../text/table.ts";
 
 /** Creates the `proglog recover` command. */
 export function recoverCommand(): AnyCommand {
-  return defineCommand("recover", {
+  const command = defineCommand("recover", {
     summary: "start a new cluster from one node after a majority is lost",
     examples: [
       "proglog recover /mnt/log1 /mnt/log2",
@@ -42,13 +55,26 @@ export function recoverCommand(): AnyCommand {
       "turn the node with the most entries into a single-node cluster with a new identity",
       false,
     )
-    .option("--json", "print JSON", false)
-    .action(recover);
+    .option("--json", "print JSON", false);
+  return addOptions(command, storeOptions()).action((
+    directories,
+    values,
+    cmd,
+  ) =>
+    recover(directories, {
+      ...values,
+      settings: readStoreSettings(cmd, values),
+    })
+  );
 }
 
 async function recover(
   directories: readonly string[],
-  { yes, json }: { readonly yes: boolean; readonly json: boolean },
+  { yes, json, settings }: {
+    readonly yes: boolean;
+    readonly json: boolean;
+    readonly settings: StoreSettings;
+  },
 ): Promise<void> {
   const disk = createDisk();
   const survivors = directories.map((directory) =>
@@ -71,10 +97,54 @@ async function recover(
     random: createRandom(),
   };
   const result = await forceNewCluster(env, mostUpToDate);
-  if (json) printJson(resultToJson(mostUpToDate, result));
-  else {for (const line of formatResult(mostUpToDate, result)) {
+  const holdError = await holdArchivedPacks(mostUpToDate, {
+    holder: result.clusterId,
+    settings,
+  });
+  if (holdError !== undefined) printNotice(`warning: ${holdError}`);
+  if (json) {
+    printJson({
+      ...resultToJson(mostUpToDate, result),
+      hold_error: holdError ?? null,
+    });
+  } else {for (const line of formatResult(mostUpToDate, result)) {
       printEscaped(line);
     }}
+}
+
+/**
+ * Holds a survivor's packs for its new cluster, in case the old majority returns. It
+ * resolves to a warning if that fails, because a recovery must not need the archive.
+ */
+async function holdArchivedPacks(
+  { directory, sections: { storage } }: Survivor,
+  { holder, settings }: {
+    readonly holder: string;
+    readonly settings: StoreSettings;
+  },
+): Promise<string | undefined> {
+  if (storage.archive === undefined) return undefined;
+  const store = openObjectStore(storage.archive, { ...settings, getEnv });
+  try {
+    const manifest = await loadManifest(
+      createDisk(),
+      groupZeroDirectory(directory),
+    );
+    const packs = [...manifest?.packs.values() ?? []];
+    // The node may have yet to install the last published manifest.
+    await holdPacks(store, [...packs, storage.published], {
+      holder,
+      nowMs: Date.now(),
+    });
+    const { length } = await findMissingPacks(store, packs);
+    if (length === 0) return undefined;
+    return `the archive lacks ${length} of this node's ${packs.length} packs; run \`proglog storage verify\` after the start, or restore from the archive instead`;
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    return `the packs are not held (${error.message}); keep the old nodes stopped until the agent has started`;
+  } finally {
+    store.close();
+  }
 }
 
 function majorityPresentError(

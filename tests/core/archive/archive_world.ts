@@ -230,6 +230,7 @@ export class ArchiveWorld {
       store: this.bucket.open("restore"),
       clusterId: CLUSTER,
       address: ADDRESS,
+      compression: SYNC_COMPRESSION,
       target: { kind: "latest" },
       directory: "/data",
       replica: { nodeId },

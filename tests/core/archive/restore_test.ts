@@ -33,7 +33,9 @@ Deno.test("restoreFromArchive() restores logs and producers without reading a pa
   assert.ok(bucket.keys(`${CLUSTER}/packs/`).length > 0);
   bucket.onEffect = ({ operation, key, client }) => {
     if (client !== "restore" || operation === "list") return;
-    assert.ok(operation === "get" && !key.includes("/packs/"));
+    assert.ok(
+      operation === "get" ? !key.includes("/packs/") : key.includes("/owner/"),
+    );
   };
   const address = { ...ADDRESS, url: "s3://copy" };
   const { replica, clusterId } = await cluster.restore("x", { address });

@@ -258,7 +258,8 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     name: "restored_cluster_installs_the_manifests_of_its_source",
     edits: [{
       file: "core/node/restore_from_archive.ts",
-      find: ": await renameManifest(stored, { names, home, pause: NO_PAUSE })",
+      find:
+        ": await renameManifest(salvaged, { names, home, pause: NO_PAUSE })",
       replace: ": stored",
     }],
     killers: [INDEPENDENCE],

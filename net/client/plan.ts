@@ -187,6 +187,8 @@ export function checkOffsetOrDate(value: unknown, name: string): number | Date {
 export interface TrimResult {
   /** The offset of the oldest record after the trim. */
   readonly lowestOffset: number;
+  /** The "host:port" address of the responding agent. */
+  readonly address?: string;
   /**
    * Disk space freed on the responding agent, in bytes. Only whole segments are
    * freed.

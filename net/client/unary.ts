@@ -45,6 +45,13 @@ export interface CallPolicy {
   readonly isRepeatable: Repeatable;
   /** Whether to keep retrying while every server refuses the connection. */
   readonly waitsForRestart?: boolean;
+  /**
+   * Whether the call moves to the leader if its first attempt fails, or has taken
+   * half of the timeout on another agent.
+   */
+  readonly failsOverToLeader?: boolean;
+  /** Called with the address of the agent before each attempt. */
+  readonly onAttempt?: (address: string) => void;
   /** Called with the error of each attempt that was sent. */
   readonly onFailure?: (failure: ProglogError) => void;
 }

@@ -7,6 +7,9 @@ import { type RetryEnvironment, RetryState } from "./retry.ts";
 import { awaitWithHealthChecks, type ConnectionPool } from "./routing.ts";
 import { type CallPolicy, type UnaryCall, unresponsiveError } from "./unary.ts";
 
+/** Maximum time before a call fails over to the leader, however long its timeout. */
+const FAILOVER_DELAY_MAX_MS = 60_000;
+
 interface CallerEnvironment extends RetryEnvironment {
   /** Time limit of each call, including retries. */
   readonly timeoutMs: number;
@@ -36,6 +39,7 @@ export class UnaryCaller {
     const { deadlineMs } = retry;
     for (;;) {
       const route = await this.#routeWithRetries(policy, retry);
+      policy.onAttempt?.(route.address);
       try {
         return await this.#attemptUnary(route, policy, {
           path,
@@ -48,6 +52,7 @@ export class UnaryCaller {
         policy.onFailure?.(failure);
         if (!isSafeToRepeat(failure, policy.isRepeatable)) throw failure;
         await retry.backOff(failure);
+        if (policy.failsOverToLeader) policy = { ...policy, kind: "write" };
       }
     }
   }
@@ -77,7 +82,7 @@ export class UnaryCaller {
    */
   async #attemptUnary(
     { client, address }: Route,
-    { kind, isRepeatable }: CallPolicy,
+    { kind, isRepeatable, failsOverToLeader }: CallPolicy,
     { path, request, deadlineMs }: UnaryCall,
   ): Promise<Uint8Array> {
     const pool = this.#pool;
@@ -89,6 +94,17 @@ export class UnaryCaller {
         abortController.abort();
       }
     });
+    const cancelFailover = failsOverToLeader
+      ? this.#env.scheduler.after(
+        Math.min(this.#env.timeoutMs / 2, FAILOVER_DELAY_MAX_MS),
+        () => {
+          const { leader = address, followers } = pool.endpoints;
+          if (leader !== address && followers.length > 0) {
+            abortController.abort();
+          }
+        },
+      )
+      : undefined;
     const response = client.unary(path, request, { deadlineMs, signal });
     try {
       return await awaitWithHealthChecks(response, {
@@ -100,6 +116,7 @@ export class UnaryCaller {
     } catch (error) {
       throw signal.aborted ? unresponsiveError(address) : error;
     } finally {
+      cancelFailover?.();
       stopListening();
     }
   }

@@ -142,14 +142,21 @@ async function trimAllServers(
         { ...options, addrs },
         (server) => server.trim(request),
       );
+      // Keep the first plan: later servers find the records already deleted.
+      if (response.plan.done) plan ??= response.plan;
+      if (servers.length > 1 && response.address !== rpcAddr) {
+        failedIds.push(id);
+        printNotice(
+          `${id}: did not confirm the trim, which the cluster has committed`,
+        );
+        continue;
+      }
       trimmed.push({
         id,
         rpc_addr: rpcAddr,
         lowest_offset: response.lowestOffset,
         removed_bytes: response.removedBytes,
       });
-      // Keep the first plan: later servers find the records already deleted.
-      if (response.plan.done) plan ??= response.plan;
     } catch (error) {
       if (!isProglogError(error)) throw error;
       if (PERMANENT_ERRORS.has(error.code)) throw error;

@@ -28,12 +28,9 @@ export class TransactionOperator implements Workload {
 
   async step(): Promise<boolean> {
     const { machine } = this.#context;
-    // Exemption: a trim goes to the client's first configured agent, whose disk space
-    // it frees. It cannot succeed if that agent never heals.
-    const mayTrim = machine.world.outsiders.size === 0;
     try {
       if (!this.#hasCreatedLogs) await this.#createLogs();
-      else if (machine.random.chance(0.5) && mayTrim) await this.#trim();
+      else if (machine.random.chance(0.5)) await this.#trim();
       else await this.#abortTransaction();
       return true;
     } catch (error) {

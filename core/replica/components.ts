@@ -4,6 +4,7 @@
  */
 import { ArchiveManager } from "./archive/archive_manager.ts";
 import { Ownership } from "./archive/ownership.ts";
+import { scheduleDiskProbe } from "./disk_probe.ts";
 import { DiskSpace } from "./disk_space.ts";
 import { ExpiryClock } from "./expiry_clock.ts";
 import { FeatureGate } from "./feature_gate.ts";
@@ -81,6 +82,7 @@ interface LogTaskLayer extends RequestLayer {
 /** Adds the background work on packs and on the archive. */
 interface PackTaskLayer extends LogTaskLayer {
   readonly ownership: Ownership;
+  readonly leaderPreference: LeaderPreference;
   readonly packs: PackManager;
   readonly archive: ArchiveManager;
 }
@@ -88,7 +90,6 @@ interface PackTaskLayer extends LogTaskLayer {
 /** All components of a replica. The last layer adds those that act on Raft. */
 export interface Components extends PackTaskLayer {
   readonly worker: ReadyWorker;
-  readonly leaderPreference: LeaderPreference;
   readonly transferBeforeStop: TransferBeforeStop;
   readonly readiness: SoleVoterReadiness;
 }
@@ -315,8 +316,10 @@ function addPackTaskLayer(
     catchUp: (signal) => readBarrier("linearizable", signal),
     onFailure,
   });
+  const leaderPreference = new LeaderPreference({ options, reports });
   const packs = new PackManager({
     options,
+    leaderPreference,
     log,
     sections,
     pendingEntries,
@@ -359,7 +362,7 @@ function addPackTaskLayer(
     packs,
     confirmLeadership: (signal) => readBarrier("leader", signal),
   });
-  return { ...lower, ownership, packs, archive };
+  return { ...lower, ownership, leaderPreference, packs, archive };
 }
 
 function addRaftLayer(
@@ -382,7 +385,8 @@ function addRaftLayer(
     keyIndexer: lower.keyIndexer,
     onFailure,
   });
-  const leaderPreference = new LeaderPreference({ options, reports });
+  const { syncer } = worker;
+  scheduleDiskProbe({ options, recovered, loop, syncer, tasks: lower.tasks });
   const transferBeforeStop = new TransferBeforeStop({
     clock: options.clock,
     scheduler: options.scheduler,
@@ -397,5 +401,5 @@ function addRaftLayer(
     repair: lower.repair,
     isClosed: () => fence.failure !== undefined,
   });
-  return { ...lower, worker, leaderPreference, transferBeforeStop, readiness };
+  return { ...lower, worker, transferBeforeStop, readiness };
 }

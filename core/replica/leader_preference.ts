@@ -4,6 +4,10 @@
  * impaired node campaigns only as a last resort, and transfers leadership as
  * soon as a healthier voter can take it. If all nodes have the same problem,
  * one of them remains the leader, so that a trim can be committed.
+ *
+ * A leader that can neither install nor replace the published manifest cannot
+ * pack, and transfers leadership to the voter with the latest manifest. Each such
+ * transfer leads to a later manifest, so they cannot form a cycle.
  */
 import { type NodeId, voterIds } from "../raft/configuration.ts";
 import type { StorageReport } from "../raft/messages.ts";
@@ -56,30 +60,46 @@ export class LeaderPreference {
     const isImpaired = local.hasMissingRecords || local.space === "full";
     const isOutranked = leader === undefined || isHealthier(leader, local);
     raft.setLastResort(isImpaired && isOutranked);
-    if (!isImpaired || nowMs < this.#nextTransferAtMs) return;
-    const successor = this.#findSuccessor(raft, local);
+    if (!isImpaired) return;
+    const healthier = this.#reports.followers()
+      .filter(([, report]) => isHealthier(report, local));
+    this.#transfer(raft, Array.from(healthier, ([id]) => id), nowMs);
+  }
+
+  /**
+   * Transfers leadership to the voter with the latest manifest, among those that
+   * have a later one than this node and are no less healthy. Must be called from
+   * the replica's event loop.
+   */
+  transferToLatestManifest(raft: ReplicaRaft, nowMs: number): void {
+    const { local, outgoing } = this.#reports;
+    const getName = ({ packs }: StorageReport): string =>
+      packs?.manifestName ?? "";
+    const candidates = [...this.#reports.followers()]
+      .filter(([, report]) =>
+        getName(report) > getName(outgoing) && !isHealthier(local, report)
+      )
+      .sort(([, a], [, b]) => getName(b).localeCompare(getName(a)));
+    this.#transfer(raft, candidates.map(([id]) => id), nowMs);
+  }
+
+  /** Transfers leadership to the first candidate that is a voter with all committed entries. */
+  #transfer(
+    raft: ReplicaRaft,
+    candidates: readonly NodeId[],
+    nowMs: number,
+  ): void {
+    if (candidates.length === 0 || nowMs < this.#nextTransferAtMs) return;
+    const { configuration, peers, commitIndex } = raft.status;
+    const voters = voterIds(configuration);
+    const successor = candidates.find((id) =>
+      voters.includes(id) &&
+      peers.some((peer) => peer.id === id && peer.matchIndex >= commitIndex)
+    );
     if (successor === undefined) return;
     if (raft.transferLeadership(successor, nowMs).ok) {
       this.#nextTransferAtMs = nowMs + this.#cooldownMs;
     }
-  }
-
-  /**
-   * Returns a voter with healthier storage that has all committed entries, if
-   * there is one.
-   */
-  #findSuccessor(raft: ReplicaRaft, local: StorageReport): NodeId | undefined {
-    const healthierIds = new Set(
-      this.#reports.followers()
-        .filter(([, report]) => isHealthier(report, local))
-        .map(([id]) => id),
-    );
-    if (healthierIds.size === 0) return undefined;
-    const { configuration, peers, commitIndex } = raft.status;
-    const voters = voterIds(configuration);
-    return peers.find(({ id, matchIndex }) =>
-      healthierIds.has(id) && voters.includes(id) && matchIndex >= commitIndex
-    )?.id;
   }
 }
 

@@ -17,6 +17,7 @@ import { findMember } from "../../raft/configuration.ts";
 import type { SnapshotResponse } from "../../raft/messages.ts";
 import { getElectionTimeoutMs } from "../election_timeout.ts";
 import { notLeaderError, rejectedError, stoppingError } from "../errors.ts";
+import type { LeaderPreference } from "../leader_preference.ts";
 import type { AppendThrottle } from "../proposals/append_throttle.ts";
 import type { FileRequest, FileResponse } from "../repair/messages.ts";
 import type { SegmentReclaimer } from "../segment_reclaimer.ts";
@@ -35,7 +36,7 @@ import { LossAcceptance } from "./loss_acceptance.ts";
 import { createPause } from "./pacer.ts";
 import { Packer, type PackerParts } from "./packer.ts";
 import { PeerFiles } from "./peer_files.ts";
-import { isManifestDefect } from "./replacement.ts";
+import { isManifestDefect, isNotReplaceable } from "./replacement.ts";
 import { SegmentPolicy } from "./segment_policy.ts";
 import { SnapshotTransfers } from "./snapshot_transfers.ts";
 import type {
@@ -71,6 +72,7 @@ export interface PackManagerParts extends
     | "worker"
     | "intake"
   > {
+  readonly leaderPreference: LeaderPreference;
   readonly reclaimer: SegmentReclaimer;
   readonly reader: CompactedSizesParts["reader"];
   readonly repair: { run(): Promise<void> };
@@ -158,7 +160,7 @@ export class PackManager {
       run: () => this.#run(),
       getProgress: () => this.#pauseCount,
       retry: {
-        onError: () => this.#counters.failures += 1,
+        onError: () => this.#handleFailure(),
         getWarning: () => "cannot pack old records",
         getDelayMaxMs: (error) =>
           this.#isRetryUrgent(error)
@@ -229,6 +231,19 @@ export class PackManager {
       if (hasWorked) this.#task.wake();
       else await this.#jobParts.runner.cleanUp();
     }
+  }
+
+  /** Counts a failed step, and transfers leadership if this leader remains unable to pack. */
+  #handleFailure(): void {
+    const { loop, leaderPreference } = this.#parts;
+    const { failure } = this.#task;
+    this.#counters.failures += 1;
+    if (!failure?.isPersistent || !isNotReplaceable(failure.error)) return;
+    // The call is rejected only if the replica is stopping.
+    loop.call((raft, nowMs) =>
+      leaderPreference.transferToLatestManifest(raft, nowMs)
+    )
+      .catch(() => undefined);
   }
 
   /** Takes the most important step, and resolves to whether there was one. */

@@ -22,6 +22,9 @@ import type { PackJob, PackJobRunnerParts } from "./pack_job_runner.ts";
 import { findMissingObjects } from "./pack_listing.ts";
 import { listPackInput } from "./worker/job_input.ts";
 
+/** The value of `details.remedy` in the error of a manifest that cannot be replaced. */
+const TRANSFER_REMEDY = "transfer_leadership";
+
 /** The dependencies of `planReplacement`. */
 export type ReplacementParts = Pick<
   PackJobRunnerParts,
@@ -46,8 +49,8 @@ export function isManifestDefect(error: unknown): error is ProglogError {
 
 /**
  * Returns the job that replaces the published manifest, whose installation has
- * failed with `cause`. If replacing it is not safe, rejects with an error that
- * tells the operator how to recover.
+ * failed with `cause`. If replacing it is not safe, rejects with an error for
+ * which `isNotReplaceable` is true.
  */
 export async function planReplacement(
   parts: ReplacementParts,
@@ -117,7 +120,12 @@ function notReplaceableError(
 ): ProglogError {
   return new ProglogError(
     cause.code,
-    `${cause.message}. This leader cannot replace the manifest: ${reason}; run "proglog transfer-leader" to let another node try`,
-    { details: cause.details, cause },
+    `${cause.message}. This leader cannot replace the manifest: ${reason}. It transfers leadership as soon as a voter with a later manifest is available`,
+    { details: { ...cause.details, remedy: TRANSFER_REMEDY }, cause },
   );
+}
+
+/** Reports whether an error means that only another leader can continue packing. */
+export function isNotReplaceable({ details }: ProglogError): boolean {
+  return details["remedy"] === TRANSFER_REMEDY;
 }

@@ -7,4 +7,23 @@ export const DISK_MUTANTS: readonly Mutant[] = [
     find: "(sample?.position ?? 0) < position",
     replace: "false",
   }),
+  mutant("ignore_slow_disk_probe", "tests/core/replica/disk_probe_test.ts", {
+    file: "core/replica/disk_probe.ts",
+    find: "raft.proposeNoop(nowMs)",
+    replace: "undefined",
+  }),
+  mutant("keep_trim_on_first_agent", "tests/sim/node/broken_node_test.ts", {
+    file: "net/client/client.ts",
+    find: "failsOverToLeader: true",
+    replace: "failsOverToLeader: false",
+  }),
+  mutant(
+    "lead_without_usable_manifest",
+    "tests/core/replica/packs/replacement_test.ts",
+    {
+      file: "core/replica/packs/pack_manager.ts",
+      find: "leaderPreference.transferToLatestManifest(raft, nowMs)",
+      replace: "undefined",
+    },
+  ),
 ];

@@ -64,7 +64,7 @@ export function findServingProblem(
 ): string | undefined {
   const down = nodes.find((node) => !world.isReachable(node));
   if (down !== undefined) return `${down.id} has not started`;
-  const leader = findLeader(nodes) ?? findIdleLeader(listBrokenDisks(world));
+  const leader = findLeader(nodes);
   if (leader === undefined) return "there is not exactly one leader";
   const voters = voterIds(
     leader.replica?.status().configuration ?? { members: [] },
@@ -77,13 +77,6 @@ export function findServingProblem(
 function findLeader(nodes: readonly SimNode[]): SimNode | undefined {
   const leaders = nodes.filter(({ replica }) => replica?.isLeader);
   return leaders.length === 1 ? leaders[0] : undefined;
-}
-
-/** Exemption: a leader does not notice that its disk is broken until it writes. */
-function findIdleLeader(nodes: readonly SimNode[]): SimNode | undefined {
-  const leader = findLeader(nodes);
-  const status = leader?.replica?.status();
-  return status?.durableIndex === status?.lastIndex ? leader : undefined;
 }
 
 /** Returns the nodes whose disk faults never heal. */

@@ -10,31 +10,17 @@ import {
   ConnectionClosedError,
   KafkaClient,
 } from "../../support/kafka_client.ts";
-import { SeededRandom } from "../world/random.ts";
-import { Trace } from "../world/trace.ts";
-import { ClientMachine } from "./client_machine.ts";
-import { NodeWorld } from "./node_world.ts";
-import { drawOptions } from "./options.ts";
+import type { ClientMachine } from "./client_machine.ts";
+import type { NodeWorld } from "./node_world.ts";
+import {
+  HUNG_SYNC_MS,
+  runFor,
+  runUntilSettled,
+  SETTLE_MS,
+  startCluster,
+} from "./scenario.ts";
 import type { SimNode } from "./sim_node.ts";
 import { KAFKA_PORT } from "./sim_sockets.ts";
-
-/** Three machines without random network, disk or clock faults. */
-const NO_FAULTS = {
-  ...drawOptions(1),
-  machineCount: 3,
-  loss: 0,
-  duplication: 0,
-  reordering: 0,
-  delayMaxMs: 2,
-  syncMaxMs: 1,
-  fsync: { kind: "always" },
-  clockSkew: 0,
-  olderNodes: "none",
-} as const;
-
-const HUNG_SYNC_MS = 1e9;
-/** Long enough for an election, or for a request that waits for a leader. */
-const SETTLE_MS = 5_000;
 
 Deno.test("Metadata does not name a former leader on a node that cannot reach its successor", async () => {
   const { world, machine, leader, followers } = await startCluster();
@@ -81,19 +67,6 @@ Deno.test("Metadata does not name a former leader on a node whose disk hangs in 
   assert.equal(await getLeaderId(machine, from), getBrokerId(to));
 });
 
-async function startCluster() {
-  const world = new NodeWorld(NO_FAULTS, new Trace({ mode: "off" }));
-  world.clients.push("client");
-  const machine = new ClientMachine(world, "client", new SeededRandom(1));
-  for (const host of world.hosts.values()) host.start();
-  await runFor(world, 30_000);
-  const nodes = [...world.nodes.values()];
-  const leader = nodes.find(({ replica }) => replica?.isLeader);
-  assert.ok(leader);
-  const followers = nodes.filter((node) => node !== leader);
-  return { world, machine, leader, followers };
-}
-
 async function transferLeadership(
   world: NodeWorld,
   { from, to }: { readonly from: SimNode; readonly to: SimNode },
@@ -133,28 +106,4 @@ async function getLeaderId(
 
 function getBrokerId({ replica }: SimNode): number {
   return toBrokerId(replica!.nodeId);
-}
-
-/** Runs the simulation until `promise` settles, and returns its result. */
-async function runUntilSettled<T>(
-  world: NodeWorld,
-  promise: Promise<T>,
-): Promise<T> {
-  let isSettled = false;
-  const markSettled = () => isSettled = true;
-  promise.then(markSettled, markSettled);
-  await runFor(world, SETTLE_MS, () => isSettled);
-  assert.ok(isSettled, `No result after ${SETTLE_MS} ms`);
-  return await promise;
-}
-
-async function runFor(
-  world: NodeWorld,
-  durationMs: number,
-  isDone = () => false,
-): Promise<void> {
-  const endMs = world.events.nowMs + durationMs;
-  while (!isDone() && await world.step(endMs)) {
-    assert.equal(world.violation, undefined);
-  }
 }

@@ -45,14 +45,15 @@ export function disableMinority(world: NodeWorld, seed: number): void {
     world.outsiders.add(node.name);
     world.recordEvent(`permanent_${fault}`, node.id);
     const renew = (): void => {
-      inject(world, node, fault);
+      injectPermanentFault(world, node, fault);
       world.events.after(RENEW_MS, renew);
     };
     world.events.after(0, renew);
   }
 }
 
-function inject(
+/** Injects a fault that no timer ends. */
+export function injectPermanentFault(
   world: NodeWorld,
   node: SimNode,
   fault: typeof FAULTS[number],

@@ -250,7 +250,7 @@ function servingMaxMs(world: NodeWorld, options: NodeSimOptions): number {
 
 /**
  * Runs until `findProblem` returns undefined, and returns the elapsed time. Fails
- * after `maxMs`, which starts again after one transfer that the leader asks for.
+ * after `maxMs`.
  */
 async function runUntilSolved(
   world: NodeWorld,
@@ -258,39 +258,13 @@ async function runUntilSolved(
   findProblem: typeof findConvergenceProblem,
 ): Promise<number> {
   const fromMs = world.events.nowMs;
-  let transferredAfterMs = 0;
   for (let tookMs = 0;; tookMs += POLL_MS) {
     await runUntil(world, fromMs + tookMs);
     const reason = findProblem(world, liveNodes(world));
     if (reason === undefined) return tookMs;
     const limitMs = typeof maxMs === "number" ? maxMs : maxMs();
-    if (tookMs < transferredAfterMs + limitMs) continue;
-    if (transferredAfterMs > 0 || !transferToNewestManifest(world)) {
-      fail(`Convergence: ${reason}`);
-    }
-    transferredAfterMs = tookMs;
+    if (tookMs >= limitMs) fail(`Convergence: ${reason}`);
   }
-}
-
-/**
- * Transfers leadership as an operator would if the leader asks for it, and reports
- * whether it did. Exemption: after the archive has lost an object, a leader whose
- * manifest is older than that of most voters cannot pack.
- */
-function transferToNewestManifest(world: NodeWorld): boolean {
-  const getManifest = ({ replica }: SimNode) =>
-    replica?.packStatus.manifestName ?? "";
-  const nodes = liveNodes(world);
-  const leader = nodes.find(({ replica }) =>
-    replica?.packStatus.lastError?.message.includes("may have a later one")
-  );
-  if (leader === undefined || !world.coverage.has("object_loss")) return false;
-  const laterNodes = nodes.filter((node) =>
-    getManifest(node) > getManifest(leader)
-  ).sort((a, b) => getManifest(b).localeCompare(getManifest(a)));
-  if (2 * laterNodes.length < nodes.length) return false;
-  world.transfer(leader.replica, laterNodes[0].nodeId);
-  return true;
 }
 
 function liveNodes(world: NodeWorld): SimNode[] {

@@ -82,17 +82,17 @@ for (const [lagCount, partBytes] of [[1, 64_000], [2, 64_000], [1, 20]]) {
   });
 }
 
-Deno.test("a leader whose own pack has been swept replaces nothing, and says what to do", async () => {
+Deno.test("a leader whose own pack has been swept replaces nothing, and transfers leadership", async () => {
   const { cluster, next, old, name } = await createWithLostJob(1);
   await using _ = cluster;
   cluster.bucket.objects.delete(old.key);
   await transferTo(cluster, next);
-  await cluster.time.run(20_000);
-  assert.equal(next.replica.sections.storage.published.name, name);
-  assert.match(
-    `${next.replica.packStatus.lastError}`,
-    /its own pack .*"proglog transfer-leader"/,
+  await cluster.time.until(() =>
+    /its own pack/.test(`${next.replica.packStatus.lastError}`)
   );
+  await cluster.time.run(20_000);
+  assert.equal(next.replica.packStatus.counters.jobs.size, 0);
+  assert.ok((await cluster.leader()).replica.manifest.name >= name);
 });
 
 /** Loses the published manifest too, and stops its author after a transfer. */
@@ -124,29 +124,31 @@ Deno.test("a leader replaces a lost manifest that no majority has installed", as
   }
 });
 
-const UNSAFE_CASES = {
-  "a majority may have installed": {
-    lagCount: 1,
-    reason: /most voters may have a later one/,
-  },
-  "has replaced a pack that is gone": {
-    lagCount: 2,
-    reason: /its own pack .* is missing/,
-  },
-};
+Deno.test("a leader transfers leadership if a majority may have installed a lost manifest", async () => {
+  const setup = await createWithLostJob(1);
+  await using cluster = setup.cluster;
+  await loseManifest(setup);
+  const { replica } = await cluster.leader();
+  assert.notEqual(replica, setup.next.replica);
+  assert.equal(setup.next.replica.packStatus.counters.jobs.size, 0);
+  const { term, lastIndex } = replica.status();
+  await cluster.produce(40);
+  await requestErasure(cluster);
+  await cluster.time.run(60_000);
+  assert.ok(replica.manifest.index > lastIndex);
+  assert.equal(replica.status().term, term);
+});
 
-for (const [title, { lagCount, reason }] of Object.entries(UNSAFE_CASES)) {
-  Deno.test(`a leader does not replace a lost manifest that ${title}`, async () => {
-    const setup = await createWithLostJob(lagCount);
-    await using cluster = setup.cluster;
-    if (lagCount === 2) cluster.bucket.objects.delete(setup.old.key);
-    await loseManifest(setup);
-    const { sections, packStatus } = setup.next.replica;
-    assert.equal(sections.storage.published.name, setup.name);
-    assert.match(`${packStatus.lastError}`, reason);
-    assert.match(`${packStatus.lastError}`, /"proglog transfer-leader"/);
-  });
-}
+Deno.test("a leader does not replace a lost manifest that has replaced a pack that is gone", async () => {
+  const setup = await createWithLostJob(2);
+  await using cluster = setup.cluster;
+  cluster.bucket.objects.delete(setup.old.key);
+  await loseManifest(setup);
+  const { sections, packStatus, isLeader } = setup.next.replica;
+  assert.equal(sections.storage.published.name, setup.name);
+  assert.match(`${packStatus.lastError}`, /its own pack .* is missing/);
+  assert.ok(isLeader, "no running voter has a later manifest");
+});
 
 Deno.test("a node fetches a manifest from a peer if the archived copy is damaged", async () => {
   await using cluster = await createCluster(["a", "b", "c"]);

@@ -20,6 +20,11 @@ import { type Extent, isLost, type Pack } from "../manifest.ts";
 import { type RewriteContext, rewritePacks } from "../rewrite.ts";
 import type { OffsetRange, Run } from "../run.ts";
 import {
+  findLagBoundary,
+  isFutureTime,
+  type LagBoundary,
+} from "./future_times.ts";
+import {
   appendRange,
   type CompactionProgress,
   findExpiredRanges,
@@ -77,6 +82,8 @@ export interface CompactionOptions {
   /** The index of an erasure request whose earlier records are in packs, or 0. */
   readonly erasureIndex: number;
   readonly clock: CompactionTimes;
+  /** The wall time at which the job was planned. */
+  readonly nowMs: number;
 }
 
 /** The change that a job makes to the manifest, apart from its new extents. */
@@ -172,20 +179,22 @@ class LogCompactor {
 
   /** Compacts the log, and returns its new progress. */
   async run(): Promise<CompactionProgress> {
-    const search = this.#planSearch();
+    const boundary = await this.#findLagBoundary();
+    const search = this.#planSearch(boundary);
     const superseded = await findSuperseded(search);
     const reachedOffset = await this.#rewrite(superseded, search.jobBytes);
     const progress = this.#noteErasure(this.#noteExpiry(reachedOffset));
     if (this.#task.scope === "tombstones") return progress;
-    const { endOffset, nextTimeMs, tombstones } = superseded;
+    const { endOffset, tombstones } = superseded;
     if (reachedOffset < endOffset) {
       return { ...progress, pass: { fromOffset: reachedOffset, endOffset } };
     }
+    const isAtBoundary = search.newRange.endOffset === boundary?.offset;
     const compactedAtMs = Math.floor(this.#job.clock.getStampMs());
     return {
       ...progress,
       cleanOffset: endOffset,
-      nextTimeMs,
+      nextTimeMs: superseded.nextTimeMs || (isAtBoundary ? boundary.timeMs : 0),
       pass: undefined,
       tombstones: tombstones === undefined
         ? progress.tombstones
@@ -193,18 +202,46 @@ class LogCompactor {
     };
   }
 
+  /** Returns the end of the lag, unless the times of the new records are all plausible. */
+  async #findLagBoundary(): Promise<LagBoundary | undefined> {
+    const { reader, pause, clock, nowMs } = this.#job;
+    const { scope, lagMs } = this.#task;
+    if (scope === "tombstones" || lagMs === 0) return undefined;
+    const { cleanOffset, nextTimeMs } = this.#progress;
+    const fromOffset = Math.max(cleanOffset, this.#range.fromOffset);
+    const range = { ...this.#range, fromOffset };
+    const extents = this.#listExtents(range);
+    if (!extents.some(({ timeMaxMs }) => isFutureTime(timeMaxMs, nowMs))) {
+      return undefined;
+    }
+    return await findLagBoundary({
+      reader,
+      pause,
+      range,
+      extents,
+      nowMs,
+      cutoffMs: clock.getCutoffMs(lagMs),
+      firstTimeMs: fromOffset === cleanOffset ? nextTimeMs : 0,
+    });
+  }
+
   /** Divides the log into old and new records, and sizes the job for them. */
-  #planSearch(): SupersededSearch {
+  #planSearch(boundary: LagBoundary | undefined): SupersededSearch {
     const { reader, writer, pause, clock, scratch, jobBytes, jobBytesMax } =
       this.#job;
     const { logId, scope, lagMs } = this.#task;
     const { cleanOffset, pass } = this.#progress;
     const newRange = {
       fromOffset: Math.max(cleanOffset, this.#range.fromOffset),
-      endOffset: pass?.endOffset ?? this.#range.endOffset,
+      endOffset: Math.min(
+        pass?.endOffset ?? this.#range.endOffset,
+        boundary?.offset ?? Infinity,
+      ),
     };
     const newExtents = scope === "records" ? this.#listExtents(newRange) : [];
-    const timeMaxMs = lagMs === 0 ? Infinity : clock.getCutoffMs(lagMs);
+    const timeMaxMs = lagMs === 0 || boundary !== undefined
+      ? Infinity
+      : clock.getCutoffMs(lagMs);
     const newBytes = newExtents
       .filter(({ timeMinMs }) => timeMinMs <= timeMaxMs)
       .reduce((sum, extent) => sum + estimateStoredBytes(extent), 0);
@@ -312,15 +349,23 @@ class LogCompactor {
     return false;
   }
 
-  /** Returns the progress without the tombstones that were removed or trimmed. */
+  /**
+   * Returns the progress without the tombstones that were removed or trimmed. Those
+   * that a wrong clock has stamped in the future start to age now.
+   */
   #noteExpiry(reachedOffset: number): CompactionProgress {
     const { expiredOffset, tombstones } = this.#progress;
     const removedOffset = Math.min(this.#expired.endOffset, reachedOffset);
+    const stampMs = Math.floor(this.#job.clock.getStampMs());
     const firstOffset = Math.max(removedOffset, this.#range.fromOffset);
     return {
       ...this.#progress,
       expiredOffset: Math.max(expiredOffset, removedOffset),
-      tombstones: trimRanges(tombstones, firstOffset),
+      tombstones: trimRanges(tombstones, firstOffset).map((range) =>
+        isFutureTime(range.compactedAtMs, stampMs)
+          ? { ...range, compactedAtMs: stampMs }
+          : range
+      ),
     };
   }
 

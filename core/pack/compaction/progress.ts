@@ -35,7 +35,8 @@ export interface CompactionProgress {
   /**
    * The timestamp (`Run.searchTimeMs`) of the record at `cleanOffset`, or 0 if
    * it is unknown. It lets the planner tell whether the compaction lag has
-   * passed without reading the record.
+   * passed without reading the record. For a record that is stamped in the
+   * future, it is an upper bound on the true time.
    */
   readonly nextTimeMs: number;
   /**

@@ -15,6 +15,7 @@ import type {
   CompactionTask,
   CompactionTimes,
 } from "../../pack/compaction/compactor.ts";
+import { isFutureTime } from "../../pack/compaction/future_times.ts";
 import type { PackLimits } from "../../pack/limits.ts";
 import {
   type Extent,
@@ -43,6 +44,8 @@ export interface CompactionState {
   readonly logs: Pick<Logs, "scanNonEmptyLogs" | "get" | "startOffset">;
   /** The last erasure request, if all records that precede it are in packs. */
   readonly erasure: Pick<Erasure, "index" | "timeMs"> | undefined;
+  /** The wall time, which shows the records that are stamped in the future. */
+  readonly nowMs: number;
   readonly pause: Pause;
 }
 
@@ -65,6 +68,8 @@ export interface CompactionPlan {
   readonly erasureIndex: number;
   /** The last entry that should be packed so that it can be compacted, or 0. */
   readonly wantedIndex: number;
+  /** The wall time at which the plan was made. */
+  readonly nowMs: number;
 }
 
 /** A compacted log and its part of the manifest. */
@@ -72,8 +77,11 @@ interface CompactedLog extends Compaction {
   readonly state: LogState;
   /** The extents that have live records, some of them in groups. */
   readonly spans: readonly (Extent | ExtentGroup)[];
-  /** The extent of the first live record that is not compacted, if it is packed. */
-  readonly firstNew: Extent | undefined;
+  /**
+   * The time of the first live record that is not compacted: 0 if only a job can
+   * determine it, and Infinity if the record is not packed.
+   */
+  readonly newTimeMs: number;
   readonly progress: CompactionProgress;
   /** The offset of the first live record that is not compacted. */
   readonly newOffset: number;
@@ -141,7 +149,8 @@ export async function planCompaction(
     level = Math.max(level, log.level);
   }
   if (unpackedBytes < limits.dedicatedBytes) wantedIndex = 0;
-  return { tasks, level, wantedIndex, erasureIndex: input.erasure?.index ?? 0 };
+  const erasureIndex = input.erasure?.index ?? 0;
+  return { tasks, level, wantedIndex, erasureIndex, nowMs: input.nowMs };
 }
 
 /**
@@ -160,9 +169,23 @@ export async function awaitsCompaction(
   return false;
 }
 
+/**
+ * Counts the logs in which records that precede the erasure request are not
+ * compacted. Once the erasure is complete, only their lag protects them.
+ */
+export async function countLaggedLogs(state: CompactionState): Promise<number> {
+  const { erasure } = state;
+  if (erasure === undefined) return 0;
+  let count = 0;
+  for await (const log of listCompactedLogs(state)) {
+    if (log.lagMs > 0 && hasUnerasedRecords(log, erasure)) count += 1;
+  }
+  return count;
+}
+
 /** Yields the compacted logs that have new records or tombstones. */
 async function* listCompactedLogs(
-  { manifest, logs, pause }: CompactionState,
+  { manifest, logs, nowMs, pause }: CompactionState,
 ): AsyncGenerator<CompactedLog> {
   const ids = logs.scanNonEmptyLogs(({ settings }) => isCompacted(settings));
   const step = pausePeriodically(pause);
@@ -178,12 +201,18 @@ async function* listCompactedLogs(
     const isIdle = newOffset >= state.nextOffset &&
       progress.pass === undefined && progress.tombstones.length === 0;
     if (isIdle) continue;
+    const firstNew = packed?.extents.ceiling({ endOffset: newOffset + 1 });
+    const timesMs = firstNew === undefined
+      ? [Infinity]
+      : [firstNew.timeMinMs, progress.nextTimeMs].filter((timeMs) =>
+        !isFutureTime(timeMs, nowMs)
+      );
     yield {
       lagMs: settings.lagMs,
       tombstoneAgeMs: settings.tombstoneAgeMs,
       state,
       spans: [...manifest.spansIn(state.id, { fromOffset, endOffset })],
-      firstNew: packed?.extents.ceiling({ endOffset: newOffset + 1 }),
+      newTimeMs: Math.max(0, ...timesMs),
       progress,
       newOffset,
       endOffset,
@@ -220,7 +249,7 @@ interface LogSizes {
 
 function measureLog(
   log: CompactedLog,
-  { logs, clock }: CompactionInput,
+  { logs, clock, nowMs }: CompactionInput,
 ): LogSizes {
   const { state, newOffset, lagMs } = log;
   const cutoffMs = clock.getCutoffMs(lagMs);
@@ -234,9 +263,11 @@ function measureLog(
     if (count <= 0) continue;
     const bytes = span.sourceBytes * count / span.count;
     newBytes += bytes;
-    if (isBlocked) continue;
+    if (isBlocked || (lagMs > 0 && isFutureTime(span.timeMaxMs, nowMs))) {
+      continue;
+    }
     isBlocked = lagMs > 0 && span.timeMaxMs > cutoffMs;
-    const fromMs = Math.max(span.timeMinMs, log.progress.nextTimeMs);
+    const fromMs = Math.max(span.timeMinMs, log.newTimeMs);
     const spanMs = Math.max(1, span.timeMaxMs - fromMs);
     readyBytes += isBlocked
       ? bytes * Math.max(0, cutoffMs - fromMs) / spanMs
@@ -254,12 +285,10 @@ function measureLog(
  * `cutoffMs`.
  */
 function isReady(
-  { firstNew, lagMs, progress }: CompactedLog,
+  { newTimeMs, lagMs }: CompactedLog,
   cutoffMs: number,
 ): boolean {
-  if (firstNew === undefined) return false;
-  return lagMs === 0 ||
-    Math.max(firstNew.timeMinMs, progress.nextTimeMs) <= cutoffMs;
+  return lagMs === 0 ? newTimeMs < Infinity : newTimeMs <= cutoffMs;
 }
 
 /**
@@ -282,13 +311,11 @@ function isDueForLagMax(
   log: CompactedLog,
   { topics, clock }: CompactionInput,
 ): boolean {
-  const { state, firstNew, progress, lagMs } = log;
+  const { state, newTimeMs, lagMs } = log;
   const lagMaxMs =
     topics.findByLog(state.id)?.topic.settings.compactionLagMaxMs ?? Infinity;
-  if (firstNew === undefined || lagMaxMs === Infinity) return false;
-  const appendedMs = Math.max(firstNew.timeMinMs, progress.nextTimeMs);
-  // A time far in the future is from a wrong clock, and must not delay compaction.
-  const ageMs = Math.abs(clock.getStampMs() - appendedMs);
+  if (lagMaxMs === Infinity) return false;
+  const ageMs = clock.getStampMs() - newTimeMs;
   return ageMs >= getDueAgeMs({ lagMs, lagMaxMs }) &&
     isReady(log, clock.getCutoffMs(lagMs));
 }
@@ -302,12 +329,17 @@ function hasUnerasedRecords(
   return newOffset < (isKnown ? progress.erasureOffset : endOffset);
 }
 
+/** Reports whether a job must remove tombstones, or correct a time of theirs. */
 function hasExpiredTombstones(
   log: CompactedLog,
   { clock }: CompactionInput,
 ): boolean {
   const { state, progress, tombstoneAgeMs } = log;
   if (progress.tombstones.length === 0) return false;
+  const last = progress.tombstones.at(-1)!;
+  const isMisdated = last.endOffset > state.startOffset &&
+    isFutureTime(last.compactedAtMs, clock.getStampMs());
+  if (isMisdated) return true;
   const cutoffMs = clock.getCutoffMs(tombstoneAgeMs);
   // The last packed record stays, even if it is an expired tombstone.
   return findExpiredRanges(progress.tombstones, cutoffMs).some(

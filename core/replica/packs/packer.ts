@@ -280,11 +280,20 @@ export class Packer {
     const { logs, storage: { erasure } } = sections;
     const isPacked = erasure.index > 0 &&
       (manifest.index >= erasure.index || log.firstIndex > erasure.index);
-    return { manifest, logs, erasure: isPacked ? erasure : undefined, pause };
+    const nowMs = Math.floor(this.#parts.options.clock.wallMs());
+    return {
+      manifest,
+      logs,
+      erasure: isPacked ? erasure : undefined,
+      nowMs,
+      pause,
+    };
   }
 
   /** Returns the job that carries out a plan, or undefined if no log is due. */
-  #toJob({ tasks, level, erasureIndex }: CompactionPlan): PackJob | undefined {
+  #toJob(
+    { tasks, level, erasureIndex, nowMs }: CompactionPlan,
+  ): PackJob | undefined {
     if (tasks.length === 0) return undefined;
     const clock = this.#parts.expiryClock;
     return {
@@ -294,6 +303,7 @@ export class Packer {
         spec: {
           kind: "compact",
           erasureIndex,
+          nowMs,
           jobBytes: this.#jobBytes,
           jobBytesMax: this.#jobBytesMax,
         },

@@ -256,8 +256,8 @@ export class CompactedLogs {
 
   /** The input of the planner. */
   get state(): CompactionInput {
-    const { manifest, logs, erasure, damaged, limits, clock } = this;
-    const state = { manifest, logs, erasure, damaged, limits, clock };
+    const { manifest, logs, erasure, damaged, limits, clock, nowMs } = this;
+    const state = { manifest, logs, erasure, damaged, limits, clock, nowMs };
     const topics = { findByLog: () => undefined };
     return { ...state, topics, pause: NO_PAUSE } as unknown as CompactionInput;
   }

@@ -44,11 +44,11 @@ async function createNode(label: string) {
     return (await time.settled(whenWarm(() => getLog().read(request))))
       ?.count === 1;
   };
-  /** Checks that a record stays for most of the age, and is gone soon after it. */
-  const checkLifetime = async (at: number) => {
+  /** Checks that a record stays for most of the age, and is gone soon after `agesMax` ages. */
+  const checkLifetime = async (at: number, agesMax = 1) => {
     await time.run(0.7 * AGE_MS);
     assert.ok(await hasRecord(at), "The record was deleted early");
-    await time.run(0.6 * AGE_MS);
+    await time.run((agesMax - 0.4) * AGE_MS);
     assert.ok(!await hasRecord(at), "The record was not deleted");
   };
   return { cluster, clock, restart, append, hasRecord, checkLifetime };
@@ -116,4 +116,51 @@ Deno.test("a tombstone that was compacted during a jump ahead expires with the n
   await packAll(cluster);
   await checkLifetime(2);
   assert.ok(!await hasRecord(0));
+});
+
+Deno.test("a tombstone that was compacted during a jump ahead expires after the correction", async () => {
+  const { cluster, clock, append, checkLifetime } = await createNode(
+    COMPACTION_LABELS.tombstoneAgeMs,
+  );
+  await using _ = cluster;
+  await append(["a", null], ["b", "1"]);
+  clock.aheadMs = 400 * DAY_MS;
+  await packAll(cluster);
+  clock.aheadMs = 0;
+  await checkLifetime(0);
+});
+
+for (const wrong of [[0], [1], [2], [0, 1], [1, 2], [0, 1, 2]]) {
+  for (const isPackedEarly of [false, true]) {
+    Deno.test(`the lag ends if records ${wrong} are stamped ${isPackedEarly ? "and packed " : ""}in the future`, async () => {
+      const { cluster, clock, append, checkLifetime } = await createNode(
+        COMPACTION_LABELS.lagMs,
+      );
+      await using _ = cluster;
+      for (const [n, key] of ["other", "a", "a"].entries()) {
+        clock.aheadMs = wrong.includes(n) ? 400 * DAY_MS : 0;
+        await append([key, `${n}`]);
+        if (isPackedEarly) await requestErasure(cluster);
+        await cluster.time.run(1_000);
+      }
+      clock.aheadMs = 0;
+      await packAll(cluster);
+      // Without a later record, the age counts from when compaction reaches it.
+      await checkLifetime(1, wrong.includes(2) && !wrong.includes(0) ? 2 : 1);
+    });
+  }
+}
+
+Deno.test("an erasure removes a value that follows a record from the future", async () => {
+  const { cluster, clock, append, hasRecord } = await createNode(
+    COMPACTION_LABELS.lagMs,
+  );
+  await using _ = cluster;
+  clock.aheadMs = 400 * DAY_MS;
+  await append(["other", "1"]);
+  clock.aheadMs = 0;
+  await append(["a", "secret"], ["a", null], ["b", "1"]);
+  await cluster.time.run(AGE_MS);
+  await packAll(cluster);
+  assert.ok(!await hasRecord(1));
 });

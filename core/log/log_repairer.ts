@@ -4,13 +4,16 @@
  * which no longer receive appends, are repaired. The caller supplies the
  * replacement entries, usually from another replica.
  */
-import { isProglogError } from "../errors.ts";
+import { isProglogError, type ProglogError } from "../errors.ts";
 import type { LogIndex, LogPoint } from "../ids.ts";
 import type { DamagedRange } from "./damage.ts";
 import type { EntryHeader } from "./entry.ts";
+import { corruptFileError } from "./log_errors.ts";
 import type { LogReader } from "./log_reader.ts";
 import type { LogWriter } from "./log_writer.ts";
 import type { NonBlockingDisk } from "./non_blocking_disk.ts";
+import { findReadStart } from "./read_cursor.ts";
+import { readSegmentHeader } from "./segment_files.ts";
 import {
   checkReplacement,
   installRepairedCopy,
@@ -56,9 +59,9 @@ export class LogRepairer {
   }
 
   /**
-   * Verifies up to about `bytesMax` bytes of one sealed segment, starting at
+   * Verifies up to about `bytesMax` bytes of one segment, starting at
    * `from`, and records any damage. Returns the number of bytes read and the
-   * index to continue from, which is undefined after the last sealed entry.
+   * index to continue from, which is undefined after the last entry.
    */
   scrub(
     { from, bytesMax }: { readonly from: LogIndex; readonly bytesMax: number },
@@ -72,12 +75,14 @@ export class LogRepairer {
     if (knownDamage !== undefined) {
       return { next: nextIndex(knownDamage.lastIndex), sizeBytes: 0 };
     }
+    if (startIndex >= getFirstIndex(segments.active.info)) {
+      return this.#scrubActive(startIndex, bytesMax);
+    }
     try {
       const entries = reader.entriesFrom({
         from: startIndex,
         bytesMax,
         countMax: Number.MAX_SAFE_INTEGER,
-        limitIndex: getFirstIndex(segments.active.info),
       });
       if (entries === undefined) return { next: undefined, sizeBytes: 0 };
       // The next scrub must read the file again instead of reusing the bytes
@@ -95,6 +100,47 @@ export class LogRepairer {
       if (newDamage === undefined) throw error;
       return { next: nextIndex(newDamage.lastIndex), sizeBytes: bytesMax };
     }
+  }
+
+  /** Scrubs the active segment. Unlike other reads, it bypasses the cache of recent writes. */
+  #scrubActive(
+    from: LogIndex,
+    bytesMax: number,
+  ): ReturnType<LogRepairer["scrub"]> {
+    const { segments } = this.#options;
+    const { info, point } = segments.active;
+    if (from > point.index) return { next: undefined, sizeBytes: 0 };
+    const start = findReadStart(
+      segments,
+      info,
+      (samples) => samples.floorByIndex(from),
+    );
+    let sizeBytes = 0;
+    for (const step of segments.scan(info, start)) {
+      const lastIndex = step.kind === "entry"
+        ? step.header.index
+        : step.range.lastIndex;
+      if (lastIndex < from) continue;
+      sizeBytes += step.kind === "entry" ? step.header.lengthBytes : bytesMax;
+      if (sizeBytes >= bytesMax) {
+        return { next: nextIndex(lastIndex), sizeBytes };
+      }
+    }
+    return { next: undefined, sizeBytes };
+  }
+
+  /**
+   * Verifies the header of the active segment, and returns an error if it is
+   * damaged. That header has no copy until the segment is sealed.
+   */
+  scrubActiveHeader(): ProglogError | undefined {
+    const { disk, active: { file, info: { path } } } = this.#options.segments;
+    const header = readSegmentHeader(file.uncached);
+    // The next scrub must read the file again.
+    disk.discardFetched(path);
+    return header === undefined
+      ? corruptFileError(path, 0, "its header is damaged")
+      : undefined;
   }
 
   /**

@@ -19,10 +19,13 @@
  *    failed fsync the page cache may hold bytes that never reached the device.
  * 5. Padding (see padding.ts) after the last entry is damage under rule 3, but
  *    its truncation is not reported. In earlier segments it is removed first.
+ * 6. If the caller can repair entries from other replicas, damaged durable entries
+ *    are skipped instead, provided that an intact entry or segment follows them.
  */
 import type { Disk, DiskFile, Random } from "../env.ts";
 import { LOG_START, type LogIndex } from "../ids.ts";
 import { readShutdownMarker, removeShutdownMarker } from "./shutdown_marker.ts";
+import type { DamagedRange } from "./damage.ts";
 import { logFilePath } from "./file_names.ts";
 import { corruptFileError } from "./log_errors.ts";
 import {
@@ -80,6 +83,8 @@ export interface RecoveredSegments {
   readonly sealed: SegmentInfo[];
   readonly active: ActiveSegment;
   readonly report: RecoveryReport;
+  /** The damaged ranges that recovery has skipped (rule 6). */
+  readonly skipped: readonly DamagedRange[];
 }
 
 type RecoveredTail = Omit<RecoveredSegments, "report"> & {
@@ -91,6 +96,8 @@ export interface RecoveryContext extends TornTailContext {
   readonly random: Random;
   /** An index that the caller knows to be durable. */
   readonly durableIndexMin: LogIndex;
+  /** See `LogOptions.canRepair`. */
+  readonly canRepair?: (() => boolean) | undefined;
 }
 
 /**
@@ -112,31 +119,54 @@ export async function recoverSegments(
     context.durableIndexMin,
     findDurableIndex(disk, directory, segments),
   );
+  const recovered = await recoverTail(context, {
+    segments,
+    provenIndex,
+    skipsDamage: false,
+  });
+  return { ...recovered, report: { ...recovered.report, mendedHeaders } };
+}
+
+/** Scans and recovers the segments that are not sealed. Under rule 6, it scans them twice. */
+async function recoverTail(
+  context: RecoveryContext,
+  { segments, provenIndex, skipsDamage }: {
+    readonly segments: readonly FoundSegment[];
+    readonly provenIndex: number;
+    readonly skipsDamage: boolean;
+  },
+): Promise<RecoveredTail> {
+  const { disk, canRepair } = context;
   const sealedCount = countSealed(segments, provenIndex);
   checkSealed(segments, sealedCount);
   const scan = new RecoveryScan(disk, segments, {
     firstSegmentNumber: sealedCount,
     provenIndex,
+    skipsDamage,
   });
   try {
     scan.run();
-    if (scan.damage !== undefined) {
-      throwIfDamageIsDurable(context, {
-        segments,
-        damage: scan.damage,
+    const { damage } = scan;
+    if (damage === undefined) throwIfTooShort(context, scan, provenIndex);
+    else {provenIndex = Math.max(
         provenIndex,
-      });
-    } else throwIfTooShort(context, scan, provenIndex);
-    const recovered = await finishRecovery(context, {
-      segments,
-      scan,
-      sealedCount,
-    });
-    return { ...recovered, report: { ...recovered.report, mendedHeaders } };
+        findProofAfter(disk, segments, damage),
+      );}
+    const error = damage && checkDamage(segments, damage, provenIndex);
+    if (error === undefined) {
+      return await finishRecovery(context, { segments, scan, sealedCount });
+    }
+    if (skipsDamage || !canRepair?.()) throw error;
   } catch (error) {
     scan.active?.file.close();
     throw error;
   }
+  scan.active?.file.close();
+  return await recoverTail(context, {
+    segments,
+    provenIndex,
+    skipsDamage: true,
+  });
 }
 
 /**
@@ -201,20 +231,12 @@ function checkSealed(
   }
 }
 
-/**
- * Throws `corrupt` if the damaged entry is proven to have been durable (rule
- * 3).
- */
-function throwIfDamageIsDurable(
-  { disk }: RecoveryContext,
-  { segments, damage, provenIndex }: {
-    readonly segments: readonly FoundSegment[];
-    readonly damage: DamageLocation;
-    readonly provenIndex: number;
-  },
-): void {
-  const damagedSegment = segments[damage.segmentNumber];
-  if (damagedSegment === undefined) return;
+/** Returns the highest index that the intact entries after the damage prove durable. */
+function findProofAfter(
+  disk: Disk,
+  segments: readonly FoundSegment[],
+  damage: DamageLocation,
+): number {
   const provenIndexes = segments.slice(damage.segmentNumber).map(
     (segment, i) => {
       const file = disk.open(segment.path, "existing");
@@ -229,18 +251,24 @@ function throwIfDamageIsDurable(
       }
     },
   );
-  const isStartUnknown = damage.segmentNumber === 0 && damage.position === 0 &&
-    damagedSegment.firstIndex !== 1;
-  if (
-    isStartUnknown ||
-    Math.max(provenIndex, ...provenIndexes) >= damage.expectedIndex
-  ) {
-    throw corruptFileError(
-      damagedSegment.path,
-      damage.position,
-      `${damage.reason}, but index ${damage.expectedIndex} had been durable`,
-    );
-  }
+  return Math.max(0, ...provenIndexes);
+}
+
+/** Returns a `corrupt` error if the damaged entry is proven to have been durable (rule 3). */
+function checkDamage(
+  segments: readonly FoundSegment[],
+  { segmentNumber, position, reason, expectedIndex }: DamageLocation,
+  provenIndex: number,
+): Error | undefined {
+  const { path, firstIndex } = segments[segmentNumber]!;
+  const isStartUnknown = segmentNumber === 0 && position === 0 &&
+    firstIndex !== 1;
+  if (!isStartUnknown && provenIndex < expectedIndex) return undefined;
+  return corruptFileError(
+    path,
+    position,
+    `${reason}, but index ${expectedIndex} had been durable`,
+  );
 }
 
 /**
@@ -293,6 +321,7 @@ async function finishRecovery(
   return {
     sealed,
     active,
+    skipped: scan.skipped,
     report: { cut, cutBytes, entriesScanned, rewrittenBytes },
   };
 }

@@ -1,6 +1,7 @@
 /**
  * The read-only phase of recovery. It scans the segments that are not proven
- * durable, in order, until the end of the log or the first damage.
+ * durable, in order, until the end of the log or the first damage that it may
+ * not skip.
  */
 import type { LogPoint } from "../ids.ts";
 import { assert } from "../assert.ts";
@@ -10,10 +11,13 @@ import {
   detectOtherVersion,
   unsupportedVersionError,
 } from "../bytes/format_version.ts";
+import type { DamagedRange } from "./damage.ts";
+import { skipDamagedRange } from "./damage_scan.ts";
 import { readTolerant } from "./tolerant_read.ts";
 import {
   ENTRY_HEADER_BYTES,
   ENTRY_MAGIC,
+  type EntryFault,
   matchesLocation,
   provenDurableIndex,
 } from "./entry.ts";
@@ -45,6 +49,9 @@ export interface UnprovenEntry {
 
 /** Scans segments and tracks which entries are proven durable. */
 export class RecoveryScan {
+  /** The ranges of durable entries that are damaged, and that the scan has skipped. */
+  readonly skipped: DamagedRange[] = [];
+  readonly #skipsDamage: boolean;
   readonly #disk: Disk;
   readonly #segments: readonly FoundSegment[];
   readonly #firstSegmentNumber: number;
@@ -61,8 +68,11 @@ export class RecoveryScan {
     options: {
       readonly firstSegmentNumber: number;
       readonly provenIndex: number;
+      /** Whether to skip damaged entries that are durable and precede an intact one. */
+      readonly skipsDamage?: boolean;
     },
   ) {
+    this.#skipsDamage = options.skipsDamage ?? false;
     this.#disk = disk;
     this.#segments = segments;
     this.#firstSegmentNumber = options.firstSegmentNumber;
@@ -89,6 +99,12 @@ export class RecoveryScan {
   /** The number of intact entries scanned. */
   get entriesScanned(): number {
     return this.#entriesScanned;
+  }
+
+  /** Closes the file of `active`, and takes the segment that has replaced it. */
+  replaceActive(active: ActiveSegment): void {
+    this.#active?.file.close();
+    this.#active = active;
   }
 
   /** Returns the first entry that is not proven durable, if any. */
@@ -139,6 +155,7 @@ export class RecoveryScan {
       if (step.kind === "end") return;
       if (step.kind === "damaged") {
         throwIfOtherVersion(active, step.position);
+        if (this.#skipDamage(active, scanner, step.reason)) continue;
         this.#damage = {
           segmentNumber,
           position: step.position,
@@ -157,6 +174,30 @@ export class RecoveryScan {
       });
       this.#entriesScanned += 1;
     }
+  }
+
+  /** Advances past the damage at which `scanner` stopped, or reports that it may not. */
+  #skipDamage(
+    active: ActiveSegment,
+    scanner: EntryScanner,
+    reason: EntryFault,
+  ): boolean {
+    const { file, info: segment, point: lastEntry } = active;
+    if (!this.#skipsDamage) return false;
+    const endPosition = file.size();
+    const range = skipDamagedRange(scanner, {
+      file,
+      segment,
+      endPosition,
+      lastEntry,
+      reason,
+    });
+    // Without an intact entry after it, the range has no known end.
+    if (range.endPosition === endPosition) return false;
+    if (range.lastIndex > this.#provenIndex) return false;
+    active.skipDamage(range);
+    this.skipped.push(range);
+    return true;
   }
 
   /**

@@ -19,7 +19,8 @@ import {
 import { listLogFiles, logFilePath } from "./file_names.ts";
 import { describeFault } from "./log_errors.ts";
 import type { NonBlockingDisk } from "./non_blocking_disk.ts";
-import type { SegmentInfo } from "./segment.ts";
+import { ActiveSegment, type SegmentInfo } from "./segment.ts";
+import { createSegment } from "./segment_files.ts";
 import { encodeSegmentHeader } from "./segment_header.ts";
 
 const CHUNK_BYTES = 1024 * 1024;
@@ -160,6 +161,26 @@ export async function installRepairedCopy(
   if (disk.exists(indexPath)) disk.remove(indexPath);
   disk.rename(repairedCopyPath(segment), segment.path);
   await disk.syncDirectory(directory);
+}
+
+/**
+ * Atomically and durably replaces a segment with a new file that holds only its
+ * header, and opens that file. Unlike a truncation, it discards a bad first sector.
+ */
+export async function replaceWithEmptySegment(
+  disk: Disk,
+  directory: string,
+  segment: SegmentInfo,
+): Promise<ActiveSegment> {
+  const { path, header } = segment;
+  const { file, info } = createSegment(disk, repairedCopyPath(segment), header);
+  try {
+    await file.sync();
+  } finally {
+    file.close();
+  }
+  await installRepairedCopy(disk, directory, segment);
+  return new ActiveSegment({ ...info, path }, disk.open(path, "existing"));
 }
 
 /**

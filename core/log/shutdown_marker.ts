@@ -18,6 +18,7 @@ import { crc32 } from "../bytes/crc32.ts";
 import type { Disk } from "../env.ts";
 import type { LogIndex } from "../ids.ts";
 import { SHUTDOWN_MARKER_NAME } from "./file_names.ts";
+import { readTolerant } from "./tolerant_read.ts";
 
 const MARKER_MAGIC = 0x706c6301;
 const MARKER_BYTES = 16;
@@ -50,7 +51,7 @@ export function readShutdownMarker(disk: Disk, directory: string): LogIndex {
   const file = disk.open(markerPath(directory), "existing");
   try {
     const { bytes, view } = byteWindow(new Uint8Array(MARKER_BYTES));
-    const isIntact = file.readAt(bytes, 0) === MARKER_BYTES &&
+    const isIntact = readTolerant(file, bytes, 0).count === MARKER_BYTES &&
       view.getUint32(0) === MARKER_MAGIC &&
       view.getUint32(4) === crc32(bytes.subarray(8));
     return (isIntact ? readU64(view, 8) : 0) as LogIndex;

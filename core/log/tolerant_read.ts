@@ -3,7 +3,7 @@
  * zeros, which fail the entry checksum, so only the entries in that sector are
  * lost and the rest of the read succeeds.
  */
-import type { DiskFile } from "../env.ts";
+import type { Disk, DiskFile } from "../env.ts";
 import { isProglogError } from "../errors.ts";
 import type { LogFile } from "./non_blocking_disk.ts";
 
@@ -39,6 +39,25 @@ export function readTolerant(
     if (!isProglogError(error, "disk_failed")) throw error;
   }
   return readBySector(file, into, position);
+}
+
+/**
+ * Returns the contents of a file with zeros in place of unreadable sectors, or
+ * undefined if it does not exist. The caller must verify a checksum.
+ */
+export function readFileTolerant(
+  disk: Disk,
+  path: string,
+): Uint8Array<ArrayBuffer> | undefined {
+  if (!disk.exists(path)) return undefined;
+  const file = disk.open(path, "existing");
+  try {
+    const bytes = new Uint8Array(file.size());
+    readTolerant(file, bytes, 0);
+    return bytes;
+  } finally {
+    file.close();
+  }
 }
 
 function readBySector(

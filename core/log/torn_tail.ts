@@ -6,7 +6,13 @@
 import type { Disk } from "../env.ts";
 import { findPaddingStart } from "./padding.ts";
 import type { RecoveryScan } from "./recovery_scan.ts";
-import { type FoundSegment, removeSegment } from "./segment_files.ts";
+import {
+  type FoundSegment,
+  readSegmentHeader,
+  removeSegment,
+} from "./segment_files.ts";
+import { SEGMENT_HEADER_BYTES } from "./segment_header.ts";
+import { replaceWithEmptySegment } from "./segment_repair.ts";
 import { isUnfinishedWrite } from "./unfinished_write.ts";
 
 /** The part of a log that recovery truncates. */
@@ -41,8 +47,9 @@ export interface TornTailContext {
 export async function truncateTornTail(
   { disk, directory, beforeTruncate }: TornTailContext,
   segments: readonly FoundSegment[],
-  { damage, active }: RecoveryScan,
+  scan: RecoveryScan,
 ): Promise<TornTail | undefined> {
+  const { damage, active } = scan;
   if (damage === undefined) return undefined;
   const { position, reason, segmentNumber } = damage;
   const { path, sizeBytes: end } = segments[segmentNumber]!;
@@ -60,9 +67,18 @@ export async function truncateTornTail(
     ? { file: path, position, reason, sizeBytes, mayHaveBeenDurable }
     : undefined;
   if (tail !== undefined) await beforeTruncate?.(tail);
+  // The only readable copy of the header may be in a segment that is about to go.
+  const isReplaced = active !== undefined &&
+    position === SEGMENT_HEADER_BYTES &&
+    readSegmentHeader(active.file) === undefined;
+  if (isReplaced) {
+    scan.replaceActive(
+      await replaceWithEmptySegment(disk, directory, active.info),
+    );
+  }
   for (const { firstIndex } of removed.toReversed()) {
     await removeSegment(disk, directory, firstIndex);
   }
-  keptFile?.truncate(position);
+  if (!isReplaced) keptFile?.truncate(position);
   return tail;
 }

@@ -158,7 +158,7 @@ export interface AgentOptions {
   /** The settings with which this agent accesses the archive. */
   readonly storeSettings?: StoreSettings;
   /**
-   * The rate at which sealed segments are read to detect corruption. Zero
+   * The rate at which segments are read to detect corruption. Zero
    * disables scrubbing.
    */
   readonly scrubBytesPerSecond: number;

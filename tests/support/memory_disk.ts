@@ -17,7 +17,6 @@ import type {
 import { parentDirectory } from "../../core/disk/directories.ts";
 import { MemoryInode } from "./memory_inode.ts";
 import type { MemoryPageCache } from "./memory_page_cache.ts";
-import { withStackTrace } from "./stack_trace.ts";
 
 /** The categories of disk operations, for `MemoryDisk.countedKinds`. */
 export type OperationKind = "read" | "write" | "sync";
@@ -348,10 +347,7 @@ export class MemoryDisk implements AllocatingDisk {
     const read = (into: Uint8Array, position: number) => {
       use("read", "read");
       if (inode.isBrokenIn(position, position + into.length)) {
-        // A simulator identifies the reader by the stack trace.
-        throw withStackTrace(() =>
-          diskFailedError("read", path, "unreadable sector")
-        );
+        throw diskFailedError("read", path, "unreadable sector");
       }
       const length = inode.read(into, position);
       this.bytesRead += length;

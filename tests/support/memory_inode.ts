@@ -85,6 +85,12 @@ export class MemoryInode {
 
   /** Sets the size, which is not durable until it is synced. */
   truncate(size: number): void {
+    // The file system frees the blocks beyond the new size.
+    for (const sector of this.#brokenSectors) {
+      if (sector * READ_SECTOR_BYTES >= size) {
+        this.#brokenSectors.delete(sector);
+      }
+    }
     this.#change({ kind: "truncate", size });
   }
 

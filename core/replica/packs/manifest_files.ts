@@ -11,11 +11,11 @@
 import { concatBytes, equalBytes } from "../../bytes/bytes.ts";
 import {
   makeDirectoryDurably,
-  readWholeFile,
   replaceFileDurably,
 } from "../../disk/directories.ts";
 import type { Disk } from "../../env.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
+import { readFileTolerant } from "../../log/tolerant_read.ts";
 import type { EncodedManifest } from "../../pack/manifest_codec.ts";
 import { loadManifest } from "../../pack/manifest_loader.ts";
 import {
@@ -65,7 +65,7 @@ export class ManifestFiles {
     base?: EncodedManifest,
   ): Promise<EncodedManifest | undefined> {
     const source = this.#path(fileName);
-    const file = readWholeFile(this.#disk, source);
+    const file = readFileTolerant(this.#disk, source);
     if (file === undefined) return undefined;
     const readPart = (part: PartReference) => this.#readPart(part);
     const options = { source, readPart, base, pause: NO_PAUSE };
@@ -131,7 +131,7 @@ export class ManifestFiles {
   async repairPart(part: Part, space: MetadataSpace): Promise<boolean> {
     if (!this.#isListed(part.name)) return false;
     const path = this.#partPath(part.name);
-    const file = readWholeFile(this.#disk, path);
+    const file = readFileTolerant(this.#disk, path);
     if (file !== undefined && equalBytes(file, toFile(part.bytes))) {
       return false;
     }
@@ -169,7 +169,7 @@ export class ManifestFiles {
 
   async #readPart(part: PartReference): Promise<Uint8Array> {
     const path = this.#partPath(part.name);
-    const file = readWholeFile(this.#disk, path);
+    const file = readFileTolerant(this.#disk, path);
     if (file === undefined) {
       throw new ProglogError(
         "corrupt",

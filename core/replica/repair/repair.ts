@@ -119,7 +119,14 @@ export class Repair implements DamageRepair {
       getShareableBase: () => this.#shareableBase,
       getPackedIndex,
     });
-    this.#scrubber = scrub && new Scrubber({ log, tasks, scrub, isResetting });
+    this.#scrubber = scrub &&
+      new Scrubber({
+        log,
+        tasks,
+        scrub,
+        watcher: options.watcher,
+        isResetting,
+      });
   }
 
   /** Whether the applied state lacks the effects of damaged entries. */

@@ -1,14 +1,15 @@
 /**
- * Scrubs the sealed segments: reads them slowly and repeatedly, so that damage
+ * Scrubs the segments: reads them slowly and repeatedly, so that damage
  * is detected while a peer still has an intact copy. The log records any damage
  * that the reads find.
  */
 import { type Cold, isCold, whenWarm } from "../../cold_read.ts";
+import { isProglogError } from "../../errors.ts";
 import { type LogIndex, logIndex } from "../../ids.ts";
 import type { Log } from "../../log/log.ts";
 import { isDamageError } from "../errors.ts";
 import type { Task, TaskScheduler } from "../tasks/scheduler.ts";
-import type { ScrubOptions } from "../types.ts";
+import type { ReplicaWatcher, ScrubOptions } from "../types.ts";
 
 /**
  * The number of scrub steps per second. Each step reads an equal share of
@@ -32,6 +33,7 @@ export interface ScrubberParts {
   readonly log: Log;
   readonly tasks: TaskScheduler;
   readonly scrub: ScrubOptions;
+  readonly watcher: ReplicaWatcher;
   /**
    * Reports whether a snapshot is being installed, during which the log must
    * not be read.
@@ -44,6 +46,8 @@ export class Scrubber {
   readonly #parts: ScrubberParts;
   /** The index of the next entry to read. */
   #nextIndex: LogIndex = logIndex(0);
+  /** The last entry of the current pass, which would never end if it followed appends. */
+  #lastIndex: LogIndex = logIndex(0);
   /** The number of bytes that the current step may still read. */
   #remainingBytes = 0;
   /** The number of reads that the current step may still perform. */
@@ -71,7 +75,28 @@ export class Scrubber {
     const { bytesPerSecond, pauseMs } = this.#parts.scrub;
     this.#remainingBytes = Math.ceil(bytesPerSecond / STEPS_PER_SECOND);
     this.#remainingReads = READS_PER_STEP_MAX;
-    return await whenWarm(() => this.#read()) ? pauseMs : undefined;
+    if (this.#nextIndex === 0) this.#lastIndex = this.#parts.log.lastIndex;
+    if (!await whenWarm(() => this.#read())) return undefined;
+    this.#nextIndex = logIndex(0);
+    await this.#checkActiveHeader();
+    return pauseMs;
+  }
+
+  /** Seals the active segment if its header is damaged, so that the next one holds a copy. */
+  async #checkActiveHeader(): Promise<void> {
+    const { log, watcher, isResetting } = this.#parts;
+    const damage = await whenWarm(() =>
+      this.#isStopped || isResetting()
+        ? undefined
+        : log.withoutBlocking(() => log.repairer.scrubActiveHeader())
+    );
+    if (damage === undefined) return;
+    watcher.warn?.("found a damaged segment header", damage);
+    try {
+      await log.repairer.seal();
+    } catch (error) {
+      if (!isProglogError(error, "disk_full")) throw error;
+    }
   }
 
   /**
@@ -94,13 +119,12 @@ export class Scrubber {
         if (isCold(result)) return result;
         this.#remainingReads -= 1;
         this.#nextIndex = result.next ?? logIndex(0);
-        if (result.next === undefined) return true;
+        if ((result.next ?? Infinity) > this.#lastIndex) return true;
         this.#remainingBytes -= result.sizeBytes;
       }
       return false;
     } catch (error) {
       if (!isDamageError(error)) throw error;
-      this.#nextIndex = logIndex(0);
       return true;
     }
   }

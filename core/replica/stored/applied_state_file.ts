@@ -8,8 +8,9 @@ import {
   decodeState,
   encodeState,
 } from "../../cluster/applied_state.ts";
-import { readWholeFile, replaceFileDurably } from "../../disk/directories.ts";
+import { replaceFileDurably } from "../../disk/directories.ts";
 import type { Disk } from "../../env.ts";
+import { readFileTolerant } from "../../log/tolerant_read.ts";
 
 /**
  * The file name of the base snapshot, which holds the state at the start of the
@@ -46,6 +47,6 @@ export function loadState(
   file: StateFileLocation,
 ): AppliedState | undefined {
   const path = `${file.directory}/${file.name}`;
-  const bytes = readWholeFile(disk, path);
+  const bytes = readFileTolerant(disk, path);
   return bytes && decodeState(bytes, path);
 }

@@ -77,6 +77,7 @@ export async function recover(options: ReplicaOptions): Promise<Recovered> {
     random: options.random,
     config: options.config,
     durableIndexMin: found?.commitHint ?? logIndex(0),
+    canRepair: () => hasPeers(options),
     beforeTruncate: async (tail) => {
       if (found !== undefined) await recordTornTail(options, tail);
     },
@@ -121,6 +122,19 @@ export async function recover(options: ReplicaOptions): Promise<Recovered> {
     await log.close().catch(() => undefined);
     throw error;
   }
+}
+
+/**
+ * Reports whether the last saved configuration has other members, from which damaged
+ * entries can be repaired. It returns false if that configuration is damaged too.
+ */
+function hasPeers({ disk, directory, nodeId }: ReplicaOptions): boolean {
+  const state = tryRead(() =>
+    loadState(disk, { directory, name: CHECKPOINT_FILE_NAME }) ??
+      loadState(disk, { directory, name: BASE_FILE_NAME })
+  );
+  const members = state?.configurations.at(-1)?.configuration.members ?? [];
+  return members.some(({ id }) => id !== nodeId);
 }
 
 /**

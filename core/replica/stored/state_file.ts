@@ -35,6 +35,7 @@ import { isProglogError, ProglogError } from "../../errors.ts";
 import { unsupportedVersionError } from "../../bytes/format_version.ts";
 import { type LogIndex, logIndex, type Term, term } from "../../ids.ts";
 import { coalesceCalls } from "../../log/log_writer.ts";
+import { readTolerant } from "../../log/tolerant_read.ts";
 import type { NodeId } from "../../raft/configuration.ts";
 import { COUNTER_MAX } from "../../raft/codec.ts";
 import type { HardState } from "../../raft/ready.ts";
@@ -146,6 +147,7 @@ export class StateFile {
     },
   ): Promise<StateFile> {
     const path = `${options.directory}/${FILE_NAME}`;
+    await replaceIfUnreadable(disk, path);
     const file = disk.open(path, "existing");
     try {
       const { slot, position } = readNewestSlot(file, path);
@@ -287,6 +289,23 @@ function checkTerm(path: string, term: Term): void {
   );
 }
 
+/**
+ * Replaces a state file that has a bad sector with a copy, because a write to part
+ * of that sector would fail. Throws `corrupt` if the copy would have no intact slot.
+ */
+async function replaceIfUnreadable(disk: Disk, path: string): Promise<void> {
+  const bytes = new Uint8Array(FILE_BYTES);
+  const file = disk.open(path, "existing");
+  try {
+    if (!readTolerant(file, bytes, 0).hasBadSectors) return;
+    const slot = encodeSlot(readNewestSlot(file, path).slot);
+    for (const position of SLOT_POSITIONS) bytes.set(slot, position);
+  } finally {
+    file.close();
+  }
+  await replaceFileDurably(disk, path, bytes);
+}
+
 /** Returns the newest intact slot, preferring the first on a tie. */
 function readNewestSlot(
   file: DiskFile,
@@ -294,7 +313,7 @@ function readNewestSlot(
 ): { readonly slot: Slot; readonly position: number } {
   const windows = SLOT_POSITIONS.map((position) => {
     const window = allocateWindow(SLOT_BYTES);
-    file.readAt(window.bytes, position);
+    readTolerant(file, window.bytes, position);
     return { window, position };
   });
   const [first, second] = windows.flatMap(({ window, position }) => {
@@ -323,6 +342,6 @@ function readNewestSlot(
 
 function readCommitHint(file: DiskFile): number {
   const window = allocateWindow(HINT_BYTES);
-  file.readAt(window.bytes, HINT_POSITION);
+  readTolerant(file, window.bytes, HINT_POSITION);
   return decodeHint(window);
 }

@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { isProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, logIndex, offset, term } from "../../../core/ids.ts";
-import type { Log } from "../../../core/log/log.ts";
+import { Log } from "../../../core/log/log.ts";
 import type { MemoryDisk } from "../../support/memory_disk.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import {
@@ -286,5 +286,81 @@ Deno.test("scrub() finds damage in entries that have not been read", async () =>
   assert.deepEqual(log.damage.ranges.map(({ firstIndex }) => firstIndex), [
     2,
     5,
+  ]);
+});
+
+Deno.test("Log.open() truncates a torn tail whose first sector is unreadable, despite a failure at any step", async () => {
+  const { disk: original, log } = await newLog(CONFIG);
+  appendNumberedEntries(log, 4);
+  await log.sync();
+  appendNumberedEntries(log, 8);
+  for (let step = 1, hasFailed = true; hasFailed; step++) {
+    const disk = original.clone();
+    disk.breakSector(segmentPaths(disk)[1]!, 0);
+    disk.countedKinds = ["write", "sync"];
+    disk.failOperation = step;
+    await openLog(disk, CONFIG).catch((error) =>
+      assert.doesNotMatch(error.message, /unreadable/)
+    );
+    hasFailed = disk.operationCount >= step;
+    disk.failOperation = -1;
+    disk.crash(new SeededRandom(step));
+    const { log: opened } = await openLog(disk, CONFIG);
+    assert.equal(opened.lastIndex, 4);
+    appendNumberedEntries(opened, 2);
+    await opened.close();
+    assert.equal(readValues((await openLog(disk, CONFIG)).log).length, 6);
+  }
+});
+
+Deno.test("Log.open() with canRepair keeps every entry around any damaged byte of a durable entry", async () => {
+  const { disk: original, log } = await newLog();
+  for (let count = 0; count < 4; count++) {
+    appendNumberedEntries(log, 1);
+    await log.sync();
+  }
+  const [path = ""] = segmentPaths(original);
+  const entryBytes = (log.sizeBytes - HEADER_BYTES) / 4;
+  for (let at = 0; at < 3 * entryBytes; at++) {
+    const disk = original.clone();
+    flip(disk, path, HEADER_BYTES + at);
+    const { log: opened, recovery } = await Log.open({
+      disk,
+      directory: path.slice(0, path.lastIndexOf("/")),
+      random: new SeededRandom(1),
+      canRepair: () => true,
+    });
+    const index = 1 + Math.floor(at / entryBytes);
+    const [range] = opened.damage.ranges;
+    assert.deepEqual([
+      range?.firstIndex,
+      range?.lastIndex,
+      opened.lastIndex,
+      recovery.cutBytes,
+    ], [index, index, 4, 0]);
+    assert.ok(opened.repairer.isRepairable(range!));
+  }
+});
+
+Deno.test("Log.open() with canRepair still truncates a torn write after skipped damage", async () => {
+  const { disk: original, log } = await newLog();
+  appendNumberedEntries(log, 3);
+  await log.sync();
+  appendNumberedEntries(log, 3);
+  const disk = original.clone();
+  const [path = ""] = segmentPaths(disk);
+  const entryBytes = (log.sizeBytes - HEADER_BYTES) / 6;
+  for (const index of [2, 5]) {
+    flip(disk, path, HEADER_BYTES + index * entryBytes - 1);
+  }
+  const { log: opened } = await Log.open({
+    disk,
+    directory: path.slice(0, path.lastIndexOf("/")),
+    random: new SeededRandom(1),
+    canRepair: () => true,
+  });
+  assert.equal(opened.lastIndex, 4);
+  assert.deepEqual(opened.damage.ranges.map(({ firstIndex }) => firstIndex), [
+    2,
   ]);
 });

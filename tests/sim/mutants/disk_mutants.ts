@@ -26,4 +26,31 @@ export const DISK_MUTANTS: readonly Mutant[] = [
       replace: "undefined",
     },
   ),
+  mutant(
+    "skip_scrub_of_active_segment",
+    "tests/core/replica/repair/active_segment_test.ts",
+    {
+      file: "core/log/log_repairer.ts",
+      find: "if (from > point.index)",
+      replace: "if (true)",
+    },
+  ),
+  mutant(
+    "skip_damage_of_unsynced_entry",
+    "tests/core/log/log_repairer_test.ts",
+    {
+      file: "core/log/recovery_scan.ts",
+      find: "range.lastIndex > this.#provenIndex",
+      replace: "false",
+    },
+  ),
+  mutant(
+    "keep_unreadable_segment_header",
+    "tests/core/log/log_repairer_test.ts",
+    {
+      file: "core/log/torn_tail.ts",
+      find: "readSegmentHeader(active.file) === undefined",
+      replace: "false",
+    },
+  ),
 ];

@@ -160,22 +160,18 @@ class BitRot {
     });
   }
 
-  /** Corrupts a sealed segment while the victim runs. */
+  /** Corrupts a segment while the victim runs. */
   corruptWhileRunning(): void {
     const node = this.#cluster.nodes.get(this.#victim);
     if (node?.replica === undefined) return;
     const targets = findTargets(node).filter(({ kind }) => kind === "segment");
-    const last = node.disk.paths().findLast((path) =>
-      path.endsWith(".segment")
-    );
-    // Exemption: a segment that the other nodes have dropped cannot be repaired,
-    // and the scrubber does not search the active one. `corruptWhileDown` does
-    // damage both.
+    // Exemption: a segment that the other nodes have dropped cannot be repaired.
+    // `corruptWhileDown` does damage it.
     const firstSegments = [...this.#cluster.nodes.values()].flatMap((other) =>
       other === node ? [] : findFirstSegment(other)
     );
     const old = targets.filter(({ path }) =>
-      path !== last && firstSegments.every((start) => baseName(path) >= start)
+      firstSegments.every((start) => baseName(path) >= start)
     );
     if (old.length === 0) return;
     this.#cluster.hasBitRot = true;
@@ -251,13 +247,8 @@ class BitRot {
    * whether it did so.
    */
   replaceIfCorrupt(node: ReplicaNode, error: unknown): boolean {
-    // Exemption: recovery fails on a bad sector, because it rewrites the entries
-    // that it cannot prove durable.
-    const isUnreadable = isProglogError(error, "disk_failed") &&
-      node.id === this.#victim && error.message.endsWith("unreadable sector") &&
-      error.stack?.includes("rewriteInPlace");
     if (node.replica !== undefined) return false;
-    if (!isUnreadable && !this.isInjected(node, error)) return false;
+    if (!this.isInjected(node, error)) return false;
     const cluster = this.#cluster;
     cluster.countEvent("bit_rot_refused");
     const newId = cluster.wipe(node.id);

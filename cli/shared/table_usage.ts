@@ -3,6 +3,7 @@
  * the console both use it, so this file must run in a browser.
  */
 import {
+  type EvictionBound,
   TABLE_NAMES,
   TABLE_REMEDIES,
   USAGE_WARNING_RATIO,
@@ -21,6 +22,10 @@ interface Status {
   readonly nodeName: string;
   /** Absent in the JSON of an agent before version 0.6.0. */
   readonly tables?: readonly Plain<TableUsage>[];
+  /** Absent in the JSON of an agent before version 0.7.0. */
+  readonly evictionBounds?: readonly (Omit<EvictionBound, "evictions"> & {
+    readonly evictions: bigint | number | string;
+  })[];
   readonly logs: readonly {
     readonly raft?: { readonly isLeader: boolean } | undefined;
   }[];
@@ -42,6 +47,16 @@ export function listTables(
       }))
     ),
   ];
+}
+
+/** Returns the leader's usage of the limits that evict old entries. */
+export function listEvictionBounds(
+  nodes: readonly { readonly status: Status | undefined }[],
+): EvictionBound[] {
+  const leader = nodes.find(({ status }) => status?.logs[0]?.raft?.isLeader);
+  return (leader?.status?.evictionBounds ?? []).map((
+    { name, used, limit, evictions },
+  ) => ({ name, used, limit, evictions: Number(evictions) }));
 }
 
 /** Reports whether a count is high enough for a warning. A limit of 0 means none. */

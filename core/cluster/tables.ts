@@ -44,6 +44,15 @@ export const TABLE_LIMITS: TableLimits = {
   producers: PRODUCER_COUNT_MAX,
 };
 
+/** The usage of a limit that evicts old entries instead of rejecting new ones. */
+export interface EvictionBound {
+  readonly name: string;
+  readonly used: number;
+  readonly limit: number;
+  /** The number of entries that this node has evicted early since it started. */
+  readonly evictions: number;
+}
+
 /** The advice on how to free entries of each table. */
 export const TABLE_REMEDIES: Readonly<Record<TableName, string>> = {
   logs:

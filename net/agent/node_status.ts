@@ -58,6 +58,7 @@ export async function getNodeStatus(
     ),
     certificateEndsMs: sources.certificateExpiryMs ?? 0,
     tables: sources.tables,
+    evictionBounds: groups.groupZero?.sections.evictionBounds ?? [],
     storage: groups.groupZero && getStorageStatus(groups.groupZero),
     logs: replicas.map((replica, index) => ({
       name: DEFAULT_LOG,

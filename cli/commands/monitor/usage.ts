@@ -1,4 +1,5 @@
 /** `proglog usage`: shows how full the shared tables are, and who holds their entries. */
+import type { EvictionBound } from "../../../core/cluster/tables.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { escapeInvisible } from "../../../core/names.ts";
 import type { AnyCommand } from "../../options/commander.ts";
@@ -11,6 +12,7 @@ import {
   formatSubject,
   formatTableName,
   formatUsedPercent,
+  listEvictionBounds,
   listTables,
   type NodeTable,
 } from "../../shared/table_usage.ts";
@@ -27,7 +29,9 @@ export function usageCommand(): AnyCommand {
   });
   return addClientOptions(command).action(async (_, cmd) => {
     const options = readClientOptions(cmd);
-    const tables = listTables((await takeClusterSnapshot(options)).nodes);
+    const { nodes } = await takeClusterSnapshot(options);
+    const tables = listTables(nodes);
+    const bounds = listEvictionBounds(nodes);
     if (tables.length === 0) {
       throw new ProglogError(
         "not_found",
@@ -40,11 +44,34 @@ export function usageCommand(): AnyCommand {
         "only connections are shown: no leader reports the other tables",
       );
     }
-    if (options.json) return printJson({ tables: tables.map(toJson) });
+    if (options.json) {
+      return printJson({ tables: tables.map(toJson), eviction_bounds: bounds });
+    }
     const headings = ["TABLE / SUBJECT", "USED", "LIMIT", "FULL"];
     const lines = formatTable([headings, ...tables.flatMap(toRows)]);
-    printLines(lines.map((text) => ({ text })));
+    printLines([...lines, ...formatBounds(bounds)].map((text) => ({ text })));
   });
+}
+
+function formatBounds(bounds: readonly EvictionBound[]): string[] {
+  if (bounds.length === 0) return [];
+  const headings = [
+    "EVICTS WHEN FULL",
+    "USED",
+    "LIMIT",
+    "FULL",
+    "EVICTED EARLY",
+  ];
+  const rows = bounds.map((
+    bound,
+  ) => [
+    escapeInvisible(bound.name),
+    `${bound.used}`,
+    `${bound.limit}`,
+    formatUsedPercent(bound),
+    `${bound.evictions}`,
+  ]);
+  return ["", ...formatTable([headings, ...rows])];
 }
 
 /** Returns the row of a table, followed by one for each of its holders. */

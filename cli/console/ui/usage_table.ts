@@ -1,9 +1,12 @@
 /** The table of the limits that subjects share, and of their largest holders. */
 import type { ComponentChild } from "preact";
+import type { EvictionBound } from "../../../core/cluster/tables.ts";
 import {
   formatSubject,
   formatTableName,
   formatUsedPercent,
+  isNearLimit,
+  listEvictionBounds,
   listTables,
   type NodeTable,
 } from "../../shared/table_usage.ts";
@@ -21,16 +24,35 @@ const COLUMNS: readonly Column<NodeTable>[] = [
   ["Held by", "wrap wide", formatHolders],
 ];
 
-/** Renders the usage of the shared tables, unless no node reports it. */
+const BOUND_COLUMNS: readonly Column<EvictionBound>[] = [
+  ["Evicts when full", "wrap", ({ name }) => name.replaceAll("_", " ")],
+  ["Used", "number", ({ used }) => formatCount(used)],
+  ["Limit", "number", ({ limit }) => formatCount(limit)],
+  ["Evicted early", "number", ({ evictions }) => formatCount(evictions)],
+];
+
+/** Renders the usage of the shared tables, and the evicting limits that are nearly full. */
 export function renderUsage({ nodes }: Cluster): ComponentChild {
   const items = listTables(nodes);
-  return items.length > 0 && renderTable({
-    label: "Usage",
-    noun: "table",
-    columns: COLUMNS,
-    items,
-    getKey: formatTableName,
-  });
+  const bounds = listEvictionBounds(nodes).filter((bound) =>
+    bound.evictions > 0 || isNearLimit(bound)
+  );
+  return [
+    items.length > 0 && renderTable({
+      label: "Usage",
+      noun: "table",
+      columns: COLUMNS,
+      items,
+      getKey: formatTableName,
+    }),
+    bounds.length > 0 && renderTable({
+      label: "Evictions",
+      noun: "limit",
+      columns: BOUND_COLUMNS,
+      items: bounds,
+      getKey: ({ name }) => name,
+    }),
+  ];
 }
 
 function formatHolders({ holders, omittedHolders }: NodeTable): string {

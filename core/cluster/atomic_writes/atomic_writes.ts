@@ -17,13 +17,14 @@ import {
 import type { Cursors } from "../cursors.ts";
 import { LOG_ID } from "../log_commands.ts";
 import type { Logs } from "../logs.ts";
-import type { ProducerTable } from "../producer_table.ts";
+import { type ProducerTable, SHORTENED_FRACTION } from "../producer_table.ts";
 import type { Queues } from "../queues.ts";
 import type {
   CommandResult,
   CommittedEntry,
   ReplicatedState,
 } from "../replicated_state.ts";
+import type { EvictionBound } from "../tables.ts";
 import {
   type AtomicCommand,
   type AtomicResult,
@@ -77,6 +78,8 @@ const STATE = struct({
   ),
 });
 
+/** The size up to which a result is too small to be worth discarding. */
+const SMALL_RESULT_BYTES_MAX = 32;
 const NO_PARTS: readonly Part[] = [];
 
 /** The unpublished parts of a Raft group, and the last result of each producer. */
@@ -85,6 +88,8 @@ export class AtomicWrites implements ReplicatedState {
   readonly #backlogs = new Map<LogId, Backlog>();
   /** The requests by producer, oldest first. */
   readonly #requests = new Map<bigint, LastRequest>();
+  /** The early evictions that this instance has applied. */
+  readonly #evictions = { producers: 0, results: 0 };
   #resultBytes = 0;
   #unpublishedBytes = 0;
   #partCount = 0;
@@ -107,6 +112,25 @@ export class AtomicWrites implements ReplicatedState {
   /** The number of unpublished parts. */
   get partCount(): number {
     return this.#partCount;
+  }
+
+  /** The usage of each limit on the stored results. */
+  get bounds(): EvictionBound[] {
+    const { producers, results } = this.#evictions;
+    return [
+      {
+        name: "transaction_producers",
+        used: this.#requests.size,
+        limit: PRODUCER_COUNT_MAX,
+        evictions: producers,
+      },
+      {
+        name: "transaction_result_bytes",
+        used: this.#resultBytes,
+        limit: ATOMIC_RESULT_BYTES_MAX,
+        evictions: results,
+      },
+    ];
   }
 
   /** Returns the logs that have unpublished parts. */
@@ -270,11 +294,37 @@ export class AtomicWrites implements ReplicatedState {
     this.#requests.delete(producerId);
   }
 
+  /**
+   * Discards the oldest large results. Their requests stay, so that a retry fails
+   * with an unknown outcome and is not applied again.
+   */
+  #discardResults(): void {
+    for (const request of this.#requests.values()) {
+      if (this.#resultBytes <= SHORTENED_FRACTION * ATOMIC_RESULT_BYTES_MAX) {
+        return;
+      }
+      if (request.result.length <= SMALL_RESULT_BYTES_MAX) continue;
+      const { producerId, sequence } = request;
+      const result = encodeAtomicResult({ kind: "superseded", sequence });
+      this.#requests.set(producerId, { ...request, result });
+      this.#resultBytes -= request.result.length - result.length;
+      this.#evictions.results += 1;
+    }
+  }
+
   #evict(nowMs: number): void {
+    if (
+      this.#resultBytes > ATOMIC_RESULT_BYTES_MAX &&
+      this.#sections.producers.keepsFences
+    ) {
+      this.#discardResults();
+    }
     for (const { producerId, timeMs } of this.#requests.values()) {
       const isFull = this.#requests.size > PRODUCER_COUNT_MAX ||
         this.#resultBytes > ATOMIC_RESULT_BYTES_MAX;
-      if (!isFull && timeMs >= nowMs - PRODUCER_AGE_MAX_MS) return;
+      const isExpired = timeMs < nowMs - PRODUCER_AGE_MAX_MS;
+      if (!isFull && !isExpired) return;
+      if (!isExpired) this.#evictions.producers += 1;
       this.#forget(producerId);
     }
   }

@@ -89,7 +89,7 @@ const RESULT = union({
   /** `offsets` has the first offset at each position. */
   applied: variant(1, { offsets: list(varint) }),
   rejected: variant(2, { error: remainingBytes }),
-  /** The producer has already sent the later request `sequence`. */
+  /** The result is gone. `sequence` is the last request that the producer has sent. */
   superseded: variant(3, { sequence: varint }),
   log_missing: variant(4, FAILED_PART),
   log_conflict: variant(5, { ...FAILED_PART, nextOffset: varint }),

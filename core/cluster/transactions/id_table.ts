@@ -6,6 +6,7 @@ import type { LogId } from "../../ids.ts";
 import { TRANSACTIONAL_ID_COUNT_MAX } from "../../limits.ts";
 import { OWNER_SHARE } from "../consumer_group_quota.ts";
 import { SubjectCounts } from "../subject_counts.ts";
+import type { EvictionBound } from "../tables.ts";
 import type { SectionContents } from "./state_codec.ts";
 import type { Range, Transaction } from "./types.ts";
 
@@ -30,6 +31,17 @@ export class IdTable {
   readonly #idle = new Set<MutableTransaction>();
   readonly #idleByOwner = new Map<string, Set<MutableTransaction>>();
   readonly #counts = new SubjectCounts();
+  #evictions = 0;
+
+  /** The usage of the limit on IDs. */
+  get bound(): EvictionBound {
+    return {
+      name: "transactional_ids",
+      used: this.#byId.size,
+      limit: TRANSACTIONAL_ID_COUNT_MAX,
+      evictions: this.#evictions,
+    };
+  }
 
   /** All entries by transactional ID. */
   get byId(): ReadonlyMap<string, MutableTransaction> {
@@ -96,6 +108,7 @@ export class IdTable {
     if (!hasFullShare && this.#byId.size < TRANSACTIONAL_ID_COUNT_MAX) return;
     const [oldest] = hasFullShare ? this.#idleByOwner.get(owner)! : this.#idle;
     this.delete(oldest!);
+    this.#evictions += 1;
   }
 
   /** Sets the state of an ID, and makes it the most recently used one. */

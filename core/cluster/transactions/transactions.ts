@@ -94,6 +94,11 @@ export class Transactions implements ReplicatedState {
     return this.#ids.byId.size;
   }
 
+  /** The usage of the limit on transactional IDs. */
+  get bound(): IdTable["bound"] {
+    return this.#ids.bound;
+  }
+
   /** All transactional IDs, in no particular order. */
   get all(): IteratorObject<Transaction> {
     return this.#ids.byId.values();

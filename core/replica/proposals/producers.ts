@@ -7,6 +7,7 @@
 import type { Accepted, ProducerRequest } from "../../cluster/proposal.ts";
 import type { ProducerMark } from "../../cluster/replicated_state.ts";
 import {
+  type ProducerHistory,
   type ProducerKey,
   producerKey,
   type ProducerTable,
@@ -127,6 +128,12 @@ export class Producers {
     }
     const last = lastMark ?? committed?.recentRequests.at(-1);
     if (last === undefined || epoch !== latestEpoch) {
+      const duplicate = findCommitted(this.#table.findDisplaced(key), {
+        epoch,
+        sequence,
+        count,
+      });
+      if (duplicate !== undefined) return duplicate;
       if (sequence === 1) return NEW_REQUEST;
       const mayBeForgotten = last === undefined &&
         (countsRecords?.issuedAtMs ?? Infinity) <=
@@ -135,18 +142,13 @@ export class Producers {
     }
     const next = (last.sequence - 1 + last.count) % RECORD_SEQUENCE_COUNT + 1;
     if (sequence === next) return NEW_REQUEST;
-    const isSame = (other: { sequence: number; count: number }): boolean =>
-      other.sequence === sequence && other.count === count;
     const inFlight = pending?.findLast(({ mark }) =>
-      mark.epoch === epoch && isSame(mark)
+      mark.epoch === epoch && mark.sequence === sequence && mark.count === count
     );
     if (inFlight !== undefined) return toDuplicateResult(inFlight);
-    const original = committed?.epoch === epoch
-      ? committed.recentRequests.findLast(isSame)
-      : undefined;
-    return original === undefined
-      ? rejectOutOfOrder(producer, next)
-      : { kind: "committed", accepted: { offset: original.offset, count } };
+    const request = { epoch, sequence, count };
+    return findCommitted(committed, request) ??
+      rejectOutOfOrder(producer, next);
   }
 
   /**
@@ -197,6 +199,22 @@ export class Producers {
   reset(): void {
     this.#pending.clear();
   }
+}
+
+/** Returns the result of a request that counts records, if a history has it. */
+function findCommitted(
+  history: ProducerHistory | undefined,
+  { epoch, sequence, count }: Pick<
+    ProducerMark,
+    "epoch" | "sequence" | "count"
+  >,
+): ProducerCheckResult | undefined {
+  if (history?.epoch !== epoch) return undefined;
+  const original = history.recentRequests.findLast((other) =>
+    other.sequence === sequence && other.count === count
+  );
+  return original &&
+    { kind: "committed", accepted: { offset: original.offset, count } };
 }
 
 function toDuplicateResult(

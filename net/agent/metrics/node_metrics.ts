@@ -22,7 +22,7 @@ import {
   createStorageMetrics,
   type StorageSources,
 } from "./storage_metrics.ts";
-import { createTableMetrics } from "./table_metrics.ts";
+import { createEvictionMetrics, createTableMetrics } from "./table_metrics.ts";
 import { createTransactionMetrics } from "./transaction_metrics.ts";
 import type { TableReport } from "../table_usage.ts";
 
@@ -62,6 +62,7 @@ export function createNodeMetrics(sources: MetricSources): readonly Metric[] {
     ...sources.events.metrics,
     ...createLimitMetrics(sources.limits),
     ...createTableMetrics(sources.tables),
+    ...createEvictionMetrics(() => getReplica()?.sections.evictionBounds ?? []),
     ...sources.disk.metrics,
     {
       name: "proglog_members",

@@ -1,4 +1,5 @@
 /** Metrics of the tables that all subjects share. */
+import type { EvictionBound } from "../../../core/cluster/tables.ts";
 import type { Labels, Metric, Sample } from "../../telemetry/metrics.ts";
 import type { TableReport } from "../table_usage.ts";
 import { oncePerScrape } from "./per_scrape.ts";
@@ -50,6 +51,31 @@ export function createTableMetrics(
       help: "Subjects that hold entries of a shared table but have no series.",
       type: "gauge",
       read: () => readTables("omittedHolders"),
+    },
+  ];
+}
+
+/** Returns the usage and the early evictions of the limits that evict old entries. */
+export function createEvictionMetrics(
+  getBounds: () => readonly EvictionBound[],
+): readonly Metric[] {
+  const read = (getValue: (bound: EvictionBound) => number): Sample[] =>
+    getBounds().map((bound) => ({
+      labels: { bound: bound.name },
+      value: getValue(bound),
+    }));
+  return [
+    {
+      name: "proglog_eviction_bound_used_ratio",
+      help: "Used fraction of a limit that evicts old entries.",
+      type: "gauge",
+      read: () => read(({ used, limit }) => used / limit),
+    },
+    {
+      name: "proglog_early_evictions_total",
+      help: "Entries that a limit evicted before their expiry.",
+      type: "counter",
+      read: () => read(({ evictions }) => evictions),
     },
   ];
 }

@@ -78,6 +78,13 @@ export function toError(
       `producer ${producerId} has used sequence ${sequence} for a different request`,
     );
   }
+  if (failure.kind === "superseded" && failure.sequence === sequence) {
+    return new ProglogError(
+      "fenced",
+      `Cannot repeat sequence ${sequence} of producer ${producerId}: it has already run, and its result is no longer stored`,
+      { outcome: "unknown" },
+    );
+  }
   if (failure.kind === "superseded") {
     return new ProglogError(
       "fenced",

@@ -1,8 +1,10 @@
 import assert from "node:assert/strict";
 import {
   ATOMIC_WRITES,
+  decodeAtomicResult,
   encodeAtomicCommand,
 } from "../../../core/cluster/atomic_writes/commands.ts";
+import { FEATURES } from "../../../core/cluster/feature_levels.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { committedEntry } from "../../support/committed_entry.ts";
 
@@ -46,9 +48,30 @@ Deno.test("AtomicWrites evicts nothing when the clock jumps", () => {
   );
 });
 
-Deno.test("AtomicWrites evicts the oldest results beyond 8 MiB", () => {
+Deno.test("AtomicWrites evicts the oldest results beyond 8 MiB below level 10", () => {
   assert.equal(
     findOldestKept({ count: 10, intervalMs: 1, errorBytes: 1_000_000 }),
     3,
   );
+});
+
+Deno.test("AtomicWrites discards large results but keeps their requests from level 10", () => {
+  const sections = new Sections({});
+  sections.features.raiseTo(FEATURES.producerFences);
+  const error = new Uint8Array(1_000_000);
+  const execute = (n: number) => {
+    const bytes = encodeAtomicCommand({ kind: "reject", ...toKey(n), error });
+    const command = { section: ATOMIC_WRITES, bytes };
+    return decodeAtomicResult(
+      sections.apply(committedEntry(n, { command })).response,
+    );
+  };
+  for (let n = 1; n <= 10; n++) execute(n);
+  assert.deepEqual(
+    sections.atomicWrites.bounds.map(({ evictions }) => evictions),
+    [0, 2],
+  );
+  sections.reset(sections.encode());
+  assert.deepEqual(execute(1), { kind: "superseded", sequence: 1 });
+  assert.equal(execute(3).kind, "rejected");
 });

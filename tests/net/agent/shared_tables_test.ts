@@ -313,6 +313,10 @@ Deno.test("usage, health and doctor name the holder of a table that is 80% full"
     assert.match(doctor.out, /subject root: holds 1 of its quota of 1 logs/);
     assert.match(
       (await run("usage")).out,
+      /^producer_requests +\d+ +1280000 +0% +0$/m,
+    );
+    assert.match(
+      (await run("usage")).out,
       /^logs +16 +20 +80%\n +nobody +15 +- +-\n +root +1 +1 +100%$/m,
     );
     assert.partialDeepStrictEqual(

@@ -63,7 +63,8 @@ export type ProduceRequest = Message<"log.v1.ProduceRequest"> & {
    * The cluster remembers the last 128 requests of a producer for a week after its
    * last one, and up to 100,000 producers. The request of a forgotten producer fails
    * with ABORTED (OUT_OF_ORDER, expectedSequence 1) and was not appended: continue
-   * with a new id.
+   * with a new id. Beyond 1,280,000 requests in total, the producers that have been
+   * idle longest keep only their last 5.
    */
   producerId: bigint;
   sequence: bigint;

@@ -23,7 +23,8 @@ export type TransactRequest = Message<"proglog.v1.TransactRequest"> & {
    * and each has a higher sequence than the previous one, even if that one failed. An
    * earlier request fails with FAILED_PRECONDITION (reason FENCED), and a different request
    * with the same key with INVALID_ARGUMENT. Each subject has its own IDs. The cluster keeps
-   * the last result of a producer for a week, up to 100,000 results or 8 MiB.
+   * the last result of a producer for a week, for up to 100,000 producers. Beyond 8 MiB of
+   * results, the retries of the oldest fail with FENCED, and are not applied again.
    */
   producerId: bigint;
   sequence: bigint;

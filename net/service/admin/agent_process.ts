@@ -26,7 +26,10 @@ import type {
   StorageStatus,
 } from "../../rpc/gen/proglog/v1/storage_pb.ts";
 import type { Fields } from "../../rpc/types.ts";
-import type { TableUsage } from "../../rpc/gen/proglog/v1/admin_pb.ts";
+import type {
+  EvictionBound,
+  TableUsage,
+} from "../../rpc/gen/proglog/v1/admin_pb.ts";
 
 /** The process that runs a node. Tests may leave out the optional parts. */
 export interface AgentProcess {
@@ -98,6 +101,7 @@ export interface NodeStatus {
   readonly logs: readonly LogStatus[];
   readonly storage?: Fields<StorageStatus> | undefined;
   readonly tables?: readonly Fields<TableUsage>[];
+  readonly evictionBounds?: readonly Fields<EvictionBound>[];
 }
 
 /** The status of a named log on one node. */

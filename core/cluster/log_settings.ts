@@ -4,6 +4,7 @@
  */
 import { LABEL_CHARS_MAX, LOG_LABELS_MAX } from "../limits.ts";
 import type { LogChange } from "./log_commands.ts";
+import { LOG_SETTINGS } from "./setting_table.ts";
 
 /**
  * The settings of a log. They are immutable, so logs with equal settings can
@@ -39,6 +40,15 @@ export const DEFAULT_LOG_SETTINGS: LogSettings = {
   labels: new Map(),
   createdBy: "",
 };
+
+/** Reports whether a change affects a retention limit or a pause of retention. */
+export function changesRetention(
+  { retentionBytes, retentionMs, labels }: LogChange,
+): boolean {
+  const { retentionPause, retentionPauseAll } = LOG_SETTINGS;
+  return retentionBytes !== undefined || retentionMs !== undefined ||
+    [retentionPause, retentionPauseAll].some(({ label }) => labels?.has(label));
+}
 
 /** Returns a copy of `settings` with a change applied. */
 export function applyLogChange(

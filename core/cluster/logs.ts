@@ -24,6 +24,7 @@ import {
 } from "./log_commands.ts";
 import {
   applyLogChange,
+  changesRetention,
   checkLabelLimits,
   DEFAULT_LOG_SETTINGS,
   type LogSettings,
@@ -760,10 +761,7 @@ export function findDeletedOrRenamedLog(command: Command): LogId | undefined {
  */
 export function freesSpace(command: Command): boolean {
   const decoded = tryDecodeLogCommand(command);
-  if (decoded?.kind === "alter") {
-    const { retentionBytes, retentionMs } = decoded.change;
-    return retentionBytes !== undefined || retentionMs !== undefined;
-  }
+  if (decoded?.kind === "alter") return changesRetention(decoded.change);
   return decoded !== undefined && decoded.kind !== "create" &&
     decoded.kind !== "rename";
 }

@@ -76,7 +76,8 @@ export function findStoredNameFeature(
   return undefined;
 }
 
-function findFeature(
+/** Returns the feature that a use of a name needs, if any. */
+export function findFeature(
   { name, newName = "", partitionCount = 1, hasGaps = false }: NameUse,
 ): Feature | undefined {
   if (name === DEFAULT_LOG && partitionCount > 1) {

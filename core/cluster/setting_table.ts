@@ -262,6 +262,22 @@ export const LOG_SETTINGS = {
     permission: "produce",
     inheritedBy: [],
   },
+  /** The pause of retention after a restore. See retention_pause.ts. */
+  retentionPause: {
+    type: "label",
+    label: "proglog.retention-pause",
+    format: TEXT,
+    permission: "admin",
+    inheritedBy: [],
+  },
+  /** The same for all logs. It has an effect only on the default log. */
+  retentionPauseAll: {
+    type: "label",
+    label: "proglog.retention-pause-all",
+    format: TEXT,
+    permission: "admin",
+    inheritedBy: [],
+  },
   /** The former name of a dead-letter log that was renamed together with its parent log. */
   formerName: {
     type: "label",

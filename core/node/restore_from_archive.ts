@@ -27,6 +27,8 @@ import {
 import { FEATURES } from "../cluster/feature_levels.ts";
 import { createRaiseLevelCommand } from "../cluster/feature_state.ts";
 import { splitSections } from "../cluster/section_codec.ts";
+import type { RetentionRisk } from "../cluster/retention_forecast.ts";
+import { createPauseCommand, UNCHECKED } from "../cluster/retention_pause.ts";
 import type { Sections } from "../cluster/sections.ts";
 import { encodeStorageCommand } from "../cluster/storage_state.ts";
 import { TRANSACTIONS } from "../cluster/transactions/commands.ts";
@@ -69,6 +71,7 @@ import {
   RestoredPacks,
   type RestoredPacksOptions,
 } from "./restored_packs.ts";
+import { forecastRestoredNode } from "./restored_retention.ts";
 import {
   appendAbortAll,
   cancelForget,
@@ -95,6 +98,8 @@ export interface ArchiveRestoreResult extends NodeIdentity, PackOutcome {
   /** The time up to which the old cluster is known to be restored. */
   readonly timeMs: number;
   readonly sections: Sections;
+  /** The records that the settings of their logs would delete, but for the pause. */
+  readonly risks: readonly RetentionRisk[];
 }
 
 /**
@@ -173,12 +178,12 @@ class ArchiveRestore implements RestoreSink {
       await this.#closeLog();
     }
     const { manifest, lastIndex, timeMs } = read;
-    const sections = await this.#commit(end);
+    const { sections, risks } = await this.#commit(end, manifest?.manifest);
     const packs = await this.#writeManifest(end, {
       stored: manifest,
       sections,
     });
-    return { ...this.#identity, ...packs, lastIndex, timeMs, sections };
+    return { ...this.#identity, ...packs, lastIndex, timeMs, sections, risks };
   }
 
   async start(state: AppliedState): Promise<void> {
@@ -230,15 +235,18 @@ class ArchiveRestore implements RestoreSink {
   }
 
   /**
-   * Appends entries in a new term that make this node the only member, and point
-   * the cluster to its archive.
+   * Appends entries in a new term that make this node the only member, point the
+   * cluster to its archive, and pause retention.
    */
   #appendTakeover(log: Log, appendTimeMs: number): void {
     const { address } = this.#options;
     const { nodeId: id } = this.#identity;
     const member = { id, name: PLACEHOLDER_NAME, address: "" };
     const configuration = makeConfiguration([{ ...member, role: "voter" }]);
-    const commands = [encodeStorageCommand({ kind: "relocate", address })];
+    const commands = [
+      encodeStorageCommand({ kind: "relocate", address }),
+      createPauseCommand("all", UNCHECKED),
+    ];
     if (this.#packs.hasDamage) {
       commands.push(createRaiseLevelCommand(FEATURES.lostPacks));
     }
@@ -263,8 +271,11 @@ class ArchiveRestore implements RestoreSink {
    * Marks all entries as committed, and applies them as an agent would. Resolves to
    * the restored state.
    */
-  async #commit(end: LogPoint): Promise<Sections> {
-    const { disk, directory, fsync } = this.#replica;
+  async #commit(
+    end: LogPoint,
+    manifest: Manifest = new Manifest(),
+  ): Promise<Pick<ArchiveRestoreResult, "sections" | "risks">> {
+    const { clock, disk, directory, fsync } = this.#replica;
     const hintFile = await StateFile.open(disk, { directory, fsync });
     try {
       hintFile.writeCommitHint(end.index);
@@ -280,11 +291,15 @@ class ArchiveRestore implements RestoreSink {
       const file = { directory, name: CHECKPOINT_FILE_NAME };
       await saveState(disk, file, pendingEntries.checkpoint());
       await stateFile.markCleanShutdown();
+      const risks = await forecastRestoredNode(
+        { log, sections, manifest },
+        clock.wallMs(),
+      );
+      return { sections, risks };
     } finally {
       stateFile.close();
       await log.close();
     }
-    return sections;
   }
 
   /**

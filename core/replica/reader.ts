@@ -630,7 +630,7 @@ function searchNewestSegment(
  * Returns the offset and index ranges of a log's live records that are in no
  * pack, in offset order.
  */
-function listUnpackedSpans(
+export function listUnpackedSpans(
   logs: Logs,
   manifest: Manifest,
   logId: LogId,

@@ -61,6 +61,7 @@ import type {
 } from "./types.ts";
 import type { Scheduler } from "../env.ts";
 import type { PendingEntries } from "./stored/pending_entries.ts";
+import type { RestoredLogs } from "./restored_logs.ts";
 
 /**
  * The local member of a Raft group. Methods without a log ID act on the default
@@ -81,6 +82,7 @@ export class Replica {
   readonly featureGate: FeatureGate;
   /** The clock for every decision to delete or expire something. */
   readonly expiryClock: ExpiryClock;
+  readonly restoredLogs: RestoredLogs;
   /** Enables the archive, and resolves conflicts with copies of the cluster. */
   readonly archiveOwnership: Pick<
     Ownership,
@@ -154,6 +156,7 @@ export class Replica {
     });
     this.featureGate = this.#parts.featureGate;
     this.expiryClock = this.#parts.expiryClock;
+    this.restoredLogs = this.#parts.retention.restoredLogs;
     this.archiveOwnership = this.#parts.ownership;
     this.#start();
   }

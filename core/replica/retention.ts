@@ -15,6 +15,7 @@ import {
   effectiveLimits,
   type RetentionLimits,
 } from "../cluster/retention.ts";
+import { isRetentionPaused, PAUSE_LABEL } from "../cluster/retention_pause.ts";
 import type { Sections } from "../cluster/sections.ts";
 import { type Cold, isCold, whenWarm } from "../cold_read.ts";
 import { isProglogError, ProglogError } from "../errors.ts";
@@ -29,6 +30,7 @@ import type { MissingRecords } from "./missing_records.ts";
 import type { ManifestStore } from "./packs/manifest_store.ts";
 import type { Proposals } from "./proposals/proposals.ts";
 import type { ReplicaReader } from "./reader.ts";
+import { RestoredLogs } from "./restored_logs.ts";
 import type { SegmentReclaimer } from "./segment_reclaimer.ts";
 import type { PendingEntries } from "./stored/pending_entries.ts";
 import type { TaskCommands } from "./tasks/commands.ts";
@@ -83,6 +85,7 @@ type Executor = Pick<Proposals, "execute">;
 
 /** Periodically deletes expired records, and executes trims. */
 export class Retention {
+  readonly restoredLogs: RestoredLogs;
   readonly #parts: RetentionParts;
   readonly #slicer: TimeSlicer;
   readonly #limits: RetentionLimits;
@@ -100,6 +103,7 @@ export class Retention {
     const { bytesMax = Infinity, ageMaxMs = Infinity } = options.retention;
     this.#parts = parts;
     this.#limits = { bytesMax, ageMaxMs };
+    this.restoredLogs = new RestoredLogs(parts);
     this.#slicer = new TimeSlicer(options);
     this.#task = parts.tasks.add({
       name: "retention",
@@ -161,6 +165,7 @@ export class Retention {
   async #check(): Promise<void> {
     this.#checkStartedMs = this.#parts.options.clock.monotonicMs();
     this.#parts.expiryClock.update();
+    if (this.#knowsLimits) await this.restoredLogs.check();
     if (this.#knowsLimits) await this.#applyLimits().catch(ignoreRejection);
     this.#parts.reclaimer.wake();
   }
@@ -172,6 +177,7 @@ export class Retention {
     // Limits may change, on this or another leader, while the start offsets are
     // computed.
     const isCurrent = (id: LogId) => {
+      if (isRetentionPaused(sections.logs, id)) return false;
       // A command that changes a whole topic names only its first log.
       const firstId = sections.topics.findByLog(id)?.topic.logIds[0] ?? id;
       return this.#knowsLimits && leadership.term === term &&
@@ -233,6 +239,7 @@ export class Retention {
    */
   #mayBeOverLimit({ id, settings, sizeBytes }: LogSummary): boolean {
     const { bytesMax, ageMaxMs } = effectiveLimits(settings, this.#limits);
+    if (settings.labels.has(PAUSE_LABEL)) return false;
     if (sizeBytes > bytesMax) return true;
     if (ageMaxMs === Infinity) return false;
     const checkedMs = this.#lastAgeCheckMs.get(id) ?? -Infinity;

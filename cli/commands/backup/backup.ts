@@ -314,7 +314,7 @@ export function* formatContents(contents: BackupContents) {
 }
 
 function toRow(log: BackupLog) {
-  const { name, firstOffset, nextOffset, recordCount: count, recordBytes } =
+  const { name, firstOffset, nextOffset, committedCount: count, recordBytes } =
     log;
   const offsets = count === 0 ? "-" : `${firstOffset} .. ${nextOffset - 1}`;
   return [name, offsets, `${count}`, formatSize(recordBytes)];

@@ -34,7 +34,7 @@ export async function* selectCommitted(
 }
 
 /** Returns a batch with gaps in place of its aborted records. */
-function omitAborted(
+export function omitAborted(
   batch: BackupBatch,
   transactions: Transactions,
 ): BackupBatch {

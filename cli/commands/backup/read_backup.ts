@@ -2,6 +2,7 @@
  * Reads and validates a backup. It checks every block and every record, and
  * that the records of each log match the saved cluster state.
  */
+import { assert } from "../../../core/assert.ts";
 import { concatBytes } from "../../../core/bytes/bytes.ts";
 import {
   type BackupBatch,
@@ -25,6 +26,7 @@ import {
   damageError,
   readBlocks,
 } from "./backup_file.ts";
+import { omitAborted } from "./committed_records.ts";
 
 /** A log in a backup. */
 export interface BackupLog extends LogState {
@@ -33,8 +35,15 @@ export interface BackupLog extends LogState {
    * deleted records while the backup ran.
    */
   readonly firstOffset: number;
+  /** The number of records in the file, including aborted ones. */
   readonly recordCount: number;
   readonly recordBytes: number;
+  /** The number of records that are readable after a restore. */
+  readonly committedCount: number;
+  /** The encoded size of the largest committed record in the file. */
+  readonly largestRecordBytes: number;
+  /** The append time of the first record, or Infinity if there is none. */
+  readonly firstTimeMs: number;
 }
 
 /** Everything in a backup except the records themselves. */
@@ -52,6 +61,9 @@ interface LogProgress {
   nextOffset: number;
   recordCount: number;
   recordBytes: number;
+  committedCount: number;
+  largestRecordBytes: number;
+  firstTimeMs: number;
 }
 
 /**
@@ -148,6 +160,19 @@ class BackupValidator {
       baseOffset >= log.startOffset && isValidRange;
     if (!isContiguous) throw corruptError(`log "${log.name}" has a gap`);
     progress.nextOffset = batchEnd;
+    if (progress.recordCount === 0) {
+      progress.firstTimeMs = batch.appends[0]?.timeMs ?? Infinity;
+    }
+    const committed = omitAborted(batch, this.#state.transactions);
+    const check = committed === batch
+      ? validation
+      : checkRecords(committed.records);
+    assert(check.ok, "A selection of valid records must be valid");
+    progress.committedCount += check.count;
+    progress.largestRecordBytes = Math.max(
+      progress.largestRecordBytes,
+      check.longestBytes,
+    );
     progress.recordCount += count;
     progress.recordBytes += records.length;
     this.#progress.set(logId, progress);
@@ -185,6 +210,9 @@ class BackupValidator {
     if (progress.nextOffset < nextOffset) {
       throw corruptError(`the end of log "${log.name}" is missing`);
     }
+    for (const { count } of this.#state.atomicWrites.listParts(log.id)) {
+      progress.committedCount += count;
+    }
     return { ...log, ...progress };
   }
 }
@@ -195,6 +223,9 @@ function startProgress(firstOffset: number): LogProgress {
     nextOffset: firstOffset,
     recordCount: 0,
     recordBytes: 0,
+    committedCount: 0,
+    largestRecordBytes: 0,
+    firstTimeMs: Infinity,
   };
 }
 

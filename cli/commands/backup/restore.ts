@@ -10,8 +10,21 @@ import {
   Option,
   type OptionsOf,
 } from "../../options/commander.ts";
-import { ProglogError } from "../../../core/errors.ts";
+import {
+  PAUSE_ALL_LABEL,
+  PAUSE_LABEL,
+} from "../../../core/cluster/retention_pause.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { isLogName } from "../../../core/names.ts";
+import type { ProglogClient } from "../../../net/client/mod.ts";
+import {
+  checkTables,
+  findObstacles,
+  formatObstacle,
+  type SelectionContext,
+  skipObstacles,
+  unsupportedError,
+} from "./check_selection.ts";
 import {
   type BackupContents,
   type BackupLog,
@@ -21,9 +34,19 @@ import { checkTarget, restoreBackup } from "./restore_backup.ts";
 import {
   addPartitions,
   checkTargetNames,
+  createLabels,
   getOffsetShift,
   restoreLogs,
+  type RestoreLogsOptions,
+  toRestoredLog,
 } from "./restore_logs.ts";
+import {
+  canPauseRetention,
+  createReport,
+  forecastBackup,
+  formatRetention,
+  type RetentionReport,
+} from "./retention_report.ts";
 import { type BackupInput, formatContents, openBackup } from "./backup.ts";
 import { isArchiveRestore } from "../../shared/archive_restore.ts";
 import { withClient } from "../../shared/connection.ts";
@@ -86,6 +109,12 @@ function declareRestoreCommand() {
         ),
       ),
     )
+    .addOption(commandLineOnly(
+      new Option(
+        "--skip-unsupported",
+        "with --log, skip and name the logs and queues that the cluster cannot hold",
+      ),
+    ))
     .option(
       "--dry-run",
       "check the file and the cluster, or list what an archive can restore, without changing anything",
@@ -173,6 +202,11 @@ async function restore(
   _: unknown,
   cmd: RestoreCommand,
 ): Promise<void> {
+  const { dryRun: isDryRun = false, log: names, skipUnsupported = false } = cmd
+    .opts();
+  if (skipUnsupported && names === undefined) {
+    cmd.error("--skip-unsupported requires --log");
+  }
   if (isArchiveRestore(cmd)) return await restoreUrl(file, cmd);
   const archiveFlag = cmd.options.find((option) =>
     option.helpGroupHeading === ARCHIVE_HEADING &&
@@ -184,13 +218,12 @@ async function restore(
     );
   }
   const options = readClientOptions(cmd);
-  const { dryRun: isDryRun = false, log: names } = cmd.opts();
   using backup = await openBackup(file);
   const { disk, path } = backup;
   const contents = await inspectBackup(disk, path);
   const input = { disk, path, contents, isDryRun };
   if (names === undefined) await restoreAll(options, input);
-  else await restoreSelected(options, input, names);
+  else await restoreSelected(options, input, { names, skipUnsupported });
 }
 
 async function restoreUrl(url: string, cmd: RestoreCommand): Promise<void> {
@@ -232,29 +265,44 @@ async function restoreUrl(url: string, cmd: RestoreCommand): Promise<void> {
 
 async function restoreAll(
   options: ClientOptions,
-  { disk, path, contents, isDryRun }: RestoreInput,
+  input: RestoreInput,
 ): Promise<void> {
+  const { disk, path, contents, isDryRun } = input;
   const { head, logs } = contents;
   const recordCount = countRecords(logs);
   const lines = [...formatContents(contents)];
-  await withClient(options, async (client) => {
+  const retention = await withClient(options, async (client) => {
     const targetState = await checkTarget(client, contents);
     if (targetState === "in_progress") {
       printNotice("resuming an earlier restore");
     }
-    if (isDryRun) return;
-    await withProgress(
-      recordCount,
-      (onRecords) => restoreBackup({ client, disk, path, contents, onRecords }),
-    );
+    if (!isDryRun) {
+      await withProgress(
+        logs.reduce((sum, log) => sum + log.recordCount, 0),
+        (onRecords) =>
+          restoreBackup({ client, disk, path, contents, onRecords }),
+      );
+    }
+    const status = await client.status();
+    const risks = await forecastBackup(input, logs, status);
+    const isPausable = (): boolean => canPauseRetention(status);
+    const paused = isDryRun ? undefined : await listPaused(client);
+    return createReport(risks, { isPausable, paused });
   });
   if (options.json) {
     const { backupId, index } = head;
     const counts = { logs: logs.length, records: recordCount };
-    printJson({ restored: !isDryRun, backup_id: backupId, index, ...counts });
+    printJson({
+      restored: !isDryRun,
+      backup_id: backupId,
+      index,
+      ...counts,
+      retention,
+    });
     return;
   }
   for (const line of lines) printEscaped(line);
+  for (const line of formatRetention(retention)) printEscaped(line);
   printLine(
     isDryRun
       ? "the backup can be restored; nothing was changed"
@@ -264,31 +312,63 @@ async function restoreAll(
   );
 }
 
+/** Returns the names of the logs whose retention is paused. */
+async function listPaused(client: ProglogClient): Promise<string[]> {
+  const logs = await Array.fromAsync(client.logs.list());
+  const isAllPaused = logs.some(({ labels }) => PAUSE_ALL_LABEL in labels);
+  return logs.filter(({ labels }) => isAllPaused || PAUSE_LABEL in labels).map((
+    { name },
+  ) => name);
+}
+
 async function restoreSelected(
   options: ClientOptions,
-  { disk, path, contents, isDryRun }: RestoreInput,
-  names: readonly LogNameMapping[],
+  input: RestoreInput,
+  { names, skipUnsupported }: {
+    readonly names: readonly LogNameMapping[];
+    readonly skipUnsupported: boolean;
+  },
 ): Promise<void> {
+  const { contents, isDryRun } = input;
   const namedLogs = names.map(({ from, to }) => {
     const log = contents.logs.find(({ name }) => name === from);
     if (log === undefined) throw notInBackupError(from);
     return { log, name: to };
   });
-  const selections = addPartitions(contents, namedLogs);
-  const recordCount = countRecords(selections.map(({ log }) => log));
-  await withClient(options, async (client) => {
-    await checkTargetNames({ client, contents }, selections);
-    if (isDryRun) return;
-    await withProgress(
-      recordCount,
-      (onRecords) =>
-        restoreLogs({ client, disk, path, contents, selections, onRecords }),
-    );
-  });
+  const requested = addPartitions(contents, namedLogs);
+  const { selections, skipped, retention } = await withClient(
+    options,
+    async (client) => {
+      const context = { ...input, client, status: await readStatus(client) };
+      const skipped = findObstacles(context, requested);
+      if (skipped.length > 0 && !skipUnsupported) {
+        throw unsupportedError(
+          skipped,
+        );
+      }
+      const selections = skipObstacles(contents, requested, skipped);
+      checkTables(context, await checkTargetNames(context, selections));
+      return {
+        selections,
+        skipped,
+        retention: await runSelection({ ...context, selections }),
+      };
+    },
+  );
   if (options.json) {
     const { backupId, index } = contents.head;
-    const counts = { logs: selections.length, records: recordCount };
-    printJson({ restored: !isDryRun, backup_id: backupId, index, ...counts });
+    const counts = {
+      logs: selections.length,
+      records: countRecords(selections.map(({ log }) => log)),
+    };
+    printJson({
+      restored: !isDryRun,
+      backup_id: backupId,
+      index,
+      ...counts,
+      skipped,
+      retention,
+    });
     return;
   }
   for (const { log, name } of selections) {
@@ -302,15 +382,59 @@ async function restoreSelected(
       `${name}: ${outcome}, ${formatRecordCount(count)}${offsetNote}`,
     );
   }
+  for (const obstacle of skipped) {
+    printEscaped(
+      `${isDryRun ? "would skip" : "skipped"} ${formatObstacle(obstacle)}`,
+    );
+  }
+  for (const line of formatRetention(retention)) printEscaped(line);
 }
 
-async function withProgress(
+/** Returns the status of the target, unless the caller lacks the permission to read it. */
+function readStatus(
+  client: ProglogClient,
+): Promise<SelectionContext["status"]> {
+  return client.status().catch((error) => {
+    if (!isProglogError(error, "permission_denied")) throw error;
+    printNotice(
+      "the version and the limits of the cluster are not checked: that needs the permission admin",
+    );
+    return undefined;
+  });
+}
+
+/** Restores a checked selection unless this is a dry run, and reports on its retention. */
+async function runSelection(
+  options: RestoreInput & Omit<RestoreLogsOptions, "onRecords">,
+): Promise<RetentionReport> {
+  const { selections, status, isDryRun } = options;
+  const paused = isDryRun ? undefined : await withProgress(
+    countRecords(selections.map(({ log }) => log)),
+    (onRecords) => restoreLogs({ ...options, onRecords }),
+  );
+  const pausable = new Set(
+    selections.filter((selection) =>
+      PAUSE_LABEL in createLabels(options, selection)
+    ).map(({ name }) => name),
+  );
+  const risks = await forecastBackup(
+    options,
+    selections.map(toRestoredLog),
+    status,
+  );
+  return createReport(risks, {
+    isPausable: (log) => pausable.has(log),
+    paused,
+  });
+}
+
+async function withProgress<T>(
   recordCount: number,
-  work: (onRecords: (count: number) => void) => Promise<void>,
-): Promise<void> {
+  work: (onRecords: (count: number) => void) => Promise<T>,
+): Promise<T> {
   const progress = new Progress("records", recordCount);
   try {
-    await work((count) => progress.add(count));
+    return await work((count) => progress.add(count));
   } catch (error) {
     printNotice(
       "the restore is incomplete: run the same command again to resume it",
@@ -322,7 +446,7 @@ async function withProgress(
 }
 
 function countRecords(logs: readonly BackupLog[]): number {
-  return logs.reduce((sum, log) => sum + log.recordCount, 0);
+  return logs.reduce((sum, log) => sum + log.committedCount, 0);
 }
 
 /** The name of a log in the backup, and its new name. */

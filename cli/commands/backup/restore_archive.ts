@@ -14,6 +14,7 @@ import {
   type RestoreReadOptions,
 } from "../../../core/archive/restore_reader.ts";
 import { Surveyor } from "../../../core/archive/survey.ts";
+import { getClusterPause } from "../../../core/cluster/retention_pause.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import {
   type ArchiveRestoreOptions,
@@ -35,6 +36,11 @@ import { openObjectStore } from "../../../net/store/open.ts";
 import type { StoreSettings } from "../../../net/store/types.ts";
 import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import { Progress } from "../../terminal/progress.ts";
+import {
+  createReport,
+  formatRetention,
+  type RetentionReport,
+} from "./retention_report.ts";
 
 /** Maximum number of lost ranges in the text output. */
 const LISTED_RANGES_MAX = 20;
@@ -220,6 +226,10 @@ function* formatResult(
   yield `${directory} is now the single-node cluster ${clusterId}`;
   yield `start its agent with --data-dir ${directory}, then start the others with empty data directories and --join`;
   yield* formatLost(result);
+  yield* formatRetention(toRetentionReport(result));
+  yield getClusterPause(sections.logs) === undefined
+    ? "warning: retention is not paused, because the log default has no room for another label"
+    : "the agent also pauses any log from which its default limits would delete records; `proglog health` names them";
   if (destination !== undefined) {
     const size = formatSize(result.copiedPackBytes);
     yield `its archive is ${address.url}, which has ${
@@ -234,6 +244,14 @@ function* formatResult(
   } of packs have moved`;
   if (result.holdError !== undefined) return;
   yield "these packs are held; if you discard this directory, remove the hold with `proglog storage claim` on the old cluster";
+}
+
+function toRetentionReport(
+  { risks, sections }: ArchiveRestoreResult,
+): RetentionReport {
+  return createReport(risks, {
+    isPausable: () => getClusterPause(sections.logs) !== undefined,
+  });
 }
 
 function* formatLost(
@@ -278,6 +296,7 @@ function resultToJson(
     cursors: result.sections.cursors.size,
     pack_bytes: result.packBytes,
     copied_pack_bytes: result.copiedPackBytes,
+    retention: toRetentionReport(result),
     hold_error: result.holdError?.message ?? null,
     lost: result.lost.map(({ logId, fromOffset, endOffset, pack }) => ({
       log: result.sections.logs.name(logId),

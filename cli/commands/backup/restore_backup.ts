@@ -14,12 +14,17 @@ import {
   SUPPORTED_LEVEL,
 } from "../../../core/cluster/feature_levels.ts";
 import type { RestoreState } from "../../../core/cluster/restore_state.ts";
+import {
+  PAUSE_ALL_LABEL,
+  UNCHECKED,
+} from "../../../core/cluster/retention_pause.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import type { LogId } from "../../../core/ids.ts";
+import { DEFAULT_LOG_ID, type LogId } from "../../../core/ids.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import type { BackupDisk } from "./backup_file.ts";
 import { type BackupContents, readBackupRecords } from "./read_backup.ts";
+import { canPauseRetention } from "./retention_report.ts";
 
 /**
  * Maximum number of logs appended to concurrently. Concurrency lets small logs
@@ -41,8 +46,7 @@ export interface RestoreOptions {
  * Checks that the backup can be restored into the cluster. Returns "unused" for
  * an empty cluster, and "in_progress" if a restore of the same backup has
  * begun. Throws `already_exists` if the cluster is in use, and
- * `invalid_argument` if its feature level is pinned below the one that the
- * backup requires.
+ * `invalid_argument` if its version or its pin is below the backup's feature level.
  */
 export async function checkTarget(
   client: ProglogClient,
@@ -59,21 +63,27 @@ export async function checkTarget(
       { details: { kind: "restore" } },
     );
   }
-  await checkPin(client, sections.features.restoreRequirement);
+  await checkLevel(client, sections.features.restoreRequirement);
   return "unused";
 }
 
 /**
- * Throws if the cluster is pinned below the level of a backup. The leader checks
- * the versions of the members when the restore begins.
+ * Throws if the cluster cannot reach the level of a backup. The leader checks the
+ * versions of the other members when the restore begins.
  */
-async function checkPin(
+async function checkLevel(
   client: ProglogClient,
   requirement: Feature,
 ): Promise<void> {
-  const { featureLevel } = await client.status();
+  const { featureLevel, version } = await client.status();
   if (featureLevel === undefined || featureLevel.level >= requirement.level) {
     return;
+  }
+  if (featureLevel.supportedLevel < requirement.level) {
+    throw new ProglogError(
+      "invalid_argument",
+      `Cannot restore the backup: it has feature level ${requirement.level}, and the target runs version ${version}; run version ${requirement.version} or later, or restore its logs with --log`,
+    );
   }
   const pin = featureLevel.pinnedLevel || undefined;
   const error = checkLevelIncrease(requirement, { pin, members: [] });
@@ -107,6 +117,12 @@ export async function restoreBackup(options: RestoreOptions): Promise<void> {
   // The restored state replaces the state of the target cluster, so copy the
   // target's feature level pin into it.
   sections.features.resetLabels((await readState(client)).features);
+  if (canPauseRetention(await client.status())) {
+    sections.logs.relabel(
+      DEFAULT_LOG_ID,
+      new Map([[PAUSE_ALL_LABEL, UNCHECKED]]),
+    );
+  }
   await client.backups.beginRestore({
     backupId,
     state: sections.encode(),

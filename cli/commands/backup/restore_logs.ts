@@ -14,9 +14,15 @@ import {
   inheritLabels,
   inheritLimits,
 } from "../../../core/cluster/setting_rules.ts";
+import {
+  CONFIRMED,
+  PAUSE_LABEL,
+  UNCHECKED,
+} from "../../../core/cluster/retention_pause.ts";
 import { partitionLogName } from "../../../core/cluster/topic_rules.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
+import { LOG_LABELS_MAX } from "../../../core/limits.ts";
 import { skipRecords } from "../../../core/log/record_walk.ts";
 import type { OffsetRange } from "../../../core/pack/run.ts";
 import type { ConsumeBatch, ProglogClient } from "../../../net/client/mod.ts";
@@ -28,8 +34,9 @@ import {
   readPositions,
 } from "../copy/copy_target.ts";
 import { allowsGaps, findRecord, isCopyOf } from "../copy/same_offsets.ts";
-import { streamLabels } from "../copy/stream_metadata.ts";
+import { CLOSED_LABEL, streamLabels } from "../copy/stream_metadata.ts";
 import type { BackupDisk } from "./backup_file.ts";
+import type { SelectionContext } from "./check_selection.ts";
 import { selectCommitted } from "./committed_records.ts";
 import {
   type BackupContents,
@@ -37,24 +44,31 @@ import {
   readBackupRecords,
 } from "./read_backup.ts";
 import { restoreQueues } from "./restore_queues.ts";
+import { canPauseRetention } from "./retention_report.ts";
 
 /** A log in the backup, and the name to restore it under. */
 export interface LogSelection {
   readonly log: BackupLog;
   readonly name: string;
+  /** Whether the log is restored without its work queues. Their cursors remain. */
+  readonly omitsQueues?: boolean;
+  /** Whether a Durable Stream is restored as a plain log. */
+  readonly omitsStream?: boolean;
 }
 
 /** The arguments of {@link restoreLogs}. */
-export interface RestoreLogsOptions {
+export interface RestoreLogsOptions extends SelectionContext {
   readonly client: ProglogClient;
   readonly disk: BackupDisk;
   readonly path: string;
-  readonly contents: BackupContents;
   readonly selections: readonly LogSelection[];
   readonly onRecords: (count: number) => void;
 }
 
-type RestoreContext = Pick<RestoreLogsOptions, "client" | "contents">;
+type RestoreContext = Pick<
+  RestoreLogsOptions,
+  "client" | "contents" | "status"
+>;
 
 /**
  * Replaces each selected topic with all its partitions, in order. A partition that
@@ -78,14 +92,16 @@ export function addPartitions(
 /**
  * Checks that the target names are distinct and available. Throws
  * `already_exists` if one is taken, unless an earlier run of this restore
- * created that log.
+ * created that log. Returns the selections whose logs do not exist yet.
  */
 export async function checkTargetNames(
   { client, contents }: RestoreContext,
   selections: readonly LogSelection[],
-): Promise<void> {
+): Promise<LogSelection[]> {
+  const missing: LogSelection[] = [];
   const names = new Set<string>();
-  for (const { log, name } of selections) {
+  for (const selection of selections) {
+    const { log, name } = selection;
     if (names.has(name)) {
       throw new ProglogError(
         "invalid_argument",
@@ -95,9 +111,10 @@ export async function checkTargetNames(
     names.add(name);
     const existing = await findLog({ client, log: name });
     const label = positionLabel(toSourceId(contents, log));
-    if (existing === undefined || label in existing.labels) continue;
-    throw nameTakenError({ log, name });
+    if (existing === undefined) missing.push(selection);
+    else if (!(label in existing.labels)) throw nameTakenError(selection);
   }
+  return missing;
 }
 
 /** Returns the offset in the backup that becomes offset 0 of a restored log. */
@@ -105,8 +122,25 @@ export function getOffsetShift(log: BackupLog): number {
   return mayHaveGaps(log) && log.recordCount > 0 ? 0 : log.firstOffset;
 }
 
-/** Restores the chosen logs with their records, cursors and work queues. */
-export async function restoreLogs(options: RestoreLogsOptions): Promise<void> {
+/** Returns a log as it is right after its restore, which gives its records new append times. */
+export function toRestoredLog({ log, name }: LogSelection): BackupLog {
+  const nowMs = Date.now();
+  return {
+    ...log,
+    name,
+    createdMs: nowMs,
+    appendedMs: nowMs,
+    firstTimeMs: nowMs,
+  };
+}
+
+/**
+ * Restores the chosen logs with their records, cursors and work queues. Resolves to
+ * the names of those whose retention stays paused.
+ */
+export async function restoreLogs(
+  options: RestoreLogsOptions,
+): Promise<string[]> {
   const { client, disk, path, contents, selections, onRecords } = options;
   // One log of the backup may be restored under several names.
   const targets = new Map<LogId, CopyTarget[]>();
@@ -143,14 +177,30 @@ export async function restoreLogs(options: RestoreLogsOptions): Promise<void> {
       endOffset: endOffsets.get(selection.log.id) ?? fromOffset,
     };
     await restoreCursors(options, selection, range);
+    if (selection.omitsQueues) continue;
     await restoreQueues(client, {
       ...selection,
       range,
       sections: contents.sections,
     });
-    const label = positionLabel(toSourceId(contents, selection.log));
-    await client.logs.alter(selection.name, { labels: { [label]: "" } });
   }
+  return await completeLogs(options);
+}
+
+/**
+ * Removes the position labels, upon which the leader checks the pauses of retention.
+ * This comes last, because a repeated restore rejects a log without its label.
+ */
+async function completeLogs(
+  { client, contents, selections }: RestoreLogsOptions,
+): Promise<string[]> {
+  const paused: string[] = [];
+  for (const { log, name } of selections) {
+    const labels = { [positionLabel(toSourceId(contents, log))]: "" };
+    const altered = await client.logs.alter(name, { labels });
+    if (altered.log.labels[PAUSE_LABEL] === CONFIRMED) paused.push(name);
+  }
+  return paused;
 }
 
 /** Appends the records of a batch that the target lacks. */
@@ -202,25 +252,17 @@ function foreignRecordError(offset: number): ProglogError {
  * the log and resume.
  */
 async function openRestoreTarget(
-  { client, contents }: RestoreContext,
-  { log, name }: LogSelection,
+  context: RestoreContext,
+  selection: LogSelection,
 ): Promise<CopyTarget> {
+  const { client, contents } = context;
+  const { log, name } = selection;
   const source = toSourceId(contents, log);
   const { retentionBytes = "default", retentionMs = "default" } = log;
-  const labels = inheritLabels("restore", log.labels);
   const side = { client, log: name };
   const info = await findLog(side) ?? await client.logs.create(name, {
     ...inheritLimits("restore", { retentionBytes, retentionMs }),
-    labels: {
-      ...Object.fromEntries(labels),
-      ...streamLabels(Object.fromEntries(log.labels), log.firstOffset),
-      [positionLabel(source)]: formatPosition({
-        nextSourceOffset: log.firstOffset,
-        endOffset: 0,
-        createdMs: undefined,
-        keepsOffsets: mayHaveGaps(log),
-      }),
-    },
+    labels: createLabels(context, selection),
   });
   const position = readPositions(info).find((candidate) =>
     candidate.source === source
@@ -234,6 +276,30 @@ async function openRestoreTarget(
     );
   }
   return await CopyTarget.resume({ ...side, info }, position);
+}
+
+/** Returns the initial labels of a restored log. They pause its retention if they can. */
+export function createLabels(
+  { contents, status }: SelectionContext,
+  { log, omitsStream }: LogSelection,
+): Record<string, string> {
+  const labels = {
+    ...Object.fromEntries(inheritLabels("restore", log.labels)),
+    ...(!omitsStream &&
+      streamLabels(Object.fromEntries(log.labels), log.firstOffset)),
+    [positionLabel(toSourceId(contents, log))]: formatPosition({
+      nextSourceOffset: log.firstOffset,
+      endOffset: 0,
+      createdMs: undefined,
+      keepsOffsets: mayHaveGaps(log),
+    }),
+  };
+  // A closed stream gets one more label with its last record.
+  const count = Object.keys(labels).length +
+    Number(log.labels.has(CLOSED_LABEL));
+  return canPauseRetention(status) && count < LOG_LABELS_MAX
+    ? { ...labels, [PAUSE_LABEL]: UNCHECKED }
+    : labels;
 }
 
 function nameTakenError({ log, name }: LogSelection): ProglogError {

@@ -31,6 +31,7 @@ import {
   BackupWriter,
   type CompressBlock,
 } from "./backup_file.ts";
+import { omitAborted } from "./committed_records.ts";
 import type { Throttle } from "./throttle.ts";
 
 /** Maximum bytes of encoded state per block. */
@@ -79,6 +80,7 @@ export interface BackupSummary {
   /** The Raft index at which the cluster state was captured. */
   readonly index: number;
   readonly logCount: number;
+  /** The number of records, without aborted ones. */
   readonly recordCount: number;
   /**
    * The number of records that retention deleted before the backup reached
@@ -146,7 +148,11 @@ export async function writeBackup(
       bytes.subarray(start, start + STATE_BLOCK_BYTES_MAX),
     );
   }
-  const { expiredCount, ...counts } = await writeRecords(options, writer, logs)
+  const { expiredCount, committedCount, ...counts } = await writeRecords(
+    options,
+    writer,
+    { logs, sections },
+  )
     .catch(explainLostRecords).catch(explainEnabledCompaction);
   const totals = { logCount: logs.length, ...counts };
   await writer.writeBlock("end", encodeEnd(totals));
@@ -154,6 +160,7 @@ export async function writeBackup(
     clusterId,
     index,
     ...totals,
+    recordCount: committedCount,
     expiredCount,
     fileBytes: writer.writtenBytes,
   };
@@ -248,9 +255,11 @@ function applyStartOffsets(
 async function writeRecords(
   { client, throttle, onBegin, onRecords }: BackupOptions,
   writer: BackupWriter,
-  logs: readonly SelectedLog[],
+  { logs, sections }: ReturnType<typeof selectState>,
 ): Promise<
-  Pick<BackupSummary, "recordCount" | "recordBytes" | "expiredCount">
+  Pick<BackupSummary, "recordCount" | "recordBytes" | "expiredCount"> & {
+    readonly committedCount: number;
+  }
 > {
   onBegin(countRecords(logs));
   const ranges = logs.map((log) => ({
@@ -264,6 +273,7 @@ async function writeRecords(
   const writtenEnds = new Map<SelectedLog, number>();
   let expiredCount = countRecords(logs);
   let recordCount = 0;
+  let committedCount = 0;
   let recordBytes = 0;
   for await (const batch of client.backups.readRecords(ranges)) {
     const log = logsById.get(batch.logId)!;
@@ -274,6 +284,9 @@ async function writeRecords(
     expiredCount -= Math.max(end - batch.baseOffset, 0);
     await writer.addRecords(batch);
     recordCount += count;
+    committedCount += batchRecordCount(
+      omitAborted(batch, sections.transactions),
+    );
     recordBytes += batch.records.length;
     onRecords(count);
     await throttle.consume(batch.records.length);
@@ -282,7 +295,7 @@ async function writeRecords(
     checkContinuous(log, end, log.nextOffset);
   }
   await writer.flush();
-  return { recordCount, recordBytes, expiredCount };
+  return { recordCount, committedCount, recordBytes, expiredCount };
 }
 
 /**

@@ -26,6 +26,7 @@ import {
   toCompactionChanges,
 } from "./compaction_options.ts";
 import { cursorToJson, formatCursorTable } from "./cursors.ts";
+import { releaseCommand } from "./release.ts";
 import { logRetentionOptions } from "../../options/limit_options.ts";
 import {
   addClientOptions,
@@ -58,6 +59,7 @@ export function logsCommand(): AnyCommand {
     .addCommand(describeCommand())
     .addCommand(setCommand())
     .addCommand(renameCommand())
+    .addCommand(releaseCommand())
     .addCommand(deleteCommand());
 }
 

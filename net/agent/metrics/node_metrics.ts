@@ -25,6 +25,7 @@ import {
 import { createEvictionMetrics, createTableMetrics } from "./table_metrics.ts";
 import { createTransactionMetrics } from "./transaction_metrics.ts";
 import type { TableReport } from "../table_usage.ts";
+import { listPausedLogs } from "../../../core/cluster/retention_pause.ts";
 
 /** The subsystems from which the metrics are read. */
 export interface MetricSources extends ConsumerSources, QueueSources {
@@ -59,6 +60,18 @@ export function createNodeMetrics(sources: MetricSources): readonly Metric[] {
     ...createQueueMetrics(sources),
     ...createStorageMetrics(sources),
     ...createTransactionMetrics(sources),
+    {
+      name: "proglog_retention_paused_logs",
+      help:
+        "Logs whose retention a restore has paused until an operator releases them.",
+      type: "gauge",
+      read: () =>
+        sources.groups.groupZero === undefined ? [] : [{
+          value:
+            listPausedLogs(sources.groups.group.logs, sources.clock.wallMs())
+              .length,
+        }],
+    },
     ...sources.events.metrics,
     ...createLimitMetrics(sources.limits),
     ...createTableMetrics(sources.tables),

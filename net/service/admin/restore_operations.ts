@@ -77,6 +77,7 @@ async function execute(
 ): Promise<Record<never, never>> {
   const bytes = encodeRestoreCommand(command);
   await executeCommand(replica, { section: RESTORE, bytes });
+  if (command.kind === "end") await replica.restoredLogs.check();
   return {};
 }
 

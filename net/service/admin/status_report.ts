@@ -1,4 +1,5 @@
 /** Combines the status of the process and of its Raft groups into one report. */
+import { listPausedLogs } from "../../../core/cluster/retention_pause.ts";
 import type { Histogram } from "../../../core/histogram.ts";
 import type * as api from "../../rpc/gen/proglog/v1/admin_pb.ts";
 import type { Fields } from "../../rpc/types.ts";
@@ -8,16 +9,25 @@ import type { GroupReplica } from "../replica.ts";
 import { reportOldestTransaction } from "../transactions/open_report.ts";
 import type { LogStatus, NodeStatus } from "./agent_process.ts";
 
+/** Maximum number of paused logs that a status names. */
+const PAUSED_LOGS_MAX = 10;
+
 /** Returns the full status of a node. */
 export function statusReport(
   node: Node,
   status: NodeStatus,
 ): Fields<api.GetStatusResponse> {
-  const { replica, clock } = node.groupFor(ANY_LOG);
+  const { replica, clock, recordBytesMax } = node.groupFor(ANY_LOG);
+  const paused = replica.isLeader
+    ? listPausedLogs(replica.logs, clock.wallMs())
+    : [];
   return {
     ...status,
     retentionBytes: toApiLimit(replica.retention.bytesMax),
     retentionMs: toApiLimit(replica.retention.ageMaxMs),
+    pausedLogs: paused.slice(0, PAUSED_LOGS_MAX),
+    pausedLogCount: paused.length,
+    recordBytesMax,
     nodeId: node.nodeId,
     clusterId: node.clusterId,
     logs: status.logs.map((log) => logReport(log, node.raftStatus(log.name))),

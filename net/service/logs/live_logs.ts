@@ -4,6 +4,7 @@
  */
 import { hasExpired, mayExpire } from "../../../core/cluster/log_lifetime.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
+import { isRetentionPaused } from "../../../core/cluster/retention_pause.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../../../core/ids.ts";
 import type { GroupReplica, ServedLog } from "../replica.ts";
 
@@ -25,7 +26,7 @@ export function findLogState(
 
 /**
  * Reports whether a log exists but has expired. The default log never expires,
- * because it cannot be deleted.
+ * because it cannot be deleted, and neither does a log whose retention is paused.
  */
 export function isLogExpired(
   { logs, expiryClock }: LogTable,
@@ -33,6 +34,7 @@ export function isLogExpired(
 ): boolean {
   const settings = id === DEFAULT_LOG_ID ? undefined : logs.settings(id);
   return settings !== undefined && mayExpire(settings) &&
+    !isRetentionPaused(logs, id) &&
     hasExpired(logs.get(id)!, expiryClock);
 }
 

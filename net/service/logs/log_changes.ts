@@ -16,6 +16,7 @@ import {
 import { LOGS, type LogState } from "../../../core/cluster/logs.ts";
 import { throwIfRejected } from "../../../core/cluster/plan.ts";
 import { planDeletion } from "../../../core/cluster/plan_records.ts";
+import { PAUSE_LABEL } from "../../../core/cluster/retention_pause.ts";
 import { validateLabels } from "../../../core/cluster/setting_rules.ts";
 import { checkPartitionCommand } from "../../../core/cluster/topic_rules.ts";
 import type { Cold } from "../../../core/cold_read.ts";
@@ -156,6 +157,10 @@ export async function alterLog(
     await execute(group, { kind: "alter", id: log.id, change });
     // Partitions that are added from now on inherit the change.
     await extendPartitions(group, effect);
+    // The change may have completed the restore of the log.
+    if (log.labels.has(PAUSE_LABEL)) {
+      await group.replica.restoredLogs.check(log.id);
+    }
   }
   return { ...describeById(group, log.id), plan: planReport(plan, request) };
 }

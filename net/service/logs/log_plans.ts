@@ -30,6 +30,13 @@ import { isInternalCursor } from "../../../core/cluster/dead_letter_log.ts";
 import { validateLabels } from "../../../core/cluster/setting_rules.ts";
 import { COMPACTION_DURATIONS } from "../../../core/cluster/setting_table.ts";
 import type { Topic } from "../../../core/cluster/topics.ts";
+import {
+  isRetentionPaused,
+  PAUSE_ALL_LABEL,
+  PAUSE_LABEL,
+} from "../../../core/cluster/retention_pause.ts";
+import { isProglogError } from "../../../core/errors.ts";
+import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
 import { readWhenWarm } from "../cold_reads.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { leaderContext } from "../leader_reads.ts";
@@ -73,7 +80,7 @@ export async function planTopicAlteration(
 /** Returns the logs of a topic with their cursors, except for internal ones. */
 export function partitionsWithCursors(
   { replica }: RaftGroup,
-  topic: Topic,
+  topic: Pick<Topic, "logIds">,
 ): LogWithCursors[] {
   const cursorsByLog = Map.groupBy(
     [...replica.cursors.values()].filter((cursor) => !isInternalCursor(cursor)),
@@ -105,8 +112,93 @@ export function planAlteration(
   log: LogState,
   change: LogChange,
 ): Promise<Plan> {
+  const isReleased = (label: string): boolean =>
+    log.labels.has(label) && change.labels?.get(label) === "";
+  if (log.id === DEFAULT_LOG_ID && isReleased(PAUSE_ALL_LABEL)) {
+    return planReleaseOfAll(group, call);
+  }
+  if (isReleased(PAUSE_LABEL)) {
+    return planRelease(
+      group,
+      call,
+      withCursors(group, { ...log, ...applyLogChange(log, change) }),
+    );
+  }
   const findCursors = () => withCursors(group, log);
   return planLogChange(group, call, { log, change, findCursors });
+}
+
+/** Returns the plan of removing the pause of all logs. Logs with their own pause keep it. */
+async function planReleaseOfAll(group: RaftGroup, call: Call): Promise<Plan> {
+  const { logs } = group.replica;
+  const plans: Plan[] = [];
+  for (
+    const view of partitionsWithCursors(group, { logIds: [...logs.ids()] })
+  ) {
+    await group.timeSlicer.yieldIfDue();
+    call.signal.throwIfAborted();
+    if (!view.log.labels.has(PAUSE_LABEL)) {
+      plans.push(
+        await planRelease(group, call, view),
+      );
+    }
+  }
+  return { change: "release all logs", ...sumPlans(plans), remarks: [] };
+}
+
+/** Returns the plan of resuming the retention of a log. */
+async function planRelease(
+  group: RaftGroup,
+  call: Call,
+  view: LogWithCursors,
+): Promise<Plan> {
+  const { log } = view;
+  const change = `release log ${log.name}`;
+  if (log.id !== DEFAULT_LOG_ID && isExpired(log, group.clock.wallMs())) {
+    return {
+      ...planDeletion(view),
+      change,
+      remarks: ["the expired stream is deleted"],
+    };
+  }
+  try {
+    return planTrim(view, {
+      change,
+      startOffset: await findStartOffset(group, call, view),
+    });
+  } catch (error) {
+    // Lost records must not keep an operator from resuming retention.
+    if (!isProglogError(error, "corrupt")) throw error;
+    return {
+      ...NO_EFFECT,
+      change,
+      remarks: [`the effect is unknown (${error.message})`],
+    };
+  }
+}
+
+/** Returns the offset at which a log starts once retention has applied its limits. */
+async function findStartOffset(
+  group: RaftGroup,
+  call: Call,
+  { log, cursors }: LogWithCursors,
+): Promise<number> {
+  const servedLog = group.log(log.name);
+  if (servedLog === undefined) return log.startOffset;
+  return await computeStartOffset(log, {
+    limits: effectiveLimits(log, group.replica.retention),
+    nowMs: group.clock.wallMs(),
+    cursors,
+    queues: group.replica.queues.listByLog(log.id),
+    records: {
+      offsetAtTime: (timeMs) =>
+        readWhenWarm(
+          leaderContext(group, call),
+          () => servedLog.offsetAtTime(timeMs),
+        ),
+      newest: (bytes) => servedLog.newest(bytes),
+    },
+  });
 }
 
 async function planLogChange(
@@ -138,22 +230,16 @@ async function planLogChange(
   const changesLimits = (retentionBytes ?? retentionMs) !== undefined ||
     (isCompacted(log) && !isCompacted(alteredLog));
   if (!changesLimits) return { ...NO_EFFECT, change, remarks };
+  if (isRetentionPaused(group.replica.logs, log.id)) {
+    remarks.push(
+      `the retention of ${log.name} is paused until \`proglog logs release\``,
+    );
+    return { ...NO_EFFECT, change, remarks };
+  }
   const logWithCursors = findCursors();
-  const servedLog = group.log(log.name);
-  if (servedLog === undefined) return { ...NO_EFFECT, change };
-  const startOffset = await computeStartOffset(logWithCursors.log, {
-    limits: effectiveLimits(alteredLog, group.replica.retention),
-    nowMs,
-    cursors: logWithCursors.cursors,
-    queues: group.replica.queues.listByLog(log.id),
-    records: {
-      offsetAtTime: (timeMs) =>
-        readWhenWarm(
-          leaderContext(group, call),
-          () => servedLog.offsetAtTime(timeMs),
-        ),
-      newest: (bytes) => servedLog.newest(bytes),
-    },
+  const startOffset = await findStartOffset(group, call, {
+    ...logWithCursors,
+    log: alteredLog,
   });
   const plan = planTrim(logWithCursors, { change, startOffset });
   if (remarks.length === 0) return plan;

@@ -1,0 +1,141 @@
+/** `proglog logs release`: resumes the retention that a restore has paused. */
+import {
+  awaitsRelease,
+  PAUSE_ALL_LABEL,
+  PAUSE_LABEL,
+} from "../../../core/cluster/retention_pause.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import { DEFAULT_LOG } from "../../../core/names.ts";
+import type { LogInfo, Logs, Mode, Plan } from "../../../net/client/mod.ts";
+import { type AnyCommand, Option } from "../../options/commander.ts";
+import {
+  addClientOptions,
+  commandLineOnly,
+  defineCommand,
+  readClientOptions,
+} from "../../options/options.ts";
+import { withClient } from "../../shared/connection.ts";
+import {
+  addPlanOptions,
+  confirmPlan,
+  printPlan,
+  readMode,
+} from "../../shared/plan.ts";
+import { formatRecordCount } from "../../text/units.ts";
+
+/** Maximum number of requests in flight. */
+const REQUESTS_IN_FLIGHT_MAX = 16;
+/** Maximum number of logs, and of cursors, that a plan lists. */
+const LISTED_MAX = 100;
+
+/** Creates the `proglog logs release` command. */
+export function releaseCommand(): AnyCommand {
+  const command = defineCommand("release", {
+    summary:
+      "resume the retention that a restore has paused, which deletes records",
+    examples: [
+      "proglog logs release --all --dry-run",
+      "proglog logs release orders/eu",
+    ],
+  }).argument("[log...]", "names of logs or topics")
+    .addOption(commandLineOnly(new Option("--all", "release all paused logs")));
+  return addPlanOptions(addClientOptions(command)).action(
+    async (names, { all = false }, cmd) => {
+      if (all === names.length > 0) {
+        cmd.error("Specify either the logs to release or --all");
+      }
+      const options = readClientOptions(cmd);
+      await confirmPlan(cmd, async ({ logs }) => {
+        const plan = await release(logs, names, "dry_run");
+        return { ...plan, isDestructive: plan.logs.length > 0 };
+      });
+      printPlan(
+        await withClient(
+          options,
+          ({ logs }) => release(logs, names, readMode(cmd)),
+        ),
+        options,
+      );
+    },
+  );
+}
+
+/** Releases the named logs, or all if there are no names, and returns the combined plan. */
+async function release(
+  logs: Logs,
+  names: readonly string[],
+  mode: Mode,
+): Promise<Plan & { readonly logs: readonly string[] }> {
+  const changes = selectChanges(await Array.fromAsync(logs.list()), names);
+  const plans: (Plan & { readonly log: string })[] = [];
+  for (let start = 0; start < changes.length; start += REQUESTS_IN_FLIGHT_MAX) {
+    const requests = changes.slice(start, start + REQUESTS_IN_FLIGHT_MAX).map(
+      async ({ name, label }) => {
+        const { plan } = await logs.alter(
+          name,
+          { labels: { [label]: "" } },
+          mode,
+        );
+        return { ...plan, log: label === PAUSE_LABEL ? name : "*" };
+      },
+    );
+    plans.push(...await Promise.all(requests));
+  }
+  plans.sort((a, b) => b.records - a.records);
+  const sum = (field: "records" | "bytes" | "cursorCount"): number =>
+    plans.reduce((total, plan) => total + plan[field], 0);
+  const remarks = plans.slice(0, LISTED_MAX).map(({ log, records, remarks }) =>
+    `${log}: ${
+      [...records > 0 ? [formatRecordCount(records)] : [], ...remarks].join(
+        "; ",
+      )
+    }`
+  );
+  if (plans.length > LISTED_MAX) {
+    remarks.push(`and ${plans.length - LISTED_MAX} more logs`);
+  }
+  const count = plans.some(({ log }) => log === "*") ? "all" : plans.length;
+  return {
+    change: `release ${count} paused ${count === 1 ? "log" : "logs"}`,
+    done: mode === "do",
+    refusal: undefined,
+    voters: undefined,
+    records: sum("records"),
+    bytes: sum("bytes"),
+    cursors: plans.flatMap(({ cursors }) => cursors).slice(0, LISTED_MAX),
+    cursorCount: sum("cursorCount"),
+    remarks,
+    logs: plans.map(({ log }) => log),
+  };
+}
+
+/** Returns the labels to remove. Throws if a named log is missing or cannot be released alone. */
+function selectChanges(
+  logs: readonly LogInfo[],
+  names: readonly string[],
+): { readonly name: string; readonly label: string }[] {
+  const isAllPaused = logs.some(({ name, labels }) =>
+    name === DEFAULT_LOG && PAUSE_ALL_LABEL in labels
+  );
+  for (const name of names) {
+    const action = `Cannot release log "${name}"`;
+    if (!logs.some((log) => log.name === name)) {
+      throw new ProglogError("not_found", `${action}: it does not exist`);
+    }
+    if (isAllPaused) {
+      throw new ProglogError(
+        "invalid_argument",
+        `${action}: the retention of all logs is paused; use --all`,
+      );
+    }
+  }
+  const changes = logs.filter((log) => {
+    const pause = log.labels[PAUSE_LABEL];
+    if (names.length === 0) return awaitsRelease({ ...log, pause }, Date.now());
+    return pause !== undefined &&
+      (names.includes(log.name) || names.includes(log.topic ?? log.name));
+  }).map(({ name }) => ({ name, label: PAUSE_LABEL }));
+  return isAllPaused
+    ? [{ name: DEFAULT_LOG, label: PAUSE_ALL_LABEL }, ...changes]
+    : changes;
+}

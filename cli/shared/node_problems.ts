@@ -53,6 +53,8 @@ export interface NodeProblem {
   readonly detail?: string;
   /** The name of the table, for "full_table". */
   readonly table?: string;
+  /** The transactional ID, for "open_transaction". */
+  readonly transaction?: string;
 }
 
 /** Yields the problems of a node, except those of its packs and the archive. */
@@ -60,6 +62,11 @@ export function* checkNodeStatus(
   status: Status,
   nowMs: number,
 ): Iterable<NodeProblem> {
+  // A transaction that fills the disk comes first, because it causes other problems.
+  const fillingId = findFillingTransaction(status);
+  if (fillingId !== undefined) {
+    yield describeFillingTransaction(fillingId, status);
+  }
   for (const { name, problem } of status.failedChecks) {
     yield { ...describeFailedCheck(name), detail: problem };
   }
@@ -80,8 +87,44 @@ export function* checkNodeStatus(
     };
   }
   yield* checkLogs(status);
-  yield* checkTransaction(status);
+  if (status.oldestTransaction?.id !== fillingId) {
+    yield* checkTransaction(status);
+  }
   yield* listTables([{ status }]).filter(isNearLimit).map(describeFullTable);
+}
+
+/** Returns the ID of the transaction that keeps a node under disk pressure from freeing space. */
+function findFillingTransaction(
+  { storage, oldestTransaction, failedChecks, diskFreeBytes }: Status,
+): string | undefined {
+  const isFull = failedChecks.some(({ name }) => name === "disk_writable");
+  const isLow = Number(diskFreeBytes) <
+    Math.max(FREE_BYTES_MIN, Number(storage?.segmentBytes ?? 0));
+  if (storage?.blockingTransaction && (isFull || isLow)) {
+    return storage.blockingTransaction;
+  }
+  // On a full disk, no packing is due if the transaction also holds back retention.
+  return isFull && Number(oldestTransaction?.records) > 0
+    ? oldestTransaction?.id
+    : undefined;
+}
+
+function describeFillingTransaction(
+  id: string,
+  { oldestTransaction: oldest }: Status,
+): NodeProblem {
+  return {
+    kind: "open_transaction",
+    transaction: id,
+    summary: `transaction ${
+      quoteName(id)
+    } holds back packing while disk space is low`,
+    ...(oldest?.id === id && {
+      detail: `${formatSubject(oldest.owner)} opened it ${
+        formatDuration(Number(oldest.ageMs))
+      } ago, and later records of all logs stay on disk until it ends`,
+    }),
+  };
 }
 
 function* checkTransaction(
@@ -104,6 +147,7 @@ function* checkTransaction(
   ];
   yield {
     kind: "open_transaction",
+    transaction: id,
     summary: `transaction ${quoteName(id)} of ${
       formatSubject(owner)
     } has been open for ${formatDuration(ageMs)}`,

@@ -8,9 +8,12 @@ import {
   FaultyMachine,
 } from "../campaign/faulty_machine.ts";
 import { gcc } from "../interop/programs.ts";
+import { KafkaClient } from "../support/kafka_client.ts";
+import { TransactionalProducer } from "../support/transactional_producer.ts";
+import { Cluster } from "./support/cluster.ts";
 import { testWith, tmpfsMounts } from "../support/requirements.ts";
 import { randomText } from "./support/generated_log.ts";
-import { Workspace } from "./support/process.ts";
+import { until, Workspace } from "./support/process.ts";
 import { mountTmpfs } from "./support/small_disk.ts";
 
 const DISK_BYTES = 4 * 1024 * 1024;
@@ -154,18 +157,80 @@ testWith(
       // the reserved space. If the agent's periodic check ran earlier, it is
       // rejected.
       const last = await run("produce", "last", "--timeout", "2s");
-      const acknowledged = last.code === 0 ? ["before", "last"] : ["before"];
-      const lines = `${acknowledged.join("\n")}\n`;
       const rejected = await run("produce", "x", "--timeout", "2s");
       assert.match(rejected.stderr, /No space|disk is full/);
-      assert.equal((await run("consume")).stdout, lines);
+      // After a timeout, the outcome of the append is unknown.
+      const { stdout: lines } = await run("consume");
+      assert.match(
+        lines,
+        last.code === 0 ? /^before\nlast\n$/ : /^before\n(last\n)?$/,
+      );
       await first.stop("SIGKILL");
       const second = await start();
       assert.equal((await run("consume")).stdout, lines);
       machine.set({ copiesOnWrite: true });
       const after = await run("produce", "after", "--timeout", "20s");
-      assert.equal(after.stdout, `${acknowledged.length}\n`, after.stderr);
+      assert.equal(
+        after.stdout,
+        `${lines.split("\n").length - 1}\n`,
+        after.stderr,
+      );
       assert.equal(await second.stop("SIGTERM"), 0);
     });
   },
 );
+
+testWith(
+  tmpfsMounts(),
+  "health names the transaction that fills a disk through another log, and its abort restores writes",
+  () =>
+    Workspace.use(async (workspace) => {
+      const disk = workspace.path("disk");
+      await Deno.mkdir(disk);
+      await mountTmpfs(disk, 4 * DISK_BYTES);
+      try {
+        await fillBehindTransaction(
+          await Cluster.start(workspace, {
+            count: 1,
+            hasKafka: true,
+            dataDirectory: () => `${disk}/data`,
+            args: () => ["--segment-bytes-max", "512KiB"],
+          }),
+        );
+      } finally {
+        await new Deno.Command("umount", { args: ["-l", disk] }).output();
+      }
+    }),
+);
+
+async function fillBehindTransaction(cluster: Cluster): Promise<void> {
+  const { workspace, addresses, kafkaPorts } = cluster;
+  const health = async () =>
+    (await workspace.run(["health", ...addresses])).stdout;
+  await cluster.run("logs", "create", "busy", "--retention-bytes", "100KB");
+  await using kafka = await KafkaClient.connect(kafkaPorts[0], {
+    tls: workspace.readCredentials(),
+  });
+  const producer = await TransactionalProducer.start(kafka, "forgotten");
+  await producer.send({ topic: "default" }, ["open"]);
+  assert.doesNotMatch(await health(), /forgotten/);
+  const produce = ["produce", "--log", "busy"];
+  const stdin = `${randomText("line", 999)}\n`.repeat(20_000);
+  const filling = await workspace.run([
+    ...produce,
+    "--timeout",
+    "2s",
+    ...addresses,
+  ], { stdin });
+  assert.equal(filling.code, 1);
+  await until(
+    "health names the transaction",
+    async () =>
+      /transaction "forgotten" holds back packing[^]*transactions abort/.test(
+        await health(),
+      ),
+  );
+  await cluster.run("transactions", "abort", "forgotten");
+  await cluster.run(...produce, "after", "--timeout", "60s");
+  assert.doesNotMatch(await health(), /forgotten/);
+}

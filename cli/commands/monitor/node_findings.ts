@@ -20,8 +20,8 @@ export function toFindings(
     remedy: getRemedy(problem, status),
     ...(problem.table !== undefined && { table: problem.table }),
     ...(problem.kind === "throttled" && { throttled: true }),
-    ...(problem.kind === "open_transaction" &&
-      { transaction: status.oldestTransaction!.id }),
+    ...(problem.transaction !== undefined &&
+      { transaction: problem.transaction }),
   }));
 }
 

@@ -23,7 +23,8 @@ export function startThread<In, Out>(
 ): Thread<Out> {
   let worker: Worker | undefined;
   try {
-    worker = new Worker(url, { type: "module", name });
+    const entryUrl = hasWorkingDirectory() ? url : createLoader(url);
+    worker = new Worker(entryUrl, { type: "module", name });
     worker.onmessage = ({ data }) => listener.onMessage(data);
     worker.onmessageerror = () => listener.onExit("a message is invalid");
     worker.onerror = (event) => {
@@ -37,6 +38,31 @@ export function startThread<In, Out>(
     send: (message, transfer = []) => worker?.postMessage(message, transfer),
     terminate: () => worker?.terminate(),
   };
+}
+
+function hasWorkingDirectory(): boolean {
+  try {
+    Deno.cwd();
+    return true;
+  } catch (error) {
+    if (error instanceof Deno.errors.NotFound) return false;
+    throw error;
+  }
+}
+
+/**
+ * Returns a module that loads a thread's module although the working directory has been
+ * deleted. Deno calls `Deno.cwd` when a thread first imports `node:process`. Changing
+ * the directory instead would change the meaning of the process's relative paths.
+ */
+function createLoader(url: URL): URL {
+  const source = `
+    const early = [];
+    onmessage = (event) => early.push(event);
+    Deno.cwd = () => "/";
+    await import(${JSON.stringify(url.href)});
+    for (const event of early) onmessage(event);`;
+  return new URL(`data:text/javascript;base64,${btoa(source)}`);
 }
 
 /** Receives the messages of this thread's parent, and returns a sender to it. */

@@ -6,6 +6,7 @@ import { homedir } from "node:os";
 import process from "node:process";
 import { type Endpoint, formatEndpoint } from "../../core/address.ts";
 import { ProglogError } from "../../core/errors.ts";
+import { findClosestMatch } from "../../core/text/closest_match.ts";
 import { findShellSyntax } from "../../core/text/shell_syntax.ts";
 import type { CertificateFiles } from "../auth/certificate_files.ts";
 import { configDirectory } from "../auth/security_files.ts";
@@ -30,6 +31,9 @@ import {
   selectContext,
   toVariableName,
 } from "./sources.ts";
+
+/** The settings whose omission makes a client use another cluster. */
+const CLUSTER_SETTINGS: readonly string[] = ["addr", "context", "cluster-id"];
 
 /** The cluster that the settings select. */
 export interface DiscoveredCluster {
@@ -99,6 +103,15 @@ async function readSettings(env: Environment): Promise<SettingLookup> {
   const contextName = getSingleValue(lookUpVariable("context"));
   const context = selectContext(file, contextName, env);
   if (file === undefined) return lookUpVariable;
+  for (const key of [...file.values.keys(), ...context.keys()]) {
+    const name = findMisspeltSetting(key);
+    if (name === undefined || lookUpVariable(name) || context.has(name)) {
+      continue;
+    }
+    if (file.values.has(name) && !context.has(key)) continue;
+    const message = `unknown key ${key} in ${file.path}. Did you mean ${name}?`;
+    throw new ProglogError("invalid_argument", message);
+  }
   return (name) => {
     const value = context.get(name) ?? file.values.get(name) ?? [];
     const values = [value].flat().map(String);
@@ -106,6 +119,16 @@ async function readSettings(env: Environment): Promise<SettingLookup> {
     return lookUpVariable(name) ??
       (values.length > 0 ? { values, origin } : undefined);
   };
+}
+
+/**
+ * Returns the setting for a cluster that a key misspells, if any. The library ignores
+ * other unknown keys, which may be options of commands.
+ */
+export function findMisspeltSetting(key: string): string | undefined {
+  if (CLUSTER_SETTINGS.includes(key)) return undefined;
+  const word = key.toLowerCase().replace(/^address(es)?$/, "addr");
+  return findClosestMatch(word, CLUSTER_SETTINGS);
 }
 
 function readVariable(name: string, env: Environment): Setting | undefined {

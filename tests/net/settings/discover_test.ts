@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { Command } from "commander";
+import { buildProgram } from "../../../cli/main.ts";
 import { useLocalAgent } from "../../../cli/shared/local_agent.ts";
 import {
   addClientOptions,
@@ -13,7 +14,10 @@ import {
   applySettings,
   collectOptionNames,
 } from "../../../cli/options/settings.ts";
-import { discoverCluster } from "../../../net/settings/discover.ts";
+import {
+  discoverCluster,
+  findMisspeltSetting,
+} from "../../../net/settings/discover.ts";
 import { writeAgentRecord } from "../../../net/settings/local_agent.ts";
 
 const CONFIG = `
@@ -46,6 +50,7 @@ Deno.test("discoverCluster() agrees with the command line", async (t) => {
     caFile: `${root}/${directory}/ca.pem`,
   });
   await Deno.writeTextFile(`${root}/config.yaml`, CONFIG);
+  await Deno.writeTextFile(`${root}/misspelt.yaml`, "adr: log1");
   await Deno.mkdir(`${root}/agent`);
   for (const path of Object.values(files("agent"))) {
     await Deno.writeTextFile(path, "pem");
@@ -89,6 +94,10 @@ Deno.test("discoverCluster() agrees with the command line", async (t) => {
       { PROGLOG_ADDR: "log1", PROGLOG_INSECURE: "1" },
       /for loopback addresses only/,
     ],
+    "a misspelt address": [
+      { PROGLOG_CONFIG_FILE: `${root}/misspelt.yaml` },
+      /unknown key adr in .*Did you mean addr/,
+    ],
     "an invalid address": [{ PROGLOG_ADDR: "a b" }, /PROGLOG_ADDR/],
     "a quoted value": [{ PROGLOG_AS: '"bob"' }, /PROGLOG_AS/],
     "an invalid switch": [
@@ -126,4 +135,14 @@ Deno.test("discoverCluster() agrees with the command line", async (t) => {
     Deno.env.get = get;
     await Deno.remove(root, { recursive: true });
   }
+});
+
+Deno.test("findMisspeltSetting() recognizes misspellings, and no option of a command", async () => {
+  assert.deepEqual(
+    ["addrs", "Address", "contxt", "cluster_id"].map(findMisspeltSetting),
+    ["addr", "addr", "context", "cluster-id"],
+  );
+  const options = [...collectOptionNames(await buildProgram())];
+  assert.ok(options.includes("data-dir"));
+  assert.deepEqual(options.filter(findMisspeltSetting), []);
 });

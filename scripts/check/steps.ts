@@ -4,6 +4,7 @@
  */
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { processTree } from "../../net/os/termination.ts";
 
 /** One invocation of `deno`. */
 export interface Step {
@@ -11,6 +12,8 @@ export interface Step {
   /** The arguments of `deno`. */
   readonly args: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
+  /** The time after which the step fails as hung. Defaults to 15 minutes. */
+  readonly timeoutMs?: number;
 }
 
 /** The tests of a step, by outcome. */
@@ -41,6 +44,7 @@ export interface Phase {
   readonly jobs: number;
 }
 
+const STEP_TIMEOUT_MS = 15 * 60_000;
 const LOG_DIRECTORY = "dist/test-logs";
 /** The time without a finished step after which the running steps are listed. */
 const SILENCE_MS_MAX = 60_000;
@@ -140,16 +144,28 @@ export async function runStep(
   const flags = isTestRun ? [`--junit-path=${reportPath}`] : [];
   const command = [Deno.execPath(), subcommand, ...flags, ...rest];
   const startedMs = performance.now();
-  const { success, stdout } = await new Deno.Command("sh", {
+  const shell = new Deno.Command("sh", {
     args: ["-c", TIMED_COMMAND, logPath, ...command],
     env: { NO_COLOR: "1", ...step.env },
     stdin: "null",
+    stdout: "piped",
     stderr: "inherit",
-  }).output();
+  }).spawn();
+  const { timeoutMs = STEP_TIMEOUT_MS } = step;
+  let timeoutNote = "";
+  const timer = setTimeout(() => {
+    timeoutNote = `\nThe step was killed, because it did not end within ${
+      timeoutMs / 1000
+    } s\n`;
+    processTree(shell.pid).signal("SIGKILL");
+  }, timeoutMs);
+  const { success, stdout } = await shell.output().finally(() =>
+    clearTimeout(timer)
+  );
   return {
     step,
     ok: success,
-    output: readFileSync(logPath, "utf8"),
+    output: readFileSync(logPath, "utf8") + timeoutNote,
     wallSeconds: (performance.now() - startedMs) / 1000,
     cpuSeconds: sumTimes(new TextDecoder().decode(stdout)),
     ...parseJUnit(isTestRun ? readFileSync(reportPath, "utf8") : ""),

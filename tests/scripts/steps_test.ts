@@ -17,6 +17,7 @@ async function run(
   command: "test" | "run",
   source: string,
   env: Record<string, string> = {},
+  timeoutMs?: number,
 ): Promise<StepResult> {
   const directory = await Deno.makeTempDir({ prefix: "proglog-steps-" });
   try {
@@ -24,6 +25,7 @@ async function run(
     await Deno.writeTextFile(file, source);
     return await runStep({
       name: "example",
+      timeoutMs,
       args: [command, "-A", "--no-check", `--config=${CONFIG}`, file],
       env: { TEST_NO_SKIP: "", ...env },
     }, directory);
@@ -141,4 +143,10 @@ Deno.test("a missing event fails only a batch of fixed seeds or a large batch", 
   assert.equal(await passes(7, 300), true);
   assert.equal(await passes(1, 200), false);
   assert.equal(await passes(7, 2_000), false);
+});
+
+Deno.test("a step that hangs is killed at its deadline, and fails the run", async () => {
+  const result = await run("run", "setInterval(() => {}, 1000);", {}, 300);
+  assert.match(result.output, /did not end within 0.3 s/);
+  assert.equal(summarize([result], ALLOW_SKIPS).ok, false);
 });

@@ -1,4 +1,4 @@
-/** Tests that released versions refuse compressed batches, and see no damage in them. */
+/** Tests that releases before 0.6.0 refuse compressed batches, and see no damage in them. */
 import assert from "node:assert/strict";
 import { basename, join } from "node:path";
 import { byteWindow } from "../../core/bytes/bytes.ts";
@@ -12,10 +12,9 @@ import {
   newLog,
 } from "../core/log/support/log_fixture.ts";
 import { type Released, testWithRelease } from "./support/released_program.ts";
-import { RELEASES } from "../../scripts/check/released.ts";
 
 // Version 0.1.0 does not recognize any newer format.
-for (const { version } of RELEASES.slice(1)) {
+for (const version of ["0.2.0", "0.5.0"] as const) {
   testWithRelease(
     version,
     `a release refuses a log that ends with an unsynced compressed batch (${version})`,

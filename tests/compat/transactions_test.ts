@@ -55,12 +55,15 @@ testWithEachRelease(
       assert.partialDeepStrictEqual(consumeKafka, { code: 1, stdout: "" });
       assert.match(consumeKafka.stderr, /upgrade the client/);
     }
-    assert.equal(takeAll.code, 1);
-    assert.match(
-      takeAll.stderr,
-      /"kafka" with this client: the log has Kafka transactions/,
-    );
-    assert.equal(existsSync(all), false);
+    if (level >= 9) assert.equal(takeAll.code, 0, takeAll.stderr);
+    else {
+      assert.equal(takeAll.code, 1);
+      assert.match(
+        takeAll.stderr,
+        /"kafka" with this client: the log has Kafka transactions/,
+      );
+      assert.equal(existsSync(all), false);
+    }
     for (const { code, stderr } of others) assert.equal(code, 0, stderr);
     assert.equal(others[0].stdout, "n\n");
     assert.deepEqual(await target.values("native"), ["n"]);

@@ -18,6 +18,7 @@ import {
   Workspace,
 } from "../e2e/support/process.ts";
 import { freePort } from "../support/free_port.ts";
+import type { ExpectedCall } from "./calls.ts";
 import type { ClusterContents } from "./contents.ts";
 import { KafkaApi } from "./kafka_api.ts";
 import type { ExpectedKafka } from "./topics.ts";
@@ -48,13 +49,17 @@ export interface ArchiveCase extends ClusterContents {
   readonly featureLevel?: number;
   readonly kafka?: ExpectedKafka;
   readonly transactions?: ExpectedTransactions;
-  /** JSON requests, with a part of the response or of the error. */
-  readonly calls?: readonly {
-    readonly method: string;
-    readonly request: object;
-    readonly response?: object;
-    readonly error?: string;
-  }[];
+  readonly calls?: readonly ExpectedCall[];
+  /**
+   * Calls that follow all other checks, and the logs afterwards. An archive with open
+   * transactions ends them here, and only then packs its records.
+   */
+  readonly final?: {
+    readonly calls: readonly ExpectedCall[];
+    readonly logs: ClusterContents["logs"];
+  };
+  /** The subjects other than root that make calls. */
+  readonly subjects?: readonly string[];
   /** Producer requests to resend. The name is a key in `expected.json`. */
   readonly repeated: readonly ProducerRequest[];
   /**
@@ -191,8 +196,12 @@ export class Archive {
   }
 
   /** Connects to the Kafka port of the leader of an agent's cluster. */
-  connectKafka(agent: AgentProcess): Promise<KafkaApi> {
-    return KafkaApi.connect(this.#workspace, this.#kafkaPorts.get(agent)!);
+  connectKafka(agent: AgentProcess, subject?: string): Promise<KafkaApi> {
+    return KafkaApi.connect(
+      this.#workspace,
+      this.#kafkaPorts.get(agent)!,
+      subject,
+    );
   }
 
   /** Returns a client of the agents, once one of them responds. */

@@ -35,15 +35,30 @@ export interface ClusterContents {
   readonly logs: Readonly<Record<string, ExpectedLog>>;
   /** The cursors, keyed by "LOG CURSOR". An absent field is not checked. */
   readonly cursors: Readonly<Record<string, object>>;
+  /**
+   * The partition counts of topics that `logs` omits. Each partition has one record,
+   * "TOPIC PARTITION".
+   */
+  readonly wideTopics?: Readonly<Record<string, number>>;
 }
 
 /** Asserts that a cluster has exactly the expected logs and cursors. */
 export async function checkContents(
   client: ProglogClient,
-  { logs, cursors }: ClusterContents,
+  { logs, cursors, wideTopics = {} }: ClusterContents,
 ): Promise<void> {
   const names = await Array.fromAsync(client.logs.list(), ({ name }) => name);
-  assert.deepEqual(names.sort(), Object.keys(logs).sort());
+  assert.deepEqual(
+    names.filter((name) => !(name.split("/")[0]! in wideTopics)).sort(),
+    Object.keys(logs).sort(),
+  );
+  for (const [name, length] of Object.entries(wideTopics)) {
+    const values = Array.from({ length }, () => "");
+    for await (const { partition, value } of client.topic(name).records()) {
+      values[partition] += new TextDecoder().decode(value);
+    }
+    assert.deepEqual(values, Array.from({ length }, (_, n) => `${name} ${n}`));
+  }
   await checkLogs(client, logs);
   const found: Record<string, object> = {};
   for await (const info of client.cursors.list()) {
@@ -55,12 +70,12 @@ export async function checkContents(
 
 /** Returns the contents after a complete compaction, which leaves no superseded record. */
 export function toCompacted(
-  { logs, cursors }: ClusterContents,
+  { logs, ...rest }: ClusterContents,
 ): ClusterContents {
   const compacted = Object.entries(logs).map((
     [name, log],
   ) => [name, { ...log, supersededOffsets: [] }]);
-  return { logs: Object.fromEntries(compacted), cursors };
+  return { ...rest, logs: Object.fromEntries(compacted) };
 }
 
 /** Asserts that the given logs have the expected settings and records. */
@@ -71,7 +86,11 @@ export async function checkLogs(
   for (const [name, log] of Object.entries(logs)) {
     const { records, supersededOffsets = [], ...fields } = log;
     const info = await client.logs.describe(name);
-    const found = pickFields({ ...info, labels: { ...info.labels } }, fields);
+    const found = pickFields({
+      stableOffset: info.nextOffset,
+      ...info,
+      labels: { ...info.labels },
+    }, fields);
     assert.deepEqual({ name, ...found }, { name, ...fields });
     if (records === undefined) continue;
     const stored = info.lowestOffset === info.nextOffset

@@ -5,6 +5,9 @@
  * packs. Each archive is named after the version or commit that wrote it, and
  * make.ts writes one for the next release.
  *
+ *   14a687b  version 0.6.0: the cases of 0.5.0 with all codecs, both kinds of
+ *            transaction and owners; a rolled-back disk, a key index, and a manifest
+ *            with parts
  *   level-9  feature level 9: a killed node with native transactions, and with
  *            committed, aborted and open Kafka transactions
  *   level-8  feature level 8: a killed node with a compressed Kafka batch
@@ -27,7 +30,8 @@ import { type AgentProcess, Workspace } from "../e2e/support/process.ts";
 import { listFiles, PACKS } from "../e2e/support/storage.ts";
 import { LINUX, stepWith } from "../support/requirements.ts";
 import { Archive, type ArchiveCase, produce } from "./archive.ts";
-import { checkContents, toCompacted } from "./contents.ts";
+import { checkCalls } from "./calls.ts";
+import { checkContents, checkLogs, toCompacted } from "./contents.ts";
 import { checkFollowedFiles } from "./followed_files.ts";
 import { HttpApi } from "./http_api.ts";
 import { checkContinuedBackup, STORE_URL } from "./object_store.ts";
@@ -44,6 +48,17 @@ for (const version of ARCHIVES) {
   Deno.test(`agents open all data that ${version} wrote`, (test) =>
     Workspace.use(async (workspace) => {
       const cases = Archive.open(workspace, version).expected;
+      const subjects = Object.values(cases).flatMap(({ subjects = [] }) =>
+        subjects
+      );
+      for (const subject of new Set(subjects)) {
+        const { code, stderr } = await workspace.run([
+          "certs",
+          "issue",
+          subject,
+        ]);
+        assert.equal(code, 0, stderr);
+      }
       for (const [name, expected] of Object.entries(cases)) {
         const run = async () => {
           const archive = Archive.open(workspace, version);
@@ -132,22 +147,25 @@ async function checkCase(
   },
   expected: ArchiveCase,
 ): Promise<void> {
-  const { featureLevel, hasStore, followedClusterId: clusterId } = expected;
+  const { featureLevel, final, hasStore, followedClusterId: clusterId } =
+    expected;
   const [agent = assert.fail()] = agents;
   await using client = await archive.client(agents);
   using api = new HttpApi(workspace, agent);
   await checkContents(client, expected);
-  await checkCalls(api, expected);
+  await checkCalls({ workspace, archive, agent }, expected.calls);
   if (expected.transactions !== undefined) {
     await using kafka = await archive.connectKafka(agent);
     await checkTransactions({ client, api, kafka }, expected.transactions);
   }
-  if (expected.needsClaim) await archive.call(agent, ["storage", "claim"]);
-  await archive.call(agent, ["storage", "pack"]);
-  if (!hasStore) {
-    assert.notDeepEqual(listFiles(archive.directory, `*/${PACKS}`), []);
+  if (final === undefined) {
+    if (expected.needsClaim) await archive.call(agent, ["storage", "claim"]);
+    await archive.call(agent, ["storage", "pack"]);
+    if (!hasStore) {
+      assert.notDeepEqual(listFiles(archive.directory, `*/${PACKS}`), []);
+    }
+    await checkContents(client, toCompacted(expected));
   }
-  await checkContents(client, toCompacted(expected));
   if (expected.kafka !== undefined) {
     await using kafka = await archive.connectKafka(agent);
     await checkKafka(kafka, expected.kafka, expected);
@@ -162,23 +180,15 @@ async function checkCase(
     await checkStreams(api, expected);
     await checkQueues(api, client, expected);
   }
+  if (final !== undefined) {
+    await checkCalls({ workspace, archive, agent }, final.calls);
+    await checkLogs(client, final.logs);
+  }
   if (featureLevel !== undefined) {
     assert.equal((await client.status()).featureLevel?.level, featureLevel);
   }
   // The other cases of a store only differ in how the data directory is made.
   if (hasStore && expected.nodes.length > 0) {
-    await checkContinuedBackup({ archive, agents, client }, expected);
-  }
-}
-
-async function checkCalls(
-  api: HttpApi,
-  { calls = [] }: ArchiveCase,
-): Promise<void> {
-  for (const { method, request, response, error } of calls) {
-    const call = api.call(method, request);
-    if (error === undefined) {
-      assert.partialDeepStrictEqual(await call, response);
-    } else await assert.rejects(call, new RegExp(error));
+    await checkContinuedBackup({ archive, agents, client }, final ?? expected);
   }
 }

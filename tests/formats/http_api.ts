@@ -1,4 +1,4 @@
-/** A client of an agent's HTTP API, authenticated as root. */
+/** A client of an agent's HTTP API. */
 import assert from "node:assert/strict";
 import type { AgentProcess, Workspace } from "../e2e/support/process.ts";
 
@@ -7,15 +7,10 @@ export class HttpApi implements Disposable {
   readonly #baseUrl: string;
   readonly #client: Deno.HttpClient;
 
-  constructor(workspace: Workspace, agent: AgentProcess) {
-    const readConfig = (file: string) =>
-      Deno.readTextFileSync(workspace.path(`config/${file}`));
+  constructor(workspace: Workspace, agent: AgentProcess, subject = "root") {
+    const { ca, cert, key } = workspace.readCredentials(subject);
     this.#baseUrl = `https://127.0.0.1:${agent.rpcPort}`;
-    this.#client = Deno.createHttpClient({
-      caCerts: [readConfig("ca.pem")],
-      cert: readConfig("root-client.pem"),
-      key: readConfig("root-client-key.pem"),
-    });
+    this.#client = Deno.createHttpClient({ caCerts: [ca], cert, key });
   }
 
   /** Sends a request and reads the whole response. */

@@ -1,6 +1,7 @@
-/** A client of the leader's Kafka port, authenticated as root. */
+/** A client of the leader's Kafka port. */
 import assert from "node:assert/strict";
 import { METADATA } from "../../net/protocol/kafka/messages/cluster.ts";
+import { OFFSET_FETCH } from "../../net/protocol/kafka/messages/offsets.ts";
 import {
   FETCH,
   LIST_OFFSETS,
@@ -18,9 +19,13 @@ import {
   type CodecName,
   compressBatch,
   decompressBatches,
+  splitBatches,
 } from "../support/kafka_compression.ts";
 
 const TIMEOUT_MS = 30_000;
+const READ_COMMITTED = 1;
+const TRANSACTIONAL_ATTRIBUTE = 0x10;
+const CONTROL_ATTRIBUTE = 0x20;
 const FETCH_BYTES_MAX = 1024 * 1024;
 /** The times with which ListOffsets asks for the start and the end of a partition. */
 const [EARLIEST, LATEST] = [-2, -1];
@@ -40,6 +45,7 @@ export interface KafkaBatch extends TopicPartition {
     readonly id: string;
     readonly epoch: number;
     readonly sequence: number;
+    readonly transactionalId?: string;
   };
 }
 
@@ -52,14 +58,12 @@ export class KafkaApi implements AsyncDisposable {
   }
 
   /** Connects to the leader of the cluster to which `port` belongs. */
-  static async connect(workspace: Workspace, port: number): Promise<KafkaApi> {
-    const read = (name: string) =>
-      Deno.readTextFileSync(workspace.path(`config/${name}.pem`));
-    const tls = {
-      ca: read("ca"),
-      cert: read("root-client"),
-      key: read("root-client-key"),
-    };
+  static async connect(
+    workspace: Workspace,
+    port: number,
+    subject = "root",
+  ): Promise<KafkaApi> {
+    const tls = workspace.readCredentials(subject);
     await using first = await KafkaClient.connect(port, { tls });
     let leaderPort: number | undefined;
     await until("the Kafka metadata names a leader", async () => {
@@ -91,7 +95,12 @@ export class KafkaApi implements AsyncDisposable {
       batch.writeInt16BE(producer.epoch, 51);
       batch.writeInt32BE(producer.sequence, 53);
     }
+    const { transactionalId = null } = producer ?? {};
+    if (transactionalId !== null) {
+      batch.writeInt16BE(TRANSACTIONAL_ATTRIBUTE, 21);
+    }
     const { topics } = await this.connection.request(PRODUCE, 7, {
+      transactionalId,
       acks: -1,
       timeoutMs: TIMEOUT_MS,
       topics: [{
@@ -112,6 +121,7 @@ export class KafkaApi implements AsyncDisposable {
     timestamp: number,
   ): Promise<number> {
     const { topics } = await this.connection.request(LIST_OFFSETS, 2, {
+      isolationLevel: READ_COMMITTED,
       topics: [{
         name: topic,
         partitions: [{ partitionIndex: partition, timestamp }],
@@ -122,15 +132,34 @@ export class KafkaApi implements AsyncDisposable {
     return offset;
   }
 
-  /** Returns all records of a partition. */
+  /** Returns the sorted offsets of a group, as topic, partition, offset and metadata. */
+  async fetchOffsets(groupId: string): Promise<unknown[][]> {
+    const { topics } = await this.connection.request(OFFSET_FETCH, 4, {
+      groupId,
+      topics: null,
+    });
+    return topics.flatMap(({ name, partitions }) =>
+      partitions.map((
+        { partitionIndex, committedOffset, metadata },
+      ) => [name, partitionIndex, committedOffset, metadata])
+    ).sort();
+  }
+
+  /** Returns the records of a partition up to its stable offset. */
   async fetchAll(source: TopicPartition): Promise<KafkaRecord[]> {
     const records: KafkaRecord[] = [];
     const end = await this.findOffset(source, LATEST);
     for (let from = await this.findOffset(source, EARLIEST); from < end;) {
-      const fetched = await this.#fetch(source, from);
-      assert.notEqual(fetched.length, 0, `${source.topic} stops at ${from}`);
-      records.push(...fetched);
-      from = fetched.at(-1)!.offset + 1;
+      const batches = await this.#fetch(source, from);
+      assert.notEqual(batches.length, 0, `${source.topic} stops at ${from}`);
+      for (const { batch } of batches) {
+        // A control batch only covers aborted offsets.
+        const parsed = batch.readInt16BE(21) & CONTROL_ATTRIBUTE
+          ? []
+          : parseBatches(batch)[0]!.records;
+        records.push(...parsed.filter(({ offset }) => offset >= from));
+        from = Number(batch.readBigInt64BE(0)) + batch.readInt32BE(23) + 1;
+      }
     }
     return records;
   }
@@ -138,7 +167,7 @@ export class KafkaApi implements AsyncDisposable {
   async #fetch(
     { topic, partition }: TopicPartition,
     fetchOffset: number,
-  ): Promise<KafkaRecord[]> {
+  ) {
     const { topics } = await this.connection.request(FETCH, 4, {
       maxWaitMs: TIMEOUT_MS,
       minBytes: 1,
@@ -154,10 +183,7 @@ export class KafkaApi implements AsyncDisposable {
     });
     const { errorCode, records } = topics[0]!.partitions[0]!;
     assert.equal(errorCode, 0, `Fetch of ${topic} ${partition}`);
-    return parseBatches(decompressBatches(records)).flatMap((batch) =>
-      batch.records
-    )
-      .filter(({ offset }) => offset >= fetchOffset);
+    return splitBatches(decompressBatches(records));
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -46,7 +46,7 @@ export async function checkContinuedBackup(
     readonly agents: readonly AgentProcess[];
     readonly client: ProglogClient;
   },
-  { logs }: ClusterContents,
+  { logs }: Pick<ClusterContents, "logs">,
 ): Promise<void> {
   const agent = agents[0]!;
   const run = (...args: string[]) => archive.call(agent, args);

@@ -5,7 +5,6 @@ import {
   HEARTBEAT,
   LIST_GROUPS,
 } from "../../net/protocol/kafka/messages/groups.ts";
-import { OFFSET_FETCH } from "../../net/protocol/kafka/messages/offsets.ts";
 import { DESCRIBE_CONFIGS } from "../../net/protocol/kafka/messages/topics.ts";
 import type { KafkaRecord } from "../net/protocol/kafka/records/reference.ts";
 import { type ClusterContents, pickFields } from "./contents.ts";
@@ -114,21 +113,13 @@ async function checkTopic(
 }
 
 async function checkGroups(
-  { connection }: KafkaApi,
+  kafka: KafkaApi,
   expected: ExpectedKafka["groups"],
 ): Promise<void> {
   const found: Record<string, unknown> = {};
-  const { groups } = await connection.request(LIST_GROUPS, 2, {});
+  const { groups } = await kafka.connection.request(LIST_GROUPS, 2, {});
   for (const { groupId } of groups) {
-    const { topics } = await connection.request(OFFSET_FETCH, 4, {
-      groupId,
-      topics: null,
-    });
-    found[groupId] = topics.flatMap(({ name, partitions }) =>
-      partitions.map((
-        { partitionIndex, committedOffset, metadata },
-      ) => [name, partitionIndex, committedOffset, metadata])
-    ).sort();
+    found[groupId] = await kafka.fetchOffsets(groupId);
   }
   assert.deepEqual(found, expected);
 }

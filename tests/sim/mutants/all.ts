@@ -34,6 +34,7 @@ import { REPLICA_MUTANTS } from "./replica_mutants.ts";
 import { RESTORE_MUTANTS } from "./restore_mutants.ts";
 import { SCOPE_MUTANTS } from "./scope_mutants.ts";
 import { TRANSACTION_TOOL_MUTANTS } from "./transaction_tool_mutants.ts";
+import { SECOND_ITEM_MUTANTS } from "./second_item_mutants.ts";
 import { SEED_MUTANTS } from "./seed_mutants.ts";
 import { TRANSACTION_STORAGE_MUTANTS } from "./transaction_storage_mutants.ts";
 import { STORE_MUTANTS } from "./store_mutants.ts";
@@ -87,6 +88,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...STREAM_MUTANTS,
   ...STORE_MUTANTS,
   ...SCOPE_MUTANTS,
+  ...SECOND_ITEM_MUTANTS,
   ...TRANSACTION_TOOL_MUTANTS,
   ...FEATURE_LEVEL_MUTANTS,
   ...SEED_MUTANTS,

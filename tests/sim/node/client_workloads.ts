@@ -10,6 +10,7 @@ import { ClusterModel } from "./model/cluster_model.ts";
 import { Register } from "./model/register.ts";
 import type { NodeWorld } from "./node_world.ts";
 import type { NodeSimOptions, WorkloadName } from "./options.ts";
+import { AppendTimeClient } from "./workloads/append_times.ts";
 import {
   CursorChecker,
   SubscriberWorkload,
@@ -161,6 +162,7 @@ export class ClientWorkloads {
       ledger_native_reader: () => this.#startOne(NativeLedgerReader),
       ledger_http_reader: () => this.#startOne(HttpLedgerReader),
       balance_reader: () => this.#startOne(BalanceReader),
+      append_times: () => this.#startOne(AppendTimeClient),
       backup: () => this.backupOperator = this.#startOne(BackupOperator),
     };
     this.#startOne(TopicOperator);

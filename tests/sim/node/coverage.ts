@@ -87,6 +87,7 @@ export const RARE_EVENTS: readonly string[] = [
   "group_deleted",
   "kafka_commit_fenced",
   "kafka_fetch_1",
+  "kafka_fetch_of_compressed_batches",
   "kafka_follower_fetch",
   "kafka_throttled",
   "kafka_fetch_compressed",

@@ -50,6 +50,7 @@ export const TRANSACTION_WORKLOADS = {
   ledger_http_reader: 0.4,
   balance_reader: 0.4,
   backup: 0.4,
+  append_times: 0.4,
 } as const;
 
 /** The name of a workload. */

@@ -334,3 +334,19 @@ Deno.test("apply() admits queues and streams on a log with gaps only from level 
     }
   }
 });
+
+Deno.test("reset() keeps the pending offsets of every group of a transaction", () => {
+  const { state, producer, transactions } = begin();
+  const commits = ["g", "h"].map((id, offset) => ({
+    group: { id, cursorName: id, owner: "" },
+    offsets: [{ logId: 1, offset, metadata: id }],
+  }));
+  for (const commit of commits) {
+    state.run({ kind: "offsets", ...producer, commit });
+  }
+  state.reload();
+  assert.partialDeepStrictEqual(
+    transactions.listPendingOffsets(transactions.get("t")),
+    commits,
+  );
+});

@@ -204,6 +204,39 @@ Deno.test("Fetch gives a compressed batch the append time that Produce has repor
   ]);
 });
 
+Deno.test("Fetch gives each of several compressed and plain batches its own append time", async () => {
+  await using cluster = await createCluster({
+    "message.timestamp.type": "LogAppendTime",
+  });
+  const { broker } = cluster;
+  const [compressed, plain] = [keyedBatch([null, null]), batchOf(["plain"])];
+  const expected = [];
+  for (
+    const records of [
+      plain,
+      compressed,
+      compressed,
+      plain,
+      plain,
+      compressed,
+      plain,
+    ]
+  ) {
+    await cluster.time.run(100);
+    const topics = [{ name: TOPIC, partitions: [{ records }] }];
+    const response = await broker.settled(
+      broker.start(PRODUCE, { acks: -1, topics }),
+    );
+    const { logAppendTimeMs } = response.topics[0].partitions[0];
+    expected.push([records === plain ? "none" : "gzip", logAppendTimeMs]);
+  }
+  const { batches, codecs } = await fetch(cluster);
+  assert.deepEqual(
+    batches.map((batch, n) => [codecs[n], Number(batch.readBigInt64BE(35))]),
+    expected,
+  );
+});
+
 Deno.test("ListOffsets finds a time inside a batch whose producer has set no maximum timestamp", async () => {
   await using cluster = await createCluster();
   const { broker } = cluster;

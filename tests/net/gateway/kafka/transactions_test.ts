@@ -626,6 +626,28 @@ testBroker(
 );
 
 testBroker(
+  "TransactionExpiry restarts a timeout when the same node leads again",
+  async (broker) => {
+    const { world, node } = broker;
+    using _expiry = startExpiry(broker);
+    await open(broker);
+    await broker.produce("a", batchOf(["after"]));
+    await world.time.run(7_000);
+    const [other] = world.getFollowers(node);
+    for (const [from, to] of [[node, other], [other, node]]) {
+      await broker.settled(from.replica.transferLeadership(to.id));
+      await world.time.until(() => to.replica.isLeader);
+      await world.converge();
+      broker.group.leaderChanged();
+    }
+    await world.time.run(8_000);
+    assert.deepEqual(await read(broker), []);
+    await world.time.run(5_000);
+    assert.deepEqual(await read(broker), ["1 after"]);
+  },
+);
+
+testBroker(
   "TransactionExpiry times each transaction separately, and evicts an idle ID",
   async (broker) => {
     const { world: { time }, group: { replica } } = broker;

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { fromBinary, fromJson, toBinary } from "@bufbuild/protobuf";
 import { outcomeOf, type ProglogClient } from "../../../../net/client/mod.ts";
 import { asProglogError } from "../../../../net/rpc/error_status.ts";
+import { Consumers } from "../../../../net/rpc/gen/proglog/v1/consumers_pb.ts";
 import { Transactions } from "../../../../net/rpc/gen/proglog/v1/transactions_pb.ts";
 import { methodPath } from "../../../../net/rpc/protobuf.ts";
 import {
@@ -47,6 +48,25 @@ Deno.test("transact() appends to several logs and advances a cursor", () =>
     assert.deepEqual(await read(client, "default"), ["first", "a", "b"]);
     assert.deepEqual(await read(client, "new"), ["c", "d"]);
     assert.equal((await client.cursors.get(CURSOR)).nextOffset, 2);
+  }));
+
+Deno.test("transact() sees a cursor commit that was acknowledged before it was durable", () =>
+  withClient(async (client, { cluster }) => {
+    await createInput(client);
+    const method = Consumers.method.commit;
+    for (const nextOffset of [1, 2]) {
+      const request = fromJson(method.input, {
+        log: "in",
+        name: "c",
+        nextOffset,
+      });
+      await cluster.leader.grpcClient("bob").unary(
+        methodPath(method),
+        toBinary(method.input, request),
+      );
+    }
+    await client.transact({ commits: [{ ...CURSOR, from: 2, nextOffset: 3 }] });
+    assert.equal((await client.cursors.get(CURSOR)).nextOffset, 3);
   }));
 
 Deno.test("transact() names the part that fails, and changes nothing", () =>

@@ -102,7 +102,8 @@ function checkConsumer(
 ): void {
   for (const { offset } of state.logs.get(consumer.log)?.records ?? []) {
     const attempts = [...presences].filter(([{ input }, presence]) =>
-      input?.consumer === consumer && input.offsets.includes(offset) &&
+      input?.consumer === (consumer.mirrors ?? consumer) &&
+      input.offsets.includes(offset) &&
       presence !== "absent"
     );
     const stored = attempts.filter(([, presence]) => presence === "present")

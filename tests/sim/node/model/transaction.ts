@@ -10,6 +10,8 @@ export interface Consumer {
   readonly kind: "cursor" | "group" | "queue";
   readonly name: string;
   readonly log: LogModel;
+  /** Another consumer, if each of its transactions advances this one too. */
+  readonly mirrors?: Consumer;
 }
 
 /**

@@ -1,6 +1,6 @@
 /**
- * A Kafka application with a transactional ID. It commits the offset of its consumer
- * group together with its output, and it aborts, stalls and restarts at random.
+ * A Kafka application with a transactional ID. It commits the offsets of two consumer
+ * groups together with its output, and it aborts, stalls and restarts at random.
  */
 import { KAFKA_ERROR } from "../../../../../net/protocol/kafka/error_codes.ts";
 import { OFFSET_FETCH } from "../../../../../net/protocol/kafka/messages/offsets.ts";
@@ -46,6 +46,7 @@ export class KafkaProcessor implements Workload {
   readonly #context: WorkloadContext;
   /** The consumer group, whose name is also the transactional ID. */
   readonly #group: Consumer;
+  readonly #secondGroup: Consumer;
   /** The consumer's connections, which are separate from the producer's. */
   readonly #session: KafkaSession;
   #producer: TransactionalProducer | undefined;
@@ -63,6 +64,11 @@ export class KafkaProcessor implements Workload {
       kind: "group",
       name: `processor-${machine.name}`,
       log: transactions.inputs,
+    });
+    this.#secondGroup = transactions.ensureConsumer({
+      ...this.#group,
+      name: `auditor-${machine.name}`,
+      mirrors: this.#group,
     });
   }
 
@@ -123,7 +129,10 @@ export class KafkaProcessor implements Workload {
     }
     if (isOpen && offset !== undefined && offset < INPUT_COUNT) {
       transaction.input = { consumer: this.#group, offsets: [offset] };
-      isOpen = await producer.sendOffset(this.#group, offset + 1);
+      const groups = [this.#group, this.#secondGroup];
+      for (const group of random.chance(0.5) ? groups : groups.toReversed()) {
+        isOpen &&= await producer.sendOffset(group, offset + 1);
+      }
       if (isOpen && await this.#fetchOffset() !== undefined) {
         transaction.recordAbort("OffsetFetch found no pending offset");
       }

@@ -1,0 +1,77 @@
+/** Mutants that show only with a second group, batch, partition, request or term. */
+import { type Mutant, mutant, type SeedKiller } from "./mutant.ts";
+
+const COMPRESSION_TEST = "tests/net/gateway/kafka/compression_test.ts";
+
+/** Returns a mutant that a workload of the node simulator must kill too. */
+function withSeeds(
+  workload: SeedKiller["workload"],
+  { killers, ...rest }: Mutant,
+): Mutant {
+  const seeds = {
+    kind: "seeds",
+    simulator: "node",
+    seedsMax: 300,
+    workload,
+  } as const;
+  return { ...rest, killers: [...killers, seeds] };
+}
+
+export const SECOND_ITEM_MUTANTS: readonly Mutant[] = [
+  withSeeds(
+    "append_times",
+    mutant("wrong_crc_of_a_second_batch", COMPRESSION_TEST, {
+      file: "net/protocol/kafka/records/encode_compressed.ts",
+      find: "output.subarray(start + ATTRIBUTES_AT, end)",
+      replace: "output.subarray(ATTRIBUTES_AT, end)",
+    }),
+  ),
+  withSeeds(
+    "append_times",
+    mutant("early_time_after_a_compressed_batch", COMPRESSION_TEST, {
+      file: "net/service/partitions/kept_batches.ts",
+      find: "(laterTimes[low - 1] ?? read).appendTimeMs",
+      replace: "read.appendTimeMs",
+    }),
+  ),
+  mutant(
+    "trim_offsets_in_order_of_completion",
+    "tests/net/service/topic_records/trim_test.ts",
+    {
+      file: "net/service/topic_records/trim.ts",
+      find: "offsets[partition] = await readWhenWarm",
+      replace:
+        "[offsets[offsets.length]] = await ((...args) => readWhenWarm(...args).then((it) => [it]))",
+    },
+  ),
+  mutant(
+    "transaction_deadline_survives_elections",
+    "tests/net/gateway/kafka/transactions_test.ts",
+    {
+      file: "net/service/transactions/expiry.ts",
+      find: "term === this.#term ?",
+      replace: "this.#term !== undefined ?",
+    },
+  ),
+  withSeeds(
+    "kafka_transactions",
+    mutant(
+      "snapshot_keeps_offsets_of_one_group",
+      "tests/core/cluster/transactions/transactions_test.ts",
+      {
+        file: "core/cluster/transactions/transactions.ts",
+        find: "for (const commit of commits) this.#offsets.add",
+        replace: "for (const commit of commits.slice(0, 1)) this.#offsets.add",
+      },
+    ),
+  ),
+  mutant(
+    "condition_misses_a_buffered_commit",
+    "tests/net/service/atomic_writes/transact_test.ts",
+    {
+      file: "net/service/atomic_writes/transact.ts",
+      find: "if (command.commits.length > 0) consumers.commits.flush();",
+      replace: "",
+    },
+  ),
+];

@@ -20,17 +20,12 @@ import type { BackupContents } from "./read_backup.ts";
 import {
   createLabels,
   type LogSelection,
+  type SelectionContext,
   toRestoredLog,
 } from "./restore_logs.ts";
 
 /** Maximum number of obstacles in an error. */
 const LISTED_OBSTACLES_MAX = 10;
-
-/** A backup, and the status of its target if the caller may read that. */
-export interface SelectionContext {
-  readonly contents: BackupContents;
-  readonly status: GetStatusResponse | undefined;
-}
 
 /** A part of a selection that the target does not support. */
 export interface Obstacle {

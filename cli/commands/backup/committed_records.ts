@@ -5,11 +5,13 @@
 import { concatBytes } from "../../../core/bytes/bytes.ts";
 import {
   type BackupBatch,
+  type BackupHead,
   batchEndOffset,
 } from "../../../core/cluster/backup_codec.ts";
+import type { LogState } from "../../../core/cluster/logs.ts";
+import type { Sections } from "../../../core/cluster/sections.ts";
 import type { Transactions } from "../../../core/cluster/transactions/transactions.ts";
 import { skipRecords } from "../../../core/log/record_walk.ts";
-import type { BackupContents } from "./read_backup.ts";
 
 /**
  * Yields the batches of a backup without their aborted records, and then the
@@ -17,7 +19,11 @@ import type { BackupContents } from "./read_backup.ts";
  */
 export async function* selectCommitted(
   batches: AsyncIterable<BackupBatch>,
-  { head, sections, logs }: BackupContents,
+  { head, sections, logs }: {
+    readonly head: BackupHead;
+    readonly sections: Sections;
+    readonly logs: readonly LogState[];
+  },
 ): AsyncGenerator<BackupBatch> {
   for await (const batch of batches) {
     const committed = omitAborted(batch, sections.transactions);

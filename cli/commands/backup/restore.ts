@@ -21,7 +21,6 @@ import {
   checkTables,
   findObstacles,
   formatObstacle,
-  type SelectionContext,
   skipObstacles,
   unsupportedError,
 } from "./check_selection.ts";
@@ -38,6 +37,7 @@ import {
   getOffsetShift,
   restoreLogs,
   type RestoreLogsOptions,
+  type SelectionContext,
   toRestoredLog,
 } from "./restore_logs.ts";
 import {

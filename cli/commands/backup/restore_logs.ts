@@ -26,6 +26,7 @@ import { LOG_LABELS_MAX } from "../../../core/limits.ts";
 import { skipRecords } from "../../../core/log/record_walk.ts";
 import type { OffsetRange } from "../../../core/pack/run.ts";
 import type { ConsumeBatch, ProglogClient } from "../../../net/client/mod.ts";
+import type { GetStatusResponse } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { findLog } from "../copy/copy_side.ts";
 import {
   CopyTarget,
@@ -36,7 +37,6 @@ import {
 import { allowsGaps, findRecord, isCopyOf } from "../copy/same_offsets.ts";
 import { CLOSED_LABEL, streamLabels } from "../copy/stream_metadata.ts";
 import type { BackupDisk } from "./backup_file.ts";
-import type { SelectionContext } from "./check_selection.ts";
 import { selectCommitted } from "./committed_records.ts";
 import {
   type BackupContents,
@@ -54,6 +54,12 @@ export interface LogSelection {
   readonly omitsQueues?: boolean;
   /** Whether a Durable Stream is restored as a plain log. */
   readonly omitsStream?: boolean;
+}
+
+/** A backup, and the status of its target if the caller may read that. */
+export interface SelectionContext {
+  readonly contents: BackupContents;
+  readonly status: GetStatusResponse | undefined;
 }
 
 /** The arguments of {@link restoreLogs}. */

@@ -5,7 +5,7 @@
  *   PREFIX/owner/head-SEQUENCE[-RANDOM]   a head
  *   PREFIX/owner/hold-TENTATIVE-TIME-INDEX-TERM-CHECKSUM-BOUND-HOLDER   a hold; empty
  *   PREFIX/owner/source-SOURCE   the cluster may have a hold on SOURCE; empty
- *   PREFIX/owner/probe-RANDOM    a temporary test of conditional writes
+ *   PREFIX/owner/probe-RANDOM    a test of conditional writes, or for a running owner
  *
  *   head   magic "plo", version 1 | crc u32 of the rest | index | term |
  *          checksum u32 | floor index | time | manifest name
@@ -184,13 +184,18 @@ export async function probeConditionalWrites(
   store: Pick<ObjectStore, "put" | "delete">,
   { prefix, random }: { readonly prefix: string; readonly random: Random },
 ): Promise<boolean> {
-  const key = `${prefix}/owner/probe-${joinNumbers([drawNumber(random)])}`;
+  const key = createProbeKey(prefix, random);
   const put = (): Promise<string> =>
     store.put(key, EMPTY_BYTES, { ifAbsent: true }).then(() => "ok", getCode);
   const isHonoured = await put() === "ok" && await put() === "already_exists";
   // The owner removes a probe that remains.
   await store.delete(key).catch(getCode);
   return isHonoured;
+}
+
+/** Returns a new key for a probe. The owner deletes every probe that it finds. */
+export function createProbeKey(prefix: string, random: Random): string {
+  return `${prefix}/owner/probe-${joinNumbers([drawNumber(random)])}`;
 }
 
 /** Returns the key of a hold on a prefix. */

@@ -132,11 +132,14 @@ export class FeatureState implements ReplicatedState {
 
   /**
    * Resets the reserved labels in the state of a backup. They describe one
-   * specific cluster, so a backup contains neither, and a restore keeps the pin
+   * specific cluster, so a backup contains none, and a restore keeps the pin
    * of the target cluster.
    */
   resetLabels({ pin }: { readonly pin: number | undefined }): void {
-    const labels = new Map([[LEVEL_LABEL, ""], [PIN_LABEL, `${pin ?? ""}`]]);
+    const labels = new Map([[LEVEL_LABEL, ""], [PIN_LABEL, `${pin ?? ""}`], [
+      LOG_SETTINGS.archiveSuspicion.label,
+      "",
+    ]]);
     this.#logs.relabel(DEFAULT_LOG_ID, labels);
   }
 
@@ -235,7 +238,7 @@ export function createPinCommand(pin: number | undefined): Command {
   return createLabelCommand(PIN_LABEL, `${pin ?? ""}`);
 }
 
-/** Reports whether a label of a log stores the level or the pin. */
+/** Reports whether a label of a log is one that only agents write. */
 export function isReservedLabel(
   log: Pick<LogState, "id">,
   key: string,
@@ -251,7 +254,8 @@ export function visibleLabels(
   return [...log.labels].filter(([key]) => !isReservedLabel(log, key));
 }
 
-function createLabelCommand(key: string, value: string): Command {
+/** Returns the command that sets a label of the default log. "" removes it. */
+export function createLabelCommand(key: string, value: string): Command {
   const change = { labels: new Map([[key, value]]) };
   const bytes = encodeLogCommand({ kind: "alter", id: DEFAULT_LOG_ID, change });
   return { section: LOGS, bytes };

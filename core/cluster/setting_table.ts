@@ -302,6 +302,14 @@ export const LOG_SETTINGS = {
     permission: "internal",
     inheritedBy: [],
   },
+  /** The prefix in the archive of whose owner the cluster may be a copy. */
+  archiveSuspicion: {
+    type: "label",
+    label: "proglog.archive-suspicion",
+    format: TEXT,
+    permission: "internal",
+    inheritedBy: [],
+  },
 } as const satisfies Record<string, RetentionRow | LabelSetting>;
 
 type Table = typeof LOG_SETTINGS;

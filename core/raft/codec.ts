@@ -250,6 +250,8 @@ const SPACE_STATES = [
 const STORAGE_REPORT_BYTES = 10;
 /** The states of access to the archive, indexed by their encoded value. */
 const ARCHIVE_ACCESS = [undefined, "failing", "ok"] as const;
+/** The values of `PackReport.origin`, by their encoding. */
+const ORIGINS = [undefined, "confirmed", "suspected"] as const;
 /** The minimum encoded size of a pack report. */
 const PACK_REPORT_BYTES_MIN = 34;
 /** The encoded size of a `SegmentPressure`. */
@@ -278,7 +280,8 @@ const PLACEHOLDER_PACKS: PackReport = {
 
 /**
  * Writes the optional storage report, which versions before 0.3.0 ignore, and
- * the forced elections and the pressure, which versions before 0.6.0 ignore.
+ * the forced elections and the pressure, which versions before 0.6.0 ignore,
+ * and the origin, which versions before 0.7.0 ignore.
  */
 function writeStorageReport(
   writer: ByteWriter,
@@ -306,10 +309,12 @@ function writeStorageReport(
   writer.text(packs.manifestName);
   if (packs.sync) writer.u64(packs.sync.index);
   if (forcedElections) writeForcedElections(writer, forcedElections);
-  if (packs.pressure === undefined) return;
-  writer.u64(packs.pressure.segmentBytes);
-  writer.u64(packs.pressure.limitBytes);
-  writer.u64(packs.pressure.ceilingBytes);
+  const { pressure, origin } = packs;
+  if (pressure === undefined && origin === undefined) return;
+  writer.u64(pressure?.segmentBytes ?? 0);
+  writer.u64(pressure?.limitBytes ?? 0);
+  writer.u64(pressure?.ceilingBytes ?? 0);
+  if (origin !== undefined) writer.u8(ORIGINS.indexOf(origin));
 }
 
 /**
@@ -511,13 +516,15 @@ function readStorageReport(
   return {
     storage: flags & FLAG_PLACEHOLDER
       ? storage
-      : { ...storage, packs: { ...packs, ...readPressure(reader.rest()) } },
+      : { ...storage, packs: { ...packs, ...readPackTrailer(reader.rest()) } },
     ...elections,
   };
 }
 
-/** Reads the optional pressure. A ceiling of 0 is a placeholder before later fields. */
-function readPressure(bytes: Uint8Array): Pick<PackReport, "pressure"> {
+/** Reads the optional pressure and origin. A ceiling of 0 means no pressure. */
+function readPackTrailer(
+  bytes: Uint8Array,
+): Pick<PackReport, "pressure" | "origin"> {
   if (bytes.length < PRESSURE_BYTES) return {};
   const reader = new ByteReader(bytes, "a storage report");
   const pressure = {
@@ -525,7 +532,11 @@ function readPressure(bytes: Uint8Array): Pick<PackReport, "pressure"> {
     limitBytes: reader.u64(),
     ceilingBytes: reader.u64(),
   };
-  return pressure.ceilingBytes === 0 ? {} : { pressure };
+  const origin = ORIGINS[bytes[PRESSURE_BYTES] ?? 0];
+  return {
+    ...(pressure.ceilingBytes > 0 && { pressure }),
+    ...(origin && { origin }),
+  };
 }
 
 function readPackReport(

@@ -195,6 +195,11 @@ export interface PackReport {
   readonly sync?: SyncReport | undefined;
   /** Set if the sender's segments exceed their limit, and it can install manifests. */
   readonly pressure?: SegmentPressure | undefined;
+  /**
+   * Whether the sender may belong to a copy of the cluster that owns the archive. A
+   * leader reports on the cluster, and a follower on its own directory.
+   */
+  readonly origin?: "confirmed" | "suspected" | undefined;
 }
 
 /** The size of a node's segments, from which the leader derives the rate of appends. */

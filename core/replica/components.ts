@@ -313,6 +313,7 @@ function addPackTaskLayer(
     storage,
     reports,
     featureGate: lower.featureGate,
+    commands: lower.commands,
     catchUp: (signal) => readBarrier("linearizable", signal),
     onFailure,
   });

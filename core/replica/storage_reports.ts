@@ -70,6 +70,8 @@ export class StorageReports {
   archiveAccess: PackReport["archiveAccess"];
   /** Returns the state of the sync that precedes a backup, if it is needed. */
   getSyncReport: () => PackReport["sync"] = () => undefined;
+  /** Returns the value of `PackReport.origin` in this node's next report. */
+  getOriginReport: () => PackReport["origin"] = () => undefined;
   readonly #parts: StorageReportsParts;
   readonly #followers = new Map<NodeId, ReceivedReport>();
   #leader: StorageReport | undefined;
@@ -136,10 +138,11 @@ export class StorageReports {
     const { stored: { manifest }, staged } = this.#parts.manifests;
     const progress = this.getPackProgress();
     const sync = this.getSyncReport();
+    const origin = this.getOriginReport();
     const isUnused = manifest.name === "" && staged === undefined &&
       progress.wantedIndex === 0 && progress.erasedIndex === 0 &&
       !progress.isAdopting && this.archiveAccess === undefined &&
-      sync === undefined;
+      sync === undefined && origin === undefined;
     return isUnused ? undefined : {
       ...progress,
       manifestName: manifest.name,
@@ -148,6 +151,7 @@ export class StorageReports {
       isOnMajority: this.isManifestOnMajority,
       ...(this.archiveAccess && { archiveAccess: this.archiveAccess }),
       ...(sync && { sync }),
+      ...(origin && { origin }),
     };
   }
 

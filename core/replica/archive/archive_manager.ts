@@ -133,10 +133,11 @@ export class ArchiveManager {
   }
 
   /**
-   * Uploads the last entries of a stopping leader, if the archive responds.
-   * Returns undefined on other nodes.
+   * Prepares an orderly stop. A leader uploads its last entries, if the archive
+   * responds. Returns undefined on other nodes.
    */
   flush(): Promise<void> | undefined {
+    this.#parts.ownership.release();
     return this.#tasks?.flush(
       this.#parts.pendingEntries.applied.index,
       FLUSH_TIMEOUT_MS,

@@ -11,6 +11,9 @@
  *    for a hold on the packs that it needs. It checks periodically, even if idle.
  * 4. The owner keeps held packs. A new leader deletes nothing during a few check
  *    intervals, so that the leader of a copy has time to place its hold.
+ * 5. A leader succeeds the writer of the latest head only if it knows that the
+ *    writer's term has ended, or if no running owner responds to a probe.
+ * 6. A cluster that is suspected of being a copy is treated as in rule 3.
  */
 import {
   type BackupListing,
@@ -50,12 +53,15 @@ import type { History, Kinship } from "./history.ts";
 import type { Holds } from "./holds.ts";
 import type { Origin } from "./origin.ts";
 import {
+  conflictError,
   copyError,
   foreignError,
   getOwnerErrorKind,
   missingError,
 } from "./owner_errors.ts";
+import { isOwnerRunning } from "./owner_probe.ts";
 import type { QuorumSync } from "./quorum_sync.ts";
+import type { CopySuspicion } from "./suspicion.ts";
 import type { ArchiveTerm } from "./term.ts";
 
 /** The number of check intervals during which a new leader deletes nothing. */
@@ -74,6 +80,11 @@ export interface ClaimParts {
   readonly origin: Origin;
   readonly holds: Holds;
   readonly quorumSync: QuorumSync;
+  readonly suspicion: CopySuspicion;
+  /** The first term in which this process has known a leader. */
+  readonly firstTerm: number;
+  /** Resolves when a quorum has confirmed the current leader. */
+  readonly catchUp: (signal: AbortSignal) => Promise<void>;
 }
 
 /** The state of a prefix that has passed a check. */
@@ -104,14 +115,25 @@ export class Claim {
   #claimedAtMs: number | undefined;
   /** Whether an operator has declared that no other cluster uses the prefix. */
   #isForced = false;
+  /** The highest entry of a head whose writer this leader may succeed. */
+  #succeededIndex = 0;
+  /** The result of the last check that passed, and the monotonic time of its start. */
+  #lastCheck = { headIndex: Infinity, atMs: -Infinity };
+  #probing: Promise<void> | undefined;
 
   constructor(parts: ClaimParts) {
     this.#parts = parts;
   }
 
-  /** Whether this leader has written a head, and has not been denied since. */
+  /** Whether the last check passed, and no other cluster runs as the owner. */
+  get isOwner(): boolean {
+    return this.denial === undefined &&
+      this.#lastCheck.headIndex <= this.#succeededIndex;
+  }
+
+  /** Whether, in addition, this leader has written a head. */
   get isClaimed(): boolean {
-    return this.#claimedAtMs !== undefined && this.denial === undefined;
+    return this.isOwner && this.#claimedAtMs !== undefined;
   }
 
   /** Whether, in addition, the leader of a copy has had time to place its hold. */
@@ -127,11 +149,27 @@ export class Claim {
   }
 
   /**
+   * Resolves if this cluster is the owner, according to a check that is at most one
+   * interval old. It probes for a running owner if necessary, and writes no head.
+   */
+  async confirm(): Promise<void> {
+    const { term } = this.#parts;
+    const isRecent = term.nowMs - this.#lastCheck.atMs <= term.checkIntervalMs;
+    if (!isRecent || !this.isOwner) await this.check();
+    while (!this.isOwner) {
+      if (this.denial !== undefined) throw this.denial;
+      await (this.#probing ??= this.#probe()
+        .finally(() => this.#probing = undefined));
+    }
+  }
+
+  /**
    * Claims the prefix for all applied entries. Resolves to false if they cannot be
    * made durable on a majority in time, and rejects if the claim is denied.
    */
-  advance(): Promise<boolean> {
-    return this.#serialize(() => this.#advance());
+  async advance(): Promise<boolean> {
+    if (!this.isOwner) await this.confirm();
+    return await this.#serialize(() => this.#advance());
   }
 
   /**
@@ -156,7 +194,7 @@ export class Claim {
 
   /** Checks the prefix, and deletes the owner's objects that have been superseded. */
   async maintain(): Promise<void> {
-    const { term, holds } = this.#parts;
+    const { term, holds, catchUp } = this.#parts;
     const objects = await this.check();
     // An idle cluster has nothing else that would renew its claim after a denial.
     if (!this.isClaimed && !await this.advance()) return;
@@ -165,13 +203,31 @@ export class Claim {
       ...objects.heads.filter((head) => head.sequence <= sequence - HEADS_KEPT),
       ...await holds.selectMistaken(objects.holds),
     ];
+    // A replaced leader must not respond to the probe of its successor.
+    if (objects.probeKeys.length > 0) await catchUp(term.signal);
     const keys = [...obsolete.map(({ key }) => key), ...objects.probeKeys];
     await deleteObjects(term.store, keys, { beforeBatch: term.pause });
   }
 
   /** Resolves when no operation is running. */
   async waitUntilIdle(): Promise<void> {
+    await Promise.allSettled([this.#probing]);
     await this.#lastOperation;
+  }
+
+  /** Succeeds the writer of the latest head, or rejects if it is still running. */
+  async #probe(): Promise<void> {
+    const { term, suspicion, options: { random } } = this.#parts;
+    const { headIndex } = this.#lastCheck;
+    const listProbes = async () => (await this.check()).probeKeys;
+    if (await isOwnerRunning({ term, random, listProbes })) {
+      await this.#serialize(() => suspicion.recordConflict(term));
+      await this.check();
+    } else this.#succeed(headIndex);
+  }
+
+  #succeed(headIndex: number): void {
+    this.#succeededIndex = Math.max(this.#succeededIndex, headIndex);
   }
 
   async #advance(): Promise<boolean> {
@@ -183,6 +239,7 @@ export class Claim {
     const { random, clock } = options;
     let checked = await this.#check();
     for (let attempt = 0; checked.headIndex < entry.index; attempt++) {
+      if (!this.isOwner) return false;
       // Another attempt is needed only if a replaced leader's write came first.
       if (attempt === WRITE_ATTEMPTS_MAX) {
         throw new ProglogError(
@@ -204,14 +261,17 @@ export class Claim {
       this.#isConditional = isConditional;
       checked = await this.#check();
     }
+    if (this.#isForced) await this.#parts.suspicion.dismiss(term);
     this.#claimedAtMs ??= term.nowMs;
     return true;
   }
 
   async #check(): Promise<Checked> {
-    const { term, origin, holds } = this.#parts;
+    const { term, origin, holds, suspicion } = this.#parts;
     const { prefix } = term;
     await origin.load(prefix);
+    await suspicion.update(term);
+    const atMs = term.nowMs;
     const { objects, heads } = await readOwner(term.archive);
     if (heads.length === 0) await this.#checkIsPresent();
     const mistaken = await holds.selectMistaken(objects.holds);
@@ -230,13 +290,28 @@ export class Claim {
       await this.#checkListing(listing);
       this.#wasInUse ??= headIndex > 0 || listing.points.length > 0;
     }
-    if (!this.#isForced && origin.isSuspected(prefix, ownHeads)) {
-      throw copyError(prefix);
+    await suspicion.acceptHeads(term, ownHeads);
+    if (!suspicion.isSuspected) await origin.clear();
+    else if (!this.#isForced) {
+      throw suspicion.isConflict ? conflictError(prefix) : copyError(prefix);
     }
-    await origin.clear();
     term.check();
+    const isSuccessor = ownHeads.length === heads.length &&
+      ownHeads.every((head) => this.#isFromPredecessor(head));
+    if (isSuccessor || this.#isForced) this.#succeed(headIndex);
+    this.#lastCheck = { headIndex, atMs };
     this.denial = undefined;
     return { objects, headIndex };
+  }
+
+  /**
+   * Reports whether the writer of a head of this history cannot be leading another
+   * cluster: it has led this process, or it was this node and has stopped in order.
+   * All leaders of a clone have later terms than the head that it inherits.
+   */
+  #isFromPredecessor({ entry }: Head): boolean {
+    const { firstTerm, origin } = this.#parts;
+    return entry.term >= firstTerm || entry.term === origin.releasedTerm;
   }
 
   /** Throws unless a store without a head is the archive, and not an empty stand-in. */
@@ -275,7 +350,7 @@ export class Claim {
     const { prefix } = this.#parts.term;
     if (index <= this.#vouchedIndex && this.isClaimed) return;
     if (!this.#isForced && this.holds.some(({ holder }) => holder === prefix)) {
-      throw copyError(prefix);
+      throw conflictError(prefix);
     }
     this.floorIndex = Math.max(this.floorIndex, index + 1);
   }
@@ -334,7 +409,8 @@ export class Claim {
   }
 
   async #handleDenial(error: unknown): Promise<void> {
-    const { term, origin, holds, sections, options: { watcher } } = this.#parts;
+    const { term, suspicion, holds, sections, options: { watcher } } =
+      this.#parts;
     const kind = getOwnerErrorKind(error);
     if (kind === undefined || !isProglogError(error)) return;
     if (this.denial === undefined) {
@@ -343,7 +419,6 @@ export class Claim {
     this.denial = error;
     this.#claimedAtMs = undefined;
     if (kind === "archive_missing") return;
-    if (kind === "archive_foreign") await origin.suspect(term.prefix);
     // The denial is the error to report. The next check tries the hold again.
     await holds.place(term.prefix, {
       bound: sections.storage.published.name,
@@ -353,6 +428,7 @@ export class Claim {
         if (!isProglogError(cause)) throw cause;
       },
     );
+    if (kind === "archive_foreign") await suspicion.recordConflict(term);
   }
 }
 

@@ -4,10 +4,11 @@
  * The file "origin" records when the directory was created. The layout is permanent.
  *
  *   magic "plw", version 1 | crc u32 of the rest | creation time |
- *   prefix | index | time
+ *   prefix | index | time | released term
  *
- * The last three fields are those of a `Suspicion`, with an empty prefix if there
- * is none. Numbers are varints, and the prefix has a one-byte length.
+ * The prefix, index and time are those of a `Suspicion`, with an empty prefix if there
+ * is none. Version 0.6.0 omits and ignores the released term.
+ * Numbers are varints, and the prefix has a one-byte length.
  */
 import type { Head } from "../../archive/owner_objects.ts";
 import { readWholeFile, replaceFileDurably } from "../../disk/directories.ts";
@@ -42,6 +43,8 @@ export class Origin {
   readonly #opened: Omit<Suspicion, "prefix">;
   #createdMs = 0;
   #suspicion = NO_SUSPICION;
+  #releasedTerm = 0;
+  #isNew = false;
   /** Resolves when the last change is in the file. It is unset until `load`. */
   #saving: Promise<void> | undefined;
 
@@ -64,7 +67,9 @@ export class Origin {
         index: reader.varint(),
         timeMs: reader.varint(),
       };
+      if (!reader.isAtEnd) this.#releasedTerm = reader.varint();
     }
+    this.#isNew = reader === undefined;
     this.#createdMs = disk.createdMs?.(directory) ?? recordedMs;
     this.#saving = Promise.resolve();
     if (this.#createdMs === recordedMs) return this.#saving;
@@ -78,28 +83,49 @@ export class Origin {
     return this.#saving !== undefined;
   }
 
+  /** Whether the file was missing, and the node has been neither suspected nor cleared. */
+  get isNew(): boolean {
+    return this.#isNew;
+  }
+
+  /** The last term that this node led before it stopped in order, or 0. */
+  get releasedTerm(): number {
+    return this.#releasedTerm;
+  }
+
+  /** Reports whether the node may belong to a copy of the owner of a prefix. */
+  isSuspected(prefix: string): boolean {
+    return this.#suspicion.prefix === prefix;
+  }
+
   /**
-   * Reports whether the node is suspected, unless one of the heads shows that its
-   * own history has owned the prefix since. That is so if only this node has moved.
+   * Reports whether the node is suspected, and one of the heads shows that its own
+   * history has owned the prefix since. A leader of 0.6.0 vouches in no other way.
    */
-  isSuspected(prefix: string, ownHeads: readonly Head[]): boolean {
+  isRefutedBy(prefix: string, ownHeads: readonly Head[]): boolean {
     const suspicion = this.#suspicion;
-    return suspicion.prefix === prefix &&
-      !ownHeads.some(({ entry, timeMs }) =>
+    return this.isSuspected(prefix) &&
+      ownHeads.some(({ entry, timeMs }) =>
         entry.index > suspicion.index && timeMs >= suspicion.timeMs
       );
   }
 
-  /** Records that another history has written to the prefix. */
+  /** Records that the node may belong to a copy of the owner of a prefix. */
   async suspect(prefix: string): Promise<void> {
-    if (this.#suspicion.prefix !== prefix) {
-      await this.#save({ ...this.#now, prefix });
-    }
+    this.#isNew = false;
+    if (!this.isSuspected(prefix)) await this.#save({ ...this.#now, prefix });
   }
 
   /** Records that the node belongs to the owner of its prefix. */
   async clear(): Promise<void> {
+    this.#isNew = false;
     if (this.#suspicion.prefix !== "") await this.#save(NO_SUSPICION);
+  }
+
+  /** Records that this node has led a term, and is stopping. */
+  release(term: number): Promise<void> {
+    this.#releasedTerm = term;
+    return this.#save(this.#suspicion);
   }
 
   /** Resolves when the file is no longer being written. */
@@ -114,6 +140,7 @@ export class Origin {
       writer.text(suspicion.prefix);
       writer.varint(suspicion.index);
       writer.varint(suspicion.timeMs);
+      writer.varint(this.#releasedTerm);
     });
     const write = () =>
       replaceFileDurably(this.#parts.options.disk, this.#path, bytes);

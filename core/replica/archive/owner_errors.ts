@@ -23,6 +23,14 @@ export function copyError(prefix: string): ProglogError {
   );
 }
 
+/** Returns the error for a cluster that has found another one in its prefix. */
+export function conflictError(prefix: string): ProglogError {
+  return createError(
+    "archive_copy",
+    `another cluster has been using ${prefix}/, so the disks of one were copied from the other`,
+  );
+}
+
 /** Returns the error for a store that shows no trace of the cluster. */
 export function missingError(prefix: string): ProglogError {
   return createError(

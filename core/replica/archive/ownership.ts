@@ -24,6 +24,7 @@ import {
 import { notLeaderError, rejectedError, stoppingError } from "../errors.ts";
 import type { FeatureGate } from "../feature_gate.ts";
 import type { StorageReports } from "../storage_reports.ts";
+import type { TaskCommands } from "../tasks/commands.ts";
 import { Claim, readOwner } from "./claim.ts";
 import { History } from "./history.ts";
 import { Holds } from "./holds.ts";
@@ -31,6 +32,7 @@ import { Origin } from "./origin.ts";
 import { foreignError, getOwnerErrorKind } from "./owner_errors.ts";
 import { QuorumSync } from "./quorum_sync.ts";
 import { resetBackup, type ResetResult } from "./reset_backup.ts";
+import { CopySuspicion } from "./suspicion.ts";
 import { ArchiveTerm, type ArchiveTermParts } from "./term.ts";
 
 /** The dependencies of `Ownership`. */
@@ -38,6 +40,7 @@ export interface OwnershipParts extends ArchiveTermParts {
   readonly log: Log;
   readonly reports: StorageReports;
   readonly featureGate: FeatureGate;
+  readonly commands: TaskCommands;
   /** Resolves when this node has applied every entry that was committed before. */
   readonly catchUp: (signal: AbortSignal) => Promise<void>;
   readonly onFailure: (cause: unknown) => void;
@@ -70,9 +73,14 @@ export class Ownership {
   readonly quorumSync: QuorumSync;
   readonly #parts: OwnershipParts;
   readonly #origin: Origin;
+  readonly #suspicion: CopySuspicion;
   readonly #history: History;
   readonly #stopping = new AbortController();
   #current: OwnerTerm | undefined;
+  /** The first term in which this process has known a leader. */
+  #firstTerm = Infinity;
+  /** The last term in which this process has led, or 0. */
+  #ledTerm = 0;
   /** Resolves when the claims of earlier terms have no running operation. */
   #ending: Promise<unknown> = Promise.resolve();
 
@@ -81,6 +89,8 @@ export class Ownership {
     const { signal } = this.#stopping;
     this.#parts = parts;
     this.#origin = new Origin(parts);
+    this.#suspicion = new CopySuspicion({ ...parts, origin: this.#origin });
+    reports.getOriginReport = () => this.#suspicion.report;
     this.#history = new History({
       log,
       pendingEntries,
@@ -109,12 +119,14 @@ export class Ownership {
     if (!this.#origin.isLoaded) {
       this.#origin.load(storage.prefix).catch(onFailure);
     }
+    this.#suspicion.poll();
+    const { leadership } = loop;
+    if (leadership.leaderId !== undefined) {
+      this.#firstTerm = Math.min(this.#firstTerm, leadership.term);
+    }
     if (!loop.isCurrentLeader) return undefined;
-    const [history, origin, { quorumSync }] = [
-      this.#history,
-      this.#origin,
-      this,
-    ];
+    this.#ledTerm = leadership.term;
+    const history = this.#history;
     const term = new ArchiveTerm(this.#parts);
     const holds = new Holds({ options, term, history });
     const claim = new Claim({
@@ -122,9 +134,12 @@ export class Ownership {
       sections,
       term,
       history,
-      origin,
       holds,
-      quorumSync,
+      origin: this.#origin,
+      quorumSync: this.quorumSync,
+      suspicion: this.#suspicion,
+      firstTerm: this.#firstTerm,
+      catchUp: this.#parts.catchUp,
     });
     return this.#current = { term, claim, holds };
   }
@@ -163,7 +178,8 @@ export class Ownership {
   async couldLead(): Promise<boolean> {
     const { prefix } = this.#parts.storage;
     const { ownHeads, hasHead } = await this.#checkAsFollower();
-    return hasHead && !this.#origin.isSuspected(prefix, ownHeads);
+    if (this.#origin.isRefutedBy(prefix, ownHeads)) await this.#origin.clear();
+    return hasHead && !this.#suspicion.isSuspected;
   }
 
   async #checkAsFollower() {
@@ -206,7 +222,8 @@ export class Ownership {
   async fork(): Promise<ForkResult> {
     const { options: { packs, random, clock }, featureGate } = this.#parts;
     const { term, claim } = this.#requireTerm();
-    const isDenied = await claim.check().then(() => false, (error) => {
+    const confirmed = claim.check().then(() => claim.confirm());
+    const isDenied = await confirmed.then(() => false, (error) => {
       const kind = getOwnerErrorKind(error);
       if (kind === undefined || kind === "archive_missing") throw error;
       return true;
@@ -259,6 +276,17 @@ export class Ownership {
   cancel(): void {
     this.#stopping.abort();
     this.#endTerm();
+  }
+
+  /**
+   * Records an orderly stop, so that the next process need not probe for this one.
+   * A failure of the write only delays the backup after the next start.
+   */
+  release(): void {
+    if (this.#ledTerm === 0) return;
+    this.#origin.release(this.#ledTerm).catch((error) => {
+      if (!isProglogError(error)) this.#parts.onFailure(error);
+    });
   }
 
   /** Resolves when no operation is running. Call `cancel` first. */

@@ -5,7 +5,7 @@
  */
 import { listBackup } from "../../archive/catalog.ts";
 import { receiptKey } from "../../archive/objects.ts";
-import { deleteObjects } from "../../object_store.ts";
+import { deleteObjects, isStoreFull } from "../../object_store.ts";
 import type { Claim } from "./claim.ts";
 import type { ArchiveTerm } from "./term.ts";
 
@@ -26,6 +26,10 @@ export async function resetBackup(
   const sizeBytes = objects.reduce((sum, object) => sum + object.sizeBytes, 0);
   const result = { objectCount: objects.length, sizeBytes };
   if (dryRun) return result;
+  await claim.confirm().catch((error) => {
+    // This command is the only way to free a store that accepts not even a probe.
+    if (!isStoreFull(error)) throw error;
+  });
   const phases = [
     receipts.values().map(receiptKey),
     points.map(({ key }) => key),

@@ -102,7 +102,8 @@ export class Sweeper {
       term.nowMs - this.#sweptAtMs >= this.intervalMs;
     // Followers read the old packs until they have checked the new manifest.
     return isTime && anchor !== undefined &&
-      (claim.isSettled || (this.#isFull && !claim.isClaimed)) &&
+      (claim.isSettled ||
+        (this.#isFull && claim.isOwner && !claim.isClaimed)) &&
       manifests.stored.manifest.name === sections.storage.published.name &&
       reports.hasMajorityInstalled(anchor.manifestName);
   }
@@ -175,9 +176,14 @@ export class Sweeper {
       if (isHeld) heldCount += 1;
       return !isHeld;
     };
-    for (const keys of phases) {
+    for (const keys of phases.filter(({ length }) => length > 0)) {
+      // A restore places its hold, and then checks that its restore point exists.
+      await claim.check();
       await deleteObjects(term.store, keys.values().filter(mayDelete), {
-        beforeBatch: term.pause,
+        beforeBatch: async () => {
+          await term.pause();
+          await claim.confirm();
+        },
         onDeleted: () => counters.deletedObjects += 1,
       });
     }

@@ -4,6 +4,7 @@ import { checkLogCommand } from "../../../core/cluster/compaction_rules.ts";
 import { COMPACTION_LABELS } from "../../../core/cluster/compaction_settings.ts";
 import { FEATURES } from "../../../core/cluster/feature_levels.ts";
 import { isReservedLabel } from "../../../core/cluster/feature_state.ts";
+import { LOG_SETTINGS } from "../../../core/cluster/setting_table.ts";
 import {
   encodeLogCommand,
   type LogChange,
@@ -292,6 +293,12 @@ function checkRules({ replica }: RaftGroup, command: LogCommand): void {
 function checkLabels(log: LogState, { labels }: LogChange): void {
   for (const key of labels?.keys() ?? []) {
     if (!isReservedLabel(log, key)) continue;
+    if (key === LOG_SETTINGS.archiveSuspicion.label) {
+      throw new ProglogError(
+        "invalid_argument",
+        `Cannot change the label "${key}": it is reserved for the ownership of the archive`,
+      );
+    }
     throw new ProglogError(
       "invalid_argument",
       `Cannot change the label "${key}": it is reserved for the feature level`,

@@ -98,12 +98,13 @@ Deno.test("a moved follower may lead once its cluster has written since the move
 for (const honoursConditions of [true, false]) {
   const store = honoursConditions ? "with" : "without";
 
-  Deno.test(`a clone that writes first keeps the packs of the idle original, ${store} conditional writes`, async () => {
+  Deno.test(`a clone keeps the packs of an original that missed its probe, ${store} conditional writes`, async () => {
     await using cluster = await createPacked({ honoursConditions });
     cluster.copyDisk("a", "copy", "device");
     cluster.bucket.unreachableFrom.add("a");
+    // The original misses the probe, but returns within the grace period.
     cluster.time.after(
-      2 * CHECK_INTERVAL_MS,
+      4 * CHECK_INTERVAL_MS,
       () => cluster.bucket.unreachableFrom.clear(),
     );
     const copy = await cluster.openCopy("copy");

@@ -156,7 +156,7 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
     name: "full_store_needs_a_head_to_sweep",
     edits: [{
       file: "core/replica/archive/sweeper.ts",
-      find: "(this.#isFull && !claim.isClaimed)",
+      find: "(this.#isFull && claim.isOwner && !claim.isClaimed)",
       replace: "false",
     }],
     killers: [INSPECTION],

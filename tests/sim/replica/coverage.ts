@@ -31,6 +31,7 @@ export const ARCHIVE_EVENTS: readonly string[] = [
   "store_get_parts",
   "store_outage",
   "store_put_manifests",
+  "twin_beside_owner",
   "twin_device",
   "twin_files",
   "twin_forked",

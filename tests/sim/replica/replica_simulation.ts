@@ -32,6 +32,7 @@ import { Pipeline } from "./pipeline.ts";
 import { scheduleLocalDeletions } from "./local_deletion.ts";
 import { scheduleOlderCopies } from "./older_copy.ts";
 import { schedulePowerLosses } from "./power.ts";
+import { checkOwnerStays } from "./owner_check.ts";
 import { Twin } from "./twin.ts";
 import { ReplicaNemesis } from "./replica_nemesis.ts";
 import {
@@ -170,6 +171,7 @@ async function run(cluster: ReplicaCluster, settings: ReplicaRun) {
       return checkConverged(cluster);
     });
   await converge();
+  if (twin) await checkOwnerStays(cluster, { options, runner, converge });
   if (storage.eraseEveryMs < Infinity) {
     operator.erase();
     await converge();

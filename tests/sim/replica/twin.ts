@@ -17,6 +17,7 @@ import type { Replica } from "../../../core/replica/replica.ts";
 import { DAY_MS, HOUR_MS } from "../../../core/timing/time.ts";
 import type { MemoryDisk } from "../../support/memory_disk.ts";
 import { TWIN_PREFIX } from "../world/archive.ts";
+import { toMember } from "./replica_cluster.ts";
 import { fail } from "../world/fail.ts";
 import { Host, type Machine } from "../world/host.ts";
 import { scanLog } from "../world/log_reads.ts";
@@ -25,11 +26,15 @@ import { needsFork } from "../world/storage_operator.ts";
 import type { TwinOptions } from "../world/storage_options.ts";
 import { Commands } from "./commands.ts";
 import type { ReplicaCluster } from "./replica_cluster.ts";
-import { type NodeObserver, ReplicaNode } from "./replica_node.ts";
+import { DIRECTORY, type NodeObserver, ReplicaNode } from "./replica_node.ts";
 import { createTrueClock, restoreOnto } from "./restore_check.ts";
 
 const ACT_EVERY_MS = 120;
 const RESTART_MAX_MS = 300;
+/** The longest outage of the original during which a twin tries to take its prefix. */
+const TAKEOVER_MAX_MS = 3_000;
+/** The ID of the node that joins a twin. */
+const JOINER_ID = "joiner";
 /** The time after the faults within which the original has placed its hold. */
 const HOLD_MAX_MS = 2_500;
 
@@ -54,6 +59,8 @@ export class Twin implements NodeObserver {
   /** The highest offset before which the twin may have deleted records. */
   #trimmedEnd = 0;
   #valueCount = 0;
+  /** The shortest interval between the ownership checks of the twin's leaders. */
+  #checkIntervalMinMs: number;
 
   constructor(
     cluster: ReplicaCluster,
@@ -65,6 +72,7 @@ export class Twin implements NodeObserver {
   ) {
     this.#cluster = cluster;
     this.#options = options;
+    this.#checkIntervalMinMs = cluster.ownerCheckIntervalMs;
     this.#safetyMs = safetyMs;
     this.#random = new SeededRandom(seed ^ 0x7714);
   }
@@ -85,12 +93,39 @@ export class Twin implements NodeObserver {
         return void cluster.events.after(ACT_EVERY_MS, tryToCopy);
       }
       if (startAfterMs === Infinity) return;
+      if (this.#options.kind === "device" && this.#random.chance(0.7)) {
+        this.#planTakeover();
+      }
       cluster.events.after(startAfterMs, () => {
         this.#start();
         cluster.every(ACT_EVERY_MS, () => this.#act(), this.#random);
       });
     };
     cluster.events.after(copyAtFraction * this.#safetyMs, tryToCopy);
+  }
+
+  /** Disconnects the original from the archive, so that the twin can claim the prefix. */
+  #planTakeover(): void {
+    const { nodes, events, archive: { bucket } } = this.#cluster;
+    const ids = [...nodes.keys()];
+    const deadlineMs = Math.min(events.nowMs + TAKEOVER_MAX_MS, this.#safetyMs);
+    let isClaimed = false;
+    const tryToClaim = (): void => {
+      const isOver = isClaimed || events.nowMs + ACT_EVERY_MS >= deadlineMs;
+      for (const id of ids) {
+        bucket.unreachableFrom[isOver ? "delete" : "add"](id);
+      }
+      if (isOver) return;
+      events.after(ACT_EVERY_MS, tryToClaim);
+      // Unlike the operator's command, this keeps the holds of the original.
+      this.#leader?.replica?.archiveOwnership.poll()?.claim.force().then(
+        (isDone) => isClaimed ||= isDone,
+        (error) => {
+          if (!isProglogError(error)) this.#cluster.reportViolation(error);
+        },
+      );
+    };
+    tryToClaim();
   }
 
   /** Copies all disks, if the cluster has an archive. */
@@ -109,6 +144,36 @@ export class Twin implements NodeObserver {
       if (this.#options.kind === "files") copy.filesCreatedMs += 1;
       this.#add(id, copy);
     }
+    // A node records its directory once it has learned of the archive.
+    const isDetectable = all.every(({ disk }) =>
+      disk.paths().includes(`${DIRECTORY}/origin`)
+    );
+    if (this.#options.kind === "files" && isDetectable) {
+      const { replica } = all.find(({ replica }) =>
+        replica?.sections.storage.archive
+      )!;
+      archive.closedToTwin.add(replica!.archiveStatus.prefix);
+    }
+  }
+
+  /**
+   * Starts the twin beside an original that is idle and has no faults, and removes
+   * it once it has given up the prefix.
+   */
+  async runBesideOwner(prefix: string, runner: Runner): Promise<void> {
+    const { archive } = this.#cluster;
+    const wasClosed = archive.closedToTwin.has(prefix);
+    archive.closedToTwin.add(prefix);
+    this.#checkIntervalMinMs = HOLD_MAX_MS / 5;
+    this.#copy();
+    this.#start();
+    await runner.runUntilPassed(() =>
+      needsFork(this.#leader?.replica) ||
+      fail("Twin: it has not noticed the owner")
+    );
+    for (const { host } of this.#members.values()) host.decommission();
+    if (!wasClosed) archive.closedToTwin.delete(prefix);
+    this.#cluster.countEvent("twin_beside_owner");
   }
 
   #add(id: string, disk?: MemoryDisk): ReplicaNode {
@@ -176,11 +241,31 @@ export class Twin implements NodeObserver {
       return;
     }
     const deletes = action < 3 && this.#options.role === "deletes";
-    (deletes ? this.#eraseAll(replica) : this.#append(replica)).catch(
-      (error) => {
-        if (!isProglogError(error)) this.#cluster.reportViolation(error);
-      },
-    );
+    const acting = deletes
+      ? this.#eraseAll(replica)
+      : action === 3
+      ? this.#grow(replica)
+      : this.#append(replica);
+    acting.catch((error) => {
+      if (!isProglogError(error)) this.#cluster.reportViolation(error);
+    });
+  }
+
+  /** Adds a node with a new directory, or makes that node the leader. */
+  async #grow(replica: Replica): Promise<void> {
+    const { members } = replica.status().configuration;
+    if (members.some(({ id }) => id === JOINER_ID)) {
+      await replica.transferLeadership(JOINER_ID);
+      return this.#cluster.countEvent("twin_grown");
+    }
+    if (!this.#members.has(JOINER_ID)) {
+      this.#add(JOINER_ID);
+      this.#members.get(JOINER_ID)!.host.start();
+    }
+    await replica.changeMembership({
+      kind: "add_learner",
+      member: toMember(JOINER_ID),
+    });
   }
 
   async #append(replica: Replica): Promise<void> {
@@ -369,7 +454,7 @@ export class Twin implements NodeObserver {
   get ownerCheckIntervalMs(): number {
     const remainingMs = this.#safetyMs + HOLD_MAX_MS -
       this.#cluster.events.nowMs;
-    return Math.max(this.#cluster.ownerCheckIntervalMs, remainingMs / 3);
+    return Math.max(this.#checkIntervalMinMs, remainingMs / 3);
   }
 
   getPackOptions(machine: Machine, node: ReplicaNode) {

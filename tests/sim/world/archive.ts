@@ -54,6 +54,8 @@ export class SimArchive {
   readonly lostKeys = new Set<string>();
   /** Whether a copy of the cluster may write to the archive. */
   mayHaveTwin = false;
+  /** The prefixes in which a copy may change nothing except holds and probes. */
+  readonly closedToTwin = new Set<string>();
   /** The checksum of each uploaded entry, by prefix and index. */
   readonly #entryChecksums = new Map<string, number>();
   /** The time at which each hold was placed, by key. */
@@ -95,6 +97,13 @@ export class SimArchive {
       if (operation === "get") return;
       world.addTrace(`${client} ${operation} ${key}`);
       if (name.startsWith("hold-")) return this.#recordHold(key, operation);
+      const isClosed = client.startsWith(TWIN_PREFIX) &&
+        this.closedToTwin.has(clusterId!);
+      if (isClosed && !name.startsWith("probe-")) {
+        world.reportViolation(
+          new Violation(`Twin: ${client} has changed ${key}`),
+        );
+      }
       if (operation === "delete" && kind === "packs") this.#checkNotHeld(key);
       if (bytes && kind === "tail") this.#checkHistory(key, bytes);
       if (clusterId === this.#frozenId && client === RESTORED_ID) {

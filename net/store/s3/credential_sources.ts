@@ -150,9 +150,10 @@ async function fetchContainerCredentials(
   return parseTemporaryCredentials(url, json);
 }
 
+/** Returns the URL of the credentials. The relative URI has precedence, as in the AWS SDKs. */
 function getContainerUrl(context: StoreContext): URL {
-  if (readSetting(context, FULL_URI) === undefined) {
-    const path = requireSetting(context, RELATIVE_URI);
+  const path = readSetting(context, RELATIVE_URI);
+  if (path !== undefined) {
     // Any other first character could change the host.
     if (!path.startsWith("/")) {
       throw deniedError(`${RELATIVE_URI} must start with "/"`);

@@ -71,8 +71,15 @@ export function readFileSetting(
   });
 }
 
+/** The AWS partitions that have their own domain, by the prefix of their regions. */
+const PARTITION_DOMAINS = [
+  ["cn-", "amazonaws.com.cn"],
+  ["eusc-", "amazonaws.eu"],
+] as const;
+
 /** Returns the host name of an AWS service in a region. */
 export function getAwsHost(service: "s3" | "sts", region: string): string {
-  const suffix = region.startsWith("cn-") ? ".cn" : "";
-  return `${service}.${region}.amazonaws.com${suffix}`;
+  const [, domain = "amazonaws.com"] =
+    PARTITION_DOMAINS.find(([prefix]) => region.startsWith(prefix)) ?? [];
+  return `${service}.${region}.${domain}`;
 }

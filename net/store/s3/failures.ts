@@ -51,7 +51,7 @@ export interface FailedRequest {
 /** A failed attempt, and what may resolve it. */
 export interface Failure {
   readonly error: ProglogError;
-  readonly remedy: "retry" | "refresh_credentials" | "none";
+  readonly remedy: "retry" | "slow_down" | "refresh_credentials" | "none";
 }
 
 /** The fields of an error response. A missing field is "". */
@@ -88,6 +88,7 @@ export function toFailure(
     details: { status, ...(isFull && { kind: STORE_FULL }) },
   });
   if (isFull) return { error, remedy: "none" };
+  if (isThrottled(status, code)) return { error, remedy: "slow_down" };
   if (isTransient(status) || TRANSIENT_CODES.includes(code)) {
     return { error, remedy: "retry" };
   }
@@ -97,13 +98,17 @@ export function toFailure(
   return { error, remedy: isStale ? "refresh_credentials" : "none" };
 }
 
+function isThrottled(status: number, code: string): boolean {
+  return status === 429 || code === "SlowDown";
+}
+
 function explain(
   response: ErrorResponse,
   request: FailedRequest,
 ): readonly [ErrorCode, string] {
   const { status, code, region } = response;
   if (isTransient(status)) {
-    return status === 429 || code === "SlowDown"
+    return isThrottled(status, code)
       ? ["unavailable", "the server is throttling requests"]
       : ["unavailable", "the server failed"];
   }

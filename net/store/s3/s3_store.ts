@@ -35,6 +35,8 @@ import { Signer } from "./signer.ts";
 
 const REGION_DEFAULT = "us-east-1";
 const ATTEMPTS_MAX = 4;
+/** The limit while the server throttles requests. The backoffs add up to several seconds. */
+const THROTTLED_ATTEMPTS_MAX = 9;
 /** No retry starts later than this many stall timeouts after the request. */
 const RETRY_WINDOW_TIMEOUTS = 2;
 const BACKOFF: Backoff = { initialMs: 100, maxMs: 1000, jitterFraction: 0.5 };
@@ -192,9 +194,11 @@ export class S3Store implements StoreBackend {
     for (let attempt = 0;; attempt++) {
       const result = await this.#attempt(operation, request);
       if (!("error" in result)) return result;
-      const canRetry = result.remedy === "retry" ||
+      const isThrottled = result.remedy === "slow_down";
+      const canRetry = isThrottled || result.remedy === "retry" ||
         (result.remedy === "refresh_credentials" && !hasRefreshed);
-      const hasBudget = attempt + 1 < ATTEMPTS_MAX &&
+      const attemptsMax = isThrottled ? THROTTLED_ATTEMPTS_MAX : ATTEMPTS_MAX;
+      const hasBudget = attempt + 1 < attemptsMax &&
         clock.monotonicMs() < retryUntilMs;
       if (!canRetry || !hasBudget) throw result.error;
       hasRefreshed ||= result.remedy === "refresh_credentials";

@@ -241,7 +241,10 @@ Deno.test("S3Store uses the task role of ECS, and refreshes it", async () => {
     respond(200, formatJson(1, expiration)),
     respond(200, formatJson(2)),
   );
-  const env = { AWS_CONTAINER_CREDENTIALS_RELATIVE_URI: "/v2/credentials/a" };
+  const env = {
+    AWS_CONTAINER_CREDENTIALS_RELATIVE_URI: "/v2/credentials/a",
+    AWS_CONTAINER_CREDENTIALS_FULL_URI: `${agent.url}/ignored`,
+  };
   using store = openMockStore(s3.url, env, {
     clock,
     ecsAgentOrigin: agent.url,

@@ -34,6 +34,7 @@ Deno.test("getBucketUrl() uses virtual-hosted style only for Amazon S3", () => {
     ["logs", "", "eu-west-1", "https://logs.s3.eu-west-1.amazonaws.com"],
     ["a.b", "", "eu-west-1", "https://s3.eu-west-1.amazonaws.com/a.b"],
     ["logs", "", "cn-north-1", "https://logs.s3.cn-north-1.amazonaws.com.cn"],
+    ["b.c", "", "eusc-de-east-1", "https://s3.eusc-de-east-1.amazonaws.eu/b.c"],
     ["logs", "https://s3.test/v1", "auto", "https://s3.test/v1/logs"],
   ] as const;
   for (const [bucket, endpoint, region, url] of cases) {
@@ -70,7 +71,9 @@ Deno.test("S3Store.get() names the cause of a failure and bounds its retries", a
   using store = openMockStore(s3.url);
   const moved = { "x-amz-bucket-region": "eu-west-1" };
   const cases = [
-    [respondError(503, "SlowDown"), "unavailable", /throttling/, 4],
+    [respondError(503, "SlowDown"), "unavailable", /throttling/, 9],
+    [respond(429, ""), "unavailable", /throttling/, 9],
+    [respondError(500, "InternalError"), "unavailable", /server failed/, 4],
     [respondError(403, "AccessDenied"), "permission_denied", /s3:GetObject/, 1],
     [respondError(412, "PreconditionFailed"), "already_exists", /exists/, 1],
     [respondError(507, "XMinioStorageFull"), "unavailable", /is full/, 1],

@@ -251,9 +251,12 @@ export function* checkNodeStorage(
   const deadlineMs = Number(storage.erasureDeadlineMs);
   if (deadlineMs > 0 && nowMs > deadlineMs) {
     const overdue = formatDuration(nowMs - deadlineMs);
+    const state = storage.isErasedLocally
+      ? `waits for ${storage.unerasedNodes.join(", ")} to erase`
+      : "has not erased";
     yield {
       kind: "late_erasure",
-      summary: `has not erased deleted records, ${overdue} after the deadline`,
+      summary: `${state} deleted records, ${overdue} after the deadline`,
     };
   }
 }

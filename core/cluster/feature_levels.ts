@@ -234,8 +234,10 @@ function checkLimits(
   // Version 0.2.0 allowed creating the first queue while a member was down, so
   // this is still allowed.
   if (level <= FEATURES.queues.level) return undefined;
+  // Disks fill without packing, so a member's last announcement suffices for it.
+  const mayBeDown = level === FEATURES.packs.level;
   const unconfirmed = members.filter(({ supportedLevel, isUp }) =>
-    supportedLevel === undefined || !isUp
+    supportedLevel === undefined || !(isUp || mayBeDown)
   );
   if (unconfirmed.length === 0) return undefined;
   const verbForm = unconfirmed.length === 1 ? "is" : "are";

@@ -17,6 +17,8 @@ import type {
   LostRecords,
   PackStatus,
 } from "../../core/replica/packs/types.ts";
+import type { Command } from "../../core/cluster/replicated_state.ts";
+import { createEraseCommand } from "../../core/replica/packs/erasure_progress.ts";
 import type { Replica } from "../../core/replica/replica.ts";
 import type * as api from "../rpc/gen/proglog/v1/storage_pb.ts";
 import type { Fields } from "../rpc/types.ts";
@@ -58,6 +60,11 @@ export class ReplicaStorage implements NodeStorage {
 
   get prefix(): string {
     return this.state.getPrefix(this.#identity.clusterId);
+  }
+
+  createEraseCommand(): Command {
+    const { sections, packStatus } = this.#replica;
+    return createEraseCommand(sections, packStatus.oldestErasure);
   }
 
   enable(address: ArchiveAddress): Promise<void> {
@@ -143,9 +150,15 @@ export class ReplicaStorage implements NodeStorage {
 /** Returns the state of a replica's packs and archive. It performs no I/O. */
 export function getStorageStatus(replica: Replica): Fields<api.StorageStatus> {
   const { archive, settings, erasure } = replica.sections.storage;
-  const { lastError, counters, damagedPacks, localBytes, ...status } =
-    replica.packStatus;
-  const { archiveStatus } = replica;
+  const {
+    lastError,
+    counters,
+    damagedPacks,
+    localBytes,
+    oldestErasure: _,
+    ...status
+  } = replica.packStatus;
+  const { archiveStatus, expiryClock: { pendingJump } } = replica;
   return {
     ...status,
     prefix: archive && archiveStatus.prefix,
@@ -161,6 +174,8 @@ export function getStorageStatus(replica: Replica): Fields<api.StorageStatus> {
     error: lastError?.message,
     isBlockedByFeatureLevel: isBlockedByFeatureLevel({ lastError }),
     erasureIndex: erasure.index,
+    clockJumpMs: pendingJump?.sizeMs ?? 0,
+    clockJumpRemainingMs: pendingJump?.remainingMs ?? 0,
     erasureDeadlineMs: Math.ceil(status.erasureDeadlineMs ?? 0),
     writtenBytes: counters.writtenBytes + counters.copiedBytes,
     backup: describeBackup(archiveStatus),

@@ -18,6 +18,7 @@ import {
   type ClusterSnapshot,
   takeClusterSnapshot,
 } from "./cluster_snapshot.ts";
+import { listClockNotices } from "./clock_notices.ts";
 import { useLocalAgent } from "../../shared/local_agent.ts";
 import {
   addClientOptions,
@@ -215,17 +216,27 @@ const STATUS_COLORS = {
 } as const;
 
 function formatHealth(
-  { status, summary, findings, queues = [] }: Health,
+  { status, summary, findings, queues = [], snapshot }: Health,
   { json }: { readonly json: boolean },
 ): Line[] {
+  const notices = snapshot === undefined ? [] : listClockNotices(snapshot);
   if (json) {
-    return [{ text: toSafeJson({ status, summary, findings, queues }) }];
+    return [{
+      text: toSafeJson({
+        status,
+        summary,
+        findings,
+        queues,
+        ...(notices.length > 0 && { notices }),
+      }),
+    }];
   }
   return [
     { text: `${status}: ${summary}`, color: STATUS_COLORS[status] },
     ...findings.map(({ node, problem, remedy }) => ({
       text: `  ${node === "" ? "" : `${node}: `}${problem}. ${remedy}`,
     })),
+    ...notices.map((notice) => ({ text: `  ${notice}` })),
     ...queues.slice(0, QUEUE_FINDINGS_MAX).map((
       { subject, problem, remedy },
     ) => ({ text: `  ${subject}: ${problem}. ${remedy}` })),

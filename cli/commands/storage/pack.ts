@@ -27,7 +27,13 @@ import {
   withNodeAddresses,
 } from "../monitor/cluster_snapshot.ts";
 import { findClusterStorage } from "../monitor/storage_findings.ts";
-import { formatExactDuration, formatPacks } from "./storage_status.ts";
+import {
+  formatExactDuration,
+  formatLaggedLogs,
+  formatPacks,
+} from "./storage_status.ts";
+
+type Node = ClusterSnapshot["nodes"][number];
 
 const POLL_INTERVAL_MIN_MS = 100;
 const POLL_INTERVAL_MAX_MS = 1_000;
@@ -36,7 +42,7 @@ const POLL_INTERVAL_MAX_MS = 1_000;
 export function packCommand(): AnyCommand {
   const command = defineCommand("pack", {
     summary:
-      "pack all records now, and erase the deleted ones from the disks; exit code 3 if a node is unreachable",
+      "pack all records now, and erase the deleted ones from the disks; exit code 3 if a node has not confirmed",
     examples: ["proglog storage pack"],
   });
   return addClientOptions(command).action((_, cmd) =>
@@ -70,11 +76,17 @@ async function pack(options: ClientOptions): Promise<void> {
       pack_count: Number(storage.packCount),
       pack_bytes: Number(storage.localPackBytes + storage.archivedBytes),
       pending_nodes: pending,
+      lagged_log_count: storage.laggedLogCount,
     });
   } else {
     printEscaped(`packs: ${formatPacks(storage)}`);
-    const scope = pending.length === 0 ? "all disks" : "the reachable nodes";
+    const scope = pending.length === 0
+      ? "all disks"
+      : `all nodes except ${pending.join(", ")}`;
     printEscaped(`deleted records are erased from ${scope}`);
+    if (storage.laggedLogCount > 0) {
+      printEscaped(formatLaggedLogs(storage.laggedLogCount));
+    }
     if (storage.archive !== undefined) {
       printEscaped(
         `the archive deletes them when --archive-keep (${
@@ -84,11 +96,15 @@ async function pack(options: ClientOptions): Promise<void> {
     }
   }
   if (pending.length === 0) return;
-  printNotice(
-    `not erased on ${
-      pending.join(", ")
-    }: an unreachable node erases its records when it reconnects`,
-  );
+  for (const node of snapshot.nodes) {
+    if (!pending.includes(node.name)) continue;
+    printNotice(
+      `not erased on ${node.name}: ${
+        findObstacle(node) ??
+          "it has not confirmed the erasure, which continues in the background"
+      }`,
+    );
+  }
   throw new ExitError(EXIT.needsAttention);
 }
 
@@ -105,18 +121,18 @@ export interface ErasureWait {
 
 /**
  * Polls the cluster until all reachable nodes report the erasure as complete.
- * Throws if an error blocks it for longer than the timeout.
+ * Throws if an error blocks the leader for longer than the timeout.
  *
- * The leader finishes after the followers that it hears from. A follower can still
- * be pending then, because its status was read earlier or because it is cut off
- * from the leader. The timeout limits the wait for it.
+ * After the leader has erased its own records, the wait continues for the followers
+ * that are working. The timeout limits the wait for one that has a problem, or is
+ * cut off from the leader.
  */
 export async function waitForErasure(
   { erasureIndex, timeoutMs, takeSnapshot, statusLine, onTransaction }:
     ErasureWait,
 ): Promise<ClusterSnapshot> {
   let unblockedAtMs = performance.now();
-  let leaderDoneAtMs: number | undefined;
+  let stalledAtMs: number | undefined;
   let transactionId = "";
   const reportBlocker = (blocker: string): void => {
     if (performance.now() - unblockedAtMs > timeoutMs) {
@@ -137,15 +153,20 @@ export async function waitForErasure(
     }
     const pending = listPendingNodes(snapshot, erasureIndex);
     const { leader, nodes } = snapshot;
-    if (leader !== undefined && !pending.includes(leader)) {
-      leaderDoneAtMs ??= performance.now();
-      const isAwaited = nodes.some(({ name, status }) =>
-        status !== undefined && pending.includes(name)
-      );
-      const isLate = performance.now() - leaderDoneAtMs > timeoutMs;
-      if (!isAwaited || isLate) return snapshot;
+    const isLeaderDone = leader !== undefined && !pending.includes(leader);
+    const awaited = nodes.filter(({ name, status }) =>
+      status !== undefined && pending.includes(name)
+    );
+    if (isLeaderDone && awaited.length === 0) return snapshot;
+    // The leader's `isErased` includes the followers that it hears from.
+    const isStalled = isLeaderDone &&
+      (findClusterStorage(snapshot)?.isErased || awaited.every(findObstacle));
+    if (isStalled) {
+      stalledAtMs ??= performance.now();
+      if (performance.now() - stalledAtMs > timeoutMs) return snapshot;
       continue;
     }
+    stalledAtMs = undefined;
     const id = findClusterStorage(snapshot)?.blockingTransaction;
     if (id && id !== transactionId) {
       transactionId = id;
@@ -182,8 +203,8 @@ function listPendingNodes(
   { nodes }: ClusterSnapshot,
   erasureIndex: number,
 ): string[] {
-  const isErased = ({ status }: typeof nodes[number]) =>
-    status?.storage?.isErased === true &&
+  const isErased = ({ status }: Node) =>
+    (status?.storage?.isErasedLocally || status?.storage?.isErased) &&
     status.storage.erasureIndex >= erasureIndex;
   return nodes.filter((node) => node.role !== "joining" && !isErased(node))
     .map(({ name }) => name);
@@ -191,8 +212,23 @@ function listPendingNodes(
 
 function findBlocker({ leader, nodes }: ClusterSnapshot): string | undefined {
   if (leader === undefined) return "the cluster has no leader";
-  const blocked = nodes.find(({ status }) => status?.storage?.error);
+  const isLeader = ({ name }: Node): boolean => name === leader;
+  // A leader that waits for a majority may be blocked by the error of a follower.
+  const { isErasedLocally, runningJob } =
+    nodes.find(isLeader)?.status?.storage ?? {};
+  const candidates = isErasedLocally || runningJob
+    ? nodes.filter(isLeader)
+    : nodes;
+  const blocked = candidates.find(({ status }) => status?.storage?.error);
   return blocked && `${blocked.name}: ${blocked.status?.storage?.error}`;
+}
+
+/** Returns the reason why a follower may be unable to erase its records, if any. */
+function findObstacle({ status }: Node): string | undefined {
+  if (status === undefined) {
+    return "an unreachable node erases its records when it reconnects";
+  }
+  return status.storage?.error || status.failedChecks[0]?.problem;
 }
 
 function formatProgress(

@@ -18,6 +18,7 @@ import {
 import { printEscaped, printJson, toPlainJson } from "../../terminal/output.ts";
 import { formatTable } from "../../text/table.ts";
 import { formatLocalSeconds } from "../../text/times.ts";
+import { listClockNotices } from "../monitor/clock_notices.ts";
 import {
   type ClusterSnapshot,
   type NodeSnapshot,
@@ -81,6 +82,7 @@ async function showStatus(options: ClientOptions): Promise<void> {
   }
   const lines = [
     ...formatSummary(storage, nowMs),
+    ...listClockNotices(snapshot).map((notice) => `clock     ${notice}`),
     "",
     ...formatTable([
       ["NODE", "SEGMENTS", "TO PACK", "LOCAL PACKS", "FREE", "STATE"],
@@ -162,7 +164,24 @@ export function formatPacks(storage: StorageStatus): string {
 }
 
 function formatErasure(storage: StorageStatus, nowMs: number): string {
-  if (storage.erasureDeadlineMs === 0n) return "no deleted records remain";
+  const { erasureDeadlineMs, isErasedLocally, unerasedNodes, laggedLogCount } =
+    storage;
+  return [
+    erasureDeadlineMs > 0n && formatDeadline(storage, nowMs),
+    isErasedLocally && unerasedNodes.length > 0 &&
+    `not confirmed by ${unerasedNodes.join(", ")}`,
+    laggedLogCount > 0 && formatLaggedLogs(laggedLogCount),
+  ].filter(Boolean).join("; ") || "no deleted records remain";
+}
+
+/** Describes the logs whose compaction lag protects records from an erasure. */
+export function formatLaggedLogs(count: number): string {
+  return `${count} compacted ${
+    count === 1 ? "log" : "logs"
+  } may keep superseded records until the compaction lag has passed`;
+}
+
+function formatDeadline(storage: StorageStatus, nowMs: number): string {
   const remainingMs = Number(storage.erasureDeadlineMs) - nowMs;
   return remainingMs < 0
     ? `overdue by ${formatDuration(-remainingMs)}`

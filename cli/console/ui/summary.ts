@@ -49,6 +49,7 @@ export function summarizeCluster(
       isUrgent: false,
     },
     ...summarizeStorage(nodes),
+    ...nodes.flatMap(summarizeClock),
   ];
 }
 
@@ -75,6 +76,16 @@ function summarizeStorage(nodes: readonly NodeStatus[]): SummaryItem[] {
     ...storages.flatMap(({ backup }) => backup ?? []).slice(0, 1)
       .map(summarizeBackup),
   ];
+}
+
+/** Returns the summary item for the pending clock jump of a node, if it has one. */
+function summarizeClock({ nodeName, storage }: NodeStatus): SummaryItem[] {
+  const jumpMs = Number(storage?.clockJumpMs ?? 0);
+  if (jumpMs === 0) return [];
+  const text = `${
+    formatDuration(jumpMs)
+  } ahead of the time that retention trusts`;
+  return [{ name: `Clock of ${nodeName}`, text, isUrgent: true }];
 }
 
 type BackupStatus = NonNullable<NonNullable<NodeStatus["storage"]>["backup"]>;

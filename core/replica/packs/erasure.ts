@@ -15,6 +15,7 @@ import {
   writeU64,
 } from "../../bytes/bytes.ts";
 import type { Sections } from "../../cluster/sections.ts";
+import type { ErasureRequest } from "../../cluster/storage_state.ts";
 import { readWholeFile, replaceFileDurably } from "../../disk/directories.ts";
 import { isProglogError } from "../../errors.ts";
 import type { Log } from "../../log/log.ts";
@@ -44,16 +45,20 @@ export class ErasureSchedule {
 
   /** Looks for deletions since the last erasure. */
   async refresh(): Promise<void> {
-    const { logs, storage: { erasure } } = this.#parts.sections;
-    const { logCount, offsetSum } = logs.deletionMark;
-    const hasDeletions = logCount !== erasure.mark.logCount ||
-      offsetSum !== erasure.mark.offsetSum;
-    if (!hasDeletions) this.#deletedSinceMs = undefined;
+    const { erasure } = this.#parts.sections.storage;
+    if (!this.#hasDeletions) this.#deletedSinceMs = undefined;
     else if (erasure.index > 0) this.#deletedSinceMs = erasure.timeMs;
     else {
       this.#deletedSinceMs = this.#firstDeletionMs ??= await this
         .#loadOrSaveFirstDeletion();
     }
+  }
+
+  /** Whether records have been deleted since the last request. */
+  get #hasDeletions(): boolean {
+    const { logs, storage: { erasure: { mark } } } = this.#parts.sections;
+    const { logCount, offsetSum } = logs.deletionMark;
+    return logCount !== mark.logCount || offsetSum !== mark.offsetSum;
   }
 
   async #loadOrSaveFirstDeletion(): Promise<number> {
@@ -83,15 +88,17 @@ export class ErasureSchedule {
 
   /**
    * Returns the time by which deleted records must be gone, or undefined if none
-   * remain. `isErased` is whether the last requested erasure is complete.
+   * remain. `unfinished` is the oldest request that is not complete.
    */
-  getDeadlineMs(isErased: boolean): number | undefined {
-    const { erasure, settings: { eraseWithinMs } } =
-      this.#parts.sections.storage;
-    if (!isErased) return erasure.timeMs + eraseWithinMs / 2;
-    return this.#deletedSinceMs === undefined
-      ? undefined
-      : this.#deletedSinceMs + eraseWithinMs;
+  getDeadlineMs(unfinished: ErasureRequest | undefined): number | undefined {
+    const { sections: { storage }, options: { clock } } = this.#parts;
+    const { eraseWithinMs } = storage.settings;
+    if (unfinished !== undefined) return unfinished.timeMs + eraseWithinMs / 2;
+    if (this.#deletedSinceMs !== undefined) {
+      return this.#deletedSinceMs + eraseWithinMs;
+    }
+    // Records may have been deleted since the last `refresh`.
+    return this.#hasDeletions ? clock.wallMs() + eraseWithinMs : undefined;
   }
 
   /**

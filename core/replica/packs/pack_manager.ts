@@ -4,7 +4,6 @@
  * current state, so a failed or interrupted step is simply planned again.
  * If it falls behind, intake_controller.ts throttles appends.
  */
-import { encodeStorageCommand } from "../../cluster/storage_state.ts";
 import type { Transaction } from "../../cluster/transactions/types.ts";
 import { isProglogError, ProglogError, withOutcome } from "../../errors.ts";
 import { logIndex } from "../../ids.ts";
@@ -26,8 +25,9 @@ import { AbortedRangeCollector } from "./aborted_range_collector.ts";
 import { ManifestInstaller } from "./manifest_installer.ts";
 import { CompactedSizes, type CompactedSizesParts } from "./compacted_sizes.ts";
 import { CompactionDeadline } from "./compaction_deadline.ts";
-import { awaitsCompaction } from "./compaction_planner.ts";
+import { awaitsCompaction, countLaggedLogs } from "./compaction_planner.ts";
 import { ErasureSchedule, findIndexToPack, needsSeal } from "./erasure.ts";
+import { createEraseCommand, ErasureProgress } from "./erasure_progress.ts";
 import { PackJobBackoff } from "./pack_job_backoff.ts";
 import { PackJobRunner } from "./pack_job_runner.ts";
 import { IntakeController } from "./intake_controller.ts";
@@ -107,6 +107,7 @@ export class PackManager {
   readonly #jobParts: PackerParts;
   readonly #packer: Packer;
   readonly #erasure: ErasureSchedule;
+  readonly #erasureProgress: ErasureProgress;
   readonly #compactionDeadline: CompactionDeadline;
   readonly #sizes: CompactedSizes;
   readonly #abortedRanges: AbortedRangeCollector;
@@ -123,8 +124,8 @@ export class PackManager {
   #failedJobTerm = Infinity;
   /** The index of the last erasure request that this node has acted on. */
   #seenErasureIndex = 0;
-  /** The index of the last erasure request that is complete on this node. */
-  #erasedIndex = logIndex(0);
+  /** The number of logs whose lag protects records from the last complete erasure. */
+  #laggedLogCount = 0;
   /** The first entry of the open transaction that limited the last step, if any. */
   #blockedIndex = Infinity;
 
@@ -143,13 +144,14 @@ export class PackManager {
     const backoff = new PackJobBackoff(parts.options);
     const runnerParts = { ...parts, localPacks, manifestInstaller, backoff };
     this.#erasure = new ErasureSchedule(parts);
+    this.#erasureProgress = new ErasureProgress(parts);
     this.#compactionDeadline = new CompactionDeadline(parts);
     this.#sizes = new CompactedSizes(parts);
     this.#abortedRanges = new AbortedRangeCollector(parts);
     this.#policy = new SegmentPolicy(parts);
     parts.reports.getPackProgress = () => ({
       wantedIndex: logIndex(this.#localWantedIndex),
-      erasedIndex: this.#erasedIndex,
+      erasedIndex: this.#erasureProgress.erasedIndex,
       isAdopting: !this.#task.failure?.isPersistent &&
         manifestInstaller.isDue,
       pressure: this.intake.report,
@@ -272,7 +274,8 @@ export class PackManager {
     await this.#abortedRanges.run(pause);
     // A damaged pack must not hold up the erasure of other records for ever.
     if (this.#erasure.isDue && this.#erasure.wantedIndex === 0) {
-      const command = encodeStorageCommand({ kind: "erase" });
+      const { oldest } = this.#erasureProgress.update();
+      const command = createEraseCommand(this.#parts.sections, oldest);
       const result = await commands.execute(command);
       if (!result.ok) throw rejectedError(result);
       return true;
@@ -408,7 +411,14 @@ export class PackManager {
     if (index !== this.#seenErasureIndex) this.#jobParts.backoff.clear();
     this.#seenErasureIndex = index;
     await this.#erasure.refresh();
-    if (index <= this.#erasedIndex) return;
+    this.#erasureProgress.update();
+    if (index <= this.#erasureProgress.erasedIndex) {
+      if (this.#laggedLogCount === 0) return;
+      this.#laggedLogCount = await countLaggedLogs(
+        this.#packer.getCompactionState(pause),
+      );
+      return;
+    }
     await this.#releaseSegments(index);
     const oldest = (await this.#localPacks.measure()).unerased.first;
     const isComplete = this.#erasure.wantedIndex === 0 &&
@@ -416,8 +426,11 @@ export class PackManager {
     if (!isComplete) return;
     const state = this.#packer.getCompactionState(pause);
     if (await awaitsCompaction(state)) return;
+    this.#laggedLogCount = await countLaggedLogs(state);
     if (!await this.#parts.checkpoints.erase()) return;
-    if (await this.#localPacks.removeUnlisted()) this.#erasedIndex = index;
+    if (await this.#localPacks.removeUnlisted()) {
+      this.#erasureProgress.erasedIndex = index;
+    }
   }
 
   /** Seals the segment that holds an entry, and drops the segments that are dead. */
@@ -497,7 +510,8 @@ export class PackManager {
 
   /** Whether this node has no record left that the last erasure covers. */
   get #isErased(): boolean {
-    return this.#erasedIndex >= this.#parts.sections.storage.erasure.index;
+    return this.#erasureProgress.erasedIndex >=
+      this.#parts.sections.storage.erasure.index;
   }
 
   /** Handles a request or response for a file. */
@@ -574,17 +588,13 @@ export class PackManager {
 
   /** The state of the packs on this node. It performs no I/O. */
   get status(): PackStatus {
-    const { manifests, sections, storage, log, reports } = this.#parts;
+    const { manifests, sections, storage, log } = this.#parts;
     const { name, index } = manifests.stored.manifest;
     const { usages } = this.#localPacks;
     const { count, sourceBytes } = sumTotals(usages);
     const sumBytes = (isIncluded: (home: string) => boolean): number =>
       sumTotals(usages, isIncluded).sizeBytes;
-    const isErased = this.#isErased &&
-      reports.followers().every(([, { packs }]) =>
-        sections.storage.erasure.index === 0 ||
-        (packs?.erasedIndex ?? 0) >= sections.storage.erasure.index
-      );
+    const unfinished = this.#erasureProgress.update();
     return {
       manifestName: name,
       manifestIndex: index,
@@ -602,8 +612,14 @@ export class PackManager {
       runningJob: this.#jobParts.runner.runningJob,
       blockingTransaction: this.#blockingTransaction?.id,
       lastError: this.lastError,
-      erasureDeadlineMs: this.#erasure.getDeadlineMs(isErased),
-      isErased,
+      erasureDeadlineMs: this.#erasure.getDeadlineMs(
+        unfinished.oldestReachable,
+      ),
+      isErased: unfinished.oldestReachable === undefined,
+      isErasedLocally: this.#isErased,
+      unerasedNodes: unfinished.nodes,
+      oldestErasure: unfinished.oldest,
+      laggedLogCount: this.#laggedLogCount,
       counters: this.#counters,
     };
   }

@@ -1,4 +1,5 @@
 /** The options and the status of a replica's packs. */
+import type { ErasureRequest } from "../../cluster/storage_state.ts";
 import type { ProglogError } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";
 import type { ArchiveAddress, ObjectStore } from "../../object_store.ts";
@@ -144,5 +145,13 @@ export interface PackStatus {
    * the followers that respond.
    */
   readonly isErased: boolean;
+  /** Whether the last requested erasure is complete on this node. */
+  readonly isErasedLocally: boolean;
+  /** The members that have not confirmed that erasure. A follower lists only itself. */
+  readonly unerasedNodes: readonly string[];
+  /** The oldest request that one of those members has not confirmed. */
+  readonly oldestErasure: ErasureRequest | undefined;
+  /** The number of logs whose compaction lag protects records from that erasure. */
+  readonly laggedLogCount: number;
   readonly counters: Readonly<PackCounters>;
 }

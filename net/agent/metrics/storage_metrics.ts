@@ -202,6 +202,16 @@ export function createStorageMetrics(
   return [
     ...bindMetrics(PACK_METRICS, clock, () => groups.groupZero?.packStatus),
     ...bindMetrics(BACKUP_METRICS, clock, () => getBackup(groups.groupZero)),
+    {
+      name: "proglog_clock_jump_seconds",
+      help:
+        "Pending jump of the clock, which retention ignores for a day, or 0.",
+      type: "gauge",
+      read: () => [{
+        value: (groups.groupZero?.expiryClock.pendingJump?.sizeMs ?? 0) /
+          1_000,
+      }],
+    },
     ...REQUEST_METRICS.map(([name, help, field]): Metric => ({
       name,
       help,

@@ -3,6 +3,7 @@
  * agent's process. net/agent implements it. The field names of the status types
  * match the messages in admin.proto.
  */
+import type { Command } from "../../../core/cluster/replicated_state.ts";
 import type {
   ArchiveReport,
   VerifyArchiveOptions,
@@ -48,6 +49,8 @@ export interface NodeStorage {
   readonly state: StorageState;
   /** The folder of the cluster in the archive. */
   readonly prefix: string;
+  /** Returns the command that requests an erasure. It runs on the leader. */
+  createEraseCommand(): Command;
   /** Makes an address that of the cluster's archive. It runs on the leader. */
   enable(address: ArchiveAddress): Promise<void>;
   /** Reports whether a store honours conditional writes. */

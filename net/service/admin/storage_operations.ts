@@ -140,7 +140,10 @@ export function storageOperations(
       ...change,
       method: method.erase,
       execute: async ({ replica }) => {
-        await executeCommand(replica, encodeStorageCommand({ kind: "erase" }));
+        await executeCommand(
+          replica,
+          requireStorage(agent).createEraseCommand(),
+        );
         return { erasureIndex: requireStorage(agent).state.erasure.index };
       },
     }),

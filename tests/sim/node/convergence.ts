@@ -32,25 +32,23 @@ export function findConvergenceProblem(
 
 /**
  * Like `findConvergenceProblem`, but the work on packs must have finished too.
- * Exemption: a departed member keeps the feature level from rising to packs. The
- * leader's erasure includes every follower that responds, even one whose disk
- * never heals.
+ * Only a member that has departed, or whose faults never heal, may remain unerased.
  */
 export function findPackingProblem(
   world: NodeWorld,
   nodes: readonly SimNode[],
 ): string | undefined {
-  const { members = [] } = findLeader(nodes)?.replica?.status().configuration ??
-    {};
-  const isBlocked = members.length > nodes.length &&
-    nodes.every(({ replica }) => replica?.packStatus.manifestName === "");
-  const hasBrokenDisk = listBrokenDisks(world).length > 0;
-  const findProblem = (node: SimNode) =>
-    findPackProblem(node, {
-      canErase: !(hasBrokenDisk && node.replica?.isLeader),
-    });
   return findConvergenceProblem(world, nodes) ??
-    (isBlocked ? undefined : findFirst(nodes, findProblem));
+    findFirst(nodes, findPackProblem) ?? findErasureReportProblem(nodes);
+}
+
+/** Returns a problem if the leader reports one of `nodes` as not erased. */
+function findErasureReportProblem(
+  nodes: readonly SimNode[],
+): string | undefined {
+  const { unerasedNodes = [] } = findLeader(nodes)?.replica?.packStatus ?? {};
+  const node = nodes.find(({ name }) => unerasedNodes.includes(name));
+  return node && `${node.id} has not confirmed the erasure to the leader`;
 }
 
 /**
@@ -77,13 +75,6 @@ export function findServingProblem(
 function findLeader(nodes: readonly SimNode[]): SimNode | undefined {
   const leaders = nodes.filter(({ replica }) => replica?.isLeader);
   return leaders.length === 1 ? leaders[0] : undefined;
-}
-
-/** Returns the nodes whose disk faults never heal. */
-function listBrokenDisks({ nodes, outsiders }: NodeWorld): SimNode[] {
-  return [...nodes.values()].filter(({ name, diskFault }) =>
-    outsiders.has(name) && diskFault !== undefined
-  );
 }
 
 function findMembershipProblem(

@@ -61,7 +61,6 @@ export async function checkRecords(
  */
 export function findPackProblem(
   { id, disk, replica }: CheckedNode,
-  { canErase = true } = {},
 ): string | undefined {
   if (replica === undefined) return `${id} is not up`;
   const status = replica.packStatus;
@@ -71,7 +70,7 @@ export function findPackProblem(
     "has an old manifest": !status.isCurrent,
     "has damaged packs": status.damagedPacks.length > 0,
     "lacks records": replica.stats.gap !== undefined,
-    "has not completed the erasure": canErase && !status.isErased,
+    "has not completed the erasure": !status.isErasedLocally,
     "has segments that are due to be packed": status.backlogBytes > 0,
     "has packs that are not in the archive": status.unmovedBytes > 0,
     "is running a job": status.runningJob !== undefined,

@@ -9,6 +9,7 @@ import {
   encodeStorageCommand,
   type StorageCommand,
 } from "../../../core/cluster/storage_state.ts";
+import { createEraseCommand } from "../../../core/replica/packs/erasure_progress.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import type { MemoryDisk } from "../../support/memory_disk.ts";
 import { ARCHIVE_ADDRESS, type SimArchive } from "./archive.ts";
@@ -110,7 +111,7 @@ export class StorageOperator {
     if (erasure === undefined) return;
     for (const { id, disk, replica } of this.#world.nodes.values()) {
       if (replica === undefined || erasure.checkedIds.has(id)) continue;
-      const isComplete = replica.packStatus.isErased &&
+      const isComplete = replica.packStatus.isErasedLocally &&
         replica.sections.storage.erasure.index >= erasure.index;
       if (!isComplete) continue;
       erasure.checkedIds.add(id);
@@ -185,7 +186,14 @@ export class StorageOperator {
     if (command.kind === "archive") {
       await replica.archiveOwnership.enable(command.address);
     } else {
-      const result = await replica.execute(encodeStorageCommand(command));
+      const result = await replica.execute(
+        command.kind === "erase"
+          ? createEraseCommand(
+            replica.sections,
+            replica.packStatus.oldestErasure,
+          )
+          : encodeStorageCommand(command),
+      );
       if (!result.ok) {
         fail(`Storage: ${command.kind} failed: ${result.message}`);
       }

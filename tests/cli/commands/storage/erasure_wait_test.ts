@@ -60,3 +60,25 @@ Deno.test("waitForErasure() reports an open transaction once, and waits for it b
   });
   assert.deepEqual([reported, statuses], [["etl"], []]);
 });
+
+Deno.test("waitForErasure() waits for a working follower, but not for one with a broken disk", async () => {
+  const leader = { storage: { ...ERASING.storage, isErasedLocally: true } };
+  const working = { ...ERASING, failedChecks: [] };
+  const broken = { storage: { ...ERASING.storage, error: "the disk is full" } };
+  const statuses = [working, working, ERASED, ERASED];
+  await waitForErasure({
+    erasureIndex: 7,
+    timeoutMs: 50,
+    takeSnapshot: () =>
+      Promise.resolve({
+        leader: "a",
+        nodes: [
+          { name: "a", role: "leader", status: leader },
+          { name: "b", role: "voter", status: statuses.shift() },
+          { name: "c", role: "voter", status: broken },
+        ],
+      }),
+    statusLine: { show: () => undefined },
+  });
+  assert.deepEqual(statuses, []);
+});

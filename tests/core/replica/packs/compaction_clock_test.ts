@@ -164,3 +164,15 @@ Deno.test("an erasure removes a value that follows a record from the future", as
   await packAll(cluster);
   assert.ok(!await hasRecord(1));
 });
+
+Deno.test("an erasure reports a log until its lag has passed", async () => {
+  const { cluster, append, checkLifetime } = await createNode(
+    COMPACTION_LABELS.lagMs,
+  );
+  await using _ = cluster;
+  await append(["a", "1"], ["a", "2"]);
+  const { replica } = await packAll(cluster);
+  assert.equal(replica.packStatus.laggedLogCount, 1);
+  await checkLifetime(0);
+  assert.equal(replica.packStatus.laggedLogCount, 0);
+});

@@ -38,6 +38,8 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   ...ARCHIVE_REMEDIES,
   archive_probe:
     "Nothing was changed. Check the address, and the credentials or the mount on these nodes",
+  withheld:
+    "Try again when the transaction has ended; `proglog transactions` lists and aborts open ones",
   key_lost: "`proglog consume` still prints the older records",
   records_lost:
     "Read on from that offset with --offset, or move a cursor there with `proglog cursors reset`",

@@ -43,6 +43,7 @@ export type RejectionReason =
   | "change_pending"
   | "is_default"
   | "has_members"
+  | "has_pending_offsets"
   | "expiry_in_past";
 
 /** Explains why a change is rejected. */

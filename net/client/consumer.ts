@@ -32,6 +32,7 @@ import {
   STARTS,
 } from "../rpc/log_messages.ts";
 import type { CallKind } from "./endpoints.ts";
+import type { IncompleteReads } from "./incomplete_reads.ts";
 import { type ConnectionPool, streamResponses } from "./routing.ts";
 import { asProglogError } from "../rpc/error_status.ts";
 import { explainDeletedRecords, ReconnectPolicy } from "./reconnect.ts";
@@ -91,6 +92,12 @@ export interface ConsumeRange {
    * appended after this call are not missed.
    */
   readonly onStart?: (offset: number) => void;
+  /**
+   * Called at the end of a read without `follow` if it stopped at an open Kafka
+   * transaction, with the number of offsets that were withheld. It needs agents of
+   * version 0.7.0 or later.
+   */
+  readonly onWithheld?: (count: number) => void;
   /** Ends the iteration without an error when aborted. */
   readonly signal?: AbortSignal;
 }
@@ -107,6 +114,7 @@ export const RANGE_CHECKS = {
   appendTimes: optional(oneOf(APPEND_TIMES)),
   key: optional(bytes),
   onStart: optional(callback<(offset: number) => void>()),
+  onWithheld: optional(callback<(count: number) => void>()),
   signal: optional(abortSignal),
 } satisfies Checks<ConsumeRange>;
 
@@ -121,6 +129,7 @@ export function checkConsumeRange(range: ConsumeRange) {
  */
 export interface ConsumeOptions extends RetryEnvironment {
   readonly pool: ConnectionPool;
+  readonly incompleteReads: IncompleteReads;
   /** The name of the log; empty for the default log. */
   readonly log: string;
   readonly start: Start;
@@ -135,6 +144,7 @@ export interface ConsumeOptions extends RetryEnvironment {
   /** Time limit for each outage after the first response. */
   readonly reconnectTimeoutMs: number;
   readonly onStart?: (offset: number) => void;
+  readonly onWithheld?: ((count: number) => void) | undefined;
   readonly signal?: AbortSignal;
 }
 
@@ -142,8 +152,8 @@ export interface ConsumeOptions extends RetryEnvironment {
 interface ConsumerProgress {
   start: Start;
   offset: number;
-  /** The log's next offset when the first batch was read; 0 until then. */
-  endOffset: number;
+  /** The log's stable offset when the first batch was read; 0 until then. */
+  stableOffset: number;
   /** Whether the first response has arrived and `onStart` has been called. */
   hasStarted: boolean;
   /**
@@ -164,7 +174,7 @@ export async function* consumeBatches(
   const progress: ConsumerProgress = {
     start: options.start,
     offset: options.offset,
-    endOffset: 0,
+    stableOffset: 0,
     hasStarted: false,
     logId: undefined,
   };
@@ -183,6 +193,7 @@ export async function* consumeBatches(
       open: (client) =>
         client.serverStream(CONSUME_STREAM_PATH, request, callOptions),
     });
+    let withheldCount: number | undefined;
     try {
       for await (const response of responses) {
         const batch = filterByKey(decodeConsumeBatch(response), options.key);
@@ -190,12 +201,21 @@ export async function* consumeBatches(
         retry.recordSuccess();
         if (!progress.hasStarted) options.onStart?.(batch.baseOffset);
         progress.hasStarted = true;
+        if (options.follow) {
+          options.incompleteReads.advance(options.log, offsetAfter(batch));
+        } else withheldCount ??= recordRead(batch, options);
         if (batch.count > 0) yield batch;
         advance(progress, batch);
       }
       // The first server determines the end offset. If a later stream ends
       // before that offset, its server is lagging.
-      if (attempt === 0 || progress.offset >= progress.endOffset) return;
+      if (attempt === 0 || progress.offset >= progress.stableOffset) {
+        if (withheldCount) options.onWithheld?.(withheldCount);
+        else if (!progress.hasStarted) {
+          options.incompleteReads.record(options.log, 0);
+        }
+        return;
+      }
       await retry.backOff(laggingError(progress));
     } catch (error) {
       if (options.signal?.aborted) return;
@@ -209,6 +229,18 @@ export async function* consumeBatches(
       await retry.backOff(toRetriable(explainedFailure, progress));
     }
   }
+}
+
+/** Records a read that starts with `batch`, and returns the number of withheld offsets. */
+function recordRead(
+  { nextOffset: stableOffset, withheldCount = 0 }: ConsumeBatch,
+  { incompleteReads, log }: ConsumeOptions,
+): number {
+  incompleteReads.record(
+    log,
+    withheldCount > 0 ? stableOffset + withheldCount : 0,
+  );
+  return withheldCount;
 }
 
 /** Filters a batch by key, unless the agent has done so. */
@@ -229,7 +261,7 @@ function filterByKey(
 }
 
 function advance(progress: ConsumerProgress, batch: ConsumeBatch): void {
-  if (progress.endOffset === 0) progress.endOffset = batch.nextOffset;
+  if (progress.stableOffset === 0) progress.stableOffset = batch.nextOffset;
   progress.logId ??= batch.logId;
   progress.start = "offset";
   progress.offset = offsetAfter(batch);
@@ -277,7 +309,7 @@ function toRetriable(
   error: ProglogError,
   progress: ConsumerProgress,
 ): ProglogError {
-  const hasReadRecords = progress.endOffset > 0;
+  const hasReadRecords = progress.stableOffset > 0;
   const isBeyondEnd = error.code === "offset_out_of_range" &&
     Number(error.details["highest_offset"]) < progress.offset;
   return hasReadRecords && isBeyondEnd ? laggingError(progress) : error;

@@ -1,16 +1,17 @@
 /** The options and the result of a lookup by key. */
 import {
+  callback,
   type Checks,
   oneOf,
   optional,
   text,
 } from "../../core/text/arguments.ts";
-import { ProglogError } from "../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { normalizeHeader } from "../../core/log/record.ts";
 import { flagProperties } from "../../core/log/record_walk.ts";
 import type { GetResponse } from "../rpc/gen/log/v1/log_pb.ts";
 import { CONSISTENCIES } from "../rpc/log_messages.ts";
-import type { Consistency } from "../service/types.ts";
+import type { Consistency, Withheld } from "../service/types.ts";
 import type { LogRecord } from "./records.ts";
 
 /** The options of {@link ProglogClient.get}. */
@@ -22,9 +23,16 @@ export interface GetOptions {
   readonly log?: string;
   /**
    * The consistency level. Defaults to "linearizable", which observes every
-   * acknowledged record. With "local", the result may be out of date.
+   * acknowledged record that no open Kafka transaction withholds. With "local",
+   * the result may be out of date.
    */
   readonly consistency?: Consistency;
+  /**
+   * Called if the lookup stopped at an open Kafka transaction, with the number of
+   * offsets that were withheld. The key may have a newer record among them. It needs
+   * agents of version 0.7.0 or later.
+   */
+  readonly onWithheld?: (count: number) => void;
 }
 
 /** The result of {@link ProglogClient.get}. */
@@ -37,10 +45,32 @@ export interface FoundRecord extends LogRecord {
 export const GET_CHECKS = {
   log: optional(text),
   consistency: optional(oneOf(CONSISTENCIES)),
+  onWithheld: optional(callback<(count: number) => void>()),
 } satisfies Checks<GetOptions>;
 
-/** Returns the record of a response. */
-export function toFoundRecord(
+/**
+ * Resolves to the record of a response. Whether or not the key exists, it first passes
+ * the withheld records to `onSearched`.
+ */
+export async function awaitFoundRecord(
+  pendingResponse: Promise<GetResponse>,
+  onSearched: (withheld: Withheld) => void,
+): Promise<FoundRecord> {
+  const response = await pendingResponse.catch((error) => {
+    if (isProglogError(error) && error.details.kind === "unknown_key") {
+      onSearched({
+        count: Number(error.details["withheld_count"] ?? 0),
+        endOffset: Number(error.details["withheld_end_offset"] ?? 0),
+      });
+    }
+    throw error;
+  });
+  const { count = 0, endOffset = 0 } = response.withheld ?? {};
+  onSearched({ count: Number(count), endOffset: Number(endOffset) });
+  return toFoundRecord(response);
+}
+
+function toFoundRecord(
   { record, appendTimeMs, location }: GetResponse,
 ): FoundRecord {
   if (record === undefined) {

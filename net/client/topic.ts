@@ -258,15 +258,26 @@ export class TopicClient {
     key: Bytes,
     options: Omit<GetOptions, "log"> = {},
   ): Promise<TopicRecord> {
-    const checks = { consistency: GET_CHECKS.consistency };
-    const { consistency = "linearizable" } = readOptions(options, checks, {
-      call: "topic.get()",
-    });
+    const checks = {
+      consistency: GET_CHECKS.consistency,
+      onWithheld: GET_CHECKS.onWithheld,
+    };
+    const { consistency = "linearizable", onWithheld } = readOptions(
+      options,
+      checks,
+      {
+        call: "topic.get()",
+      },
+    );
     const { client, topic: log } = this.#deps;
     // Older agents search only partition 0, and do not name it. `describe` fails there.
     const checkVersion = (): Promise<unknown> => client.topics.describe(log);
     try {
-      const record = await client.get(key, { log, consistency });
+      const record = await client.get(key, {
+        log,
+        consistency,
+        ...(onWithheld && { onWithheld }),
+      });
       if (record.partition === undefined) await checkVersion();
       return { partition: 0, ...record };
     } catch (error) {

@@ -49,7 +49,12 @@ export interface TopicRecord extends LogRecord {
 export interface TopicRange extends
   Pick<
     ConsumeRange,
-    "start" | "follow" | "reconnectTimeoutMs" | "consistency" | "signal"
+    | "start"
+    | "follow"
+    | "reconnectTimeoutMs"
+    | "consistency"
+    | "onWithheld"
+    | "signal"
   > {
   /**
    * The argument of `start`: an offset in every partition for "offset", a number of
@@ -74,6 +79,7 @@ const TOPIC_RANGE_CHECKS = {
   follow: RANGE_CHECKS.follow,
   reconnectTimeoutMs: RANGE_CHECKS.reconnectTimeoutMs,
   consistency: RANGE_CHECKS.consistency,
+  onWithheld: RANGE_CHECKS.onWithheld,
   signal: RANGE_CHECKS.signal,
   offsets: optional(listOf(checkPartitionOffset)),
   partitions: optional(checkPartitions),
@@ -148,9 +154,13 @@ export async function* readTopic(
   const fetcher = new Fetcher(deps, range);
   let page = await fetcher.fetch({});
   if (page !== undefined) range.onStart?.();
+  const withheldCount = page?.withheldCount ?? 0;
   while (page !== undefined) {
     if (page.batches.length > 0) yield page.batches;
-    if (page.isAtEnd && !range.follow) return;
+    if (page.isAtEnd && !range.follow) {
+      if (withheldCount > 0) range.onWithheld?.(withheldCount);
+      return;
+    }
     // The first request has already waited for the consistency level.
     page = await fetcher.fetch({
       position: page.position,

@@ -15,6 +15,7 @@ import { readOptions } from "../os/options.ts";
 import { Transactions } from "../rpc/gen/proglog/v1/transactions_pb.ts";
 import { methodPath } from "../rpc/protobuf.ts";
 import { TRANSACT_CODEC } from "../rpc/transact_messages.ts";
+import type { IncompleteReads } from "./incomplete_reads.ts";
 import {
   createRecordTransform,
   RECORD_OPTION_CHECKS,
@@ -136,12 +137,18 @@ const checkTransaction = strictObject({
  */
 export async function transact(
   deps: Omit<WriterDependencies, "topic">,
+  incompleteReads: IncompleteReads,
   transaction: Transaction,
 ): Promise<TransactionResult> {
   const checked = checkTransaction(transaction, "transaction");
-  const appends = (checked.appends ?? []).map((append) => {
+  const appends = (checked.appends ?? []).map((append, position) => {
     const { log = "", topic = "", records: batch = [] } = append;
     const { expectNextOffset, expectLogId = 0 } = append;
+    incompleteReads.checkCondition(
+      log,
+      expectNextOffset,
+      `appends[${position}]`,
+    );
     const records = Array.isArray(batch) && batch.length === 0
       ? EMPTY_BYTES
       : encodeBatch(batch, createRecordTransform(append, deps.clock)).records;

@@ -126,6 +126,11 @@ export interface ConsumeBatch {
   readonly offsetDeltas?: readonly number[];
   /** The offset after the range that the batch covers. Set with `offsetDeltas`. */
   readonly resumeOffset?: number;
+  /**
+   * The number of offsets from `nextOffset` on that an open transaction withholds. Only
+   * the first response of a read without `follow` has it.
+   */
+  readonly withheldCount?: number;
 }
 
 /**
@@ -461,6 +466,12 @@ export function encodeSelection(
   return concatBytes([bytes.subarray(0, end), deltas]);
 }
 
+/** Encodes the field `withheld_count` of a ConsumeResponse, unless it is 0. */
+export function encodeWithheldCount(value: number): Uint8Array {
+  const bytes = new Uint8Array(10);
+  return bytes.subarray(0, writeVarintField(bytes, 0, { field: 18, value }));
+}
+
 /**
  * Encodes a ConsumeResponse in the book's form: one `record` with its offset.
  * The input is the encoded Record message without an offset.
@@ -492,6 +503,7 @@ export function decodeConsumeBatch(bytes: Uint8Array): ConsumeBatch {
   let nextOffset = 0;
   let logId = 0;
   let resumeOffset = 0;
+  let withheldCount = 0;
   const offsetDeltas: number[] = [];
   while (reader.position < bytes.length) {
     const start = reader.position;
@@ -527,6 +539,9 @@ export function decodeConsumeBatch(bytes: Uint8Array): ConsumeBatch {
       case 17 * 8 + WIRE_VARINT:
         resumeOffset = readVarint(reader);
         break;
+      case 18 * 8 + WIRE_VARINT:
+        withheldCount = readVarint(reader);
+        break;
       default:
         skipField(reader, tag);
     }
@@ -539,6 +554,7 @@ export function decodeConsumeBatch(bytes: Uint8Array): ConsumeBatch {
     records: joinRecords(records),
     ...(logId !== 0 && { logId }),
     ...(resumeOffset !== 0 && { offsetDeltas, resumeOffset }),
+    ...(withheldCount !== 0 && { withheldCount }),
   };
 }
 

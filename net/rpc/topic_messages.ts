@@ -69,6 +69,7 @@ const FETCHED = {
   position: 2 * 8 + WIRE_BYTES,
   isAtEnd: 3 * 8 + WIRE_VARINT,
   offsets: 5 * 8 + WIRE_BYTES,
+  withheldCount: 8 * 8 + WIRE_VARINT,
 };
 /** The tag of `partition`, in TopicRecord and PartitionOffset. */
 const TAG_PARTITION = 1 * 8 + WIRE_VARINT;
@@ -96,8 +97,11 @@ export interface TopicBatch {
 }
 
 /** The parts of a FetchFromTopicResponse that the client uses. */
-export interface TopicPage
-  extends Pick<TopicFetchResponse, "position" | "isAtEnd" | "offsets"> {
+export interface TopicPage extends
+  Pick<
+    TopicFetchResponse,
+    "position" | "isAtEnd" | "offsets" | "withheldCount"
+  > {
   readonly batches: TopicBatch[];
 }
 
@@ -256,7 +260,11 @@ export function encodeTopicFetchRequest(
 /** Decodes a FetchFromTopicResponse. Throws `invalid_argument`. */
 export function decodeTopicFetchResponse(bytes: Uint8Array): TopicPage {
   const offsets: PartitionOffset[] = [];
-  const page = { position: "", isAtEnd: false, offsets };
+  const page: Writable<Omit<TopicPage, "batches">> = {
+    position: "",
+    isAtEnd: false,
+    offsets,
+  };
   const records = new ByteWriter();
   const runs: (Writable<Omit<TopicBatch, "records">> & { at: number })[] = [];
   const reader = { bytes, position: 0 };
@@ -281,7 +289,9 @@ export function decodeTopicFetchResponse(bytes: Uint8Array): TopicPage {
       page.position = readText(reader, bytes.length);
     } else if (tag === FETCHED.isAtEnd) page.isAtEnd = readVarint(reader) !== 0;
     else if (tag === FETCHED.offsets) offsets.push(readOffset(reader));
-    else skipField(reader, tag);
+    else if (tag === FETCHED.withheldCount) {
+      page.withheldCount = readVarint(reader);
+    } else skipField(reader, tag);
   }
   const encoded = records.finish();
   const batches = runs.map(({ at, ...run }, index) => (

@@ -184,6 +184,7 @@ export interface TopicFetchResponse {
   readonly position: string;
   readonly isAtEnd: boolean;
   readonly deletedCount: number;
+  readonly withheldCount?: number;
   readonly offsets: readonly PartitionOffset[];
   readonly id: number;
   readonly partitionCount: number;

@@ -129,6 +129,16 @@ export interface GetResponse {
   readonly appendTimeMs: number;
   /** The partition that holds the record, if its topic has several. */
   readonly partition?: number;
+  /** Set if the lookup stopped at an open transaction. */
+  readonly withheld?: Withheld;
+}
+
+/** The records that open transactions withheld from a read. */
+export interface Withheld {
+  /** The number of their offsets, in all partitions that were read. */
+  readonly count: number;
+  /** The offset after them in the log that the request names, or 0 if it has none. */
+  readonly endOffset: number;
 }
 
 /** Records of a log, in offset order and in their stored encoding. */
@@ -162,7 +172,9 @@ export interface FetchResponse {
    */
   readonly batch: RecordBatch;
   /** The offset after the last readable record of the log. */
-  readonly nextOffset: number;
+  readonly stableOffset: number;
+  /** The number of withheld offsets. See ConsumeResponse in log.proto. */
+  readonly withheldCount?: number;
   /** The ID of the log. Undefined for the default log. */
   readonly logId: number | undefined;
   /** Whether the buffer is from `Call.buffers`, to which the adapter must return it. */

@@ -25,6 +25,12 @@ testWith(
       await producer.send({ topic: "orders" }, ["a", "b"]);
       await cluster.run("produce", "--log", "orders", "after");
 
+      for (const view of ["logs", "topics"]) {
+        await page.evaluate(`location.hash = "#${view}/orders"`);
+        await page.getByText("withholds 3 records").waitFor();
+        await page.getByRole("link", { name: "open transaction" }).click();
+        await page.getByLabel("Open transactions").waitFor();
+      }
       const table = page.getByLabel("Open transactions");
       await table.getByRole("row", { name: /root orders .* 3 records/ })
         .waitFor();

@@ -3,6 +3,7 @@
  * or another cluster. An interrupted copy resumes where it stopped. With --follow
  * it runs continuously as a mirror.
  */
+import { formatWithheld } from "../../../core/cluster/log_ends.ts";
 import {
   type AnyCommand,
   Command,
@@ -14,6 +15,7 @@ import {
 import { formatEndpoint } from "../../../core/address.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { findClosestMatch } from "../../../core/text/closest_match.ts";
+import { printWithheldNotice } from "../../shared/withheld.ts";
 import { copyLog, type CopyOptions } from "./copy_log.ts";
 import { copyMatching } from "./copy_matching.ts";
 import { copyTopic } from "./copy_topic.ts";
@@ -180,6 +182,8 @@ interface CopyRun extends CopySides {
 /** The number of copied records, and its display. */
 interface Tally {
   copiedCount: number;
+  /** The number of source offsets that open transactions have withheld. */
+  withheldCount: number;
   progress: Progress;
 }
 
@@ -194,7 +198,11 @@ async function copyBetween(
   await source.client.servers();
   await target.client.servers();
   rejectSelfCopy(source, target);
-  const tally = { copiedCount: 0, progress: new Progress("records") };
+  const tally = {
+    copiedCount: 0,
+    withheldCount: 0,
+    progress: new Progress("records"),
+  };
   const run = {
     ...sides,
     names: { from: readSource(command), to },
@@ -208,9 +216,11 @@ async function copyBetween(
       ? await runPatternCopy(run)
       : await runLogCopy(run);
     const addresses = target.options.addrs.join(", ");
+    const { copiedCount: copied, withheldCount: withheld } = tally;
+    const omission = withheld > 0 ? `; ${formatWithheld(withheld)}` : "";
     return {
-      json: { copied: tally.copiedCount, ...json },
-      text: `${text}; the target is ${target.log} at ${addresses}`,
+      json: { copied, ...(withheld > 0 && { withheld }), ...json },
+      text: `${text}${omission}; the target is ${target.log} at ${addresses}`,
     };
   } finally {
     tally.progress.stop();
@@ -223,10 +233,12 @@ function createCommonOptions(
   tally: Tally,
 ): CommonOptions {
   const clock = createClock();
+  const { follow, timeout } = command.opts();
   let nextRetryMessageMs = 0;
   return {
     start: readStart(command),
-    follow: command.opts().follow,
+    follow,
+    targetWaitMaxMs: follow ? readReconnectTimeoutMs(command) : timeout,
     failsOnOutage: readReconnectTimeoutMs(command) !== Infinity,
     signal,
     clock,
@@ -237,6 +249,10 @@ function createCommonOptions(
       nextRetryMessageMs = clock.monotonicMs() + RETRY_MESSAGE_INTERVAL_MS;
       printNotice(`${message}. Retrying until the cluster is available`);
     },
+    onWithheld: (source, count) => {
+      tally.withheldCount += count;
+      printWithheldNotice(source, count);
+    },
     onCopied: (records, bytes) => {
       tally.copiedCount += records;
       tally.progress.add(records, bytes);
@@ -244,9 +260,8 @@ function createCommonOptions(
   };
 }
 
-async function runTopicCopy(
-  { source, target, names: { from, to }, options, tally }: CopyRun,
-): Promise<Report> {
+async function runTopicCopy(run: CopyRun): Promise<Report> {
+  const { source, target, options, tally } = run;
   const results = await copyTopic({
     ...options,
     source: { client: source.client, topic: source.log },
@@ -258,13 +273,12 @@ async function runTopicCopy(
   const count = formatCount(partitions.length, "partition");
   const text = tally.copiedCount > 0
     ? `Copied ${tally.progress.summary} of ${count}`
-    : `Nothing new: ${to} has all of ${from}, ${count}`;
+    : `${formatNothingCopied(run)}, ${count}`;
   return { json: { partitions }, text };
 }
 
-async function runPatternCopy(
-  { source, target, names: { from, to }, options, tally }: CopyRun,
-): Promise<Report> {
+async function runPatternCopy(run: CopyRun): Promise<Report> {
+  const { source, target, options, tally } = run;
   const results = await copyMatching({ ...options, source, target });
   const logs = results.map(({ next, ...names }) => ({
     ...names,
@@ -272,13 +286,12 @@ async function runPatternCopy(
   }));
   const text = tally.copiedCount > 0
     ? `Copied ${tally.progress.summary} of ${logs.length} logs`
-    : `Nothing new: ${to} has all of ${from}, ${logs.length} logs`;
+    : `${formatNothingCopied(run)}, ${logs.length} logs`;
   return { json: { logs }, text };
 }
 
-async function runLogCopy(
-  { source, target, names: { from, to }, options, tally }: CopyRun,
-): Promise<Report> {
+async function runLogCopy(run: CopyRun): Promise<Report> {
+  const { source, target, names: { from, to }, options, tally } = run;
   const advice = {
     log: source.log,
     command: `proglog copy --topic ${from} --to ${to}`,
@@ -299,8 +312,17 @@ async function runLogCopy(
     }));
   const text = tally.copiedCount > 0
     ? `Copied ${tally.progress.summary}, up to offset ${next - 1}`
-    : `Nothing new: ${to} has all of ${from}`;
+    : formatNothingCopied(run);
   return { json: { next_offset: next }, text };
+}
+
+/** Describes a run that has copied no record. */
+function formatNothingCopied(
+  { names: { from, to }, tally, signal }: CopyRun,
+): string {
+  return tally.withheldCount > 0 || signal.aborted
+    ? `Nothing was copied from ${from}`
+    : `Nothing new: ${to} has all of ${from}`;
 }
 
 /** Returns the value of --offset, or undefined if it is not set. */

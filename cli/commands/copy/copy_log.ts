@@ -3,15 +3,21 @@
  * exactly once (see copy_target.ts). Reading overlaps with writing. A mirror is
  * a copy that keeps following its source.
  */
+import {
+  countWithheld,
+  type LogEnds,
+  toLogEnds,
+} from "../../../core/cluster/log_ends.ts";
 import type { Clock } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { sleep } from "../../../core/timing/time.ts";
 import type {
   ConsumeBatch,
   CursorPosition,
   LogInfo,
 } from "../../../net/client/mod.ts";
 import { type CopySide, describeSameLog } from "./copy_side.ts";
-import type { CopyTarget } from "./copy_target.ts";
+import { type CopyTarget, isWithheldError } from "./copy_target.ts";
 import { openTarget, type TargetOrigin } from "./open_target.ts";
 import { isCopyOf, readRecord } from "./same_offsets.ts";
 import { isTransient, type OutageOptions, retryOutages } from "./outages.ts";
@@ -41,6 +47,10 @@ export interface CopyOptions extends OutageOptions {
   /** Called once, when the offset at which the copy starts is known. */
   readonly onBegin: (range: CopyRange) => void;
   readonly onCopied: (count: number, bytes: number) => void;
+  /** Called at the end with the number of source offsets that were withheld, if any. */
+  readonly onWithheld?: (source: string, count: number) => void;
+  /** How long an append waits for an open transaction in the target. The default is no limit. */
+  readonly targetWaitMaxMs?: number;
   /** Called with a warning for the user, such as one about lost records. */
   readonly onWarning?: (message: string) => void;
 }
@@ -49,7 +59,7 @@ export interface CopyOptions extends OutageOptions {
 export interface CopyRange {
   /** The first source offset that is not yet copied. */
   readonly next: number;
-  /** The end offset of the source when the copy began. */
+  /** The stable offset of the source when the copy began. */
   readonly end: number;
   /** The number of records that were deleted before they were copied. */
   readonly lostCount: number;
@@ -67,6 +77,8 @@ const APPEND_BYTES_TARGET = 512 * 1024;
 const LINGER_MS = 2;
 /** How often a busy copy saves its position in a label of the target log. */
 const SAVE_INTERVAL_MS = 60_000;
+/** The delay between attempts while a transaction is open in the target. */
+const TARGET_RETRY_MS = 100;
 /** The default interval between idle checks. */
 export const IDLE_CHECK_INTERVAL_MS = 5_000;
 
@@ -83,6 +95,10 @@ export async function copyLog(options: CopyOptions): Promise<number> {
       ? clusterReplacedError(error)
       : error;
   }
+  const { withheldCount } = copy;
+  if (withheldCount > 0) {
+    options.onWithheld?.(options.source.log, withheldCount);
+  }
   return copy.nextSourceOffset;
 }
 
@@ -91,7 +107,10 @@ export class LogCopy {
   readonly #options: CopyOptions;
   #sourceLogId: number | undefined;
   #target: CopyTarget | undefined;
+  /** The ends of the source when reading started or, for a mirror, at its last check. */
+  #sourceEnds: LogEnds = { stableOffset: 0, endOffset: 0 };
   #hasBegun = false;
+  #hasReportedWait = false;
   /** Whether an attempt has failed, so that its last append may have succeeded. */
   #isPositionStale = false;
 
@@ -102,6 +121,11 @@ export class LogCopy {
   /** The first source offset that is not copied. */
   get nextSourceOffset(): number {
     return this.#target?.nextSourceOffset ?? 0;
+  }
+
+  /** The number of source offsets that are not copied because they were withheld. */
+  get withheldCount(): number {
+    return countWithheld(this.#sourceEnds, this.nextSourceOffset);
   }
 
   /**
@@ -157,6 +181,7 @@ export class LogCopy {
       ? await source.client.logs.describe(source.log)
       : await describeSameLog(source, { role: "source", id });
     this.#sourceLogId = info.id;
+    if (this.#options.follow) this.#sourceEnds = toLogEnds(info);
     return info;
   }
 
@@ -164,10 +189,11 @@ export class LogCopy {
   async #checkRange(target: CopyTarget): Promise<void> {
     const { source: { log }, onBegin, onWarning } = this.#options;
     const info = await this.#describeSource();
-    const { lowestOffset, nextOffset } = info;
+    const { lowestOffset } = info;
+    const { stableOffset, endOffset } = this.#sourceEnds = toLogEnds(info);
     if (target.keepsOffsets) await this.#checkLastRecord(target, info);
-    if (target.nextSourceOffset > nextOffset) {
-      throw sourceTooShortError(log, target.nextSourceOffset, nextOffset);
+    if (target.nextSourceOffset > endOffset) {
+      throw sourceTooShortError(log, target.nextSourceOffset, endOffset);
     }
     const lostCount = Math.max(lowestOffset - target.nextSourceOffset, 0);
     if (lostCount > 0) {
@@ -179,22 +205,27 @@ export class LogCopy {
     }
     if (this.#hasBegun) return;
     this.#hasBegun = true;
-    onBegin({ next: target.nextSourceOffset, end: nextOffset, lostCount });
+    const next = target.nextSourceOffset;
+    onBegin({ next, end: Math.max(stableOffset, next), lostCount });
   }
 
   /**
    * Verifies that the last record of a target that keeps offsets came from the
    * source. A record of another writer would hide the source's record at the
-   * same offset. The check passes if the source no longer has that record.
+   * same offset, even if it is open or aborted. The check passes if the source no
+   * longer has that record.
    */
   async #checkLastRecord(target: CopyTarget, info: LogInfo): Promise<void> {
     const options = this.#options;
     const offset = target.endOffset - 1;
     const copy = await target.readLastRecord();
-    if (copy === undefined) return;
+    if (copy === undefined && !await target.hasLastOffset()) return;
     const original = await readRecord({ ...options.source, info }, offset);
     const isCopy = original === undefined
-      ? offset < info.nextOffset
+      ? offset < toLogEnds(info).stableOffset
+      // Compaction may have removed a tombstone from the target.
+      : copy === undefined
+      ? original.tombstone
       : isCopyOf(copy, original);
     if (isCopy) return;
     throw new ProglogError(
@@ -244,9 +275,8 @@ export class LogCopy {
         // original source log when the records were read.
         await this.#checkLogIds(target);
         if (group.length > 0) {
-          if (await target.append(group) === "position_changed") {
-            return "position_changed";
-          }
+          const result = await this.#append(target, group);
+          if (result !== "appended") return result;
           options.onCopied(countRecords(group), countBytes(group));
           if (clock.monotonicMs() >= untilMs) return "paused";
           if (clock.monotonicMs() - lastSavedMs < SAVE_INTERVAL_MS) continue;
@@ -257,6 +287,39 @@ export class LogCopy {
       return "end";
     } finally {
       readController.abort();
+    }
+  }
+
+  /**
+   * Appends batches, and retries while a transaction is open in the target. Returns
+   * "end" if the copy is stopped first.
+   */
+  async #append(
+    target: CopyTarget,
+    batches: readonly ConsumeBatch[],
+  ): Promise<"appended" | TransferEnd> {
+    const options = this.#options;
+    const { clock, scheduler, signal, targetWaitMaxMs = Infinity } = options;
+    const deadlineMs = clock.monotonicMs() + targetWaitMaxMs;
+    for (;;) {
+      try {
+        return await target.append(batches, signal);
+      } catch (error) {
+        if (signal.aborted && error === signal.reason) return "end";
+        if (!isWithheldError(error) || clock.monotonicMs() >= deadlineMs) {
+          throw error;
+        }
+      }
+      if (!this.#hasReportedWait) {
+        options.onWarning?.(
+          `waiting for an open transaction in ${options.target.log}`,
+        );
+      }
+      this.#hasReportedWait = true;
+      await sleep(scheduler, TARGET_RETRY_MS, signal);
+      if (signal.aborted) return "end";
+      // The name may refer to another log by now.
+      await target.describe();
     }
   }
 

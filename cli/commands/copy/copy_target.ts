@@ -11,6 +11,11 @@
  * Invariant: below `#endOffset`, the target contains exactly the source records
  * below `#nextSourceOffset`.
  */
+import {
+  countWithheld,
+  formatWithheld,
+  toLogEnds,
+} from "../../../core/cluster/log_ends.ts";
 import { LOG_SETTINGS } from "../../../core/cluster/setting_table.ts";
 import {
   isProglogError,
@@ -167,6 +172,15 @@ export class CopyTarget {
   }
 
   /**
+   * Reports whether the offset before `endOffset` is still the last of the target, and
+   * is not trimmed. If so, no later record can have superseded it.
+   */
+  async hasLastOffset(): Promise<boolean> {
+    const { lowestOffset, nextOffset } = await this.describe();
+    return nextOffset === this.#endOffset && lowestOffset < nextOffset;
+  }
+
+  /**
    * Reads the position from the target again. Throws `not_found` if the records
    * that may have held the latest checkpoint were deleted.
    */
@@ -184,9 +198,12 @@ export class CopyTarget {
   /**
    * Appends batches. Returns "position_changed" if a concurrent copy has
    * advanced the position, so that the caller must read from there instead.
+   * Throws `conflict` with the kind "withheld" while a transaction is open in the
+   * target, and the reason of `signal` if it aborts between two attempts.
    */
   async append(
     batches: readonly ConsumeBatch[],
+    signal?: AbortSignal,
   ): Promise<"appended" | "position_changed"> {
     if (this.keepsOffsets) return await this.#appendAtSameOffsets(batches);
     const { client, log } = this.#target;
@@ -217,6 +234,7 @@ export class CopyTarget {
         }
         const isOutcomeUnknown = outcomeOf(error) === "unknown";
         if (!isOutcomeUnknown && error.code !== "conflict") throw error;
+        if (isWithheldError(error)) throw error;
         if (
           isOutcomeUnknown && ++unknownOutcomeCount === UNKNOWN_OUTCOMES_MAX
         ) throw error;
@@ -224,11 +242,24 @@ export class CopyTarget {
       await this.#findPosition();
       if (this.#nextSourceOffset === nextOffset) return "appended";
       if (this.#nextSourceOffset !== previousNext) return "position_changed";
+      signal?.throwIfAborted();
+      if (this.#endOffset === expectNextOffset) await this.#checkReadable();
     }
     if (!hasCheckpoint || this.#streamEnd !== undefined) {
       await this.savePosition();
     }
     return "appended";
+  }
+
+  /** Throws `conflict` if the target has withheld records, which may hold a checkpoint. */
+  async #checkReadable(): Promise<void> {
+    const count = countWithheld(toLogEnds(await this.describe()));
+    if (count === 0) return;
+    throw new ProglogError(
+      "conflict",
+      `Cannot append to ${this.#target.log}: ${formatWithheld(count)}`,
+      { details: { kind: "withheld" } },
+    );
   }
 
   /**
@@ -260,7 +291,7 @@ export class CopyTarget {
         const isRetriable = error.code === "conflict" ||
           (outcomeOf(error) === "unknown" &&
             ++unknownOutcomeCount < UNKNOWN_OUTCOMES_MAX);
-        if (!isRetriable) throw error;
+        if (!isRetriable || isWithheldError(error)) throw error;
         await this.#findPosition();
         if (this.#endOffset !== expectNextOffset) return "position_changed";
       }
@@ -299,19 +330,22 @@ export class CopyTarget {
    * Returns "lost" if there is none and some of those records were deleted.
    */
   async #findPosition(): Promise<"found" | "none" | "lost"> {
-    const { lowestOffset, nextOffset } = await this.describe();
+    const info = await this.describe();
+    const { lowestOffset } = info;
+    const ends = toLogEnds(info);
     if (this.keepsOffsets) {
-      this.#endOffset = nextOffset;
-      this.#nextSourceOffset = Math.max(this.#nextSourceOffset, nextOffset);
+      this.#endOffset = ends.endOffset;
+      this.#nextSourceOffset = Math.max(this.#nextSourceOffset, ends.endOffset);
       return "found";
     }
     const isTrimmed = lowestOffset > this.#endOffset;
     const searchStart = Math.max(this.#endOffset, lowestOffset);
     for (let count = 1;; count *= SEARCH_WINDOW_GROWTH) {
-      const start = Math.max(searchStart, nextOffset - count);
-      const { nextSourceOffset, endOffset } = await this.#scanFrom(start);
+      const start = Math.max(searchStart, ends.stableOffset - count);
+      const { nextSourceOffset, scannedOffset } = await this.#scanFrom(start);
       if (nextSourceOffset === undefined && start > searchStart) continue;
-      this.#endOffset = endOffset;
+      // The target may end with aborted records, or may have grown during the scan.
+      this.#endOffset = Math.max(ends.stableOffset, scannedOffset);
       this.#nextSourceOffset = nextSourceOffset ?? this.#nextSourceOffset;
       if (nextSourceOffset !== undefined) return "found";
       return isTrimmed ? "lost" : "none";
@@ -319,21 +353,26 @@ export class CopyTarget {
   }
 
   /**
-   * Reads the target from `start`, and returns its end offset and the source
-   * offset in the last checkpoint.
+   * Reads the target from `start`, and returns the offset after the last batch and
+   * the source offset in the last checkpoint.
    */
   async #scanFrom(start: number) {
     const { client, log } = this.#target;
-    let endOffset = start;
+    let scannedOffset = start;
     let nextSourceOffset: number | undefined;
     const range = { log, offset: start, consistency: "linearizable" } as const;
     for await (const batch of client.consume(range)) {
-      endOffset = offsetAfter(batch);
+      scannedOffset = offsetAfter(batch);
       nextSourceOffset = findCheckpoint(batch.records, this.#sourceId) ??
         nextSourceOffset;
     }
-    return { endOffset, nextSourceOffset };
+    return { scannedOffset, nextSourceOffset };
   }
+}
+
+/** Reports whether an append has failed because of an open transaction in its log. */
+export function isWithheldError(error: unknown): boolean {
+  return isProglogError(error, "conflict") && error.details.kind === "withheld";
 }
 
 function lostPositionError(log: string, label: string): ProglogError {

@@ -4,6 +4,11 @@
  * reads only the partitions that have changed. Its memory and its streams are
  * therefore bounded by `CONCURRENCY`, not by the number of partitions.
  */
+import {
+  countWithheld,
+  type LogEnds,
+  toLogEnds,
+} from "../../../core/cluster/log_ends.ts";
 import { partitionLogName } from "../../../core/cluster/topic_rules.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { forEachConcurrently } from "../../../core/timing/concurrency.ts";
@@ -62,6 +67,10 @@ export async function copyTopic(
       ? clusterReplacedError(error)
       : error;
   }
+  const { withheldCount } = copy;
+  if (withheldCount > 0) {
+    options.onWithheld?.(options.source.topic, withheldCount);
+  }
   return copy.positions;
 }
 
@@ -69,13 +78,13 @@ export async function copyTopic(
 interface Partition {
   readonly index: number;
   readonly copy: LogCopy;
-  /** The end of the readable records of the source at the latest poll. */
-  endOffset: number;
+  /** The ends of the source at the latest poll. */
+  ends: LogEnds;
   /**
-   * The value of `endOffset` when the partition was last read to its end. The
+   * The stable offset when the partition was last read to its end. The
    * position can be lower, if compaction has removed the last records.
    */
-  copiedEndOffset: number | undefined;
+  copiedStableOffset: number | undefined;
   /** When to save the position, on the monotonic clock; Infinity if it is saved. */
   saveAtMs: number;
 }
@@ -91,6 +100,14 @@ class TopicCopy {
 
   constructor(options: CopyTopicOptions) {
     this.#options = options;
+  }
+
+  /** The number of source offsets that are not copied because they were withheld. */
+  get withheldCount(): number {
+    return this.#partitions.reduce(
+      (sum, { ends, copy }) => sum + countWithheld(ends, copy.nextSourceOffset),
+      0,
+    );
   }
 
   get positions(): CopiedPartition[] {
@@ -137,11 +154,10 @@ class TopicCopy {
     );
     const { partitionCount } = source;
     await growTarget(target, { id: this.#target.id, partitionCount });
-    for (
-      const { partition: index, nextOffset, stableOffset } of source.partitions
-    ) {
+    for (const info of source.partitions) {
+      const index = info.partition;
       const partition = this.#partitions[index] ??= this.#newPartition(index);
-      partition.endOffset = stableOffset ?? nextOffset;
+      partition.ends = toLogEnds(info);
     }
     if (!this.#hasStarted) await this.#storeStart(source);
     this.#hasStarted = true;
@@ -175,7 +191,10 @@ class TopicCopy {
       follow: false,
       onBegin: () => undefined,
     });
-    const progress = { endOffset: 0, copiedEndOffset: undefined };
+    const progress = {
+      ends: { stableOffset: 0, endOffset: 0 },
+      copiedStableOffset: undefined,
+    };
     return { index, copy, ...progress, saveAtMs: Infinity };
   }
 
@@ -199,11 +218,11 @@ class TopicCopy {
 
   async #catchUp(partition: Partition): Promise<void> {
     const { follow, clock, signal } = this.#options;
-    const { copy, endOffset } = partition;
+    const { copy, ends } = partition;
     const untilMs = follow ? clock.monotonicMs() + TURN_MS : Infinity;
     const result = await copy.catchUp(untilMs);
     if (result === "end" && !signal.aborted) {
-      partition.copiedEndOffset = endOffset;
+      partition.copiedStableOffset = ends.stableOffset;
     }
     if (!follow) return await copy.savePosition();
     const saveAtMs = clock.monotonicMs() + SAVE_DELAY_MS;
@@ -230,6 +249,6 @@ class TopicCopy {
   }
 }
 
-function isBehind({ endOffset, copiedEndOffset }: Partition): boolean {
-  return endOffset !== copiedEndOffset;
+function isBehind({ ends, copiedStableOffset }: Partition): boolean {
+  return ends.stableOffset !== copiedStableOffset;
 }

@@ -5,7 +5,6 @@ import {
 } from "../../../core/cluster/setting_rules.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { LOG_LABELS_MAX } from "../../../core/limits.ts";
-import { recordOffset } from "../../../core/log/batch_offsets.ts";
 import type { CursorPosition, LogInfo } from "../../../net/client/mod.ts";
 import { type CopySide, type DescribedSide, findLog } from "./copy_side.ts";
 import { CopyTarget, readPositions } from "./copy_target.ts";
@@ -145,8 +144,21 @@ async function resolveStart(
   start: CursorPosition | undefined,
 ): Promise<number> {
   if (start === undefined) return info.lowestOffset;
-  for await (const batch of client.consume({ ...start, log })) {
-    return recordOffset(batch, 0);
-  }
-  return info.nextOffset;
+  const stop = new AbortController();
+  let startOffset = info.lowestOffset;
+  // With `follow`, the agent reports the start even if no record can be read there.
+  const batches = client.consume({
+    ...start,
+    log,
+    follow: true,
+    consistency: "linearizable",
+    signal: stop.signal,
+    onStart: (offset) => {
+      startOffset = offset;
+      stop.abort();
+    },
+  });
+  await batches.next();
+  await batches.return();
+  return startOffset;
 }

@@ -19,6 +19,7 @@ import type {
   TopicClient,
 } from "../../../net/client/mod.ts";
 import { withClient } from "../../shared/connection.ts";
+import { printWithheldNotice } from "../../shared/withheld.ts";
 import { consumeFromCursor, parseAckEvery } from "./consume_cursor.ts";
 import {
   addClientOptions,
@@ -110,7 +111,7 @@ function declareConsumeCommand() {
     .addOption(
       new Option(
         "--consistency <level>",
-        "local (any server, may lag), linearizable (every acknowledged record), or leader (the same, from the leader)",
+        "local (any server, may lag), linearizable (every acknowledged record, up to an open transaction), or leader (the same, from the leader)",
       ).choices(["local", "leader", "linearizable"]).default("linearizable"),
     )
     .addOption(
@@ -244,6 +245,7 @@ async function consume(command: ConsumeCommand): Promise<void> {
       consistency,
       reconnectTimeoutMs,
       signal: stop.signal,
+      onWithheld: (count: number) => printWithheldNotice(topic ?? log, count),
     };
     const task = { options, range, printer: createPrinter(command), progress };
     await withClient(

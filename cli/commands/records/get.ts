@@ -11,6 +11,7 @@ import {
 } from "../../options/options.ts";
 import { topicOption } from "../../options/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
+import { printWithheldNotice } from "../../shared/withheld.ts";
 import { writeJsonLines, writeOut } from "../../terminal/output.ts";
 import { recordToJson } from "./record_json.ts";
 import { SAFE_LINES } from "./record_table.ts";
@@ -33,7 +34,7 @@ export function getCommand(): AnyCommand {
     .addOption(
       new Option(
         "--consistency <level>",
-        "local (any server, may lag), linearizable (every acknowledged record), or leader (the same, from the leader)",
+        "local (any server, may lag), linearizable (every acknowledged record, up to an open transaction), or leader (the same, from the leader)",
       ).choices(["local", "leader", "linearizable"]).default("linearizable"),
     )
     .addOption(
@@ -54,12 +55,14 @@ export function getCommand(): AnyCommand {
       const key = keyBase64 ? tryDecodeBase64(text) : utf8.encode(text);
       if (key === undefined) return cmd.error("the key is not valid base64");
       const options = readClientOptions(cmd);
+      const onWithheld = (count: number): void =>
+        printWithheldNotice(topic ?? log, count);
       const record = await withClient(
         options,
         (client): Promise<LogRecord> =>
           topic === undefined
-            ? client.get(key, { log, consistency })
-            : client.topic(topic).get(key, { consistency }),
+            ? client.get(key, { log, consistency, onWithheld })
+            : client.topic(topic).get(key, { consistency, onWithheld }),
       );
       if (options.json) writeJsonLines(`${recordToJson(record)}\n`);
       else writeOut(raw ? record.value : formatLine(record));

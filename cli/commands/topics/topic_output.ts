@@ -1,4 +1,5 @@
 /** Formats topics as text and JSON. */
+import { countWithheld, toLogEnds } from "../../../core/cluster/log_ends.ts";
 import { formatDuration, formatSize } from "../../../core/text/units.ts";
 import type {
   PartitionInfo,
@@ -38,17 +39,39 @@ export function formatTopicDetails(
   { nowMs, width }: View,
 ): string[] {
   const { name, partitionCount, recordCount, sizeBytes } = topic;
+  const withheldCount = topic.partitions.reduce(
+    (sum, partition) => sum + countWithheld(toLogEnds(partition)),
+    0,
+  );
+  const ifWithheld = (cell: string): string[] =>
+    withheldCount > 0 ? [cell] : [];
   const summary = formatTable([
     ["topic", name],
     ["partitions", `${partitionCount}`],
     ["records", `${formatCount(topic, recordCount)}, ${formatSize(sizeBytes)}`],
+    ...(withheldCount > 0
+      ? [[
+        "withheld",
+        `${withheldCount} (reads stop at STABLE until a transaction ends)`,
+      ]]
+      : []),
   ]);
   const partitions = formatTable([
-    ["PARTITION", "LOG", "LOWEST", "NEXT", "RECORDS", "SIZE", "LAST RECORD"],
+    [
+      "PARTITION",
+      "LOG",
+      "LOWEST",
+      ...ifWithheld("STABLE"),
+      "NEXT",
+      "RECORDS",
+      "SIZE",
+      "LAST RECORD",
+    ],
     ...topic.partitions.map((partition) => [
       `${partition.partition}`,
       partition.log,
       `${partition.lowestOffset}`,
+      ...ifWithheld(`${toLogEnds(partition).stableOffset}`),
       `${partition.nextOffset}`,
       formatCount(topic, partition.nextOffset - partition.lowestOffset),
       formatSize(partition.sizeBytes),
@@ -107,6 +130,8 @@ export function partitionToJson(info: PartitionInfo): Record<string, unknown> {
     log_id: info.logId,
     lowest_offset: info.lowestOffset,
     next_offset: info.nextOffset,
+    ...(info.stableOffset !== undefined &&
+      { stable_offset: info.stableOffset }),
     size_bytes: info.sizeBytes,
     appended_ms: info.appendedMs ?? null,
   };

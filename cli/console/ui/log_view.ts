@@ -11,6 +11,7 @@ import { ProduceDialog } from "./produce_dialog.ts";
 import { countDeadLetters, formatQueueLink, useQueues } from "./queue_list.ts";
 import { Records } from "./records.ts";
 import { RetentionDialog } from "./retention.ts";
+import { renderWithheldNotice } from "./transaction_table.ts";
 import {
   getInputValue,
   html,
@@ -42,6 +43,9 @@ export function LogView({ name, defaults }: ViewProps) {
     POLL_INTERVAL_MS,
     [name, dialogKind],
   );
+  const withheldCount = log?.stableOffset === undefined
+    ? 0
+    : Number(log.nextOffset) - Number(log.stableOffset);
   return html`
     <div class="head">
       <div>
@@ -62,6 +66,7 @@ export function LogView({ name, defaults }: ViewProps) {
     </div>
     ${renderFailure(failure)}
     ${log !== undefined && renderPartitionNotice(log)}
+    ${renderWithheldNotice(withheldCount)}
     ${name.endsWith(".dead") && html`<${DeadLetterLinks} log=${name} />`}
     <${Records} key=${name} kind="log" name=${name} />
     ${dialogKind !== undefined && log !== undefined && html`

@@ -16,6 +16,7 @@ import {
   DeleteTopicDialog,
   GrowTopicDialog,
 } from "./topic_dialogs.ts";
+import { renderWithheldNotice } from "./transaction_table.ts";
 import { html, isReadOnly, renderPollStatus, renderTitle } from "./view.ts";
 
 const POLL_INTERVAL_MS = 3_000;
@@ -69,6 +70,7 @@ export function TopicView({ name, tab = "records", defaults }: Props) {
       `}
     </div>
     ${renderPollStatus({ data: state, failure })}
+    ${renderWithheldNotice(Number(state?.topic.withheldCount ?? 0))}
     ${state && renderTabs({ name, tab })}
     ${state && renderTab(state, { tab, defaults, open })}
     ${state && dialogKind && html`

@@ -4,7 +4,7 @@ import { formatSubject } from "../../shared/table_usage.ts";
 import { formatNames } from "../../text/names.ts";
 import { call } from "./api.ts";
 import { ChangeDialog } from "./change_dialog.ts";
-import { formatDuration } from "./format.ts";
+import { formatDuration, pluralize } from "./format.ts";
 import type { Transaction } from "./messages.ts";
 import { usePolling } from "./polling.ts";
 import { type Column, renderHiddenHeading, renderTable } from "./table.ts";
@@ -81,4 +81,14 @@ function renderDialog({ id, openedIndex }: Transaction, onClose: () => void) {
     request: { id, openedIndex },
   };
   return html`<${ChangeDialog} ...${change} onClose=${onClose} />`;
+}
+
+/** Renders a notice if an open transaction withholds records of a log or a topic. */
+export function renderWithheldNotice(count: number) {
+  if (count === 0) return undefined;
+  const records = pluralize(count, "record");
+  return html`
+    <p
+      class="notice">An <a href="#cluster">open transaction</a> withholds ${records}.</p>
+  `;
 }

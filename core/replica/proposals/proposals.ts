@@ -4,6 +4,7 @@
  * batches while the disk is busy. Each batch or command becomes one entry, and
  * its proposals complete when that entry's outcome is known.
  */
+import { checkConditionReadable } from "../../cluster/log_ends.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { assert } from "../../assert.ts";
 import {
@@ -18,6 +19,7 @@ import { tryDecodeTopicCommand } from "../../cluster/topic_commands.ts";
 import { mayEndTransaction } from "../../cluster/transactions/commands.ts";
 import type { Accepted, Proposal } from "../../cluster/proposal.ts";
 import type { Command, CommandResult } from "../../cluster/replicated_state.ts";
+import { TRANSACTIONS } from "../../cluster/transactions/commands.ts";
 import { ProglogError } from "../../errors.ts";
 import { Histogram } from "../../histogram.ts";
 import {
@@ -230,9 +232,11 @@ export class Proposals {
     // A new leader may not have applied a rename yet, so the name may have
     // resolved to the wrong log. Its state is current once it has applied an
     // entry of its own term. The default log cannot be renamed, but an atomic
-    // write may have reserved its next offsets.
+    // write may have reserved its next offsets, and a condition depends on the
+    // open transactions.
     const isCurrent = pendingEntries.applied.term === term ||
       (logId === DEFAULT_LOG_ID && !atomicWrites.isInUse &&
+        !this.#dependsOnTransactions(proposal) &&
         !pendingEntries.hasCommand(ATOMIC_WRITES));
     if (!isCurrent) return notLeaderError(undefined);
     if (logs.nextOffset(logId) === undefined) {
@@ -245,6 +249,14 @@ export class Proposals {
     }
     return this.#checkSkip(proposal, logId) ??
       pendingEntries.ends.checkAppend(logId);
+  }
+
+  /** Reports whether a Kafka transaction may make the condition of a proposal fail. */
+  #dependsOnTransactions({ expectedOffset }: Proposal): boolean {
+    const { sections, pendingEntries } = this.#parts;
+    return expectedOffset !== undefined &&
+      (sections.transactions.isInUse ||
+        pendingEntries.hasCommand(TRANSACTIONS));
   }
 
   /** Returns an error if a proposal skips offsets and is not allowed to. */
@@ -297,27 +309,35 @@ export class Proposals {
 
   /**
    * Checks a proposal for duplicates. Rejects it if it skips a sequence number
-   * or its expected offset is not the end of the log.
+   * or its expected offset is not the readable end of the log.
    */
   #checkSequenceAndOffset(
     proposal: Proposal,
     logId: LogId,
   ): ProducerCheckResult {
-    const { expectedOffset } = proposal;
-    const { pendingEntries } = this.#parts;
+    const { expectedOffset, hasReadWithheld } = proposal;
+    const { pendingEntries, sections } = this.#parts;
     const checkResult = this.#checkSequence(proposal, logId);
     if (expectedOffset === undefined || checkResult.kind !== "new") {
       return checkResult;
     }
-    const nextOffset = this.#queue.listByLog(logId).reduce(
+    const endOffset = this.#queue.listByLog(logId).reduce(
       (sum, { skipCount, recordCount }) => sum + skipCount + recordCount,
       pendingEntries.nextOffset(logId) as number,
     );
-    if (expectedOffset === nextOffset) return checkResult;
+    if (expectedOffset === endOffset) {
+      if (hasReadWithheld) return checkResult;
+      const stableOffset = sections.transactions.getFirstOpenOffset(logId);
+      const reason = checkConditionReadable(
+        { stableOffset, endOffset },
+        expectedOffset,
+      );
+      return reason === undefined ? checkResult : { kind: "rejected", reason };
+    }
     const reason = new ProglogError(
       "conflict",
-      `Cannot append at offset ${expectedOffset}: the next offset is ${nextOffset}`,
-      { details: { next_offset: nextOffset } },
+      `Cannot append at offset ${expectedOffset}: the next offset is ${endOffset}`,
+      { details: { next_offset: endOffset } },
     );
     return { kind: "rejected", reason };
   }

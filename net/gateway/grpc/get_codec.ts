@@ -21,7 +21,7 @@ export function decodeGetRequest(message: Uint8Array): GetRequest {
 
 /** Encodes a GetResponse. */
 export function encodeGetResponse(
-  { record, offset, appendTimeMs, partition }: GetResponse,
+  { record, offset, appendTimeMs, partition, withheld }: GetResponse,
 ): Uint8Array {
   return encode(GetResponseSchema, {
     // A producer may have stored varints that exceed the range of their fields.
@@ -32,6 +32,7 @@ export function encodeGetResponse(
       timestampMs: Math.min(record.timestampMs, Number.MAX_SAFE_INTEGER),
     },
     appendTimeMs,
+    withheld,
     location: partition === undefined
       ? undefined
       : { case: "partition", value: partition },

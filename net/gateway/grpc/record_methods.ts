@@ -3,7 +3,7 @@
  * their stored encoding, and the other fields of a response are written in
  * front of them.
  */
-import { concatBytes } from "../../../core/bytes/bytes.ts";
+import { concatBytes, EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
 import { RecordCursor } from "../../../core/log/record_walk.ts";
 import { PREFIX_SIZE_BYTES } from "../../protocol/grpc/framing.ts";
 import type {
@@ -14,11 +14,7 @@ import type {
 import type { SubscribeEvent } from "../../service/consumers/subscribe.ts";
 import { batchRecords } from "../../service/records/record_batch.ts";
 import type { Service } from "../../service/service.ts";
-import type {
-  FetchRequest,
-  FetchResponse,
-  Selection,
-} from "../../service/types.ts";
+import type { FetchRequest, FetchResponse } from "../../service/types.ts";
 import { SMALL_REQUEST_BYTES_MAX } from "../../rpc/codec.ts";
 import { PRODUCE_CODEC, SUBSCRIBE_CODEC } from "./codecs.ts";
 import { decodeGetRequest, encodeGetResponse } from "./get_codec.ts";
@@ -36,6 +32,7 @@ import {
   encodeConsumeHead,
   encodeConsumeRecord,
   encodeSelection,
+  encodeWithheldCount,
   prependConsumeHead,
 } from "../../rpc/log_messages.ts";
 import { methodPath } from "../../rpc/protobuf.ts";
@@ -84,9 +81,9 @@ function consumeHandler(service: Service): MethodHandler {
       if (request.batchBytesMax === 0) {
         return encodeSingleRecord(response, call);
       }
-      return response.selection === undefined
-        ? response.batch.buffer.subarray(prependFields(response))
-        : encodeSparseBatch(response, response.selection);
+      return hasTrailingFields(response)
+        ? encodeWithTrailingFields(response)
+        : response.batch.buffer.subarray(prependFields(response));
     },
   };
 }
@@ -165,8 +162,8 @@ function sendBatch(
   response: FetchResponse,
   { buffers }: ServerCall,
 ): boolean {
-  if (response.selection !== undefined) {
-    return sink.send(encodeSparseBatch(response, response.selection));
+  if (hasTrailingFields(response)) {
+    return sink.send(encodeWithTrailingFields(response));
   }
   const { buffer } = response.batch;
   const start = prependFields(response);
@@ -176,14 +173,22 @@ function sendBatch(
   return sink.sendWithHeadroom(buffer, start);
 }
 
-function encodeSparseBatch(
-  { batch, nextOffset, logId }: FetchResponse,
-  selection: Selection,
+/** Reports whether a response has fields that do not fit in front of its records. */
+function hasTrailingFields(
+  { selection, withheldCount }: FetchResponse,
+): boolean {
+  return selection !== undefined || withheldCount !== undefined;
+}
+
+function encodeWithTrailingFields(
+  { batch, stableOffset: nextOffset, logId, selection, withheldCount = 0 }:
+    FetchResponse,
 ): Uint8Array {
   return concatBytes([
     encodeConsumeHead({ ...batch, nextOffset, logId }),
     batchRecords(batch),
-    encodeSelection(selection),
+    selection === undefined ? EMPTY_BYTES : encodeSelection(selection),
+    encodeWithheldCount(withheldCount),
   ]);
 }
 
@@ -191,7 +196,9 @@ function encodeSparseBatch(
  * Writes a response's remaining fields in front of its records, and returns the
  * position at which the message starts.
  */
-function prependFields({ batch, nextOffset, logId }: FetchResponse): number {
+function prependFields(
+  { batch, stableOffset: nextOffset, logId }: FetchResponse,
+): number {
   const { buffer, baseOffset, count, appendTimeMs, recordsStart } = batch;
   const fields = {
     baseOffset,
@@ -210,7 +217,7 @@ function prependFields({ batch, nextOffset, logId }: FetchResponse): number {
  * in for JSON calls.
  */
 function encodeSingleRecord(
-  { batch, nextOffset, logId }: FetchResponse,
+  { batch, stableOffset: nextOffset, logId }: FetchResponse,
   call: ServerCall,
 ): Uint8Array {
   const { buffer, recordsStart, baseOffset, appendTimeMs } = batch;

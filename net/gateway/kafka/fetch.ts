@@ -68,12 +68,12 @@ const FORMAT: ResponseFormat<
   PartitionResponse
 > = {
   succeeded: (
-    { parts, epoch, lowestOffset, nextOffset, endOffset, followerId },
+    { parts, epoch, lowestOffset, stableOffset, endOffset, followerId },
     { partitionIndex },
   ) => ({
     partitionIndex,
     highWatermark: endOffset,
-    lastStableOffset: nextOffset,
+    lastStableOffset: stableOffset,
     logStartOffset: lowestOffset,
     preferredReadReplica: followerId,
     records: parts.map((batches) => setLeaderEpoch(batches, epoch)),

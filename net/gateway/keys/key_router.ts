@@ -73,11 +73,14 @@ async function serveLookup(
 
 function sendValue(
   response: HttpResponse,
-  { record, offset, appendTimeMs, partition }: GetResponse,
+  { record, offset, appendTimeMs, partition, withheld }: GetResponse,
 ): void {
   const partitionHeaders: HeaderList = partition === undefined
     ? []
     : [["proglog-partition", `${partition}`]];
+  const withheldHeaders: HeaderList = withheld === undefined
+    ? []
+    : [["proglog-withheld-count", `${withheld.count}`]];
   sendResponse(response, {
     status: 200,
     headers: [
@@ -86,6 +89,7 @@ function sendValue(
       ["proglog-offset", `${offset}`],
       ["proglog-append-time-ms", `${appendTimeMs}`],
       ...partitionHeaders,
+      ...withheldHeaders,
       ...SECURITY_HEADERS,
     ],
     body: record.value,

@@ -37,7 +37,7 @@ export async function findOutcome(
   if (!stream.isClosed) return undefined;
   if (stream.outcome !== undefined) return stream.outcome;
   // The outcome may have been removed together with the closing record.
-  if (stream.lowestOffset >= stream.nextOffset && stream.lowestOffset > 0) {
+  if (stream.lowestOffset >= stream.stableOffset && stream.lowestOffset > 0) {
     return TRUNCATED_OUTCOME;
   }
   const errorName = errorStreamName(name);
@@ -94,7 +94,7 @@ export function computeGracePeriod(
  */
 export async function closeAbandoned(
   { store, name }: StreamRequest,
-  { generation, nextOffset, owner }: StreamInfo,
+  { generation, stableOffset, owner }: StreamInfo,
 ): Promise<StreamOutcome | undefined> {
   const outcome = {
     status: "error",
@@ -107,7 +107,7 @@ export async function closeAbandoned(
       closesStream: true,
       outcome,
       generation,
-      expectNextOffset: nextOffset,
+      expectNextOffset: stableOffset,
     });
     return undefined;
   } catch (error) {
@@ -115,7 +115,7 @@ export async function closeAbandoned(
     // The append was denied before its conditions were checked.
     const stream = await store.find(name, "inspect");
     const isUnchanged = stream?.generation === generation &&
-      stream.nextOffset === nextOffset && !stream.isClosed;
+      stream.stableOffset === stableOffset && !stream.isClosed;
     return isUnchanged ? outcome : undefined;
   }
 }

@@ -158,7 +158,7 @@ async function describeAnswer(
   outcome = stream.lowestOffset > 0
     ? TRUNCATED_OUTCOME
     : await findOutcome(request, stream) ?? outcome;
-  respond(request, { stream, nextOffset: stream.nextOffset, outcome });
+  respond(request, { stream, nextOffset: stream.stableOffset, outcome });
 }
 
 /**
@@ -174,7 +174,9 @@ async function readAnswer(
   let stream = await findAnswer(request);
   const { id, generation } = stream;
   let outcome: StreamOutcome | undefined;
-  if (from === stream.nextOffset && !stream.isClosed) {
+  if (
+    from >= stream.stableOffset && from <= stream.endOffset && !stream.isClosed
+  ) {
     outcome = await waitForWriter(request, stream, liveOptions);
     if (response.isClosed) return;
     stream = await findAnswer(request);
@@ -184,14 +186,14 @@ async function readAnswer(
     // abandoned open answer still expires.
     await store.find(name, "use");
   }
-  if (from < stream.lowestOffset || from > stream.nextOffset) {
+  if (from < stream.lowestOffset || from > stream.endOffset) {
     throw truncatedError();
   }
-  const end = stream.isClosed ? stream.nextOffset : Infinity;
-  const { messages, nextOffset } = from === stream.nextOffset
+  const end = stream.isClosed ? stream.stableOffset : Infinity;
+  const { messages, nextOffset } = from >= stream.stableOffset
     ? { messages: [], nextOffset: from }
     : await store.read(name, { from, end, bytesMax: READ_BYTES_MAX, id });
-  if (nextOffset === stream.nextOffset) {
+  if (nextOffset === stream.stableOffset) {
     outcome = await findOutcome(request, stream) ?? outcome;
   }
   // The outcome is looked up by name, so it could belong to a later generation.
@@ -224,19 +226,19 @@ async function waitForWriter(
   stream: StreamInfo,
   liveOptions: LiveReadOptions,
 ): Promise<StreamOutcome | undefined> {
-  const { nextOffset } = stream;
+  const { stableOffset } = stream;
   const gracePeriod = computeGracePeriod(stream, liveOptions);
   if (gracePeriod?.startsInMs !== 0) {
     const waitMs = Math.min(
       POLL_TIMEOUT_MS,
       gracePeriod?.startsInMs ?? POLL_TIMEOUT_MS,
     );
-    await waitForChange(request, nextOffset, waitMs, liveOptions);
+    await waitForChange(request, stableOffset, waitMs, liveOptions);
     return undefined;
   }
   const waitResult = await waitForChange(
     request,
-    nextOffset,
+    stableOffset,
     gracePeriod.durationMs,
     liveOptions,
   );

@@ -150,18 +150,18 @@ class EventSink implements Sink<FetchResponse> {
     return this.#controller.signal;
   }
 
-  send({ batch, nextOffset }: FetchResponse): boolean {
+  send({ batch, stableOffset }: FetchResponse): boolean {
     const { stream, cursor } = this.#start;
     if (this.#cancelTimer === undefined) this.#startResponse();
-    const isNew = offsetAfter(batch) > stream.nextOffset;
+    const isNew = offsetAfter(batch) > stream.stableOffset;
     const encoded = encodeBatchCached(batch, {
       format: this.#format,
       preceding: this.#preceding,
-      closedOffset: stream.isClosed ? stream.nextOffset : undefined,
+      closedOffset: stream.isClosed ? stream.stableOffset : undefined,
       honorsClosingRecord: stream.isStream && isNew,
     });
     this.#preceding = encoded.lastBytes;
-    const isUpToDate = encoded.isClosed || encoded.nextOffset >= nextOffset;
+    const isUpToDate = encoded.isClosed || encoded.nextOffset >= stableOffset;
     if (encoded.data.length > 0) this.#response.write(encoded.data);
     const control = encodeControlEventCached(encoded, { cursor, isUpToDate });
     const hasCapacity = this.#response.write(control);

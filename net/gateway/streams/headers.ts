@@ -52,7 +52,7 @@ export function formatOffset(offset: number): string {
  */
 export function parseOffset(text: string, stream: StreamInfo): number {
   if (text === "-1") return stream.lowestOffset;
-  if (text === "now") return stream.nextOffset;
+  if (text === "now") return stream.stableOffset;
   if (!/^\d{16}$/.test(text)) {
     throw new HttpError(
       400,

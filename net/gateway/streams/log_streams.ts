@@ -4,6 +4,11 @@
  * stream_writer.ts implements the appends.
  */
 import { equalBytes } from "../../../core/bytes/bytes.ts";
+import {
+  countWithheld,
+  formatWithheld,
+  toLogEnds,
+} from "../../../core/cluster/log_ends.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type {
   Append,
@@ -65,13 +70,13 @@ export class LogStreamStore implements StreamStore {
     if (identity === undefined && !this.#mayView(name)) {
       return await this.#createWithoutLookup(name, settings);
     }
-    const { isNew, labels, nextOffset } = await this.#ensureStream(name, {
+    const { isNew, labels, endOffset } = await this.#ensureStream(name, {
       ...toLabels(settings),
       ...(identity && { [LABELS.firstAppend]: identity }),
     });
     if (identity !== undefined && labels[LABELS.firstAppend] === identity) {
       const from = Number(labels[LABELS.from] ?? 0);
-      await this.#appendFirst(name, firstAppend, { from, nextOffset });
+      await this.#appendFirst(name, firstAppend, { from, endOffset });
     }
     const stream = await this.find(name, "inspect");
     if (stream === undefined) throw deletedError(name);
@@ -120,15 +125,15 @@ export class LogStreamStore implements StreamStore {
       }
       if (log === undefined) {
         if (!await this.#createLog(name, labels)) continue;
-        return { isNew: true, labels, nextOffset: 0 };
+        return { isNew: true, labels, endOffset: 0 };
       }
-      const { nextOffset, settings } = log;
+      const { nextOffset: endOffset, settings } = log;
       if (isStream) {
-        return { isNew: false, labels: settings?.labels ?? {}, nextOffset };
+        return { isNew: false, labels: settings?.labels ?? {}, endOffset };
       }
-      const adopted = { ...labels, [LABELS.from]: `${nextOffset}` };
+      const adopted = { ...labels, [LABELS.from]: `${endOffset}` };
       await this.#setLabels(log, adopted);
-      return { isNew: false, labels: adopted, nextOffset };
+      return { isNew: false, labels: adopted, endOffset };
     }
     throw contendedError(name);
   }
@@ -140,12 +145,12 @@ export class LogStreamStore implements StreamStore {
   async #appendFirst(
     name: string,
     append: Append,
-    { from, nextOffset }: {
+    { from, endOffset }: {
       readonly from: number;
-      readonly nextOffset: number;
+      readonly endOffset: number;
     },
   ): Promise<void> {
-    if (nextOffset === from) {
+    if (endOffset === from) {
       const { kind } = await this.append(name, {
         ...append,
         expectNextOffset: from,
@@ -157,9 +162,18 @@ export class LogStreamStore implements StreamStore {
     const stream = await this.find(name, "inspect");
     // Once the start has been deleted, it cannot be compared.
     if (stream === undefined || stream.lowestOffset > from) return;
+    const withheldCount = countWithheld(stream);
+    if (withheldCount > 0 && stream.stableOffset < from + messages.length) {
+      throw new ProglogError(
+        "unavailable",
+        `Cannot compare the body with the start of "${name}": ${
+          formatWithheld(withheldCount)
+        }`,
+      );
+    }
     const bytesMax = messages.reduce((sum, { length }) => sum + length, 1);
     const stored = await this.read(name, { from, bytesMax, id: stream.id });
-    const isStored = stream.nextOffset >= from + messages.length &&
+    const isStored = stream.stableOffset >= from + messages.length &&
       stored.messages.slice(0, messages.length)
         .every((message, n) => equalBytes(message, messages[n]!));
     if (isStored) return;
@@ -274,7 +288,7 @@ export class LogStreamStore implements StreamStore {
    */
   async #readState(name: string, log: LogInfo): Promise<ClosingState> {
     const cached = this.#cache.readStates.get(name, log.id);
-    const end = log.stableOffset ?? log.nextOffset;
+    const end = toLogEnds(log).stableOffset;
     const state = await readState(
       { ...log, nextOffset: end },
       createRecordReader(this.#calls, name),
@@ -310,7 +324,7 @@ interface EnsuredStream {
   /** Whether the request has created its log. */
   readonly isNew: boolean;
   readonly labels: Readonly<Record<string, string>>;
-  readonly nextOffset: number;
+  readonly endOffset: number;
 }
 
 /** The part of the append state that readers need. */
@@ -344,7 +358,7 @@ function toStreamInfo(
     ttlSeconds: parseNumericLabel(log, LABELS.ttl),
     expiresAt: isRfc3339Time(expiresAt) ? expiresAt : undefined,
     lowestOffset: log.lowestOffset,
-    nextOffset: closedAt ?? log.stableOffset ?? log.nextOffset,
+    stableOffset: closedAt ?? toLogEnds(log).stableOffset,
     endOffset: closedAt ?? log.nextOffset,
     isClosed: closedAt !== undefined,
     isStream: findContentType(log) !== undefined,

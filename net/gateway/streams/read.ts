@@ -46,7 +46,7 @@ export async function describeStream(
     ...SECURITY_HEADERS,
     ["content-type", stream.contentType],
     ["cache-control", "no-store"],
-    ...positionHeaders(stream),
+    ...positionHeaders({ ...stream, nextOffset: stream.stableOffset }),
     ...expiryHeaders,
   ]);
 }
@@ -114,7 +114,7 @@ async function serveCatchUp(
   const { stream, from, startsAtEnd } = position;
   const range = { from, bytesMax: READ_BYTES_MAX, id: stream.id };
   const { messages, nextOffset } = await store.read(name, range);
-  const isUpToDate = nextOffset >= stream.nextOffset;
+  const isUpToDate = nextOffset >= stream.stableOffset;
   const isClosed = stream.isClosed && isUpToDate;
   const closedSuffix = isClosed ? ":closed" : "";
   const etag = `"${stream.id}:${from}:${nextOffset}${closedSuffix}"`;
@@ -150,7 +150,7 @@ async function serveLongPoll(
 ): Promise<void> {
   const { store, name, response } = request;
   const { from } = position;
-  if (from >= position.stream.nextOffset && !position.stream.isClosed) {
+  if (from >= position.stream.stableOffset && !position.stream.isClosed) {
     await waitForChange(request, from, liveOptions.pollTimeoutMs, liveOptions);
   }
   if (response.isClosed) return;
@@ -158,7 +158,7 @@ async function serveLongPoll(
   if (stream?.id !== position.stream.id) throw streamGoneError();
   const nowMs = liveOptions.clock.wallMs();
   const cursor = nextCursor(stream, { requestCursor: position.cursor, nowMs });
-  if (stream.nextOffset > from) {
+  if (stream.stableOffset > from) {
     return await serveCatchUp(request, {
       ...position,
       stream,

@@ -34,7 +34,7 @@ export interface StreamInfo extends StreamSettings {
   readonly id: string;
   readonly lowestOffset: number;
   /** The offset at which reads stop. */
-  readonly nextOffset: number;
+  readonly stableOffset: number;
   /** The offset after the last message, including those that an open transaction withholds. */
   readonly endOffset: number;
   readonly isClosed: boolean;
@@ -61,7 +61,11 @@ export interface Append extends AppendConditions {
 }
 
 /** The end of a stream. */
-export type StreamEnd = Pick<StreamInfo, "nextOffset" | "isClosed">;
+export interface StreamEnd {
+  /** The offset at which the client continues. */
+  readonly nextOffset: number;
+  readonly isClosed: boolean;
+}
 
 /** The result of a successful append. */
 export interface AppendSuccess {

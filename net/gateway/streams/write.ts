@@ -74,7 +74,7 @@ export async function createStream(
   sendEmpty(response, kind === "created" ? 201 : 200, [
     ["content-type", stream.contentType],
     ...(kind === "created" ? [["location", requestUrl(head)] as const] : []),
-    ...positionHeaders(stream),
+    ...positionHeaders({ ...stream, nextOffset: stream.stableOffset }),
   ]);
 }
 
@@ -150,7 +150,8 @@ async function parseMessages(
       throw error;
     }
     if (stream.isClosed) return [];
-    throw appendError({ kind: "wrong_type", stream }, 0);
+    const end = { ...stream, nextOffset: stream.stableOffset };
+    throw appendError({ kind: "wrong_type", stream: end }, 0);
   }
 }
 

@@ -13,6 +13,7 @@ import type { Fields, Plain } from "../../rpc/types.ts";
 import { getLogId } from "../logs/live_logs.ts";
 import { findLogAfterBarrier } from "../logs/log_lookup.ts";
 import { runOnLeader } from "../dispatcher.ts";
+import { addTransactionRemarks } from "../logs/transaction_remarks.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { parseLogName } from "../guard.ts";
 import { withCursors } from "../logs/log_plans.ts";
@@ -72,7 +73,11 @@ async function trimOnLeader(
   checkTrim(state, startOffset);
   const change = `delete the records of ${name} before ${startOffset}`;
   const effect = planTrim(withCursors(group, state), { change, startOffset });
-  const plan = planReport(effect, request);
+  const deletions = [{ logId: state.id, startOffset }];
+  const plan = planReport(
+    addTransactionRemarks(group, effect, deletions),
+    request,
+  );
   if (request.dryRun) return { plan };
   const removedBytes = await log.trim(startOffset);
   return { plan, removedBytes, lowestOffset: log.lowestOffset };

@@ -8,6 +8,7 @@ import type {
   AtomicAppend,
   AtomicWrite,
 } from "../../../core/cluster/atomic_writes/commands.ts";
+import { checkConditionReadable } from "../../../core/cluster/log_ends.ts";
 import type { Topic } from "../../../core/cluster/topics.ts";
 import type { LogId } from "../../../core/ids.ts";
 import {
@@ -171,12 +172,25 @@ export class Resolver {
       this.#claim(logId, "log");
       const { records, count } = this.#admit(logId, encoded);
       const expectedOffset = append.expectNextOffset;
+      if (expectedOffset !== undefined) {
+        this.#checkCondition(logId, expectedOffset);
+      }
       return { position, logId, expectedOffset, count, records };
     };
     if (partitioned === undefined) return [toAppend(namedId, append.records)];
     return [...partitioned.batches].map(([partition, records]) =>
       toAppend(partitioned.topic.logIds[partition]!, records)
     );
+  }
+
+  /** Throws `conflict` if an expected offset lies after withheld records. */
+  #checkCondition(logId: LogId, expectedOffset: number): void {
+    const { transactions, atomicWrites } = this.#group.replica;
+    const error = checkConditionReadable({
+      stableOffset: transactions.getFirstOpenOffset(logId),
+      endOffset: atomicWrites.getEndOffset(logId)!,
+    }, expectedOffset);
+    if (error !== undefined) throw error;
   }
 
   /** Returns records as they are stored. Throws unless the log accepts them. */

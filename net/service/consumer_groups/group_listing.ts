@@ -34,7 +34,6 @@ const NO_LAG: LagStats = {
 /** The committed offset of a group in a partition, and the lag that follows from it. */
 interface Position {
   readonly committedOffset: number;
-  readonly nextOffset: number;
   readonly lag: LagStats;
 }
 
@@ -195,7 +194,7 @@ function readPosition(
   const input = { cursor, queue: undefined, state, log, retention, nowMs };
   const lag = computeLag(input);
   if (isCold(lag)) return lag;
-  return { committedOffset, nextOffset: log.stableOffset, lag };
+  return { committedOffset, lag };
 }
 
 function summarize(
@@ -239,7 +238,7 @@ function describePartitions(
 ): Fields<api.GroupPartition>[] {
   return topic.logIds.map((logId, partition) => ({
     partition,
-    nextOffset: replica.logs.get(logId)?.nextOffset,
+    nextOffset: replica.logById(logId).stableOffset,
     memberId: memberIds.get(partition),
     ...positions.get(partition),
   }));

@@ -15,6 +15,23 @@ export function checkNoGroupMembers(group: RaftGroup, cursor: CursorRef): void {
   throw conflictError(cursor, stored, "stop its members first");
 }
 
+/** Throws `conflict` if the commit of an open transaction would move a cursor. */
+export function checkNoPendingOffset(
+  group: RaftGroup,
+  cursor: CursorRef,
+): void {
+  const stored = findOwningGroup(group, cursor);
+  if (stored === undefined) return;
+  if (!group.replica.transactions.hasPendingOffset(stored.id, cursor.logId)) {
+    return;
+  }
+  throw conflictError(
+    cursor,
+    stored,
+    "wait until its open transaction ends, or abort that",
+  );
+}
+
 /**
  * Returns the creator to record for a new cursor. For a cursor of a consumer group
  * that is the group's owner, so that the group can adopt it.

@@ -48,6 +48,13 @@ const HAS_MEMBERS = {
   remedy: "stop its consumers first",
 } as const;
 
+const HAS_PENDING_OFFSETS = {
+  reason: "has_pending_offsets",
+  explanation:
+    "an open transaction has offsets for it, and its commit would undo the reset",
+  remedy: "wait until the transaction ends, or abort it",
+} as const;
+
 /** A partition whose offset moves. */
 interface Target extends PartitionRef {
   readonly logId: LogId;
@@ -63,7 +70,7 @@ interface Move extends Target {
 
 /**
  * Moves the offsets of a group, and creates it if the request names topics. Throws
- * `not_found`, or `conflict` if the group has members.
+ * `not_found`, or `conflict` if the group has members or pending offsets.
  */
 export async function resetGroup(
   group: RaftGroup,
@@ -190,13 +197,20 @@ function planReset(
     const cursor = { name, holder, offset: fromOffset ?? toOffset };
     return describeMove(opened.state, cursor, toOffset);
   });
+  const hasPendingOffsets = moves.some(({ logId }) =>
+    group.replica.transactions.hasPendingOffset(id, logId)
+  );
   const ownedBy = owner === "" ? "" : `, and ${owner} becomes its owner`;
   const plan = {
     ...planCursorMoves(`reset consumer group ${quoteName(id)}`, cursors),
     remarks: findOwner(group, id) === undefined
       ? [`the reset creates the group${ownedBy}`]
       : [],
-    rejection: currentMembers(group, id).length > 0 ? HAS_MEMBERS : undefined,
+    rejection: currentMembers(group, id).length > 0
+      ? HAS_MEMBERS
+      : hasPendingOffsets
+      ? HAS_PENDING_OFFSETS
+      : undefined,
   };
   return {
     plan,
@@ -215,6 +229,12 @@ async function commitMoves(
     readonly moves: readonly Move[];
   },
 ): Promise<void> {
+  if (plan.rejection === HAS_PENDING_OFFSETS) {
+    throw new ProglogError("conflict", formatRejection(plan)!, {
+      details: { kind: "withheld" },
+      outcome: "not_done",
+    });
+  }
   const offsets = moves.map((target) => {
     // The commit names the topic, which must still be the one that was searched.
     findLogName(group, target);

@@ -25,6 +25,7 @@ import type {
 import type { Fields, Plain } from "../../rpc/types.ts";
 import {
   checkNoGroupMembers,
+  checkNoPendingOffset,
   resolveCursorCreator,
 } from "../consumer_groups/native_access.ts";
 import type { RaftGroup } from "../raft_group.ts";
@@ -159,6 +160,7 @@ export async function resetCursor(
   const cursor = requireCursor(group, openedLog, request.name);
   authorizeCursor(group, call.peer, { cursor, access: "manage" });
   checkNoGroupMembers(group, cursor);
+  checkNoPendingOffset(group, cursor);
   const offset = resolvePosition(openedLog, position);
   if (isCold(offset)) return offset;
   const plan = planCursorMove(openedLog.state, cursor, offset);

@@ -43,6 +43,7 @@ import {
 } from "./log_info.ts";
 import { planAlteration, planWholeTopic, withCursors } from "./log_plans.ts";
 import { completeDeadLetterLogRename, renameLog } from "./rename_log.ts";
+import { addTransactionRemarks } from "./transaction_remarks.ts";
 
 /** Maximum number of partitions that one request alters concurrently. */
 const EXTENSIONS_IN_FLIGHT_MAX = 256;
@@ -191,7 +192,9 @@ export async function deleteLog(
   if (request.wholeTopic) return await deleteWholeTopic(group, log, request);
   checkRules(group, { kind: "delete", id: log.id });
   const view = withCursors(group, log);
-  const plan = planDeletion(view);
+  const plan = addTransactionRemarks(group, planDeletion(view), [{
+    logId: log.id,
+  }]);
   const response = {
     log: describeLog(group.replica, log),
     plan: planReport(plan, request),

@@ -41,6 +41,7 @@ import { readWhenWarm } from "../cold_reads.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { leaderContext } from "../leader_reads.ts";
 import type { Call } from "../types.ts";
+import { addTransactionRemarks } from "./transaction_remarks.ts";
 
 /** Returns a log with its cursors, except for internal ones. */
 export function withCursors(group: RaftGroup, log: LogState): LogWithCursors {
@@ -51,7 +52,15 @@ export function withCursors(group: RaftGroup, log: LogState): LogWithCursors {
 
 /** Returns the plan for deleting all logs of a topic. */
 export function planWholeTopic(group: RaftGroup, topic: Topic): Plan {
-  return planTopicDeletion(topic.name, partitionsWithCursors(group, topic));
+  const plan = planTopicDeletion(
+    topic.name,
+    partitionsWithCursors(group, topic),
+  );
+  return addTransactionRemarks(
+    group,
+    plan,
+    topic.logIds.map((logId) => ({ logId })),
+  );
 }
 
 /** Returns the plan of a change to the settings of all logs of a topic. */

@@ -72,7 +72,7 @@ export interface Fetched {
   readonly epoch: number;
   readonly lowestOffset: number;
   /** The stable offset, at which reads stop. */
-  readonly nextOffset: number;
+  readonly stableOffset: number;
   /** The high watermark, which includes the records of open transactions. */
   readonly endOffset: number;
   /** The follower from which the consumer should fetch. If set, `parts` is empty. */
@@ -385,7 +385,7 @@ function toFetched(outcome: Outcome<PartitionCursor>): Outcome<Fetched> {
       epoch,
       followerId,
       lowestOffset: log.lowestOffset,
-      nextOffset: log.stableOffset,
+      stableOffset: log.stableOffset,
       endOffset: log.endOffset,
     };
 }

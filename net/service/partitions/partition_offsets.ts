@@ -23,7 +23,10 @@ export interface OffsetQuery extends PartitionName {
    * the first record whose own time is at least `timeMs`.
    */
   readonly target: "earliest" | "latest" | "max" | { readonly timeMs: number };
-  /** Whether "latest" is the high watermark instead of the stable offset. */
+  /**
+   * Whether the query covers withheld records. It applies to every target: a client
+   * whose search finds nothing starts at "latest", and would skip the difference.
+   */
   readonly includesOpen?: boolean;
 }
 
@@ -66,7 +69,13 @@ export async function findOffsets(
       });
     } else {
       await group.timeSlicer.yieldIfDue();
-      const found = await findByRecordTime(group, partition.log, call, target)
+      const found = await findByRecordTime(
+        group,
+        partition.log,
+        call,
+        target,
+        query,
+      )
         .then((it) => it && { ...it, epoch: partition.epoch }, toFailure);
       lookup = new PartitionLookup(group, call, "consume");
       const current = lookup.find(query);

@@ -4,6 +4,7 @@
  * the start offset, and the reservation of memory for the response.
  */
 import type { BufferSource } from "../../../core/bytes/buffer_pool.ts";
+import { countWithheld } from "../../../core/cluster/log_ends.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { type Offset, offset } from "../../../core/ids.ts";
@@ -98,16 +99,16 @@ export async function fetchBatch(
       if (request.batchBytesMax === 0 || from >= log.endOffset) {
         throw outOfRangeError(log, from);
       }
-      if (chunk === undefined) return toResponse(log, emptyBatch(from));
+      if (chunk === undefined) return toUnaryResponse(log, emptyBatch(from));
       const gap = coverGap({ from, end: chunk.baseOffset });
-      return toResponse(log, gap.batch, gap.selection);
+      return toUnaryResponse(log, gap.batch, gap.selection);
     }
     if (request.batchBytesMax === 0) {
       const [record = chunk] = splitRecords(chunk);
       return toResponse(log, record);
     }
     const [first] = coverGaps(splitBatch(chunk, Infinity), from);
-    return toResponse(log, first?.batch ?? chunk, first?.selection);
+    return toUnaryResponse(log, first?.batch ?? chunk, first?.selection);
   });
 }
 
@@ -156,8 +157,19 @@ export function toResponse(
   batch: RecordBatch,
   selection?: Selection,
 ): FetchResponse {
-  const response = { batch, nextOffset: log.stableOffset, logId: log.id };
+  const response = { batch, stableOffset: log.stableOffset, logId: log.id };
   return selection === undefined ? response : { ...response, selection };
+}
+
+/** Like `toResponse`, and also reports withheld records. */
+function toUnaryResponse(
+  log: ServedLog,
+  batch: RecordBatch,
+  selection?: Selection,
+): FetchResponse {
+  const response = toResponse(log, batch, selection);
+  const withheldCount = countWithheld(log);
+  return withheldCount > 0 ? { ...response, withheldCount } : response;
 }
 
 /**

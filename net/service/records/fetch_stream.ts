@@ -3,6 +3,7 @@
  * splits each into responses of the requested size, and then waits for appends. A
  * stalled reader holds one chunk, plus what its connection has queued.
  */
+import { countWithheld } from "../../../core/cluster/log_ends.ts";
 import { isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { type Offset, offset } from "../../../core/ids.ts";
@@ -10,6 +11,7 @@ import { offsetAfter } from "../../../core/log/batch_offsets.ts";
 import { readWhenWarm } from "../cold_reads.ts";
 import type { Node } from "../node.ts";
 import { ReadAccess } from "../read_access.ts";
+import type { ServedLog } from "../replica.ts";
 import type {
   Call,
   FetchRequest,
@@ -39,6 +41,7 @@ import {
   hasGaps,
 } from "./gaps.ts";
 import { emptyBatch, splitBatch, splitRecords } from "./record_batch.ts";
+import { WithheldSink } from "./withheld_sink.ts";
 
 /**
  * Minimum size of a read, so that a log entry is verified once rather than for
@@ -77,24 +80,39 @@ export async function fetchStream(
   const waiter = new AppendWaiter(readableLog, call);
   const access = new ReadAccess(readableLog.group, readableLog.name, call);
   const stopWatch = access.watch((error) => waiter.fail(error));
+  const { log } = readableLog;
+  const withheldSink = stopsAtTransaction(log, request)
+    ? new WithheldSink(sink, log)
+    : undefined;
   try {
-    await sendRecords({
+    const position = await sendRecords({
       group: readableLog.group,
       name: readableLog.name,
-      log: readableLog.log,
+      log,
       request,
-      sink,
+      sink: withheldSink ?? sink,
       call,
       waiter,
       access,
     });
+    if (withheldSink?.hasReported === false) {
+      withheldSink.send(toResponse(log, emptyBatch(position)));
+    }
   } finally {
     stopWatch();
     waiter.close();
   }
 }
 
-async function sendRecords(stream: StreamState): Promise<void> {
+/** Reports whether a stream of batches will end before withheld records. */
+function stopsAtTransaction(log: ServedLog, request: FetchRequest): boolean {
+  const from = request.start === "offset" ? request.offset : 0;
+  return request.stopsAtEnd && request.batchBytesMax > 0 &&
+    countWithheld(log, from) > 0;
+}
+
+/** Sends the records of a stream, and returns the offset at which it has ended. */
+async function sendRecords(stream: StreamState): Promise<Offset> {
   const { group, log, request, sink, call, waiter, access } = stream;
   const batchBytesMax = Math.min(
     request.batchBytesMax,
@@ -151,13 +169,13 @@ async function sendRecords(stream: StreamState): Promise<void> {
           });
       },
     );
-    if (from >= end) return;
+    if (from >= end) return from;
     isStartRelative = false;
     isTailing = chunk === undefined;
     if (chunk === undefined) {
       if (needsPosition) sink.send(toResponse(log, emptyBatch(from)));
       needsPosition = false;
-      if (await waiter.wait(from) === "closed") return;
+      if (await waiter.wait(from) === "closed") return from;
       continue;
     }
     needsPosition = false;
@@ -174,6 +192,7 @@ async function sendRecords(stream: StreamState): Promise<void> {
     chunk = undefined;
   }
   await waitForCapacity(sink);
+  return from;
 }
 
 /**
@@ -195,7 +214,7 @@ async function sendChunk(
   for (const batch of batches) {
     if (!hasCapacity) await waitForCapacity(sink);
     isPooled = batch === chunk;
-    const response = { batch, nextOffset: log.stableOffset, logId, isPooled };
+    const response = { batch, stableOffset: log.stableOffset, logId, isPooled };
     hasCapacity = sink.send(response);
   }
   if (!isPooled) call.buffers?.giveBack(chunk.buffer.buffer);

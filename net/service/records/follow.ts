@@ -209,7 +209,11 @@ class TailReader implements TailWaiter {
   }
 
   #toResponse(batch: RecordBatch): FetchResponse {
-    return { batch, nextOffset: this.#end, logId: this.#context.opened.log.id };
+    return {
+      batch,
+      stableOffset: this.#end,
+      logId: this.#context.opened.log.id,
+    };
   }
 
   /**

@@ -2,10 +2,11 @@
  * Looks up the newest record of a key in a compacted log or topic, on the local
  * replica.
  */
+import { countWithheld } from "../../../core/cluster/log_ends.ts";
 import { partitionLogName } from "../../../core/cluster/topic_rules.ts";
 import type { Topic } from "../../../core/cluster/topics.ts";
 import { isCold } from "../../../core/cold_read.ts";
-import { ProglogError } from "../../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { decodeRecord } from "../../../core/log/record_walk.ts";
 import { waitForPublication } from "../atomic_writes/publication.ts";
 import { readBarrier } from "../barriers.ts";
@@ -16,7 +17,13 @@ import { parseLogName } from "../guard.ts";
 import type { Node } from "../node.ts";
 import { ReadAccess } from "../read_access.ts";
 import { readSingleRecord, type ServedLog } from "../replica.ts";
-import type { Call, GetRequest, GetResponse, RecordBatch } from "../types.ts";
+import type {
+  Call,
+  GetRequest,
+  GetResponse,
+  RecordBatch,
+  Withheld,
+} from "../types.ts";
 import { readWithReservation } from "./fetch.ts";
 import {
   findLatestWithRepair,
@@ -73,10 +80,42 @@ export async function getRecord(
   if (!isCompactedLog(group, getLogId(log))) throw notCompactedError(name);
   const lookup = { log, key, call, access: new ReadAccess(group, name, call) };
   const { topic, partition } = group.replica.topics.findByLog(getLogId(log))!;
-  if (topic.logIds.length === 1) return await getFromLog(name, lookup);
-  return partition === 0
-    ? await getFromTopic(group, topic, lookup)
-    : { ...await getFromLog(name, lookup), partition };
+  const searchedLogs = partition === 0
+    ? topic.logIds.map((id) => group.replica.logById(id))
+    : [log];
+  // A transaction that ends during the search may still have hidden the key.
+  const withheld = {
+    count: searchedLogs.reduce((sum, log) => sum + countWithheld(log), 0),
+    endOffset: countWithheld(log) > 0 ? log.endOffset : 0,
+  };
+  return await reportWithheld(withheld, async () => {
+    if (topic.logIds.length === 1) return await getFromLog(name, lookup);
+    return partition === 0
+      ? await getFromTopic(group, topic, lookup)
+      : { ...await getFromLog(name, lookup), partition };
+  });
+}
+
+/** Runs a search, and adds any withheld records to its response or its `not_found`. */
+async function reportWithheld(
+  withheld: Withheld,
+  search: () => Promise<GetResponse>,
+): Promise<GetResponse> {
+  if (withheld.count === 0) return await search();
+  try {
+    return { ...await search(), withheld };
+  } catch (cause) {
+    if (!isProglogError(cause) || cause.details.kind !== "unknown_key") {
+      throw cause;
+    }
+    const details = {
+      ...cause.details,
+      withheld_count: withheld.count,
+      withheld_end_offset: withheld.endOffset,
+    };
+    const message = `${cause.message}, as of the start of an open transaction`;
+    throw new ProglogError(cause.code, message, { details, cause });
+  }
 }
 
 async function getFromTopic(

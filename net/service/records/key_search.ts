@@ -3,15 +3,21 @@
  * in any partition, and in several: producers choose partitions in different
  * ways, and their choice changes when the topic grows.
  */
+import { toBase64 } from "../../../core/bytes/base64.ts";
 import { isCompacted } from "../../../core/cluster/compaction_settings.ts";
 import type { Topic } from "../../../core/cluster/topics.ts";
 import { isProglogError } from "../../../core/errors.ts";
-import type { LogId } from "../../../core/ids.ts";
+import { type LogId, offset } from "../../../core/ids.ts";
+import { offsetAfter } from "../../../core/log/batch_offsets.ts";
 import { RecordCursor } from "../../../core/log/record_walk.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { ServedLog } from "../replica.ts";
 import type { Call, RecordBatch } from "../types.ts";
+import { readWithReservation } from "./fetch.ts";
 import { batchRecords } from "./record_batch.ts";
+
+/** The target size of one read of withheld records. */
+const READ_BYTES = 256 * 1024;
 
 type SearchCall = Pick<Call, "signal" | "deadlineMs">;
 
@@ -29,8 +35,8 @@ interface KeyMatch {
 }
 
 /**
- * Returns the partitions in which a key has a value, in ascending order. It skips
- * partitions that are not compacted. The caller must have authorized the request,
+ * Returns the partitions in which a key has a readable value, in ascending order. It
+ * skips partitions that are not compacted. The caller must have authorized the request,
  * and must wait at a read barrier first if it needs every acknowledged record.
  * Rejects like `ServedLog.findLatest`.
  */
@@ -91,6 +97,44 @@ async function findMatches(
     matches.push({ partition, appendTimeMs: batch.appendTimeMs, isTombstone });
   }
   return matches;
+}
+
+/**
+ * Returns those of `keys`, in base64, that have a value among the withheld records of
+ * a log. A record of an open transaction counts, because it may be committed. No index
+ * covers these records, so they are scanned. Rejects like `ServedLog.read`.
+ */
+export async function findWithheldKeys(
+  { timeSlicer }: RaftGroup,
+  { signal, deadlineMs }: SearchCall,
+  { log, keys }: {
+    readonly log: ServedLog;
+    readonly keys: ReadonlySetLike<string>;
+  },
+): Promise<Set<string>> {
+  const found = new Set<string>();
+  const { stableOffset, endOffset } = log;
+  const reader = { log, bytesMax: READ_BYTES, call: { signal, deadlineMs } };
+  for (let from: number = stableOffset; from < endOffset;) {
+    await timeSlicer.yieldIfDue();
+    signal.throwIfAborted();
+    const batch = await readWithReservation(reader, (bytesMax) =>
+      log.read({
+        offset: offset(Math.max(from, log.lowestOffset)),
+        endOffset,
+        bytesMax,
+        headroomBytes: 0,
+        includesOpen: true,
+      }));
+    if (batch === undefined) break;
+    const records = batchRecords(batch);
+    for (const cursor = new RecordCursor(records); cursor.next();) {
+      const key = toBase64(records.subarray(cursor.keyStart, cursor.keyEnd));
+      if (!cursor.isTombstone && keys.has(key)) found.add(key);
+    }
+    from = offsetAfter(batch);
+  }
+  return found;
 }
 
 /** Reports whether a log exists and is compacted. */

@@ -42,7 +42,8 @@ interface Scan {
  * Returns the first record whose timestamp is at least `target.timeMs` or, for
  * "max", the first record with the largest timestamp. Returns undefined if there
  * is none. A record without a timestamp has its append time, unless it has
- * `NO_TIMESTAMP_FLAG`, in which case it never matches.
+ * `NO_TIMESTAMP_FLAG`, in which case it never matches. The search ends at the stable
+ * offset or, with `includesOpen`, at the end offset.
  *
  * Throws like `ServedLog.read`, `not_found` if the log is deleted, and the reason
  * of the call's signal if it aborts. A search can take long, so the caller must
@@ -53,12 +54,21 @@ export async function findByRecordTime(
   log: ServedLog,
   call: SearchCall,
   target: { readonly timeMs: number } | "max",
+  { includesOpen = false }: { readonly includesOpen?: boolean } = {},
 ): Promise<TimedOffset | undefined> {
   const search = new RecordTimeSearch(group, log, call);
   try {
-    const found = target === "max"
+    let found = target === "max"
       ? await search.findLatest()
       : await search.findFirst(target.timeMs);
+    if (includesOpen && target === "max") {
+      const { latest } = (await search.scanWithheld(Infinity)).range;
+      if (latest && latest.timeMs > (found?.timeMs ?? -Infinity)) {
+        found = latest;
+      }
+    } else if (includesOpen && target !== "max") {
+      found ??= (await search.scanWithheld(target.timeMs)).match;
+    }
     search.check();
     return found;
   } finally {
@@ -74,8 +84,8 @@ class RecordTimeSearch {
   readonly #call: SearchCall;
   readonly #restoreId: string;
   readonly #index: RecordTimeIndex;
-  /** The end of the log when the search started. */
-  readonly #endOffset: number;
+  /** The stable offset when the search started. */
+  readonly #stableOffset: number;
   #isRepairAttempted = false;
 
   constructor(group: SearchedGroup, log: ServedLog, call: SearchCall) {
@@ -85,7 +95,7 @@ class RecordTimeSearch {
     this.#call = call;
     this.#restoreId = getRestoreId(group.replica);
     this.#index = group.recordTimes.acquire(this.#logId, this.#restoreId);
-    this.#endOffset = log.stableOffset;
+    this.#stableOffset = log.stableOffset;
   }
 
   /** Returns the first record with a timestamp of at least `timeMs`. */
@@ -118,6 +128,12 @@ class RecordTimeSearch {
     }
   }
 
+  /** Searches the withheld records. They are not indexed, because they may be aborted. */
+  scanWithheld(timeMs: number): Promise<Scan> {
+    const { endOffset } = this.#log;
+    return this.#scan({ fromOffset: this.#stableOffset, endOffset }, timeMs);
+  }
+
   /** Throws if the call has ended or the log no longer exists. */
   check(): void {
     this.#call.signal.throwIfAborted();
@@ -140,7 +156,7 @@ class RecordTimeSearch {
   get #unindexedRange(): OffsetRange | undefined {
     const log = this.#log;
     const fromOffset = Math.max(this.#index.endOffset, log.lowestOffset);
-    const endOffset = extendEnd(log, offset(this.#endOffset));
+    const endOffset = extendEnd(log, offset(this.#stableOffset));
     return fromOffset < endOffset ? { fromOffset, endOffset } : undefined;
   }
 
@@ -216,6 +232,7 @@ class RecordTimeSearch {
         headroomBytes: 0,
         appendTimes: "all",
         gaps: "span",
+        includesOpen: true,
       })
     );
     if (isCold(batch)) return batch;

@@ -26,6 +26,7 @@ import {
   isSameMediaType,
   isWritable,
   LABELS,
+  parseNumericLabel,
   servedContentType,
 } from "./stream_labels.ts";
 import type {
@@ -143,12 +144,12 @@ export class AppendBatch {
   /** The end offset of each accepted append, by token. */
   readonly #ends = new Map<string, number>();
   #state: AppendState;
-  #nextOffset: number;
+  #endOffset: number;
 
   constructor(snapshot: StreamSnapshot) {
     this.#snapshot = snapshot;
     this.#state = snapshot.state;
-    this.#nextOffset = snapshot.log.nextOffset;
+    this.#endOffset = snapshot.log.nextOffset;
   }
 
   /** Checks an append, and adds its records to the batch if it is accepted. */
@@ -163,8 +164,8 @@ export class AppendBatch {
     if (decision.result !== "accepted") return this.#toResponse(decision);
     this.#accepted.push(append);
     this.#state = decision.state;
-    this.#nextOffset += Math.max(append.messageCount, 1);
-    this.#ends.set(token, this.#nextOffset);
+    this.#endOffset += Math.max(append.messageCount, 1);
+    this.#ends.set(token, this.#endOffset);
     return this.#toResponse({ result: "appended" });
   }
 
@@ -190,7 +191,20 @@ export class AppendBatch {
       return { result: "wrong_generation" };
     }
     if (findContentType(log) === undefined) return { result: "not_a_stream" };
-    return decideAppend(this.#state, append, this.#nextOffset);
+    const decision = decideAppend(this.#state, append, this.#endOffset);
+    return decision.result === "accepted" && this.#followsWithheld(append)
+      ? { result: "wrong_offset" }
+      : decision;
+  }
+
+  /**
+   * Reports whether the condition of an append lies after withheld messages. Records
+   * from before the log became a stream do not count.
+   */
+  #followsWithheld({ expectNextOffset = 0 }: ValidAppend): boolean {
+    const { log } = this.#snapshot;
+    return expectNextOffset > (log.stableOffset ?? Infinity) &&
+      expectNextOffset !== parseNumericLabel(log, LABELS.from);
   }
 
   #toResponse(
@@ -200,7 +214,7 @@ export class AppendBatch {
     return {
       ...decision,
       logId: log.id,
-      nextOffset: this.#nextOffset,
+      nextOffset: this.#endOffset,
       closedAt: this.#state.closedAt,
       hasClosedLabel: Boolean(log.settings?.labels[LABELS.closed]),
       contentType: decision.result === "wrong_type"
@@ -221,13 +235,13 @@ export class AppendBatch {
     const { value } = decodeRecords(lastPart.subarray(lastStart))[0]!;
     const tokens = [...this.#ends].map(([token, end]) => ({
       token,
-      laterCount: this.#nextOffset - end,
+      laterCount: this.#endOffset - end,
     }));
     const state = { ...this.#state, tokens };
     const last = encodeRecords([{ value, headers: [encodeState(state)] }]);
     return {
       records: concatBytes([...parts, lastPart.subarray(0, lastStart), last]),
-      count: this.#nextOffset - this.#snapshot.log.nextOffset,
+      count: this.#endOffset - this.#snapshot.log.nextOffset,
       lastRecordBytes: last.length,
       state,
     };

@@ -150,12 +150,12 @@ export interface CountedAppend extends AppendConditions {
 }
 
 /**
- * Checks an append that would start at `nextOffset` against the stream's state.
+ * Checks an append that would start at `endOffset` against the stream's state.
  */
 export function decideAppend(
   state: AppendState,
   append: CountedAppend,
-  nextOffset: number,
+  endOffset: number,
 ): AppendDecision {
   const { producer, writerSequence, messageCount, closesStream } = append;
   const isClosed = state.closedAt !== undefined;
@@ -167,7 +167,7 @@ export function decideAppend(
       ? { result: "duplicate" }
       : { result: "closed" };
   }
-  if ((append.expectNextOffset ?? nextOffset) !== nextOffset) {
+  if ((append.expectNextOffset ?? endOffset) !== endOffset) {
     return { result: "wrong_offset" };
   }
   const lastWriterSequence = state.writerSequence ?? "";
@@ -180,7 +180,7 @@ export function decideAppend(
   return {
     result: "accepted",
     state: {
-      closedAt: closesStream ? nextOffset + messageCount : undefined,
+      closedAt: closesStream ? endOffset + messageCount : undefined,
       outcome: closesStream ? append.outcome : undefined,
       writerSequence: writerSequence ?? state.writerSequence,
       producers: [

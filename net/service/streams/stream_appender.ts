@@ -240,7 +240,8 @@ export class StreamAppender {
     write: NonNullable<BatchPlan["write"]>,
     pendingAppends: readonly PendingAppend[],
   ): Promise<boolean> {
-    const { log: { name, id, nextOffset }, records, count, tail } = write;
+    const { log: { name, id, nextOffset: endOffset }, records, count, tail } =
+      write;
     const { replica } = this.#group;
     const logId = replica.logs.findId(name);
     if (logId !== id) return false;
@@ -257,7 +258,8 @@ export class StreamAppender {
       await log.propose({
         records,
         count,
-        expectedOffset: nextOffset,
+        expectedOffset: endOffset,
+        hasReadWithheld: true,
         ...(trace && { trace }),
       });
     } catch (error) {
@@ -265,7 +267,7 @@ export class StreamAppender {
       if (error.code === "conflict") {
         this.#group.producePauses.pause(name);
         const end = Number(error.details["next_offset"] ?? 0);
-        await this.#waitForRecord(log, Math.max(end - 1, nextOffset));
+        await this.#waitForRecord(log, Math.max(end - 1, endOffset));
       } else if (error.code !== "not_found") throw toCallerError(error, "no");
       return false;
     }

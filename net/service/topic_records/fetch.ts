@@ -62,6 +62,8 @@ export class TopicFetch {
   /** The reader's position. Undefined until the start of a new reader is known. */
   #position: TopicPosition | undefined;
   #topicId: number | undefined;
+  /** The number of withheld offsets before which a new reader will stop. */
+  #withheldCount = 0;
 
   /** Throws `invalid_argument`, `permission_denied` or `unauthenticated`. */
   constructor(task: TopicFetchTask) {
@@ -98,7 +100,11 @@ export class TopicFetch {
       const isIdle = page.isAtEnd && page.records.length === 0 &&
         page.deletedCount === 0 && !position.stopsAtEnd;
       if (!isIdle || call.isClosed || clock.monotonicMs() >= untilMs) {
-        return toResponse(position, page);
+        const withheldCount = this.#withheldCount;
+        return {
+          ...toResponse(position, page),
+          ...(withheldCount > 0 && { withheldCount }),
+        };
       }
       await this.#waitForAppend(topic, { position, untilMs });
     }
@@ -169,11 +175,11 @@ export class TopicFetch {
     const offsets = this.#position?.partitions ?? request.offsets;
     for (const { partition, offset } of offsets) {
       const logId = topic.logIds[partition]!;
-      const nextOffset = this.#group.replica.logs.nextOffset(logId) ?? 0;
-      if (offset > nextOffset) {
+      const { endOffset } = this.#group.replica.logById(logId);
+      if (offset > endOffset) {
         return new ProglogError(
           "offset_out_of_range",
-          `Cannot read offset ${offset} of partition ${partition} of topic "${topic.name}": its next offset is ${nextOffset}`,
+          `Cannot read offset ${offset} of partition ${partition} of topic "${topic.name}": its next offset is ${endOffset}`,
           { details: { topic: topic.name, partition, offset } },
         );
       }
@@ -200,6 +206,8 @@ export class TopicFetch {
     const { node, call: { signal, deadlineMs }, request } = this.#task;
     const recheck = (): void => void this.#requireTopic();
     const context = { group: this.#group, topic, signal, deadlineMs, recheck };
+    const { partitions, withheldCount } = await findStart(context, request);
+    this.#withheldCount = withheldCount;
     return {
       cluster: crc32(node.clusterId),
       topicId: topic.logIds[0]!,
@@ -207,7 +215,7 @@ export class TopicFetch {
       lastLogId: topic.logIds.at(-1)!,
       isSelective: request.partitions.length > 0,
       stopsAtEnd: request.stopsAtEnd,
-      partitions: await findStart(context, request),
+      partitions,
     };
   }
 

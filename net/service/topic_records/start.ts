@@ -1,4 +1,5 @@
 /** Finds the offsets at which the first request of a reader starts in a topic. */
+import { countWithheld } from "../../../core/cluster/log_ends.ts";
 import type { Topic } from "../../../core/cluster/topics.ts";
 import type { ProglogError } from "../../../core/errors.ts";
 import { forEachConcurrently } from "../../../core/timing/concurrency.ts";
@@ -22,6 +23,13 @@ export interface StartContext extends SearchContext {
   readonly topic: Topic;
 }
 
+/** The start of a reader. */
+export interface TopicStart {
+  readonly partitions: PartitionPosition[];
+  /** The number of withheld offsets before which the reader will stop. */
+  readonly withheldCount: number;
+}
+
 /**
  * Returns the start in each partition that a request reads. Throws `not_found`
  * for an unknown partition, and otherwise like `ServedLog.read`.
@@ -29,7 +37,7 @@ export interface StartContext extends SearchContext {
 export async function findStart(
   context: StartContext,
   request: TopicFetchRequest,
-): Promise<PartitionPosition[]> {
+): Promise<TopicStart> {
   const { group: { replica }, topic } = context;
   const error = checkPartitions(topic, request);
   if (error !== undefined) throw error;
@@ -46,15 +54,21 @@ export async function findStart(
     const endOffset = request.stopsAtEnd ? log.stableOffset : Infinity;
     return { partition, log, appendedMs, endOffset };
   });
+  const withheldCount = !request.stopsAtEnd ? 0 : partitions.reduce(
+    (sum, { partition, log }) =>
+      sum + countWithheld(log, exactOffsets.get(partition)),
+    0,
+  );
   const searched = partitions.filter(({ partition }) =>
     !exactOffsets.has(partition)
   );
   const found = await findOffsets(context, searched, request);
   let foundIndex = 0;
-  return partitions.map(({ partition, endOffset }) => {
+  const positions = partitions.map(({ partition, endOffset }) => {
     const offset = exactOffsets.get(partition) ?? found[foundIndex++]!;
     return { partition, offset, endOffset, timeMs: 0 };
   });
+  return { partitions: positions, withheldCount };
 }
 
 /** Returns an error if a request names a partition that the topic does not have. */

@@ -8,7 +8,11 @@ import type { Topic } from "../../../core/cluster/topics.ts";
 import { RecordCursor } from "../../../core/log/record_walk.ts";
 import { concatBytes } from "../../../core/bytes/bytes.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import { findKeyPartitions, isCompactedLog } from "../records/key_search.ts";
+import {
+  findKeyPartitions,
+  findWithheldKeys,
+  isCompactedLog,
+} from "../records/key_search.ts";
 import type { Call } from "../types.ts";
 
 /** A tombstone of a request, and the partition that it is assigned to. */
@@ -16,12 +20,15 @@ interface Tombstone {
   readonly partition: number;
   readonly key: Uint8Array;
   readonly encoded: Uint8Array;
+  /** The partitions in which the key has a withheld value. */
+  readonly withheldIn: number[];
 }
 
 /**
  * Returns, by partition, the encoded tombstones of `batches` whose key has a value
- * in that partition although they are assigned to another. Tombstones erase
- * nothing unless the topic is compacted. Throws like `findKeyPartitions`.
+ * in that partition although they are assigned to another. Withheld values count.
+ * Tombstones erase nothing unless the topic is compacted. Throws like
+ * `findKeyPartitions`.
  */
 export async function findTombstoneCopies(
   group: RaftGroup,
@@ -33,9 +40,23 @@ export async function findTombstoneCopies(
 ): Promise<Map<number, Uint8Array>> {
   const isCompacted = topic.logIds.some((id) => isCompactedLog(group, id));
   if (topic.logIds.length === 1 || !isCompacted) return new Map();
+  const tombstones = selectTombstones(batches);
+  if (tombstones.size === 0) return new Map();
+  // Withheld records are searched first. In the other order, both searches would
+  // miss the records of a transaction that ends in between.
+  for (const [partition, logId] of topic.logIds.entries()) {
+    if (!isCompactedLog(group, logId)) continue;
+    const search = { log: group.replica.logById(logId), keys: tombstones };
+    for (const key of await findWithheldKeys(group, call, search)) {
+      tombstones.get(key)!.withheldIn.push(partition);
+    }
+  }
   const copies = new Map<number, Uint8Array[]>();
-  for (const { partition: home, key, encoded } of selectTombstones(batches)) {
-    const holders = await findKeyPartitions(group, call, { topic, key });
+  for (
+    const { partition: home, key, encoded, withheldIn } of tombstones.values()
+  ) {
+    const readableIn = await findKeyPartitions(group, call, { topic, key });
+    const holders = [...new Set([...readableIn, ...withheldIn])];
     for (const partition of holders.filter((holder) => holder !== home)) {
       if (!copies.get(partition)?.push(encoded)) {
         copies.set(partition, [encoded]);
@@ -47,18 +68,23 @@ export async function findTombstoneCopies(
   );
 }
 
-/** Returns one tombstone for each key that has any. */
+/** Returns one tombstone for each key that has any, by the key in base64. */
 function selectTombstones(
   batches: ReadonlyMap<number, Uint8Array>,
-): Iterable<Tombstone> {
+): Map<string, Tombstone> {
   const tombstones = new Map<string, Tombstone>();
   for (const [partition, records] of batches) {
     for (const cursor = new RecordCursor(records); cursor.next();) {
       if (!cursor.isTombstone) continue;
       const key = records.subarray(cursor.keyStart, cursor.keyEnd);
       const encoded = records.subarray(cursor.start, cursor.end);
-      tombstones.set(toBase64(key), { partition, key, encoded });
+      tombstones.set(toBase64(key), {
+        partition,
+        key,
+        encoded,
+        withheldIn: [],
+      });
     }
   }
-  return tombstones.values();
+  return tombstones;
 }

@@ -11,6 +11,7 @@ import { checkTrimTime } from "../admin/trim.ts";
 import { readWhenWarm } from "../cold_reads.ts";
 import { leaderContext } from "../leader_reads.ts";
 import { partitionsWithCursors } from "../logs/log_plans.ts";
+import { addTransactionRemarks } from "../logs/transaction_remarks.ts";
 import { planReport } from "../plan_report.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { findLiveTopic, noSuchTopicError } from "../topics/topic_changes.ts";
@@ -51,10 +52,15 @@ export async function trimTopic(
     throw replacedTopicError("trim", name);
   }
   const time = new Date(beforeTimeMs).toISOString();
-  const plan = planTopicTrim(partitionsWithCursors(group, topic), {
+  const effect = planTopicTrim(partitionsWithCursors(group, topic), {
     change: `delete the records of topic ${name} before ${time}`,
     startOffsets: offsets,
   });
+  const deletions = topic.logIds.map((logId, partition) => ({
+    logId,
+    startOffset: offsets[partition]!,
+  }));
+  const plan = addTransactionRemarks(group, effect, deletions);
   if (!request.dryRun) {
     await forEachConcurrently(
       logs.entries(),

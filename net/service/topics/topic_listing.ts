@@ -1,4 +1,5 @@
 /** Lists and describes topics on the leader, with the totals of their partitions. */
+import { countWithheld } from "../../../core/cluster/log_ends.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
 import type { Topic } from "../../../core/cluster/topics.ts";
 import type * as api from "../../rpc/gen/proglog/v1/topics_pb.ts";
@@ -49,9 +50,14 @@ export function inspectTopic(
 ): TopicInfo & Fields<api.TopicInfo> {
   const topic = requireTopic(group, name);
   const logs = partitionLogs(group, topic);
+  const withheldCount = logs.reduce(
+    (sum, { id }) => sum + countWithheld(group.replica.logById(id)),
+    0,
+  );
   return {
     ...describeTopic(group, topic),
     ...sumPartitions(logs),
+    ...(withheldCount > 0 && { withheldCount }),
     partitions: includePartitions
       ? logs.map((log, n) => describePartition(group, log, n))
       : [],
@@ -88,7 +94,7 @@ function describePartition(
     logId: id,
     lowestOffset: startOffset,
     nextOffset,
-    withheldCount: nextOffset - replica.transactions.getStableOffset(id),
+    withheldCount: countWithheld(replica.logById(id)),
     sizeBytes,
     appendedMs,
   };

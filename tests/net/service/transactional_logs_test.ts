@@ -121,7 +121,7 @@ testWithTopic(
     await commit("a", "b");
     await abort("x", "x");
     await send("c");
-    await client.produce("d", { log, expectNextOffset: 6 });
+    await client.produce("d", { log });
     const consume = (range) =>
       Array.fromAsync(client.records({ log, ...range }), format);
     for (

@@ -20,7 +20,7 @@ export const STREAM_MUTANTS: readonly Mutant[] = [
     name: "propose_stream_batch_at_any_offset",
     edits: [{
       file: "net/service/streams/stream_appender.ts",
-      find: "        expectedOffset: nextOffset,\n",
+      find: "        expectedOffset: endOffset,\n",
       replace: "",
     }],
     killers: [APPENDS],

@@ -8,7 +8,8 @@
  * lines the log contains, even if the backup is older than the position file.
  */
 import { statSync } from "node:fs";
-import { isProglogError } from "../../../../core/errors.ts";
+import { formatWithheld } from "../../../../core/cluster/log_ends.ts";
+import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import {
   type ProglogClient,
   RecordBuilder,
@@ -112,7 +113,8 @@ async function probeLastEpoch(
 }
 
 /**
- * Reports whether the log contains `state.lastRecord` at the recorded offset.
+ * Reports whether the log contains `state.lastRecord` at the recorded offset. Throws
+ * `conflict` if that offset is withheld, because a wrong guess repeats or skips lines.
  */
 async function hasLastRecord(
   client: ProglogClient,
@@ -120,17 +122,26 @@ async function hasLastRecord(
 ): Promise<boolean> {
   if (lastRecord === undefined) return false;
   const { offset, digest } = lastRecord;
+  let withheldCount = 0;
+  const onWithheld = (count: number): void => void (withheldCount = count);
   try {
     const range = { log, offset, consistency: "linearizable" } as const;
-    for await (const { value } of client.records(range)) {
-      return hashValue(value) === digest;
+    for await (const record of client.records({ ...range, onWithheld })) {
+      return record.offset === offset && hashValue(record.value) === digest;
     }
   } catch (error) {
     const isUnreadable = isProglogError(error, "offset_out_of_range") ||
       isProglogError(error, "permission_denied");
     if (!isUnreadable) throw error;
   }
-  return false;
+  if (withheldCount === 0) return false;
+  throw new ProglogError(
+    "conflict",
+    `Cannot find the last appended line in log "${log}": ${
+      formatWithheld(withheldCount)
+    }`,
+    { details: { kind: "withheld", log } },
+  );
 }
 
 /**

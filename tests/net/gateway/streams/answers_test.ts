@@ -20,7 +20,10 @@ function setUp({ silentMs = 0 } = {}) {
     generation: "g",
     owner: { generation: "g", timeoutMs: 30_000 },
     lowestOffset: 0,
-    nextOffset: 0,
+    stableOffset: 0,
+    get endOffset() {
+      return this.stableOffset;
+    },
     isClosed: false,
     lastWriteMs: time.wallMs() - silentMs,
   };
@@ -38,7 +41,7 @@ function setUp({ silentMs = 0 } = {}) {
       const decision = decideAppend(INITIAL_STATE, {
         ...append,
         messageCount: 0,
-      }, stream.nextOffset);
+      }, stream.stableOffset);
       if (decision.result === "accepted") {
         Object.assign(stream, {
           isClosed: true,
@@ -60,7 +63,7 @@ function setUp({ silentMs = 0 } = {}) {
     };
     const head = {
       method: "GET",
-      query: `offset=${stream.nextOffset}`,
+      query: `offset=${stream.stableOffset}`,
       headers: [],
     };
     const request = {
@@ -86,7 +89,7 @@ Deno.test("a reader ends the answer of a dead writer after the writer's timeout"
 Deno.test("a writer that returns within the grace period after an outage keeps its answer", async () => {
   const { time, stream, read, wake } = setUp({ silentMs: 3_600_000 });
   time.after(9_000, () => {
-    stream.nextOffset += 1;
+    stream.stableOffset += 1;
     wake();
   });
   assert.equal(await read(), "streaming");
@@ -95,7 +98,7 @@ Deno.test("a writer that returns within the grace period after an outage keeps i
 
 Deno.test("a write that arrives as the grace period ends wins over the timeout", async () => {
   const { time, stream, read } = setUp({ silentMs: 25_000 });
-  time.after(10_000, () => stream.nextOffset += 1);
+  time.after(10_000, () => stream.stableOffset += 1);
   assert.equal(await read(), "streaming");
   assert.equal(stream.isClosed, false);
 });
@@ -117,7 +120,7 @@ Deno.test("a reader that may not write also learns of a dead writer", async () =
 Deno.test("a reader that may not write does not report a writer that returns at the last moment", async () => {
   const { stream, store, read } = setUp({ silentMs: 25_000 });
   store.append = () => {
-    stream.nextOffset += 1;
+    stream.stableOffset += 1;
     return Promise.reject(new ProglogError("permission_denied", "read only"));
   };
   assert.equal(await read(), "streaming");

@@ -22,7 +22,7 @@ const STREAM: StreamInfo = {
   id: "1",
   contentType: "text/plain",
   lowestOffset: 0,
-  nextOffset: 0,
+  stableOffset: 0,
   isClosed: false,
   isStream: true,
   generation: "",
@@ -58,7 +58,7 @@ Deno.test("an error after the first event ends the response without a second sta
     find: () => Promise.resolve(STREAM),
     read: () => Promise.resolve([]),
     follow: (_name, _range, sink) => {
-      sink.send({ batch: emptyBatch(0), nextOffset: 0, logId: 1 });
+      sink.send({ batch: emptyBatch(0), stableOffset: 0, logId: 1 });
       return Promise.reject(new HttpError(403, "The permission was revoked"));
     },
   };

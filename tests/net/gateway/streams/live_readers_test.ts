@@ -158,7 +158,13 @@ function createNode(
   });
   const settings = { labels: { "stream.type": "text/plain" } };
   Object.assign(service.logs, {
-    describe: () => Promise.resolve({ ...log, name: "a", settings }),
+    describe: () =>
+      Promise.resolve({
+        ...log,
+        nextOffset: log.endOffset,
+        name: "a",
+        settings,
+      }),
   });
   const method = { counts: new CallCounts(new TurnClock(time)) };
   const router = streamsRouter({

@@ -56,7 +56,7 @@ function callsOverGrpc(client: GrpcClient): LogCalls {
       );
       return {
         batch: { ...batch, buffer: records, recordsStart: 0 },
-        nextOffset,
+        stableOffset: nextOffset,
         logId,
       };
     },
@@ -158,7 +158,10 @@ Deno.test("concurrent appends never follow the close of a stream", () =>
     assert.ok(results.every(({ kind }) => /appended|closed/.test(kind)));
     assert.equal((await readTexts(other, "s")).length, 1 + done);
     const stream = await other.find("s", "inspect");
-    assert.deepEqual([stream?.isClosed, stream?.nextOffset], [true, 1 + done]);
+    assert.deepEqual([stream?.isClosed, stream?.stableOffset], [
+      true,
+      1 + done,
+    ]);
   }));
 
 Deno.test("a plain log accepts appends only after it is turned into a stream", () =>
@@ -245,7 +248,7 @@ Deno.test("a request does not modify a stream that replaces its target just befo
         const stream = await other.find("s", "inspect");
         await other.delete("s");
         assert.deepEqual(
-          [stream?.generation, stream?.nextOffset, stream?.isClosed],
+          [stream?.generation, stream?.stableOffset, stream?.isClosed],
           ["new", 0, false],
         );
       });

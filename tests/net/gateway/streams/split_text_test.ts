@@ -21,7 +21,7 @@ async function receive(messages, { reconnects }) {
     id: "1",
     contentType: "text/plain",
     lowestOffset: 0,
-    nextOffset: messages.length,
+    stableOffset: messages.length,
     endOffset: messages.length,
     isClosed: true,
   };
@@ -64,7 +64,7 @@ async function receive(messages, { reconnects }) {
                   buffer,
                   recordsStart: 0,
                 },
-                nextOffset: messages.length,
+                stableOffset: messages.length,
                 logId: 1,
               });
             } while (!signal.aborted && !reconnects);

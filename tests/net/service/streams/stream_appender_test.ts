@@ -491,7 +491,7 @@ Deno.test("a clock jump neither hides a stream nor lets a creation replace it", 
   const { kind, stream } = await time.settled(
     store.create("ttl", settings, texts()),
   );
-  assert.deepEqual([kind, stream.nextOffset], ["exists", 1]);
+  assert.deepEqual([kind, stream.stableOffset], ["exists", 1]);
   const appended = summarize(store.append("ttl", texts("y")));
   assert.equal(await time.settled(appended), "now");
   await world.stopAll();

@@ -7,7 +7,7 @@ import { enumDesc, fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf
 import type { Message } from "@bufbuild/protobuf";
 
 export const file_log_v1_log: GenFile = /*@__PURE__*/
-  fileDesc("ChBsb2cvdjEvbG9nLnByb3RvEgZsb2cudjEilgEKBlJlY29yZBINCgV2YWx1ZRgBIAEoDBIOCgZvZmZzZXQYAiABKAQSDAoEdGVybRgDIAEoBBIMCgR0eXBlGAQgASgNEgsKA2tleRgKIAEoDBIfCgdoZWFkZXJzGAsgAygLMg4ubG9nLnYxLkhlYWRlchIUCgx0aW1lc3RhbXBfbXMYDCABKAQSDQoFZmxhZ3MYDSABKA0iNgoGSGVhZGVyEgwKBG5hbWUYASABKAkSDQoFdmFsdWUYAiABKAwSDwoHaXNfbnVsbBgDIAEoCCL4AQoOUHJvZHVjZVJlcXVlc3QSHgoGcmVjb3JkGAEgASgLMg4ubG9nLnYxLlJlY29yZBILCgNsb2cYCiABKAkSHwoHcmVjb3JkcxgLIAMoCzIOLmxvZy52MS5SZWNvcmQSEwoLcHJvZHVjZXJfaWQYDCABKAYSEAoIc2VxdWVuY2UYDSABKAQSFgoOcHJvZHVjZXJfZXBvY2gYDiABKAQSHAoSZXhwZWN0X25leHRfb2Zmc2V0GA8gASgESAASFQoNZXhwZWN0X2xvZ19pZBgQIAEoDRIVCg1vZmZzZXRfZGVsdGFzGBEgAygEQg0KC2V4cGVjdGF0aW9uIjAKD1Byb2R1Y2VSZXNwb25zZRIOCgZvZmZzZXQYASABKAQSDQoFY291bnQYCiABKA0ihgIKDkNvbnN1bWVSZXF1ZXN0Eg4KBm9mZnNldBgBIAEoBBILCgNsb2cYCiABKAkSFwoPYmF0Y2hfYnl0ZXNfbWF4GAsgASgNEh0KBmF0X2VuZBgMIAEoDjINLmxvZy52MS5BdEVuZBIcCgVzdGFydBgNIAEoDjINLmxvZy52MS5TdGFydBIoCgtjb25zaXN0ZW5jeRgOIAEoDjITLmxvZy52MS5Db25zaXN0ZW5jeRIYChBhbGxfYXBwZW5kX3RpbWVzGA8gASgIEg4KBmxvZ19pZBgQIAEoDRINCgNrZXkYESABKAxIABIUCgxhY2NlcHRzX2dhcHMYEiABKAhCCAoGZmlsdGVyIuEBCg9Db25zdW1lUmVzcG9uc2USHgoGcmVjb3JkGAIgASgLMg4ubG9nLnYxLlJlY29yZBITCgtiYXNlX29mZnNldBgKIAEoBBIfCgdyZWNvcmRzGAsgAygLMg4ubG9nLnYxLlJlY29yZBINCgVjb3VudBgMIAEoDRIWCg5hcHBlbmRfdGltZV9tcxgNIAEoBBITCgtuZXh0X29mZnNldBgOIAEoBBIOCgZsb2dfaWQYDyABKA0SFQoNb2Zmc2V0X2RlbHRhcxgQIAMoDRIVCg1yZXN1bWVfb2Zmc2V0GBEgASgEIlAKCkdldFJlcXVlc3QSCwoDbG9nGAEgASgJEgsKA2tleRgCIAEoDBIoCgtjb25zaXN0ZW5jeRgDIAEoDjITLmxvZy52MS5Db25zaXN0ZW5jeSJmCgtHZXRSZXNwb25zZRIeCgZyZWNvcmQYASABKAsyDi5sb2cudjEuUmVjb3JkEhYKDmFwcGVuZF90aW1lX21zGAIgASgEEhMKCXBhcnRpdGlvbhgDIAEoDUgAQgoKCGxvY2F0aW9uIhMKEUdldFNlcnZlcnNSZXF1ZXN0IkkKEkdldFNlcnZlcnNSZXNwb25zZRIfCgdzZXJ2ZXJzGAEgAygLMg4ubG9nLnYxLlNlcnZlchISCgpjbHVzdGVyX2lkGAogASgJIjkKBlNlcnZlchIKCgJpZBgBIAEoCRIQCghycGNfYWRkchgCIAEoCRIRCglpc19sZWFkZXIYAyABKAgqLAoFQXRFbmQSEgoOQVRfRU5EX0RFRkFVTFQQABIPCgtBVF9FTkRfU1RPUBABKl8KBVN0YXJ0EhAKDFNUQVJUX09GRlNFVBAAEhIKDlNUQVJUX0VBUkxJRVNUEAESEAoMU1RBUlRfTEFURVNUEAISDgoKU1RBUlRfVEFJTBADEg4KClNUQVJUX1RJTUUQBCpaCgtDb25zaXN0ZW5jeRIVChFDT05TSVNURU5DWV9MT0NBTBAAEhYKEkNPTlNJU1RFTkNZX0xFQURFUhABEhwKGENPTlNJU1RFTkNZX0xJTkVBUklaQUJMRRACMvwCCgNMb2cSOgoHUHJvZHVjZRIWLmxvZy52MS5Qcm9kdWNlUmVxdWVzdBoXLmxvZy52MS5Qcm9kdWNlUmVzcG9uc2USOgoHQ29uc3VtZRIWLmxvZy52MS5Db25zdW1lUmVxdWVzdBoXLmxvZy52MS5Db25zdW1lUmVzcG9uc2USQgoNQ29uc3VtZVN0cmVhbRIWLmxvZy52MS5Db25zdW1lUmVxdWVzdBoXLmxvZy52MS5Db25zdW1lUmVzcG9uc2UwARJECg1Qcm9kdWNlU3RyZWFtEhYubG9nLnYxLlByb2R1Y2VSZXF1ZXN0GhcubG9nLnYxLlByb2R1Y2VSZXNwb25zZSgBMAESLgoDR2V0EhIubG9nLnYxLkdldFJlcXVlc3QaEy5sb2cudjEuR2V0UmVzcG9uc2USQwoKR2V0U2VydmVycxIZLmxvZy52MS5HZXRTZXJ2ZXJzUmVxdWVzdBoaLmxvZy52MS5HZXRTZXJ2ZXJzUmVzcG9uc2VCFloUcHJvZ2xvZy9sb2cvdjE7bG9ndjFiBnByb3RvMw");
+  fileDesc("ChBsb2cvdjEvbG9nLnByb3RvEgZsb2cudjEilgEKBlJlY29yZBINCgV2YWx1ZRgBIAEoDBIOCgZvZmZzZXQYAiABKAQSDAoEdGVybRgDIAEoBBIMCgR0eXBlGAQgASgNEgsKA2tleRgKIAEoDBIfCgdoZWFkZXJzGAsgAygLMg4ubG9nLnYxLkhlYWRlchIUCgx0aW1lc3RhbXBfbXMYDCABKAQSDQoFZmxhZ3MYDSABKA0iNgoGSGVhZGVyEgwKBG5hbWUYASABKAkSDQoFdmFsdWUYAiABKAwSDwoHaXNfbnVsbBgDIAEoCCL4AQoOUHJvZHVjZVJlcXVlc3QSHgoGcmVjb3JkGAEgASgLMg4ubG9nLnYxLlJlY29yZBILCgNsb2cYCiABKAkSHwoHcmVjb3JkcxgLIAMoCzIOLmxvZy52MS5SZWNvcmQSEwoLcHJvZHVjZXJfaWQYDCABKAYSEAoIc2VxdWVuY2UYDSABKAQSFgoOcHJvZHVjZXJfZXBvY2gYDiABKAQSHAoSZXhwZWN0X25leHRfb2Zmc2V0GA8gASgESAASFQoNZXhwZWN0X2xvZ19pZBgQIAEoDRIVCg1vZmZzZXRfZGVsdGFzGBEgAygEQg0KC2V4cGVjdGF0aW9uIjAKD1Byb2R1Y2VSZXNwb25zZRIOCgZvZmZzZXQYASABKAQSDQoFY291bnQYCiABKA0ihgIKDkNvbnN1bWVSZXF1ZXN0Eg4KBm9mZnNldBgBIAEoBBILCgNsb2cYCiABKAkSFwoPYmF0Y2hfYnl0ZXNfbWF4GAsgASgNEh0KBmF0X2VuZBgMIAEoDjINLmxvZy52MS5BdEVuZBIcCgVzdGFydBgNIAEoDjINLmxvZy52MS5TdGFydBIoCgtjb25zaXN0ZW5jeRgOIAEoDjITLmxvZy52MS5Db25zaXN0ZW5jeRIYChBhbGxfYXBwZW5kX3RpbWVzGA8gASgIEg4KBmxvZ19pZBgQIAEoDRINCgNrZXkYESABKAxIABIUCgxhY2NlcHRzX2dhcHMYEiABKAhCCAoGZmlsdGVyIocCCg9Db25zdW1lUmVzcG9uc2USHgoGcmVjb3JkGAIgASgLMg4ubG9nLnYxLlJlY29yZBITCgtiYXNlX29mZnNldBgKIAEoBBIfCgdyZWNvcmRzGAsgAygLMg4ubG9nLnYxLlJlY29yZBINCgVjb3VudBgMIAEoDRIWCg5hcHBlbmRfdGltZV9tcxgNIAEoBBITCgtuZXh0X29mZnNldBgOIAEoBBIOCgZsb2dfaWQYDyABKA0SFQoNb2Zmc2V0X2RlbHRhcxgQIAMoDRIVCg1yZXN1bWVfb2Zmc2V0GBEgASgEEhgKDndpdGhoZWxkX2NvdW50GBIgASgESABCCgoId2l0aGhlbGQiUAoKR2V0UmVxdWVzdBILCgNsb2cYASABKAkSCwoDa2V5GAIgASgMEigKC2NvbnNpc3RlbmN5GAMgASgOMhMubG9nLnYxLkNvbnNpc3RlbmN5IooBCgtHZXRSZXNwb25zZRIeCgZyZWNvcmQYASABKAsyDi5sb2cudjEuUmVjb3JkEhYKDmFwcGVuZF90aW1lX21zGAIgASgEEhMKCXBhcnRpdGlvbhgDIAEoDUgAEiIKCHdpdGhoZWxkGAQgASgLMhAubG9nLnYxLldpdGhoZWxkQgoKCGxvY2F0aW9uIi0KCFdpdGhoZWxkEg0KBWNvdW50GAEgASgEEhIKCmVuZF9vZmZzZXQYAiABKAQiEwoRR2V0U2VydmVyc1JlcXVlc3QiSQoSR2V0U2VydmVyc1Jlc3BvbnNlEh8KB3NlcnZlcnMYASADKAsyDi5sb2cudjEuU2VydmVyEhIKCmNsdXN0ZXJfaWQYCiABKAkiOQoGU2VydmVyEgoKAmlkGAEgASgJEhAKCHJwY19hZGRyGAIgASgJEhEKCWlzX2xlYWRlchgDIAEoCCosCgVBdEVuZBISCg5BVF9FTkRfREVGQVVMVBAAEg8KC0FUX0VORF9TVE9QEAEqXwoFU3RhcnQSEAoMU1RBUlRfT0ZGU0VUEAASEgoOU1RBUlRfRUFSTElFU1QQARIQCgxTVEFSVF9MQVRFU1QQAhIOCgpTVEFSVF9UQUlMEAMSDgoKU1RBUlRfVElNRRAEKloKC0NvbnNpc3RlbmN5EhUKEUNPTlNJU1RFTkNZX0xPQ0FMEAASFgoSQ09OU0lTVEVOQ1lfTEVBREVSEAESHAoYQ09OU0lTVEVOQ1lfTElORUFSSVpBQkxFEAIy/AIKA0xvZxI6CgdQcm9kdWNlEhYubG9nLnYxLlByb2R1Y2VSZXF1ZXN0GhcubG9nLnYxLlByb2R1Y2VSZXNwb25zZRI6CgdDb25zdW1lEhYubG9nLnYxLkNvbnN1bWVSZXF1ZXN0GhcubG9nLnYxLkNvbnN1bWVSZXNwb25zZRJCCg1Db25zdW1lU3RyZWFtEhYubG9nLnYxLkNvbnN1bWVSZXF1ZXN0GhcubG9nLnYxLkNvbnN1bWVSZXNwb25zZTABEkQKDVByb2R1Y2VTdHJlYW0SFi5sb2cudjEuUHJvZHVjZVJlcXVlc3QaFy5sb2cudjEuUHJvZHVjZVJlc3BvbnNlKAEwARIuCgNHZXQSEi5sb2cudjEuR2V0UmVxdWVzdBoTLmxvZy52MS5HZXRSZXNwb25zZRJDCgpHZXRTZXJ2ZXJzEhkubG9nLnYxLkdldFNlcnZlcnNSZXF1ZXN0GhoubG9nLnYxLkdldFNlcnZlcnNSZXNwb25zZUIWWhRwcm9nbG9nL2xvZy92MTtsb2d2MWIGcHJvdG8z");
 
 export type Record = Message<"log.v1.Record"> & {
   value: Uint8Array;
@@ -78,7 +78,9 @@ export type ProduceRequest = Message<"log.v1.ProduceRequest"> & {
   /**
    * Appends only if the first record gets this offset. Otherwise the request fails with
    * ABORTED (reason CONFLICT, metadata["next_offset"]) and appends nothing. Of several
-   * requests with the same expectation, one succeeds.
+   * requests with the same expectation, one succeeds. It also fails while an open Kafka
+   * transaction withholds records of the log (metadata["kind"] is "withheld"). Pass the
+   * offset at which reads stop: LogInfo.stable_offset, if that is set.
    */
   expectation: {
     value: bigint;
@@ -191,6 +193,15 @@ export type ConsumeResponse = Message<"log.v1.ConsumeResponse"> & {
    * one, and may have no records.
    */
   resumeOffset: bigint;
+  withheld: {
+    /**
+     * The number of offsets from `next_offset` on that an open Kafka transaction withholds.
+     * It requires `batch_bytes_max`. A stream has it only with AT_END_STOP, in its first
+     * message. Agents before 0.7.0 never set it.
+     */
+    value: bigint;
+    case: "withheldCount";
+  } | { case: undefined; value?: undefined };
 };
 
 export const ConsumeResponseSchema: GenMessage<ConsumeResponse> = /*@__PURE__*/
@@ -220,16 +231,33 @@ export type GetResponse = Message<"log.v1.GetResponse"> & {
     value: number;
     case: "partition";
   } | { case: undefined; value?: undefined };
+  /**
+   * Set if the lookup stopped at an open Kafka transaction, so that the key may have a newer
+   * record. NOT_FOUND has it as metadata["withheld_count"] and ["withheld_end_offset"].
+   * Agents before 0.7.0 never set it.
+   */
+  withheld?: Withheld | undefined;
 };
 
 export const GetResponseSchema: GenMessage<GetResponse> = /*@__PURE__*/
   messageDesc(file_log_v1_log, 7);
 
+/** The records that open Kafka transactions withheld from a lookup. */
+export type Withheld = Message<"log.v1.Withheld"> & {
+  /** The number of their offsets, in all partitions that were searched. */
+  count: bigint;
+  /** The offset after them in the log that the request names; 0 if that log has none. */
+  endOffset: bigint;
+};
+
+export const WithheldSchema: GenMessage<Withheld> = /*@__PURE__*/
+  messageDesc(file_log_v1_log, 8);
+
 export type GetServersRequest = Message<"log.v1.GetServersRequest"> & {
 };
 
 export const GetServersRequestSchema: GenMessage<GetServersRequest> = /*@__PURE__*/
-  messageDesc(file_log_v1_log, 8);
+  messageDesc(file_log_v1_log, 9);
 
 /** The members of the Raft configuration. */
 export type GetServersResponse = Message<"log.v1.GetServersResponse"> & {
@@ -243,7 +271,7 @@ export type GetServersResponse = Message<"log.v1.GetServersResponse"> & {
 };
 
 export const GetServersResponseSchema: GenMessage<GetServersResponse> = /*@__PURE__*/
-  messageDesc(file_log_v1_log, 9);
+  messageDesc(file_log_v1_log, 10);
 
 /** A member of the cluster. */
 export type Server = Message<"log.v1.Server"> & {
@@ -253,7 +281,7 @@ export type Server = Message<"log.v1.Server"> & {
 };
 
 export const ServerSchema: GenMessage<Server> = /*@__PURE__*/
-  messageDesc(file_log_v1_log, 10);
+  messageDesc(file_log_v1_log, 11);
 
 export enum AtEnd {
   /** Consume: OUT_OF_RANGE. ConsumeStream: wait for more. */
@@ -273,7 +301,7 @@ export enum Start {
   OFFSET = 0,
   /** The lowest offset in the log. */
   EARLIEST = 1,
-  /** The next offset to be written. */
+  /** The offset after the last record that can be read. */
   LATEST = 2,
   /** `offset` records before the end, or the lowest offset if there are fewer. */
   TAIL = 3,
@@ -292,7 +320,10 @@ export enum Consistency {
    * server names the leader.
    */
   LEADER = 1,
-  /** Includes every record acknowledged before the call. Any server responds. */
+  /**
+   * Includes every record acknowledged before the call, except those that an open Kafka
+   * transaction withholds. Any server responds.
+   */
   LINEARIZABLE = 2,
 }
 

@@ -44,7 +44,8 @@ export type TransactRequest_Append = Message<"proglog.v1.TransactRequest.Append"
   topic: string;
   /**
    * The offset at which the log must end. Otherwise the request fails with ABORTED
-   * (reason CONFLICT, metadata["next_offset"]).
+   * (reason CONFLICT, metadata["next_offset"]). Withheld records are a conflict too, as
+   * in log.v1.ProduceRequest.
    */
   expectNextOffset?: bigint | undefined;
   /** The ID that the log must have; 0 accepts any. */

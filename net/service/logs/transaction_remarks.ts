@@ -1,0 +1,50 @@
+/** Adds to the plan of a deletion how it affects the open Kafka transactions. */
+import type { Plan } from "../../../core/cluster/plan.ts";
+import type { Transaction } from "../../../core/cluster/transactions/types.ts";
+import type { LogId } from "../../../core/ids.ts";
+import type { RaftGroup } from "../raft_group.ts";
+
+/** The part of a log that a change deletes. */
+export interface LogDeletion {
+  readonly logId: LogId;
+  /** The offset before which records are deleted. The default is all records. */
+  readonly startOffset?: number;
+}
+
+/**
+ * Adds a remark if a deletion removes records of open transactions, and one if it
+ * ends where they start, as a trim by time does. The remarks name no transactional
+ * ID, because the caller may not be permitted to see it.
+ */
+export function addTransactionRemarks(
+  { replica: { transactions, logs } }: Pick<RaftGroup, "replica">,
+  plan: Plan,
+  deletions: readonly LogDeletion[],
+): Plan {
+  const affected = new Set<Transaction>();
+  let stopsAtTransaction = false;
+  for (const { logId, startOffset = Infinity } of deletions) {
+    const lowestOffset = logs.startOffset(logId) ?? 0;
+    for (const writer of transactions.logs.get(logId)?.writers ?? []) {
+      const range = writer.ranges.get(logId)?.find(({ end }) =>
+        end > lowestOffset
+      );
+      const firstOffset = Math.max(range?.from ?? Infinity, lowestOffset);
+      if (firstOffset < startOffset) affected.add(writer);
+      else if (range && firstOffset === startOffset) stopsAtTransaction = true;
+    }
+  }
+  const remarks = [...plan.remarks];
+  if (affected.size > 0) {
+    const noun = affected.size === 1 ? "transaction" : "transactions";
+    remarks.push(
+      `this deletes records of ${affected.size} open ${noun}, whose other records can still be committed; \`proglog transactions abort\` prevents that`,
+    );
+  }
+  if (stopsAtTransaction) {
+    remarks.push(
+      "the deletion stops at an open transaction: the records that it withholds stay, whatever their age",
+    );
+  }
+  return { ...plan, remarks };
+}

@@ -11,6 +11,7 @@ import { type Cold, isCold } from "../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import type { Repeatable } from "../../core/outcomes.ts";
 import type { ApiMethod, Fields, Plain } from "../rpc/types.ts";
+import { confirmCallerIsWaiting } from "./abandoned_calls.ts";
 import { leaderBarrier } from "./barriers.ts";
 import { waitForRead } from "./cold_reads.ts";
 import { checkToken } from "./guard.ts";
@@ -78,6 +79,8 @@ export interface LeaderSpec<Request, Response>
   readonly isRepeatable?: Repeatable;
   /** Whether the response acknowledges an append, and must therefore never be withheld. */
   readonly isAppend?: boolean;
+  /** Whether the request changes which log a name refers to, and must therefore not run late. */
+  readonly changesName?: boolean;
   /**
    * Runs the request on the leader, after a read barrier. It may return `Cold`
    * only if it has changed nothing. The request then waits for the read, is
@@ -334,22 +337,26 @@ export function runOnLeader<Request, Response>(
     checkToken(call.peer);
     spec.authorize(call, request);
   };
-  return group.forwarder.unary(spec.method, call, {
-    log,
-    request,
-    isRepeatable: spec.isRepeatable ?? "no",
-    authorize: spec.isAppend ? undefined : authorize,
-    execute: async () => {
-      for (;;) {
-        await leaderBarrier(group, call);
-        // The policy, or the topic of the log, may have changed during a wait.
-        spec.authorize(call, request);
-        const response = await spec.execute(group, call, request);
-        if (!isCold(response)) return response;
-        await waitForRead(response, call.signal, call.deadlineMs);
-      }
-    },
-  });
+  const run = (): Promise<Response> =>
+    group.forwarder.unary(spec.method, call, {
+      log,
+      request,
+      isRepeatable: spec.isRepeatable ?? "no",
+      authorize: spec.isAppend ? undefined : authorize,
+      execute: async () => {
+        for (;;) {
+          await leaderBarrier(group, call);
+          // The policy, or the topic of the log, may have changed during a wait.
+          spec.authorize(call, request);
+          const response = await spec.execute(group, call, request);
+          if (!isCold(response)) return response;
+          await waitForRead(response, call.signal, call.deadlineMs);
+        }
+      },
+    });
+  return spec.changesName
+    ? confirmCallerIsWaiting(call, group.scheduler).then(run)
+    : run();
 }
 
 /** Reports whether an error means that the caller is unknown or lacks a permission. */

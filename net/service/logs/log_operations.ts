@@ -54,6 +54,7 @@ export function logOperations(dispatcher: Dispatcher): LogOperations {
   return {
     create: dispatcher.onLeader({
       method: method.create,
+      changesName: true,
       isAudited: always,
       authorize: (call, { name }) => authorize(call, name, ["create"]),
       execute: createLog,
@@ -80,12 +81,14 @@ export function logOperations(dispatcher: Dispatcher): LogOperations {
     }),
     delete: dispatcher.onLeader<DeleteLogRequest, DeletedLog>({
       method: method.delete,
+      changesName: true,
       isAudited: unlessDryRun,
       authorize: (call, { name }) => authorize(call, name, ["admin"]),
       execute: deleteLog,
     }),
     rename: dispatcher.onLeader({
       method: method.rename,
+      changesName: true,
       isAudited: always,
       authorize: (call, { name, newName }) => {
         authorize(call, newName, ["create"]);

@@ -4,6 +4,7 @@
  * together could delay its heartbeats long enough to cause an election.
  */
 import { ProglogError } from "../../../core/errors.ts";
+import { throwIfAbandoned } from "../abandoned_calls.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Call } from "../types.ts";
 
@@ -38,7 +39,10 @@ export class LargeChanges {
         group.replica.topics.find(request.name)?.logIds.length ?? 0;
       return count <= SMALL_PARTITION_COUNT_MAX
         ? execute(group, call, request)
-        : this.#enqueue(() => execute(group, call, request));
+        : this.#enqueue(() => {
+          throwIfAbandoned(call);
+          return execute(group, call, request);
+        });
     };
   }
 

@@ -83,6 +83,7 @@ export function topicOperations(
     create: dispatcher.onLeader<Plain<api.CreateTopicRequest>, TopicInfo>({
       ...change,
       method: method.create,
+      changesName: true,
       authorize: needs(["create"]),
       execute: large.serialize(createTopic),
     }),
@@ -100,6 +101,7 @@ export function topicOperations(
       {
         ...change,
         method: method.delete,
+        changesName: true,
         execute: large.serialize(deleteTopic),
       },
     ),

@@ -220,8 +220,12 @@ Deno.test("changes are audited, but not reads, dry runs or denied requests", asy
   const call = createTestCall();
   await cluster.transferLeader(call, { log: "", to: "b" });
   await logs.describe(call, { name: "default" });
-  await assert.rejects(logs.delete(call, { name: LOG, dryRun: true }));
-  await assert.rejects(logs.delete(call, { name: LOG }));
+  await assert.rejects(
+    timers.scheduler.settled(logs.delete(call, { name: LOG, dryRun: true })),
+  );
+  await assert.rejects(
+    timers.scheduler.settled(logs.delete(call, { name: LOG })),
+  );
   const strict = createTestNode("b", { ...timers, guard: DENY_ALL });
   await assert.rejects(run(createTestService(strict, options), "logs.delete"));
   assert.deepEqual(lines, ["TransferLeader by root", "Delete: not_found"]);

@@ -1,4 +1,4 @@
-/** Mutants of the handling of cold, damaged and unresponsive storage. */
+/** Mutants of the handling of failing storage, and of requests that a fault delays. */
 import { type Mutant, mutant } from "./mutant.ts";
 
 export const DISK_MUTANTS: readonly Mutant[] = [
@@ -51,6 +51,24 @@ export const DISK_MUTANTS: readonly Mutant[] = [
       file: "core/log/torn_tail.ts",
       find: "readSegmentHeader(active.file) === undefined",
       replace: "false",
+    },
+  ),
+  mutant(
+    "execute_abandoned_request",
+    "tests/sim/node/abandoned_request_test.ts",
+    {
+      file: "net/service/abandoned_calls.ts",
+      find: "  await sleep(scheduler, 0);\n",
+      replace: "",
+    },
+  ),
+  mutant(
+    "execute_abandoned_large_change",
+    "tests/net/service/topics/large_changes_test.ts",
+    {
+      file: "net/service/topics/large_changes.ts",
+      find: "throwIfAbandoned(call);",
+      replace: "",
     },
   ),
 ];

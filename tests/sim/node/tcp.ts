@@ -69,6 +69,9 @@ export class Tcp {
    */
   readonly #refusing = new Set<string>();
 
+  /** The client machine of each server socket whose client has closed it. */
+  readonly #closedBy = new WeakMap<SimSocket, string>();
+
   constructor(options: TcpOptions) {
     this.#options = options;
   }
@@ -146,6 +149,16 @@ export class Tcp {
     return promise;
   }
 
+  /**
+   * Reports whether a server has yet to learn that one of `machines` has closed a
+   * connection. Until then, it cannot tell that the requests on it are abandoned.
+   */
+  hasUndeliveredClose(machines: readonly string[]): boolean {
+    return this.#ends.values().flatMap((ends) => ends.values()).some((socket) =>
+      !socket.hasEnded && machines.includes(this.#closedBy.get(socket) ?? "")
+    );
+  }
+
   #connect(
     dial: TcpDial,
     { server, accept }: { server: ProcessInstance; accept: Accept },
@@ -160,6 +173,7 @@ export class Tcp {
       instance: dial.instance,
       socket: near,
     });
+    near.once("close", () => this.#closedBy.set(far, dial.instance.machine));
     near.connect(outbound);
     far.connect(inbound);
     this.#track(dial.instance, near);
@@ -221,6 +235,8 @@ const BUFFER_BYTES = 64 * 1024;
  * pump uses.
  */
 export class SimSocket extends EventEmitter {
+  /** Whether the peer's FIN has been delivered. */
+  hasEnded = false;
   #out: TcpLane | undefined;
   #isBlocked = false;
   #isPaused = false;
@@ -302,6 +318,7 @@ export class SimSocket extends EventEmitter {
   receive(segment: Segment): void {
     if (this.#isDestroyed) return;
     if (this.#isPaused) return void this.#buffered.push(segment);
+    this.hasEnded ||= segment === "end";
     if (segment === "end") this.emit("end");
     else if (segment === "reset") {
       this.emit("error", new Error("ECONNRESET"));

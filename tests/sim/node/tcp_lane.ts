@@ -97,14 +97,17 @@ export class TcpLane {
   }
 
   #arrive(segment: Segment): void {
-    const { from, to } = this.#options;
+    const { events, from, to } = this.#options;
     if (segment instanceof Uint8Array) {
       this.#queuedBytes -= segment.length;
       if (this.#queuedBytes === 0) {
         from.instance.run(() => from.socket.drained());
       }
     }
-    to.instance.run(() => to.socket.receive(segment));
+    const receive = () => to.instance.run(() => to.socket.receive(segment));
+    if (segment instanceof Uint8Array) receive();
+    // The runtime reports the end of a connection in a later turn than its data.
+    else events.after(0, receive);
   }
 
   /**

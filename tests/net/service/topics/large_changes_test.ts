@@ -10,7 +10,10 @@ Deno.test("LargeChanges runs one large change at a time, even after a failure", 
     return name === "first" ? first.promise : Promise.resolve();
   });
   const run = (name: string, partitionCount: number) =>
-    execute({} as never, {} as never, { name, partitionCount });
+    execute({} as never, new AbortController() as never, {
+      name,
+      partitionCount,
+    });
   const failed = assert.rejects(run("first", 1_000), /failed/);
   const second = run("second", 1_000);
   await run("small", 2);
@@ -18,4 +21,22 @@ Deno.test("LargeChanges runs one large change at a time, even after a failure", 
   first.reject(new Error("failed"));
   await Promise.all([failed, second]);
   assert.equal(started.at(-1), "second");
+});
+
+Deno.test("LargeChanges drops a change that is cancelled while it waits", async () => {
+  const started: string[] = [];
+  const execute = new LargeChanges().serialize((_group, _call, { name }) =>
+    Promise.resolve(started.push(name))
+  );
+  const run = (name: string, call = new AbortController()) =>
+    execute({} as never, call as never, { name, partitionCount: 1_000 });
+  const call = new AbortController();
+  const results = [
+    run("first"),
+    assert.rejects(run("second", call), { code: "cancelled" }),
+    run("third"),
+  ];
+  call.abort();
+  await Promise.all(results);
+  assert.deepEqual(started, ["first", "third"]);
 });

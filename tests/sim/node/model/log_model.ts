@@ -48,6 +48,10 @@ export class LogModel {
   deletion: "none" | "requested" | "acknowledged" = "none";
   /** Whether a PUT has made the log a stream, to which HTTP clients can append. */
   isStream = false;
+  /** The number of PUT requests that were sent, each of which creates a missing log. */
+  putCount = 0;
+  /** The number of those that a client is still waiting for. */
+  putsInFlight = 0;
   readonly #clock: { readonly nowMs: number };
   /** Whether workloads outside the model also write to the log. */
   readonly #hasOtherWriters: boolean;

@@ -1,7 +1,6 @@
 /** Clients of the HTTP streams and of the JSON API. */
 import { fail } from "../../world/fail.ts";
 import type { ClientMachine } from "../client_machine.ts";
-import { MAIN_TOPIC } from "../model/cluster_model.ts";
 import type { LogModel, Write } from "../model/log_model.ts";
 import { sendHttp, type SimHttpResponse } from "./http_requests.ts";
 import type { Workload, WorkloadContext } from "./workload.ts";
@@ -66,10 +65,7 @@ export class HttpWriter implements Workload {
   async step(): Promise<boolean> {
     const { machine, model } = this.#context;
     const log = model.pickLog(machine.random);
-    // Exemption: a delayed PUT could create the log of a deleted topic again.
-    if (["default", MAIN_TOPIC].includes(log.topic)) {
-      await this.#makeStream(log);
-    }
+    if (log.deletion === "none") await this.#makeStream(log);
     const protocol = machine.random.chance(0.7) ? "stream" : "json";
     const write = log.beginWrite("h");
     await appendOverHttp(machine, write, { protocol, subject: "root" });
@@ -78,12 +74,15 @@ export class HttpWriter implements Workload {
 
   async #makeStream(log: LogModel): Promise<void> {
     if (log.isStream) return;
+    log.putCount += 1;
+    log.putsInFlight += 1;
     const response = await sendHttp(this.#context.machine, {
       subject: "root",
       method: "PUT",
       path: `/v1/stream/${log.name}`,
       contentType: STREAM_TYPE,
     });
+    log.putsInFlight -= 1;
     if (response === undefined) return;
     log.isStream = response.status < 300;
     if (!log.isStream) checkFailure(log, response);

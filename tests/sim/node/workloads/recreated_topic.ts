@@ -1,6 +1,6 @@
 /**
  * A client that keeps deleting, creating and filling a topic, and reads it like a Kafka
- * consumer that validates its position (KIP-320). Any request may be delayed, so the
+ * consumer that validates its position (KIP-320). A Produce may be delayed, so the
  * client does not know which topic has a batch. But the batches differ in length, and
  * a position that survives a deletion soon points into the middle of one.
  */
@@ -31,6 +31,8 @@ export class RecreatedTopic implements Workload {
   readonly #session: KafkaSession;
   readonly #received = new Set<string>();
   #batchCount = 0;
+  /** The last change of the topic, unless another may have followed it. */
+  #state: "created" | "deleted" | undefined;
   /** The epoch in the metadata for which the position has been validated. */
   #epoch = -1;
   #offset = 0;
@@ -42,16 +44,8 @@ export class RecreatedTopic implements Workload {
 
   async step(): Promise<boolean> {
     const { random } = this.#context.machine;
-    if (random.chance(0.5)) {
-      await this.#session.request(DELETE_TOPICS, 4, {
-        topicNames: [TOPIC],
-        timeoutMs: TIMEOUT_MS,
-      });
-    }
-    await this.#session.request(CREATE_TOPICS, 5, {
-      topics: [{ name: TOPIC, numPartitions: 1 }],
-      timeoutMs: TIMEOUT_MS,
-    });
+    if (random.chance(0.5)) await this.#change("deleted");
+    await this.#change("created");
     const batch = this.#batchCount++;
     const values = Array.from(
       { length: 1 + random.below(6) },
@@ -68,6 +62,35 @@ export class RecreatedTopic implements Workload {
 
   close(): void {
     this.#session.close();
+  }
+
+  /** Creates or deletes the topic, and checks that no earlier request has undone the last change. */
+  async #change(target: "created" | "deleted"): Promise<void> {
+    const { world, name } = this.#context.machine;
+    // Exemption: an agent may execute an abandoned request until it can know that
+    // the connection is closed.
+    const isConcurrent = world.tcp.hasUndeliveredClose([name]);
+    const result = target === "created"
+      ? (await this.#session.request(CREATE_TOPICS, 5, {
+        topics: [{ name: TOPIC, numPartitions: 1 }],
+        timeoutMs: TIMEOUT_MS,
+      }))?.topics[0]
+      : (await this.#session.request(DELETE_TOPICS, 4, {
+        topicNames: [TOPIC],
+        timeoutMs: TIMEOUT_MS,
+      }))?.results[0];
+    const hasChanged = result?.errorCode === KAFKA_ERROR.NONE;
+    const isRedundant =
+      result?.errorCode === KAFKA_ERROR.TOPIC_ALREADY_EXISTS ||
+      result?.errorCode === KAFKA_ERROR.UNKNOWN_TOPIC_OR_PARTITION;
+    if (this.#state && (this.#state === target ? hasChanged : isRedundant)) {
+      fail(
+        `Topics: ${TOPIC} was ${this.#state}, and a late request has undone that`,
+      );
+    }
+    if (!isRedundant) {
+      this.#state = hasChanged && !isConcurrent ? target : undefined;
+    }
   }
 
   /** Reads from the position, and reports whether that succeeded. */

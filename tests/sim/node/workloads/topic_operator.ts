@@ -32,11 +32,8 @@ interface Topic {
   readonly retentionBytes: number;
   /** The value of `retention.ms`, which is too long to delete a record. */
   readonly retentionMs: Register;
-  /**
-   * Whether the topic may be deleted. Exemption: a name is never used again, and
-   * a topic stays if a delayed request could create it again.
-   */
-  readonly isDeletable: boolean;
+  /** Whether its creation took more than one request. */
+  readonly wasRetried: boolean;
 }
 
 /** An attempt at a change, which resolves to true if the change is complete. */
@@ -88,8 +85,24 @@ export class TopicOperator implements Workload {
     if (this.#getPartitions(topic).length < PARTITIONS_MAX) {
       changes.push(() => this.#grow(topic));
     }
-    if (topic.isDeletable) changes.push(() => this.#delete(topic));
+    if (this.#mayDelete(topic)) changes.push(() => this.#delete(topic));
     return random.pick(changes);
+  }
+
+  /**
+   * Reports whether no request that creates the topic would be concurrent with its
+   * deletion. Exemption: an abandoned request counts as concurrent until its agent
+   * can know that the connection is closed.
+   */
+  #mayDelete(topic: Topic): boolean {
+    const { tcp, clients } = this.#context.machine.world;
+    const logs = this.#getPartitions(topic);
+    if (topic.name === MAIN_TOPIC || logs.some((log) => log.putsInFlight > 0)) {
+      return false;
+    }
+    const hasOtherRequests = topic.wasRetried ||
+      logs.some((log) => log.putCount > 0);
+    return !hasOtherRequests || !tcp.hasUndeliveredClose(clients);
   }
 
   #create(name: string): Attempt {
@@ -120,7 +133,7 @@ export class TopicOperator implements Workload {
           events,
           `${DAY_MS}`,
         ),
-        isDeletable: name !== MAIN_TOPIC && attemptCount === 1,
+        wasRetried: attemptCount > 1,
       };
       this.#topics.add(topic);
       this.#addPartitions(topic, numPartitions);
@@ -137,7 +150,9 @@ export class TopicOperator implements Workload {
     const result = response?.results[0];
     // A topic cannot grow once the HTTP writer has made it a stream.
     const isRefused = result?.errorCode === KAFKA_ERROR.POLICY_VIOLATION;
-    if (isRefused && topic.name === MAIN_TOPIC) return true;
+    if (
+      isRefused && this.#getPartitions(topic).some((log) => log.putCount > 0)
+    ) return true;
     const isDone = this.#isDone(
       "grown",
       result,

@@ -269,6 +269,15 @@ testLayout(
       manifest: { name: "n", home: "h", index: logIndex(5) },
     }],
     ["04", { kind: "erase" }],
+    ["070901050100", {
+      kind: "clock",
+      state: {
+        wallMs: 9,
+        forward: [{ sizeMs: 5, elapsedMs: 1 }],
+        backward: [],
+      },
+    }],
+    ["080102", { kind: "extend_erasure", oldest: { index: 1, timeMs: 2 } }],
     ["05017501650172", { kind: "relocate", address }],
     ["0601630170", { kind: "fork", fork: { clusterId: "c", prefix: "p" } }],
   ],
@@ -310,7 +319,7 @@ Deno.test("the decoders reject a malformed command with the reason and the posit
       "01000000010100ffffffffffffff7f00",
       "an offset exceeds 2^53 - 1 at byte 15",
     ],
-    [decodeStorageCommand, "07", "its kind is unknown at byte 1"],
+    [decodeStorageCommand, "7f", "its kind is unknown at byte 1"],
     [decodeStorageCommand, "0400", "1 unexpected trailing bytes at byte 1"],
     [decodeRestoreCommand, "04", "its kind is unknown at byte 1"],
   ] as const;

@@ -2,6 +2,7 @@
 import { ACCESS_MUTANTS } from "./access_mutants.ts";
 import { ARCHIVE_MUTANTS } from "./archive_mutants.ts";
 import { CLIENT_MUTANTS } from "./client_mutants.ts";
+import { CLOCK_MUTANTS } from "./clock_mutants.ts";
 import { COLD_WAIT_MUTANTS } from "./cold_wait_mutants.ts";
 import { COMPACTION_MUTANTS } from "./compaction_mutants.ts";
 import { CONSUMER_GROUP_MUTANTS } from "./consumer_group_mutants.ts";
@@ -84,6 +85,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TASK_MUTANTS,
   ...OWNERSHIP_MUTANTS,
   ...QUEUE_MUTANTS,
+  ...CLOCK_MUTANTS,
   ...COLD_WAIT_MUTANTS,
   ...STREAM_MUTANTS,
   ...STORE_MUTANTS,

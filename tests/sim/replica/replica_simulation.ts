@@ -16,6 +16,7 @@ import {
 } from "../world/storage_options.ts";
 import { Trace } from "../world/trace.ts";
 import { createHistoryAudit, LogAuditor } from "./audits.ts";
+import { runClockDrill } from "./clock_drill.ts";
 import { CompactedLog } from "./compacted_log.ts";
 import { Clients } from "./clients.ts";
 import { scheduleBitRot, schedulePackDamage } from "./bit_rot.ts";
@@ -191,6 +192,12 @@ async function run(cluster: ReplicaCluster, settings: ReplicaRun) {
     }
   }
   await cluster.runChecks((await converge()).map(checkLogs));
+  // A restore could not tell the time of the drill's entries.
+  if (storage.mode === "local" && localFaults.dataLoss === "none") {
+    const waitForLeader = () =>
+      runUntilPassed(cluster, () => findLeader(cluster));
+    await runClockDrill(cluster, options.seed, { ...runner, waitForLeader });
+  }
   const members = await converge();
   checkStarts(members);
   // A power loss on all nodes may have undone the command for the archive.

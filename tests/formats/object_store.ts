@@ -60,7 +60,7 @@ export async function checkContinuedBackup(
   await client.produce("not packed", { log: NEW_LOG });
   await untilBackedUp(client, archive, agent);
   await run("storage", "verify", "--deep");
-  const { clusterId } = await client.status();
+  const { storage } = await client.status();
   await Promise.all(agents.map((agent) => agent.stop("SIGKILL")));
 
   const node = "restored-again";
@@ -68,7 +68,7 @@ export async function checkContinuedBackup(
     "restore",
     STORE_URL,
     "--cluster",
-    clusterId,
+    storage!.prefix,
     "--data-dir",
     archive.path(node),
   ]);

@@ -95,7 +95,7 @@ export class AppendTimeClient implements Workload {
     const records = random.chance(0.6)
       ? compressBatch(
         encodeKafkaBatch([value, PADDING, PADDING, PADDING]),
-        random.pick(["lz4", "snappy"]),
+        random.pick(["gzip", "gzip", "lz4"]),
       )
       : encodeKafkaBatch([value]);
     const response = await this.#session.request(PRODUCE, 8, {

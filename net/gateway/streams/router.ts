@@ -33,7 +33,7 @@ export interface StreamsOptions extends LiveReadOptions {
    * with an `HttpError` if the request fails.
    */
   readonly withStore: (
-    response: HttpResponse,
+    request: { readonly head: HttpHead; readonly response: HttpResponse },
     serve: (store: StreamStore) => Promise<void>,
   ) => Promise<void>;
   readonly bodyBytesMax: number;
@@ -53,7 +53,7 @@ export function streamsRoute(
         const name = isAnswer
           ? parseAnswerName(head.path.slice(STREAMS_PATH.length))
           : parseStreamName(head.path);
-        await options.withStore(response, async (store) => {
+        await options.withStore({ head, response }, async (store) => {
           const request = { store, name, head, body, response };
           if (isAnswer) await serveAnswer(request, options);
           else if (!await serveErrorStream(request)) {

@@ -22,7 +22,7 @@ import { HttpError } from "./headers.ts";
 import { StreamCache } from "./stream_cache.ts";
 import { bindLogCalls } from "./log_calls.ts";
 import { LogStreamStore } from "./log_streams.ts";
-import { streamsRoute } from "./router.ts";
+import { type StreamsOptions, streamsRoute } from "./router.ts";
 import type { StreamStore } from "./store.ts";
 
 /** The dependencies of the routes under /v1/stream. */
@@ -56,15 +56,17 @@ export function streamsRouter(
   options: StreamsRouterOptions,
 ): (head: HttpHead) => HttpRoute | undefined {
   const cache = new StreamCache();
-  return (head) =>
-    streamsRoute(head, {
-      ...options,
-      pollTimeoutMs: POLL_TIMEOUT_MS,
-      eventStreamMaxMs: EVENT_STREAM_MAX_MS,
-      bodyBytesMax: options.messageSizeMaxBytes,
-      withStore: (response, serve) =>
-        runRequest(options, { head, response, cache }, serve),
-    });
+  // V8 gives each extended copy of an object its own hidden class in the old
+  // generation, so the options are not copied per request.
+  const streamsOptions: StreamsOptions = {
+    ...options,
+    pollTimeoutMs: POLL_TIMEOUT_MS,
+    eventStreamMaxMs: EVENT_STREAM_MAX_MS,
+    bodyBytesMax: options.messageSizeMaxBytes,
+    withStore: ({ head, response }, serve) =>
+      runRequest(options, { head, response, cache }, serve),
+  };
+  return (head) => streamsRoute(head, streamsOptions);
 }
 
 /** Runs a request as a call of the service. Every failure is thrown as an `HttpError`. */
@@ -120,7 +122,8 @@ function isLiveRead({ method, path, query }: HttpHead): boolean {
 
 /**
  * Runs a request as a live reader. The limits on live readers then account for
- * its memory, so the HTTP server's reservation is released.
+ * its memory, so the HTTP server's reservation is released. A request above those
+ * limits keeps it until it is rejected, which bounds the rejections in flight.
  */
 function runLiveRead(
   service: Service,
@@ -130,7 +133,9 @@ function runLiveRead(
   },
   read: () => Promise<void>,
 ): Promise<void> {
-  response.releaseRequestOverhead?.();
+  if (service.liveReaders.hasCapacity(call)) {
+    response.releaseRequestOverhead?.();
+  }
   return service.liveReaders.run(call, read);
 }
 

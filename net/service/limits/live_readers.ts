@@ -66,9 +66,8 @@ export class LiveReaders {
     read: () => Promise<void>,
   ): Promise<void> {
     const { subject = "" } = call.peer;
-    const { perNode, perSubject } = this.#limits;
-    if (this.count(subject) >= perSubject) throw this.#subjectError;
-    if (this.#count >= perNode) throw this.#nodeError;
+    const error = this.#checkLimits(subject);
+    if (error !== undefined) throw error;
     this.#add(subject, 1);
     try {
       await this.#startBudget.take(1);
@@ -76,6 +75,17 @@ export class LiveReaders {
     } finally {
       this.#add(subject, -1);
     }
+  }
+
+  /** Reports whether `run` would accept a reader for this call. */
+  hasCapacity({ peer }: Pick<Call, "peer">): boolean {
+    return this.#checkLimits(peer.subject ?? "") === undefined;
+  }
+
+  #checkLimits(subject: string): ProglogError | undefined {
+    const { perNode, perSubject } = this.#limits;
+    if (this.count(subject) >= perSubject) return this.#subjectError;
+    return this.#count >= perNode ? this.#nodeError : undefined;
   }
 
   #add(subject: string, delta: number): void {

@@ -30,6 +30,7 @@ import {
   SUPPORTED_LEVEL,
 } from "./feature_levels.ts";
 import { encodeLevel, FEATURE_LEVEL } from "./feature_state.ts";
+import { LOGS, Logs } from "./logs.ts";
 import type { SectionTag } from "./replicated_state.ts";
 import { findStoredNameFeature } from "./name_features.ts";
 import { RESTORE, type RestoreState } from "./restore_state.ts";
@@ -76,6 +77,27 @@ export function encodeStateForClient(
     known.set(FEATURE_LEVEL, encodeLevel(getLevelVersion(level)));
   }
   return joinSections(known);
+}
+
+/**
+ * The end offset that marks a log with open records in the state of a client that does
+ * not know transactions. The client would take those records for committed ones, and
+ * their transaction may have ended when it reads them, perhaps from another node. It
+ * repeats this offset in its request, which every node can therefore reject.
+ */
+export const OPEN_LOG_END_OFFSET: number = 2 ** 52;
+
+/** Gives logs the end offset `OPEN_LOG_END_OFFSET` in the output of `encodeStateForClient`. */
+export function markOpenLogs(
+  state: Uint8Array,
+  logIds: readonly LogId[],
+): Uint8Array {
+  if (logIds.length === 0) return state;
+  const sections = splitSections(state);
+  const logs = new Logs();
+  logs.reset(sections.get(LOGS)!);
+  for (const id of logIds) logs.raiseNextOffset(id, OPEN_LOG_END_OFFSET);
+  return joinSections(sections.set(LOGS, logs.encode()));
 }
 
 /**

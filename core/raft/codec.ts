@@ -281,7 +281,7 @@ const PLACEHOLDER_PACKS: PackReport = {
 /**
  * Writes the optional storage report, which versions before 0.3.0 ignore, and
  * the forced elections and the pressure, which versions before 0.6.0 ignore,
- * and the origin, which versions before 0.7.0 ignore.
+ * and the origin and the backup flag, which versions before 0.7.0 ignore.
  */
 function writeStorageReport(
   writer: ByteWriter,
@@ -309,12 +309,13 @@ function writeStorageReport(
   writer.text(packs.manifestName);
   if (packs.sync) writer.u64(packs.sync.index);
   if (forcedElections) writeForcedElections(writer, forcedElections);
-  const { pressure, origin } = packs;
-  if (pressure === undefined && origin === undefined) return;
+  const { pressure, origin, isServingBackup } = packs;
+  if ((pressure ?? origin ?? isServingBackup) === undefined) return;
   writer.u64(pressure?.segmentBytes ?? 0);
   writer.u64(pressure?.limitBytes ?? 0);
   writer.u64(pressure?.ceilingBytes ?? 0);
-  if (origin !== undefined) writer.u8(ORIGINS.indexOf(origin));
+  if (origin ?? isServingBackup) writer.u8(ORIGINS.indexOf(origin));
+  if (isServingBackup) writer.u8(1);
 }
 
 /**
@@ -521,10 +522,10 @@ function readStorageReport(
   };
 }
 
-/** Reads the optional pressure and origin. A ceiling of 0 means no pressure. */
+/** Reads the optional pressure, origin and backup flag. A ceiling of 0 means no pressure. */
 function readPackTrailer(
   bytes: Uint8Array,
-): Pick<PackReport, "pressure" | "origin"> {
+): Pick<PackReport, "pressure" | "origin" | "isServingBackup"> {
   if (bytes.length < PRESSURE_BYTES) return {};
   const reader = new ByteReader(bytes, "a storage report");
   const pressure = {
@@ -536,6 +537,7 @@ function readPackTrailer(
   return {
     ...(pressure.ceilingBytes > 0 && { pressure }),
     ...(origin && { origin }),
+    ...(bytes[PRESSURE_BYTES + 1] === 1 && { isServingBackup: true }),
   };
 }
 

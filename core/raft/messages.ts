@@ -186,6 +186,8 @@ export interface PackReport {
   readonly isAdopting: boolean;
   /** Whether a majority of the voters has the manifest. Only a leader sets it. */
   readonly isOnMajority: boolean;
+  /** Set while the sender serves a backup file that compaction could overtake. */
+  readonly isServingBackup?: true;
   /**
    * "failing" if the sender is a leader that cannot use the archive, and "ok" if
    * it is a follower of such a leader and can.

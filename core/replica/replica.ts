@@ -61,6 +61,7 @@ import type {
 } from "./types.ts";
 import type { Scheduler } from "../env.ts";
 import type { PendingEntries } from "./stored/pending_entries.ts";
+import type { BackupLeases } from "./backup_leases.ts";
 import type { RestoredLogs } from "./restored_logs.ts";
 
 /**
@@ -83,6 +84,7 @@ export class Replica {
   /** The clock for every decision to delete or expire something. */
   readonly expiryClock: ExpiryClock;
   readonly restoredLogs: RestoredLogs;
+  readonly backupLeases: BackupLeases;
   /** Enables the archive, and resolves conflicts with copies of the cluster. */
   readonly archiveOwnership: Pick<
     Ownership,
@@ -157,6 +159,7 @@ export class Replica {
     this.featureGate = this.#parts.featureGate;
     this.expiryClock = this.#parts.expiryClock;
     this.restoredLogs = this.#parts.retention.restoredLogs;
+    this.backupLeases = this.#parts.reports.backupLeases;
     this.archiveOwnership = this.#parts.ownership;
     this.#start();
   }

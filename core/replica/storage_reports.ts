@@ -15,6 +15,7 @@ import type {
 } from "../raft/messages.ts";
 import { majority } from "../raft/quorum.ts";
 import type { Raft } from "../raft/raft.ts";
+import { BackupLeases } from "./backup_leases.ts";
 import type { DiskSpace } from "./disk_space.ts";
 import { getElectionTimeoutMs } from "./election_timeout.ts";
 import type { MissingRecords } from "./missing_records.ts";
@@ -72,13 +73,18 @@ export class StorageReports {
   getSyncReport: () => PackReport["sync"] = () => undefined;
   /** Returns the value of `PackReport.origin` in this node's next report. */
   getOriginReport: () => PackReport["origin"] = () => undefined;
+  /** The backups that this node serves, and reports to the leader. */
+  readonly backupLeases: BackupLeases;
   readonly #parts: StorageReportsParts;
   readonly #followers = new Map<NodeId, ReceivedReport>();
+  /** The monotonic time at which this node last gained or lost leadership. */
+  #clearedAtMs = -Infinity;
   #leader: StorageReport | undefined;
   #majorityFullError: ProglogError | undefined;
 
   constructor(parts: StorageReportsParts) {
     this.#parts = parts;
+    this.backupLeases = new BackupLeases(parts.options.clock);
   }
 
   /** The state of this node's own storage. */
@@ -139,10 +145,11 @@ export class StorageReports {
     const progress = this.getPackProgress();
     const sync = this.getSyncReport();
     const origin = this.getOriginReport();
+    const isServingBackup = this.backupLeases.isActive;
     const isUnused = manifest.name === "" && staged === undefined &&
       progress.wantedIndex === 0 && progress.erasedIndex === 0 &&
       !progress.isAdopting && this.archiveAccess === undefined &&
-      sync === undefined && origin === undefined;
+      sync === undefined && origin === undefined && !isServingBackup;
     return isUnused ? undefined : {
       ...progress,
       manifestName: manifest.name,
@@ -151,6 +158,7 @@ export class StorageReports {
       isOnMajority: this.isManifestOnMajority,
       ...(this.archiveAccess && { archiveAccess: this.archiveAccess }),
       ...(sync && { sync }),
+      ...(isServingBackup && { isServingBackup }),
       ...(origin && { origin }),
     };
   }
@@ -222,6 +230,18 @@ export class StorageReports {
     return index;
   }
 
+  /**
+   * Whether any member serves a backup. A new leader briefly assumes so for a member
+   * that has not reported, which also gives that member's clients time to fail over.
+   */
+  get mayHaveBackup(): boolean {
+    const { members } = this.#parts.loop.raft.configuration;
+    const isUnknown = this.#followers.size < members.length - 1 &&
+      this.#isFresh({ report: undefined, receivedAtMs: this.#clearedAtMs });
+    return isUnknown || this.backupLeases.isActive ||
+      this.followers().some(([, { packs }]) => packs?.isServingBackup);
+  }
+
   /** Whether this disk is full, or the leader rejects records for lack of space. */
   get isLowOnSpace(): boolean {
     const { loop, space, options } = this.#parts;
@@ -284,6 +304,7 @@ export class StorageReports {
    */
   clear(): void {
     this.#followers.clear();
+    this.#clearedAtMs = this.#parts.options.clock.monotonicMs();
     this.#leader = undefined;
     this.#majorityFullError = undefined;
   }

@@ -53,8 +53,8 @@ export interface LogRange {
   readonly acceptsGaps?: boolean;
   /**
    * The log's transactions in the saved state: its first open offset or else its end,
-   * and whether its last record is open or aborted. It is required for a log that has
-   * been part of a Kafka transaction, whose open records are returned too.
+   * and whether its last record is open or aborted. It is required if the range has
+   * open records, which are returned too, or ends with an aborted one.
    */
   readonly transactions?: {
     readonly stableOffset: number;

@@ -29,6 +29,7 @@ import type { CommittedReadRequest } from "../../core/log/record_run.ts";
 import type { CommitListener } from "../../core/replica/commit_watchers.ts";
 import type { Consistency, RecordBatch } from "./types.ts";
 import type { Origin, TableGate } from "./limits/table_gate.ts";
+import type { BackupLeases } from "../../core/replica/backup_leases.ts";
 import type { RestoredLogs } from "../../core/replica/restored_logs.ts";
 
 /** One log on the local replica. */
@@ -187,6 +188,7 @@ export interface GroupReplica {
   /** The progress of restoring a backup into the cluster. */
   readonly restored: RestoreState;
   readonly restoredLogs: Pick<RestoredLogs, "check">;
+  readonly backupLeases: BackupLeases;
   /**
    * The entry at which a restored backup last replaced all logs, or 0.
    * It is recorded from feature level 4 on.

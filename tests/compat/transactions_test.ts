@@ -52,7 +52,10 @@ testWithEachRelease(
         stdout: "packed\nunpacked\n",
       });
     } else {
-      assert.partialDeepStrictEqual(consumeKafka, { code: 1, stdout: "" });
+      assert.partialDeepStrictEqual(consumeKafka, {
+        code: 1,
+        stdout: "packed\n",
+      });
       assert.match(consumeKafka.stderr, /upgrade the client/);
     }
     if (level >= 9) assert.equal(takeAll.code, 0, takeAll.stderr);

@@ -75,6 +75,7 @@ export function fakeGroup(): GroupReplica {
     producers: sections.producers,
     tables: new TableGate({ sections, featureGate: { require: reject } }),
     restored,
+    backupLeases: { acquire: () => new DisposableStack() },
     features: sections.features,
     featureGate: {
       status: { ...sections.features.current, pin: undefined },

@@ -10,6 +10,7 @@ import { LOCAL } from "../../pack/names.ts";
 import { planRewrite } from "../../pack/planner.ts";
 import type { Pause } from "../../pack/run.ts";
 import type { ExpiryClock } from "../expiry_clock.ts";
+import { CompactionDelay } from "./compaction_delay.ts";
 import {
   type CompactionPlan,
   type CompactionState,
@@ -55,6 +56,7 @@ export interface PackerParts extends PackJobRunnerParts {
 /** Plans and starts jobs while this node is the leader. */
 export class Packer {
   readonly #parts: PackerParts;
+  readonly #compactionDelay: CompactionDelay;
   readonly #laggingFollowers: LaggingFollowers;
   #lastJob: PackJobReason | undefined;
   /** The reason for the last job that rewrote packs. */
@@ -66,6 +68,7 @@ export class Packer {
 
   constructor(parts: PackerParts) {
     this.#parts = parts;
+    this.#compactionDelay = new CompactionDelay(parts);
     this.#laggingFollowers = new LaggingFollowers(parts);
   }
 
@@ -77,6 +80,11 @@ export class Packer {
       published.home === storage.prefix;
     return runner.isAble &&
       (!isOwnArchive || manifests.current.name === published.name);
+  }
+
+  /** Whether this leader delays a compaction for a backup. */
+  get isWaitingForBackup(): boolean {
+    return this.mayRun && this.#compactionDelay.isActive;
   }
 
   /** Whether a majority has installed the manifest that the last run waited for. */
@@ -174,7 +182,10 @@ export class Packer {
     // Packing the active segment would free nothing, and be due again at once.
     const sealedIndex = Math.min(compaction.wantedIndex, log.activeIndex - 1);
     const pack = this.#planPacking(Math.max(wantedIndex, sealedIndex));
-    const compact = this.#toJob(compaction);
+    const tasks = this.#compactionDelay.select(compaction.tasks, {
+      isSpaceShort: this.#isSpaceShort,
+    });
+    const compact = this.#toJob({ ...compaction, tasks });
     const rewrite = await this.#planRewrite(pause);
     // A merge frees no disk space, so it must not delay a job that does.
     const shouldDeferMerge = rewrite?.reason === "merge" &&

@@ -6,7 +6,12 @@
  * Committed records can follow open ones, so a backup reads past the stable offset.
  * The client aborts the open transactions in the state that it saves.
  */
-import { encodeStateForClient } from "../../../core/cluster/backup_state.ts";
+import {
+  encodeStateForClient,
+  markOpenLogs,
+  OPEN_LOG_END_OFFSET,
+} from "../../../core/cluster/backup_state.ts";
+import { isCompacted } from "../../../core/cluster/compaction_settings.ts";
 import { FEATURES } from "../../../core/cluster/feature_levels.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { type LogId, type Offset, offset } from "../../../core/ids.ts";
@@ -16,6 +21,7 @@ import { EMPTY_RECORD } from "../../../core/pack/abort_marker.ts";
 import * as api from "../../rpc/gen/proglog/v1/backups_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
 import { findLog } from "../logs/log_lookup.ts";
+import { isCompactedLog } from "../records/key_search.ts";
 import type { Dispatcher, StreamOperation } from "../dispatcher.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Node } from "../node.ts";
@@ -64,15 +70,15 @@ export function backupOperations(
       async (call, { featureLevel }, sink) => {
         const group = node.groupFor(authorizeAdmin(node, call));
         await catchUp(group, call);
-        const clientLevel = featureLevel || inferClientLevel(call);
-        const hidesRecords = clientLevel < FEATURES.atomicWrites.level &&
-          group.replica.atomicWrites.partCount > 0;
-        if (hidesRecords) throw unpublishedError();
-        const { index, bytes: state } = group.replica.state();
-        const bytes = encodeStateForClient(state, {
-          clusterLevel: group.replica.features.level,
-          clientLevel,
-        });
+        const { index, bytes } = encodeState(
+          group,
+          featureLevel || inferClientLevel(call),
+        );
+        const isNeeded = hasCompactedLogs(group);
+        using _lease = group.replica.backupLeases.acquire(
+          "first",
+          () => isNeeded,
+        );
         await send(sink, {
           origin: { clusterId: node.clusterId, index, version },
         });
@@ -92,13 +98,67 @@ export function backupOperations(
       async (call, { ranges }, sink) => {
         const group = node.groupFor(authorizeAdmin(node, call));
         if (ranges.length > RANGES_MAX) throw tooManyRangesError();
+        // After a full request, the next one may have more compacted logs.
+        const mayContinue = ranges.length === RANGES_MAX &&
+          hasCompactedLogs(group);
+        const remaining = new Set(ranges);
+        using _lease = group.replica.backupLeases.acquire(
+          "next",
+          () =>
+            mayContinue ||
+            remaining.values().some(({ logId }) =>
+              isCompactedLog(group, logId as LogId)
+            ),
+        );
+        checkNoneOpen(group, ranges);
         await catchUp(group, call);
         for (const range of ranges) {
           await sendRange(group, call, { node, range, sink });
+          remaining.delete(range);
         }
       },
     ),
   };
+}
+
+/** Returns the current state in the form that a client of a feature level can back up. */
+function encodeState(
+  { replica }: RaftGroup,
+  clientLevel: number,
+): { readonly index: number; readonly bytes: Uint8Array } {
+  const { logs, transactions, atomicWrites, features } = replica;
+  const hidesRecords = clientLevel < FEATURES.atomicWrites.level &&
+    atomicWrites.partCount > 0;
+  if (hidesRecords) throw unpublishedError();
+  const { index, bytes: state } = replica.state();
+  const bytes = encodeStateForClient(state, {
+    clusterLevel: features.level,
+    clientLevel,
+  });
+  if (clientLevel >= FEATURES.transactions.level) return { index, bytes };
+  const openIds = logs.ids().filter((id) =>
+    Math.max(transactions.getStableOffset(id), logs.startOffset(id)!) <
+      logs.nextOffset(id)!
+  );
+  return { index, bytes: markOpenLogs(bytes, [...openIds]) };
+}
+
+/** Throws if an older client requests a log that had open records in its state. */
+function checkNoneOpen({ replica }: RaftGroup, ranges: readonly Range[]): void {
+  const range = ranges.find(({ endOffset }) =>
+    endOffset === OPEN_LOG_END_OFFSET
+  );
+  if (range === undefined) return;
+  throw olderClientError(
+    replica.logs.name(range.logId as LogId) ?? `${range.logId}`,
+  );
+}
+
+/** Reports whether any compacted log has records. */
+function hasCompactedLogs({ replica: { logs } }: RaftGroup): boolean {
+  return logs.scanNonEmptyLogs(({ settings }) => isCompacted(settings)).some((
+    id,
+  ) => id !== undefined);
 }
 
 /**
@@ -183,6 +243,12 @@ async function sendRange(
           records: EMPTY_RECORD,
         });
       }
+      if (
+        range.transactions === undefined &&
+        group.replica.transactions.hasLog(logId as LogId)
+      ) {
+        throw olderClientError(name);
+      }
       if (mayHaveTransactions(group, range)) throw overtakenError(name);
       if (end >= log.stableOffset) throw laggingError();
       end = log.stableOffset;
@@ -216,12 +282,9 @@ function checkTransactionsIntact(
   },
 ): void {
   if (!mayHaveTransactions(group, range)) return;
-  const { logId, transactions: saved, endOffset } = range;
-  if (
-    saved === undefined && group.replica.transactions.hasLog(logId as LogId)
-  ) {
-    throw olderClientError(name);
-  }
+  const { transactions: saved, endOffset } = range;
+  const hasOpenRecords = log.stableOffset < Math.min(endOffset, log.endOffset);
+  if (saved === undefined && hasOpenRecords) throw olderClientError(name);
   // A record that the backup omits or aborts may have superseded one that it needs.
   if (log.compactedOffset > (saved?.stableOffset ?? endOffset)) {
     throw overtakenError(name);
@@ -271,7 +334,7 @@ function findRunEnd(
 function gapsError(name: string): ProglogError {
   return new ProglogError(
     "invalid_argument",
-    `Cannot back up log "${name}" with this client: compaction has left gaps between its offsets, which the client's backup file cannot hold; use version ${FEATURES.topics.version} or later, or select the other logs with --log`,
+    `Cannot back up log "${name}" with this client: compaction or an abort has left gaps between its offsets, which the client's backup file cannot hold; use version ${FEATURES.topics.version} or later, or select the other logs with --log`,
     { details: { kind: "gaps_not_accepted" } },
   );
 }
@@ -279,7 +342,7 @@ function gapsError(name: string): ProglogError {
 function olderClientError(name: string): ProglogError {
   return new ProglogError(
     "invalid_argument",
-    `Cannot back up log "${name}" with this client: the log has Kafka transactions, and the client cannot tell which records are committed; use version ${FEATURES.transactions.version} or later, or select the other logs with --log`,
+    `Cannot back up log "${name}" with this client: the log has Kafka transactions that are open, or aborted at its end, which the client's backup file cannot represent; use version ${FEATURES.transactions.version} or later, or select the other logs with --log`,
   );
 }
 
@@ -293,7 +356,7 @@ function unpublishedError(): ProglogError {
 function overtakenError(name: string): ProglogError {
   return new ProglogError(
     "conflict",
-    `Cannot complete the backup: log "${name}" was compacted after the backup began, and its newer records may be parts of transactions; take the backup again, or give the log a compaction lag that is longer than the backup takes`,
+    `Cannot complete the backup: log "${name}" was compacted after the backup began, and its newer records may be parts of transactions; a backup delays compaction only for a limited time, so take the backup again, or give the log a compaction lag that is longer than the backup takes`,
   );
 }
 

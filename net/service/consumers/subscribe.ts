@@ -32,7 +32,7 @@ import {
   readWithReservation,
   toResponse,
 } from "../records/fetch.ts";
-import { checkGapsAccepted, coverGaps } from "../records/gaps.ts";
+import { coverGaps } from "../records/gaps.ts";
 import { splitBatch } from "../records/record_batch.ts";
 import { routeStream } from "../relay.ts";
 import type {
@@ -109,7 +109,6 @@ export async function subscribe(
   const { log, cursor } = await repeatOnLeader(group, call, async () => {
     checkLogId(group, { name, id: open.logId || undefined }, call.peer);
     const log = openLog(group, name, call);
-    checkGapsAccepted(log.log, open);
     const cursor = await ensureCursor(group, call, { log, open });
     return isCold(cursor) ? cursor : { log, cursor };
   });

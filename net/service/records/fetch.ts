@@ -26,7 +26,7 @@ import type {
   RecordBatch,
   Selection,
 } from "../types.ts";
-import { checkGapsAccepted, coverGap, coverGaps, limitChunk } from "./gaps.ts";
+import { coverGap, coverGaps, gapError, hasGaps, limitChunk } from "./gaps.ts";
 import {
   emptyBatch,
   HEADROOM_BYTES,
@@ -276,6 +276,7 @@ export function resolveStart(
  * Returns records, undefined at the end of the log, or `Cold`. Throws
  * `offset_out_of_range` if the first one has been deleted. In a log with gaps,
  * the result starts at the next record, and is empty if none precedes the end.
+ * A reader that does not accept gaps gets the records before one, and then an error.
  */
 export function readBatch(
   log: ServedLog,
@@ -284,7 +285,6 @@ export function readBatch(
   const { bytesMax, from, end, appendTimes = "first" } = request;
   const { recordsMax = Infinity } = request.call;
   const { mayHaveGaps } = log;
-  if (mayHaveGaps) checkGapsAccepted(log, request);
   if (from < log.lowestOffset) throw outOfRangeError(log, from);
   const chunk = log.read({
     offset: from,
@@ -293,9 +293,10 @@ export function readBatch(
     headroomBytes: HEADROOM_BYTES,
     buffers: request.buffers,
     appendTimes,
-    gaps: mayHaveGaps ? "span" : "stop",
+    gaps: mayHaveGaps && request.acceptsGaps ? "span" : "stop",
   });
   if (!mayHaveGaps || chunk === undefined || isCold(chunk)) return chunk;
+  if (!request.acceptsGaps && hasGaps(chunk, from)) throw gapError(from);
   return limitChunk(chunk, recordsMax);
 }
 

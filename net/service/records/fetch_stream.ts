@@ -33,13 +33,7 @@ import {
   toResponse,
 } from "./fetch.ts";
 import { filterChunk } from "./filter_chunk.ts";
-import {
-  checkGapsAccepted,
-  coverGap,
-  coverGaps,
-  extendEnd,
-  hasGaps,
-} from "./gaps.ts";
+import { coverGap, coverGaps, extendEnd, hasGaps } from "./gaps.ts";
 import { emptyBatch, splitBatch, splitRecords } from "./record_batch.ts";
 import { WithheldSink } from "./withheld_sink.ts";
 
@@ -76,7 +70,6 @@ export async function fetchStream(
     request,
     requiredEndOffset,
   });
-  checkGapsAccepted(readableLog.log, { acceptsGaps: canReadGaps(request) });
   const waiter = new AppendWaiter(readableLog, call);
   const access = new ReadAccess(readableLog.group, readableLog.name, call);
   const stopWatch = access.watch((error) => waiter.fail(error));

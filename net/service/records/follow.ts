@@ -20,7 +20,6 @@ import {
   resolveStart,
 } from "./fetch.ts";
 import { waitForCapacity } from "./fetch_stream.ts";
-import { checkGapsAccepted } from "./gaps.ts";
 import { isCompactedLog } from "./key_search.ts";
 import type { LogTail, LogTails, TailWaiter } from "./log_tails.ts";
 import { emptyBatch } from "./record_batch.ts";
@@ -224,9 +223,13 @@ class TailReader implements TailWaiter {
     const { node: { fencedError }, opened: { group, log } } = this.#context;
     if (fencedError !== undefined) throw fencedError;
     this.#access.check();
-    const acceptsGaps = !log.mayHaveGaps ||
-      !isCompactedLog(group, getLogId(log));
-    checkGapsAccepted(log, { acceptsGaps });
+    if (log.mayHaveGaps && isCompactedLog(group, getLogId(log))) {
+      throw new ProglogError(
+        "invalid_argument",
+        "Cannot follow a compacted log as a Durable Stream, which needs every record",
+        { details: { kind: "gaps_not_accepted" } },
+      );
+    }
     resolveStart(log, { start: "offset", offset: this.from });
   }
 }

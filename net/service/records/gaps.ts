@@ -22,15 +22,11 @@ const BATCH_OFFSETS_MAX = 2 ** 32;
 /** A batch and, unless its offsets are consecutive, the range that it covers. */
 export type CoveringBatch = Pick<FetchResponse, "batch" | "selection">;
 
-/** Throws if a log may have gaps and its reader does not accept them. */
-export function checkGapsAccepted(
-  log: Pick<ServedLog, "mayHaveGaps">,
-  { acceptsGaps }: { readonly acceptsGaps?: boolean | undefined },
-): void {
-  if (acceptsGaps || !log.mayHaveGaps) return;
-  throw new ProglogError(
+/** Returns the error for a reader that does not accept gaps, and has reached one. */
+export function gapError(from: number): ProglogError {
+  return new ProglogError(
     "invalid_argument",
-    "Cannot read a compacted log with this client: the offsets of the log have gaps, from compaction or Kafka transactions; upgrade the client to 0.4.0 or later, or set accepts_gaps in the request",
+    `Cannot read offset ${from} with this client: the log has a gap there, from compaction or an aborted transaction; upgrade the client to 0.4.0 or later, or set accepts_gaps in the request`,
     { details: { kind: "gaps_not_accepted" } },
   );
 }

@@ -213,6 +213,7 @@ Deno.test("heartbeats and vote responses carry forced elections", () => {
     isOnMajority: true,
     sync: { index, isDeferred: true },
     pressure: { segmentBytes: 2 ** 40, limitBytes: 1, ceilingBytes: 2 },
+    isServingBackup: true,
   };
   const vote = { ...envelope, kind: "vote_response", vote: "granted" } as const;
   const rows: Outgoing[] = [

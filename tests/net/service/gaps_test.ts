@@ -75,6 +75,12 @@ Deno.test("a batch reader must accept gaps, and a reader of single records need 
       assert.equal(code, "failed_precondition");
       assert.match(message, /accepts_gaps/);
     }
+    const [run, failure] = await post(address, "ConsumeStream", {
+      offset: 11,
+      batchBytesMax: 1_000,
+    });
+    assert.deepEqual([run.baseOffset, run.count], ["11", 2]);
+    assert.match(failure.error.message, /Cannot read offset 13 /);
     const singles = await post(address, "ConsumeStream", {});
     assert.deepEqual(
       singles.map(({ record }) => Number(record.offset)),
@@ -93,7 +99,7 @@ Deno.test("a batch reader must accept gaps, and a reader of single records need 
     );
   }));
 
-Deno.test("an open stream that does not accept gaps fails once its log is compacted", () =>
+Deno.test("an open stream that does not accept gaps fails at the first one", () =>
   withNewAgent(async ({ client, address }) => {
     await client.logs.create(log);
     await client.produce({ key: "a", value: "0" }, { log });

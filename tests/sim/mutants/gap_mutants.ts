@@ -26,9 +26,10 @@ export const GAP_MUTANTS: readonly Mutant[] = [
     find: "if (!logs.mayHaveGaps(logId))",
     replace: "if (false)",
   }),
-  mutant("check_gaps_only_when_stream_opens", SERVICE, {
+  mutant("send_gaps_to_any_reader", SERVICE, {
     file: "net/service/records/fetch.ts",
-    find: "  if (mayHaveGaps) checkGapsAccepted(log, request);\n",
+    find:
+      "  if (!request.acceptsGaps && hasGaps(chunk, from)) throw gapError(from);\n",
     replace: "",
   }),
   mutant("stop_before_replacing_records", SERVICE, {

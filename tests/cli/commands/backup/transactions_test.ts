@@ -40,12 +40,14 @@ async function setUp(settings = {}) {
           `${offset} ${new TextDecoder().decode(value).trimEnd()}`,
       ),
     /** Takes a backup, and calls `onState` before it reads the records. */
-    backUp: (onState: (state: Sections) => unknown) => {
+    backUp: (onState: (state: Sections) => unknown, { keepsLease = false } = {}) => {
       const { backups } = cluster.client;
       const readState = async (level: number) => {
         const state = await backups.readState(level);
         const sections = new Sections({});
         sections.reset(concatBytes(state.parts));
+        // A completed request for records ends the delay of compaction, as its bound does.
+        if (!keepsLease) await Array.fromAsync(backups.readRecords([{ logId: 1, from: 0, end: 0 }]));
         await onState(sections);
         return { ...state, parts: [sections.encode()] };
       };
@@ -135,6 +137,50 @@ Deno.test("a backup fails if compaction replaces its records with parts of later
     /log "b" was compacted after the backup began/,
   );
   assert.equal((await backUp(() => run("storage", "pack"))).recordCount, 2);
+});
+
+Deno.test("a backup delays compaction until it has read the compacted logs", async () => {
+  await using fixture = await setUp({ compact: true });
+  const { cluster: { client }, file, run, read, backUp } = fixture;
+  const put = (value: string) => client.transact({ appends: [{ log: "a", records: [{ key: "k", value }] }] });
+  await put("old");
+  await backUp(async () => {
+    await put("new");
+    await client.storage.erase();
+    await until("compaction waits or is complete", async () => {
+      const { isWaitingForBackup, isErased } = (await client.status()).storage;
+      return isWaitingForBackup || isErased;
+    });
+    assert.match(await run("storage"), /delaying compaction for a backup/);
+  }, { keepsLease: true });
+  await run("storage", "pack");
+  await run("restore", file, "--log", "a=a2");
+  assert.deepEqual([await read("a"), await read("a2")], [["1 new"], ["0 old"]]);
+});
+
+Deno.test("the backup of an older client is refused only for open records or a final abort", async () => {
+  await using fixture = await setUp();
+  const { cluster: { client: { backups } }, first } = fixture;
+  const countRecords = async (name: string, onState = async () => {}) => {
+    const sections = new Sections({});
+    sections.reset(concatBytes((await backups.readState()).parts));
+    await onState();
+    const { id: logId, nextOffset: end } = sections.logs.get(sections.logs.findId(name));
+    const batches = await Array.fromAsync(backups.readRecords([{ logId, from: 0, end, acceptsGaps: true }]));
+    return batches.flatMap(({ appends }) => appends).reduce((sum, { count }) => sum + count, 0);
+  };
+  await first.send({ topic: "b" }, ["committed"]);
+  await first.commit();
+  await first.send({ topic: "a" }, ["debit"]);
+  assert.equal(await countRecords("b"), 1);
+  const finish = () => first.send({ topic: "b" }, ["credit"]).then(() => first.commit());
+  await assert.rejects(countRecords("a", finish), /"a" with this client/);
+  assert.equal(await countRecords("a", () => first.send({ topic: "a" }, ["later"])), 1);
+  await first.abort();
+  await assert.rejects(countRecords("a"), /"a" with this client/);
+  await first.send({ topic: "a" }, ["after the gap"]);
+  await first.commit();
+  assert.equal(await countRecords("a"), 2);
 });
 
 Deno.test("a restore appends the unpublished records of a native transaction once", async () => {

@@ -152,9 +152,8 @@ export type ConsumeRequest = Message<"log.v1.ConsumeRequest"> & {
   } | { case: undefined; value?: undefined };
   /**
    * The reader applies `offset_deltas` and `resume_offset` to every batch that has them.
-   * Without it, reading batches of a log that is or was compacted fails with
-   * FAILED_PRECONDITION (metadata["kind"] is "gaps_not_accepted"). An open stream fails
-   * at its next read after compaction is enabled.
+   * Without it, a read of batches ends before the first gap, and fails there with
+   * FAILED_PRECONDITION (metadata["kind"] is "gaps_not_accepted").
    */
   acceptsGaps: boolean;
 };

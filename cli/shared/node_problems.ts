@@ -33,6 +33,7 @@ export interface NodeProblem {
     | "certificate"
     | "low_disk"
     | "full_table"
+    | "retention_paused"
     | "disk_writable"
     | "records_complete"
     | "failed_check"
@@ -87,6 +88,16 @@ export function* checkNodeStatus(
     };
   }
   yield* checkLogs(status);
+  if (status.pausedLogCount > 0) {
+    yield {
+      kind: "retention_paused",
+      summary: `a restore has paused the retention of ${
+        formatNames(status.pausedLogs, status.pausedLogCount)
+      }`,
+      detail:
+        "a paused log keeps its restored records, and grows without limit",
+    };
+  }
   if (status.oldestTransaction?.id !== fillingId) {
     yield* checkTransaction(status);
   }

@@ -167,6 +167,7 @@ export function getStorageStatus(replica: Replica): Fields<api.StorageStatus> {
     settings,
     localPackBytes: localBytes,
     throttleBytesPerSecond: status.throttle?.bytesPerSecond ?? 0,
+    isWaitingForBackup: status.isWaitingForBackup,
     blockingTransaction: status.blockingTransaction ?? "",
     throttleNode: status.throttle?.node ?? "",
     damagedPackCount: damagedPacks.length,

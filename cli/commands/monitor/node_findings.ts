@@ -34,6 +34,8 @@ function getRemedy(
       return "Renew the certificates with `proglog certs renew`: agents reload them without a restart";
     case "low_disk":
       return "Free space, lower --retention-bytes, or drop old records with `proglog trim --before 7d`";
+    case "retention_paused":
+      return "Read the records or raise the limits, and then run `proglog logs release --all`; --dry-run shows what that deletes";
     case "full_table":
       return getTableRemedy(table);
     case "disk_writable":

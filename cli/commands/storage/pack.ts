@@ -236,6 +236,9 @@ function formatProgress(
   pending: readonly string[],
 ): string {
   const storage = findClusterStorage(snapshot);
+  if (storage?.isWaitingForBackup) {
+    return "packing: compaction waits for a running backup";
+  }
   const segments = formatSize(Number(storage?.segmentBytes ?? 0));
   return `packing: ${segments} in segments, ${
     storage?.packCount ?? 0

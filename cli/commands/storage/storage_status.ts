@@ -234,6 +234,7 @@ function formatActivity(storage: StorageStatus): string {
     }/s`;
   }
   if (storage.runningJob !== "") return `running a job (${storage.runningJob})`;
+  if (storage.isWaitingForBackup) return "delaying compaction for a backup";
   if (storage.blockingTransaction) {
     return `waiting for the transaction "${storage.blockingTransaction}"`;
   }

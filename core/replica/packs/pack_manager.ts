@@ -610,6 +610,7 @@ export class PackManager {
       throttledMs: this.#parts.throttle.totalDelayMs,
       damagedPacks: [...storage.damaged],
       runningJob: this.#jobParts.runner.runningJob,
+      isWaitingForBackup: this.#packer.isWaitingForBackup,
       blockingTransaction: this.#blockingTransaction?.id,
       lastError: this.lastError,
       erasureDeadlineMs: this.#erasure.getDeadlineMs(

@@ -129,6 +129,8 @@ export interface PackStatus {
   readonly runningJob: PackJobReason | undefined;
   /** The ID of the open transaction that keeps due entries from being packed, if any. */
   readonly blockingTransaction: string | undefined;
+  /** Whether this leader delays a compaction for a backup file. */
+  readonly isWaitingForBackup: boolean;
   /**
    * The error of the last attempt to pack or to install a manifest, unless a later
    * attempt has succeeded. Its `details.kind` starts with "feature_" if the

@@ -40,14 +40,21 @@ async function setUp(settings = {}) {
           `${offset} ${new TextDecoder().decode(value).trimEnd()}`,
       ),
     /** Takes a backup, and calls `onState` before it reads the records. */
-    backUp: (onState: (state: Sections) => unknown, { keepsLease = false } = {}) => {
+    backUp: (
+      onState: (state: Sections) => unknown,
+      { keepsLease = false } = {},
+    ) => {
       const { backups } = cluster.client;
       const readState = async (level: number) => {
         const state = await backups.readState(level);
         const sections = new Sections({});
         sections.reset(concatBytes(state.parts));
         // A completed request for records ends the delay of compaction, as its bound does.
-        if (!keepsLease) await Array.fromAsync(backups.readRecords([{ logId: 1, from: 0, end: 0 }]));
+        if (!keepsLease) {
+          await Array.fromAsync(
+            backups.readRecords([{ logId: 1, from: 0, end: 0 }]),
+          );
+        }
         await onState(sections);
         return { ...state, parts: [sections.encode()] };
       };
@@ -142,7 +149,10 @@ Deno.test("a backup fails if compaction replaces its records with parts of later
 Deno.test("a backup delays compaction until it has read the compacted logs", async () => {
   await using fixture = await setUp({ compact: true });
   const { cluster: { client }, file, run, read, backUp } = fixture;
-  const put = (value: string) => client.transact({ appends: [{ log: "a", records: [{ key: "k", value }] }] });
+  const put = (value: string) =>
+    client.transact({
+      appends: [{ log: "a", records: [{ key: "k", value }] }],
+    });
   await put("old");
   await backUp(async () => {
     await put("new");
@@ -165,17 +175,28 @@ Deno.test("the backup of an older client is refused only for open records or a f
     const sections = new Sections({});
     sections.reset(concatBytes((await backups.readState()).parts));
     await onState();
-    const { id: logId, nextOffset: end } = sections.logs.get(sections.logs.findId(name));
-    const batches = await Array.fromAsync(backups.readRecords([{ logId, from: 0, end, acceptsGaps: true }]));
-    return batches.flatMap(({ appends }) => appends).reduce((sum, { count }) => sum + count, 0);
+    const { id: logId, nextOffset: end } = sections.logs.get(
+      sections.logs.findId(name),
+    );
+    const batches = await Array.fromAsync(
+      backups.readRecords([{ logId, from: 0, end, acceptsGaps: true }]),
+    );
+    return batches.flatMap(({ appends }) => appends).reduce(
+      (sum, { count }) => sum + count,
+      0,
+    );
   };
   await first.send({ topic: "b" }, ["committed"]);
   await first.commit();
   await first.send({ topic: "a" }, ["debit"]);
   assert.equal(await countRecords("b"), 1);
-  const finish = () => first.send({ topic: "b" }, ["credit"]).then(() => first.commit());
+  const finish = () =>
+    first.send({ topic: "b" }, ["credit"]).then(() => first.commit());
   await assert.rejects(countRecords("a", finish), /"a" with this client/);
-  assert.equal(await countRecords("a", () => first.send({ topic: "a" }, ["later"])), 1);
+  assert.equal(
+    await countRecords("a", () => first.send({ topic: "a" }, ["later"])),
+    1,
+  );
   await first.abort();
   await assert.rejects(countRecords("a"), /"a" with this client/);
   await first.send({ topic: "a" }, ["after the gap"]);

@@ -100,6 +100,18 @@ const COMMANDS: ReadonlyMap<string, () => Promise<AnyCommand>> = new Map([
         .transferLeaderCommand(),
   ],
   [
+    "force-election",
+    async () =>
+      (await import("./commands/cluster/force_election.ts"))
+        .forceElectionCommand(),
+  ],
+  [
+    "dismiss-loss",
+    async () =>
+      (await import("./commands/cluster/force_election.ts"))
+        .dismissLossCommand(),
+  ],
+  [
     "remove",
     async () => (await import("./commands/cluster/remove.ts")).removeCommand(),
   ],

@@ -104,6 +104,12 @@ export interface Disk {
    */
   overwritesInPlace?(path: string): boolean;
   /**
+   * Returns an ID of the cache that holds the unsynced writes of a file. It
+   * survives the end of a process, and changes with a crash of the system, or if
+   * the file is copied. Returns undefined if the system provides none.
+   */
+  cacheId?(path: string): string | undefined;
+  /**
    * Returns the time at which the file system created a file or directory, or
    * undefined if it does not record one. A copy has its own time, unless it is a
    * copy of the entire device.

@@ -24,7 +24,10 @@ const GROUPS: readonly (readonly [heading: string, names: string])[] = [
     "Change the cluster:",
     "transfer-leader drain remove leave gossip feature-level log-level",
   ],
-  ["Back up and repair:", "storage backup restore recover log"],
+  [
+    "Back up and repair:",
+    "storage backup restore force-election dismiss-loss recover log",
+  ],
 ];
 const DEFAULT_HEADING = "More:";
 const HEADING_ORDER = [...GROUPS.map(([heading]) => heading), DEFAULT_HEADING];

@@ -62,6 +62,18 @@ export function parseDurationMs(text: string): Parsed<number> {
 }
 
 /**
+ * Parses the delay of an automatic action: a duration, or "never" for Infinity. It
+ * rejects less than a second, because 0 could be meant as "never".
+ */
+export function parseDelayMs(text: string): Parsed<number> {
+  if (text === "never") return { ok: true, value: Infinity };
+  const parsed = parseDurationMs(text);
+  return parsed.ok && parsed.value < 1_000
+    ? parseError(`Invalid delay "${text}": use at least 1s, or "never"`)
+    : parsed;
+}
+
+/**
  * Parses a size such as "1024", "64MiB" or "10GB", and returns bytes. Units are
  * case-insensitive.
  */

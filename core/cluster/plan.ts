@@ -44,6 +44,9 @@ export type RejectionReason =
   | "is_default"
   | "has_members"
   | "has_pending_offsets"
+  | "has_leader"
+  | "not_voter"
+  | "not_blocked"
   | "expiry_in_past";
 
 /** Explains why a change is rejected. */

@@ -1,5 +1,8 @@
 /** Defines the status of a replica as reported to operators. */
 import type { PeerStatus, RaftStatus } from "../raft/status.ts";
+import { getMemberNames } from "../raft/configuration.ts";
+import type { BlockingMembers } from "../text/elections.ts";
+import type { PossibleLoss } from "./possible_loss.ts";
 
 /** The replication progress of a follower, as seen by the leader. */
 export interface FollowerStatus extends PeerStatus {
@@ -25,4 +28,20 @@ export interface ReplicaStatus extends Omit<RaftStatus, "peers"> {
   readonly followers: readonly FollowerStatus[];
   /** Duration of the most recent sync of the Raft log. */
   readonly lastSyncMs: number;
+  /** The forced elections that no operator has dismissed, if any. */
+  readonly possibleLoss?: PossibleLoss | undefined;
+}
+
+/** Returns the blocked election with the names of its members, if there is one. */
+export function nameBlockingMembers(
+  { configuration, blockedElection }: Pick<
+    RaftStatus,
+    "configuration" | "blockedElection"
+  >,
+): BlockingMembers & { readonly lastIndex: number } | undefined {
+  return blockedElection && {
+    absent: getMemberNames(configuration, blockedElection.absent),
+    doubtful: getMemberNames(configuration, blockedElection.doubtful),
+    lastIndex: blockedElection.last.index,
+  };
 }

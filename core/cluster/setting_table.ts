@@ -286,6 +286,22 @@ export const LOG_SETTINGS = {
     permission: "admin",
     inheritedBy: ["copy", "restore"],
   },
+  /** The time and the absent members of the last forced election. */
+  forcedElection: {
+    type: "label",
+    label: "proglog.forced-election",
+    format: TEXT,
+    permission: "internal",
+    inheritedBy: [],
+  },
+  /** The last forced election whose possible loss an operator has dismissed. */
+  dismissedElection: {
+    type: "label",
+    label: "proglog.dismissed-election",
+    format: TEXT,
+    permission: "internal",
+    inheritedBy: [],
+  },
   /** Feature level 2, or the initial level of a new cluster. */
   featureLevel: {
     type: "label",

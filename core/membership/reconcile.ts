@@ -23,7 +23,8 @@
  * at which it is connected. No change is made without a quorum, while another
  * change is pending, if it would lose the quorum, or for nodes in conflict. A
  * voter is not removed if too few would remain (see `checkAutomaticRemoval` in
- * removal.ts).
+ * removal.ts). A member that was absent from a forced election is not removed
+ * until an operator has dismissed the possible loss.
  */
 import type {
   ConfigurationChange,
@@ -53,6 +54,7 @@ import {
   createVoterSet,
   hasQuorum,
 } from "../cluster/voter_set.ts";
+import { mayHaveOnlyCopy } from "../text/elections.ts";
 
 /**
  * Returns the next configuration change, if any, the findings to report, and
@@ -196,14 +198,17 @@ function decideRemoval(
     findings.push({ kind: "would_cost_quorum", node, text });
     return NO_CHANGE;
   }
-  const keepReason = checkAutomaticRemoval(plan, state);
+  const keepReason = mayHaveOnlyCopy(raft.possibleLoss, node)
+    ? "it may have the only copy of records that a forced election has lost; see `proglog health`"
+    : checkAutomaticRemoval(plan, state);
   if (keepReason === undefined) {
     return { change: { kind: "remove", id: member.id }, reason };
   }
   findings.push({
     kind: "kept",
     node,
-    text: `Node ${node} is gone and stays a voter, because ${keepReason}`,
+    text:
+      `Node ${node} is gone and stays a ${member.role}, because ${keepReason}`,
   });
   return NO_CHANGE;
 }

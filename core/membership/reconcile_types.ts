@@ -6,6 +6,7 @@ import type { ConfigurationChange, NodeId } from "../raft/configuration.ts";
 import type { RaftStatus } from "../raft/status.ts";
 import type { LevelVersion } from "../cluster/feature_levels.ts";
 import type { NodeView } from "./node_view.ts";
+import type { ReplicaStatus } from "../cluster/replica_status.ts";
 
 /** The timeouts of the reconciliation rules. */
 export interface ReconcileConfig {
@@ -78,15 +79,17 @@ export interface ReconcileInput {
    */
   readonly featureLevel: LevelVersion;
   readonly peers: PeerConnections;
-  readonly raft: Pick<
-    RaftStatus,
-    | "id"
-    | "role"
-    | "configuration"
-    | "configurationIndex"
-    | "commitIndex"
-    | "peers"
-  >;
+  readonly raft:
+    & Pick<
+      RaftStatus,
+      | "id"
+      | "role"
+      | "configuration"
+      | "configurationIndex"
+      | "commitIndex"
+      | "peers"
+    >
+    & Pick<ReplicaStatus, "possibleLoss">;
   /** The current time, on the same clock as `NodeView.sinceMs`. */
   readonly nowMs: number;
   readonly state: ReconcileState;
@@ -123,8 +126,9 @@ export interface ReconcileState {
 export interface Finding {
   /**
    * The type of condition. The values are logged and must not change. "kept"
-   * means that an absent voter is not removed because too few voters would
-   * remain. "would_cost_quorum" means that a removal would leave no quorum.
+   * means that an absent member is not removed because too few voters would
+   * remain, or because it may have the only copy of some records.
+   * "would_cost_quorum" means that a removal would leave no quorum.
    * "left" and "failed" describe an absent member that is not yet due for
    * removal. "expelled" means that a removed node is still running, and
    * "too_old" that a node does not support the feature level.

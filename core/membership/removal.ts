@@ -19,6 +19,8 @@ import {
   type LeaderView,
   type VoterSet,
 } from "../cluster/voter_set.ts";
+import type { ReplicaStatus } from "../cluster/replica_status.ts";
+import { describePossibleLoss, mayHaveOnlyCopy } from "../text/elections.ts";
 
 /** The plan for a change that affects the voters or their reachability. */
 export interface VoterPlan extends Plan {
@@ -82,7 +84,7 @@ export function checkAutomaticRemoval(
  * "refused" rejects it. These names mirror the public client option.
  */
 export function planRemoval(
-  leader: LeaderView,
+  leader: LeaderView & Pick<ReplicaStatus, "possibleLoss">,
   member: Member,
   { gossip, living }: {
     readonly gossip: Pick<GossipLiveness, "leaving">;
@@ -106,9 +108,12 @@ export function planRemoval(
     change: `remove node ${member.name}`,
     member,
     voters: { before, after },
-    remarks: aliveDescription === ""
-      ? []
-      : [`${member.name} ${aliveDescription}`],
+    remarks: [
+      ...(aliveDescription === ""
+        ? []
+        : [`${member.name} ${aliveDescription}`]),
+      ...describeOnlyCopy(leader, member),
+    ],
   };
   const reject = (
     reason: RejectionReason,
@@ -160,6 +165,19 @@ export function planStop(
     voters: { before, after },
     remarks,
   };
+}
+
+/** Returns a warning if a member may have records that a forced election has lost. */
+function describeOnlyCopy(
+  { possibleLoss }: Pick<ReplicaStatus, "possibleLoss">,
+  { name }: Member,
+): string[] {
+  if (!possibleLoss || !mayHaveOnlyCopy(possibleLoss, name)) return [];
+  return [
+    `${
+      describePossibleLoss(possibleLoss)
+    }, and ${name} may have the only copy: keep its data directory`,
+  ];
 }
 
 function describeAlive({ id }: LeaderView, member: Member): string {

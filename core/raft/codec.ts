@@ -19,11 +19,14 @@
  *             32 defers syncs, 64 has forced, 128 is a placeholder) |
  *             manifestName text | syncIndex u64 | forced
  *   forced    see forced_elections_codec.ts
- *   The trailing notify, storage, packs, expired and forced fields are optional.
+ *   voter     tag u8 (1) | flags u8 (1 doubtful, 2 can lead, 4 has forcedLast) |
+ *             last | forcedLast, both like start
+ *   The trailing notify, storage, packs, expired, forced and voter fields are
+ *   optional.
  *   Terms, indexes, rounds and positions are at most 2^48.
  *
- *    1 pre_vote_request    lastIndex u64 | lastTerm u64
- *    2 pre_vote_response   vote
+ *    1 pre_vote_request    lastIndex u64 | lastTerm u64 | voter
+ *    2 pre_vote_response   vote | voter
  *    3 vote_request        lastIndex u64 | lastTerm u64 |
  *                          cause u8 (0 timeout, 1 transfer)
  *    4 vote_response       vote | expired u8 (1 if `isDoubtExpired`) | forced
@@ -67,6 +70,7 @@ import type {
   StorageReport,
   Vote,
   VoteResponse,
+  VoterReport,
 } from "./messages.ts";
 
 const VERSION = 3;
@@ -171,10 +175,13 @@ function writeBody(writer: ByteWriter, message: Outgoing): void {
     case "vote_request":
       writer.u64(message.lastIndex);
       writer.u64(message.lastTerm);
-      if (message.kind === "pre_vote_request") return;
+      if (message.kind === "pre_vote_request") {
+        return writeVoterReport(writer, message.report);
+      }
       return writer.u8(message.cause === "transfer" ? 1 : 0);
     case "pre_vote_response":
-      return writer.u8(VOTES.indexOf(message.vote));
+      writer.u8(VOTES.indexOf(message.vote));
+      return writeVoterReport(writer, message.report);
     case "vote_response":
       writer.u8(VOTES.indexOf(message.vote));
       // Versions before 0.6.0 ignore these bytes.
@@ -343,14 +350,24 @@ function readBody(reader: ByteReader, bodyContext: BodyContext): Message {
   const { kind, envelope } = bodyContext;
   switch (kind) {
     case "pre_vote_request":
-      return { kind, ...envelope, ...readLastIndexAndTerm(reader) };
+      return {
+        kind,
+        ...envelope,
+        ...readLastIndexAndTerm(reader),
+        ...readVoterReport(reader),
+      };
     case "vote_request": {
       const lastEntry = readLastIndexAndTerm(reader);
       const cause = readEnum(reader, ["timeout", "transfer"]);
       return { kind, ...envelope, ...lastEntry, cause };
     }
     case "pre_vote_response":
-      return { kind, ...envelope, vote: readEnum(reader, VOTES) };
+      return {
+        kind,
+        ...envelope,
+        vote: readEnum(reader, VOTES),
+        ...readVoterReport(reader),
+      };
     case "vote_response":
       return readVoteResponse(reader, envelope);
     case "append":
@@ -406,6 +423,47 @@ function readBody(reader: ByteReader, bodyContext: BodyContext): Message {
     default:
       return unreachable(kind);
   }
+}
+
+const VOTER_REPORT_TAG = 1;
+/** The encoded size of a voter report without `forcedLast`. */
+const VOTER_REPORT_BYTES_MIN = 18;
+
+/** Writes the optional voter report, which versions before 0.7.0 ignore. */
+function writeVoterReport(
+  writer: ByteWriter,
+  report: VoterReport | undefined,
+): void {
+  if (report === undefined) return;
+  const { isDoubtful, canLead, last, forcedLast } = report;
+  writer.u8(VOTER_REPORT_TAG);
+  writer.u8((isDoubtful ? 1 : 0) | (canLead ? 2 : 0) | (forcedLast ? 4 : 0));
+  for (const point of forcedLast ? [last, forcedLast] : [last]) {
+    writer.u64(point.index);
+    writer.u64(point.term);
+  }
+}
+
+/** Reads the optional voter report from the rest of a message. */
+function readVoterReport(message: ByteReader): Pick<VoteResponse, "report"> {
+  const bytes = message.rest();
+  if (bytes.length < VOTER_REPORT_BYTES_MIN || bytes[0] !== VOTER_REPORT_TAG) {
+    return {};
+  }
+  const reader = new ByteReader(bytes.subarray(1), "a voter report");
+  const readPoint = (): VoterReport["last"] => {
+    const { lastIndex, lastTerm } = readLastIndexAndTerm(reader);
+    return { index: lastIndex, term: lastTerm };
+  };
+  const flags = reader.u8();
+  return {
+    report: {
+      isDoubtful: (flags & 1) !== 0,
+      canLead: (flags & 2) !== 0,
+      last: readPoint(),
+      ...((flags & 4) !== 0 && { forcedLast: readPoint() }),
+    },
+  };
 }
 
 function readVoteResponse(

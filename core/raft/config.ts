@@ -67,9 +67,10 @@ export interface RaftConfig {
    */
   readonly votersMax: number;
   /**
-   * Time without a leader after which a node that may have lost acknowledged
-   * entries (a "doubtful" node) votes normally again. Until then its vote
-   * counts only in a unanimous election.
+   * Time after which this node forces a blocked election, which may lose
+   * committed entries. It counts from the moment at which a majority of the
+   * voters is connected. With the default, Infinity, only `Raft.forceElection`
+   * forces one.
    */
   readonly doubtMaxMs: number;
 }
@@ -93,5 +94,5 @@ export const RAFT_CONFIG_DEFAULT: RaftConfig = {
   readsPendingMax: 10_000,
   promoteLagEntriesMax: 32,
   votersMax: 7,
-  doubtMaxMs: 30_000,
+  doubtMaxMs: Infinity,
 };

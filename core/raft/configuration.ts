@@ -252,3 +252,11 @@ export class ConfigurationHistory {
     if (firstKept > 0) this.#entries = this.#entries.slice(firstKept);
   }
 }
+
+/** Returns the sorted names of some nodes. A node that is no member keeps its ID. */
+export function getMemberNames(
+  configuration: Configuration,
+  ids: readonly NodeId[],
+): string[] {
+  return ids.map((id) => findMember(configuration, id)?.name ?? id).sort();
+}

@@ -4,11 +4,17 @@
  * and how to respond to vote requests. candidate.ts handles the responses.
  */
 import { term } from "../ids.ts";
+import { createReport, recordReport } from "./blocked_election.ts";
 import { type NodeId, voterIds } from "./configuration.ts";
 import { getForcedElections, recordIfForced } from "./forced_elections.ts";
 import { startLeading } from "./leadership.ts";
 import { getSupportingVote } from "./lost_entries.ts";
-import type { PreVoteRequest, VoteRequest } from "./messages.ts";
+import type {
+  PreVoteRequest,
+  VoteRequest,
+  VoteResponse,
+  VoterReport,
+} from "./messages.ts";
 import { countVotes } from "./quorum.ts";
 import { deferAfterPause } from "./process_pause.ts";
 import {
@@ -62,11 +68,16 @@ export function handlePeerExit(state: RaftState, id: NodeId): void {
  * healthier nodes campaign first, or has a stalled or unwritable disk.
  */
 export function mayCampaign(state: RaftState): boolean {
+  return canLead(state) && !isDeferringToOthers(state);
+}
+
+/** Reports whether this node campaigns, at once or as a last resort. */
+function canLead(state: RaftState): boolean {
   const { oldestPendingWriteAtMs } = state.entries;
   const isStalled = oldestPendingWriteAtMs !== undefined &&
     state.nowMs - oldestPendingWriteAtMs > state.config.diskStallMaxMs;
   return isEligible(state) && !isStalled && !state.isWriteBlocked &&
-    !state.isRetired && !isAbstaining(state) && !isDeferringToOthers(state);
+    !state.isRetired && !isAbstaining(state);
 }
 
 /**
@@ -141,7 +152,8 @@ function isEligible(state: RaftState): boolean {
  */
 function campaignForPreVotes(state: RaftState): void {
   const role = becomeCandidate(state, "pre_candidate");
-  role.votes.set(state.id, getSupportingVote(state));
+  const report = createReport(state, { canLead: true });
+  role.votes.set(state.id, getSupportingVote(state, state.entries));
   const lastIndex = state.entries.lastIndex;
   const lastTerm = state.entries.lastTerm;
   for (const to of getVoters(state)) {
@@ -152,6 +164,7 @@ function campaignForPreVotes(state: RaftState): void {
       term: term(state.term + 1),
       lastIndex,
       lastTerm,
+      report,
     });
   }
   tallyVotes(state);
@@ -190,7 +203,7 @@ export function countOwnVote(state: RaftState): void {
   if (state.isHardStateDirty || !state.entries.isHardStateDurable) {
     return;
   }
-  role.votes.set(state.id, getSupportingVote(state));
+  role.votes.set(state.id, getSupportingVote(state, state.entries));
   if (state.integrity === "doubtful") role.doubtfulVoters.add(state.id);
   tallyVotes(state);
 }
@@ -214,7 +227,7 @@ export function tallyVotes(state: RaftState): void {
 }
 
 /**
- * Responds to a pre-vote request. A pre-vote changes no state, so it may be
+ * Responds to a pre-vote request. A pre-vote is no promise, so it may be
  * granted to several nodes.
  */
 export function handlePreVoteRequest(
@@ -222,13 +235,53 @@ export function handlePreVoteRequest(
   request: PreVoteRequest,
 ): void {
   if (hasRecentLeaderContact(state)) return;
+  recordPreVoteRequest(state, request);
+  const report = createReport(state, { canLead: canLead(state) });
   const isGranted = request.term > state.term && isUpToDate(state, request);
   send(state, {
     ...createEnvelope(state, request.from),
     kind: "pre_vote_response",
     term: isGranted ? request.term : state.term,
-    vote: isGranted ? getSupportingVote(state) : "refused",
+    vote: isGranted ? getSupportingVote(state, request) : "refused",
+    report,
   });
+}
+
+/** Records the report in a pre-vote response. */
+export function recordPreVoteResponse(
+  state: RaftState,
+  { from, term, report }: VoteResponse,
+): void {
+  if (report === undefined || hasRecentLeaderContact(state)) return;
+  recordReport(
+    state,
+    from,
+    term < state.term ? withoutAuthorization(report) : report,
+  );
+}
+
+/** Records the report in a pre-vote request. */
+function recordPreVoteRequest(state: RaftState, request: PreVoteRequest): void {
+  const { from, term, lastIndex, lastTerm } = request;
+  // A version without reports ends its doubt with a timer of its own.
+  const report = request.report ??
+    {
+      last: { index: lastIndex, term: lastTerm },
+      isDoubtful: false,
+      canLead: true,
+    };
+  recordReport(
+    state,
+    from,
+    term <= state.term ? withoutAuthorization(report) : report,
+  );
+}
+
+/** Strips the authorization from a report that was sent in an earlier term. */
+function withoutAuthorization(
+  { last, isDoubtful, canLead }: VoterReport,
+): VoterReport {
+  return { last, isDoubtful, canLead };
 }
 
 /**
@@ -251,7 +304,7 @@ export function handleVoteRequest(
     setHardState(state, { term: state.term, votedFor: request.from });
     resetElectionTimer(state);
   }
-  const vote = isGranted ? getSupportingVote(state) : "refused";
+  const vote = isGranted ? getSupportingVote(state, request) : "refused";
   const isDoubtExpired = vote === "granted" && state.integrity === "doubtful";
   sendAfterPersist(state, {
     ...createEnvelope(state, request.from),

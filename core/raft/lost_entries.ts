@@ -10,11 +10,12 @@
  * "whole". Its vote, even for itself, counts only in a unanimous election, so
  * that every surviving copy of an entry is considered. The state ends when the
  * node has caught up with the log that the leader had at their first contact.
- * Its votes also count normally after `doubtMaxMs` without a leader, at the risk
+ * Its votes also count in a forced election (blocked_election.ts), at the risk
  * that forced_elections.ts describes.
  */
 import { ProglogError } from "../errors.ts";
 import { type LogIndex, logIndex, type Term, term } from "../ids.ts";
+import { isForcedFor } from "./blocked_election.ts";
 import { isOverruled } from "./forced_elections.ts";
 import type { Heartbeat, Vote } from "./messages.ts";
 import { emit, type RaftState, setIntegrity } from "./state.ts";
@@ -62,11 +63,13 @@ export function checkCaughtUp(state: RaftState, heartbeat: Heartbeat): void {
 }
 
 /** Returns the vote that this node casts when it supports a candidate. */
-export function getSupportingVote(state: RaftState): Exclude<Vote, "refused"> {
+export function getSupportingVote(
+  state: RaftState,
+  candidate: { readonly lastIndex: LogIndex; readonly lastTerm: Term },
+): Exclude<Vote, "refused"> {
   if (state.integrity === "whole") return "granted";
-  const leaderlessMs = state.nowMs -
-    Math.max(state.startedAtMs, state.leaderContactAtMs);
-  return leaderlessMs >= state.config.doubtMaxMs ? "granted" : "doubtful";
+  const last = { index: candidate.lastIndex, term: candidate.lastTerm };
+  return isForcedFor(state, last) ? "granted" : "doubtful";
 }
 
 /**

@@ -28,9 +28,23 @@ interface VoteRequestFields extends Envelope {
   readonly lastTerm: Term;
 }
 
+/** The state of a node that has no leader (see blocked_election.ts). */
+export interface VoterReport {
+  /** The last entry of its log. */
+  readonly last: LogPoint;
+  /** Whether it may have lost entries that it acknowledged. */
+  readonly isDoubtful: boolean;
+  /** Whether it can campaign. */
+  readonly canLead: boolean;
+  /** If it authorizes a forced election, the last entry that the winner must reach. */
+  readonly forcedLast?: LogPoint;
+}
+
 /** Asks whether the receiver would vote for the sender in the next term. */
 export interface PreVoteRequest extends VoteRequestFields {
   readonly kind: "pre_vote_request";
+  /** The state of the sender. Versions before 0.7.0 omit it. */
+  readonly report?: VoterReport;
 }
 
 /** Requests a vote (RequestVote in the Raft paper). */
@@ -53,8 +67,10 @@ export type Vote = "granted" | "refused" | "doubtful";
 export interface VoteResponse extends Envelope {
   readonly kind: "pre_vote_response" | "vote_response";
   readonly vote: Vote;
+  /** The state of the sender. Only a pre-vote response has it, since 0.7.0. */
+  readonly report?: VoterReport;
   /**
-   * Set if the vote is "granted" only because the voter's doubt has timed out.
+   * Set if the voter is doubtful, and its vote counts because the election is forced.
    * A pre-vote response has neither this field nor the next.
    */
   readonly isDoubtExpired?: true;

@@ -9,6 +9,7 @@
 import { assert } from "../assert.ts";
 import type { Random } from "../env.ts";
 import { type LogIndex, logIndex, type LogPoint, type Term } from "../ids.ts";
+import type { LeaderlessState } from "./blocked_election.ts";
 import type { RaftConfig } from "./config.ts";
 import {
   type ConfigurationHistory,
@@ -56,6 +57,8 @@ export interface LeaderRole {
    * wait until it is committed.
    */
   readonly termStartIndex: LogIndex;
+  /** The members that were absent from the election, if it was forced. */
+  readonly forcedWithout: readonly NodeId[] | undefined;
   readonly progress: Map<NodeId, Progress>;
   readonly reads: ReadQueue;
   /** The uncommitted proposals of this leader, in index order. */
@@ -146,6 +149,8 @@ export interface RaftState {
   catchUpTarget: { readonly term: Term; readonly index: LogIndex } | undefined;
   /** The latest forced elections, by term. See forced_elections.ts. */
   forcedElections: readonly ForcedElection[];
+  /** Undefined while a leader is in contact. See blocked_election.ts. */
+  leaderless: LeaderlessState | undefined;
   /** Whether the hard state has changed since the last `Ready`. */
   isHardStateDirty: boolean;
   /**
@@ -279,6 +284,7 @@ export function setHardState(
 
 /** Sets the known leader, and emits an event if it changed. */
 export function setLeader(state: RaftState, leaderId: NodeId | undefined) {
+  if (leaderId !== undefined) state.leaderless = undefined;
   if (state.leaderId === leaderId) return;
   state.leaderId = leaderId;
   emit(state, { kind: "leader_changed", leaderId });
@@ -383,6 +389,7 @@ export function becomeLeader(
   const role: LeaderRole = {
     kind: "leader",
     termStartIndex: logIndex(state.entries.lastIndex + 1),
+    forcedWithout,
     progress: new Map(),
     reads: new ReadQueue(),
     uncommitted: [],

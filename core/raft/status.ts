@@ -1,6 +1,12 @@
 /** The status of a Raft node, for monitoring. */
 import type { LogIndex, Term } from "../ids.ts";
+import {
+  type BlockedElection,
+  findBlockedElection,
+} from "./blocked_election.ts";
 import type { Configuration, NodeId } from "./configuration.ts";
+import { getForcedElections } from "./forced_elections.ts";
+import type { ForcedElection } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 import type { LogIntegrity, RoleName } from "./ready.ts";
 import type { RaftState } from "./state.ts";
@@ -50,11 +56,20 @@ export interface RaftStatus {
   readonly transferTo: NodeId | undefined;
   /** The progress of each follower. Empty unless this node is the leader. */
   readonly peers: readonly PeerStatus[];
+  /** The election that waits for absent voters, if any. See `Raft.forceElection`. */
+  readonly blockedElection?: BlockedElection;
+  /** The absent members, if this node leads as the winner of a forced election. */
+  readonly forcedWithout?: readonly NodeId[];
+  /** The latest forced elections, oldest first, if there are any. */
+  readonly forcedElections?: readonly ForcedElection[];
 }
 
 /** Returns the current status of the node. */
 export function getStatus(state: RaftState): RaftStatus {
   const { latest } = state.configurations;
+  const blockedElection = findBlockedElection(state);
+  const forcedWithout = state.role.kind === "leader" &&
+    state.role.forcedWithout;
   return {
     id: state.id,
     role: state.role.kind,
@@ -72,6 +87,9 @@ export function getStatus(state: RaftState): RaftStatus {
       ? state.role.transfer?.to
       : undefined,
     peers: getPeerStatuses(state),
+    ...(blockedElection && { blockedElection }),
+    ...(forcedWithout && { forcedWithout }),
+    ...getForcedElections(state),
   };
 }
 

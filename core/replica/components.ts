@@ -14,6 +14,7 @@ import { LeaderPreference } from "./leader_preference.ts";
 import { ReadyWorker } from "./loop/ready_worker.ts";
 import type { ReplicaLoop } from "./loop/replica_loop.ts";
 import { SnapshotInstaller } from "./loop/snapshot_installer.ts";
+import { LossReport } from "./loss_report.ts";
 import { MissingRecords } from "./missing_records.ts";
 import type { NodeMemory } from "./node_memory.ts";
 import { NewestManifest } from "./packs/newest_manifest.ts";
@@ -92,6 +93,7 @@ export interface Components extends PackTaskLayer {
   readonly worker: ReadyWorker;
   readonly transferBeforeStop: TransferBeforeStop;
   readonly readiness: SoleVoterReadiness;
+  readonly lossReport: LossReport;
 }
 
 /** Creates the components. The caller must start the loop before it yields. */
@@ -402,5 +404,11 @@ function addRaftLayer(
     repair: lower.repair,
     isClosed: () => fence.failure !== undefined,
   });
-  return { ...lower, worker, transferBeforeStop, readiness };
+  const lossReport = new LossReport({
+    options,
+    sections: recovered.sections,
+    loop,
+    featureGate: lower.featureGate,
+  });
+  return { ...lower, worker, transferBeforeStop, readiness, lossReport };
 }

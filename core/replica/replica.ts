@@ -17,6 +17,7 @@ import { DEFAULT_LOG } from "../names.ts";
 import type { CommittedReadRequest } from "../log/record_run.ts";
 import type { RecoveryReport } from "../log/recovery.ts";
 import type { Manifest } from "../pack/manifest.ts";
+import type { BlockedElection } from "../raft/blocked_election.ts";
 import type { ConfigurationChange, NodeId } from "../raft/configuration.ts";
 import type { Message, StorageReport } from "../raft/messages.ts";
 import type { RepairMessage } from "./repair/messages.ts";
@@ -554,6 +555,16 @@ export class Replica {
     return this.#call((raft, nowMs) => raft.transferLeadership(to, nowMs));
   }
 
+  /** Forces the blocked election, if there is one. See `Raft.forceElection`. */
+  forceElection(): Promise<BlockedElection | undefined> {
+    return this.#call((raft, nowMs) => raft.forceElection(nowMs));
+  }
+
+  /** Dismisses the report of a possible loss. See `LossReport.dismiss`. */
+  dismissLoss(term: number): Promise<void> {
+    return this.#parts.lossReport.dismiss(term);
+  }
+
   /**
    * Prepares for shutdown: stops campaigning and transfers leadership to a
    * voter that is not in `avoid`.
@@ -690,6 +701,7 @@ export class Replica {
   }
 
   #fail(cause: Error): void {
+    this.#recovered.stateFile.distrustCache();
     if (this.#fence.failure !== undefined) {
       return this.#failWhileStopping(cause);
     }

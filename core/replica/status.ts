@@ -20,6 +20,7 @@ import type { ReplicaReader } from "./reader.ts";
 import type { Repair } from "./repair/repair.ts";
 import { tryReadEntry } from "./stored/read_entry.ts";
 import type { Recovered } from "./stored/recover.ts";
+import { findPossibleLoss } from "../cluster/possible_loss.ts";
 
 /**
  * Maximum number of entries scanned to find a lagging follower's first missing
@@ -34,7 +35,7 @@ export function getReplicaStatus(
     readonly missing: MissingRecords;
     readonly worker: ReadyWorker;
   },
-  { log, pendingEntries }: Recovered,
+  { log, pendingEntries, sections }: Recovered,
   clock: Clock,
 ): ReplicaStatus {
   const { peers, ...raft } = loop.raft.status;
@@ -52,6 +53,7 @@ export function getReplicaStatus(
         : describeBlockingDamage(log, peer),
     })),
     lastSyncMs: worker.syncer.lastSyncMs,
+    possibleLoss: findPossibleLoss(sections.logs, loop.raft.forcedElections),
   };
 }
 

@@ -121,6 +121,11 @@ export interface AgentOptions {
    */
   readonly failedReapMs: number | undefined;
   /**
+   * How long an election may be blocked before this node forces it, which may
+   * lose acknowledged records. By default, only an operator forces one.
+   */
+  readonly forceElectionAfterMs?: number | undefined;
+  /**
    * How long a member that shut down gracefully stays in the cluster before it
    * is removed. Defaults to 10 minutes.
    */

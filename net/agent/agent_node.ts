@@ -52,6 +52,11 @@ import {
   stepDown,
   transferLeader,
 } from "./cluster/cluster_operations.ts";
+import {
+  dismissLoss,
+  explainBlockedElection,
+  forceElection,
+} from "./cluster/forced_election.ts";
 
 /**
  * The delay before a node shuts down after leaving, so that the operator
@@ -220,16 +225,20 @@ export class AgentNode implements Node, LeaderFinder {
   }
 
   explainMissingLeader(): string | undefined {
-    const { links, waitReason } = this.#options.cluster;
+    const { waitReason } = this.#options.cluster;
     if (waitReason !== undefined) {
       return `this agent is in no cluster yet: ${waitReason}`;
     }
-    const isReachable = (id: string) =>
-      id === this.nodeId || links?.getConnectedAddress(id) !== undefined;
+    const status = this.#replica.status();
     return describeMissingQuorum(
-      this.#replica.status().configuration,
-      isReachable,
-    );
+      status.configuration,
+      (id) => this.#isConnected(id),
+    ) ?? explainBlockedElection(status);
+  }
+
+  #isConnected(id: string): boolean {
+    return id === this.nodeId ||
+      this.#options.cluster.links?.getConnectedAddress(id) !== undefined;
   }
 
   /**
@@ -280,6 +289,17 @@ export class AgentNode implements Node, LeaderFinder {
       host: this.#options.host,
       getLiveness: () => this.#liveness,
     });
+  }
+
+  forceElection(request: { readonly dryRun: boolean }): Promise<Plan> {
+    return forceElection(this.#replica, request, {
+      host: this.#options.host,
+      isConnected: (id) => this.#isConnected(id),
+    });
+  }
+
+  dismissLoss(request: { readonly dryRun: boolean }): Promise<Plan> {
+    return dismissLoss(this.#replica, request);
   }
 
   planStop(): Plan {

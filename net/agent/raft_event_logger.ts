@@ -6,6 +6,8 @@ import type { Configuration, NodeId } from "../../core/raft/configuration.ts";
 import { getStepDownReason, type RaftEvent } from "../../core/raft/ready.ts";
 import type { Logger } from "../telemetry/logger.ts";
 import { LOG_MESSAGES } from "../telemetry/log_messages.ts";
+import type { BlockedElection } from "../../core/raft/blocked_election.ts";
+import { explainBlockedElection } from "./cluster/forced_election.ts";
 
 /**
  * Maximum number of (sender, reason) pairs for which ignored messages are
@@ -17,6 +19,7 @@ const IGNORED_KEYS_MAX = 64;
 export interface RaftView {
   readonly term: number;
   readonly configuration: Configuration;
+  readonly blockedElection?: BlockedElection;
 }
 
 /** Logs the events of one Raft group. */
@@ -30,6 +33,8 @@ export class RaftEventLogger {
   /** The leader that a joining node logs as soon as it knows its name. */
   #unnamedLeaderId: NodeId | undefined;
   #isCampaigning = false;
+  /** The last explanation of a blocked election since a leader was known. */
+  #blockedReason: string | undefined;
   /** The number of ignored messages, keyed by reason and sender. */
   readonly #ignoredCounts = new Map<string, number>();
 
@@ -87,6 +92,7 @@ export class RaftEventLogger {
           : `no contact with ${this.#getMemberName(this.#lastLeaderId)}`,
       });
     }
+    if (isCandidate) this.#logBlockedElection();
     const level = role === "leader" ? "info" : "debug";
     this.#logger[level]("role changed", { role, term });
     if (forcedWithout === undefined) return;
@@ -94,6 +100,14 @@ export class RaftEventLogger {
       "elected with the votes of nodes that may have lost entries: acknowledged records may be missing, which the absent nodes report when they return",
       { absent: forcedWithout.map((id) => this.#getMemberName(id)).join(", ") },
     );
+  }
+
+  #logBlockedElection(): void {
+    const view = this.#getView();
+    const reason = view && explainBlockedElection(view);
+    if (reason === undefined || reason === this.#blockedReason) return;
+    this.#blockedReason = reason;
+    this.#logger.warn("cannot elect a leader", { reason });
   }
 
   #logLeaderChange(leaderId: NodeId | undefined): void {
@@ -104,6 +118,7 @@ export class RaftEventLogger {
       return this.#logger.debug("no leader is known", { term: view?.term });
     }
     this.#lastLeaderId = leaderId;
+    this.#blockedReason = undefined;
     this.#isCampaigning = false;
     if (!isJoining) this.#logLeader(leaderId, this.#getMemberName(leaderId));
   }

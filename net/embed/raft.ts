@@ -7,6 +7,7 @@
  */
 export { LOG_START, logIndex, type LogPoint, term } from "../../core/ids.ts";
 export type { LogIndex, Term } from "../../core/ids.ts";
+export type { BlockedElection } from "../../core/raft/blocked_election.ts";
 export { makeBootstrap } from "../../core/raft/bootstrap.ts";
 export { Raft } from "../../core/raft/raft.ts";
 export type { RaftOptions } from "../../core/raft/raft.ts";

@@ -59,6 +59,13 @@ export interface Node {
    * the removal is unsafe.
    */
   removeNode(request: RemovalRequest): Promise<RemovalPlan>;
+  /**
+   * Forces the blocked election, and returns the plan once a leader is known. Rejects
+   * with `invalid_argument` if none is blocked, or with `unavailable`.
+   */
+  forceElection(request: { readonly dryRun: boolean }): Promise<Plan>;
+  /** Dismisses the report of a possible loss. Rejects with `not_leader` on a follower. */
+  dismissLoss(request: { readonly dryRun: boolean }): Promise<Plan>;
   /** Returns the effect on the cluster of stopping this node temporarily. */
   planStop(): Plan;
   /** Transfers leadership to another node if this node is the leader. */

@@ -17,6 +17,8 @@ export type ClusterCalls = Pick<
   | "raftStatus"
   | "transferLeader"
   | "removeNode"
+  | "forceElection"
+  | "dismissLoss"
   | "planStop"
   | "stepDown"
   | "shutDownAfterLeave"
@@ -41,6 +43,8 @@ export function fakeCluster(
     raftStatus: () => undefined,
     transferLeader: reject,
     removeNode: reject,
+    forceElection: reject,
+    dismissLoss: reject,
     planStop: reject,
     stepDown: reject,
     shutDownAfterLeave: reject,

@@ -74,6 +74,8 @@ export class MemoryDisk implements AllocatingDisk {
    * Incremented by `crash` and `kill`, which invalidates open files and locks.
    */
   #epoch = 0;
+  /** A number that changes with each crash, and in a clone. */
+  #cacheNumber = 0;
 
   open(
     path: string,
@@ -204,6 +206,7 @@ export class MemoryDisk implements AllocatingDisk {
    * directory changes survives. None does if `random` always returns 0.
    */
   crash(random: Random): void {
+    this.#cacheNumber += 1;
     this.#end();
     for (const changes of this.#pendingNames.values()) {
       for (const change of changes) {
@@ -227,6 +230,10 @@ export class MemoryDisk implements AllocatingDisk {
     }
     this.#pendingNames.clear();
     for (const inode of this.#live.values()) inode.keepAll();
+  }
+
+  cacheId(): string | undefined {
+    return `cache ${this.#cacheNumber}`;
   }
 
   /** Returns the paths of all files, sorted. */
@@ -269,6 +276,7 @@ export class MemoryDisk implements AllocatingDisk {
    */
   clone(): MemoryDisk {
     const copy = new MemoryDisk();
+    copy.#cacheNumber = this.#cacheNumber + 1;
     copy.allowsPadding = this.allowsPadding;
     copy.filesCreatedMs = this.filesCreatedMs;
     for (const directory of this.#directories) {

@@ -45,6 +45,7 @@ import {
 import { listOption, valueOption } from "../../options/options.ts";
 import {
   type Parsed,
+  parseDelayMs,
   parseDurationMs,
   parseHostPort,
   parseOrigin,
@@ -252,6 +253,13 @@ function membershipOptions() {
         "--failed-reap <duration>",
         "remove a member this long after it failed (default: 72h)",
         parseDurationMs,
+      ),
+    )
+    .addOption(
+      valueOption(
+        "--force-election-after <duration>",
+        "force an election when a connected majority has waited this long for a voter; may lose acknowledged records (default: never)",
+        parseDelayMs,
       ),
     );
 }
@@ -504,6 +512,7 @@ export function readAgentOptions(command: AgentCommand): AgentOptions {
     bootstrap: values.bootstrap,
     bootstrapExpect: values.bootstrapExpect,
     failedReapMs: values.failedReap,
+    forceElectionAfterMs: values.forceElectionAfter,
     leftGraceMs: values.leftGrace,
     security,
     gossipKeyFile: security.kind === "insecure" ||

@@ -3,11 +3,16 @@
  * remedy.
  */
 import { describeUnsupportedLevel } from "../../../core/cluster/feature_levels.ts";
-import { RAFT_CONFIG_DEFAULT } from "../../../core/raft/config.ts";
+import { mayHaveOnlyCopy } from "../../../core/text/elections.ts";
 import { majority } from "../../../core/raft/quorum.ts";
 import { formatDuration } from "../../../core/text/units.ts";
 import { checkNodeStatus } from "../../shared/node_problems.ts";
 import type { ClusterSnapshot, NodeSnapshot } from "./cluster_snapshot.ts";
+import {
+  checkElection,
+  checkPossibleLoss,
+  findPossibleLoss,
+} from "./election_findings.ts";
 import type { Finding } from "./finding.ts";
 import { toFindings } from "./node_findings.ts";
 import { checkStorage } from "./storage_findings.ts";
@@ -24,6 +29,7 @@ export function findProblems(
 ): Finding[] {
   const findings = [
     ...checkLeadership(snapshot),
+    ...checkPossibleLoss(snapshot),
     ...checkPin(snapshot),
     ...snapshot.nodes.flatMap((node) =>
       checkVersion(node, snapshot) ?? checkNode(node, snapshot, nowMs)
@@ -68,21 +74,7 @@ function checkLeadership(snapshot: ClusterSnapshot): Finding[] {
     node: "",
     problem: `no leader: ${formatQuorum(snapshot)}`,
     remedy: "Start the unreachable agents, and fix the problems listed below",
-  }, ...checkDoubt(snapshot)];
-}
-
-/** Explains why a majority of the voters may not suffice to elect a leader. */
-function checkDoubt({ nodes }: ClusterSnapshot): Finding[] {
-  const waitTime = formatDuration(RAFT_CONFIG_DEFAULT.doubtMaxMs);
-  return nodes.filter(({ role, status }) =>
-    role !== "learner" && status?.logs.some(({ raft }) => raft?.isDoubtful)
-  ).map(({ name }) => ({
-    severity: "care",
-    node: name,
-    problem:
-      `may have lost acknowledged records, so it waits up to ${waitTime} for all voters to take part in the election`,
-    remedy: "Start the unreachable agents now: they may have the only copy",
-  }));
+  }, ...checkElection(snapshot)];
 }
 
 /**
@@ -135,9 +127,10 @@ function checkVersion(
 
 function checkNode(
   node: NodeSnapshot,
-  { featureLevel }: ClusterSnapshot,
+  snapshot: ClusterSnapshot,
   nowMs: number,
 ): Finding[] {
+  const { featureLevel } = snapshot;
   const { name, status, progress } = node;
   const createWarning = (problem: string, remedy: string): Finding => ({
     severity: "care",
@@ -156,9 +149,7 @@ function checkNode(
       : "";
     return [createWarning(
       `is unreachable at ${node.address}${stateNote}`,
-      `Start it again${versionNote}, or remove it with \`${
-        formatCommand("remove", [name])
-      }\``,
+      `Start it again${versionNote}${suggestRemoval(name, snapshot)}`,
     )];
   }
   const findings = toFindings(name, status, checkNodeStatus(status, nowMs));
@@ -171,4 +162,13 @@ function checkNode(
     ));
   }
   return findings;
+}
+
+/** Returns the clause that offers to remove an unreachable node, or warns against it. */
+function suggestRemoval(name: string, snapshot: ClusterSnapshot): string {
+  const isNeeded = mayHaveOnlyCopy(findPossibleLoss(snapshot), name) ||
+    (snapshot.leader === undefined && checkElection(snapshot).length > 0);
+  return isNeeded
+    ? ", and keep its data directory: it may have the only copy of acknowledged records"
+    : `, or remove it with \`${formatCommand("remove", [name])}\``;
 }

@@ -7,6 +7,7 @@ import { DAY_MS } from "../../../core/timing/time.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import { type Finding, findProblems } from "./cluster_findings.ts";
 import { takeClusterSnapshot } from "./cluster_snapshot.ts";
+import { explainPossibleLoss } from "./election_findings.ts";
 import { explain, type Explanation } from "./explanations.ts";
 import {
   addClientOptions,
@@ -75,7 +76,10 @@ async function buildReport(
   const timeline = await readTimeline(snapshot, options);
   const isRecent = ({ timeMs }: { timeMs: number }) => timeMs >= fromMs;
   return {
-    explanations: explain(timeline).filter(isRecent),
+    explanations: [
+      ...explain(timeline).filter(isRecent),
+      ...explainPossibleLoss(snapshot, Date.now()),
+    ].sort((a, b) => a.timeMs - b.timeMs),
     events: timeline.events.filter(isRecent),
     findings: findProblems(snapshot, Date.now()),
   };

@@ -15,6 +15,8 @@ export interface Finding {
   readonly table?: string;
   /** Set if the problem is that appends are throttled. */
   readonly throttled?: boolean;
+  /** Set if the problem is that a forced election may have lost records. */
+  readonly loss?: boolean;
   /** The transactional ID, if the problem is an open transaction. */
   readonly transaction?: string;
 }

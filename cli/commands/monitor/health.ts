@@ -35,6 +35,8 @@ import { type Line, pause, printLines } from "../../terminal/lines.ts";
 import { watch } from "./watch.ts";
 
 const POLL_INTERVAL_MS = 250;
+/** The shortest timeout of an attempt of `--wait`, unless --timeout is shorter. */
+const ATTEMPT_TIMEOUT_MIN_MS = 3_000;
 /** Maximum number of queue problems in the text output. */
 const QUEUE_FINDINGS_MAX = 10;
 const DEFAULT_HTTP_ADDRESS = { host: "127.0.0.1", port: 8402 };
@@ -140,21 +142,27 @@ async function checkLiveness(
 /**
  * Polls until the cluster is healthy or --timeout expires. The local agent is
  * looked up before each attempt, because it registers its address and
- * certificates only once it has started.
+ * certificates only once it has started. The last attempt may end after the
+ * deadline, because one that is cut short would report a healthy node as down.
  */
 async function waitUntilHealthy(command: ClientCommand): Promise<Health> {
-  const deadlineMs = performance.now() + command.opts().timeout;
+  const { timeout } = command.opts();
+  const deadlineMs = performance.now() + timeout;
+  const isExpired = (): boolean =>
+    performance.now() + POLL_INTERVAL_MS >= deadlineMs;
   for (;;) {
     await useLocalAgent(command, getEnv);
-    const timeoutMs = Math.max(1, deadlineMs - performance.now());
-    const isLastAttempt = timeoutMs < POLL_INTERVAL_MS;
+    const timeoutMs = Math.max(
+      Math.min(timeout, ATTEMPT_TIMEOUT_MIN_MS),
+      deadlineMs - performance.now(),
+    );
     try {
       const options = { ...readClientOptions(command), timeoutMs };
       const health = await checkHealthOrDown(options);
-      if (isReady(health) || isLastAttempt) return health;
+      if (isReady(health) || isExpired()) return health;
     } catch (error) {
       const hasAddress = optionSource(command, "addr") !== "default";
-      if (isLastAttempt || hasAddress || !isProglogError(error, "not_found")) {
+      if (isExpired() || hasAddress || !isProglogError(error, "not_found")) {
         throw error;
       }
     }
@@ -165,11 +173,12 @@ async function waitUntilHealthy(command: ClientCommand): Promise<Health> {
 /**
  * Reports whether `--wait` succeeds. It ignores full tables, throttled appends and open
  * transactions, so that one client cannot stop a deployment or a rolling upgrade.
+ * It also ignores a possible loss, which waiting does not resolve.
  */
 function isReady({ status, findings }: Health): boolean {
   return status !== "down" &&
-    findings.every(({ table, throttled, transaction }) =>
-      table !== undefined || throttled || transaction !== undefined
+    findings.every(({ table, loss, throttled, transaction }) =>
+      table !== undefined || loss || throttled || transaction !== undefined
     );
 }
 

@@ -156,6 +156,8 @@ const ADMIN_CALLS: Readonly<Record<string, CallDescription>> = {
     ({ to }) => `leadership to ${to ?? "another node"}`,
   ],
   RemoveNode: ["remove", "removed", ({ node }) => `${node} from the cluster`],
+  ForceElection: ["force", "forced", () => "an election"],
+  DismissLoss: ["dismiss", "dismissed", () => "the report of a possible loss"],
   Leave: ["take", "took", (_, node) => `${node} out of the cluster`],
   GossipKey: ["change", "changed", () => "the gossip keys"],
   SetLogLevel: [

@@ -5,6 +5,11 @@ import {
 } from "../../shared/node_problems.ts";
 import type { LogStatus, NodeStatus } from "./messages.ts";
 import { formatTolerance, pluralize } from "./format.ts";
+import {
+  describeBlockedElection,
+  describePossibleLoss,
+  getBlockedElectionRemedy,
+} from "../../../core/text/elections.ts";
 
 interface NodeState {
   readonly server: { readonly id: string };
@@ -46,6 +51,16 @@ export function summarizeHealth(
     nodes.filter(({ isUnreachable }) => isUnreachable),
   );
   if (leader === undefined) {
+    const [blocked] = nodes.flatMap(({ status }) =>
+      status?.logs[0]?.raft?.blockedElection ?? []
+    );
+    if (blocked !== undefined) {
+      const remedy = getBlockedElectionRemedy(blocked);
+      return {
+        kind: "bad",
+        text: `No leader: ${describeBlockedElection(blocked)}. ${remedy}`,
+      };
+    }
     const suffix = unreachableNames === ""
       ? ""
       : `; unreachable: ${unreachableNames}`;
@@ -60,6 +75,18 @@ export function summarizeHealth(
   }
   const toleratedFailures = logs[0]?.raft?.faultToleranceLeft ?? 0;
   const tolerance = formatTolerance(toleratedFailures);
+  const loss = logs[0]?.raft?.possibleLoss;
+  if (loss !== undefined) {
+    const suffix = unreachableNames === ""
+      ? ""
+      : `; ${unreachableNames} unreachable`;
+    return {
+      kind: "warn",
+      text: `Possible loss: ${
+        describePossibleLoss(loss)
+      }${suffix}; ${tolerance}`,
+    };
+  }
   if (unreachableNames !== "") {
     return {
       kind: "warn",

@@ -356,6 +356,8 @@ async function syncAndClose(
   try {
     if (!hasFailed) await syncFiles({ log, stateFile });
   } finally {
+    // This has no effect after a clean shutdown.
+    stateFile.distrustCache();
     stateFile.close();
     await log.close().catch(ignoreDiskFull);
   }

@@ -6,8 +6,11 @@
  * index that must survive is saved in the slots.
  *
  *        0   slot      4096   second copy of the slot      8192   hint
+ *     8704   cache ID: 256 bytes of UTF-8, padded with zeros
  *
- * core/cluster/state_slot.ts defines both layouts. The format is permanent.
+ * core/cluster/state_slot.ts defines the first two layouts. The format is
+ * permanent. A run that acknowledges unsynced entries writes `Disk.cacheId`. If
+ * the next run finds the same ID, only the process has ended, and nothing is lost.
  *
  * These invariants prevent a double vote after any single fault:
  * 1. Both slots are durable before any message depends on the state.
@@ -44,6 +47,8 @@ import type { FsyncPolicy } from "../fsync.ts";
 const FILE_NAME = "state";
 const SLOT_POSITIONS = [0, 4096] as const;
 const HINT_POSITION = 8192;
+const CACHE_ID_POSITION = 8704;
+const CACHE_ID_BYTES = 256;
 const FILE_BYTES = 12_288;
 
 /** The contents of a state file. */
@@ -78,6 +83,7 @@ export class StateFile {
   #durableCommitIndex = 0;
   /** The latest write of the slots, or undefined if none is in progress. */
   #pendingWrite: Promise<void> | undefined;
+  #isClosed = false;
 
   private constructor(file: DiskFile, slot: Slot) {
     this.#file = file;
@@ -104,7 +110,10 @@ export class StateFile {
       checkTerm(path, slot.term);
       return {
         nodeId: slot.nodeId,
-        hardState: toHardState({ ...slot, memory: getLogIntegrity(slot) }),
+        hardState: toHardState({
+          ...slot,
+          memory: getLogIntegrity(slot, file, disk.cacheId?.(path)),
+        }),
         commitHint,
         savedCommitIndex: logIndex(slot.commitIndex),
       };
@@ -151,7 +160,8 @@ export class StateFile {
     const file = disk.open(path, "existing");
     try {
       const { slot, position } = readNewestSlot(file, path);
-      const memory = options.memory ?? getLogIntegrity(slot);
+      const cacheId = disk.cacheId?.(path);
+      const memory = options.memory ?? getLogIntegrity(slot, file, cacheId);
       const isUnsynced = options.fsync.kind !== "always";
       const state = new StateFile(file, { ...slot, isUnsynced });
       // Overwrite the slot that was read only after the other one is intact.
@@ -159,6 +169,10 @@ export class StateFile {
         other !== position
       );
       await state.#write({ ...slot, memory }, [...otherPositions, position]);
+      // This destroys the evidence of a crash, so it must follow the slots.
+      if (isUnsynced) {
+        file.writeAt(encodeCacheId(cacheId ?? ""), CACHE_ID_POSITION);
+      }
       return state;
     } catch (error) {
       file.close();
@@ -189,6 +203,21 @@ export class StateFile {
     if (!this.#isUnsynced) return;
     this.#isUnsynced = false;
     await this.#write(this.#hardState, SLOT_POSITIONS);
+  }
+
+  /**
+   * Makes the next run assume that unsynced entries were lost. Call it after a
+   * failure, because a failed sync drops writes without a crash of the system.
+   */
+  distrustCache(): void {
+    if (!this.#isUnsynced || this.#isClosed) return;
+    try {
+      this.#file.writeAt(encodeCacheId(""), CACHE_ID_POSITION);
+    } catch (error) {
+      // A file system that rejects this write must be mounted again before the
+      // next run, which changes the ID.
+      if (!isProglogError(error)) throw error;
+    }
   }
 
   /**
@@ -253,6 +282,7 @@ export class StateFile {
 
   /** Closes the file without syncing. */
   close(): void {
+    this.#isClosed = true;
     this.#file.close();
   }
 }
@@ -272,11 +302,28 @@ function toHardState(
 /**
  * Returns "doubtful" if the log may have lost acknowledged entries, and "whole"
  * if it has not. The log becomes doubtful if the last run acknowledged unsynced
- * entries and did not shut down cleanly. The field name `memory` and its values
- * are part of the released API.
+ * entries, did not shut down cleanly, and wrote them to another cache than
+ * `cacheId`. The field name `memory` and its values are part of the released API.
  */
-function getLogIntegrity({ memory, isUnsynced }: Slot): HardState["memory"] {
-  return isUnsynced ? "doubtful" : memory;
+function getLogIntegrity(
+  { memory, isUnsynced }: Slot,
+  file: DiskFile,
+  cacheId: string | undefined,
+): HardState["memory"] {
+  if (!isUnsynced) return memory;
+  if (cacheId === undefined) return "doubtful";
+  const stored = new Uint8Array(CACHE_ID_BYTES);
+  file.readAt(stored, CACHE_ID_POSITION);
+  const isSameCache = encodeCacheId(cacheId).every((byte, at) =>
+    byte === stored[at]
+  );
+  return isSameCache ? memory : "doubtful";
+}
+
+function encodeCacheId(cacheId: string): Uint8Array {
+  const bytes = new Uint8Array(CACHE_ID_BYTES);
+  new TextEncoder().encodeInto(cacheId, bytes);
+  return bytes;
 }
 
 /** Throws if the term is higher than any sequence of elections can reach. */

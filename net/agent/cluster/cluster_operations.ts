@@ -145,7 +145,7 @@ async function waitForLeader(
 /**
  * Polls a condition until it holds. Returns false after `TRANSFER_TIMEOUT_MS`.
  */
-async function waitUntil(
+export async function waitUntil(
   { clock, scheduler }: Timers,
   condition: () => boolean,
 ): Promise<boolean> {

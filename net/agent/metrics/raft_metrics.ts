@@ -24,6 +24,21 @@ const GROUP_METRICS: readonly MetricDefinition<Replica>[] = [
     read: ({ isLeader }) => toGaugeValue(isLeader),
   },
   {
+    name: "proglog_server_election_blocked",
+    help: "1 if the election waits for an absent voter or an operator, else 0.",
+    type: "gauge",
+    read: (replica) =>
+      toGaugeValue(replica.status().blockedElection !== undefined),
+  },
+  {
+    name: "proglog_server_possible_loss",
+    help:
+      "1 if a forced election may have lost records and is not dismissed, else 0.",
+    type: "gauge",
+    read: (replica) =>
+      toGaugeValue(replica.status().possibleLoss !== undefined),
+  },
+  {
     name: "proglog_server_is_learner",
     help: "1 if this node is a member without a vote, else 0.",
     type: "gauge",

@@ -101,6 +101,8 @@ export function apiMethods(service: Service): Methods {
     binder.unary(Admin.method.members, cluster.members),
     binder.unary(Admin.method.transferLeader, cluster.transferLeader),
     binder.unary(Admin.method.removeNode, cluster.removeNode),
+    binder.unary(Admin.method.forceElection, cluster.forceElection),
+    binder.unary(Admin.method.dismissLoss, cluster.dismissLoss),
     binder.unary(Admin.method.leave, cluster.leave),
     binder.unary(Admin.method.gossipKey, cluster.gossipKey),
 

@@ -41,6 +41,15 @@ export interface ClusterOperations {
     api.RemoveNodeRequest,
     api.RemoveNodeResponse
   >;
+  /** Forces a blocked election. It runs on the receiving node, without a leader. */
+  readonly forceElection: ApiOperation<
+    api.ForceElectionRequest,
+    api.ForceElectionResponse
+  >;
+  readonly dismissLoss: ApiOperation<
+    api.DismissLossRequest,
+    api.DismissLossResponse
+  >;
   /** Removes the receiving node from the cluster, and shuts it down. */
   readonly leave: ApiOperation<api.LeaveRequest, api.LeaveResponse>;
   readonly gossipKey: ApiOperation<api.GossipKeyRequest, api.GossipKeyResponse>;
@@ -62,6 +71,14 @@ export function clusterOperations(dispatcher: Dispatcher): ClusterOperations {
     ),
     transferLeader: dispatcher.onLeader(transferSpec(node)),
     removeNode: dispatcher.onLeader(removalSpec(node)),
+    forceElection: adminOperation(
+      dispatcher,
+      { method: method.forceElection, isAudited: unlessDryRun },
+      async (_, request: Plain<api.ForceElectionRequest>) => ({
+        plan: planReport(await node.forceElection(request), request),
+      }),
+    ),
+    dismissLoss: dispatcher.onLeader(dismissalSpec(node)),
     leave: adminOperation(
       dispatcher,
       { method: method.leave, isAudited: unlessDryRun },
@@ -152,6 +169,21 @@ function removalSpec(
       const { id: nodeId, name: nodeName } = plan.member;
       return { nodeId, nodeName, plan: planReport(plan, request) };
     },
+  };
+}
+
+/** Returns the specification of the DismissLoss operation. */
+function dismissalSpec(
+  node: Node,
+): LeaderSpec<Plain<api.DismissLossRequest>, Fields<api.DismissLossResponse>> {
+  return {
+    method: api.Admin.method.dismissLoss,
+    isUnlimited: true,
+    isAudited: unlessDryRun,
+    authorize: (call) => authorizeAdmin(node, call),
+    execute: async (_group, _call, request) => ({
+      plan: planReport(await node.dismissLoss(request), request),
+    }),
   };
 }
 

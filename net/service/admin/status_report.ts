@@ -1,5 +1,6 @@
 /** Combines the status of the process and of its Raft groups into one report. */
 import { listPausedLogs } from "../../../core/cluster/retention_pause.ts";
+import { nameBlockingMembers } from "../../../core/cluster/replica_status.ts";
 import type { Histogram } from "../../../core/histogram.ts";
 import type * as api from "../../rpc/gen/proglog/v1/admin_pb.ts";
 import type { Fields } from "../../rpc/types.ts";
@@ -92,5 +93,7 @@ function raftReport(status: GroupStatus): Fields<api.RaftStatus> {
     })),
     isLeader: status.role === "leader",
     isDoubtful: status.memory === "doubtful",
+    blockedElection: nameBlockingMembers(status),
+    forcedTerm: status.forcedElections?.at(-1)?.term ?? 0,
   };
 }

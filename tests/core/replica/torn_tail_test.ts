@@ -20,7 +20,7 @@ import {
 
 const IDS = ["a", "b", "c"];
 const PAGE_BYTES = 4096;
-const { doubtMaxMs, electionTimeoutMs } = RAFT_CONFIG_DEFAULT;
+const { electionTimeoutMs } = RAFT_CONFIG_DEFAULT;
 /** The time for an election after a restart, with one split vote. */
 const ELECTION_MAX_MS = 4 * electionTimeoutMs;
 
@@ -46,7 +46,7 @@ for (const [name, damage] of Object.entries(DAMAGE)) {
     // The second start finds an intact log.
     await world.restart(damaged.id);
     await world.open(lagging.id);
-    await world.time.run(doubtMaxMs - 1_000);
+    await world.time.run(60_000);
     assert(!damaged.replica.isLeader && !lagging.replica.isLeader);
     await world.open(intact.id);
     await world.leader();
@@ -113,11 +113,13 @@ Deno.test("a node whose entire log was truncated stays doubtful when it bootstra
 for (
   const { ids, afterMs } of [
     { ids: IDS, afterMs: 0 },
-    { ids: ["a", "b"], afterMs: doubtMaxMs },
+    { ids: ["a", "b"], afterMs: 5_000 },
   ]
 ) {
-  Deno.test(`after a power loss that tears all three tails, ${ids.length} nodes elect a leader after ${afterMs} ms`, async () => {
-    const world = await ReplicaWorld.create(IDS);
+  Deno.test(`after a power loss that tears all three tails, ${ids.length} nodes with a timer elect a leader after ${afterMs} ms`, async () => {
+    const world = await ReplicaWorld.create(IDS, {
+      raft: { doubtMaxMs: 5_000 },
+    });
     await world.produce(await world.leader(), ["one"]);
     await world.converge();
     await blackOut(world);

@@ -44,9 +44,8 @@ export const LOST_ENTRIES_MUTANTS: readonly Mutant[] = [
     name: "vote_normally_after_possible_entry_loss",
     edits: [{
       file: "core/raft/lost_entries.ts",
-      find:
-        `  return leaderlessMs >= state.config.doubtMaxMs ? "granted" : "doubtful";`,
-      replace: `  return leaderlessMs >= 0 ? "granted" : "doubtful";`,
+      find: `  return isForcedFor(state, last) ? "granted" : "doubtful";`,
+      replace: `  return "granted";`,
     }],
     killers: [LOST_ENTRIES, SCENARIOS, POWER],
   },

@@ -3,6 +3,7 @@
  * the liveness phase, gossip, membership and logs must converge in bounded
  * time.
  */
+import { ElectionOperator } from "../world/election_operator.ts";
 import { fail } from "../world/fail.ts";
 import { checkReplicas } from "../replica/replica_checks.ts";
 import { StorageOperator } from "../world/storage_operator.ts";
@@ -112,6 +113,10 @@ async function run(world: NodeWorld, options: NodeSimOptions, trace: Trace) {
     getDeletedValues: () => clients.model.deletedValues,
   });
   for (const actor of [nemesis, disks, clients, drill, operator]) actor.start();
+  new ElectionOperator(
+    world,
+    (id) => liveNodes(world).some(({ lastNodeId }) => lastNodeId === id),
+  ).start();
   world.archive.startFaults();
   await runUntil(world, options.safetyMs);
   world.isSafetyPhase = false;
@@ -228,8 +233,8 @@ function packingMaxMs({ nodes }: NodeWorld): number {
  *
  * Exemption: the membership of a wiped node is reserved for a grace period. A
  * clone fences its original. Gossip reserves a dead node's name for 30 s against
- * a node at another address. A node that may have lost entries waits equally long
- * for voters that have departed or never heal. If a partition hid the new address
+ * a node at another address. A node that may have lost entries waits for an operator
+ * if voters have departed or never heal. If a partition hid the new address
  * of a node, the others learn it at the next push/pull, within 30 s.
  */
 function servingMaxMs(world: NodeWorld, options: NodeSimOptions): number {

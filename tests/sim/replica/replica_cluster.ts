@@ -20,7 +20,7 @@ import { ElectionChecker } from "../world/election_checker.ts";
 import { fail, Violation } from "../world/fail.ts";
 import { Network } from "../world/network.ts";
 import { createVersionedSend } from "../world/newer_version.ts";
-import { SIM_RAFT_CONFIG, type SimOptions } from "../world/options.ts";
+import type { SimOptions } from "../world/options.ts";
 import type { Trace } from "../world/trace.ts";
 import type { ModelLimits } from "../world/deletion_model.ts";
 import { CLOCK_JUMP_MAX_MS, type LocalFaults } from "../world/local_faults.ts";
@@ -230,12 +230,10 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
 
   /**
    * Fails unless a member can have been absent from an election that doubtful
-   * votes decided: a learner, or a voter after the doubt has expired.
+   * votes decided: a learner, or a voter if the operator has forced it.
    */
   onEntriesSaved({ id }: ReplicaNode): void {
-    const doubtMinMs = SIM_RAFT_CONFIG.doubtMaxMs /
-      (1 + this.#options.clockSkew);
-    if (this.#hasHadLearner || this.events.nowMs >= doubtMinMs) return;
+    if (this.#hasHadLearner || this.coverage.has("force_election")) return;
     this.reportViolation(new Violation(`False alarm: ${id} saved entries`));
   }
 

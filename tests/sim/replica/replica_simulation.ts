@@ -6,6 +6,7 @@
  */
 import { RESTORED_ID } from "../world/archive.ts";
 import { checkArchive, restoreNode } from "./restore_check.ts";
+import { ElectionOperator } from "../world/election_operator.ts";
 import { fail } from "../world/fail.ts";
 import type { SimOptions } from "../world/options.ts";
 import { StorageOperator } from "../world/storage_operator.ts";
@@ -139,6 +140,7 @@ async function run(cluster: ReplicaCluster, settings: ReplicaRun) {
   const nemesis = new ReplicaNemesis(cluster, options, localFaults);
   for (const host of cluster.hosts.values()) host.start();
   nemesis.start();
+  new ElectionOperator(cluster, (id) => cluster.nodes.has(id)).start();
   schedulePowerLosses(cluster, options, localFaults);
   scheduleOlderCopies(cluster, localFaults);
   scheduleLocalDeletions(cluster, localFaults);

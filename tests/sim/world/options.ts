@@ -284,9 +284,6 @@ export const SIM_RAFT_CONFIG = {
   heartbeatIntervalMs: 40,
   takeOverTimeoutMs: 20,
   diskStallMaxMs: 500,
-  // Exemption: this exceeds the safety phase, because an election after an expired
-  // doubt may lose records. See tests/core/replica/forced_election_test.ts.
-  doubtMaxMs: 8_000,
   appendBytesMax: 600,
   inflightBytesMax: 3_000,
   inflightAppendsMax: 8,

@@ -27,5 +27,5 @@ Deno.test("findProblems() reports discarded entries with the command that prints
 Deno.test("findProblems() reports a doubtful node only while there is no leader", () => {
   const log = { raft: { isDoubtful: true } };
   assert.deepEqual(findInNode(log, "n2"), []);
-  assert.match(findInNode(log, undefined)[0]!.problem, /waits up to 30 s/);
+  assert.match(findInNode(log, undefined)[0]!.problem, /only if all voters/);
 });

@@ -10,6 +10,7 @@ import {
   removeNode,
   transferLeader,
 } from "../../../../net/agent/cluster/cluster_operations.ts";
+import { dismissLoss } from "../../../../net/agent/cluster/forced_election.ts";
 import { toGroupReplica } from "../../../../net/agent/group_part.ts";
 import { ReplicaStorage } from "../../../../net/agent/node_storage.ts";
 import { connectRouter } from "../../../../net/gateway/connect/connect_router.ts";
@@ -319,6 +320,11 @@ export class AccessNode {
           host: timers,
           getLiveness: () => liveness,
         }),
+      forceElection: () => {
+        effects.push("force an election");
+        return Promise.resolve(NO_EFFECT);
+      },
+      dismissLoss: (request) => dismissLoss(replica, request),
       planStop: () => NO_EFFECT,
       stepDown: () => void effects.push("step down"),
       shutDownAfterLeave: () => void effects.push("shut down"),

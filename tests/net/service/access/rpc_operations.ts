@@ -430,10 +430,12 @@ function adminOperations(): Operation[] {
       rpc(method.getEvents),
       rpc(method.getRates),
       rpc(method.setLogLevel, { level: "debug" }),
+      rpc(method.forceElection),
     ].map((request) => row(request, CLUSTER_ADMIN, "any node")),
     ...[
       rpc(method.transferLeader, { log }),
       rpc(method.removeNode, { node: "b", force: true, dryRun: true }),
+      rpc(method.dismissLoss),
       rpc(method.leave, { nodeId: "this-node" }),
       rpc(method.pinFeatureLevel),
       rpc(method.unpinFeatureLevel),

@@ -13,7 +13,7 @@ import { file_proglog_v1_transactions } from "./transactions_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
 
 export const file_proglog_v1_admin: GenFile = /*@__PURE__*/
-  fileDesc("ChZwcm9nbG9nL3YxL2FkbWluLnByb3RvEgpwcm9nbG9nLnYxIhIKEEdldFN0YXR1c1JlcXVlc3Qi3QUKEUdldFN0YXR1c1Jlc3BvbnNlEhEKCW5vZGVfbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgJEhEKCXVwdGltZV9tcxgDIAEoBBINCgVmc3luYxgEIAEoCRIjCgRsb2dzGAUgAygLMhUucHJvZ2xvZy52MS5Mb2dTdGF0dXMSCwoDdGxzGAYgASgIEhQKDG1lbW9yeV9ieXRlcxgHIAEoBBIWCg5kYXRhX2RpcmVjdG9yeRgIIAEoCRIXCg9kaXNrX2ZyZWVfYnl0ZXMYCSABKAQSDwoHbm9kZV9pZBgKIAEoCRISCgpjbHVzdGVyX2lkGAsgASgJEi4KDWZhaWxlZF9jaGVja3MYDCADKAsyFy5wcm9nbG9nLnYxLkZhaWxlZENoZWNrEhsKE2NlcnRpZmljYXRlX2VuZHNfbXMYDSABKAQSHAoPcmV0ZW50aW9uX2J5dGVzGA4gASgESACIAQESGQoMcmV0ZW50aW9uX21zGA8gASgESAGIAQESLwoNZmVhdHVyZV9sZXZlbBgQIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsEioKB3N0b3JhZ2UYESABKAsyGS5wcm9nbG9nLnYxLlN0b3JhZ2VTdGF0dXMSJgoGdGFibGVzGBIgAygLMhYucHJvZ2xvZy52MS5UYWJsZVVzYWdlEjcKEm9sZGVzdF90cmFuc2FjdGlvbhgTIAEoCzIbLnByb2dsb2cudjEuT3BlblRyYW5zYWN0aW9uEjIKD2V2aWN0aW9uX2JvdW5kcxgUIAMoCzIZLnByb2dsb2cudjEuRXZpY3Rpb25Cb3VuZBITCgtwYXVzZWRfbG9ncxgVIAMoCRIYChBwYXVzZWRfbG9nX2NvdW50GBYgASgNEhgKEHJlY29yZF9ieXRlc19tYXgYFyABKA1CEgoQX3JldGVudGlvbl9ieXRlc0IPCg1fcmV0ZW50aW9uX21zIk0KDUV2aWN0aW9uQm91bmQSDAoEbmFtZRgBIAEoCRIMCgR1c2VkGAIgASgNEg0KBWxpbWl0GAMgASgNEhEKCWV2aWN0aW9ucxgEIAEoBCKIAQoKVGFibGVVc2FnZRIMCgRuYW1lGAEgASgJEgwKBHBvcnQYAiABKAkSDAoEdXNlZBgDIAEoDRINCgVsaW1pdBgEIAEoDRIoCgdob2xkZXJzGAUgAygLMhcucHJvZ2xvZy52MS5UYWJsZUhvbGRlchIXCg9vbWl0dGVkX2hvbGRlcnMYBiABKA0iOwoLVGFibGVIb2xkZXISDwoHc3ViamVjdBgBIAEoCRIMCgR1c2VkGAIgASgNEg0KBXF1b3RhGAMgASgNInQKDEZlYXR1cmVMZXZlbBINCgVsZXZlbBgBIAEoDRITCgttaW5fdmVyc2lvbhgCIAEoCRIUCgxwaW5uZWRfbGV2ZWwYAyABKA0SFwoPc3VwcG9ydGVkX2xldmVsGAQgASgNEhEKCXBpbm5lZF9ieRgFIAMoCSIsCgtGYWlsZWRDaGVjaxIMCgRuYW1lGAEgASgJEg8KB3Byb2JsZW0YAiABKAkinAMKCUxvZ1N0YXR1cxIMCgRuYW1lGAEgASgJEhUKDWxvd2VzdF9vZmZzZXQYAiABKAQSEwoLbmV4dF9vZmZzZXQYAyABKAQSEgoKbGFzdF9pbmRleBgEIAEoBBIRCglsYXN0X3Rlcm0YBSABKAQSFQoNc2VnbWVudF9jb3VudBgGIAEoBBISCgpzaXplX2J5dGVzGAcgASgEEhYKDmFwcGVuZF9ibG9ja2VkGAggASgJEiQKBHJhZnQYCSABKAsyFi5wcm9nbG9nLnYxLlJhZnRTdGF0dXMSKgoGZGFtYWdlGAogAygLMhoucHJvZ2xvZy52MS5EYW1hZ2VkRW50cmllcxIPCgdhdF9yaXNrGAsgASgJEhgKEG9sZGVzdF9yZWNvcmRfbXMYDCABKAQSEgoKbGVkX2Zvcl9tcxgNIAEoBBIpCghtZWFzdXJlcxgOIAEoCzIXLnByb2dsb2cudjEuTG9nTWVhc3VyZXMSLwoJZGlzY2FyZGVkGA8gASgLMhwucHJvZ2xvZy52MS5EaXNjYXJkZWRFbnRyaWVzIj0KEERpc2NhcmRlZEVudHJpZXMSEwoLZW50cnlfY291bnQYASABKAQSFAoMcmVjb3JkX2NvdW50GAIgASgEIqABCgtMb2dNZWFzdXJlcxIYChBwcm9wb3NlZF9yZWNvcmRzGAEgASgEEhUKDXdyaXR0ZW5fYnl0ZXMYAiABKAQSEgoKcmVhZF9ieXRlcxgDIAEoBBImCgdjb21taXRzGAQgASgLMhUucHJvZ2xvZy52MS5EdXJhdGlvbnMSJAoFc3luY3MYBSABKAsyFS5wcm9nbG9nLnYxLkR1cmF0aW9ucyIuCglEdXJhdGlvbnMSEQoJYm91bmRzX21zGAEgAygBEg4KBmNvdW50cxgCIAMoBCJpCg5EYW1hZ2VkRW50cmllcxIMCgRmaWxlGAEgASgJEhAKCHBvc2l0aW9uGAIgASgEEhMKC2ZpcnN0X2luZGV4GAMgASgEEhIKCmxhc3RfaW5kZXgYBCABKAQSDgoGcmVhc29uGAUgASgJIogCCgpSYWZ0U3RhdHVzEgwKBHJvbGUYASABKAkSDAoEdGVybRgCIAEoBBIRCglsZWFkZXJfaWQYAyABKAkSEwoLbGVhZGVyX25hbWUYBCABKAkSFgoObGVhZGVyX2FkZHJlc3MYBSABKAkSFAoMY29tbWl0X2luZGV4GAYgASgEEhUKDWFwcGxpZWRfaW5kZXgYByABKAQSKwoIcmVwbGljYXMYCCADKAsyGS5wcm9nbG9nLnYxLlJlcGxpY2FTdGF0dXMSEQoJaXNfbGVhZGVyGAkgASgIEhwKFGZhdWx0X3RvbGVyYW5jZV9sZWZ0GAogASgREhMKC2lzX2RvdWJ0ZnVsGAsgASgIIvEBCg1SZXBsaWNhU3RhdHVzEgoKAmlkGAEgASgJEgwKBG5hbWUYAiABKAkSDwoHYWRkcmVzcxgDIAEoCRIMCgRyb2xlGAQgASgJEhEKCWlzX2xlYWRlchgFIAEoCBINCgVzdGF0ZRgGIAEoCRITCgttYXRjaF9pbmRleBgHIAEoBBITCgtsYWdfcmVjb3JkcxgIIAEoBBIOCgZsYWdfbXMYCSABKAQSEQoJc2lsZW50X21zGAogASgEEhIKCmJsb2NrZWRfYnkYCyABKAkSEAoIaXNfaGVhcmQYDCABKAgSEgoKbG9zdF9pbmRleBgNIAEoBCJyCgtUcmltUmVxdWVzdBILCgNsb2cYASABKAkSFQoNYmVmb3JlX29mZnNldBgCIAEoBBIPCgdkcnlfcnVuGAMgASgIEhsKDmJlZm9yZV90aW1lX21zGAQgASgESACIAQFCEQoPX2JlZm9yZV90aW1lX21zIlwKDFRyaW1SZXNwb25zZRIVCg1sb3dlc3Rfb2Zmc2V0GAEgASgEEhUKDXJlbW92ZWRfYnl0ZXMYAiABKAQSHgoEcGxhbhgDIAEoCzIQLnByb2dsb2cudjEuUGxhbiIQCg5NZW1iZXJzUmVxdWVzdCI2Cg9NZW1iZXJzUmVzcG9uc2USIwoHbWVtYmVycxgBIAMoCzISLnByb2dsb2cudjEuTWVtYmVyIqIBCgZNZW1iZXISDAoEbmFtZRgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEg4KBnN0YXR1cxgDIAEoCRIqCgR0YWdzGAQgAygLMhwucHJvZ2xvZy52MS5NZW1iZXIuVGFnc0VudHJ5EhAKCHNpbmNlX21zGAUgASgEGisKCVRhZ3NFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIjAKFVRyYW5zZmVyTGVhZGVyUmVxdWVzdBILCgNsb2cYASABKAkSCgoCdG8YAiABKAkiQAoWVHJhbnNmZXJMZWFkZXJSZXNwb25zZRIRCglsZWFkZXJfaWQYASABKAkSEwoLbGVhZGVyX25hbWUYAiABKAkiQQoRUmVtb3ZlTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCRIPCgdkcnlfcnVuGAIgASgIEg0KBWZvcmNlGAMgASgIIlgKElJlbW92ZU5vZGVSZXNwb25zZRIPCgdub2RlX2lkGAEgASgJEhEKCW5vZGVfbmFtZRgCIAEoCRIeCgRwbGFuGAMgASgLMhAucHJvZ2xvZy52MS5QbGFuIjAKDExlYXZlUmVxdWVzdBIPCgdub2RlX2lkGAEgASgJEg8KB2RyeV9ydW4YAiABKAgiLwoNTGVhdmVSZXNwb25zZRIeCgRwbGFuGAEgASgLMhAucHJvZ2xvZy52MS5QbGFuIiwKDERyYWluUmVxdWVzdBILCgNlbmQYASABKAgSDwoHZHJ5X3J1bhgCIAEoCCJXCg1EcmFpblJlc3BvbnNlEhEKCW5vZGVfbmFtZRgBIAEoCRITCgtsZWFkc19zdGlsbBgCIAEoCBIeCgRwbGFuGAMgASgLMhAucHJvZ2xvZy52MS5QbGFuIkwKEEdvc3NpcEtleVJlcXVlc3QSKwoJb3BlcmF0aW9uGAEgASgOMhgucHJvZ2xvZy52MS5LZXlPcGVyYXRpb24SCwoDa2V5GAIgASgJInMKEUdvc3NpcEtleVJlc3BvbnNlEiAKBGtleXMYASADKAsyEi5wcm9nbG9nLnYxLktleVVzZRIoCghmYWlsdXJlcxgCIAMoCzIWLnByb2dsb2cudjEuS2V5RmFpbHVyZRISCgpub2RlX2NvdW50GAMgASgNIkUKBktleVVzZRILCgNrZXkYASABKAkSFwoPaW5zdGFsbGVkX2NvdW50GAIgASgNEhUKDXByaW1hcnlfY291bnQYAyABKA0iKwoKS2V5RmFpbHVyZRIMCgRub2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAkiEgoQR2V0RXZlbnRzUmVxdWVzdCJGChFHZXRFdmVudHNSZXNwb25zZRIOCgZub3dfbXMYASABKAQSIQoGZXZlbnRzGAIgAygLMhEucHJvZ2xvZy52MS5FdmVudCI5CgVFdmVudBIPCgd0aW1lX21zGAEgASgEEg8KB21lc3NhZ2UYAiABKAkSDgoGZmllbGRzGAMgASgJIhEKD0dldFJhdGVzUmVxdWVzdCI7ChBHZXRSYXRlc1Jlc3BvbnNlEicKB3NhbXBsZXMYASADKAsyFi5wcm9nbG9nLnYxLlJhdGVTYW1wbGUizwEKClJhdGVTYW1wbGUSDwoHdGltZV9tcxgBIAEoBBITCgtpbnRlcnZhbF9tcxgCIAEoDRIYChBwcm9wb3NlZF9yZWNvcmRzGAMgASgEEhUKDXdyaXR0ZW5fYnl0ZXMYBCABKAQSEgoKcmVhZF9ieXRlcxgFIAEoBBIVCg1jb21taXRfcDUwX21zGAYgASgBEhUKDWNvbW1pdF9wOTlfbXMYByABKAESEwoLc3luY19wNTBfbXMYCCABKAESEwoLc3luY19wOTlfbXMYCSABKAEiIwoSU2V0TG9nTGV2ZWxSZXF1ZXN0Eg0KBWxldmVsGAEgASgJIiQKE1NldExvZ0xldmVsUmVzcG9uc2USDQoFbGV2ZWwYASABKAkiNgoWUGluRmVhdHVyZUxldmVsUmVxdWVzdBISCgVsZXZlbBgBIAEoDUgAiAEBQggKBl9sZXZlbCJKChdQaW5GZWF0dXJlTGV2ZWxSZXNwb25zZRIvCg1mZWF0dXJlX2xldmVsGAEgASgLMhgucHJvZ2xvZy52MS5GZWF0dXJlTGV2ZWwiGgoYVW5waW5GZWF0dXJlTGV2ZWxSZXF1ZXN0IkwKGVVucGluRmVhdHVyZUxldmVsUmVzcG9uc2USLwoNZmVhdHVyZV9sZXZlbBgBIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsIkkKGFJhaXNlRmVhdHVyZUxldmVsUmVxdWVzdBISCgVsZXZlbBgBIAEoDUgAiAEBEg8KB2RyeV9ydW4YAiABKAhCCAoGX2xldmVsImQKGVJhaXNlRmVhdHVyZUxldmVsUmVzcG9uc2USLwoNZmVhdHVyZV9sZXZlbBgBIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsEhYKDnByZXZpb3VzX2xldmVsGAIgASgNKnIKDEtleU9wZXJhdGlvbhIWChJLRVlfT1BFUkFUSU9OX0xJU1QQABIZChVLRVlfT1BFUkFUSU9OX0lOU1RBTEwQARIVChFLRVlfT1BFUkFUSU9OX1VTRRACEhgKFEtFWV9PUEVSQVRJT05fUkVNT1ZFEAMyvQgKBUFkbWluEkgKCUdldFN0YXR1cxIcLnByb2dsb2cudjEuR2V0U3RhdHVzUmVxdWVzdBodLnByb2dsb2cudjEuR2V0U3RhdHVzUmVzcG9uc2USOQoEVHJpbRIXLnByb2dsb2cudjEuVHJpbVJlcXVlc3QaGC5wcm9nbG9nLnYxLlRyaW1SZXNwb25zZRJCCgdNZW1iZXJzEhoucHJvZ2xvZy52MS5NZW1iZXJzUmVxdWVzdBobLnByb2dsb2cudjEuTWVtYmVyc1Jlc3BvbnNlElcKDlRyYW5zZmVyTGVhZGVyEiEucHJvZ2xvZy52MS5UcmFuc2ZlckxlYWRlclJlcXVlc3QaIi5wcm9nbG9nLnYxLlRyYW5zZmVyTGVhZGVyUmVzcG9uc2USSwoKUmVtb3ZlTm9kZRIdLnByb2dsb2cudjEuUmVtb3ZlTm9kZVJlcXVlc3QaHi5wcm9nbG9nLnYxLlJlbW92ZU5vZGVSZXNwb25zZRI8CgVMZWF2ZRIYLnByb2dsb2cudjEuTGVhdmVSZXF1ZXN0GhkucHJvZ2xvZy52MS5MZWF2ZVJlc3BvbnNlEjwKBURyYWluEhgucHJvZ2xvZy52MS5EcmFpblJlcXVlc3QaGS5wcm9nbG9nLnYxLkRyYWluUmVzcG9uc2USSAoJR29zc2lwS2V5EhwucHJvZ2xvZy52MS5Hb3NzaXBLZXlSZXF1ZXN0Gh0ucHJvZ2xvZy52MS5Hb3NzaXBLZXlSZXNwb25zZRJICglHZXRFdmVudHMSHC5wcm9nbG9nLnYxLkdldEV2ZW50c1JlcXVlc3QaHS5wcm9nbG9nLnYxLkdldEV2ZW50c1Jlc3BvbnNlEkUKCEdldFJhdGVzEhsucHJvZ2xvZy52MS5HZXRSYXRlc1JlcXVlc3QaHC5wcm9nbG9nLnYxLkdldFJhdGVzUmVzcG9uc2USTgoLU2V0TG9nTGV2ZWwSHi5wcm9nbG9nLnYxLlNldExvZ0xldmVsUmVxdWVzdBofLnByb2dsb2cudjEuU2V0TG9nTGV2ZWxSZXNwb25zZRJaCg9QaW5GZWF0dXJlTGV2ZWwSIi5wcm9nbG9nLnYxLlBpbkZlYXR1cmVMZXZlbFJlcXVlc3QaIy5wcm9nbG9nLnYxLlBpbkZlYXR1cmVMZXZlbFJlc3BvbnNlEmAKEVVucGluRmVhdHVyZUxldmVsEiQucHJvZ2xvZy52MS5VbnBpbkZlYXR1cmVMZXZlbFJlcXVlc3QaJS5wcm9nbG9nLnYxLlVucGluRmVhdHVyZUxldmVsUmVzcG9uc2USYAoRUmFpc2VGZWF0dXJlTGV2ZWwSJC5wcm9nbG9nLnYxLlJhaXNlRmVhdHVyZUxldmVsUmVxdWVzdBolLnByb2dsb2cudjEuUmFpc2VGZWF0dXJlTGV2ZWxSZXNwb25zZUIeWhxwcm9nbG9nL3Byb2dsb2cvdjE7cHJvZ2xvZ3YxYgZwcm90bzM", [file_proglog_v1_plan, file_proglog_v1_storage, file_proglog_v1_transactions]);
+  fileDesc("ChZwcm9nbG9nL3YxL2FkbWluLnByb3RvEgpwcm9nbG9nLnYxIhIKEEdldFN0YXR1c1JlcXVlc3Qi3QUKEUdldFN0YXR1c1Jlc3BvbnNlEhEKCW5vZGVfbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgJEhEKCXVwdGltZV9tcxgDIAEoBBINCgVmc3luYxgEIAEoCRIjCgRsb2dzGAUgAygLMhUucHJvZ2xvZy52MS5Mb2dTdGF0dXMSCwoDdGxzGAYgASgIEhQKDG1lbW9yeV9ieXRlcxgHIAEoBBIWCg5kYXRhX2RpcmVjdG9yeRgIIAEoCRIXCg9kaXNrX2ZyZWVfYnl0ZXMYCSABKAQSDwoHbm9kZV9pZBgKIAEoCRISCgpjbHVzdGVyX2lkGAsgASgJEi4KDWZhaWxlZF9jaGVja3MYDCADKAsyFy5wcm9nbG9nLnYxLkZhaWxlZENoZWNrEhsKE2NlcnRpZmljYXRlX2VuZHNfbXMYDSABKAQSHAoPcmV0ZW50aW9uX2J5dGVzGA4gASgESACIAQESGQoMcmV0ZW50aW9uX21zGA8gASgESAGIAQESLwoNZmVhdHVyZV9sZXZlbBgQIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsEioKB3N0b3JhZ2UYESABKAsyGS5wcm9nbG9nLnYxLlN0b3JhZ2VTdGF0dXMSJgoGdGFibGVzGBIgAygLMhYucHJvZ2xvZy52MS5UYWJsZVVzYWdlEjcKEm9sZGVzdF90cmFuc2FjdGlvbhgTIAEoCzIbLnByb2dsb2cudjEuT3BlblRyYW5zYWN0aW9uEjIKD2V2aWN0aW9uX2JvdW5kcxgUIAMoCzIZLnByb2dsb2cudjEuRXZpY3Rpb25Cb3VuZBITCgtwYXVzZWRfbG9ncxgVIAMoCRIYChBwYXVzZWRfbG9nX2NvdW50GBYgASgNEhgKEHJlY29yZF9ieXRlc19tYXgYFyABKA1CEgoQX3JldGVudGlvbl9ieXRlc0IPCg1fcmV0ZW50aW9uX21zIk0KDUV2aWN0aW9uQm91bmQSDAoEbmFtZRgBIAEoCRIMCgR1c2VkGAIgASgNEg0KBWxpbWl0GAMgASgNEhEKCWV2aWN0aW9ucxgEIAEoBCKIAQoKVGFibGVVc2FnZRIMCgRuYW1lGAEgASgJEgwKBHBvcnQYAiABKAkSDAoEdXNlZBgDIAEoDRINCgVsaW1pdBgEIAEoDRIoCgdob2xkZXJzGAUgAygLMhcucHJvZ2xvZy52MS5UYWJsZUhvbGRlchIXCg9vbWl0dGVkX2hvbGRlcnMYBiABKA0iOwoLVGFibGVIb2xkZXISDwoHc3ViamVjdBgBIAEoCRIMCgR1c2VkGAIgASgNEg0KBXF1b3RhGAMgASgNInQKDEZlYXR1cmVMZXZlbBINCgVsZXZlbBgBIAEoDRITCgttaW5fdmVyc2lvbhgCIAEoCRIUCgxwaW5uZWRfbGV2ZWwYAyABKA0SFwoPc3VwcG9ydGVkX2xldmVsGAQgASgNEhEKCXBpbm5lZF9ieRgFIAMoCSIsCgtGYWlsZWRDaGVjaxIMCgRuYW1lGAEgASgJEg8KB3Byb2JsZW0YAiABKAkinAMKCUxvZ1N0YXR1cxIMCgRuYW1lGAEgASgJEhUKDWxvd2VzdF9vZmZzZXQYAiABKAQSEwoLbmV4dF9vZmZzZXQYAyABKAQSEgoKbGFzdF9pbmRleBgEIAEoBBIRCglsYXN0X3Rlcm0YBSABKAQSFQoNc2VnbWVudF9jb3VudBgGIAEoBBISCgpzaXplX2J5dGVzGAcgASgEEhYKDmFwcGVuZF9ibG9ja2VkGAggASgJEiQKBHJhZnQYCSABKAsyFi5wcm9nbG9nLnYxLlJhZnRTdGF0dXMSKgoGZGFtYWdlGAogAygLMhoucHJvZ2xvZy52MS5EYW1hZ2VkRW50cmllcxIPCgdhdF9yaXNrGAsgASgJEhgKEG9sZGVzdF9yZWNvcmRfbXMYDCABKAQSEgoKbGVkX2Zvcl9tcxgNIAEoBBIpCghtZWFzdXJlcxgOIAEoCzIXLnByb2dsb2cudjEuTG9nTWVhc3VyZXMSLwoJZGlzY2FyZGVkGA8gASgLMhwucHJvZ2xvZy52MS5EaXNjYXJkZWRFbnRyaWVzIj0KEERpc2NhcmRlZEVudHJpZXMSEwoLZW50cnlfY291bnQYASABKAQSFAoMcmVjb3JkX2NvdW50GAIgASgEIqABCgtMb2dNZWFzdXJlcxIYChBwcm9wb3NlZF9yZWNvcmRzGAEgASgEEhUKDXdyaXR0ZW5fYnl0ZXMYAiABKAQSEgoKcmVhZF9ieXRlcxgDIAEoBBImCgdjb21taXRzGAQgASgLMhUucHJvZ2xvZy52MS5EdXJhdGlvbnMSJAoFc3luY3MYBSABKAsyFS5wcm9nbG9nLnYxLkR1cmF0aW9ucyIuCglEdXJhdGlvbnMSEQoJYm91bmRzX21zGAEgAygBEg4KBmNvdW50cxgCIAMoBCJpCg5EYW1hZ2VkRW50cmllcxIMCgRmaWxlGAEgASgJEhAKCHBvc2l0aW9uGAIgASgEEhMKC2ZpcnN0X2luZGV4GAMgASgEEhIKCmxhc3RfaW5kZXgYBCABKAQSDgoGcmVhc29uGAUgASgJIoUDCgpSYWZ0U3RhdHVzEgwKBHJvbGUYASABKAkSDAoEdGVybRgCIAEoBBIRCglsZWFkZXJfaWQYAyABKAkSEwoLbGVhZGVyX25hbWUYBCABKAkSFgoObGVhZGVyX2FkZHJlc3MYBSABKAkSFAoMY29tbWl0X2luZGV4GAYgASgEEhUKDWFwcGxpZWRfaW5kZXgYByABKAQSKwoIcmVwbGljYXMYCCADKAsyGS5wcm9nbG9nLnYxLlJlcGxpY2FTdGF0dXMSEQoJaXNfbGVhZGVyGAkgASgIEhwKFGZhdWx0X3RvbGVyYW5jZV9sZWZ0GAogASgREhMKC2lzX2RvdWJ0ZnVsGAsgASgIEjUKEGJsb2NrZWRfZWxlY3Rpb24YDCABKAsyGy5wcm9nbG9nLnYxLkJsb2NrZWRFbGVjdGlvbhIvCg1wb3NzaWJsZV9sb3NzGA0gASgLMhgucHJvZ2xvZy52MS5Qb3NzaWJsZUxvc3MSEwoLZm9yY2VkX3Rlcm0YDiABKAQiRwoPQmxvY2tlZEVsZWN0aW9uEg4KBmFic2VudBgBIAMoCRIQCghkb3VidGZ1bBgCIAMoCRISCgpsYXN0X2luZGV4GAMgASgEIlUKDFBvc3NpYmxlTG9zcxIMCgR0ZXJtGAEgASgEEg8KB3RpbWVfbXMYAiABKAQSFgoOZWxlY3Rpb25fY291bnQYAyABKA0SDgoGYWJzZW50GAQgAygJIvEBCg1SZXBsaWNhU3RhdHVzEgoKAmlkGAEgASgJEgwKBG5hbWUYAiABKAkSDwoHYWRkcmVzcxgDIAEoCRIMCgRyb2xlGAQgASgJEhEKCWlzX2xlYWRlchgFIAEoCBINCgVzdGF0ZRgGIAEoCRITCgttYXRjaF9pbmRleBgHIAEoBBITCgtsYWdfcmVjb3JkcxgIIAEoBBIOCgZsYWdfbXMYCSABKAQSEQoJc2lsZW50X21zGAogASgEEhIKCmJsb2NrZWRfYnkYCyABKAkSEAoIaXNfaGVhcmQYDCABKAgSEgoKbG9zdF9pbmRleBgNIAEoBCJyCgtUcmltUmVxdWVzdBILCgNsb2cYASABKAkSFQoNYmVmb3JlX29mZnNldBgCIAEoBBIPCgdkcnlfcnVuGAMgASgIEhsKDmJlZm9yZV90aW1lX21zGAQgASgESACIAQFCEQoPX2JlZm9yZV90aW1lX21zIlwKDFRyaW1SZXNwb25zZRIVCg1sb3dlc3Rfb2Zmc2V0GAEgASgEEhUKDXJlbW92ZWRfYnl0ZXMYAiABKAQSHgoEcGxhbhgDIAEoCzIQLnByb2dsb2cudjEuUGxhbiIQCg5NZW1iZXJzUmVxdWVzdCI2Cg9NZW1iZXJzUmVzcG9uc2USIwoHbWVtYmVycxgBIAMoCzISLnByb2dsb2cudjEuTWVtYmVyIqIBCgZNZW1iZXISDAoEbmFtZRgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEg4KBnN0YXR1cxgDIAEoCRIqCgR0YWdzGAQgAygLMhwucHJvZ2xvZy52MS5NZW1iZXIuVGFnc0VudHJ5EhAKCHNpbmNlX21zGAUgASgEGisKCVRhZ3NFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIjAKFVRyYW5zZmVyTGVhZGVyUmVxdWVzdBILCgNsb2cYASABKAkSCgoCdG8YAiABKAkiQAoWVHJhbnNmZXJMZWFkZXJSZXNwb25zZRIRCglsZWFkZXJfaWQYASABKAkSEwoLbGVhZGVyX25hbWUYAiABKAkiQQoRUmVtb3ZlTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCRIPCgdkcnlfcnVuGAIgASgIEg0KBWZvcmNlGAMgASgIIlgKElJlbW92ZU5vZGVSZXNwb25zZRIPCgdub2RlX2lkGAEgASgJEhEKCW5vZGVfbmFtZRgCIAEoCRIeCgRwbGFuGAMgASgLMhAucHJvZ2xvZy52MS5QbGFuIicKFEZvcmNlRWxlY3Rpb25SZXF1ZXN0Eg8KB2RyeV9ydW4YASABKAgiNwoVRm9yY2VFbGVjdGlvblJlc3BvbnNlEh4KBHBsYW4YASABKAsyEC5wcm9nbG9nLnYxLlBsYW4iJQoSRGlzbWlzc0xvc3NSZXF1ZXN0Eg8KB2RyeV9ydW4YASABKAgiNQoTRGlzbWlzc0xvc3NSZXNwb25zZRIeCgRwbGFuGAEgASgLMhAucHJvZ2xvZy52MS5QbGFuIjAKDExlYXZlUmVxdWVzdBIPCgdub2RlX2lkGAEgASgJEg8KB2RyeV9ydW4YAiABKAgiLwoNTGVhdmVSZXNwb25zZRIeCgRwbGFuGAEgASgLMhAucHJvZ2xvZy52MS5QbGFuIiwKDERyYWluUmVxdWVzdBILCgNlbmQYASABKAgSDwoHZHJ5X3J1bhgCIAEoCCJXCg1EcmFpblJlc3BvbnNlEhEKCW5vZGVfbmFtZRgBIAEoCRITCgtsZWFkc19zdGlsbBgCIAEoCBIeCgRwbGFuGAMgASgLMhAucHJvZ2xvZy52MS5QbGFuIkwKEEdvc3NpcEtleVJlcXVlc3QSKwoJb3BlcmF0aW9uGAEgASgOMhgucHJvZ2xvZy52MS5LZXlPcGVyYXRpb24SCwoDa2V5GAIgASgJInMKEUdvc3NpcEtleVJlc3BvbnNlEiAKBGtleXMYASADKAsyEi5wcm9nbG9nLnYxLktleVVzZRIoCghmYWlsdXJlcxgCIAMoCzIWLnByb2dsb2cudjEuS2V5RmFpbHVyZRISCgpub2RlX2NvdW50GAMgASgNIkUKBktleVVzZRILCgNrZXkYASABKAkSFwoPaW5zdGFsbGVkX2NvdW50GAIgASgNEhUKDXByaW1hcnlfY291bnQYAyABKA0iKwoKS2V5RmFpbHVyZRIMCgRub2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAkiEgoQR2V0RXZlbnRzUmVxdWVzdCJGChFHZXRFdmVudHNSZXNwb25zZRIOCgZub3dfbXMYASABKAQSIQoGZXZlbnRzGAIgAygLMhEucHJvZ2xvZy52MS5FdmVudCI5CgVFdmVudBIPCgd0aW1lX21zGAEgASgEEg8KB21lc3NhZ2UYAiABKAkSDgoGZmllbGRzGAMgASgJIhEKD0dldFJhdGVzUmVxdWVzdCI7ChBHZXRSYXRlc1Jlc3BvbnNlEicKB3NhbXBsZXMYASADKAsyFi5wcm9nbG9nLnYxLlJhdGVTYW1wbGUizwEKClJhdGVTYW1wbGUSDwoHdGltZV9tcxgBIAEoBBITCgtpbnRlcnZhbF9tcxgCIAEoDRIYChBwcm9wb3NlZF9yZWNvcmRzGAMgASgEEhUKDXdyaXR0ZW5fYnl0ZXMYBCABKAQSEgoKcmVhZF9ieXRlcxgFIAEoBBIVCg1jb21taXRfcDUwX21zGAYgASgBEhUKDWNvbW1pdF9wOTlfbXMYByABKAESEwoLc3luY19wNTBfbXMYCCABKAESEwoLc3luY19wOTlfbXMYCSABKAEiIwoSU2V0TG9nTGV2ZWxSZXF1ZXN0Eg0KBWxldmVsGAEgASgJIiQKE1NldExvZ0xldmVsUmVzcG9uc2USDQoFbGV2ZWwYASABKAkiNgoWUGluRmVhdHVyZUxldmVsUmVxdWVzdBISCgVsZXZlbBgBIAEoDUgAiAEBQggKBl9sZXZlbCJKChdQaW5GZWF0dXJlTGV2ZWxSZXNwb25zZRIvCg1mZWF0dXJlX2xldmVsGAEgASgLMhgucHJvZ2xvZy52MS5GZWF0dXJlTGV2ZWwiGgoYVW5waW5GZWF0dXJlTGV2ZWxSZXF1ZXN0IkwKGVVucGluRmVhdHVyZUxldmVsUmVzcG9uc2USLwoNZmVhdHVyZV9sZXZlbBgBIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsIkkKGFJhaXNlRmVhdHVyZUxldmVsUmVxdWVzdBISCgVsZXZlbBgBIAEoDUgAiAEBEg8KB2RyeV9ydW4YAiABKAhCCAoGX2xldmVsImQKGVJhaXNlRmVhdHVyZUxldmVsUmVzcG9uc2USLwoNZmVhdHVyZV9sZXZlbBgBIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsEhYKDnByZXZpb3VzX2xldmVsGAIgASgNKnIKDEtleU9wZXJhdGlvbhIWChJLRVlfT1BFUkFUSU9OX0xJU1QQABIZChVLRVlfT1BFUkFUSU9OX0lOU1RBTEwQARIVChFLRVlfT1BFUkFUSU9OX1VTRRACEhgKFEtFWV9PUEVSQVRJT05fUkVNT1ZFEAMy4wkKBUFkbWluEkgKCUdldFN0YXR1cxIcLnByb2dsb2cudjEuR2V0U3RhdHVzUmVxdWVzdBodLnByb2dsb2cudjEuR2V0U3RhdHVzUmVzcG9uc2USOQoEVHJpbRIXLnByb2dsb2cudjEuVHJpbVJlcXVlc3QaGC5wcm9nbG9nLnYxLlRyaW1SZXNwb25zZRJCCgdNZW1iZXJzEhoucHJvZ2xvZy52MS5NZW1iZXJzUmVxdWVzdBobLnByb2dsb2cudjEuTWVtYmVyc1Jlc3BvbnNlElcKDlRyYW5zZmVyTGVhZGVyEiEucHJvZ2xvZy52MS5UcmFuc2ZlckxlYWRlclJlcXVlc3QaIi5wcm9nbG9nLnYxLlRyYW5zZmVyTGVhZGVyUmVzcG9uc2USVAoNRm9yY2VFbGVjdGlvbhIgLnByb2dsb2cudjEuRm9yY2VFbGVjdGlvblJlcXVlc3QaIS5wcm9nbG9nLnYxLkZvcmNlRWxlY3Rpb25SZXNwb25zZRJOCgtEaXNtaXNzTG9zcxIeLnByb2dsb2cudjEuRGlzbWlzc0xvc3NSZXF1ZXN0Gh8ucHJvZ2xvZy52MS5EaXNtaXNzTG9zc1Jlc3BvbnNlEksKClJlbW92ZU5vZGUSHS5wcm9nbG9nLnYxLlJlbW92ZU5vZGVSZXF1ZXN0Gh4ucHJvZ2xvZy52MS5SZW1vdmVOb2RlUmVzcG9uc2USPAoFTGVhdmUSGC5wcm9nbG9nLnYxLkxlYXZlUmVxdWVzdBoZLnByb2dsb2cudjEuTGVhdmVSZXNwb25zZRI8CgVEcmFpbhIYLnByb2dsb2cudjEuRHJhaW5SZXF1ZXN0GhkucHJvZ2xvZy52MS5EcmFpblJlc3BvbnNlEkgKCUdvc3NpcEtleRIcLnByb2dsb2cudjEuR29zc2lwS2V5UmVxdWVzdBodLnByb2dsb2cudjEuR29zc2lwS2V5UmVzcG9uc2USSAoJR2V0RXZlbnRzEhwucHJvZ2xvZy52MS5HZXRFdmVudHNSZXF1ZXN0Gh0ucHJvZ2xvZy52MS5HZXRFdmVudHNSZXNwb25zZRJFCghHZXRSYXRlcxIbLnByb2dsb2cudjEuR2V0UmF0ZXNSZXF1ZXN0GhwucHJvZ2xvZy52MS5HZXRSYXRlc1Jlc3BvbnNlEk4KC1NldExvZ0xldmVsEh4ucHJvZ2xvZy52MS5TZXRMb2dMZXZlbFJlcXVlc3QaHy5wcm9nbG9nLnYxLlNldExvZ0xldmVsUmVzcG9uc2USWgoPUGluRmVhdHVyZUxldmVsEiIucHJvZ2xvZy52MS5QaW5GZWF0dXJlTGV2ZWxSZXF1ZXN0GiMucHJvZ2xvZy52MS5QaW5GZWF0dXJlTGV2ZWxSZXNwb25zZRJgChFVbnBpbkZlYXR1cmVMZXZlbBIkLnByb2dsb2cudjEuVW5waW5GZWF0dXJlTGV2ZWxSZXF1ZXN0GiUucHJvZ2xvZy52MS5VbnBpbkZlYXR1cmVMZXZlbFJlc3BvbnNlEmAKEVJhaXNlRmVhdHVyZUxldmVsEiQucHJvZ2xvZy52MS5SYWlzZUZlYXR1cmVMZXZlbFJlcXVlc3QaJS5wcm9nbG9nLnYxLlJhaXNlRmVhdHVyZUxldmVsUmVzcG9uc2VCHloccHJvZ2xvZy9wcm9nbG9nL3YxO3Byb2dsb2d2MWIGcHJvdG8z", [file_proglog_v1_plan, file_proglog_v1_storage, file_proglog_v1_transactions]);
 
 export type GetStatusRequest = Message<"proglog.v1.GetStatusRequest"> & {
 };
@@ -252,10 +252,50 @@ export type RaftStatus = Message<"proglog.v1.RaftStatus"> & {
    * Its vote then counts only together with those of all other voters.
    */
   isDoubtful: boolean;
+  /** Absent unless this node knows that the election is blocked. */
+  blockedElection?: BlockedElection | undefined;
+  /** Absent if no election was forced, after DismissLoss, and before version 0.7.0. */
+  possibleLoss?: PossibleLoss | undefined;
+  /** The term of the last forced election, even if it is dismissed; 0 for none. */
+  forcedTerm: bigint;
 };
 
 export const RaftStatusSchema: GenMessage<RaftStatus> = /*@__PURE__*/
   messageDesc(file_proglog_v1_admin, 12);
+
+/**
+ * An election that a connected majority cannot decide, because it includes voters that may
+ * have lost entries. It ends when the absent voters return, or with ForceElection.
+ */
+export type BlockedElection = Message<"proglog.v1.BlockedElection"> & {
+  /** Names of the voters that may have the only copy. They are down, or cannot lead. */
+  absent: string[];
+  /** Names of the other voters that may have lost entries. */
+  doubtful: string[];
+  /** The last entry that a forced election would keep. */
+  lastIndex: bigint;
+};
+
+export const BlockedElectionSchema: GenMessage<BlockedElection> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_admin, 13);
+
+/** The forced elections that no operator has dismissed. */
+export type PossibleLoss = Message<"proglog.v1.PossibleLoss"> & {
+  /** The term of the newest one. */
+  term: bigint;
+  /** Its time, milliseconds since 1970; 0 if unknown. */
+  timeMs: bigint;
+  /** Their number, up to 8. */
+  electionCount: number;
+  /**
+   * Names of the members that may have the only copy of lost records. If it is empty, any
+   * member may.
+   */
+  absent: string[];
+};
+
+export const PossibleLossSchema: GenMessage<PossibleLoss> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_admin, 14);
 
 /** A member of a Raft group. */
 export type ReplicaStatus = Message<"proglog.v1.ReplicaStatus"> & {
@@ -286,7 +326,7 @@ export type ReplicaStatus = Message<"proglog.v1.ReplicaStatus"> & {
 };
 
 export const ReplicaStatusSchema: GenMessage<ReplicaStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 13);
+  messageDesc(file_proglog_v1_admin, 15);
 
 export type TrimRequest = Message<"proglog.v1.TrimRequest"> & {
   log: string;
@@ -305,7 +345,7 @@ export type TrimRequest = Message<"proglog.v1.TrimRequest"> & {
 };
 
 export const TrimRequestSchema: GenMessage<TrimRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 14);
+  messageDesc(file_proglog_v1_admin, 16);
 
 /** The log after the call. */
 export type TrimResponse = Message<"proglog.v1.TrimResponse"> & {
@@ -316,13 +356,13 @@ export type TrimResponse = Message<"proglog.v1.TrimResponse"> & {
 };
 
 export const TrimResponseSchema: GenMessage<TrimResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 15);
+  messageDesc(file_proglog_v1_admin, 17);
 
 export type MembersRequest = Message<"proglog.v1.MembersRequest"> & {
 };
 
 export const MembersRequestSchema: GenMessage<MembersRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 16);
+  messageDesc(file_proglog_v1_admin, 18);
 
 /** All nodes known by gossip. */
 export type MembersResponse = Message<"proglog.v1.MembersResponse"> & {
@@ -330,7 +370,7 @@ export type MembersResponse = Message<"proglog.v1.MembersResponse"> & {
 };
 
 export const MembersResponseSchema: GenMessage<MembersResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 17);
+  messageDesc(file_proglog_v1_admin, 19);
 
 /** A node known by gossip. */
 export type Member = Message<"proglog.v1.Member"> & {
@@ -345,7 +385,7 @@ export type Member = Message<"proglog.v1.Member"> & {
 };
 
 export const MemberSchema: GenMessage<Member> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 18);
+  messageDesc(file_proglog_v1_admin, 20);
 
 export type TransferLeaderRequest = Message<"proglog.v1.TransferLeaderRequest"> & {
   log: string;
@@ -354,7 +394,7 @@ export type TransferLeaderRequest = Message<"proglog.v1.TransferLeaderRequest"> 
 };
 
 export const TransferLeaderRequestSchema: GenMessage<TransferLeaderRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 19);
+  messageDesc(file_proglog_v1_admin, 21);
 
 /** The new leader. */
 export type TransferLeaderResponse = Message<"proglog.v1.TransferLeaderResponse"> & {
@@ -363,7 +403,7 @@ export type TransferLeaderResponse = Message<"proglog.v1.TransferLeaderResponse"
 };
 
 export const TransferLeaderResponseSchema: GenMessage<TransferLeaderResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 20);
+  messageDesc(file_proglog_v1_admin, 22);
 
 export type RemoveNodeRequest = Message<"proglog.v1.RemoveNodeRequest"> & {
   /** Name or id. */
@@ -375,7 +415,7 @@ export type RemoveNodeRequest = Message<"proglog.v1.RemoveNodeRequest"> & {
 };
 
 export const RemoveNodeRequestSchema: GenMessage<RemoveNodeRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 21);
+  messageDesc(file_proglog_v1_admin, 23);
 
 /** The removed node. */
 export type RemoveNodeResponse = Message<"proglog.v1.RemoveNodeResponse"> & {
@@ -385,7 +425,37 @@ export type RemoveNodeResponse = Message<"proglog.v1.RemoveNodeResponse"> & {
 };
 
 export const RemoveNodeResponseSchema: GenMessage<RemoveNodeResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 22);
+  messageDesc(file_proglog_v1_admin, 24);
+
+export type ForceElectionRequest = Message<"proglog.v1.ForceElectionRequest"> & {
+  /** Returns the plan and changes nothing. */
+  dryRun: boolean;
+};
+
+export const ForceElectionRequestSchema: GenMessage<ForceElectionRequest> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_admin, 25);
+
+export type ForceElectionResponse = Message<"proglog.v1.ForceElectionResponse"> & {
+  plan?: Plan | undefined;
+};
+
+export const ForceElectionResponseSchema: GenMessage<ForceElectionResponse> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_admin, 26);
+
+export type DismissLossRequest = Message<"proglog.v1.DismissLossRequest"> & {
+  /** Returns the plan and changes nothing. */
+  dryRun: boolean;
+};
+
+export const DismissLossRequestSchema: GenMessage<DismissLossRequest> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_admin, 27);
+
+export type DismissLossResponse = Message<"proglog.v1.DismissLossResponse"> & {
+  plan?: Plan | undefined;
+};
+
+export const DismissLossResponseSchema: GenMessage<DismissLossResponse> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_admin, 28);
 
 export type LeaveRequest = Message<"proglog.v1.LeaveRequest"> & {
   /** ID of the receiving agent: another agent rejects the call. */
@@ -395,14 +465,14 @@ export type LeaveRequest = Message<"proglog.v1.LeaveRequest"> & {
 };
 
 export const LeaveRequestSchema: GenMessage<LeaveRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 23);
+  messageDesc(file_proglog_v1_admin, 29);
 
 export type LeaveResponse = Message<"proglog.v1.LeaveResponse"> & {
   plan?: Plan | undefined;
 };
 
 export const LeaveResponseSchema: GenMessage<LeaveResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 24);
+  messageDesc(file_proglog_v1_admin, 30);
 
 export type DrainRequest = Message<"proglog.v1.DrainRequest"> & {
   /** Ends the drain. */
@@ -412,7 +482,7 @@ export type DrainRequest = Message<"proglog.v1.DrainRequest"> & {
 };
 
 export const DrainRequestSchema: GenMessage<DrainRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 25);
+  messageDesc(file_proglog_v1_admin, 31);
 
 export type DrainResponse = Message<"proglog.v1.DrainResponse"> & {
   nodeName: string;
@@ -423,7 +493,7 @@ export type DrainResponse = Message<"proglog.v1.DrainResponse"> & {
 };
 
 export const DrainResponseSchema: GenMessage<DrainResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 26);
+  messageDesc(file_proglog_v1_admin, 32);
 
 export type GossipKeyRequest = Message<"proglog.v1.GossipKeyRequest"> & {
   operation: KeyOperation;
@@ -432,7 +502,7 @@ export type GossipKeyRequest = Message<"proglog.v1.GossipKeyRequest"> & {
 };
 
 export const GossipKeyRequestSchema: GenMessage<GossipKeyRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 27);
+  messageDesc(file_proglog_v1_admin, 33);
 
 /** The responses of the nodes. */
 export type GossipKeyResponse = Message<"proglog.v1.GossipKeyResponse"> & {
@@ -444,7 +514,7 @@ export type GossipKeyResponse = Message<"proglog.v1.GossipKeyResponse"> & {
 };
 
 export const GossipKeyResponseSchema: GenMessage<GossipKeyResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 28);
+  messageDesc(file_proglog_v1_admin, 34);
 
 /** A key, and how many nodes have it. */
 export type KeyUse = Message<"proglog.v1.KeyUse"> & {
@@ -455,7 +525,7 @@ export type KeyUse = Message<"proglog.v1.KeyUse"> & {
 };
 
 export const KeyUseSchema: GenMessage<KeyUse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 29);
+  messageDesc(file_proglog_v1_admin, 35);
 
 /** A node that failed. */
 export type KeyFailure = Message<"proglog.v1.KeyFailure"> & {
@@ -464,13 +534,13 @@ export type KeyFailure = Message<"proglog.v1.KeyFailure"> & {
 };
 
 export const KeyFailureSchema: GenMessage<KeyFailure> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 30);
+  messageDesc(file_proglog_v1_admin, 36);
 
 export type GetEventsRequest = Message<"proglog.v1.GetEventsRequest"> & {
 };
 
 export const GetEventsRequestSchema: GenMessage<GetEventsRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 31);
+  messageDesc(file_proglog_v1_admin, 37);
 
 /** The recent log lines of level "info" or higher, oldest first. */
 export type GetEventsResponse = Message<"proglog.v1.GetEventsResponse"> & {
@@ -480,7 +550,7 @@ export type GetEventsResponse = Message<"proglog.v1.GetEventsResponse"> & {
 };
 
 export const GetEventsResponseSchema: GenMessage<GetEventsResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 32);
+  messageDesc(file_proglog_v1_admin, 38);
 
 /** A log line. */
 export type Event = Message<"proglog.v1.Event"> & {
@@ -491,13 +561,13 @@ export type Event = Message<"proglog.v1.Event"> & {
 };
 
 export const EventSchema: GenMessage<Event> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 33);
+  messageDesc(file_proglog_v1_admin, 39);
 
 export type GetRatesRequest = Message<"proglog.v1.GetRatesRequest"> & {
 };
 
 export const GetRatesRequestSchema: GenMessage<GetRatesRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 34);
+  messageDesc(file_proglog_v1_admin, 40);
 
 /** One sample per ten seconds, oldest first. */
 export type GetRatesResponse = Message<"proglog.v1.GetRatesResponse"> & {
@@ -505,7 +575,7 @@ export type GetRatesResponse = Message<"proglog.v1.GetRatesResponse"> & {
 };
 
 export const GetRatesResponseSchema: GenMessage<GetRatesResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 35);
+  messageDesc(file_proglog_v1_admin, 41);
 
 /** The activity of a node in an interval. */
 export type RateSample = Message<"proglog.v1.RateSample"> & {
@@ -525,7 +595,7 @@ export type RateSample = Message<"proglog.v1.RateSample"> & {
 };
 
 export const RateSampleSchema: GenMessage<RateSample> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 36);
+  messageDesc(file_proglog_v1_admin, 42);
 
 export type SetLogLevelRequest = Message<"proglog.v1.SetLogLevelRequest"> & {
   /** "debug", "info", "warn", "error" or "silent"; empty changes nothing. */
@@ -533,7 +603,7 @@ export type SetLogLevelRequest = Message<"proglog.v1.SetLogLevelRequest"> & {
 };
 
 export const SetLogLevelRequestSchema: GenMessage<SetLogLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 37);
+  messageDesc(file_proglog_v1_admin, 43);
 
 /** The level in effect. */
 export type SetLogLevelResponse = Message<"proglog.v1.SetLogLevelResponse"> & {
@@ -541,7 +611,7 @@ export type SetLogLevelResponse = Message<"proglog.v1.SetLogLevelResponse"> & {
 };
 
 export const SetLogLevelResponseSchema: GenMessage<SetLogLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 38);
+  messageDesc(file_proglog_v1_admin, 44);
 
 export type PinFeatureLevelRequest = Message<"proglog.v1.PinFeatureLevelRequest"> & {
   /**
@@ -552,27 +622,27 @@ export type PinFeatureLevelRequest = Message<"proglog.v1.PinFeatureLevelRequest"
 };
 
 export const PinFeatureLevelRequestSchema: GenMessage<PinFeatureLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 39);
+  messageDesc(file_proglog_v1_admin, 45);
 
 export type PinFeatureLevelResponse = Message<"proglog.v1.PinFeatureLevelResponse"> & {
   featureLevel?: FeatureLevel | undefined;
 };
 
 export const PinFeatureLevelResponseSchema: GenMessage<PinFeatureLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 40);
+  messageDesc(file_proglog_v1_admin, 46);
 
 export type UnpinFeatureLevelRequest = Message<"proglog.v1.UnpinFeatureLevelRequest"> & {
 };
 
 export const UnpinFeatureLevelRequestSchema: GenMessage<UnpinFeatureLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 41);
+  messageDesc(file_proglog_v1_admin, 47);
 
 export type UnpinFeatureLevelResponse = Message<"proglog.v1.UnpinFeatureLevelResponse"> & {
   featureLevel?: FeatureLevel | undefined;
 };
 
 export const UnpinFeatureLevelResponseSchema: GenMessage<UnpinFeatureLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 42);
+  messageDesc(file_proglog_v1_admin, 48);
 
 export type RaiseFeatureLevelRequest = Message<"proglog.v1.RaiseFeatureLevelRequest"> & {
   /**
@@ -584,7 +654,7 @@ export type RaiseFeatureLevelRequest = Message<"proglog.v1.RaiseFeatureLevelRequ
 };
 
 export const RaiseFeatureLevelRequestSchema: GenMessage<RaiseFeatureLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 43);
+  messageDesc(file_proglog_v1_admin, 49);
 
 /** The feature level after the call. */
 export type RaiseFeatureLevelResponse = Message<"proglog.v1.RaiseFeatureLevelResponse"> & {
@@ -594,7 +664,7 @@ export type RaiseFeatureLevelResponse = Message<"proglog.v1.RaiseFeatureLevelRes
 };
 
 export const RaiseFeatureLevelResponseSchema: GenMessage<RaiseFeatureLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 44);
+  messageDesc(file_proglog_v1_admin, 50);
 
 /** An operation on a gossip key, on all nodes. */
 export enum KeyOperation {
@@ -633,6 +703,22 @@ export const Admin: GenService<{
     methodKind: "unary";
     input: typeof TransferLeaderRequestSchema;
     output: typeof TransferLeaderResponseSchema;
+  },
+  /**
+   * Elects a leader without the voters that a blocked election waits for, and responds when
+   * there is one. Acknowledged records that only those voters have are lost. The receiving
+   * agent must be a voter. Fails with INVALID_ARGUMENT if no election is blocked.
+   */
+  forceElection: {
+    methodKind: "unary";
+    input: typeof ForceElectionRequestSchema;
+    output: typeof ForceElectionResponseSchema;
+  },
+  /** Ends the report that forced elections may have lost records, if there is one. */
+  dismissLoss: {
+    methodKind: "unary";
+    input: typeof DismissLossRequestSchema;
+    output: typeof DismissLossResponseSchema;
   },
   /** Removes a node from the cluster, unless the majority would be lost. */
   removeNode: {

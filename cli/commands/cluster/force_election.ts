@@ -1,0 +1,58 @@
+/**
+ * `proglog force-election` and `proglog dismiss-loss`: elect a leader without the
+ * voters that may have the only copy of some records, and end the report of that.
+ */
+import type { AnyCommand } from "../../options/commander.ts";
+import {
+  addClientOptions,
+  defineCommand,
+  readClientOptions,
+} from "../../options/options.ts";
+import { withClient } from "../../shared/connection.ts";
+import {
+  addPlanOptions,
+  confirmPlan,
+  printPlan,
+  readMode,
+} from "../../shared/plan.ts";
+
+/** Creates the `proglog force-election` command. */
+export function forceElectionCommand(): AnyCommand {
+  const command = defineCommand("force-election", {
+    summary:
+      "elect a leader without the voters that the cluster waits for; may lose acknowledged records",
+    examples: ["proglog force-election --dry-run", "proglog force-election"],
+  });
+  return addPlanOptions(addClientOptions(command)).action(async (_, cmd) => {
+    const options = readClientOptions(cmd);
+    await confirmPlan(cmd, async (client) => ({
+      ...await client.forceElection("dry_run"),
+      isDestructive: true,
+    }));
+    const plan = await withClient(
+      options,
+      (client) => client.forceElection(readMode(cmd)),
+    );
+    printPlan(plan, options);
+  });
+}
+
+/** Creates the `proglog dismiss-loss` command. */
+export function dismissLossCommand(): AnyCommand {
+  const command = defineCommand("dismiss-loss", {
+    summary: "stop reporting that a forced election may have lost records",
+    examples: ["proglog dismiss-loss --dry-run", "proglog dismiss-loss"],
+  });
+  return addPlanOptions(addClientOptions(command)).action(async (_, cmd) => {
+    const options = readClientOptions(cmd);
+    await confirmPlan(cmd, async (client) => {
+      const plan = await client.dismissLoss("dry_run");
+      return { ...plan, isDestructive: plan.remarks.length > 0 };
+    });
+    const plan = await withClient(
+      options,
+      (client) => client.dismissLoss(readMode(cmd)),
+    );
+    printPlan(plan, options);
+  });
+}

@@ -1,0 +1,180 @@
+/**
+ * Detects a blocked election, and decides when it is forced. An election is
+ * blocked if a majority of the voters is connected, but that majority needs a
+ * doubtful vote (see lost_entries.ts) and some voter is absent.
+ *
+ * Nodes without a leader attach a report to their pre-vote messages, so each of
+ * them knows the logs of the others. The report also carries the authorization
+ * to force the election, which an operator or a timer gives on any one node. It
+ * names the log that the operator was shown, and no shorter log can win with it.
+ */
+import type { LogPoint } from "../ids.ts";
+import type { NodeId } from "./configuration.ts";
+import type { VoterReport } from "./messages.ts";
+import { majority } from "./quorum.ts";
+import { getVoters, type RaftState } from "./state.ts";
+
+/** The lifetime of a report, in election timeouts. It covers two campaigns. */
+const REPORT_ELECTION_TIMEOUTS = 4;
+/** The lifetime of an operator's authorization, in election timeouts. */
+const AUTHORIZATION_ELECTION_TIMEOUTS = 10;
+
+/** An election that only the absent voters or a forced election can decide. */
+export interface BlockedElection {
+  /**
+   * The voters that may have the only copy of committed entries. They are not
+   * connected, or have a more up-to-date log than `last` and cannot lead.
+   */
+  readonly absent: readonly NodeId[];
+  /** The other voters that may have lost entries that they acknowledged. */
+  readonly doubtful: readonly NodeId[];
+  /** The last entry that a forced election would keep. */
+  readonly last: LogPoint;
+}
+
+/** The state of a node since it last knew a leader. */
+export interface LeaderlessState {
+  /** The latest report of each peer, and its time of arrival. */
+  readonly reports: Map<NodeId, VoterReport & { readonly atMs: number }>;
+  /** Whether this node could campaign when it last checked. */
+  canLead: boolean;
+  /** The time since which the election has been blocked without interruption. */
+  blockedSinceMs?: number | undefined;
+  /** The authorization that an operator gave on this node, if any. */
+  authorization?: { readonly last: LogPoint; readonly untilMs: number };
+}
+
+/**
+ * Records whether this node can lead, and returns its report. Call it before a
+ * pre-vote message is sent.
+ */
+export function createReport(
+  state: RaftState,
+  { canLead }: Pick<VoterReport, "canLead">,
+): VoterReport {
+  state.leaderless ??= { reports: new Map(), canLead };
+  state.leaderless.canLead = canLead;
+  updateTimer(state, state.leaderless);
+  const forcedLast = findOwnAuthorization(state);
+  return { ...describeLog(state), ...(forcedLast && { forcedLast }) };
+}
+
+/** Records the report of a peer. This node must not be in contact with a leader. */
+export function recordReport(
+  state: RaftState,
+  from: NodeId,
+  report: VoterReport,
+): void {
+  state.leaderless ??= { reports: new Map(), canLead: true };
+  const { reports } = state.leaderless;
+  for (const [id, { atMs }] of reports) {
+    if (!isRecent(state, atMs)) reports.delete(id);
+  }
+  // The first update ends the timer if the majority has been disconnected.
+  updateTimer(state, state.leaderless);
+  reports.set(from, { ...report, atMs: state.nowMs });
+  updateTimer(state, state.leaderless);
+}
+
+/** Returns the blocked election, or undefined if this node knows of none. */
+export function findBlockedElection(
+  state: RaftState,
+): BlockedElection | undefined {
+  if (state.leaderless === undefined) return undefined;
+  const reports = collectReports(state);
+  const last = findBestCandidate(reports);
+  if (last === undefined) return undefined;
+  const voters = getVoters(state);
+  const supporters = voters.filter((id) => {
+    const report = reports.get(id);
+    return report !== undefined && isAtLeast(last, report.last);
+  });
+  const doubtful = supporters.filter((id) => reports.get(id)?.isDoubtful);
+  const absent = voters.filter((id) => !supporters.includes(id));
+  const quorum = majority(voters.length);
+  const isBlocked = absent.length > 0 && supporters.length >= quorum &&
+    supporters.length - doubtful.length < quorum;
+  return isBlocked ? { absent, doubtful, last } : undefined;
+}
+
+/**
+ * Authorizes a forced election, and returns the election that it unblocks. Does
+ * nothing and returns undefined if none is blocked.
+ */
+export function authorizeForcedElection(
+  state: RaftState,
+): BlockedElection | undefined {
+  const blocked = findBlockedElection(state);
+  if (blocked === undefined || state.leaderless === undefined) return undefined;
+  const untilMs = state.nowMs +
+    AUTHORIZATION_ELECTION_TIMEOUTS * state.config.electionTimeoutMs;
+  state.leaderless.authorization = { last: blocked.last, untilMs };
+  return blocked;
+}
+
+/**
+ * Reports whether a doubtful vote counts for a candidate whose log ends at
+ * `last`. That needs an authorization, and no connected node that can lead may
+ * have a more up-to-date log.
+ */
+export function isForcedFor(state: RaftState, last: LogPoint): boolean {
+  const reports = collectReports(state);
+  if (!isAtLeast(last, findBestCandidate(reports) ?? last)) return false;
+  return [
+    findOwnAuthorization(state),
+    ...[...reports.values()].map(({ forcedLast }) => forcedLast),
+  ].some((forced) => forced !== undefined && isAtLeast(last, forced));
+}
+
+/** Returns the log that this node's operator or timer has authorized, if any. */
+function findOwnAuthorization(state: RaftState): LogPoint | undefined {
+  const { authorization, blockedSinceMs } = state.leaderless ?? {};
+  if (blockedSinceMs === undefined) return undefined;
+  if (authorization !== undefined && state.nowMs < authorization.untilMs) {
+    return authorization.last;
+  }
+  if (state.nowMs - blockedSinceMs < state.config.doubtMaxMs) return undefined;
+  return findBlockedElection(state)?.last;
+}
+
+function updateTimer(state: RaftState, leaderless: LeaderlessState): void {
+  if (findBlockedElection(state)) leaderless.blockedSinceMs ??= state.nowMs;
+  else leaderless.blockedSinceMs = undefined;
+}
+
+/** Returns the reports of this node and of the connected peers. */
+function collectReports(state: RaftState): Map<NodeId, VoterReport> {
+  const peers = [...state.leaderless?.reports ?? []]
+    .filter(([, { atMs }]) => isRecent(state, atMs));
+  return new Map([...peers, [state.id, describeLog(state)]]);
+}
+
+function describeLog(
+  { entries, integrity, leaderless }: RaftState,
+): VoterReport {
+  return {
+    last: { index: entries.lastIndex, term: entries.lastTerm },
+    isDoubtful: integrity === "doubtful",
+    canLead: leaderless?.canLead ?? true,
+  };
+}
+
+/** Returns the end of the most up-to-date log among the nodes that can lead. */
+function findBestCandidate(
+  reports: ReadonlyMap<NodeId, VoterReport>,
+): LogPoint | undefined {
+  let best: LogPoint | undefined;
+  for (const { canLead, last } of reports.values()) {
+    if (canLead && isAtLeast(last, best ?? last)) best = last;
+  }
+  return best;
+}
+
+function isRecent({ nowMs, config }: RaftState, atMs: number): boolean {
+  return nowMs - atMs <= REPORT_ELECTION_TIMEOUTS * config.electionTimeoutMs;
+}
+
+/** Reports whether a log that ends at `a` is as up to date as one that ends at `b`. */
+function isAtLeast(a: LogPoint, b: LogPoint): boolean {
+  return a.term > b.term || (a.term === b.term && a.index >= b.index);
+}

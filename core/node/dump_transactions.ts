@@ -10,16 +10,26 @@ import { inspectReplica } from "./inspect.ts";
 /**
  * Yields the lines of a dump, and adds the field `transaction` to each record that
  * is not known to be committed. It is "open", "aborted", or "unknown" if only the
- * packs tell. Without a readable state in `directory`, no record is marked.
+ * packs tell, if the log is deleted, or after damage. If it cannot tell whether
+ * the cluster uses transactions, it marks nothing and calls `onUnmarked` once.
  */
 export function* markTransactions(
   lines: Iterable<DumpLine>,
-  { disk, directory }: { readonly disk: Disk; readonly directory: string },
+  { disk, directory, onUnmarked }: {
+    readonly disk: Disk;
+    readonly directory: string;
+    readonly onUnmarked?: () => void;
+  },
 ): Generator<DumpLine, void> {
-  const transactions = loadTransactions(disk, directory);
-  if (!transactions?.isInUse) return yield* lines;
+  const state = loadState(disk, directory);
+  if (!state?.sections.transactions.isInUse) {
+    if (state === undefined || state.damage !== undefined) onUnmarked?.();
+    return yield* lines;
+  }
+  const { transactions, logs } = state.sections;
   const open = collectOpenRanges(transactions);
   const findState = (logId: LogId, offset: number): string | undefined => {
+    if (offset >= (logs.nextOffset(logId) ?? 0)) return "unknown";
     if (offset < transactions.getForgottenOffset(logId)) return "unknown";
     if (transactions.findVisible(logId, offset).from > offset) return "aborted";
     const range = open.get(logId)?.findFrom(offset);
@@ -34,14 +44,14 @@ export function* markTransactions(
   }
 }
 
-function loadTransactions(
+function loadState(
   disk: Disk,
   directory: string,
-): Transactions | undefined {
+): ReturnType<typeof inspectReplica> | undefined {
   // A copy of the segments may be in any directory, beside unrelated files.
   if (!disk.exists(`${directory}/log`)) return undefined;
   try {
-    return inspectReplica(disk, directory).sections.transactions;
+    return inspectReplica(disk, directory);
   } catch (error) {
     // A dump must also work on damaged files.
     if (!isProglogError(error)) throw error;

@@ -210,7 +210,13 @@ const OUTCOME_LABELS = {
 async function dumpLog(directory: string, write: WriteLine): Promise<void> {
   const disk = createDisk();
   const replica = { disk, directory: dirname(resolve(directory)) };
-  const lines = markTransactions(dumpLogFiles(disk, directory), replica);
+  const lines = markTransactions(dumpLogFiles(disk, directory), {
+    ...replica,
+    onUnmarked: () =>
+      printNotice(
+        "the outcomes of transactions cannot be read, so aborted records are not marked",
+      ),
+  });
   for (const line of lines) write(JSON.stringify(line));
   let hasPacks = false;
   for await (const line of dumpManifest(disk, replica.directory)) {

@@ -3,15 +3,18 @@
  * it discarded them. The agent may be running.
  */
 import { dirname, resolve } from "node:path";
-import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { ProglogError } from "../../../core/errors.ts";
 import { decodeEntryRecords } from "../../../core/log/compressed_batch.ts";
-import type { Entry } from "../../../core/log/entry.ts";
 import { decodeRecords } from "../../../core/log/record_walk.ts";
 import {
   type DiscardedFile,
   listDiscardedFiles,
-  readDiscardedFile,
 } from "../../../core/replica/stored/discarded_file.ts";
+import type { WithholdingReason } from "../../../core/replica/stored/discarded_outcomes.ts";
+import {
+  readDiscardedEntries,
+  type ResolvedEntry,
+} from "../../../core/node/read_discarded.ts";
 import { createDisk } from "../../../net/os/disk.ts";
 import {
   type AnyCommand,
@@ -27,6 +30,20 @@ import {
 import { formatRecordCount } from "../../text/units.ts";
 import { recordToJson } from "../records/record_json.ts";
 import { findLogDirectories } from "./log_directories.ts";
+
+/** Maximum number of offset ranges in a notice. */
+const RANGES_MAX = 10;
+
+const EXPLANATIONS: Readonly<Record<WithholdingReason, string>> = {
+  aborted: "the transaction was aborted",
+  open: "the transaction had not ended",
+  partial: "only a part of the transaction was saved",
+  kept: "the cluster has kept the transaction",
+  unknown: "the outcomes of transactions are unknown",
+};
+
+/** The first and last offsets of the runs of withheld records, by reason. */
+type WithheldRanges = Map<WithholdingReason, [first: number, last: number][]>;
 
 /** Creates the `proglog log discarded` command. */
 export function discardedCommand(): AnyCommand {
@@ -46,7 +63,7 @@ function declareCommand() {
     .addOption(commandLineOnly(
       new Option(
         "--log <name>",
-        "print only the records of this log, as input for produce --json-input",
+        "print only the committed records of this log, as input for produce --json-input",
       ),
     ))
     .addOption(commandLineOnly(new Option(
@@ -59,26 +76,28 @@ async function run(
   directory: string,
   options: OptionsOf<typeof declareCommand>,
 ): Promise<void> {
-  const files = findFiles(directory);
+  const disk = createDisk();
+  const replicas = findReplicas(directory);
+  const files = replicas.flatMap((path) => listDiscardedFiles(disk, path));
   if (files.length === 0) {
     return printNotice(`${directory} has no discarded entries`);
   }
   if (options.delete) return await deleteFiles(files);
-  const lineCount = printFiles(files, options.log);
-  if (lineCount > 0 || options.log === undefined) return;
-  printNotice(`no discarded record belongs to the log ${options.log}`);
+  const entries = replicas.values().flatMap((path) =>
+    readDiscardedEntries(disk, path)
+  );
+  if (options.log === undefined) printAll(entries);
+  else printLog(entries, options.log);
 }
 
-/** Returns the saved files. Throws `not_found` if `directory` holds no replica. */
-function findFiles(directory: string): DiscardedFile[] {
+/** Returns the directories of the replicas. Throws `not_found` if there are none. */
+function findReplicas(directory: string): string[] {
   const disk = createDisk();
   const replicas = findLogDirectories(directory)
     .filter((log) => disk.exists(log))
     .map((log) => dirname(resolve(log)))
     .filter((replica) => disk.exists(`${replica}/log`));
-  if (replicas.length > 0) {
-    return replicas.flatMap((path) => listDiscardedFiles(disk, path));
-  }
+  if (replicas.length > 0) return replicas;
   throw new ProglogError("not_found", `Cannot find a log in ${directory}`);
 }
 
@@ -91,55 +110,90 @@ async function deleteFiles(files: readonly DiscardedFile[]): Promise<void> {
   }
 }
 
-/**
- * Prints the entries of all logs or of one, and returns the number of lines. A
- * damaged file fails the command after the others have been printed.
- */
-function printFiles(
-  files: readonly DiscardedFile[],
-  selectedLog: string | undefined,
-): number {
-  const disk = createDisk();
-  // A crash during a truncation can leave an entry in two files.
-  const seen = new Set<string>();
-  let damage: ProglogError | undefined;
-  let lineCount = 0;
-  for (const { path } of files) {
-    try {
-      for (const { entry, log } of readDiscardedFile(disk, path)) {
-        const id = `${entry.index}/${entry.term}`;
-        if (seen.has(id) || (selectedLog ?? log) !== log) continue;
-        seen.add(id);
-        const label = log === undefined ? { log_id: entry.logId } : { log };
-        const lines = formatEntry(
-          entry,
-          selectedLog === undefined ? label : {},
-        );
-        writeJsonLines(lines.map((line) => `${line}\n`).join(""));
-        lineCount += lines.length;
-      }
-    } catch (error) {
-      if (!isProglogError(error, "corrupt")) throw error;
-      damage ??= error;
+/** Prints every command and record. A withheld record has the field `transaction`. */
+function printAll(entries: Iterable<ResolvedEntry>): void {
+  for (const { entry, log, reasons } of entries) {
+    if (entry.kind === "control") {
+      const fields = { entry: entry.index, append_time_ms: entry.appendTimeMs };
+      printObjects([{ ...fields, command: entry.meta.toHex() }]);
+      continue;
     }
+    const label = log === undefined ? { log_id: entry.logId } : { log };
+    printObjects(
+      toRecords(entry).map((record, n) => ({
+        ...label,
+        ...record,
+        transaction: reasons[n],
+      })),
+    );
   }
-  if (damage !== undefined) throw damage;
-  return lineCount;
 }
 
-/** Returns a line of JSON for each record of an entry, or one for its command. */
-function formatEntry(entry: Entry, labels: object): string[] {
-  const { kind, index, meta, baseOffset, appendTimeMs } = entry;
-  if (kind === "control") {
-    const fields = { entry: index, append_time_ms: appendTimeMs };
-    return [JSON.stringify({ ...fields, command: meta.toHex() })];
+/** Prints the records of a log that may be appended again, and names the others. */
+function printLog(entries: Iterable<ResolvedEntry>, name: string): void {
+  const withheld: WithheldRanges = new Map();
+  let recordCount = 0;
+  try {
+    for (const { entry, log, reasons } of entries) {
+      if (log !== name) continue;
+      recordCount += entry.recordCount;
+      printObjects(toRecords(entry).filter((_, n) => reasons[n] === undefined));
+      for (const [n, reason] of reasons.entries()) {
+        if (reason !== undefined) {
+          addOffset(withheld, reason, entry.baseOffset + n);
+        }
+      }
+    }
+  } finally {
+    printWithheld(withheld);
   }
-  return decodeRecords(decodeEntryRecords(entry)).map((record, n) => {
-    const json = recordToJson({
-      ...record,
-      offset: baseOffset + n,
-      appendTimeMs,
-    });
-    return JSON.stringify({ ...labels, ...JSON.parse(json) });
-  });
+  if (recordCount === 0) {
+    printNotice(`no discarded record belongs to the log ${name}`);
+  }
+}
+
+function addOffset(
+  withheld: WithheldRanges,
+  reason: WithholdingReason,
+  offset: number,
+): void {
+  const ranges = withheld.get(reason) ?? [];
+  const previous = ranges.at(-1);
+  if (previous?.[1] === offset - 1) previous[1] = offset;
+  else ranges.push([offset, offset]);
+  withheld.set(reason, ranges);
+}
+
+function printWithheld(withheld: WithheldRanges): void {
+  for (const [reason, ranges] of withheld) {
+    const count = ranges.reduce(
+      (sum, [first, last]) => sum + last - first + 1,
+      0,
+    );
+    const offsets = ranges.slice(0, RANGES_MAX).map(([first, last]) =>
+      first === last ? `${first}` : `${first}..${last}`
+    ).join(", ");
+    const more = ranges.length > RANGES_MAX ? " and more" : "";
+    printNotice(
+      `withheld ${formatRecordCount(count)} (at ${offsets}${more}): ${
+        EXPLANATIONS[reason]
+      }`,
+    );
+  }
+}
+
+/** Returns the records of an entry in the form of `consume --json`. */
+function toRecords(entry: ResolvedEntry["entry"]): object[] {
+  const { baseOffset, appendTimeMs } = entry;
+  return decodeRecords(decodeEntryRecords(entry)).map((record, n) =>
+    JSON.parse(
+      recordToJson({ ...record, offset: baseOffset + n, appendTimeMs }),
+    )
+  );
+}
+
+function printObjects(objects: readonly object[]): void {
+  writeJsonLines(
+    objects.map((object) => `${JSON.stringify(object)}\n`).join(""),
+  );
 }

@@ -6,6 +6,7 @@
  * and stops.
  */
 import { assert } from "../../assert.ts";
+import { type AppliedState, emptyState } from "../../cluster/applied_state.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { isCold } from "../../cold_read.ts";
 import { makeDirectoryDurably } from "../../disk/directories.ts";
@@ -24,8 +25,10 @@ import {
   discardedFilePath,
   encodeHeaderAndNames,
   listDiscardedFiles,
-  type LogNames,
+  type Trailer,
 } from "./discarded_file.ts";
+import { BASE_FILE_NAME, loadState } from "./applied_state_file.ts";
+import { OutcomeTracker } from "./discarded_outcomes.ts";
 import type { PendingEntries } from "./pending_entries.ts";
 import { readEntriesOrDamage, Replay } from "./replay.ts";
 
@@ -144,8 +147,8 @@ export class DiscardedEntries {
         addEntries(contents, bytes);
       }
       const { logIds, endPosition } = contents;
-      const logNames = await this.#findLogNames(logIds);
-      const { header, names } = encodeHeaderAndNames(logNames, endPosition);
+      const trailer = await this.#createTrailer(from, logIds);
+      const { header, names } = encodeHeaderAndNames(trailer, endPosition);
       write(names, endPosition);
       write(header, 0);
       await file.sync();
@@ -174,21 +177,36 @@ export class DiscardedEntries {
   }
 
   /**
-   * Returns the names of logs at the end of this node's entries. A log may have
-   * been created or renamed by entries that the node has not applied.
+   * Returns the names of logs and the outcomes of transactions at the end of this
+   * node's entries, including those that it has not applied.
    */
-  async #findLogNames(logIds: ReadonlySet<LogId>): Promise<LogNames> {
-    const { log, pendingEntries, sections, options } = this.#parts;
-    const state = pendingEntries.checkpoint();
+  async #createTrailer(
+    from: LogIndex,
+    logIds: ReadonlySet<LogId>,
+  ): Promise<Trailer> {
+    const { log, sections, options } = this.#parts;
+    const state = this.#loadStateBefore(from);
     const replay = new Replay(state, sections.createEmpty(), () => true);
+    const outcomes = new OutcomeTracker(replay.sections, from);
+    replay.onApplied = (entry) => outcomes.add(entry);
     while (replay.lastReplayed.index < log.lastIndex) {
       const coldRead = replay.advanceOneBatch(log, log.lastIndex);
       await (coldRead?.cold ?? sleep(options.scheduler, 0));
     }
-    return Object.fromEntries([...logIds].flatMap((id) => {
+    const names = Object.fromEntries([...logIds].flatMap((id) => {
       const found = replay.sections.logs.get(id) ?? sections.logs.get(id);
       return found === undefined ? [] : [[id, found.name]];
     }));
+    const areOutcomesKnown = state.lastIncluded.index < from &&
+      replay.damagedRanges.length === 0 && !sections.isSuspended;
+    return areOutcomesKnown ? { ...names, withheld: outcomes.finish() } : names;
+  }
+
+  /** Returns the applied state or, if that includes the entry `from`, the base. */
+  #loadStateBefore(from: LogIndex): AppliedState {
+    const { pendingEntries, options: { disk, directory } } = this.#parts;
+    if (pendingEntries.applied.index < from) return pendingEntries.checkpoint();
+    return loadState(disk, { directory, name: BASE_FILE_NAME }) ?? emptyState();
   }
 
   /** Returns the size that another file may have within the limits. */

@@ -9,6 +9,9 @@
  *    8  8  position of the names
  *   16     entries, as in a segment but without damaged ones
  *          names: a JSON object of log names by log ID, up to the end of the file
+ *
+ * Since 0.7.0, that object also has the key "withheld" if the outcomes of the
+ * transactions are known: a list of `WithheldBatch`. Version 0.6.0 ignores it.
  */
 import {
   allocateWindow,
@@ -26,6 +29,7 @@ import {
 } from "../../bytes/format_version.ts";
 import type { LogPoint } from "../../ids.ts";
 import { checkEntry, type Entry, toEntry } from "../../log/entry.ts";
+import type { WithheldBatch } from "./discarded_outcomes.ts";
 
 /** The size of the header of a file. */
 export const DISCARDED_HEADER_BYTES = 16;
@@ -40,8 +44,20 @@ export interface DiscardedFile {
   readonly recordCount: number;
 }
 
-/** The names of logs, by log ID. */
-export type LogNames = Readonly<Record<number, string>>;
+/** The names of logs by log ID, and the withheld records if those are known. */
+export interface Trailer {
+  readonly [logId: number]: string;
+  readonly withheld?: readonly WithheldBatch[];
+}
+
+/** An entry of a file. */
+export interface DiscardedEntry {
+  readonly entry: Entry;
+  /** The name of its log, if it has records and the name is known. */
+  readonly log: string | undefined;
+  /** Its withheld records, or undefined if the file has no outcomes. */
+  readonly withheld: readonly WithheldBatch[] | undefined;
+}
 
 /** Returns the directory of the discarded entries of the replica in `directory`. */
 export function discardedDirectory(directory: string): string {
@@ -61,7 +77,10 @@ export function discardedFilePath(
   return `${discardedDirectory(directory)}/${name}.entries`;
 }
 
-/** Returns the files of the replica in `directory`, by their first index. */
+/**
+ * Returns the files of the replica in `directory`, by their first index. Of two
+ * that start together, the longer is first, because it has more outcomes.
+ */
 export function listDiscardedFiles(
   disk: Disk,
   directory: string,
@@ -76,15 +95,15 @@ export function listDiscardedFiles(
       lastIndex: Number(match[2]),
       recordCount: Number(match[3]),
     };
-  }).sort((a, b) => a.firstIndex - b.firstIndex);
+  }).sort((a, b) => a.firstIndex - b.firstIndex || b.lastIndex - a.lastIndex);
 }
 
 /** Encodes the header and the names of a file whose entries end at `position`. */
 export function encodeHeaderAndNames(
-  logNames: LogNames,
+  trailer: Trailer,
   position: number,
 ): { readonly header: Uint8Array; readonly names: Uint8Array } {
-  const names = new TextEncoder().encode(JSON.stringify(logNames));
+  const names = new TextEncoder().encode(JSON.stringify(trailer));
   const { bytes, view } = allocateWindow(DISCARDED_HEADER_BYTES);
   view.setUint32(0, MAGIC);
   view.setUint32(4, crc32(names));
@@ -92,14 +111,11 @@ export function encodeHeaderAndNames(
   return { header: bytes, names };
 }
 
-/**
- * Yields the entries of a file, each with the name of its log if it has records
- * and the name is known. Throws `corrupt` at the first damage.
- */
+/** Yields the entries of a file. Throws `corrupt` at the first damage. */
 export function* readDiscardedFile(
   disk: Disk,
   path: string,
-): Generator<{ readonly entry: Entry; readonly log: string | undefined }> {
+): Generator<DiscardedEntry> {
   const window = byteWindow(readWholeFile(disk, path) ?? new Uint8Array(0));
   const { bytes, view } = window;
   const version = detectOtherVersion(bytes, MAGIC);
@@ -113,14 +129,17 @@ export function* readDiscardedFile(
   const names = bytes.subarray(end);
   // The records are worth more than the names, so damage here is reported last.
   const areNamesIntact = names.length > 0 && crc32(names) === view.getUint32(4);
-  const logNames: LogNames = areNamesIntact
+  const trailer: Trailer = areNamesIntact
     ? JSON.parse(new TextDecoder().decode(names))
     : {};
+  const batches = trailer.withheld &&
+    Map.groupBy(trailer.withheld, ([index]) => index);
   for (let at = DISCARDED_HEADER_BYTES; at < end;) {
     const check = checkEntry(window, at, end);
     if (!check.ok) throw damagedFileError(path, at);
     const entry = toEntry(window, at, check.header);
-    yield { entry, log: logNames[entry.logId] };
+    const withheld = batches && (batches.get(entry.index) ?? []);
+    yield { entry, log: trailer[entry.logId], withheld };
     at += entry.lengthBytes;
   }
   if (!areNamesIntact) throw damagedFileError(path, end);

@@ -4,6 +4,7 @@
  */
 import { assert } from "../../assert.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
+import type { CommittedEntry } from "../../cluster/replicated_state.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { type Cold, isCold } from "../../cold_read.ts";
 import { type LogIndex, logIndex, type LogPoint } from "../../ids.ts";
@@ -81,6 +82,8 @@ export class Replay {
    * The damaged ranges encountered, whose effects are missing from the state.
    */
   readonly damagedRanges: DamagedRange[] = [];
+  /** Called after each entry has been applied. */
+  onApplied: ((entry: CommittedEntry) => void) | undefined;
   #hasStoppedAtDamage = false;
   readonly #canSkip: (range: DamagedRange) => boolean;
   #lastReplayed: LogPoint;
@@ -152,6 +155,7 @@ export class Replay {
       this.configurations.push({ index, configuration });
     }
     this.sections.apply(pendingEntry);
+    this.onApplied?.(pendingEntry);
     this.#lastReplayed = { index, term };
   }
 

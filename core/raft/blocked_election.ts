@@ -36,8 +36,8 @@ export interface BlockedElection {
 export interface LeaderlessState {
   /** The latest report of each peer, and its time of arrival. */
   readonly reports: Map<NodeId, VoterReport & { readonly atMs: number }>;
-  /** Whether this node could campaign when it last checked. */
-  canLead: boolean;
+  /** The latest report of this node, so that its status need not read the log. */
+  own: VoterReport;
   /** The time since which the election has been blocked without interruption. */
   blockedSinceMs?: number | undefined;
   /** The authorization that an operator gave on this node, if any. */
@@ -52,11 +52,12 @@ export function createReport(
   state: RaftState,
   { canLead }: Pick<VoterReport, "canLead">,
 ): VoterReport {
-  state.leaderless ??= { reports: new Map(), canLead };
-  state.leaderless.canLead = canLead;
+  const own = { ...describeLog(state), canLead };
+  state.leaderless ??= { reports: new Map(), own };
+  state.leaderless.own = own;
   updateTimer(state, state.leaderless);
   const forcedLast = findOwnAuthorization(state);
-  return { ...describeLog(state), ...(forcedLast && { forcedLast }) };
+  return { ...own, ...(forcedLast && { forcedLast }) };
 }
 
 /** Records the report of a peer. This node must not be in contact with a leader. */
@@ -65,7 +66,10 @@ export function recordReport(
   from: NodeId,
   report: VoterReport,
 ): void {
-  state.leaderless ??= { reports: new Map(), canLead: true };
+  state.leaderless ??= {
+    reports: new Map(),
+    own: { ...describeLog(state), canLead: true },
+  };
   const { reports } = state.leaderless;
   for (const [id, { atMs }] of reports) {
     if (!isRecent(state, atMs)) reports.delete(id);
@@ -144,18 +148,18 @@ function updateTimer(state: RaftState, leaderless: LeaderlessState): void {
 
 /** Returns the reports of this node and of the connected peers. */
 function collectReports(state: RaftState): Map<NodeId, VoterReport> {
-  const peers = [...state.leaderless?.reports ?? []]
+  if (state.leaderless === undefined) return new Map();
+  const peers = [...state.leaderless.reports]
     .filter(([, { atMs }]) => isRecent(state, atMs));
-  return new Map([...peers, [state.id, describeLog(state)]]);
+  return new Map([...peers, [state.id, state.leaderless.own]]);
 }
 
 function describeLog(
-  { entries, integrity, leaderless }: RaftState,
-): VoterReport {
+  { entries, integrity }: RaftState,
+): Pick<VoterReport, "last" | "isDoubtful"> {
   return {
     last: { index: entries.lastIndex, term: entries.lastTerm },
     isDoubtful: integrity === "doubtful",
-    canLead: leaderless?.canLead ?? true,
   };
 }
 

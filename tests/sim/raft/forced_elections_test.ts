@@ -1,0 +1,22 @@
+/** Runs the Raft simulator with lost entries and an operator who forces elections. */
+import assert from "node:assert/strict";
+import { scale } from "../../support/scale.ts";
+import { SEED } from "../../support/seed.ts";
+import { simulateForcedElections } from "./forced_elections.ts";
+
+Deno.test("simulateForcedElections() loses only the entries that the operator has given up", () => {
+  const events = new Set<string>();
+  const fixedSeeds = Array.from({ length: 10 }, (_, n) => n + 1);
+  const freshSeeds = Array.from(
+    { length: scale({ small: 10, full: 500 }) },
+    (_, n) => SEED + n,
+  );
+  for (const seed of [...fixedSeeds, ...freshSeeds]) {
+    try {
+      for (const name of simulateForcedElections(seed).keys()) events.add(name);
+    } catch (cause) {
+      throw new Error(`Seed ${seed} failed`, { cause });
+    }
+  }
+  assert(events.has("forced_election") && events.has("entry_given_up"));
+});

@@ -136,10 +136,12 @@ export class FeatureState implements ReplicatedState {
    * of the target cluster.
    */
   resetLabels({ pin }: { readonly pin: number | undefined }): void {
-    const labels = new Map([[LEVEL_LABEL, ""], [PIN_LABEL, `${pin ?? ""}`], [
-      LOG_SETTINGS.archiveSuspicion.label,
-      "",
-    ]]);
+    const labels = new Map([
+      [LEVEL_LABEL, ""],
+      [PIN_LABEL, `${pin ?? ""}`],
+      [LOG_SETTINGS.archiveSuspicion.label, ""],
+      [LOG_SETTINGS.recoveryFence.label, ""],
+    ]);
     this.#logs.relabel(DEFAULT_LOG_ID, labels);
   }
 

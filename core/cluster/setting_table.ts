@@ -326,6 +326,14 @@ export const LOG_SETTINGS = {
     permission: "internal",
     inheritedBy: [],
   },
+  /** The state of the recovery fence (transactions/fence_label.ts). */
+  recoveryFence: {
+    type: "label",
+    label: "proglog.recovery-fence",
+    format: TEXT,
+    permission: "internal",
+    inheritedBy: [],
+  },
 } as const satisfies Record<string, RetentionRow | LabelSetting>;
 
 type Table = typeof LOG_SETTINGS;

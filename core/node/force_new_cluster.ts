@@ -19,7 +19,7 @@ import { NodeFile } from "./node_file.ts";
 import { recover } from "../replica/stored/recover.ts";
 import type { ReplicaEnvironment, ReplicaOptions } from "../replica/types.ts";
 import { groupZeroDirectory, type Survivor } from "./inspect.ts";
-import { appendAbortAll } from "./restored_transactions.ts";
+import { appendFenceRequest } from "./restored_transactions.ts";
 
 /** The files that hold the node's identity, peers and state. */
 const METADATA_FILES = [
@@ -86,8 +86,8 @@ async function backUpMetadataFiles(
 
 /**
  * Appends a configuration entry with this node as the only voter. Like any Raft
- * membership change, it takes effect as soon as it is in the log. A second entry
- * aborts the open transactions.
+ * membership change, it takes effect as soon as it is in the log. Further entries
+ * fence the transactional IDs.
  */
 async function becomeOnlyMember(
   env: ReplicaEnvironment,
@@ -115,7 +115,10 @@ async function becomeOnlyMember(
       appendTimeMs: 0,
       meta,
     });
-    if (sections.transactions.isInUse) appendAbortAll(log, 0);
+    appendFenceRequest(log, {
+      appendTimeMs: 0,
+      hasTransactions: sections.transactions.isInUse,
+    });
     await log.sync();
   } finally {
     stateFile.close();

@@ -73,7 +73,7 @@ import {
 } from "./restored_packs.ts";
 import { forecastRestoredNode } from "./restored_retention.ts";
 import {
-  appendAbortAll,
+  appendFenceRequest,
   cancelForget,
   isTransactionEntry,
 } from "./restored_transactions.ts";
@@ -172,7 +172,10 @@ class ArchiveRestore implements RestoreSink {
     try {
       read = await readRestore({ ...this.#options, nowMs }, this);
       this.#appendTakeover(this.#log!, read.timeMs);
-      if (this.#hasTransactions) appendAbortAll(this.#log!, read.timeMs);
+      appendFenceRequest(this.#log!, {
+        appendTimeMs: read.timeMs,
+        hasTransactions: this.#hasTransactions,
+      });
       end = this.#log!.endPoint;
     } finally {
       await this.#closeLog();

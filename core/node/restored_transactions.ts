@@ -5,6 +5,7 @@ import {
   TRANSACTIONS,
   tryDecodeTransactionCommand,
 } from "../cluster/transactions/commands.ts";
+import { createFenceRequest } from "../cluster/transactions/fence_label.ts";
 import { logIndex } from "../ids.ts";
 import type { Entry, NewEntry } from "../log/entry.ts";
 import type { Log } from "../log/log.ts";
@@ -29,15 +30,28 @@ export function cancelForget(entry: Entry): NewEntry {
 }
 
 /**
- * Appends a command that aborts all open transactions. The log may lack some of
- * their acknowledged records, so their producers must not commit them.
+ * Appends a request for the recovery fence. Even a log without transactions needs
+ * it, because the lost entries may have had some. Open transactions are aborted at
+ * once, so that offline readers and older versions see their outcome.
  */
-export function appendAbortAll(log: Log, appendTimeMs: number): void {
-  log.append({
-    index: logIndex(log.lastIndex + 1),
-    term: log.lastTerm,
-    kind: "control",
-    appendTimeMs,
-    meta: encodeCommand(encodeTransactionCommand({ kind: "abort_all" })),
-  });
+export function appendFenceRequest(
+  log: Log,
+  { appendTimeMs, hasTransactions }: {
+    readonly appendTimeMs: number;
+    readonly hasTransactions: boolean;
+  },
+): void {
+  const commands = [createFenceRequest()];
+  if (hasTransactions) {
+    commands.push(encodeTransactionCommand({ kind: "abort_all" }));
+  }
+  for (const command of commands) {
+    log.append({
+      index: logIndex(log.lastIndex + 1),
+      term: log.lastTerm,
+      kind: "control",
+      appendTimeMs,
+      meta: encodeCommand(command),
+    });
+  }
 }

@@ -319,6 +319,11 @@ export class Replica {
     return this.#loop.raft.isLeaderSilent(this.#options.clock.monotonicMs());
   }
 
+  /** The term of the last forced election that this node knows of, or 0. */
+  get forcedElectionTerm(): number {
+    return this.#loop.raft.forcedElections.at(-1)?.term ?? 0;
+  }
+
   /** Returns the Raft status, including the lag of each follower. */
   status(): ReplicaStatus {
     const { worker, missing } = this.#parts;

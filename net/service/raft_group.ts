@@ -60,6 +60,7 @@ export class RaftGroup {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   /** Lets long scans yield to the event loop. */
+  readonly random: Random;
   readonly timeSlicer: TimeSlicer;
   /** Maximum size of a record, including its tag and length, unless its topic allows more. */
   readonly recordBytesMax: number;
@@ -87,6 +88,7 @@ export class RaftGroup {
     this.log = options.log;
     this.guard = new TopicGuard(options.guard, options.replica);
     this.clock = options.clock;
+    this.random = options.random;
     this.scheduler = options.scheduler;
     this.timeSlicer = new TimeSlicer(options);
     this.recordBytesMax = options.recordBytesMax ?? RECORD_BYTES_DEFAULT;

@@ -173,6 +173,8 @@ export interface GroupReplica {
    * may be stale.
    */
   readonly isSkippingCommands: boolean;
+  /** The term of the last forced election that this node knows of, or 0. */
+  readonly forcedElectionTerm: number;
   /** Whether packs are stored in an archive. */
   readonly hasArchive: boolean;
   readonly logs: Logs;

@@ -7,7 +7,7 @@ import type { Clients } from "./sample_data.ts";
 
 const KAFKA_LOG = "ledger";
 const NATIVE_LOG = "receipts";
-const INVALID_PRODUCER_EPOCH = 47;
+const PRODUCER_FENCED = 90;
 const GROUP = "auditors";
 /** An idempotent native transaction. The check repeats it. */
 const NATIVE_REQUEST = {
@@ -76,7 +76,7 @@ export async function checkTransactions(
   );
   assert.equal(
     await producer.commit(),
-    expected.isAborted ? INVALID_PRODUCER_EPOCH : 0,
+    expected.isAborted ? PRODUCER_FENCED : 0,
   );
   if (expected.isAborted) return;
   assert.deepEqual(await read(KAFKA_LOG), [...committed, "9 open"]);

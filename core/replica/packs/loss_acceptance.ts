@@ -5,6 +5,7 @@
  * that manifest like any other, so one that can read such a record refuses it.
  */
 import { FEATURES } from "../../cluster/feature_levels.ts";
+import { createFenceRequest } from "../../cluster/transactions/fence_label.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";
 import { getLiveRange, type Pack } from "../../pack/manifest.ts";
@@ -16,6 +17,7 @@ import {
   scanReadable,
   toLostRange,
 } from "../../pack/salvage.ts";
+import { rejectedError } from "../errors.ts";
 import type { PackJobRunner, PackJobRunnerParts } from "./pack_job_runner.ts";
 import { findMissingObjects } from "./pack_listing.ts";
 import type { AcceptLossOptions, LostRecords } from "./types.ts";
@@ -65,8 +67,18 @@ export class LossAcceptance {
       }
     }
     if (lost.length === 0 && doubt !== undefined) throw doubt;
-    const isDone = this.#options.dryRun || packs.size === 0;
-    return this.#describe(isDone ? lost : await this.#salvage(packs));
+    if (this.#options.dryRun || packs.size === 0) return this.#describe(lost);
+    await this.#parts.commands.require(FEATURES.lostPacks);
+    if (lost.length > 0) await this.#requestFence();
+    return this.#describe(await this.#salvage(packs));
+  }
+
+  /** Requests the recovery fence. It precedes the loss, so that a crash cannot skip it. */
+  async #requestFence(): Promise<void> {
+    const { commands, sections } = this.#parts;
+    if (!sections.transactions.isInUse) return;
+    const result = await commands.execute(createFenceRequest());
+    if (!result.ok) throw rejectedError(result);
   }
 
   /** Returns the packs that are known to be damaged, or that the archive lacks. */
@@ -136,8 +148,7 @@ export class LossAcceptance {
   }
 
   async #salvage(packs: ReadonlySet<Pack>): Promise<readonly LostRange[]> {
-    const { commands, runner } = this.#parts;
-    await commands.require(FEATURES.lostPacks);
+    const { runner } = this.#parts;
     let lost: readonly LostRange[] = [];
     const { logId } = this.#options;
     const peers = this.#parts.peers.listPackSources();

@@ -25,6 +25,16 @@ import {
   route,
 } from "./route.ts";
 
+/**
+ * The first versions whose clients know PRODUCER_FENCED (KIP-588). Earlier versions,
+ * TxnOffsetCommit and Produce report INVALID_PRODUCER_EPOCH instead.
+ */
+const FENCED_VERSION_MIN = {
+  init: 4,
+  /** AddPartitionsToTxn, AddOffsetsToTxn and EndTxn. */
+  control: 2,
+} as const;
+
 /** Returns the routes of the APIs that transactional producers call. */
 export function transactionRoutes({ service }: KafkaContext): readonly Route[] {
   const operations = service.transactions;
@@ -58,7 +68,7 @@ export function transactionRoutes({ service }: KafkaContext): readonly Route[] {
 
 /** Serves InitProducerId for a transactional ID. */
 export async function initTransactionalProducer(
-  { service, random }: KafkaContext,
+  { service }: KafkaContext,
   call: KafkaCall,
   request: RequestOf<typeof INIT_PRODUCER_ID>,
 ): Promise<ResponseOf<typeof INIT_PRODUCER_ID>> {
@@ -72,11 +82,11 @@ export async function initTransactionalProducer(
       id: request.transactionalId ?? "",
       timeoutMs: request.transactionTimeoutMs,
       current: hasEpoch ? { producerId, epoch } : undefined,
-      random,
     });
     return { producerId: producer.producerId, producerEpoch: producer.epoch };
   } catch (error) {
-    return { errorCode: reportTransactionError(call, error) };
+    const code = reportTransactionError(call, error);
+    return { errorCode: findFencedCode(call, "init", error) ?? code };
   }
 }
 
@@ -100,9 +110,10 @@ async function addPartitions(
     topics: nestOutcomes(call, { topics, outcomes }, {
       errorCodes: { overloaded: KAFKA_ERROR.COORDINATOR_LOAD_IN_PROGRESS },
       succeeded: (_added, partitionIndex): object => ({ partitionIndex }),
-      failed: ({ errorCode }, partitionIndex) => ({
+      failed: ({ errorCode }, partitionIndex, error) => ({
         partitionIndex,
-        errorCode: requestCode ?? errorCode,
+        errorCode: findFencedCode(call, "control", error) ?? requestCode ??
+          errorCode,
       }),
     }),
   };
@@ -127,8 +138,22 @@ async function toResponse(
     await operation;
     return { errorCode: KAFKA_ERROR.NONE };
   } catch (error) {
-    return { errorCode: reportTransactionError(call, error) };
+    const code = reportTransactionError(call, error);
+    return { errorCode: findFencedCode(call, "control", error) ?? code };
   }
+}
+
+/** Returns PRODUCER_FENCED if an error is final for a producer that knows this code. */
+function findFencedCode(
+  { apiVersion }: KafkaCall,
+  api: keyof typeof FENCED_VERSION_MIN,
+  error: unknown,
+): KafkaErrorCode | undefined {
+  const rejection = getRejection(error);
+  const isFinal = rejection === "fenced" || rejection === "history_lost";
+  return isFinal && apiVersion >= FENCED_VERSION_MIN[api]
+    ? KAFKA_ERROR.PRODUCER_FENCED
+    : undefined;
 }
 
 /**

@@ -7,6 +7,7 @@ import {
   RESTORE,
   type RestoreCommand,
 } from "../../../core/cluster/restore_state.ts";
+import { createFenceRequest } from "../../../core/cluster/transactions/fence_label.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { APPEND_RUNS_MAX } from "../../../core/limits.ts";
@@ -65,8 +66,7 @@ export function restoreOperations(dispatcher: Dispatcher): RestoreOperations {
       ...spec,
       method: method.endRestore,
       isAudited: always,
-      execute: (group, _, { backupId: backup }) =>
-        execute(group, { kind: "end", backup }),
+      execute: (group, _, { backupId }) => endRestore(group, backupId),
     }),
   };
 }
@@ -79,6 +79,18 @@ async function execute(
   await executeCommand(replica, { section: RESTORE, bytes });
   if (command.kind === "end") await replica.restoredLogs.check();
   return {};
+}
+
+/** Ends a restore, after which no earlier transactional producer may continue. */
+async function endRestore(
+  group: RaftGroup,
+  backup: string,
+): Promise<Record<never, never>> {
+  const { replica } = group;
+  if (replica.restored.isInProgress) {
+    await executeCommand(replica, createFenceRequest());
+  }
+  return await execute(group, { kind: "end", backup });
 }
 
 async function restoreRecords(

@@ -304,7 +304,7 @@ function checkLabels(log: LogState, { labels }: LogChange): void {
     }
     throw new ProglogError(
       "invalid_argument",
-      `Cannot change the label "${key}": it is reserved for the feature level`,
+      `Cannot change the label "${key}": it is reserved for the feature level and other state of the cluster`,
       { details: { kind: "feature_label" } },
     );
   }

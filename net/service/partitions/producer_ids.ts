@@ -12,7 +12,12 @@ const RANDOM_BITS = 31n;
 
 /** Returns a new producer ID. */
 export function issueProducerId(clock: Clock, random: Random): bigint {
-  const second = BigInt(Math.floor(clock.wallMs() / SECOND_MS) >>> 0);
+  return issueProducerIdAt(clock.wallMs(), random);
+}
+
+/** Returns a new producer ID with the given time of issue. */
+export function issueProducerIdAt(timeMs: number, random: Random): bigint {
+  const second = BigInt(Math.floor(timeMs / SECOND_MS) >>> 0);
   return second << RANDOM_BITS | BigInt(random.nextU32() >>> 1);
 }
 

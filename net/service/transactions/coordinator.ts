@@ -18,16 +18,16 @@ import type {
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import type { Guard } from "../guard.ts";
-import type { LeaderTerm } from "../leader_term.ts";
 import { createTransactionPredicate } from "../ownership.ts";
-import {
-  checkStateComplete,
-  executeCommand,
-  type GroupReplica,
-} from "../replica.ts";
+import { checkStateComplete, executeCommand } from "../replica.ts";
 import type { Call } from "../types.ts";
-import { getRejection, transactionError } from "./errors.ts";
-import { type Channel, ProducerSession } from "./producer_session.ts";
+import { getRejection, staleEpochError, transactionError } from "./errors.ts";
+import {
+  BatchTracker,
+  type Channel,
+  ProducerSession,
+} from "./producer_session.ts";
+import { type FencedGroup, RecoveryFence } from "./recovery_fence.ts";
 
 /** The number by which sessions may exceed transactional IDs before they are pruned. */
 const EXCESS_SESSIONS_MAX = 10_000;
@@ -54,15 +54,16 @@ export interface AdmittedProducer {
 }
 
 /** The parts of a Raft group that the coordinator needs. */
-export interface CoordinatedGroup {
-  readonly replica: GroupReplica;
+export interface CoordinatedGroup extends FencedGroup {
   readonly guard: Guard;
-  readonly leaderTerm: LeaderTerm;
 }
 
 /** The transaction coordinator of a Raft group. */
 export class TransactionCoordinator {
+  readonly recoveryFence: RecoveryFence;
   readonly #group: CoordinatedGroup;
+  /** The batches in flight of all sessions, including superseded ones. */
+  readonly #batches = new BatchTracker();
   /** The sessions of this term, by transactional ID. */
   readonly #sessions = new Map<string, ProducerSession>();
   /** The completion of the `offsets` commands in flight, by consumer group. */
@@ -73,6 +74,7 @@ export class TransactionCoordinator {
 
   constructor(group: CoordinatedGroup) {
     this.#group = group;
+    this.recoveryFence = new RecoveryFence(group, this.#batches);
     this.leaderChanged();
   }
 
@@ -112,6 +114,9 @@ export class TransactionCoordinator {
     const leadershipError = leaderTerm.checkConfirmed();
     if (leadershipError !== undefined) return leadershipError;
     const { id } = claim;
+    if (this.recoveryFence.covers(claim.producerId)) {
+      return transactionError("history_lost", { id });
+    }
     const transaction = replica.transactions.findByProducer(claim.producerId);
     if (
       transaction === undefined || (id ?? transaction.id) !== transaction.id
@@ -122,7 +127,7 @@ export class TransactionCoordinator {
       return transactionError("not_owner", { id });
     }
     if (!isSameEpoch(transaction, claim)) {
-      return transactionError("fenced", transaction);
+      return staleEpochError(transaction, claim);
     }
     // The producer may have abandoned an older connection for another leader.
     const arrivalMin = this.#termArrival ??= this.nextArrival();
@@ -165,7 +170,7 @@ export class TransactionCoordinator {
     }
     return this.#group.replica.transactions.isAtRangeLimit
       ? Promise.reject(transactionError("overloaded", { id }))
-      : session.trackBatch(propose());
+      : session.batches.track(this.#batches.track(propose()));
   }
 
   /** Proposes a command, and resolves to its result. Rejects like `GroupReplica.execute`. */

@@ -1,5 +1,10 @@
 /** The errors with which the coordinator rejects the requests of transactional producers. */
 import type { TransactionStatus } from "../../../core/cluster/transactions/commands.ts";
+import { isSameEpoch } from "../../../core/cluster/transactions/transactions.ts";
+import type {
+  ProducerEpoch,
+  Transaction,
+} from "../../../core/cluster/transactions/types.ts";
 import { type ErrorCode, ProglogError } from "../../../core/errors.ts";
 import { TRANSACTIONAL_ID_BYTES_MAX } from "../../../core/limits.ts";
 import { quoteName } from "../../../core/names.ts";
@@ -7,6 +12,8 @@ import { quoteName } from "../../../core/names.ts";
 /** The reason for a rejection: the status of a command, or a check of the leader. */
 export type Rejection =
   | Exclude<TransactionStatus, "done">
+  | "expired"
+  | "history_lost"
   | "invalid_timeout"
   | "not_attempted"
   | "stale_connection"
@@ -14,9 +21,11 @@ export type Rejection =
 
 /** The error code and the default explanation of each rejection. */
 const REJECTIONS: Readonly<Record<Rejection, readonly [ErrorCode, string]>> = {
-  fenced: [
+  fenced: ["fenced", "another producer has initialized it"],
+  expired: ["fenced", "the server has aborted its transaction"],
+  history_lost: [
     "fenced",
-    "another producer has initialized it, or the server has aborted its transaction",
+    "the cluster may have lost acknowledged writes since the producer started; restart the producer",
   ],
   unknown_id: ["not_found", "it does not exist"],
   unknown_producer: ["not_found", "the producer ID does not belong to it"],
@@ -76,6 +85,18 @@ export function transactionError(
     `Cannot use ${name}: ${explanation ?? defaultExplanation}`,
     { details: { transaction_rejection: rejection }, outcome: "not_done" },
   );
+}
+
+/**
+ * Returns the error for an epoch that is not current. It is "expired" if the producer
+ * may still obtain a new epoch, and "fenced" if it has been replaced.
+ */
+export function staleEpochError(
+  { id, previous }: Pick<Transaction, "id" | "previous">,
+  producer: ProducerEpoch,
+): ProglogError {
+  const mayContinue = previous !== undefined && isSameEpoch(previous, producer);
+  return transactionError(mayContinue ? "expired" : "fenced", { id });
 }
 
 /** Returns the reason of a `transactionError`, or undefined for any other value. */

@@ -1,7 +1,8 @@
 /**
  * Aborts the transactions that exceed their timeouts, and evicts idle transactional
  * IDs. Timeouts run on the leader's monotonic clock and restart with each term, so
- * neither an election nor a step of the wall clock aborts a transaction.
+ * neither an election nor a step of the wall clock aborts a transaction. It also starts
+ * a recovery fence that is due.
  */
 import type { Transaction } from "../../../core/cluster/transactions/types.ts";
 import { isProglogError } from "../../../core/errors.ts";
@@ -52,6 +53,9 @@ export class TransactionExpiry {
     try {
       const term = await leaderTerm.confirm();
       checkStateComplete(this.#group);
+      if (transactions.recoveryFence.isDue) {
+        return await transactions.recoveryFence.run();
+      }
       const expired = this.#findExpired(term).slice(0, ABORTS_MAX);
       await Promise.all(
         expired.map((transaction) =>

@@ -11,7 +11,6 @@ import {
 import { FEATURES } from "../../../core/cluster/feature_levels.ts";
 import type { TransactionResult } from "../../../core/cluster/transactions/commands.ts";
 import type { ProducerEpoch } from "../../../core/cluster/transactions/types.ts";
-import type { Random } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { TRANSACTIONAL_ID_BYTES_MAX } from "../../../core/limits.ts";
@@ -21,7 +20,7 @@ import {
   type CommitOffsetsRequest,
 } from "../consumer_groups/commit_offsets.ts";
 import { PartitionResolver } from "../consumer_groups/group_access.ts";
-import { checkStateComplete } from "../replica.ts";
+import { checkStateComplete, type GroupReplica } from "../replica.ts";
 import {
   authorizeGroup,
   identifyGroup,
@@ -37,11 +36,10 @@ import {
   type PartitionName,
   toFailure,
 } from "../partitions/partition_lookup.ts";
-import { issueProducerId } from "../partitions/producer_ids.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Call } from "../types.ts";
 import type { AdmittedProducer, ProducerClaim } from "./coordinator.ts";
-import { transactionError } from "./errors.ts";
+import { type Rejection, staleEpochError, transactionError } from "./errors.ts";
 import type { Channel } from "./producer_session.ts";
 
 /** Maximum size of the logs or offsets of a command, which also names the producer. */
@@ -55,8 +53,6 @@ export interface InitRequest {
   readonly timeoutMs: number;
   /** The epoch that the producer has, unless it has just started. */
   readonly current: ProducerEpoch | undefined;
-  /** The source of a new producer ID. */
-  readonly random: Random;
 }
 
 /** A request of a producer that has an epoch. */
@@ -83,7 +79,7 @@ export interface EndRequest extends TransactionRequest {
 export async function initProducer(
   group: RaftGroup,
   call: Call,
-  { id, timeoutMs, current, random }: InitRequest,
+  { id, timeoutMs, current }: InitRequest,
 ): Promise<ProducerEpoch> {
   const { replica, transactionTimeoutMaxMs: timeoutMaxMs } = group;
   authorizeProducer(group, call, id);
@@ -98,11 +94,18 @@ export async function initProducer(
   }
   checkStateComplete(group);
   await requireFeature(replica, FEATURES.transactions);
+  const { recoveryFence } = group.transactions;
+  while (recoveryFence.isDue) await recoveryFence.run();
+  if (current !== undefined && recoveryFence.covers(current.producerId)) {
+    await group.transactions.confirmRejection(
+      transactionError("history_lost", { id }),
+    );
+  }
   const owner = replica.transactions.get(id)?.owner ?? call.peer.subject ?? "";
   if (!createTransactionPredicate(group.guard, call.peer)({ owner })) {
     throw transactionError("not_owner", { id });
   }
-  const newProducerId = issueProducerId(group.clock, random);
+  const newProducerId = recoveryFence.issueProducerId();
   const result = await group.transactions.execute({
     kind: "init",
     id,
@@ -111,7 +114,7 @@ export async function initProducer(
     newProducerId,
     current,
   });
-  checkResult(result, id);
+  if (result.status !== "done") throw transactionError(result.status, { id });
   const producer = result.producer!;
   // A request with an epoch may be a retry, whose result an earlier leader issued.
   if (current === undefined && !term.aborted) {
@@ -142,7 +145,7 @@ export async function addPartitions(
         ? await addLogs(group, producer, [...new Set(logIds)])
         : { status: "not_attempted", logId: undefined } as const;
       if (result.status === "done") return names.map(() => undefined);
-      const error = transactionError(result.status, producer);
+      const error = toError(group.replica, result.status, producer);
       const skipped = result.logId === undefined
         ? error
         : transactionError("not_attempted", producer);
@@ -189,7 +192,7 @@ export function addOffsets(
         ...producer,
         logIds: [],
       });
-      checkResult(result, producer.id);
+      checkResult(group.replica, result, producer);
     },
   );
 }
@@ -257,7 +260,7 @@ async function storeOffsets(
       transactions.execute({ kind: "offsets", ...producer, commit })
     );
   for (const result of await Promise.all(commands)) {
-    checkResult(result, producer.id);
+    checkResult(replica, result, producer);
   }
 }
 
@@ -313,7 +316,7 @@ async function proposeEnd(
       ...producer,
       outcome,
     });
-    checkResult(result, producer.id);
+    checkResult(replica, result, producer);
   } finally {
     replica.tables.release(reserved);
   }
@@ -358,6 +361,21 @@ export function authorizeProducer(
   }
 }
 
-function checkResult({ status }: TransactionResult, id: string): void {
-  if (status !== "done") throw transactionError(status, { id });
+function checkResult(
+  replica: GroupReplica,
+  { status }: TransactionResult,
+  producer: Required<ProducerClaim>,
+): void {
+  if (status !== "done") throw toError(replica, status, producer);
+}
+
+/** Returns the error for a rejected command of a producer. */
+function toError(
+  { transactions }: GroupReplica,
+  rejection: Rejection,
+  producer: Required<ProducerClaim>,
+): ProglogError {
+  return rejection === "fenced"
+    ? staleEpochError(transactions.get(producer.id) ?? producer, producer)
+    : transactionError(rejection, producer);
 }

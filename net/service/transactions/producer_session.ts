@@ -14,11 +14,9 @@ export type Channel = "control" | "records" | "offsets";
 export class ProducerSession implements ProducerEpoch {
   readonly producerId: bigint;
   readonly epoch: number;
+  readonly batches: BatchTracker = new BatchTracker();
   /** The arrival number of the newest connection of each channel. */
   readonly #connections: Record<Channel, number>;
-  #batchCount = 0;
-  /** Resolved when no batch is in flight. It exists only while a request waits. */
-  #drained: PromiseWithResolvers<void> | undefined;
   #endCount = 0;
   /** The arrival number of the latest request to end a transaction. */
   #lastEndArrival = 0;
@@ -51,20 +49,6 @@ export class ProducerSession implements ProducerEpoch {
     return !this.isEnding && arrival > this.#lastEndArrival;
   }
 
-  /** Tracks a proposed batch until it completes, and returns its result. */
-  async trackBatch<T>(batch: Promise<T>): Promise<T> {
-    this.#batchCount += 1;
-    try {
-      return await batch;
-    } finally {
-      this.#batchCount -= 1;
-      if (this.#batchCount === 0) {
-        this.#drained?.resolve();
-        this.#drained = undefined;
-      }
-    }
-  }
-
   /**
    * Calls `propose` when no batch is in flight, and accepts no batch until it completes.
    * Commands and batches wait in separate queues, so a command could overtake a batch.
@@ -73,12 +57,35 @@ export class ProducerSession implements ProducerEpoch {
     this.#lastEndArrival = arrival;
     this.#endCount += 1;
     try {
-      if (this.#batchCount > 0) {
-        await (this.#drained ??= Promise.withResolvers()).promise;
-      }
+      const { drained } = this.batches;
+      if (drained !== undefined) await drained;
       await propose();
     } finally {
       this.#endCount -= 1;
     }
+  }
+}
+
+/** A counter of the batches in flight. */
+export class BatchTracker {
+  #count = 0;
+  #drained: PromiseWithResolvers<void> | undefined;
+
+  /** A promise that resolves when no batch is in flight, or undefined if none is. */
+  get drained(): Promise<void> | undefined {
+    if (this.#count === 0) return undefined;
+    return (this.#drained ??= Promise.withResolvers()).promise;
+  }
+
+  /** Tracks a proposed batch until it completes, and returns it. */
+  track<T>(batch: Promise<T>): Promise<T> {
+    const complete = (): void => {
+      if (--this.#count > 0) return;
+      this.#drained?.resolve();
+      this.#drained = undefined;
+    };
+    this.#count += 1;
+    batch.then(complete, complete);
+    return batch;
   }
 }

@@ -8,8 +8,8 @@ const SESSION = "net/service/transactions/producer_session.ts";
 export const TRANSACTION_COORDINATOR_MUTANTS: readonly Mutant[] = [
   mutant("end_overtakes_batch", TEST, {
     file: SESSION,
-    find: "if (this.#batchCount > 0) {",
-    replace: "if (false) {",
+    find: "if (drained !== undefined)",
+    replace: "if (false)",
   }),
   mutant("deferred_batch_joins_next_transaction", TEST, {
     file: SESSION,

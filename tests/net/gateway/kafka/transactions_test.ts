@@ -1,11 +1,6 @@
 /** Tests Kafka transactions on real replicas, on virtual time. */
 import assert from "node:assert/strict";
-import { Buffer } from "node:buffer";
 import { TRANSACTIONAL_ID_IDLE_MAX_MS } from "../../../../core/limits.ts";
-import {
-  ATTRIBUTES_AT,
-  CONTROL_BIT,
-} from "../../../../core/log/kafka/batch_format.ts";
 import { encodeRecords } from "../../../../core/log/record.ts";
 import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
 import { JOIN_GROUP } from "../../../../net/protocol/kafka/messages/groups.ts";
@@ -26,13 +21,17 @@ import { TableGate } from "../../../../net/service/limits/table_gate.ts";
 import { append } from "../../../../net/service/records/produce.ts";
 import { TransactionExpiry } from "../../../../net/service/transactions/expiry.ts";
 import { createTestCall } from "../../../support/test_service.ts";
-import {
-  compressBatch,
-  decompressBatches,
-  splitBatches,
-} from "../../../support/kafka_compression.ts";
-import { parseBatches } from "../../protocol/kafka/records/reference.ts";
+import { compressBatch } from "../../../support/kafka_compression.ts";
 import { batchOf, TestBroker, testBroker } from "./support/partition_world.ts";
+import {
+  delayBatches,
+  failOver,
+  fetchOffset,
+  read,
+  request,
+  toBatches,
+  toRecords,
+} from "./support/transaction_helpers.ts";
 import { TransactionalProducer } from "./support/transactional_producer.ts";
 
 const { open } = TransactionalProducer;
@@ -40,82 +39,6 @@ const FENCED = KAFKA_ERROR.INVALID_PRODUCER_EPOCH;
 const INVALID_STATE = KAFKA_ERROR.INVALID_TXN_STATE;
 const NOT_LEADER = KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER;
 const UNSTABLE = [KAFKA_ERROR.UNSTABLE_OFFSET_COMMIT, -1];
-
-function toBatches(bytes: Uint8Array): Buffer[] {
-  return splitBatches(bytes).map(({ batch }) => batch);
-}
-
-/** Returns the records of fetched batches, each as "OFFSET VALUE". */
-function toRecords(batches: Uint8Array): string[] {
-  // A control batch marks a gap, and consumers skip it.
-  const data = toBatches(batches).filter((batch) =>
-    !(batch.readInt16BE(ATTRIBUTES_AT) & CONTROL_BIT)
-  );
-  return parseBatches(decompressBatches(Buffer.concat(data))).flatMap((
-    { records },
-  ) => records)
-    .map(({ offset, value }) =>
-      `${offset} ${new TextDecoder().decode(Uint8Array.fromHex(value))}`
-    );
-}
-
-/** Returns all readable records of a topic. */
-async function read(broker: TestBroker, name = "a"): Promise<string[]> {
-  const [{ errorCode, records }] = await broker.fetch({ [name]: 0 });
-  assert.equal(errorCode, 0);
-  return toRecords(records);
-}
-
-function request(broker: TestBroker, api, fields) {
-  return broker.settled(broker.start(api, fields));
-}
-
-/** Returns the error code and the offset of the group "g" in the topic "b". */
-async function fetchOffset(broker: TestBroker, { requireStable = true } = {}) {
-  const groups = [{
-    groupId: "g",
-    topics: [{ name: "b", partitionIndexes: [0] }],
-  }];
-  const response = await request(broker, OFFSET_FETCH, {
-    groups,
-    requireStable,
-  });
-  const [{ errorCode, committedOffset }] =
-    response.groups[0].topics[0].partitions;
-  return [errorCode, committedOffset];
-}
-
-/** Delays every proposed batch by 100 ms, as a long queue of entries would. */
-function delayBatches({ node: { replica }, world }: TestBroker): void {
-  const getLog = replica.log.bind(replica);
-  replica.log = (id) => {
-    const log = getLog(id);
-    const propose = async (proposal) => {
-      await new Promise<void>((resolve) => world.time.after(100, resolve));
-      return await log.propose(proposal);
-    };
-    return new Proxy(log, {
-      get: (_log, key) =>
-        key === "propose" ? propose : log[key]?.bind?.(log) ?? log[key],
-    });
-  };
-}
-
-/** Stops the leader. Returns its successor, and a connection from before the election. */
-async function failOver({ world, node }: TestBroker) {
-  await world.converge();
-  const candidates = world.getFollowers(node).map((follower) => {
-    const broker = new TestBroker(world, follower);
-    return { broker, oldConnection: broker.connect() };
-  });
-  await world.stop(node.id);
-  const leader = await world.leader(
-    candidates.map(({ broker }) => broker.node.id),
-  );
-  const successor = candidates.find(({ broker }) => broker.node === leader)!;
-  successor.broker.group.leaderChanged();
-  return successor;
-}
 
 function startExpiry({ group }: TestBroker): Disposable {
   const expiry = new TransactionExpiry(group, assert.ifError);
@@ -486,14 +409,7 @@ testBroker(
       fenced.identity.producerEpoch,
       producer.identity.producerEpoch,
     ], [0, 1]);
-    for (const [send] of Object.values(DELAYED_REQUESTS)) {
-      assert.deepEqual([await send(fenced)].flat(), [FENCED]);
-    }
-    const response = await request(broker, INIT_PRODUCER_ID, {
-      ...fenced.identity,
-      transactionTimeoutMs: 1,
-    });
-    assert.equal(response.errorCode, FENCED);
+    await fenced.assertFenced();
     await producer.end("commit");
     assert.deepEqual(await read(broker), ["1 x"]);
   },

@@ -74,12 +74,12 @@ export class TestConnection {
     this.#send(encodeRequest(PRODUCE, { version: VERSION }, fields));
   }
 
-  /** Sends the oldest flexible version of a request, and resolves to its response. */
+  /** Sends a request, by default in its oldest flexible version, and resolves to its response. */
   async request<A extends Api>(
     api: A,
     fields: InputOf<A["request"]>,
+    version = api.flexibleVersionMin,
   ): Promise<ValueOf<A["response"]>> {
-    const version = api.flexibleVersionMin;
     const correlationId = this.#receivers.size + 1;
     const { promise, resolve } = Promise.withResolvers<Uint8Array>();
     this.#receivers.set(correlationId, resolve);

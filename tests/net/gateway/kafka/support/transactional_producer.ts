@@ -45,12 +45,12 @@ export class TransactionalProducer {
   }
 
   /** Sends a request with the producer's identity. Returns undefined if the connection closes. */
-  async request(api, fields) {
+  async request(api, fields, version?: number) {
     const { connection } = this;
     let response;
-    connection.request(api, { ...this.identity, ...fields }).then((value) =>
-      response = value
-    );
+    connection.request(api, { ...this.identity, ...fields }, version).then((
+      value,
+    ) => response = value);
     await this.#broker.world.time.until(
       () => response !== undefined || connection.isClosed,
       60_000,
@@ -109,6 +109,38 @@ export class TransactionalProducer {
     const topics = [{ name: "b", partitions: [{ committedOffset }] }];
     const fields = { groupId: "g", topics, ...member };
     return toStatuses(await this.request(TXN_OFFSET_COMMIT, fields))[0];
+  }
+
+  /** Asserts that every API and version returns the code that Apache Kafka gives a fenced producer. */
+  async assertFenced(): Promise<void> {
+    const listCodes = async (api, versions: number[], fields) => {
+      const codes: Status[] = [];
+      for (const version of versions) {
+        const response = await this.request(api, fields, version);
+        codes.push(response?.errorCode ?? toStatuses(response)[0]);
+      }
+      return codes;
+    };
+    const topics = [{ name: "a", partitions: [0] }];
+    for (
+      const [api, fields] of [
+        [ADD_PARTITIONS_TO_TXN, { topics }],
+        [ADD_OFFSETS_TO_TXN, { groupId: "g" }],
+        [END_TXN, { committed: true }],
+        [END_TXN, { committed: false }],
+      ]
+    ) {
+      assert.deepEqual(await listCodes(api, [0, 1, 2, 3], fields), [
+        47,
+        47,
+        90,
+        90,
+      ], api.name);
+    }
+    assert.equal(await this.produce("a", "fenced"), 47);
+    assert.equal(await this.commitOffset(1), 47);
+    const init = { transactionTimeoutMs: 10_000 };
+    assert.deepEqual(await listCodes(INIT_PRODUCER_ID, [3, 4], init), [47, 90]);
   }
 
   /** Ends the transaction. */

@@ -43,6 +43,11 @@ const TRANSIENT_ERRORS: readonly number[] = [
   KAFKA_ERROR.COORDINATOR_NOT_AVAILABLE,
   KAFKA_ERROR.NOT_COORDINATOR,
 ];
+/** The errors for an epoch that has expired or been superseded. */
+const FENCING_ERRORS: readonly (number | undefined)[] = [
+  KAFKA_ERROR.INVALID_PRODUCER_EPOCH,
+  KAFKA_ERROR.PRODUCER_FENCED,
+];
 
 /** A request that can be sent more than once. */
 interface Request {
@@ -243,7 +248,7 @@ export class TransactionalProducer {
         if (committed) transaction.recordCommit("EndTxn succeeded");
         transaction.mayBeOpen = false;
       }
-      if (code === KAFKA_ERROR.INVALID_PRODUCER_EPOCH && attemptCount === 1) {
+      if (FENCING_ERRORS.includes(code) && attemptCount === 1) {
         transaction.recordAbort("its only EndTxn was fenced");
       }
       return code;
@@ -265,7 +270,7 @@ export class TransactionalProducer {
     for (;;) {
       const code = await this.#attempt(request, await this.#connect());
       if (code === KAFKA_ERROR.NONE) return true;
-      if (code === KAFKA_ERROR.INVALID_PRODUCER_EPOCH) return false;
+      if (FENCING_ERRORS.includes(code)) return false;
       this.#session.forgetLeader();
       await this.#context.machine.pause(RETRY_MS);
     }
@@ -280,7 +285,7 @@ export class TransactionalProducer {
     const subject = `${request.name} of ${this.#transactionalId} ` +
       `(epoch ${this.#identity.producerEpoch}, ${this.#transaction?.name})`;
     this.#context.machine.addTrace(`got error ${code} for ${subject}`);
-    if (code === KAFKA_ERROR.INVALID_PRODUCER_EPOCH) {
+    if (FENCING_ERRORS.includes(code)) {
       if (!this.#mayBeFenced()) fail(`Fencing: ${subject} was fenced early`);
     } else if (code && !TRANSIENT_ERRORS.includes(code)) {
       fail(`Kafka: ${subject} failed with the fatal error ${code}`);

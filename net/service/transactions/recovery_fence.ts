@@ -1,0 +1,171 @@
+/**
+ * Fences every transactional ID after history may have been lost: after a forced
+ * election, or when the replicated state requests it (fence_label.ts).
+ *
+ * A higher epoch would not suffice, because the lost history may have issued it
+ * already. The leader therefore evicts all IDs, and creates them again with new
+ * producer IDs. It uses only commands that every version with transactions applies.
+ */
+import {
+  encodeTransactionCommand,
+  type TransactionCommand,
+} from "../../../core/cluster/transactions/commands.ts";
+import {
+  createFenceCompletion,
+  readFence,
+} from "../../../core/cluster/transactions/fence_label.ts";
+import type { Transaction } from "../../../core/cluster/transactions/types.ts";
+import type { Clock, Random } from "../../../core/env.ts";
+import { HOUR_MS, MINUTE_MS, SECOND_MS } from "../../../core/timing/time.ts";
+import type { LeaderTerm } from "../leader_term.ts";
+import {
+  getIssueTimeMs,
+  issueProducerIdAt,
+} from "../partitions/producer_ids.ts";
+import {
+  checkStateComplete,
+  executeCommand,
+  type GroupReplica,
+} from "../replica.ts";
+import type { BatchTracker } from "./producer_session.ts";
+
+/** The time by which the clocks of the lost history are assumed to be ahead at most. */
+const CLOCK_SKEW_MAX_MS = MINUTE_MS;
+/** Maximum number of `init` commands in flight. */
+const COMMANDS_IN_FLIGHT_MAX = 256;
+
+/** The parts of a Raft group that the fence needs. */
+export interface FencedGroup {
+  readonly replica: GroupReplica;
+  readonly leaderTerm: LeaderTerm;
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+/** The recovery fence of a Raft group. */
+export class RecoveryFence {
+  readonly #group: FencedGroup;
+  readonly #batches: BatchTracker;
+  #running: Promise<void> | undefined;
+
+  /** Creates the fence. `batches` must track every transactional batch. */
+  constructor(group: FencedGroup, batches: BatchTracker) {
+    this.#group = group;
+    this.#batches = batches;
+  }
+
+  /** Whether history may have been lost since the last fence. No epoch is valid then. */
+  get isDue(): boolean {
+    const { logs, forcedElectionTerm } = this.#group.replica;
+    const fence = readFence(logs);
+    return fence === "requested" || fence.forcedTerm < forcedElectionTerm;
+  }
+
+  /**
+   * Reports whether a producer ID is fenced. Its issue time distinguishes an ID of
+   * the lost history from one that was evicted, whose producer may continue.
+   */
+  covers(producerId: bigint): boolean {
+    const { transactions } = this.#group.replica;
+    return this.isDue ||
+      (transactions.findByProducer(producerId) === undefined &&
+        producerId >= 0n && getIssueTimeMs(producerId) < this.#issuedBeforeMs);
+  }
+
+  /** Returns a new producer ID that the last fence does not cover. */
+  issueProducerId(): bigint {
+    const { clock, random } = this.#group;
+    const timeMs = Math.max(clock.wallMs(), this.#issuedBeforeMs);
+    return issueProducerIdAt(timeMs, random);
+  }
+
+  /** Carries out the fence if it is due. Concurrent callers share one attempt. */
+  run(): Promise<void> {
+    return this.#running ??= this.#run()
+      .finally(() => this.#running = undefined);
+  }
+
+  get #issuedBeforeMs(): number {
+    const fence = readFence(this.#group.replica.logs);
+    return fence === "requested" ? 0 : fence.issuedBeforeMs;
+  }
+
+  async #run(): Promise<void> {
+    const { replica, leaderTerm, clock } = this.#group;
+    const term = await leaderTerm.confirm();
+    checkStateComplete(this.#group);
+    if (!this.isDue) return;
+    const forcedTerm = replica.forcedElectionTerm;
+    const evicted = await this.#evictAll(term);
+    const issuedBeforeMs = chooseFenceTimeMs(evicted, clock.wallMs());
+    await this.#recreate(term, evicted, issuedBeforeMs);
+    term.throwIfAborted();
+    await executeCommand(
+      replica,
+      createFenceCompletion({ forcedTerm, issuedBeforeMs }),
+    );
+  }
+
+  /** Aborts the open transactions, evicts all IDs, and returns them. */
+  async #evictAll(term: AbortSignal): Promise<Transaction[]> {
+    const { transactions } = this.#group.replica;
+    if (!transactions.isInUse) return [];
+    // A batch that followed the eviction of its producer would be visible.
+    await this.#batches.drained;
+    await this.#execute(term, { kind: "abort_all" });
+    const evicted = [...transactions.all];
+    while (transactions.hasIdleIds(Infinity)) {
+      const idleBeforeMs = Number.MAX_SAFE_INTEGER;
+      await this.#execute(term, { kind: "evict", idleBeforeMs });
+    }
+    return evicted;
+  }
+
+  /**
+   * Creates evicted IDs again, so that they keep their owners. If this is interrupted,
+   * the remaining IDs are as fenced as the others, and belong to their next users.
+   */
+  async #recreate(
+    term: AbortSignal,
+    evicted: Transaction[],
+    issuedMs: number,
+  ): Promise<void> {
+    const { random } = this.#group;
+    while (evicted.length > 0) {
+      const batch = evicted.splice(0, COMMANDS_IN_FLIGHT_MAX);
+      await Promise.all(
+        batch.map(({ id, owner, timeoutMs }) =>
+          this.#execute(term, {
+            kind: "init",
+            id,
+            owner,
+            timeoutMs,
+            newProducerId: issueProducerIdAt(issuedMs, random),
+          })
+        ),
+      );
+    }
+  }
+
+  async #execute(
+    term: AbortSignal,
+    command: TransactionCommand,
+  ): Promise<void> {
+    term.throwIfAborted();
+    await executeCommand(
+      this.#group.replica,
+      encodeTransactionCommand(command),
+    );
+  }
+}
+
+/** Returns a whole second that is later than the issue time of every earlier producer ID. */
+function chooseFenceTimeMs(ids: readonly Transaction[], nowMs: number): number {
+  let latestMs = nowMs + CLOCK_SKEW_MAX_MS;
+  for (const { producerId } of ids) {
+    const issuedMs = getIssueTimeMs(producerId);
+    // An ID from a wrong clock must not postdate all future IDs.
+    if (issuedMs < nowMs + HOUR_MS) latestMs = Math.max(latestMs, issuedMs);
+  }
+  return (Math.floor(latestMs / SECOND_MS) + 1) * SECOND_MS;
+}

@@ -1,0 +1,165 @@
+/** Tests that every transactional producer is fenced when history may have been lost. */
+import assert from "node:assert/strict";
+import { createFenceRequest } from "../../../../core/cluster/transactions/fence_label.ts";
+import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
+import { INIT_PRODUCER_ID } from "../../../../net/protocol/kafka/messages/records.ts";
+import { TransactionExpiry } from "../../../../net/service/transactions/expiry.ts";
+import { blackOut } from "../../../core/replica/support/last_entry.ts";
+import { createTestCall } from "../../../support/test_service.ts";
+import { TestBroker, testBroker } from "./support/partition_world.ts";
+import { delayBatches, failOver, read } from "./support/transaction_helpers.ts";
+import { TransactionalProducer } from "./support/transactional_producer.ts";
+
+const { open } = TransactionalProducer;
+
+function requestFence(broker: TestBroker) {
+  return broker.settled(broker.node.replica.execute(createFenceRequest()));
+}
+
+async function commit(broker: TestBroker, options) {
+  const producer = await open(broker, options);
+  assert.equal(await producer.end("commit"), 0);
+  return producer;
+}
+
+testBroker(
+  "RecoveryFence fences idle and open producers, at feature level 9",
+  async (broker) => {
+    const { transactions, features } = broker.node.replica.sections;
+    const producers = [
+      await commit(broker, { id: "idle", value: "committed" }),
+      await open(broker, { id: "open", value: "open" }),
+    ];
+    await requestFence(broker);
+    for (const producer of producers) await producer.assertFenced();
+    const successor = await open(broker, { id: "idle", value: "new" });
+    for (const producer of producers) await producer.assertFenced();
+    assert.equal(await successor.end("commit"), 0);
+    assert.deepEqual(await read(broker), ["0 committed", "2 new"]);
+    assert.deepEqual([transactions.get("open")?.owner, features.level], [
+      "root",
+      9,
+    ]);
+    await requestFence(broker);
+    await commit(broker, { id: "other" });
+    await successor.assertFenced();
+  },
+);
+
+testBroker(
+  "RecoveryFence runs once after a forced election, and reissues no lost epoch",
+  async (broker) => {
+    const { world, node } = broker;
+    const halfDone = await commit(broker, { id: "half", value: "kept" });
+    await commit(broker, { id: "bumped", value: "kept" });
+    await world.converge();
+    const ids = world.getFollowers(node).map(({ id }) => id);
+    for (const id of ids) {
+      await world.stop(id);
+      await world.open(id, { fsync: { kind: "never" } });
+      await world.time.run(500);
+    }
+    await halfDone.add("a");
+    assert.equal(await halfDone.produce("a", "lost"), 0);
+    const producers = [
+      halfDone,
+      await open(broker, { id: "bumped", value: "lost" }),
+      await open(broker, { id: "created", value: "lost" }),
+    ];
+    await blackOut(world);
+    for (const id of ids) await world.open(id, { raft: { doubtMaxMs: 2_000 } });
+    const forced = new TestBroker(world, await world.leader(ids));
+    assert.equal(
+      forced.node.replica.sections.transactions.get("created"),
+      undefined,
+    );
+    const successor = await open(forced, { id: "bumped", value: "new" });
+    for (const producer of producers) {
+      producer.connection = forced.connect();
+      await producer.assertFenced();
+    }
+    await world.stop(forced.node.id);
+    await world.open(forced.node.id);
+    const next = new TestBroker(world, await world.leader(ids));
+    successor.connection = next.connect();
+    assert.equal(await successor.end("commit"), 0);
+    assert.deepEqual(await read(next), ["0 kept", "1 kept", "2 new"]);
+  },
+);
+
+testBroker("RecoveryFence aborts a batch that is in flight", async (broker) => {
+  delayBatches(broker);
+  const producer = await open(broker);
+  producer.connection.produce("a", [producer.nextBatch("a", "in flight")]);
+  await broker.world.time.run(10);
+  await requestFence(broker);
+  await commit(broker, { id: "other", value: "new" });
+  assert.deepEqual(await read(broker), ["2 new"]);
+});
+
+for (const commandCount of [1, 2, 3]) {
+  testBroker(
+    `RecoveryFence is repeated by the next leader after ${commandCount} of its commands`,
+    async (broker) => {
+      const { replica } = broker.node;
+      const producer = await open(broker);
+      await requestFence(broker);
+      const execute = replica.execute.bind(replica);
+      let remaining = commandCount;
+      replica.execute = (command) =>
+        remaining-- > 0 ? execute(command) : new Promise(() => {});
+      broker.group.transactions.recoveryFence.run();
+      await broker.world.time.until(() => remaining < 0);
+      const { broker: next } = await failOver(broker);
+      producer.connection = next.connect();
+      await producer.assertFenced();
+      await commit(next, { value: "new" });
+      assert.deepEqual(await read(next), ["1 new"]);
+    },
+  );
+}
+
+testBroker(
+  "TransactionExpiry runs a requested fence, so that readers do not wait",
+  async (broker) => {
+    await open(broker);
+    await commit(broker, { id: "other", value: "behind" });
+    await requestFence(broker);
+    const expiry = new TransactionExpiry(broker.group, assert.ifError);
+    await broker.world.time.run(1_500);
+    expiry.stop();
+    assert.deepEqual(await read(broker), ["1 behind"]);
+  },
+);
+
+testBroker(
+  "RecoveryFence lets a later producer continue after its ID was evicted",
+  async (broker) => {
+    await requestFence(broker);
+    const producer = await commit(broker, {});
+    await broker.settled(
+      broker.group.transactions.execute({
+        kind: "evict",
+        idleBeforeMs: 2 ** 50,
+      }),
+    );
+    assert.deepEqual(await producer.add("a"), [
+      KAFKA_ERROR.INVALID_PRODUCER_ID_MAPPING,
+    ]);
+    const response = await producer.request(INIT_PRODUCER_ID, {
+      transactionTimeoutMs: 1,
+    }, 4);
+    assert.equal(response.errorCode, 0);
+  },
+);
+
+testBroker(
+  "EndRestore fences nothing when it is repeated after the restore",
+  async (broker) => {
+    const producer = await open(broker);
+    await broker.settled(
+      broker.service.restores.end(createTestCall(), { backupId: "earlier" }),
+    );
+    assert.equal(await producer.end("commit"), 0);
+  },
+);

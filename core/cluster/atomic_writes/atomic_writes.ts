@@ -193,7 +193,7 @@ export class AtomicWrites implements ReplicatedState {
     const result = encodeAtomicResult(
       command.kind === "reject"
         ? { kind: "rejected", error: command.error }
-        : this.#findFailure(command) ?? this.#write(command, entry),
+        : this.findFailure(command) ?? this.#write(command, entry),
     );
     const { producerId, sequence, checksum } = command;
     const timeMs = this.#sections.producers.clockMs;
@@ -208,7 +208,7 @@ export class AtomicWrites implements ReplicatedState {
    * Returns the first condition that does not hold. Appends come last, because their
    * conflicts do not matter to a caller that has lost its cursor or job.
    */
-  #findFailure(write: AtomicWrite): AtomicResult | undefined {
+  findFailure(write: AtomicWrite): AtomicResult | undefined {
     for (const [position, commit] of write.commits.entries()) {
       const failure = this.#checkCommit(commit, position);
       if (failure !== undefined) return failure;
@@ -327,6 +327,14 @@ export class AtomicWrites implements ReplicatedState {
       if (!isExpired) this.#evictions.producers += 1;
       this.#forget(producerId);
     }
+  }
+
+  /** Drops the parts of a log that were decided before an entry. */
+  dropPartsBefore(logId: LogId, index: number): void {
+    this.#drop(
+      logId,
+      this.listParts(logId).findLastIndex(({ id }) => id < index) + 1,
+    );
   }
 
   /** Drops the parts of a deleted log. */

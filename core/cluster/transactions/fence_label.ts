@@ -46,3 +46,8 @@ export function createFenceCompletion(
 ): Command {
   return createLabelCommand(LABEL, `${forcedTerm}:${issuedBeforeMs}`);
 }
+
+/** Requests a fence in a state that is being rebuilt without lost entries. */
+export function requestFence(logs: Logs): void {
+  logs.relabel(DEFAULT_LOG_ID, new Map([[LABEL, REQUESTED]]));
+}

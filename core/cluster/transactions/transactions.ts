@@ -63,6 +63,12 @@ const ALLOW_GAPS = { labels: new Map([[COMPACTION_LABELS.mode, "off"]]) };
 
 type CommandOf<Kind> = Extract<TransactionCommand, { kind: Kind }>;
 
+/** The entry that opens a transaction. */
+interface Opening {
+  readonly index: number;
+  readonly appendTimeMs: number;
+}
+
 /** The sections that the transactions depend on. */
 export interface TransactionsParts {
   readonly logs: Logs;
@@ -364,8 +370,8 @@ export class Transactions implements ReplicatedState {
 
   #add(
     transaction: MutableTransaction,
-    { logIds }: CommandOf<"add">,
-    { index, appendTimeMs }: CommittedEntry,
+    { logIds }: Pick<CommandOf<"add">, "logIds">,
+    { index, appendTimeMs }: Opening,
   ): TransactionResult {
     const { logs } = this.#parts;
     const added = [...new Set(logIds).difference(transaction.ranges)];
@@ -482,6 +488,39 @@ export class Transactions implements ReplicatedState {
       if (transaction.updatedMs > 0) this.#ids.delete(transaction);
       else this.#ids.setState(transaction, transaction.state, appendTimeMs);
     }
+  }
+
+  /**
+   * Replaces or removes an ID in place of a lost command, and aborts its open
+   * transaction. The recovery fence must follow, because the timeout is unknown.
+   */
+  overwrite(
+    id: string,
+    fields: Pick<Transaction, "owner" | "producerId" | "epoch"> | undefined,
+  ): void {
+    const existing = this.#ids.byId.get(id);
+    if (existing?.state === "open") this.#finish(existing, "fenced", 0);
+    if (existing !== undefined) this.#ids.delete(existing);
+    if (fields === undefined) return;
+    const { owner, producerId, epoch } = fields;
+    this.#isInUse = true;
+    this.#ids.add({
+      id,
+      owner,
+      producerId,
+      epoch,
+      timeoutMs: 0,
+      state: "empty",
+      updatedMs: 0,
+    });
+  }
+
+  /** Opens a transaction and adds logs to it, in place of a lost command. */
+  reopen(id: string, logIds: readonly LogId[], opening: Opening): void {
+    const transaction = this.#ids.byId.get(id);
+    if (transaction === undefined) return;
+    this.#add(transaction, { logIds }, opening);
+    if (transaction.state === "open") transaction.openedIndex = opening.index;
   }
 
   /** Removes the ranges of a deleted log. Its transactions stay open. */

@@ -154,8 +154,11 @@ export class Repair implements DamageRepair {
    * Records that the base snapshot has advanced past these ranges without
    * applying their entries.
    */
-  recordDropped(ranges: readonly DamagedRange[]): void {
-    this.unreplayed.add(ranges);
+  recordDropped(
+    ranges: readonly DamagedRange[],
+    loss: { readonly needsFence: boolean },
+  ): void {
+    this.unreplayed.add(ranges, loss);
   }
 
   /** The restriction that damage places on this node's campaigning. */

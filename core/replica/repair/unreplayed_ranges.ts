@@ -17,6 +17,7 @@
  */
 import type { Sections } from "../../cluster/sections.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
+import { requestFence } from "../../cluster/transactions/fence_label.ts";
 import type { Scheduler } from "../../env.ts";
 import { type LogIndex, logIndex } from "../../ids.ts";
 import type { DamagedRange } from "../../log/damage.ts";
@@ -51,6 +52,8 @@ export class UnreplayedRanges {
   readonly #parts: UnreplayedRangesParts;
   #ranges: readonly DamagedRange[];
   #isRebuilding = false;
+  /** Whether the base requests a recovery fence that a later checkpoint lacks. */
+  #needsFence = false;
   /** The restriction on campaigning that was last reported to Raft. */
   #reportedAbstention: Abstention;
 
@@ -126,7 +129,11 @@ export class UnreplayedRanges {
    * Adds ranges that the base snapshot has skipped, so that the state is
    * rebuilt without them.
    */
-  add(ranges: readonly DamagedRange[]): void {
+  add(
+    ranges: readonly DamagedRange[],
+    { needsFence }: { readonly needsFence: boolean },
+  ): void {
+    this.#needsFence ||= needsFence;
     this.#ranges = [...ranges, ...this.#ranges];
     this.start();
   }
@@ -219,6 +226,7 @@ export class UnreplayedRanges {
     }
     pendingEntries.replaceState(replay);
     this.#ranges = [];
+    this.#needsFence = false;
     return true;
   }
 
@@ -227,7 +235,9 @@ export class UnreplayedRanges {
     const isBaseNewer =
       replayedFrom.lastIncluded.index < getBase().lastIncluded.index;
     const from = isBaseNewer ? getBase() : replayedFrom;
-    return new Replay(from, sections.createEmpty());
+    const replay = new Replay(from, sections.createEmpty());
+    if (this.#needsFence) requestFence(replay.sections.logs);
+    return replay;
   }
 
   /**

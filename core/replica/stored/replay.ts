@@ -7,17 +7,27 @@ import type { AppliedState } from "../../cluster/applied_state.ts";
 import type { CommittedEntry } from "../../cluster/replicated_state.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { type Cold, isCold } from "../../cold_read.ts";
+import type { Scheduler } from "../../env.ts";
 import { type LogIndex, logIndex, type LogPoint } from "../../ids.ts";
 import type { DamagedRange } from "../../log/damage.ts";
 import { decodeEntries, type Entry } from "../../log/entry.ts";
 import type { EntryRange } from "../../log/log_reader.ts";
 import type { Log } from "../../log/log.ts";
 import type { ConfigurationEntry } from "../../raft/configuration.ts";
+import { sleep } from "../../timing/time.ts";
 import { toPendingEntry } from "./entries.ts";
 import { isDamageError } from "../errors.ts";
 
 /** Maximum size of one read from the log. */
 const READ_BYTES_MAX = 4 * 1024 * 1024;
+/** The number of entries that are read before yielding to other work. */
+const ENTRIES_PER_YIELD = 256;
+
+/** A log, and the scheduler with which a long read of it yields. */
+interface LogSource {
+  readonly log: Log;
+  readonly scheduler: Scheduler;
+}
 
 /** The callbacks of `readEntries`. */
 export interface EntryVisitor {
@@ -48,6 +58,27 @@ export function readEntries(
   }
 }
 
+/** Visits the intact entries of a range without blocking the event loop. */
+export async function scanEntries(
+  { log, scheduler }: LogSource,
+  range: { readonly from: LogIndex; readonly to: LogIndex },
+  onEntry: EntryVisitor["onEntry"],
+): Promise<void> {
+  for (let { from } = range; from <= range.to;) {
+    const countMax = Math.min(ENTRIES_PER_YIELD, range.to - from + 1);
+    const result = log.withoutBlocking(() =>
+      readEntriesOrDamage(log, { from, countMax })
+    );
+    if (isCold(result)) {
+      await result.cold;
+      continue;
+    }
+    visit(result, { onEntry, onDamage: () => {} });
+    from = logIndex(result.lastIndex + 1);
+    await sleep(scheduler, 0);
+  }
+}
+
 function visit(result: EntryRange | DamagedRange, visitor: EntryVisitor): void {
   if (!("bytes" in result)) return visitor.onDamage(result);
   const decoded = decodeEntries(result.bytes);
@@ -74,6 +105,14 @@ export function readEntriesOrDamage(
   }
 }
 
+/** The hooks of a `Replay`, which may change its state. */
+export interface ReplayObserver {
+  /** Called before an entry is applied. */
+  beforeEntry(sections: Sections, entry: CommittedEntry): void;
+  /** Called for a damaged range that is skipped. */
+  onDamage?(sections: Sections, range: DamagedRange): void;
+}
+
 /** A copy of the replicated state that is being rebuilt from the log. */
 export class Replay {
   readonly sections: Sections;
@@ -84,6 +123,8 @@ export class Replay {
   readonly damagedRanges: DamagedRange[] = [];
   /** Called after each entry has been applied. */
   onApplied: ((entry: CommittedEntry) => void) | undefined;
+  /** The hooks that correct the state for skipped damage, if any. */
+  observer: ReplayObserver | undefined;
   #hasStoppedAtDamage = false;
   readonly #canSkip: (range: DamagedRange) => boolean;
   #lastReplayed: LogPoint;
@@ -147,6 +188,18 @@ export class Replay {
     return undefined;
   }
 
+  /** Replays the entries up to `index`, or until it stops at damage, yielding periodically. */
+  async advanceGradually(
+    { log, scheduler }: LogSource,
+    index: LogIndex,
+  ): Promise<void> {
+    while (this.#lastReplayed.index < index && !this.#hasStoppedAtDamage) {
+      const to = Math.min(index, this.#lastReplayed.index + ENTRIES_PER_YIELD);
+      const coldRead = this.advanceOneBatch(log, logIndex(to));
+      await (coldRead?.cold ?? sleep(scheduler, 0));
+    }
+  }
+
   #applyEntry(entry: Entry): void {
     if (this.#hasStoppedAtDamage) return;
     const pendingEntry = toPendingEntry(entry);
@@ -154,6 +207,7 @@ export class Replay {
     if (configuration !== undefined) {
       this.configurations.push({ index, configuration });
     }
+    this.observer?.beforeEntry(this.sections, pendingEntry);
     this.sections.apply(pendingEntry);
     this.onApplied?.(pendingEntry);
     this.#lastReplayed = { index, term };
@@ -162,6 +216,9 @@ export class Replay {
   #handleDamage(range: DamagedRange): void {
     const { lastIndex, termMax } = range;
     this.#hasStoppedAtDamage ||= !this.#canSkip(range);
+    if (!this.#hasStoppedAtDamage) {
+      this.observer?.onDamage?.(this.sections, range);
+    }
     this.damagedRanges.push(range);
     this.#lastReplayed = { index: lastIndex, term: termMax };
   }

@@ -8,21 +8,18 @@ import { assert } from "../../assert.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import type { Disk, Scheduler } from "../../env.ts";
-import { type LogIndex, logIndex } from "../../ids.ts";
+import type { LogIndex } from "../../ids.ts";
 import { type DamagedRange, describeDamage } from "../../log/damage.ts";
 import { ProglogError } from "../../errors.ts";
 import { damagedRangeError } from "../../log/log_errors.ts";
 import type { Log } from "../../log/log.ts";
 import type { ConfigurationEntry } from "../../raft/configuration.ts";
-import { sleep } from "../../timing/time.ts";
 import { BASE_FILE_NAME, saveState } from "./applied_state_file.ts";
-import type { EndOffsetTracker } from "./end_offsets.ts";
+import { LossCorrector } from "./loss_corrector.ts";
+import type { PendingEntries } from "./pending_entries.ts";
 import { Replay } from "./replay.ts";
 import type { DiskSpace } from "../disk_space.ts";
 import type { ReplicaWatcher } from "../types.ts";
-
-/** The number of entries replayed before yielding to other work. */
-const ENTRIES_PER_YIELD = 256;
 
 /** The repair operations needed before damaged entries are dropped. */
 export interface DamageRepair {
@@ -37,7 +34,10 @@ export interface DamageRepair {
    * Records that the base snapshot has advanced past these ranges without
    * applying their entries.
    */
-  recordDropped(ranges: readonly DamagedRange[]): void;
+  recordDropped(
+    ranges: readonly DamagedRange[],
+    loss: { readonly needsFence: boolean },
+  ): void;
   /**
    * Called with a peer's base snapshot if all records before it have been
    * deleted.
@@ -53,9 +53,9 @@ export interface SnapshotStoreOptions {
   readonly log: Log;
   readonly base: AppliedState;
   readonly watcher: Pick<ReplicaWatcher, "warn">;
-  readonly ends: EndOffsetTracker;
-  /** Returns an empty replicated state. */
-  readonly createSections: () => Sections;
+  readonly pendingEntries: PendingEntries;
+  /** The applied state. */
+  readonly sections: Sections;
 }
 
 /** Reads and advances the base snapshot of a replica. */
@@ -102,7 +102,7 @@ export class SnapshotStore {
    * Advances the base to `index`, which must be applied and durable. Resolves
    * to the new base, or to undefined if the base is already at or past `index`.
    * Rejects with `unavailable` if that would drop damaged entries that another
-   * voter may have.
+   * voter may have, or whose loss would change the outcomes of later entries.
    */
   moveTo(
     index: LogIndex,
@@ -114,17 +114,15 @@ export class SnapshotStore {
   ): Promise<AppliedState | undefined> {
     return this.#serialize(async () => {
       if (index <= this.#base.lastIncluded.index) return undefined;
-      const { lastReplayed, sections, damagedRanges } = await this
-        .#replayWithRepair(
-          index,
-          repair,
-        );
-      const { ends, log } = this.#options;
+      const { replay, corrector } = await this.#replayWithRepair(index, repair);
+      const { lastReplayed, sections, damagedRanges } = replay;
+      const { pendingEntries: { ends }, log } = this.#options;
       ends.preserveEnds(sections.logs, {
         at: lastReplayed,
         damagedRanges,
         getEndOffsets: (range) => log.findEndOffsets(range),
       });
+      await corrector?.correct(replay);
       const configuration = configurations()
         .findLast((entry) => entry.index <= index);
       const state: AppliedState = {
@@ -134,7 +132,7 @@ export class SnapshotStore {
         sections: sections.encode(),
       };
       await this.#save(state, space);
-      if (damagedRanges.length > 0) repair.recordDropped(damagedRanges);
+      if (corrector) repair.recordDropped(damagedRanges, corrector);
       for (const range of damagedRanges) {
         this.#options.watcher.warn?.(
           "dropped damaged entries: what they changed is lost, and repeated requests of producers in them can no longer be recognized",
@@ -153,15 +151,27 @@ export class SnapshotStore {
   async #replayWithRepair(
     index: LogIndex,
     repair: DamageRepair,
-  ): Promise<Replay> {
-    const firstAttempt = await this.#replayTo(index);
-    if (!firstAttempt.hasStoppedAtDamage) return firstAttempt;
+  ): Promise<{ replay: Replay; corrector?: LossCorrector | undefined }> {
+    let replay = this.#createReplay();
+    await replay.advanceGradually(this.#options, index);
+    const [damaged] = replay.damagedRanges;
+    if (damaged === undefined) return { replay };
     await repair.run();
-    const replay = await this.#replayTo(index, (range) => repair.isLost(range));
-    const repairable = replay.damagedRanges.find((range) =>
-      !repair.isLost(range)
-    );
-    if (repairable === undefined) return replay;
+    // Reading the evidence is expensive, and in vain while the damage must be kept.
+    const corrector =
+      this.#options.log.damage.ranges.some((range) => repair.isLost(range))
+        ? await LossCorrector.create(this.#options, damaged.firstIndex)
+        : undefined;
+    const canSkip = (range: DamagedRange): boolean =>
+      corrector !== undefined && repair.isLost(range);
+    replay = this.#createReplay(canSkip);
+    replay.observer = corrector;
+    await replay.advanceGradually(this.#options, index);
+    if (replay.damagedRanges.length === 0) return { replay };
+    const repairable = replay.hasStoppedAtDamage
+      ? replay.damagedRanges.at(-1)
+      : replay.damagedRanges.find((range) => !canSkip(range));
+    if (repairable === undefined) return { replay, corrector };
     throw new ProglogError(
       "unavailable",
       `Cannot drop the damaged entries ${repairable.firstIndex} to ${repairable.lastIndex}: another node may have an intact copy`,
@@ -169,22 +179,13 @@ export class SnapshotStore {
     );
   }
 
-  /**
-   * Rebuilds the state as of `index` from the base. Skips the damaged ranges
-   * that `canSkip` accepts, so that they do not stay in the log forever.
-   */
-  async #replayTo(
-    index: LogIndex,
-    canSkip?: (range: DamagedRange) => boolean,
-  ): Promise<Replay> {
-    const { createSections } = this.#options;
-    const replay = new Replay(this.#base, createSections(), canSkip);
-    while (replay.lastReplayed.index < index && !replay.hasStoppedAtDamage) {
-      const to = Math.min(index, replay.lastReplayed.index + ENTRIES_PER_YIELD);
-      const coldRead = replay.advanceOneBatch(this.#options.log, logIndex(to));
-      await (coldRead?.cold ?? sleep(this.#options.scheduler, 0));
-    }
-    return replay;
+  /** Returns a replay from the base, which skips the damage that `canSkip` accepts. */
+  #createReplay(canSkip?: (range: DamagedRange) => boolean): Replay {
+    return new Replay(
+      this.#base,
+      this.#options.sections.createEmpty(),
+      canSkip,
+    );
   }
 
   async #save(state: AppliedState, space: DiskSpace): Promise<void> {

@@ -1,0 +1,200 @@
+/**
+ * Infers the lost commands of cursors and queues. An epoch is the index of the entry
+ * that assigned it, so a command shows whether a lost entry did. The publication of an
+ * atomic write shows that all of its conditions held.
+ */
+import { isProglogError } from "../../errors.ts";
+import { logIndex } from "../../ids.ts";
+import {
+  ATOMIC_WRITES,
+  type AtomicWrite,
+  decodeAtomicCommand,
+} from "../atomic_writes/commands.ts";
+import { type CursorRef, decodeCursorCommand } from "../cursor_commands.ts";
+import { CURSORS, type CursorState } from "../cursors.ts";
+import { decodeQueueCommand, encodeQueueCommand } from "../queue_commands.ts";
+import { QUEUES } from "../queues.ts";
+import type { CommittedEntry } from "../replicated_state.ts";
+import type { Sections } from "../sections.ts";
+import type { Correction, Evidence, LostRange } from "./evidence.ts";
+
+/** A cursor or queue, and the epoch with which a command addresses it. */
+interface Lease extends CursorRef {
+  readonly epoch: number;
+}
+
+/** The inference during one replay of the entries that follow a lost range. */
+export class CursorInference {
+  readonly #evidence: Evidence;
+  readonly #lost: LostRange;
+  /** The cursors that have since been deleted. A late command must not revive them. */
+  #deleted = new Set<string>();
+
+  constructor(evidence: Evidence, lost: LostRange) {
+    this.#evidence = evidence;
+    this.#lost = lost;
+  }
+
+  /** Returns the inference for a replay that starts where this one has ended. */
+  fork(): CursorInference {
+    const copy = new CursorInference(this.#evidence, this.#lost);
+    copy.#deleted = new Set(this.#deleted);
+    return copy;
+  }
+
+  /** Yields the corrections that an entry needs. The caller must apply each at once. */
+  *infer(sections: Sections, entry: CommittedEntry): Generator<Correction> {
+    const { command, index } = entry;
+    if (command?.section === CURSORS) {
+      yield* this.#inferFromCursorCommand(sections, command.bytes);
+    } else if (command?.section === QUEUES) {
+      const decoded = tryDecode(decodeQueueCommand, command.bytes);
+      if (decoded && decoded.kind !== "open") {
+        yield* this.#inferQueue(sections, decoded, entry);
+      }
+    } else if (command?.section === ATOMIC_WRITES) {
+      const write = tryDecode(decodeAtomicCommand, command.bytes);
+      if (write?.kind !== "write") return;
+      for (const commit of write.commits) {
+        yield* this.#inferLease(sections, commit);
+      }
+      for (const job of write.jobs) {
+        yield* this.#inferQueue(sections, job, entry);
+      }
+      if (this.#evidence.isPublished(index)) {
+        yield* inferSuccess(sections, write, entry);
+      }
+    }
+  }
+
+  *#inferFromCursorCommand(
+    sections: Sections,
+    bytes: Uint8Array,
+  ): Generator<Correction> {
+    const command = tryDecode(decodeCursorCommand, bytes);
+    if (command?.kind === "delete") this.#deleted.add(toKey(command));
+    if (command?.kind === "release") yield* this.#inferLease(sections, command);
+    if (command?.kind === "commit") {
+      for (const commit of command.commits) {
+        yield* this.#inferLease(sections, commit);
+      }
+    }
+    if (command?.kind !== "acquire") return;
+    // The leader proposes a lease only for a cursor that exists.
+    if (this.#mayExist(sections, command) && !sections.cursors.get(command)) {
+      yield changeCursor(sections, command, {});
+    }
+    yield* this.#inferLease(sections, {
+      ...command,
+      epoch: command.expectedEpoch,
+    });
+  }
+
+  /** Infers the lease or the reset that assigned an epoch. */
+  *#inferLease(sections: Sections, lease: Lease): Generator<Correction> {
+    if (this.#isLost(sections, lease)) {
+      yield changeCursor(sections, lease, { epoch: lease.epoch });
+    }
+  }
+
+  /** Infers the creation of a queue. Its settings are lost. */
+  *#inferQueue(
+    sections: Sections,
+    lease: Lease,
+    entry: CommittedEntry,
+  ): Generator<Correction> {
+    if (!this.#isLost(sections, lease)) return;
+    const { logId, name, epoch } = lease;
+    const index = logIndex(epoch - sections.restored.restoredEpochMax);
+    yield {
+      subject: describe(sections, lease),
+      apply: ({ queues, logs }) => {
+        const offset = logs.startOffset(logId) ?? 0;
+        const open = {
+          kind: "open",
+          logId,
+          name,
+          offset,
+          createdBy: "",
+        } as const;
+        queues.execute(encodeQueueCommand(open), { ...entry, index });
+      },
+    };
+  }
+
+  /** Reports whether a lost entry assigned an epoch that the cursor has not reached. */
+  #isLost(sections: Sections, lease: Lease): boolean {
+    const index = lease.epoch - sections.restored.restoredEpochMax;
+    return index >= this.#lost.firstIndex && index <= this.#lost.lastIndex &&
+      this.#mayExist(sections, lease) &&
+      (sections.cursors.get(lease)?.epoch ?? 0) < lease.epoch;
+  }
+
+  #mayExist({ logs }: Sections, cursor: CursorRef): boolean {
+    return logs.name(cursor.logId) !== undefined &&
+      !this.#deleted.has(toKey(cursor));
+  }
+}
+
+/** Yields the corrections with which a published write advances its cursors and jobs. */
+function* inferSuccess(
+  sections: Sections,
+  write: AtomicWrite,
+  entry: CommittedEntry,
+): Generator<Correction> {
+  const { atomicWrites } = sections;
+  for (const commit of write.commits) {
+    const alone = { ...write, commits: [commit], jobs: [], appends: [] };
+    if (atomicWrites.findFailure(alone) === undefined) continue;
+    const { epoch, from, offset } = commit;
+    yield changeCursor(sections, commit, {
+      offset: from ?? offset - 1,
+      ...(epoch === 0 ? { holder: "", leaseMs: 0 } : { epoch }),
+    });
+  }
+  if (atomicWrites.findFailure(write) === undefined) return;
+  // The replay will reject the write, for example because a log lacks lost records.
+  for (const commit of write.commits) {
+    yield changeCursor(sections, commit, { offset: commit.offset });
+  }
+  for (const job of write.jobs) {
+    if (sections.queues.get(job)?.finished.has(job.offset) ?? true) continue;
+    yield {
+      subject: describe(sections, job),
+      apply: ({ queues }) => {
+        if (queues.get(job) !== undefined) queues.completeJob(job, entry);
+      },
+    };
+  }
+}
+
+function changeCursor(
+  sections: Sections,
+  cursor: CursorRef,
+  fields: Partial<CursorState>,
+): Correction {
+  return {
+    subject: describe(sections, cursor),
+    apply: ({ cursors }) => cursors.overwrite(cursor, fields),
+  };
+}
+
+function describe({ logs }: Sections, { logId, name }: CursorRef): string {
+  return `the cursor "${name}" of the log "${logs.name(logId) ?? logId}"`;
+}
+
+function toKey({ logId, name }: CursorRef): string {
+  return `${logId} ${name}`;
+}
+
+function tryDecode<T>(
+  decode: (bytes: Uint8Array) => T,
+  bytes: Uint8Array,
+): T | undefined {
+  try {
+    return decode(bytes);
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    return undefined;
+  }
+}

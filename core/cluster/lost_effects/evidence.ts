@@ -1,0 +1,72 @@
+/**
+ * The evidence from which the effects of lost entries are inferred.
+ *
+ * A command is evaluated again on every replay, so without a lost entry, later
+ * commands could have other outcomes than their clients saw. Those commands also
+ * show what the state must have been, such as the epoch of their producer.
+ */
+import { PUBLISHER_ID } from "../atomic_writes/commands.ts";
+import type { CommittedEntry } from "../replicated_state.ts";
+import type { Sections } from "../sections.ts";
+import { tryDecodeTransactionCommand } from "../transactions/commands.ts";
+
+/** A change that restores an effect of lost entries. */
+export interface Correction {
+  /** What it changes, as a message names it. */
+  readonly subject: string;
+  /** Changes the state just before the entry that needs the correction. */
+  readonly apply: (sections: Sections) => void;
+  /** Changes the state at the start of the replay instead. It defaults to `apply`. */
+  readonly applyAtStart?: (sections: Sections) => void;
+}
+
+/** A run of lost entries. */
+export interface LostRange {
+  readonly firstIndex: number;
+  readonly lastIndex: number;
+}
+
+/** The facts that only later entries reveal. They are collected before a replay. */
+export class Evidence {
+  readonly #firstIndex: number;
+  /** A bitmap of the entries whose atomic writes were published. */
+  readonly #published: Uint8Array;
+  readonly #owners = new Map<string, string>();
+  #lastPublishedIndex = 0;
+
+  /** Creates an empty instance for the entries from `from` to `to`. */
+  constructor({ from, to }: { readonly from: number; readonly to: number }) {
+    this.#firstIndex = from;
+    this.#published = new Uint8Array(Math.ceil((to - from + 1) / 8));
+  }
+
+  /** The index of the last atomic write that was published, or 0. */
+  get lastPublishedIndex(): number {
+    return this.#lastPublishedIndex;
+  }
+
+  /** Adds the next intact entry. */
+  add({ marks, command }: CommittedEntry): void {
+    for (const { producerId, sequence } of marks) {
+      const bit = sequence - this.#firstIndex;
+      if (producerId !== PUBLISHER_ID || bit < 0) continue;
+      this.#published[bit >>> 3]! |= 1 << (bit & 7);
+      this.#lastPublishedIndex = Math.max(this.#lastPublishedIndex, sequence);
+    }
+    const decoded = command && tryDecodeTransactionCommand(command);
+    if (decoded?.kind === "init" && !this.#owners.has(decoded.id)) {
+      this.#owners.set(decoded.id, decoded.owner);
+    }
+  }
+
+  /** Reports whether the atomic write of an entry was published, and so had succeeded. */
+  isPublished(index: number): boolean {
+    const bit = index - this.#firstIndex;
+    return ((this.#published[bit >>> 3] ?? 0) & 1 << (bit & 7)) !== 0;
+  }
+
+  /** Returns the owner of a transactional ID, if an `init` command names it. */
+  findOwner(id: string): string | undefined {
+    return this.#owners.get(id);
+  }
+}

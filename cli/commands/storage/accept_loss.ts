@@ -16,6 +16,9 @@ import type { Parsed } from "../../text/units.ts";
 import { withArchiveTimeout } from "./archive_timeout.ts";
 import { formatLostRanges } from "./verify.ts";
 
+const FENCE_NOTICE =
+  "accepting a loss fences all transactional Kafka producers, which must then restart";
+
 /** Creates the `proglog storage accept-loss` command. */
 export function acceptLossCommand(): AnyCommand {
   const command = defineCommand("accept-loss", {
@@ -42,9 +45,11 @@ export function acceptLossCommand(): AnyCommand {
       const { dryRun, log } = cmd.opts();
       await confirmChange(cmd, async (client) => {
         const loss = await client.storage.acceptLoss({ log, dryRun: true });
-        return loss.lostRangeCount === 0
-          ? []
-          : [...formatLostRanges(loss), "Give up these records for good?"];
+        return loss.lostRangeCount === 0 ? [] : [
+          ...formatLostRanges(loss),
+          FENCE_NOTICE,
+          "Give up these records for good?",
+        ];
       });
       const advice = {
         log,
@@ -82,5 +87,6 @@ function formatLoss(
       ? "would accept the loss of these records:"
       : "accepted the loss of these records; reading them still fails:",
     ...formatLostRanges(loss),
+    FENCE_NOTICE,
   ];
 }

@@ -29,6 +29,7 @@ import { MANY_LOGS_MUTANTS } from "./many_logs_mutants.ts";
 import { OWNERSHIP_MUTANTS } from "./ownership_mutants.ts";
 import { PACK_MUTANTS } from "./pack_mutants.ts";
 import { QUEUE_MUTANTS } from "./queue_mutants.ts";
+import { RECOVERY_FENCE_MUTANTS } from "./recovery_fence_mutants.ts";
 import { RAFT_MUTANTS } from "./raft_mutants.ts";
 import { REPAIR_MUTANTS } from "./repair_mutants.ts";
 import { REPLICA_MUTANTS } from "./replica_mutants.ts";
@@ -92,6 +93,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...SCOPE_MUTANTS,
   ...SECOND_ITEM_MUTANTS,
   ...TRANSACTION_TOOL_MUTANTS,
+  ...RECOVERY_FENCE_MUTANTS,
   ...FEATURE_LEVEL_MUTANTS,
   ...SEED_MUTANTS,
   ...TRANSACTION_SEED_MUTANTS,

@@ -2,7 +2,7 @@
  * An operator's restore to a point in time, from the archive of the running
  * cluster and during its faults. After the run, an agent starts on the restored
  * directory. It must have the records that were acknowledged before that time, and
- * none that was sent after it.
+ * none that was sent after it. It must also fence the producers that outlive it.
  */
 import { isProglogError } from "../../../core/errors.ts";
 import { restoreFromArchive } from "../../../core/node/restore_from_archive.ts";

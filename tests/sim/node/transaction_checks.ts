@@ -15,6 +15,7 @@ import type { Consumer } from "./model/transaction.ts";
 import type { TransactionModel } from "./model/transaction_model.ts";
 import type { NodeWorld } from "./node_world.ts";
 import type { SimNode } from "./sim_node.ts";
+import { checkSurvivingProducers } from "./surviving_producers.ts";
 
 /** The time within which abandoned transactions end. It exceeds their timeouts. */
 export const TRANSACTION_END_MAX_MS = 12_000;
@@ -81,7 +82,7 @@ interface StateSource {
   readonly sharedLogs: readonly LogModel[];
 }
 
-/** Checks the transactions on the only node of a restored cluster. */
+/** Checks the transactions and their producers on the only node of a restored cluster. */
 export async function checkRestoredTransactions(
   model: TransactionModel,
   world: NodeWorld,
@@ -95,6 +96,7 @@ export async function checkRestoredTransactions(
   await world.runChecks([
     readState(model, node, source).then((it) => checkAtomicity(model, it)),
   ]);
+  await world.runChecks([checkSurvivingProducers(world, model.producers)]);
 }
 
 /** Fails if one of the files is a pack that holds an aborted value. */

@@ -30,6 +30,13 @@ export interface FencingRequest {
   respondedMs: number;
 }
 
+/** The fields with which a Kafka producer identifies itself. */
+export interface ProducerIdentity {
+  readonly transactionalId: string;
+  readonly producerId: bigint;
+  readonly producerEpoch: number;
+}
+
 /** The transactions of a run, and the logs that only their workloads use. */
 export class TransactionModel {
   /** A log of all kinds of transaction, which keeps every committed record. */
@@ -45,6 +52,8 @@ export class TransactionModel {
   readonly all: Transaction[] = [];
   readonly consumers: Consumer[] = [];
   readonly fencingRequests: FencingRequest[] = [];
+  /** Every identity that a producer has received. */
+  readonly producers: ProducerIdentity[] = [];
   /** Resolves when the operator has created the logs. */
   readonly created = Promise.withResolvers<void>();
   readonly #clock: { readonly nowMs: number };

@@ -37,7 +37,7 @@ const DELAY_CHANCE = 0.1;
 /** The fraction of a timeout that has certainly passed when a fast clock says it has. */
 const CLOCK_RATE_MIN = 0.98;
 /** The errors after which clients repeat a request of a transaction. */
-const TRANSIENT_ERRORS: readonly number[] = [
+export const TRANSIENT_ERRORS: readonly number[] = [
   ...RETRIABLE_ERRORS,
   KAFKA_ERROR.COORDINATOR_LOAD_IN_PROGRESS,
   KAFKA_ERROR.COORDINATOR_NOT_AVAILABLE,
@@ -97,6 +97,7 @@ export class TransactionalProducer {
       if (response?.errorCode !== KAFKA_ERROR.NONE) return response?.errorCode;
       const { producerId, producerEpoch } = response;
       this.#identity = { producerId, producerEpoch };
+      model.transactions.producers.push(this.#claim);
       this.#initialization = { request, sentMs };
       this.#nextSequences.clear();
       return response.errorCode;

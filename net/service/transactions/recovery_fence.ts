@@ -7,8 +7,10 @@
  * producer IDs. It uses only commands that every version with transactions applies.
  */
 import {
+  decodeTransactionResult,
   encodeTransactionCommand,
   type TransactionCommand,
+  type TransactionResult,
 } from "../../../core/cluster/transactions/commands.ts";
 import {
   createFenceCompletion,
@@ -131,30 +133,32 @@ export class RecoveryFence {
     issuedMs: number,
   ): Promise<void> {
     const { random } = this.#group;
+    const create = async (transaction: Transaction): Promise<void> => {
+      const { id, owner, timeoutMs } = transaction;
+      const newProducerId = issueProducerIdAt(issuedMs, random);
+      const { status } = await this.#execute(term, {
+        kind: "init",
+        id,
+        owner,
+        timeoutMs,
+        newProducerId,
+      });
+      // Producer IDs of the same second can collide in a large table.
+      if (status === "producer_id_taken") evicted.push(transaction);
+    };
     while (evicted.length > 0) {
-      const batch = evicted.splice(0, COMMANDS_IN_FLIGHT_MAX);
-      await Promise.all(
-        batch.map(({ id, owner, timeoutMs }) =>
-          this.#execute(term, {
-            kind: "init",
-            id,
-            owner,
-            timeoutMs,
-            newProducerId: issueProducerIdAt(issuedMs, random),
-          })
-        ),
-      );
+      await Promise.all(evicted.splice(0, COMMANDS_IN_FLIGHT_MAX).map(create));
     }
   }
 
   async #execute(
     term: AbortSignal,
     command: TransactionCommand,
-  ): Promise<void> {
+  ): Promise<TransactionResult> {
     term.throwIfAborted();
-    await executeCommand(
-      this.#group.replica,
-      encodeTransactionCommand(command),
+    const encoded = encodeTransactionCommand(command);
+    return decodeTransactionResult(
+      await executeCommand(this.#group.replica, encoded),
     );
   }
 }

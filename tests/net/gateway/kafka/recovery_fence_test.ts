@@ -163,3 +163,15 @@ testBroker(
     assert.equal(await producer.end("commit"), 0);
   },
 );
+
+testBroker(
+  "RecoveryFence keeps every ID if two new producer IDs collide",
+  async (broker) => {
+    for (const id of ["first", "second"]) await commit(broker, { id });
+    await requestFence(broker);
+    const numbers = [2, 2, 4];
+    broker.group.random = { nextU32: () => numbers.shift() };
+    await broker.settled(broker.group.transactions.recoveryFence.run());
+    assert.equal(broker.node.replica.sections.transactions.size, 2);
+  },
+);

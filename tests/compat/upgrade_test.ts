@@ -10,6 +10,7 @@ import { VERSION } from "../../net/version.ts";
 import { RELEASES } from "../../scripts/check/released.ts";
 import type { Cluster } from "../e2e/support/cluster.ts";
 import { clusterClient } from "../e2e/support/cluster_client.ts";
+import { Ledger } from "../e2e/support/ledger.ts";
 import { until, Workspace } from "../e2e/support/process.ts";
 import { checkCommonCalls } from "./support/common_calls.ts";
 import {
@@ -43,6 +44,8 @@ testWithEachRelease(
       const recorded = readSurface(released.version);
       const { cluster } = mixed;
       const { level } = released;
+      await using stack = new AsyncDisposableStack();
+      let ledger: Ledger | undefined;
       /** Checks that an upgraded leader enforces the pin. */
       const checkPin = async (name: string) => {
         // The shared clients may still be connected to a node that has no queues.
@@ -51,12 +54,14 @@ testWithEachRelease(
         if (level === 1) await rejectsQueues(leader, /pinned at level 1/);
       };
       const roll = async (to: Version) => {
+        const finishTransfer = await ledger?.open();
         for (const [n, name] of cluster.names.entries()) {
           await mixed.change(name, to, load, currentClient);
           if (to === "current") await checkPin(name);
           if (level > 1) await runJob(n === 1 ? releasedClient : currentClient);
           await checkCommonCalls(n === 1 ? releasedClient : currentClient);
         }
+        if (finishTransfer) assert.ok(await finishTransfer());
       };
       const steps:
         readonly (readonly [name: string, run: () => Promise<void>])[] = [
@@ -82,6 +87,7 @@ testWithEachRelease(
             );
           }],
           ["the cluster upgrades under load", async () => {
+            if (level >= 9) ledger = stack.use(await Ledger.start(cluster));
             await mixed.upgrade.pin();
             await roll("current");
           }],
@@ -110,7 +116,10 @@ testWithEachRelease(
               }] as const,
             ]
             : [],
-          ["the log has every acknowledged record", () => load.check(cluster)],
+          ["the log has every acknowledged record", async () => {
+            await load.check(cluster);
+            await ledger?.check();
+          }],
         ];
       for (const [name, run] of steps) {
         const passed = await test.step(name, run);

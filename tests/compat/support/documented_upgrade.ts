@@ -49,6 +49,7 @@ export class DocumentedUpgrade {
     await workspace.run(["certs", "init", "--force"], released);
     upgrade.#cluster = await Cluster.start(workspace, {
       count,
+      hasKafka: released.level >= 5,
       env: (name) => upgrade.#environments.get(name) ?? {},
       program: (name) => {
         const path = upgrade.#path(name, EXECUTABLE);

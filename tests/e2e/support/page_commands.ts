@@ -26,6 +26,23 @@ export async function readShellBlocks(
   return new Map(blocks.filter(([, found]) => found.length > 0));
 }
 
+/**
+ * Returns the commands under a heading that start with `proglog` and some words, from
+ * both the text and the code blocks, one per line. Fails if there is none.
+ */
+export async function findCommands(
+  page: string,
+  { heading, start }: { readonly heading: string; readonly start: string },
+): Promise<string> {
+  const section = (await readFile(join(DOCS, page), "utf8")).split(/\n##+ /)
+    .find((text) => text.startsWith(`${heading}\n`));
+  const commands = section?.match(
+    new RegExp(`(?<=^|\`)proglog ${start}[^\`\\n]*`, "gm"),
+  );
+  assert.ok(commands, `"${heading}" in ${page} has no command "${start}"`);
+  return [...new Set(commands)].join("\n");
+}
+
 /** Options for `runShell()`. */
 export interface ShellOptions {
   /** Values to substitute for the upper-case placeholders in the commands. */

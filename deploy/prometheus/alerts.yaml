@@ -133,6 +133,15 @@ groups:
           summary: "{{ $labels.instance }} lacks live records"
           description: "It fetches them if the leader has them. `proglog health` names the log and the offsets."
 
+      - alert: ProglogPossibleLoss
+        expr: max by (job) (proglog_server_possible_loss) > 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A forced election may have lost acknowledged records"
+          description: "`proglog health` names the nodes that may have them. `proglog dismiss-loss` ends this alert."
+
       - alert: ProglogEntriesDiscarded
         expr: proglog_disk_discarded_entries > 0
         labels:

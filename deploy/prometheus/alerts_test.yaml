@@ -372,6 +372,8 @@ tests:
         values: "100x90"
       - series: 'proglog_certificate_expiry_timestamp_seconds{job="proglog", instance="a", use="server"}'
         values: "867600x90"
+      - series: 'proglog_server_possible_loss{job="proglog", instance="a", group="0"}'
+        values: "1x90"
       - series: 'proglog_disk_discarded_entries{job="proglog", instance="a", group="0"}'
         values: "1x90"
       - series: 'proglog_disk_records_missing{job="proglog", instance="a", group="0"}'
@@ -452,6 +454,13 @@ tests:
             exp_annotations:
               summary: "a has unrepaired corruption on its disk"
               description: "It is repaired automatically if another node has the entries. `proglog status NODE` shows what is damaged."
+      - alertname: ProglogPossibleLoss
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { job: proglog, severity: critical }
+            exp_annotations:
+              summary: "A forced election may have lost acknowledged records"
+              description: "`proglog health` names the nodes that may have them. `proglog dismiss-loss` ends this alert."
       - alertname: ProglogEntriesDiscarded
         eval_time: 20m
         exp_alerts:

@@ -41,6 +41,7 @@ const RUN_BY: Readonly<Record<string, readonly string[]>> = {
     "compat/support/documented_upgrade.ts",
     "cli/commands/transactions/transactions_test.ts",
     "e2e/runbook_test.ts",
+    "e2e/forced_election_test.ts",
     "e2e/three_machines_test.ts",
   ],
   "docs/security.md": ["e2e/pages_test.ts"],

@@ -26,6 +26,8 @@ clusterDomain: cluster.local
 featureLevelPin: null
 
 # Options of `proglog agent`, keyed by flag name, such as retention-age: 7d.
+# With force-election-after: 10m, a blocked election needs no operator, but may
+# lose acknowledged records.
 config: {}
 extraArgs: []
 extraEnv: []

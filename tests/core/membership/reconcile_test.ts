@@ -688,6 +688,25 @@ for (const row of ROWS) {
   });
 }
 
+Deno.test("reconcile() neither removes nor replaces a member that may have the only copy", () => {
+  const rows = ROWS.filter(({ expect }) => expect.startsWith("remove "));
+  assert(rows.length > 3);
+  for (const row of rows) {
+    const input = toInput(row);
+    const decide = (absent: string[]): string => {
+      const possibleLoss = { term: 3, timeMs: 0, electionCount: 1, absent };
+      const raft = { ...input.raft, possibleLoss };
+      return formatChange(reconcile({ ...input, raft }).change);
+    };
+    const { name } = row.members.find(({ id }) =>
+      row.expect === `remove ${id}`
+    )!;
+    assert.notEqual(decide([name]), row.expect, row.name);
+    assert.notEqual(decide([]), row.expect, row.name);
+    assert.equal(decide(["another"]), row.expect, row.name);
+  }
+});
+
 Deno.test("reconcile() tracks how long a member has been absent, also on a follower", () => {
   const failed = node("c", { status: "failed", ageMs: 5_000 });
   const row = { members: ABC, role: "follower" } as const;

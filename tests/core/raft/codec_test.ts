@@ -185,6 +185,30 @@ Deno.test("heartbeats and their responses carry a storage report after the field
   }));
 });
 
+Deno.test("pre-vote messages carry the report of their sender", () => {
+  const envelope = { group: "l", from: "a", to: "b", term: term(9) };
+  const last = { index: logIndex(7), term: term(2) };
+  const forcedLast = { index: logIndex(8), term: term(3) };
+  const rows: Outgoing[] = [
+    {
+      ...envelope,
+      kind: "pre_vote_request",
+      lastIndex: last.index,
+      lastTerm: last.term,
+      report: { last, isDoubtful: false, canLead: true },
+    },
+    {
+      ...envelope,
+      kind: "pre_vote_response",
+      vote: "refused",
+      report: { last, isDoubtful: true, canLead: false, forcedLast },
+    },
+  ];
+  for (const message of rows) {
+    assert.deepEqual(decode(encodeMessage(message)), message);
+  }
+});
+
 Deno.test("heartbeats and vote responses carry forced elections", () => {
   const envelope = { group: "l", from: "a", to: "b", term: term(9) };
   const [index, none] = [logIndex(7), logIndex(0)];

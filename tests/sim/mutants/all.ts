@@ -21,6 +21,7 @@ import { COMPRESSED_BATCH_MUTANTS } from "./compressed_batch_mutants.ts";
 import { TOPIC_SETTING_MUTANTS } from "./topic_setting_mutants.ts";
 import { LOG_MUTANTS } from "./log_mutants.ts";
 import { LOST_ENTRIES_MUTANTS } from "./lost_entries_mutants.ts";
+import { ELECTION_MUTANTS } from "./election_mutants.ts";
 import { TORN_TAIL_MUTANTS } from "./torn_tail_mutants.ts";
 import { MEMBERSHIP_MUTANTS } from "./membership_mutants.ts";
 import type { Mutant } from "./mutant.ts";
@@ -53,6 +54,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...RAFT_MUTANTS,
   ...LOST_ENTRIES_MUTANTS,
   ...TORN_TAIL_MUTANTS,
+  ...ELECTION_MUTANTS,
   ...REPLICA_MUTANTS,
   ...LOG_MUTANTS,
   ...REPAIR_MUTANTS,

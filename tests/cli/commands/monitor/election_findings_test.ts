@@ -1,0 +1,41 @@
+/** Tests how `health` and the console report blocked and forced elections. */
+import assert from "node:assert/strict";
+import { findPossibleLoss } from "../../../../cli/commands/monitor/election_findings.ts";
+import { summarizeHealth } from "../../../../cli/console/ui/health.ts";
+import { parseDelayMs } from "../../../../cli/text/units.ts";
+
+const possibleLoss = { timeMs: "0", electionCount: 1, absent: ["a"] };
+
+function toNode(raft: object): object {
+  return { server: { id: "b" }, status: { logs: [{ raft }] } };
+}
+
+Deno.test("findPossibleLoss() trusts neither a node that lags nor an older version", () => {
+  const reporting = toNode({ forcedTerm: 3n, appliedIndex: 8n, possibleLoss });
+  const older = toNode({ forcedTerm: 0n, appliedIndex: 9n });
+  const dismissed = toNode({ forcedTerm: 3n, appliedIndex: 9n });
+  assert.equal(findPossibleLoss({ nodes: [older, reporting] }), possibleLoss);
+  assert.equal(findPossibleLoss({ nodes: [reporting, dismissed] }), undefined);
+});
+
+Deno.test("summarizeHealth() reports a blocked election and a possible loss", () => {
+  const summarize = (raft: object, leader?: string): string =>
+    summarizeHealth({
+      nodes: [toNode(raft)],
+      logs: [{ raft }],
+      leader,
+      failure: "",
+    }, 0).text;
+  const blockedElection = { absent: ["a"], doubtful: ["b"] };
+  assert.match(summarize({ blockedElection }), /waits for a.*force-election/);
+  assert.match(
+    summarize({ possibleLoss }, "b"),
+    /a forced election without a may/,
+  );
+});
+
+Deno.test("parseDelayMs() accepts never, and rejects 0", () => {
+  assert.deepEqual(parseDelayMs("never"), { ok: true, value: Infinity });
+  assert.deepEqual(parseDelayMs("5m"), { ok: true, value: 300_000 });
+  assert.equal(parseDelayMs("0").ok, false);
+});

@@ -332,6 +332,23 @@ groups:
           summary: "{{ $labels.instance }} has not erased deleted records, {{ $value | humanizeDuration }} after the deadline"
           description: "`proglog storage pack` shows what blocks the erasure."
 
+      - alert: ProglogClockJumped
+        expr: proglog_clock_jump_seconds > 3600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The clock of {{ $labels.instance }} is ahead of the trusted time"
+          description: "Unless the cluster was down for that long, correct the clock. Retention accepts the new time after a day."
+
+      - alert: ProglogProducersEvicted
+        expr: increase(proglog_early_evictions_total{bound=~"producer_histories|transaction_producers"}[15m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} forgets producers early"
+          description: "Their retries may be stored twice. `proglog usage` shows the limit."
+
       - alert: ProglogBackupBehind
         expr: proglog_backup_lag_seconds > proglog_backup_interval_seconds + 300
         for: 2m

@@ -548,6 +548,38 @@ tests:
               summary: "b has not erased deleted records, 40m 0s after the deadline"
               description: "`proglog storage pack` shows what blocks the erasure."
 
+  - name: the clock of a has jumped, and b evicts producers
+    interval: 1m
+    input_series:
+      - series: 'proglog_clock_jump_seconds{job="proglog", instance="a"}'
+        values: "86400x10"
+      - series: 'proglog_clock_jump_seconds{job="proglog", instance="b"}'
+        values: "0x10"
+      - series: 'proglog_early_evictions_total{job="proglog", instance="a", bound="producer_requests"}'
+        values: "0+1x10"
+      - series: 'proglog_early_evictions_total{job="proglog", instance="b", bound="producer_histories"}'
+        values: "0+1x10"
+    alert_rule_test:
+      - alertname: ProglogClockJumped
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { job: proglog, instance: a, severity: warning }
+            exp_annotations:
+              summary: "The clock of a is ahead of the trusted time"
+              description: "Unless the cluster was down for that long, correct the clock. Retention accepts the new time after a day."
+      - alertname: ProglogProducersEvicted
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {
+              job: proglog,
+              instance: b,
+              bound: producer_histories,
+              severity: warning,
+            }
+            exp_annotations:
+              summary: "b forgets producers early"
+              description: "Their retries may be stored twice. `proglog usage` shows the limit."
+
   - name: a copy owns the archive of a, while the problem of b ends in time
     interval: 1m
     input_series:

@@ -4,7 +4,7 @@ import type {
   Accepted,
   ProducerRequest,
 } from "../../../core/cluster/proposal.ts";
-import { isCold } from "../../../core/cold_read.ts";
+import { whenWarm } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { Offset } from "../../../core/ids.ts";
 import { PROPOSAL_BYTES_MAX } from "../../../core/limits.ts";
@@ -312,14 +312,17 @@ function propose(
     }, append)
     : append();
   if (!isQueued) lane.markRejected(write);
-  return accepted.then(({ offset }: Accepted): Written => {
+  return accepted.then(({ offset }: Accepted): Written | Promise<Written> => {
     window.remove(sizeBytes);
     releaseBytes(records);
     lane.markAppended(write);
-    const appendTimeMs = settings.timestampType === "LogAppendTime"
-      ? readAppendTimeMs(log, { offset, count }) ?? group.clock.wallMs()
-      : undefined;
-    return { offset, lowestOffset: log.lowestOffset, appendTimeMs };
+    const { lowestOffset } = log;
+    if (settings.timestampType !== "LogAppendTime") {
+      return { offset, lowestOffset, appendTimeMs: undefined };
+    }
+    return readAppendTimeMs(log, { offset, count }).then((timeMs) => (
+      { offset, lowestOffset, appendTimeMs: timeMs ?? group.clock.wallMs() }
+    ));
   }, fail);
 }
 
@@ -337,23 +340,23 @@ function toProducerRequest(
   return { id, epoch, sequence, countsRecords: { issuedAtMs } };
 }
 
-/** Returns the append time of a batch, unless it cannot be read at once. */
-function readAppendTimeMs(
+/** Returns the append time of a batch, unless it is deleted or unreadable. */
+async function readAppendTimeMs(
   log: ServedLog,
   { offset, count }: Accepted,
-): number | undefined {
+): Promise<number | undefined> {
   try {
-    const batch = log.read({
-      offset: offset as Offset,
-      endOffset: offset + count as Offset,
-      bytesMax: 1,
-      headroomBytes: 0,
-      keepsBatch: () => true,
-      includesOpen: true,
-    });
-    return isCold(batch) || batch?.count === 0
-      ? undefined
-      : batch?.appendTimeMs;
+    const batch = await whenWarm(() =>
+      log.read({
+        offset: offset as Offset,
+        endOffset: offset + count as Offset,
+        bytesMax: 1,
+        headroomBytes: 0,
+        keepsBatch: () => true,
+        includesOpen: true,
+      })
+    );
+    return batch?.count === 0 ? undefined : batch?.appendTimeMs;
   } catch (error) {
     // The records are committed, so a failed read must not fail the write.
     toFailure(error);

@@ -34,6 +34,11 @@ export const SECOND_ITEM_MUTANTS: readonly Mutant[] = [
       replace: "read.appendTimeMs",
     }),
   ),
+  mutant("guess_the_append_time_of_a_cold_batch", COMPRESSION_TEST, {
+    file: "net/service/partitions/write_partitions.ts",
+    find: "await whenWarm(",
+    replace: "((read) => read())(",
+  }),
   mutant(
     "trim_offsets_in_order_of_completion",
     "tests/net/service/topic_records/trim_test.ts",

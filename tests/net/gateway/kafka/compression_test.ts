@@ -211,17 +211,8 @@ Deno.test("Fetch gives each of several compressed and plain batches its own appe
   const { broker } = cluster;
   const [compressed, plain] = [keyedBatch([null, null]), batchOf(["plain"])];
   const expected = [];
-  for (
-    const records of [
-      plain,
-      compressed,
-      compressed,
-      plain,
-      plain,
-      compressed,
-      plain,
-    ]
-  ) {
+  for (const kind of "pccppcccp") {
+    const records = kind === "p" ? plain : compressed;
     await cluster.time.run(100);
     const topics = [{ name: TOPIC, partitions: [{ records }] }];
     const response = await broker.settled(
@@ -235,6 +226,33 @@ Deno.test("Fetch gives each of several compressed and plain batches its own appe
     batches.map((batch, n) => [codecs[n], Number(batch.readBigInt64BE(35))]),
     expected,
   );
+});
+
+Deno.test("Produce reports the stored append time although reading it misses the page cache", async () => {
+  await using cluster = await createCluster({
+    "message.timestamp.type": "LogAppendTime",
+  });
+  const { broker, time } = cluster;
+  const { replica } = broker.node;
+  const delays = [{
+    cold: new Promise<void>((resolve) => time.after(500, resolve)),
+  }];
+  const openLog = replica.log.bind(replica);
+  replica.log = (id) => {
+    const log = openLog(id);
+    const read = log.read.bind(log);
+    return Object.assign(log, {
+      read: (request) => delays.pop() ?? read(request),
+    });
+  };
+  const topics = [{ name: TOPIC, partitions: [{ records: batchOf(["x"]) }] }];
+  const response = await broker.settled(
+    broker.start(PRODUCE, { acks: -1, topics }),
+  );
+  assert.deepEqual(delays, []);
+  assert.deepEqual((await fetch(cluster)).timesMs, [
+    response.topics[0].partitions[0].logAppendTimeMs,
+  ]);
 });
 
 Deno.test("ListOffsets finds a time inside a batch whose producer has set no maximum timestamp", async () => {

@@ -19,6 +19,7 @@ import { ATOMIC_WRITE_MUTANTS } from "./atomic_write_mutants.ts";
 import { TOPIC_RECORD_MUTANTS } from "./topic_record_mutants.ts";
 import { COMPRESSED_BATCH_MUTANTS } from "./compressed_batch_mutants.ts";
 import { TOPIC_SETTING_MUTANTS } from "./topic_setting_mutants.ts";
+import { LOG_END_MUTANTS } from "./log_end_mutants.ts";
 import { LOG_MUTANTS } from "./log_mutants.ts";
 import { LOST_ENTRIES_MUTANTS } from "./lost_entries_mutants.ts";
 import { ELECTION_MUTANTS } from "./election_mutants.ts";
@@ -57,6 +58,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ELECTION_MUTANTS,
   ...REPLICA_MUTANTS,
   ...LOG_MUTANTS,
+  ...LOG_END_MUTANTS,
   ...REPAIR_MUTANTS,
   ...IDENTITY_MUTANTS,
   ...MEMBERSHIP_MUTANTS,

@@ -7,6 +7,7 @@ import { fail } from "../world/fail.ts";
 import { SeededRandom } from "../world/random.ts";
 import { ClientMachine } from "./client_machine.ts";
 import { ClusterModel } from "./model/cluster_model.ts";
+import { CounterModel } from "./model/counter_model.ts";
 import { Register } from "./model/register.ts";
 import type { NodeWorld } from "./node_world.ts";
 import type { NodeSimOptions, WorkloadName } from "./options.ts";
@@ -46,6 +47,10 @@ import {
 import { TopicOperator } from "./workloads/topic_operator.ts";
 import { TopicSettingsClient } from "./workloads/topic_settings.ts";
 import { BackupOperator } from "./workloads/transactions/backup_operator.ts";
+import {
+  CounterClient,
+  CounterProducer,
+} from "./workloads/transactions/counter.ts";
 import { KafkaProcessor } from "./workloads/transactions/kafka_processor.ts";
 import {
   LedgerProcessor,
@@ -163,6 +168,12 @@ export class ClientWorkloads {
       ledger_http_reader: () => this.#startOne(HttpLedgerReader),
       balance_reader: () => this.#startOne(BalanceReader),
       append_times: () => this.#startOne(AppendTimeClient),
+      counter: () => {
+        const counter = new CounterModel();
+        this.#startPair(CounterClient, counter);
+        const context = { machine: first, model: this.model };
+        this.#runner.start(first, new CounterProducer(context, counter));
+      },
       backup: () => this.backupOperator = this.#startOne(BackupOperator),
     };
     this.#startOne(TopicOperator);

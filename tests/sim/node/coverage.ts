@@ -126,6 +126,8 @@ export const ARCHIVE_EVENTS: readonly string[] = [
 /** Events that about fifty seeds with transactions cover. */
 export const TRANSACTION_EVENTS: readonly string[] = [
   "backup_checked",
+  "counter_incremented",
+  "counter_withheld",
   "the HTTP ledger reader skipped a gap",
   "the Kafka ledger reader skipped a gap",
   "the native ledger reader skipped a gap",

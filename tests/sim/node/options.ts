@@ -51,6 +51,7 @@ export const TRANSACTION_WORKLOADS = {
   balance_reader: 0.4,
   backup: 0.4,
   append_times: 0.4,
+  counter: 0.4,
 } as const;
 
 /** The name of a workload. */

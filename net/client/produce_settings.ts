@@ -23,6 +23,9 @@ export interface ProduceSettings extends RecordOptions {
    * this offset, and otherwise fails with `conflict`. If several writers expect
    * the same offset, at most one succeeds. By default the append is
    * unconditional.
+   *
+   * It also fails while an open Kafka transaction withholds records of the log, or if
+   * this client's last read of the log omitted them.
    */
   readonly expectNextOffset?: WholeNumber;
   /**

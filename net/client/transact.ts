@@ -47,7 +47,10 @@ export interface TransactionAppend extends RecordOptions {
   readonly topic?: string;
   /** The records to append. Defaults to none. */
   readonly records?: BatchInput;
-  /** The offset at which the log must end. Otherwise the error is `conflict`. */
+  /**
+   * The offset at which the log must end. Otherwise the error is `conflict`, as it is
+   * for the withheld records of a Kafka transaction. See `ProduceSettings`.
+   */
   readonly expectNextOffset?: WholeNumber;
   /** The ID that the log must have. Otherwise the error is `not_found`. */
   readonly expectLogId?: WholeNumber;

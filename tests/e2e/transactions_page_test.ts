@@ -26,6 +26,17 @@ Deno.test("docs/transactions.md: the transfer is applied once", async () => {
   assert.deepEqual(await cluster.values("ben"), ["+10"]);
 });
 
+Deno.test("docs/transactions.md: the increment example adds one", async () => {
+  await using cluster = await TestCluster.start();
+  await cluster.run(["logs", "create", "stock", "--compact"]);
+  await cluster.client.produce({ key: "sold", value: "4" }, { log: "stock" });
+  const { code } = BLOCKS.find(({ name }) => name === "increment")!;
+  await new Function("client", `return (async () => {${code}})()`)(
+    cluster.client,
+  );
+  assert.deepEqual(await cluster.values("stock"), ["4", "5"]);
+});
+
 /** Starts a processor, waits for its bills, and stops it with the function that it returns. */
 async function checkBills(
   start: (cluster: TestCluster) => () => Promise<void>,
@@ -46,7 +57,9 @@ function toBill({ value }: LogRecord): string {
 }
 
 for (
-  const { name, code } of BLOCKS.filter(({ language }) => language === "ts")
+  const { name, code } of BLOCKS.filter(({ language, name }) =>
+    language === "ts" && name !== "increment"
+  )
 ) {
   Deno.test(`docs/transactions.md: the ${name} example bills each order`, () =>
     checkBills((cluster) => {

@@ -244,6 +244,7 @@ function summaryToJson(path: string, summary: BackupSummary) {
     logs: summary.logCount,
     records: summary.recordCount,
     expired_records: summary.expiredCount,
+    ...(summary.openCount > 0 && { open_records: summary.openCount }),
     record_bytes: summary.recordBytes,
     file_bytes: summary.fileBytes,
   };
@@ -257,6 +258,11 @@ function* formatSummary(path: string, summary: BackupSummary) {
   yield `${formatSize(summary.recordBytes)} of records in ${
     formatSize(summary.fileBytes)
   }`;
+  if (summary.openCount > 0) {
+    yield `a restore omits ${
+      formatRecordCount(summary.openCount)
+    } of open transactions`;
+  }
   if (expiredCount > 0) {
     yield `retention deleted ${
       formatRecordCount(expiredCount)

@@ -87,6 +87,8 @@ export interface BackupSummary {
    * them.
    */
   readonly expiredCount: number;
+  /** The number of records of open transactions, which a restore aborts. */
+  readonly openCount: number;
   readonly recordBytes: number;
   readonly fileBytes: number;
 }
@@ -136,7 +138,10 @@ export async function writeBackup(
   const { client, nowMs: createdMs } = options;
   const state = await client.backups.readState(SUPPORTED_LEVEL);
   const { clusterId, index } = state;
-  const { sections, logs: selected } = selectState(state, options.patterns);
+  const { sections, logs: selected, openCount } = selectState(
+    state,
+    options.patterns,
+  );
   const logs = applyStartOffsets(selected, options.startOffsets ?? new Map());
   const backupId = `${clusterId}-${index}-${createdMs}`;
   const head = { backupId, clusterId, index, createdMs, version: VERSION };
@@ -162,6 +167,7 @@ export async function writeBackup(
     ...totals,
     recordCount: committedCount,
     expiredCount,
+    openCount,
     fileBytes: writer.writtenBytes,
   };
 }
@@ -172,7 +178,11 @@ export async function writeBackup(
 function selectState(
   { parts }: ClusterState,
   patterns: readonly string[],
-): { readonly sections: Sections; readonly logs: readonly SelectedLog[] } {
+): {
+  readonly sections: Sections;
+  readonly logs: readonly SelectedLog[];
+  readonly openCount: number;
+} {
   const sections = new Sections({});
   sections.reset(concatBytes(parts));
   if (sections.restored.isInProgress) {
@@ -193,6 +203,10 @@ function selectState(
   );
   const { transactions } = sections;
   const selected = allLogs.filter(({ id }) => ids.has(id));
+  const openCount = transactions.open.values()
+    .flatMap(({ ranges }) => ranges)
+    .flatMap(([logId, ranges]) => ids.has(logId) ? ranges : [])
+    .reduce((sum, { from, end }) => sum + end - from, 0);
   // The reduction aborts the open transactions, which advances these offsets.
   const stableOffsets = selected.map(({ id }) =>
     transactions.getStableOffset(id)
@@ -209,7 +223,7 @@ function selectState(
   }));
   // Compacted logs are read first, before compaction can overtake the backup.
   logs.sort((a, b) => Number(isCompacted(b)) - Number(isCompacted(a)));
-  return { sections, logs };
+  return { sections, logs, openCount };
 }
 
 /** Returns the logs that match a pattern. Throws `not_found` if a pattern matches none. */
@@ -255,7 +269,7 @@ function applyStartOffsets(
 async function writeRecords(
   { client, throttle, onBegin, onRecords }: BackupOptions,
   writer: BackupWriter,
-  { logs, sections }: ReturnType<typeof selectState>,
+  { logs, sections }: Omit<ReturnType<typeof selectState>, "openCount">,
 ): Promise<
   Pick<BackupSummary, "recordCount" | "recordBytes" | "expiredCount"> & {
     readonly committedCount: number;

@@ -47,12 +47,13 @@ A record is acknowledged when a majority of the nodes has it on disk. The
 --consistency option selects what a read returns:
 
   linearizable   every record acknowledged before the read began, from any
-                 node (default)
+                 node, unless an open transaction withholds it (default)
   leader         the same, but from the leader only
   local          the records on the contacted node: may be stale, but works
                  without a majority
 
-Every read stops at the first record of an open Kafka transaction.
+Every read stops at the first record of an open Kafka transaction, and omits the
+later records of all producers. The command then prints a notice.
 
 A write that gets no response may still have been appended. The command reports
 this case; check with \`proglog consume --offset -10\`.`,

@@ -1,6 +1,9 @@
 /** Tests conditions, positions and commands on logs that end in open or aborted records. */
 import assert from "node:assert/strict";
 import { copyLog } from "../../../../cli/commands/copy/copy_log.ts";
+import { hashValue } from "../../../../cli/commands/records/follow/follow_position.ts";
+import { recoverPosition } from "../../../../cli/commands/records/follow/follow_recovery.ts";
+import { encodeRecords } from "../../../../core/log/record.ts";
 import { sleep } from "../../../../core/timing/time.ts";
 import { createClock, createScheduler } from "../../../../net/os/clock.ts";
 import { LIST_OFFSETS } from "../../../../net/protocol/kafka/messages/records.ts";
@@ -326,5 +329,76 @@ testWithAgent(
       await plan("trim --log orders --before 1"),
       /transaction/,
     );
+  },
+);
+
+testWithAgent(
+  "backup and a lookup over HTTP report an open transaction",
+  async ({ cluster, producer, run }) => {
+    await run("logs create users --compact");
+    await run("produce --log users --key anna old");
+    await producer.send({ topic: "users" }, ["a", "b"], { key: "anna" });
+    const backup = `backup take ${cluster.directory}/file --force`;
+    assert.match(await run(backup), /omits 2 records of open transactions/);
+    assert.doesNotMatch(await run(`${backup} --log orders`), /transaction/);
+    const response = await fetch(
+      `http://${cluster.address}/v1/key/users?key=anna`,
+    );
+    assert.equal(await response.text(), "old");
+    assert.equal(response.headers.get("proglog-withheld-count"), "2");
+  },
+);
+
+testWithAgent(
+  "a stream rejects a condition while messages are withheld",
+  async ({ cluster, client, producer }) => {
+    const url = `http://${cluster.address}`;
+    await (await fetch(`${url}/v1/stream/${log}`, { method: "PUT" })).text();
+    await producer.send(ORDERS, ["open"]);
+    const body = JSON.stringify({
+      name: log,
+      records: encodeRecords([{ value: new Uint8Array(1) }]).toBase64(),
+      token: "abcdefghijkl",
+      since: { logId: (await client.logs.describe(log)).id, offset: 1 },
+      expectNextOffset: 1,
+    });
+    const append = async () => {
+      const headers = { "content-type": "application/json" };
+      const response = await fetch(`${url}/proglog.v1.Logs/AppendToStream`, {
+        method: "POST",
+        headers,
+        body,
+      });
+      return await response.text();
+    };
+    assert.match(await append(), /"wrong_offset"/);
+    await producer.abort();
+    assert.match(await append(), /"appended"/);
+  },
+);
+
+testWithAgent(
+  "recoverPosition() fails while the last appended line is withheld",
+  async ({ client, producer }) => {
+    await producer.send(ORDERS, ["open"]);
+    const line = new TextEncoder().encode("line");
+    const { offset } = await client.produce(line, { log });
+    const target = { log, file: "app.log" };
+    const saved = {
+      target,
+      producerId: "7",
+      lastRecord: { offset, digest: hashValue(line) },
+    };
+    const position = {
+      state: { epoch: 0 },
+      findNewerStates: () => [saved],
+      restartFrom: (state) => position.state = state,
+    };
+    const recover = () =>
+      recoverPosition(client, { position, target, warn: () => {} });
+    await assert.rejects(recover(), /open transaction withholds/);
+    await producer.abort();
+    await recover();
+    assert.equal(position.state, saved);
   },
 );

@@ -57,7 +57,7 @@ export function inspectTopic(
   return {
     ...describeTopic(group, topic),
     ...sumPartitions(logs),
-    ...(withheldCount > 0 && { withheldCount }),
+    withheldCount,
     partitions: includePartitions
       ? logs.map((log, n) => describePartition(group, log, n))
       : [],

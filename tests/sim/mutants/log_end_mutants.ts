@@ -4,7 +4,7 @@ import type { Edit, Mutant, SeedKiller } from "./mutant.ts";
 const SEEDS: SeedKiller = {
   kind: "seeds",
   simulator: "node",
-  seedsMax: 200,
+  seedsMax: 400,
   workload: "counter",
 };
 

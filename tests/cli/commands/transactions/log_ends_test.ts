@@ -287,6 +287,7 @@ testWithAgent(
     const reset = "groups reset g --to earliest";
     assert.match(await run(`${reset} --dry-run`, 1), /open transaction/);
     assert.match(await run(reset, 1), /open transaction/);
+    assert.equal((await client.cursors.get({ log, cursor })).nextOffset, 1);
     assert.match(
       await run(`cursors reset ${cursor} --log orders --to 0`, 1),
       /open transaction/,

@@ -88,7 +88,14 @@ async function endRestore(
 ): Promise<Record<never, never>> {
   const { replica } = group;
   if (replica.restored.isInProgress) {
-    await executeCommand(replica, createFenceRequest());
+    const result = await replica.execute(createFenceRequest());
+    // The default log may have no room for the label. That is safe if no ID exists.
+    if (!result.ok && replica.transactions.isInUse) {
+      throw new ProglogError(
+        result.reason,
+        `Cannot fence the transactional IDs: remove a label from the log "default", and repeat the restore. ${result.message}`,
+      );
+    }
   }
   return await execute(group, { kind: "end", backup });
 }

@@ -9,7 +9,14 @@ import { Cluster } from "./support/cluster.ts";
 import { CREDITS, DEBITS, Ledger } from "./support/ledger.ts";
 import { readShellBlocks, runShell } from "./support/page_commands.ts";
 import { Workspace } from "./support/process.ts";
-import { destroyNodes, listFiles, PACKS, SEGMENTS } from "./support/storage.ts";
+import {
+  destroyNodes,
+  directoryArchive,
+  enableArchive,
+  listFiles,
+  PACKS,
+  SEGMENTS,
+} from "./support/storage.ts";
 
 const NODE = "node-1";
 const PADDING_COUNT = 25;
@@ -90,43 +97,47 @@ Deno.test("docs/runbook.md, Damage: a repair keeps a transaction open, and a tri
     await ledger.check({ mayLose: true });
   }));
 
-Deno.test("docs/runbook.md, Lost records: accept-loss fences the producers, unlike its dry run", () =>
-  Workspace.use(async (workspace) => {
-    const cluster = await Cluster.start(workspace, {
-      count: 1,
-      hasKafka: true,
-    });
-    await using ledger = await Ledger.start(cluster);
-    await cluster.run("storage", "pack");
-    for (const path of listFiles(cluster.dataDirectory(NODE), PACKS)) {
-      await rm(path);
-    }
-    await ledger.untilCommitted(3);
-    let finish = await ledger.open();
-    const verified = await workspace.run([
-      "storage",
-      "verify",
-      "--deep",
-      ...cluster.addresses,
-    ]);
-    assert.notEqual(verified.code, 0);
-    assert.match(
-      await cluster.run("storage", "accept-loss", "--dry-run"),
-      /fence/,
-    );
-    assert.equal(await finish(), true);
+for (const home of ["on disk", "in an archive"]) {
+  Deno.test(`docs/runbook.md, Lost records ${home}: accept-loss fences the producers, unlike its dry run`, () =>
+    Workspace.use(async (workspace) => {
+      const cluster = await Cluster.start(workspace, {
+        count: 1,
+        hasKafka: true,
+      });
+      const isArchived = home === "in an archive";
+      if (isArchived) await enableArchive(cluster, directoryArchive(workspace));
+      await using ledger = await Ledger.start(cluster);
+      await cluster.run("storage", "pack");
+      const packs = isArchived
+        ? listFiles(workspace.path("archive"), "*/packs/*")
+        : listFiles(cluster.dataDirectory(NODE), PACKS);
+      for (const path of packs) await rm(path);
+      await ledger.untilCommitted(3);
+      let finish = await ledger.open();
+      const findDamage = isArchived
+        ? ["storage", "verify", "--deep"]
+        : ["consume", "--log", DEBITS, "--consistency", "leader"];
+      const found = await workspace.run([...findDamage, ...cluster.addresses]);
+      assert.notEqual(found.code, 0);
+      assert.match(found.stdout + found.stderr, isArchived ? /debits/ : /pack/);
+      assert.match(
+        await cluster.run("storage", "accept-loss", "--dry-run"),
+        /debits[^]*fences/,
+      );
+      assert.equal(await finish(), true);
 
-    finish = await ledger.open();
-    const loss = JSON.parse(
-      await cluster.run("storage", "accept-loss", "--json"),
-    );
-    await assertFenced(ledger, finish);
-    const end = Math.max(...loss.lost.map(({ end_offset }) => end_offset));
-    for (const log of [DEBITS, CREDITS]) {
-      await cluster.run("trim", "--log", log, "--before", `${end}`);
-    }
-    await ledger.check({ mayLose: true });
-  }));
+      finish = await ledger.open();
+      const loss = JSON.parse(
+        await cluster.run("storage", "accept-loss", "--json"),
+      );
+      await assertFenced(ledger, finish);
+      const end = Math.max(...loss.lost.map(({ end_offset }) => end_offset));
+      for (const log of [DEBITS, CREDITS]) {
+        await cluster.run("trim", "--log", log, "--before", `${end}`);
+      }
+      await ledger.check({ mayLose: true });
+    }));
+}
 
 Deno.test("docs/runbook.md, Lost majority: a producer whose debit was lost cannot commit its credit", () =>
   Workspace.use(async (workspace) => {

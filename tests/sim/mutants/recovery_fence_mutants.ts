@@ -45,7 +45,7 @@ export const RECOVERY_FENCE_MUTANTS: readonly Mutant[] = [
     killers: [{
       kind: "test",
       file: "tests/e2e/runbook_recovery_test.ts",
-      filter: "Lost records",
+      filter: "Lost records on disk",
     }],
   },
   mutant("forced_election_fences_nothing", FENCE_TEST, {

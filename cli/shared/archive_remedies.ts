@@ -16,7 +16,7 @@ export const ARCHIVE_REMEDIES: Readonly<
   archive_held:
     "Run `proglog storage fork` on a copy, and wait until its packs have moved. If that cluster no longer exists, run `proglog storage claim` on this one",
   archive_full:
-    "Add space, or delete logs and lower `proglog storage set --archive-keep`. If that frees too little, run `proglog storage reset-backup`",
+    "Add space, or delete logs, lower `proglog storage set --archive-keep` and run `proglog storage pack`. If that frees too little, run `proglog storage reset-backup`",
 };
 
 /** Returns the remedy for a problem in a node's status, if this version knows it. */

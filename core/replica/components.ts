@@ -316,6 +316,7 @@ function addPackTaskLayer(
     reports,
     featureGate: lower.featureGate,
     commands: lower.commands,
+    manifests,
     catchUp: (signal) => readBarrier("linearizable", signal),
     onFailure,
   });

@@ -89,7 +89,7 @@ export class Replica {
   /** Enables the archive, and resolves conflicts with copies of the cluster. */
   readonly archiveOwnership: Pick<
     Ownership,
-    "enable" | "fork" | "claim" | "resetBackup"
+    "enable" | "fork" | "claim" | "resetBackup" | "changeAddress"
   >;
   readonly #options: ReplicaOptions;
   readonly #recovered: Recovered;
@@ -304,6 +304,10 @@ export class Replica {
   /** Checks the cluster's archive. See `ArchiveManager.verify`. */
   readonly verifyArchive: ArchiveManager["verify"] = (options) =>
     this.#parts.archive.verify(options);
+
+  /** Checks that a copy of the archive is complete. */
+  readonly verifyArchiveCopy: ArchiveManager["verifyCopy"] = (options) =>
+    this.#parts.archive.verifyCopy(options);
 
   /** Whether this node is the leader. */
   get isLeader(): boolean {

@@ -71,6 +71,24 @@ export class ReplicaStorage implements NodeStorage {
     return this.#replica.archiveOwnership.enable(address);
   }
 
+  changeAddress(
+    address: ArchiveAddress,
+    checkCopy: () => Promise<void>,
+  ): Promise<void> {
+    return this.#replica.archiveOwnership.changeAddress(address, checkCopy);
+  }
+
+  verifyCopy(
+    options: Parameters<NodeStorage["verifyCopy"]>[0],
+  ): Promise<ArchiveReport["problems"]> {
+    const { compression } = this.#archives.packOptions;
+    return this.#replica.verifyArchiveCopy({
+      ...options,
+      compression,
+      deep: false,
+    });
+  }
+
   probeConditionalWrites(store: ObjectStore): Promise<boolean> {
     return probeConditionalWrites(store, {
       prefix: this.prefix,

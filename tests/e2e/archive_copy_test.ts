@@ -70,7 +70,7 @@ Deno.test("a copy of a data directory stays out of the archive until an operator
 
     const moved = await startCopy("moved");
     assert.match(await runStorage(moved, "claim", "--dry-run"), /^would claim/);
-    assert.match(await runStorage(moved, "status"), /nothing can be restored/);
+    assert.match(await runStorage(moved, "status"), /^backup +stopped; /m);
     await runStorage(moved, "claim");
     await untilBackedUp(moved);
     await moved.run("health");

@@ -17,8 +17,8 @@ import {
 } from "../../options/options.ts";
 import { printEscaped, printJson, toPlainJson } from "../../terminal/output.ts";
 import { formatTable } from "../../text/table.ts";
-import { formatLocalSeconds } from "../../text/times.ts";
 import { listClockNotices } from "../monitor/clock_notices.ts";
+import { formatLocalSeconds, formatLocalTime } from "../../text/times.ts";
 import {
   type ClusterSnapshot,
   type NodeSnapshot,
@@ -130,24 +130,28 @@ export function formatHold(
 
 function formatBackup({ backup }: StorageStatus): string {
   if (backup === undefined) return "unknown without a leader";
-  if (backup.problem !== "" && backup.restorableToMs === 0n) {
-    return "nothing can be restored";
+  if (["archive_copy", "archive_foreign"].includes(backup.problem)) {
+    return "stopped; `proglog restore URL --dry-run` shows what the prefix can restore";
   }
   const lag = backup.pendingEntries === 0n
     ? "up to date"
     : `${formatDuration(Number(backup.lagMs))} behind`;
-  return `${lag}; ${formatRestorableRange(backup)}`;
+  const isUnchecked = backup.error !== "" && backup.problem === "" &&
+    backup.restorableToMs > 0n;
+  return `${lag}; ${formatRestorableRange(backup)}${
+    isUnchecked ? ", as of the last successful check" : ""
+  }`;
 }
 
-/** Formats the times to which an archive can restore its cluster. */
+/** Formats the restorable times exactly, so that `restore --to` accepts both. */
 export function formatRestorableRange(range: {
   readonly restorableFromMs: Milliseconds;
   readonly restorableToMs: Milliseconds;
 }): string {
-  if (!range.restorableToMs) return "nothing can be restored yet";
+  if (!range.restorableToMs) return "no restorable state is confirmed";
   return `it can restore ${
-    formatLocalSeconds(Number(range.restorableFromMs))
-  } to ${formatLocalSeconds(Number(range.restorableToMs))}`;
+    formatLocalTime(Number(range.restorableFromMs))
+  } to ${formatLocalTime(Number(range.restorableToMs))}`;
 }
 
 /** Formats the number and size of a cluster's packs. */

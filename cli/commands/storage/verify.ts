@@ -47,20 +47,26 @@ async function verify(
         ),
     })).finally(() => statusLine.clear());
   if (options.json) printJson(toPlainJson(report));
-  else for (const line of formatReport(report)) printEscaped(line);
+  else for (const line of formatReport(report, { deep })) printEscaped(line);
   if (report.problemCount > 0) throw new ExitError(EXIT.failed);
 }
 
-function formatReport(report: ArchiveReport): string[] {
+function formatReport(
+  report: ArchiveReport,
+  { deep }: { readonly deep: boolean },
+): string[] {
+  const verdict = deep
+    ? "the archive is intact"
+    : "no object is missing or truncated";
   const { problems, problemCount, packCount, tailCount } = report;
   return [
     ...problems.flatMap(formatProblem),
     ...formatOmitted(problemCount - problems.length, "problems"),
-    `checked ${
+    `${deep ? "checked" : "listed"} ${
       formatSize(report.sizeBytes)
     }; packs: ${packCount}, restore points: ${report.restorePointCount}, tail objects: ${tailCount}`,
     problemCount === 0
-      ? `the archive is intact; ${formatRestorableRange(report)}`
+      ? `${verdict}; ${formatRestorableRange(report)}`
       : `the archive has ${problemCount} ${
         problemCount === 1 ? "problem" : "problems"
       }`,

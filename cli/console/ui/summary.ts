@@ -97,7 +97,9 @@ function summarizeBackup(
   const lag = pendingEntries === "0"
     ? "up to date"
     : `${formatDuration(Number(lagMs))} behind`;
-  const text = restorableToMs === "0" ? "nothing can be restored yet" : lag;
+  const text = restorableToMs === "0"
+    ? "no restorable state is confirmed"
+    : lag;
   return { name: "Backup", text, isUrgent: error !== "" };
 }
 

@@ -2,8 +2,10 @@
  * Runs the continuous backup while this node is the leader of a cluster that has
  * an archive.
  */
+import { findCopyProblems } from "../../archive/copy_check.ts";
 import type {
   ArchiveCounters,
+  ArchiveProblem,
   ArchiveReport,
   ArchiveStatus,
   VerifyArchiveOptions,
@@ -27,6 +29,12 @@ export type ArchiveManagerParts =
     readonly ownership: Ownership;
     readonly reclaimer: Pick<SegmentReclaimer, "awaitBackup">;
   };
+
+/** The options of a check that the replica does not supply itself. */
+type CheckOptions = Omit<
+  VerifyArchiveOptions,
+  "clusterId" | "nowMs" | "getCurrent"
+>;
 
 /** The background tasks of a replica for the archive. */
 export class ArchiveManager {
@@ -90,30 +98,10 @@ export class ArchiveManager {
   }
 
   /** Checks that the archive is this cluster's, and has every object that it needs. */
-  async verify(
-    options: Omit<VerifyArchiveOptions, "clusterId" | "nowMs" | "getCurrent">,
-  ): Promise<ArchiveReport> {
-    const {
-      ownership,
-      storage,
-      manifests,
-      sections,
-      loop,
-      options: { clock },
-    } = this.#parts;
-    const { prefix } = storage;
+  async verify(options: CheckOptions): Promise<ArchiveReport> {
+    const { ownership, storage: { prefix } } = this.#parts;
     const denial = await ownership.findDenial();
-    const report = await verifyArchive({
-      ...options,
-      clusterId: prefix,
-      nowMs: clock.wallMs(),
-      getCurrent: () => ({
-        stored: manifests.stored,
-        starts: sections.logs,
-        isNewest: loop.isCurrentLeader &&
-          manifests.stored.manifest.name >= sections.storage.published.name,
-      }),
-    });
+    const report = await verifyArchive(this.#completeOptions(options));
     // No listing shows the damage inside a pack, and `acceptLoss` needs to know it.
     this.#parts.packs.reportDamage(
       report.problems.map(({ key }) => getObjectName(key)),
@@ -129,6 +117,28 @@ export class ArchiveManager {
       restorableIndex: 0,
       restorableFromMs: undefined,
       restorableToMs: undefined,
+    };
+  }
+
+  /** Resolves to the problems of a copy of the archive that the archive does not have. */
+  verifyCopy(options: CheckOptions): Promise<ArchiveProblem[]> {
+    const original = this.#parts.storage.getArchive();
+    return findCopyProblems(original, this.#completeOptions(options));
+  }
+
+  #completeOptions(options: CheckOptions): VerifyArchiveOptions {
+    const { storage, manifests, sections, loop, options: { clock } } =
+      this.#parts;
+    return {
+      ...options,
+      clusterId: storage.prefix,
+      nowMs: clock.wallMs(),
+      getCurrent: () => ({
+        stored: manifests.stored,
+        starts: sections.logs,
+        isNewest: loop.isCurrentLeader &&
+          manifests.stored.manifest.name >= sections.storage.published.name,
+      }),
     };
   }
 

@@ -23,6 +23,7 @@ import {
 } from "../../object_store.ts";
 import { notLeaderError, rejectedError, stoppingError } from "../errors.ts";
 import type { FeatureGate } from "../feature_gate.ts";
+import type { ManifestStore } from "../packs/manifest_store.ts";
 import type { StorageReports } from "../storage_reports.ts";
 import type { TaskCommands } from "../tasks/commands.ts";
 import { Claim, readOwner } from "./claim.ts";
@@ -38,6 +39,7 @@ import { ArchiveTerm, type ArchiveTermParts } from "./term.ts";
 /** The dependencies of `Ownership`. */
 export interface OwnershipParts extends ArchiveTermParts {
   readonly log: Log;
+  readonly manifests: Pick<ManifestStore, "stored">;
   readonly reports: StorageReports;
   readonly featureGate: FeatureGate;
   readonly commands: TaskCommands;
@@ -81,6 +83,8 @@ export class Ownership {
   #firstTerm = Infinity;
   /** The last term in which this process has led, or 0. */
   #ledTerm = 0;
+  /** The number of changes of the archive's address that are in progress. */
+  #addressChangeCount = 0;
   /** Resolves when the claims of earlier terms have no running operation. */
   #ending: Promise<unknown> = Promise.resolve();
 
@@ -213,6 +217,40 @@ export class Ownership {
       await createPrefix(store, storage.prefix).finally(() => store.close());
     }
     await this.#execute({ kind: "archive", address });
+  }
+
+  /**
+   * Replaces the address of the archive with that of a copy, if `checkCopy` resolves.
+   * No pack is published in the meantime, because the copy would lack it.
+   */
+  async changeAddress(
+    address: ArchiveAddress,
+    checkCopy: () => Promise<void>,
+  ): Promise<void> {
+    const { term } = this.#requireTerm();
+    const { sections, manifests } = this.#parts;
+    this.#addressChangeCount += 1;
+    try {
+      // This empty command is applied after any publication that is in flight.
+      await this.#execute({ kind: "configure", change: {} });
+      if (manifests.stored.manifest.name < sections.storage.published.name) {
+        throw new ProglogError(
+          "unavailable",
+          "Cannot check the new address: the leader has not installed the latest manifest yet",
+          { outcome: "not_done" },
+        );
+      }
+      await checkCopy();
+      term.check();
+      await this.enable(address);
+    } finally {
+      this.#addressChangeCount -= 1;
+    }
+  }
+
+  /** Whether `changeAddress` is running, so that no job may publish archived packs. */
+  get isChangingAddress(): boolean {
+    return this.#addressChangeCount > 0;
   }
 
   /**

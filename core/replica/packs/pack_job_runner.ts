@@ -55,7 +55,10 @@ export interface PackJobRunnerParts extends ManifestInstallerParts {
   readonly commands: TaskCommands;
   readonly manifestInstaller: ManifestInstaller;
   readonly backoff: PackJobBackoff;
-  readonly archive: { confirmOwnership(prefix: string): Promise<void> };
+  readonly archive: {
+    readonly isChangingAddress: boolean;
+    confirmOwnership(prefix: string): Promise<void>;
+  };
 }
 
 /** The work of one job. */
@@ -166,7 +169,7 @@ export class PackJobRunner {
       this.#names = new NameSequence(leadership.term, options.random);
     }
     const names = this.#names;
-    const { published } = sections.storage;
+    const { published, archive: address } = sections.storage;
     const { stored } = manifests;
     const base = stored.manifest.name === published.name ? stored : undefined;
     // A replacement of a local manifest is local too, even if there is an archive.
@@ -177,12 +180,15 @@ export class PackJobRunner {
       if (!this.isAble || leadership.term !== names.term) {
         throw notLeaderError(leadership.leaderId);
       }
+      const hasMoved = home !== storage.prefix ||
+        sections.storage.archive !== address ||
+        this.#parts.archive.isChangingAddress;
       const isOutdated = sections.storage.published.name !== published.name ||
-        (home !== LOCAL && home !== storage.prefix);
+        (home !== LOCAL && hasMoved);
       if (!isOutdated) return pauseTask();
       throw new ProglogError(
         "conflict",
-        "Cannot finish the job: the cluster's manifest or prefix has changed",
+        "Cannot finish the job: the cluster's manifest, prefix or archive address has changed",
       );
     };
     return { names, home, base, pause };

@@ -53,6 +53,15 @@ export interface NodeStorage {
   createEraseCommand(): Command;
   /** Makes an address that of the cluster's archive. It runs on the leader. */
   enable(address: ArchiveAddress): Promise<void>;
+  /** Replaces the address of the archive if `checkCopy` resolves. Packing waits for it. */
+  changeAddress(
+    address: ArchiveAddress,
+    checkCopy: () => Promise<void>,
+  ): Promise<void>;
+  /** Resolves to the problems of a copy of the archive that the archive does not have. */
+  verifyCopy(
+    options: Pick<VerifyArchiveOptions, "store" | "pause">,
+  ): Promise<ArchiveReport["problems"]>;
   /** Reports whether a store honours conditional writes. */
   probeConditionalWrites(store: ObjectStore): Promise<boolean>;
   /** Continues under a new prefix if another cluster may own this one. */

@@ -5,7 +5,10 @@
 import { FEATURES } from "../../../core/cluster/feature_levels.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG } from "../../../core/names.ts";
-import type { ArchiveAddress } from "../../../core/object_store.ts";
+import {
+  type ArchiveAddress,
+  isSameAddress,
+} from "../../../core/object_store.ts";
 import { LOCAL, manifestKey } from "../../../core/pack/names.ts";
 import * as api from "../../rpc/gen/proglog/v1/storage_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
@@ -40,13 +43,74 @@ export async function enableArchive(
   context: StorageContext,
   request: Plain<api.EnableArchiveRequest>,
 ): Promise<Fields<api.EnableArchiveResponse>> {
-  const checked = await checkArchive(context, request);
-  await context.storage.enable(checked.archive).catch(rethrowStoreError);
+  const { storage } = context;
+  const checked = await checkAccess(context, request);
+  const { archive, warnings } = checked;
+  const enabling = isNewAddress(storage, archive)
+    ? storage.changeAddress(archive, async () => {
+      warnings.push(...await checkCopy(context, archive));
+    })
+    : storage.enable(archive);
+  await enabling.catch(rethrowStoreError);
   return checked;
 }
 
-/** Probes an archive on all members without enabling it. It runs on the leader. */
+/** Runs the checks of `enableArchive`, and changes nothing. It runs on the leader. */
 export async function checkArchive(
+  context: StorageContext,
+  request: Plain<api.EnableArchiveRequest>,
+): Promise<Fields<api.EnableArchiveResponse>> {
+  const checked = await checkAccess(context, request);
+  const { archive, warnings } = checked;
+  if (isNewAddress(context.storage, archive)) {
+    warnings.push(
+      ...await checkCopy(context, archive).catch(rethrowStoreError),
+    );
+  }
+  return checked;
+}
+
+/** Reports whether an address would replace that of an existing archive. */
+function isNewAddress(
+  { state: { archive } }: NodeStorage,
+  address: ArchiveAddress,
+): boolean {
+  return archive !== undefined && !isSameAddress(archive, address);
+}
+
+/**
+ * Surveys a new address as a restore would, and rejects if it lacks objects. If all
+ * records are still on the nodes, it resolves to a warning instead.
+ */
+async function checkCopy(
+  context: StorageContext,
+  address: ArchiveAddress,
+): Promise<string[]> {
+  const { node, storage, call } = context;
+  const pause = async (): Promise<void> => {
+    await node.groupFor(ANY_LOG).timeSlicer.yieldIfDue();
+    call.signal.throwIfAborted();
+  };
+  const warnings: string[] = [];
+  await withArchive(context, address, async ({ store }) => {
+    const [first, ...others] = await storage.verifyCopy({ store, pause });
+    if (first === undefined) return;
+    const reason = first.message +
+      (others.length > 0 ? `, and ${others.length} more` : "");
+    if (storage.state.published.home !== LOCAL) {
+      throw probeError(
+        `Cannot enable the archive: the copy at this address is incomplete (${reason}); copy all objects to it first`,
+      );
+    }
+    warnings.push(
+      `The copy at this address is incomplete (${reason}), so earlier states may not be restorable`,
+    );
+  });
+  return warnings;
+}
+
+/** Probes an archive on all members. */
+async function checkAccess(
   context: StorageContext,
   request: Plain<api.EnableArchiveRequest>,
 ): Promise<{ archive: ArchiveAddress; nodes: string[]; warnings: string[] }> {
@@ -114,7 +178,7 @@ async function probeCluster(
       archive,
       (target) =>
         withProbe(target, async (probeId) => {
-          await checkSameObjects(context.storage, target);
+          await checkHasManifest(context.storage, target);
           isConditional = await context.storage.probeConditionalWrites(
             target.store,
           );
@@ -137,8 +201,8 @@ async function probeCluster(
   throw probeError(`Cannot enable the archive: ${problems.join("; ")}`);
 }
 
-/** Throws if a new endpoint leads to a store that lacks the cluster's objects. */
-async function checkSameObjects(
+/** Throws if a store lacks the published manifest, as an unmounted share does. */
+async function checkHasManifest(
   { state: { published } }: NodeStorage,
   { store }: ProbeTarget,
 ): Promise<void> {

@@ -97,7 +97,7 @@ Deno.test("summarizeCluster() reports the lag of the backup only if it can be re
   assert.equal(describe({ ...behind, restorableToMs: "1" }), "2 s behind");
   assert.equal(
     describe({ ...behind, restorableToMs: "0" }),
-    "nothing can be restored yet",
+    "no restorable state is confirmed",
   );
   assert.equal(
     describe({ pendingEntries: "0", restorableToMs: "1" }),

@@ -5,6 +5,14 @@ const OWNERSHIP: TestKiller = {
   kind: "test",
   file: "tests/core/archive/ownership_test.ts",
 };
+const EVIDENCE: TestKiller = {
+  kind: "test",
+  file: "tests/core/archive/ownership_evidence_test.ts",
+};
+const ADDRESS_CHANGE: TestKiller = {
+  kind: "test",
+  file: "tests/core/archive/address_change_test.ts",
+};
 const SIM: SeedKiller = {
   kind: "seeds",
   simulator: "replica",
@@ -147,5 +155,112 @@ export const OWNERSHIP_MUTANTS: readonly Mutant[] = [
       replace: "false",
     }],
     killers: [OWNERSHIP],
+  },
+  {
+    name: "suspicion_is_not_replicated",
+    edits: [{
+      file: "core/replica/archive/suspicion.ts",
+      find: "if (this.#isLocal && !this.#isReplicated) {",
+      replace: "if (false) {",
+    }],
+    killers: [EVIDENCE],
+  },
+  {
+    name: "new_member_of_a_copy_is_not_suspected",
+    edits: [{
+      file: "core/replica/archive/suspicion.ts",
+      find: "if (origin.isNew) origin.suspect(",
+      replace: "if (false) origin.suspect(",
+    }],
+    killers: [EVIDENCE],
+  },
+  {
+    name: "minority_vouches_for_a_moved_leader",
+    edits: [{
+      file: "core/replica/archive/suspicion.ts",
+      find: "unconfirmed.length < majority(voters.length)",
+      replace: "unconfirmed.length < voters.length",
+    }],
+    killers: [EVIDENCE],
+  },
+  {
+    name: "leader_does_not_vouch_for_a_moved_follower",
+    edits: [{
+      file: "core/replica/archive/suspicion.ts",
+      find: 'else if (report === "confirmed")',
+      replace: "else if (false)",
+    }],
+    killers: [EVIDENCE, SIM],
+  },
+  {
+    name: "clone_does_not_probe_for_the_owner",
+    edits: [{
+      file: "core/replica/archive/claim.ts",
+      find: "entry.term >= firstTerm ||",
+      replace: "true ||",
+    }],
+    killers: [EVIDENCE, SIM],
+  },
+  {
+    name: "sweep_relies_on_old_holds",
+    edits: [{
+      file: "core/replica/archive/sweeper.ts",
+      find: "      await claim.check();\n",
+      replace: "",
+    }, {
+      file: "core/replica/archive/sweeper.ts",
+      find: "          await claim.confirm();\n",
+      replace: "",
+    }],
+    killers: [EVIDENCE],
+  },
+  {
+    name: "clone_sweeps_a_full_store",
+    edits: [{
+      file: "core/replica/archive/sweeper.ts",
+      find: " && claim.isOwner",
+      replace: "",
+    }, {
+      file: "core/replica/archive/sweeper.ts",
+      find: "          await claim.confirm();\n",
+      replace: "",
+    }],
+    killers: [EVIDENCE],
+  },
+  {
+    name: "hold_never_grows",
+    edits: [{
+      file: "core/replica/archive/holds.ts",
+      find: " hold.bound >= bound &&",
+      replace: "",
+    }],
+    killers: [EVIDENCE],
+  },
+  {
+    name: "forced_claim_stays_forced",
+    edits: [{
+      file: "core/replica/archive/claim.ts",
+      find: "        this.#isForced = false;\n",
+      replace: "",
+    }],
+    killers: [EVIDENCE],
+  },
+  {
+    name: "incomplete_copy_of_the_archive_is_accepted",
+    edits: [{
+      file: "core/archive/copy_check.ts",
+      find: "!knownKeys.has(key)",
+      replace: "false",
+    }],
+    killers: [ADDRESS_CHANGE],
+  },
+  {
+    name: "job_publishes_during_a_change_of_address",
+    edits: [{
+      file: "core/replica/archive/ownership.ts",
+      find: "this.#addressChangeCount > 0",
+      replace: "false",
+    }],
+    killers: [ADDRESS_CHANGE],
   },
 ];

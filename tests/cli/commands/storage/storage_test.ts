@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { setTimeout } from "node:timers/promises";
 import { TestCluster } from "../../support/cluster.ts";
+import { proglog } from "../../support/proglog.ts";
 
 async function waitFor(condition: () => Promise<boolean>) {
   const deadlineMs = performance.now() + 60_000;
@@ -360,4 +361,32 @@ Deno.test("storage pack reports that the erasure continues if no agent returns",
   const { code, err } = await result;
   assert.equal(code, 1);
   assert.match(err, /Cannot complete the erasure, which continues/);
+});
+
+Deno.test("restore --to accepts both times that storage prints, and the second is the latest state", async () => {
+  await using cluster = await TestCluster.start();
+  await cluster.run(["storage", "set", "--backup-every", "100ms"]);
+  const url = `file://${await enableArchive(cluster)}`;
+  await cluster.create("orders", "a");
+  await waitFor(async () =>
+    (await getStorage(cluster)).backup?.pendingEntries === 0n
+  );
+  const { out } = await cluster.run(["storage", "status"]);
+  const [, from, to] = /it can restore (\S+) to (\S+)/.exec(out)!;
+  const findEntry = async (...args: string[]) => {
+    const { code, out, err } = await proglog([
+      "restore",
+      url,
+      "--dry-run",
+      ...args,
+    ]);
+    assert.equal(code, 0, err);
+    return /entry \d+/.exec(out)![0];
+  };
+  await findEntry("--to", from);
+  assert.equal(await findEntry("--to", to), await findEntry());
+  assert.match(
+    (await cluster.run(["storage", "verify"])).out,
+    /no object is missing or truncated/,
+  );
 });

@@ -5,6 +5,9 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { cpSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { listObjects } from "../../core/object_store.ts";
+import { openObjectStore } from "../../net/store/open.ts";
+import { MINIO, startMinio } from "../support/minio.ts";
 import { testWith, tmpfsMounts } from "../support/requirements.ts";
 import { Cluster } from "./support/cluster.ts";
 import { Ledger } from "./support/ledger.ts";
@@ -13,6 +16,7 @@ import { mountTmpfs, unmount } from "./support/small_disk.ts";
 import {
   directoryArchive,
   enableArchive,
+  minioArchive,
   runStorage,
   type TestArchive,
   untilBackedUp,
@@ -33,7 +37,11 @@ function readCommands(page: string, start: string): string[][] {
 }
 
 async function startCluster(workspace: Workspace, archive: TestArchive) {
-  const cluster = await Cluster.start(workspace, { count: 1, hasKafka: true });
+  const cluster = await Cluster.start(workspace, {
+    count: 1,
+    hasKafka: true,
+    env: () => archive.env,
+  });
   await enableArchive(cluster, archive);
   await runStorage(cluster, "set", "--backup-every", "100ms");
   return cluster;
@@ -154,5 +162,48 @@ testWith(
       await ledger.check();
       assert.match(await runStorage(cluster, "verify", "--deep"), /is intact/);
       await cluster.agent(NODE).stop("SIGTERM");
+    }),
+);
+
+testWith(
+  MINIO,
+  "Move an archive: another server is accepted once it has all objects",
+  () =>
+    Workspace.use(async (workspace) => {
+      await using oldServer = await startMinio();
+      await using newServer = await startMinio();
+      using stores = new DisposableStack();
+      const [from, to] = [oldServer, newServer].map((server) =>
+        stores.adopt(
+          openObjectStore(server.address("cluster"), {
+            getEnv: (name) => server.env[name],
+          }),
+          (store) => store.close(),
+        )
+      );
+      const cluster = await startCluster(workspace, minioArchive(oldServer));
+      await using ledger = await Ledger.start(cluster);
+      await runStorage(cluster, "pack");
+      const finishTransfer = await ledger.open();
+      await untilBackedUp(cluster);
+      const copyFolders = async (...folders: string[]) => {
+        for (const { key } of await Array.fromAsync(listObjects(from, ""))) {
+          if (folders.includes(key.split("/")[1])) {
+            await to.put(key, await from.get(key));
+          }
+        }
+      };
+      const moved = minioArchive(newServer);
+      await copyFolders("bases", "manifests", "receipts", "tail");
+      await assert.rejects(
+        enableArchive(cluster, moved),
+        /incomplete .*\/packs\//,
+      );
+      await copyFolders("packs");
+      await enableArchive(cluster, moved);
+      assert.ok(await finishTransfer());
+      await ledger.check();
+      await untilBackedUp(cluster);
+      assert.match(await runStorage(cluster, "verify", "--deep"), /is intact/);
     }),
 );

@@ -31,6 +31,8 @@ const FULL_CODES: readonly string[] = [
   "XMinioAdminBucketQuotaExceeded",
   "XMinioStorageFull",
 ];
+/** The message with which Garage reports an exhausted quota. Its code is AccessDenied. */
+const FULL_MESSAGE = /quota is reached/;
 const TOKEN_CODES: readonly string[] = [
   "ExpiredToken",
   "InvalidToken",
@@ -78,7 +80,8 @@ export function toFailure(
     findText(xml, "Region") ?? headers["x-amz-bucket-region"]?.toString(),
   );
   const dateMs = Date.parse(headers.date ?? "");
-  const isFull = status === 507 || FULL_CODES.includes(code);
+  const isFull = status === 507 || FULL_CODES.includes(code) ||
+    FULL_MESSAGE.test(findText(xml, "Message") ?? "");
   const [errorCode, reason] = isFull
     ? ["unavailable", "the store is full"] as const
     : explain({ status, code, region, dateMs }, request);

@@ -322,6 +322,8 @@ Deno.test("a clone that has dropped the head's entry does not take over after a 
     await cluster.openCopy("loser"),
     "archive_foreign",
   );
+  // A running owner would respond to the clone's probe.
+  await cluster.world.stop("a");
   cluster.bucket.unreachableFrom.add("copy");
   const copy = await dropHeadEntry(cluster, await cluster.openCopy("copy"));
   await cluster.untilProblem(copy, "archive_copy");

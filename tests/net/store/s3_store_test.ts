@@ -78,6 +78,15 @@ Deno.test("S3Store.get() names the cause of a failure and bounds its retries", a
     [respondError(412, "PreconditionFailed"), "already_exists", /exists/, 1],
     [respondError(507, "XMinioStorageFull"), "unavailable", /is full/, 1],
     [respondError(403, "QuotaExceeded"), "unavailable", /is full/, 1],
+    [
+      respond(
+        403,
+        "<Error><Code>AccessDenied</Code><Message>Bucket size quota is reached</Message></Error>",
+      ),
+      "unavailable",
+      /is full/,
+      1,
+    ],
     [respondError(404, "NoSuchKey"), "not_found", /does not exist/, 1],
     [respondError(404, "NoSuchBucket"), "invalid_argument", /bucket/, 1],
     [respond(404, "no route"), "unavailable", /not from an S3 API/, 1],

@@ -90,8 +90,11 @@ for (const when of ["while it runs", "before it starts"]) {
     if (when === "while it runs") await cluster.time.run(2 * AGE_MS);
     clock.aheadMs = -2 * DAY_MS;
     if (when === "before it starts") await restart();
-    await packAll(cluster);
-    // The next leader has no reason to doubt its clock.
+    const startMs = cluster.time.wallMs();
+    const { replica: { manifest, sections } } = await packAll(cluster);
+    // The correction is ignored for only a day, so a longer age depends on this time.
+    const { compaction } = manifest.logs.get(sections.logs.findId("log"));
+    assert.ok(compaction.tombstones[0].compactedAtMs >= startMs - 1_000);
     clock.aheadMs = 0;
     await append(["b", "2"]);
     await restart();

@@ -1,6 +1,7 @@
 /**
  * Secures the packs of a restore. It either holds them in the source archive, or
  * copies them to another archive and salvages the intact blocks of damaged ones.
+ * A recovery from a lost majority always holds them.
  */
 import { listRestorePoints } from "../archive/catalog.ts";
 import { copyPacks, type SkippedPacks } from "../archive/copy_packs.ts";
@@ -13,7 +14,7 @@ import {
 import type { RestoreReadOptions } from "../archive/restore_reader.ts";
 import { isCompacted } from "../cluster/compaction_settings.ts";
 import type { Logs } from "../cluster/logs.ts";
-import type { Clock } from "../env.ts";
+import type { Clock, Disk } from "../env.ts";
 import { isProglogError, ProglogError } from "../errors.ts";
 import { isStoreFull, type ObjectStore } from "../object_store.ts";
 import { PackBlockCache, type PackSource } from "../pack/block_cache.ts";
@@ -26,6 +27,8 @@ import { PackReader } from "../pack/pack_reader.ts";
 import { PackWriter } from "../pack/pack_writer.ts";
 import { NO_PAUSE } from "../pack/run.ts";
 import { type LostRange, salvagePacks, toLostRange } from "../pack/salvage.ts";
+import { groupZeroDirectory, type Survivor } from "./inspect.ts";
+import { loadManifest } from "./inspect_packs.ts";
 
 /** The options of a restore that concern its packs. */
 export interface RestoredPacksOptions
@@ -217,6 +220,20 @@ export class RestoredPacks {
       store: (pack, bytes) => destination!.put(packKey(pack), bytes),
     });
   }
+}
+
+/** Holds the packs of a recovered node for the cluster `holder`, and returns the missing ones. */
+export async function holdSurvivorPacks(
+  { disk, clock }: { readonly disk: Disk; readonly clock: Clock },
+  { directory, sections }: Pick<Survivor, "directory" | "sections">,
+  { store, holder }: { readonly store: ObjectStore; readonly holder: string },
+): Promise<Pack[]> {
+  const manifest = await loadManifest(disk, groupZeroDirectory(directory));
+  const packs = [...manifest?.packs.values() ?? []];
+  // The node may have yet to install the last published manifest.
+  const objects = [...packs, sections.storage.published];
+  await holdPacks(store, objects, { holder, nowMs: clock.wallMs() });
+  return await findMissingPacks(store, packs);
 }
 
 function sumSizes(packs: Iterable<Pack>): number {

@@ -40,6 +40,8 @@ const RUN_BY: Readonly<Record<string, readonly string[]>> = {
   "docs/runbook.md": [
     "compat/support/documented_upgrade.ts",
     "cli/commands/transactions/transactions_test.ts",
+    "compat/downgrade_test.ts",
+    "e2e/restore_procedure_test.ts",
     "e2e/runbook_test.ts",
     "e2e/forced_election_test.ts",
     "e2e/three_machines_test.ts",

@@ -16,16 +16,11 @@ import {
 } from "../../../core/node/force_new_cluster.ts";
 import {
   findMostUpToDate,
-  groupZeroDirectory,
   hasQuorum,
   inspectNode,
   type Survivor,
 } from "../../../core/node/inspect.ts";
-import {
-  findMissingPacks,
-  holdPacks,
-} from "../../../core/archive/restore_holds.ts";
-import { loadManifest } from "../../../core/node/inspect_packs.ts";
+import { holdSurvivorPacks } from "../../../core/node/restored_packs.ts";
 import { getEnv } from "../../../net/os/process.ts";
 import { openObjectStore } from "../../../net/store/open.ts";
 import type { StoreSettings } from "../../../net/store/types.ts";
@@ -117,28 +112,23 @@ async function recover(
  * resolves to a warning if that fails, because a recovery must not need the archive.
  */
 async function holdArchivedPacks(
-  { directory, sections: { storage } }: Survivor,
+  survivor: Survivor,
   { holder, settings }: {
     readonly holder: string;
     readonly settings: StoreSettings;
   },
 ): Promise<string | undefined> {
+  const { storage } = survivor.sections;
   if (storage.archive === undefined) return undefined;
   const store = openObjectStore(storage.archive, { ...settings, getEnv });
   try {
-    const manifest = await loadManifest(
-      createDisk(),
-      groupZeroDirectory(directory),
-    );
-    const packs = [...manifest?.packs.values() ?? []];
-    // The node may have yet to install the last published manifest.
-    await holdPacks(store, [...packs, storage.published], {
+    const env = { disk: createDisk(), clock: createClock() };
+    const { length } = await holdSurvivorPacks(env, survivor, {
+      store,
       holder,
-      nowMs: Date.now(),
     });
-    const { length } = await findMissingPacks(store, packs);
     if (length === 0) return undefined;
-    return `the archive lacks ${length} of this node's ${packs.length} packs; run \`proglog storage verify\` after the start, or restore from the archive instead`;
+    return `the archive lacks ${length} of this node's packs; run \`proglog storage verify\` after the start, or restore from the archive instead`;
   } catch (error) {
     if (!isProglogError(error)) throw error;
     return `the packs are not held (${error.message}); keep the old nodes stopped until the agent has started`;

@@ -69,15 +69,17 @@ export function backupOperations(
       { method: method.readState, isUnlimited: true },
       async (call, { featureLevel }, sink) => {
         const group = node.groupFor(authorizeAdmin(node, call));
-        await catchUp(group, call);
-        const { index, bytes } = encodeState(
-          group,
-          featureLevel || inferClientLevel(call),
-        );
-        const isNeeded = hasCompactedLogs(group);
+        // The heartbeat round of the barrier tells the leader of the lease.
+        let isNeeded = hasCompactedLogs(group);
         using _lease = group.replica.backupLeases.acquire(
           "first",
           () => isNeeded,
+        );
+        await catchUp(group, call);
+        isNeeded ||= hasCompactedLogs(group);
+        const { index, bytes } = encodeState(
+          group,
+          featureLevel || inferClientLevel(call),
         );
         await send(sink, {
           origin: { clusterId: node.clusterId, index, version },

@@ -1,6 +1,7 @@
 /** Tests that a restore holds its packs, or salvages them into another archive. */
 import assert from "node:assert/strict";
 import { offset } from "../../../core/ids.ts";
+import { holdSurvivorPacks } from "../../../core/node/restored_packs.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
 import { MemoryBucket } from "../../support/memory_store.ts";
 import { locate } from "../replica/packs/pack_world.ts";
@@ -27,6 +28,24 @@ Deno.test("restoreFromArchive() holds its packs until the new cluster has copied
   await time.until(() => !bucket.objects.has(key), 30_000);
   assert.deepEqual(await world.readValues(replica), cluster.values);
   assert.deepEqual(cluster.listPrefix().holds, []);
+});
+
+Deno.test("holdSurvivorPacks() keeps the old cluster from deleting a survivor's packs", async () => {
+  await using cluster = await createSource();
+  const { time, bucket } = cluster;
+  const source = await cluster.leader();
+  const { key, name } = locate(source, 0);
+  const env = { disk: source.disk.clone(), clock: time };
+  const survivor = { directory: "/data", sections: source.replica.sections };
+  const hold = () =>
+    time.settled(
+      holdSurvivorPacks(env, survivor, { store: bucket.open(), holder: "new" }),
+    );
+  assert.deepEqual(await hold(), []);
+  await time.settled(source.replica.trim(offset(60)));
+  await cluster.untilProblem(source, "archive_held");
+  bucket.objects.delete(key);
+  assert.deepEqual((await hold()).map(({ name }) => name), [name]);
 });
 
 for (const folder of ["bases", "packs"]) {

@@ -36,6 +36,7 @@ import { RAFT_MUTANTS } from "./raft_mutants.ts";
 import { REPAIR_MUTANTS } from "./repair_mutants.ts";
 import { REPLICA_MUTANTS } from "./replica_mutants.ts";
 import { RESTORE_MUTANTS } from "./restore_mutants.ts";
+import { RESTORED_DATA_MUTANTS } from "./restored_data_mutants.ts";
 import { SCOPE_MUTANTS } from "./scope_mutants.ts";
 import { TRANSACTION_TOOL_MUTANTS } from "./transaction_tool_mutants.ts";
 import { SECOND_ITEM_MUTANTS } from "./second_item_mutants.ts";
@@ -72,6 +73,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...MANY_LOGS_MUTANTS,
   ...DELETION_MUTANTS,
   ...RESTORE_MUTANTS,
+  ...RESTORED_DATA_MUTANTS,
   ...KEY_MUTANTS,
   ...ATOMIC_WRITE_MUTANTS,
   ...TOPIC_RECORD_MUTANTS,

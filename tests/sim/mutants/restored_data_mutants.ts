@@ -1,0 +1,79 @@
+/** Mutants of the guards that keep backups whole, and restored records in place. */
+import type { Mutant } from "./mutant.ts";
+
+const PACKS = "tests/core/archive/restored_packs_test.ts";
+const RETENTION = "tests/core/archive/restored_retention_test.ts";
+const COMMANDS = "tests/cli/commands/backup/retention_test.ts";
+const DELAY = "tests/core/replica/packs/compaction_delay_test.ts";
+const TRANSACTIONS = "tests/cli/commands/backup/transactions_test.ts";
+
+function mutant(
+  name: string,
+  file: string,
+  edit: Mutant["edits"][number],
+): Mutant {
+  return { name, edits: [edit], killers: [{ kind: "test", file }] };
+}
+
+export const RESTORED_DATA_MUTANTS: readonly Mutant[] = [
+  mutant("restore_holds_no_packs", PACKS, {
+    file: "core/node/restored_packs.ts",
+    find: "await holdPacks(store, packs.values(), hold);",
+    replace: "",
+  }),
+  mutant("recover_holds_no_packs", PACKS, {
+    file: "core/node/restored_packs.ts",
+    find: "holdPacks(store, objects,",
+    replace: "holdPacks(store, [],",
+  }),
+  mutant("restore_trusts_hold_after_sweep", PACKS, {
+    file: "core/node/restored_packs.ts",
+    find: "!points.some(({ key }) => key === point.key)",
+    replace: "false",
+  }),
+  mutant("restore_omits_whole_damaged_pack", PACKS, {
+    file: "core/archive/copy_packs.ts",
+    find: 'error.code === "not_found" ? missing : damaged',
+    replace: "missing",
+  }),
+  mutant("archive_restore_pauses_no_retention", RETENTION, {
+    file: "core/node/restore_from_archive.ts",
+    find: 'createPauseCommand("all", UNCHECKED),',
+    replace: "",
+  }),
+  mutant("retention_ignores_pause", RETENTION, {
+    file: "core/replica/retention.ts",
+    find: "if (isRetentionPaused(sections.logs, id)) return false;",
+    replace: "",
+  }),
+  mutant("file_restore_pauses_no_retention", COMMANDS, {
+    file: "cli/commands/backup/restore_backup.ts",
+    find: "canPauseRetention(await client.status())",
+    replace: "false",
+  }),
+  mutant("restored_stream_expires_at_once", COMMANDS, {
+    file: "net/service/logs/live_logs.ts",
+    find: "!isRetentionPaused(logs, id) &&",
+    replace: "",
+  }),
+  mutant("restore_writes_unchecked_selection", COMMANDS, {
+    file: "cli/commands/backup/restore.ts",
+    find: "findObstacles(context, requested)",
+    replace: "[]",
+  }),
+  mutant("compaction_ignores_backup_on_follower", DELAY, {
+    file: "core/replica/storage_reports.ts",
+    find: "packs?.isServingBackup",
+    replace: "false",
+  }),
+  mutant("backup_delays_compaction_without_bound", DELAY, {
+    file: "core/replica/packs/compaction_delay.ts",
+    find: "delayMs >= this.#getDelayMaxMs(task)",
+    replace: "false",
+  }),
+  mutant("old_backup_takes_half_a_transaction", TRANSACTIONS, {
+    file: "net/service/admin/backup_operations.ts",
+    find: "markOpenLogs(bytes, [...openIds])",
+    replace: "bytes",
+  }),
+];

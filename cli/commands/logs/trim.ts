@@ -173,7 +173,7 @@ async function trimAllServers(
   if (failedIds.length === 0) return;
   throw new ProglogError(
     "unavailable",
-    `Not trimmed on ${
+    `The trim is not confirmed on ${
       failedIds.join(", ")
     }: run the command again when they are reachable`,
   );

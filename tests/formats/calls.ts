@@ -1,5 +1,6 @@
 /** The requests and commands that an archive expects to have a result, and their check. */
 import assert from "node:assert/strict";
+import { KAFKA_ERROR } from "../../net/protocol/kafka/error_codes.ts";
 import { OFFSET_COMMIT } from "../../net/protocol/kafka/messages/offsets.ts";
 import {
   INIT_PRODUCER_ID,
@@ -70,6 +71,23 @@ export async function checkCalls(
       : assert.partialDeepStrictEqual;
     compare({ name, response: found }, { name, response });
   }
+}
+
+/**
+ * Returns a call with its result after a restore. Unlike version 0.6.0, which recorded
+ * the results, a restore fences every producer and gives its ID a new producer ID.
+ */
+export function withRecoveryFence(call: ExpectedCall): ExpectedCall {
+  if (!("kafka" in call)) return call;
+  if (call.kafka === "EndTxn") {
+    return {
+      ...call,
+      response: { errorCode: KAFKA_ERROR.INVALID_PRODUCER_EPOCH },
+    };
+  }
+  return call.kafka === "InitProducerId" && "producerId" in call.response!
+    ? { ...call, response: { errorCode: KAFKA_ERROR.NONE, producerEpoch: 1 } }
+    : call;
 }
 
 async function send(

@@ -30,7 +30,7 @@ import { type AgentProcess, Workspace } from "../e2e/support/process.ts";
 import { listFiles, PACKS } from "../e2e/support/storage.ts";
 import { LINUX, stepWith } from "../support/requirements.ts";
 import { Archive, type ArchiveCase, produce } from "./archive.ts";
-import { checkCalls } from "./calls.ts";
+import { checkCalls, withRecoveryFence } from "./calls.ts";
 import { checkContents, checkLogs, toCompacted } from "./contents.ts";
 import { checkFollowedFiles } from "./followed_files.ts";
 import { HttpApi } from "./http_api.ts";
@@ -181,7 +181,11 @@ async function checkCase(
     await checkQueues(api, client, expected);
   }
   if (final !== undefined) {
-    await checkCalls({ workspace, archive, agent }, final.calls);
+    const isRestored = expected.nodes.length === 0;
+    const calls = isRestored
+      ? final.calls?.map(withRecoveryFence)
+      : final.calls;
+    await checkCalls({ workspace, archive, agent }, calls);
     await checkLogs(client, final.logs);
   }
   if (featureLevel !== undefined) {

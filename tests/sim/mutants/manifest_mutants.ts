@@ -129,7 +129,7 @@ export const MANIFEST_MUTANTS: readonly Mutant[] = [
   ]),
   mutant("loss_is_recorded_below_its_feature_level", LOSS, [
     `${PACKS}/loss_acceptance.ts`,
-    "await commands.require(FEATURES.lostPacks);",
+    "await this.#parts.commands.require(FEATURES.lostPacks);",
     "",
   ]),
   mutant("node_installs_the_loss_of_records_that_it_can_read", LOSS, [

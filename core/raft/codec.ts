@@ -17,7 +17,9 @@
  *             erasedIndex u64 | flags u8 (1 installing, 2 on majority,
  *             4 archive failing, 8 archive ok, 16 has syncIndex,
  *             32 defers syncs, 64 has forced, 128 is a placeholder) |
- *             manifestName text | syncIndex u64 | forced
+ *             manifestName text | syncIndex u64 | forced | trailer
+ *   trailer   segmentBytes u64 | limitBytes u64 | ceilingBytes u64 |
+ *             origin u8 (0 none, 1 confirmed, 2 suspected) | serves a backup u8
  *   forced    see forced_elections_codec.ts
  *   voter     tag u8 (1) | flags u8 (1 doubtful, 2 can lead, 4 has forcedLast) |
  *             last | forcedLast, both like start
@@ -321,8 +323,8 @@ function writeStorageReport(
   writer.u64(pressure?.segmentBytes ?? 0);
   writer.u64(pressure?.limitBytes ?? 0);
   writer.u64(pressure?.ceilingBytes ?? 0);
-  if (origin ?? isServingBackup) writer.u8(ORIGINS.indexOf(origin));
-  if (isServingBackup) writer.u8(1);
+  writer.u8(ORIGINS.indexOf(origin));
+  writer.u8(isServingBackup ? 1 : 0);
 }
 
 /**

@@ -130,6 +130,10 @@ const TABLE: Record<string, readonly Row[]> = {
     ...whole("logs rename $T new", /proglog copy --topic/),
     code: 1,
   }],
+  "logs release": [{
+    ...whole("logs release $T", /released 1 paused log\nt\d+\/2: /),
+    before: "logs set $T/2 --label proglog.retention-pause=confirmed",
+  }],
   "logs delete": [
     { ...whole("logs delete $T", /--topic|topics delete/), code: 1 },
     whole("logs delete $T --topic", /deleted 3 records/),

@@ -12,7 +12,7 @@ import type { LogPoint } from "../ids.ts";
 import type { NodeId } from "./configuration.ts";
 import type { VoterReport } from "./messages.ts";
 import { majority } from "./quorum.ts";
-import { getVoters, type RaftState } from "./state.ts";
+import { getVoters, type LeaderlessState, type RaftState } from "./state.ts";
 
 /** The lifetime of a report, in election timeouts. It covers two campaigns. */
 const REPORT_ELECTION_TIMEOUTS = 4;
@@ -30,18 +30,6 @@ export interface BlockedElection {
   readonly doubtful: readonly NodeId[];
   /** The last entry that a forced election would keep. */
   readonly last: LogPoint;
-}
-
-/** The state of a node since it last knew a leader. */
-export interface LeaderlessState {
-  /** The latest report of each peer, and its time of arrival. */
-  readonly reports: Map<NodeId, VoterReport & { readonly atMs: number }>;
-  /** The latest report of this node, so that its status need not read the log. */
-  own: VoterReport;
-  /** The time since which the election has been blocked without interruption. */
-  blockedSinceMs?: number | undefined;
-  /** The authorization that an operator gave on this node, if any. */
-  authorization?: { readonly last: LogPoint; readonly untilMs: number };
 }
 
 /**

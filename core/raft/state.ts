@@ -9,7 +9,6 @@
 import { assert } from "../assert.ts";
 import type { Random } from "../env.ts";
 import { type LogIndex, logIndex, type LogPoint, type Term } from "../ids.ts";
-import type { LeaderlessState } from "./blocked_election.ts";
 import type { RaftConfig } from "./config.ts";
 import {
   type ConfigurationHistory,
@@ -17,7 +16,13 @@ import {
   type NodeId,
 } from "./configuration.ts";
 import type { EntryLog } from "./entry_log.ts";
-import type { Envelope, ForcedElection, Outgoing, Vote } from "./messages.ts";
+import type {
+  Envelope,
+  ForcedElection,
+  Outgoing,
+  Vote,
+  VoterReport,
+} from "./messages.ts";
 import type { Progress } from "./progress.ts";
 import type { LogIntegrity, RaftEvent, ReadState } from "./ready.ts";
 
@@ -100,6 +105,18 @@ export interface CatchUpThrottle {
    * waiting.
    */
   dueMs: number;
+}
+
+/** The state of a node since it last knew a leader. */
+export interface LeaderlessState {
+  /** The latest report of each peer, and its time of arrival. */
+  readonly reports: Map<NodeId, VoterReport & { readonly atMs: number }>;
+  /** The latest report of this node, so that its status need not read the log. */
+  own: VoterReport;
+  /** The time since which the election has been blocked without interruption. */
+  blockedSinceMs?: number | undefined;
+  /** The authorization that an operator gave on this node, if any. */
+  authorization?: { readonly last: LogPoint; readonly untilMs: number };
 }
 
 /** The current role and its state. */

@@ -203,6 +203,7 @@ Deno.test("applySettings() reads every agent option from the environment and fro
     "join-timeout": "1s",
     "bootstrap-expect": "3",
     "failed-reap": "1h",
+    "force-election-after": "10m",
     "feature-level-pin": "5",
     "rpc-port": "1",
     "join": "a:1",

@@ -1,5 +1,7 @@
 /** Follows the runbook's way below a feature level, beside a transactional application. */
 import assert from "node:assert/strict";
+import { createClient } from "../../net/client/mod.ts";
+import { certificateFiles } from "../support/agent_in_process.ts";
 import { Cluster } from "../e2e/support/cluster.ts";
 import { Ledger } from "../e2e/support/ledger.ts";
 import { runShell } from "../e2e/support/page_commands.ts";
@@ -22,16 +24,15 @@ testWithRelease(
         args: ["--bootstrap"],
       });
       await using ledger = await Ledger.start(cluster);
-      await cluster.run(
-        "work",
-        "debits",
-        "--queue",
-        "mail",
-        "--count",
-        "1",
-        "--exec",
-        "true",
-      );
+      await using client = createClient({
+        addrs: cluster.addresses.slice(1),
+        tls: certificateFiles(workspace.path("config"), "root-client"),
+      });
+      await client.queues.import({
+        options: { log: "debits", queue: "mail" },
+        finished: [],
+        failed: [],
+      });
       const finishTransfer = await ledger.open();
       const { code } = (await readCodeBlocks("docs/runbook.md")).find((
         { name },

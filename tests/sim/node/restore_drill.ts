@@ -179,7 +179,9 @@ export async function startSoleNode(
   const world = new NodeWorld({ ...options, machineCount: 1 }, trace);
   const [node] = world.nodes.values();
   world.isSafetyPhase = false;
-  await world.step(nowMs);
+  // The clock advances only to events, and must continue that of the original cluster.
+  world.events.after(nowMs, () => {});
+  while (await world.step(nowMs));
   world.archive.stopFaults();
   if (restored !== undefined) {
     for (const [key, bytes] of restored.bucket.objects) {

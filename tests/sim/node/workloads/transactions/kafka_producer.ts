@@ -71,6 +71,8 @@ export class TransactionalProducer {
   #identity = { producerId: -1n, producerEpoch: -1 };
   /** The request that issued the epoch, and the time at which it was first sent. */
   #initialization: { request?: FencingRequest; sentMs: number } = { sentMs: 0 };
+  /** The value of `#forcedCount` when the request that issued the epoch was sent. */
+  #initialForcedCount = 0;
   #transaction: Transaction | undefined;
 
   constructor(context: WorkloadContext, transactionalId: string) {
@@ -90,6 +92,7 @@ export class TransactionalProducer {
     const sentMs = machine.nowMs;
     const fields = { ...this.#claim, transactionTimeoutMs: this.timeoutMs };
     const send = async (connection: KafkaClient) => {
+      const forcedCount = this.#forcedCount;
       const request = model.transactions.beginFencing(this.#transactionalId);
       const response = await this.#session
         .send(connection, INIT_PRODUCER_ID, 4, fields);
@@ -99,6 +102,7 @@ export class TransactionalProducer {
       this.#identity = { producerId, producerEpoch };
       model.transactions.producers.push(this.#claim);
       this.#initialization = { request, sentMs };
+      this.#initialForcedCount = forcedCount;
       this.#nextSequences.clear();
       return response.errorCode;
     };
@@ -209,6 +213,11 @@ export class TransactionalProducer {
     this.#session.close();
   }
 
+  /** The number of the operator's commands to force an election. */
+  get #forcedCount(): number {
+    return this.#context.machine.world.coverage.get("force_election") ?? 0;
+  }
+
   get #claim() {
     return { transactionalId: this.#transactionalId, ...this.#identity };
   }
@@ -300,6 +309,7 @@ export class TransactionalProducer {
     const { request, sentMs } = this.#initialization;
     const ageMs = nowMs - (this.#transaction?.beganMs ?? nowMs);
     return ageMs >= CLOCK_RATE_MIN * this.timeoutMs ||
+      this.#forcedCount > this.#initialForcedCount ||
       model.transactions.fencingRequests.some((other) =>
         other !== request && other.transactionalId === this.#transactionalId &&
         other.respondedMs >= sentMs

@@ -255,6 +255,9 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
     // A node that is forced to bootstrap forms a separate cluster with its own
     // terms.
     if (this.startOverrides.get(node.name)?.bootstrap === true) return;
+    if (message.startsWith("elected with the votes of nodes")) {
+      this.countEvent("forced_election_won");
+    }
     switch (message) {
       case "closed a Kafka connection":
         if (!/limit of \w+ per second/.test(String(fields["reason"]))) return;

@@ -213,9 +213,9 @@ export class TransactionalProducer {
     this.#session.close();
   }
 
-  /** The number of the operator's commands to force an election. */
+  /** The number of forced elections. `ElectionOperator` checks that each had a cause. */
   get #forcedCount(): number {
-    return this.#context.machine.world.coverage.get("force_election") ?? 0;
+    return this.#context.machine.world.coverage.get("forced_election_won") ?? 0;
   }
 
   get #claim() {

@@ -41,7 +41,7 @@ export function createReport(
   { canLead }: Pick<VoterReport, "canLead">,
 ): VoterReport {
   const own = { ...describeLog(state), canLead };
-  state.leaderless ??= { reports: new Map(), own };
+  state.leaderless ??= { reports: new Map(), respondedAtMs: new Map(), own };
   state.leaderless.own = own;
   updateTimer(state, state.leaderless);
   const forcedLast = findOwnAuthorization(state);
@@ -56,6 +56,7 @@ export function recordReport(
 ): void {
   state.leaderless ??= {
     reports: new Map(),
+    respondedAtMs: new Map(),
     own: { ...describeLog(state), canLead: true },
   };
   const { reports } = state.leaderless;
@@ -66,6 +67,13 @@ export function recordReport(
   updateTimer(state, state.leaderless);
   reports.set(from, { ...report, atMs: state.nowMs });
   updateTimer(state, state.leaderless);
+}
+
+/** Records that a peer has responded, which proves that it receives messages. */
+export function recordResponse(state: RaftState, from: NodeId): void {
+  if (state.leaderless === undefined) return;
+  updateTimer(state, state.leaderless);
+  state.leaderless.respondedAtMs.set(from, state.nowMs);
 }
 
 /** Returns the blocked election, or undefined if this node knows of none. */
@@ -114,17 +122,19 @@ export function isForcedFor(state: RaftState, last: LogPoint): boolean {
   if (!isAtLeast(last, findBestCandidate(reports) ?? last)) return false;
   return [
     findOwnAuthorization(state),
-    ...[...reports.values()].map(({ forcedLast }) => forcedLast),
+    ...[...state.leaderless?.reports.values() ?? []].filter(({ atMs }) =>
+      isRecent(state, atMs)
+    ).map(({ forcedLast }) => forcedLast),
   ].some((forced) => forced !== undefined && isAtLeast(last, forced));
 }
 
 /** Returns the log that this node's operator or timer has authorized, if any. */
 function findOwnAuthorization(state: RaftState): LogPoint | undefined {
   const { authorization, blockedSinceMs } = state.leaderless ?? {};
-  if (blockedSinceMs === undefined) return undefined;
   if (authorization !== undefined && state.nowMs < authorization.untilMs) {
     return authorization.last;
   }
+  if (blockedSinceMs === undefined) return undefined;
   if (state.nowMs - blockedSinceMs < state.config.doubtMaxMs) return undefined;
   return findBlockedElection(state)?.last;
 }
@@ -134,12 +144,18 @@ function updateTimer(state: RaftState, leaderless: LeaderlessState): void {
   else leaderless.blockedSinceMs = undefined;
 }
 
-/** Returns the reports of this node and of the connected peers. */
+/**
+ * Returns the reports of this node and of the connected peers. A peer that sends
+ * requests but does not respond cannot vote. Only a node that campaigns can tell.
+ */
 function collectReports(state: RaftState): Map<NodeId, VoterReport> {
   if (state.leaderless === undefined) return new Map();
-  const peers = [...state.leaderless.reports]
-    .filter(([, { atMs }]) => isRecent(state, atMs));
-  return new Map([...peers, [state.id, state.leaderless.own]]);
+  const { reports, respondedAtMs, own } = state.leaderless;
+  const peers = [...reports].filter(([id, { atMs }]) =>
+    isRecent(state, atMs) &&
+    (!own.canLead || isRecent(state, respondedAtMs.get(id) ?? -Infinity))
+  );
+  return new Map([...peers, [state.id, own]]);
 }
 
 function describeLog(

@@ -4,7 +4,11 @@
  * and how to respond to vote requests. candidate.ts handles the responses.
  */
 import { term } from "../ids.ts";
-import { createReport, recordReport } from "./blocked_election.ts";
+import {
+  createReport,
+  recordReport,
+  recordResponse,
+} from "./blocked_election.ts";
 import { type NodeId, voterIds } from "./configuration.ts";
 import { getForcedElections, recordIfForced } from "./forced_elections.ts";
 import { startLeading } from "./leadership.ts";
@@ -247,12 +251,14 @@ export function handlePreVoteRequest(
   });
 }
 
-/** Records the report in a pre-vote response. */
+/** Records a pre-vote response and its report. */
 export function recordPreVoteResponse(
   state: RaftState,
   { from, term, report }: VoteResponse,
 ): void {
-  if (report === undefined || hasRecentLeaderContact(state)) return;
+  if (hasRecentLeaderContact(state)) return;
+  recordResponse(state, from);
+  if (report === undefined) return;
   recordReport(
     state,
     from,

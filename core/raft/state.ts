@@ -111,6 +111,8 @@ export interface CatchUpThrottle {
 export interface LeaderlessState {
   /** The latest report of each peer, and its time of arrival. */
   readonly reports: Map<NodeId, VoterReport & { readonly atMs: number }>;
+  /** The time at which each peer last responded to a pre-vote request. */
+  readonly respondedAtMs: Map<NodeId, number>;
   /** The latest report of this node, so that its status need not read the log. */
   own: VoterReport;
   /** The time since which the election has been blocked without interruption. */

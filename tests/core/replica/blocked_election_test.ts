@@ -99,6 +99,19 @@ Deno.test("forceElection() elects the connected node that has the record, or non
   }
 });
 
+for (const direction of ["to", "from"] as const) {
+  Deno.test(`a voter counts as absent if the messages ${direction} it are lost`, async () => {
+    const { world, intact, damaged, lagging } = await loseEntry();
+    world.filter = (message) => message[direction] !== intact.id;
+    await openAll(world, [intact, damaged, lagging]);
+    assert.deepEqual(damaged.replica.status().blockedElection?.absent, [
+      intact.id,
+    ]);
+    assert.notEqual(await force(world, damaged), intact);
+    await world.stopAll();
+  });
+}
+
 Deno.test("the timer starts when a majority is connected, and again after an interruption", async () => {
   const { world, intact, damaged, lagging } = await loseEntry(TIMER);
   await world.open(damaged.id);

@@ -9,6 +9,8 @@ import { voterIds } from "../../../core/raft/configuration.ts";
 import { Replica } from "../../../core/replica/replica.ts";
 import { GossipPart } from "../../../net/agent/gossip_part.ts";
 import { IdentityPart } from "../../../net/agent/identity_part.ts";
+import { ElectionOperator } from "../world/election_operator.ts";
+import { findEntries } from "../world/tail_damage.ts";
 import { Trace } from "../world/trace.ts";
 import { NodeWorld } from "./node_world.ts";
 import { drawOptions } from "./options.ts";
@@ -64,6 +66,32 @@ Deno.test("nodes that restart without seeds converge within ten seconds of each 
     await runUntil(world, world.events.nowMs + 10_000);
     assert.equal(findProblem(world), undefined);
   }
+});
+
+Deno.test("a cluster with a lost disk and a torn tail waits for an operator, and then replaces the node", async () => {
+  const world = new NodeWorld(
+    { ...NO_FAULTS, machineCount: 3 },
+    new Trace({ mode: "off" }),
+  );
+  const [hosts, nodes] = [[...world.hosts.values()], [...world.nodes.values()]];
+  for (const host of hosts) host.start();
+  await runUntil(world, 15_000);
+  for (const host of hosts) host.crash();
+  const [wiped, { disk }] = nodes;
+  const lostId = wiped.lastNodeId;
+  wiped.wipe();
+  const { path, to } = findEntries(disk).at(-1)!;
+  disk.put(
+    path,
+    Uint8Array.of(...disk.contentOf(path).subarray(0, to), 1, 2, 3),
+  );
+  for (const host of hosts) host.start();
+  await runUntil(world, 60_000);
+  assert(nodes.every(({ replica }) => !replica.isLeader));
+  new ElectionOperator(world, (id) => id !== lostId).start();
+  await runUntil(world, 90_000);
+  assert(world.coverage.has("dismiss_loss"));
+  assert.equal(findProblem(world), undefined);
 });
 
 /**

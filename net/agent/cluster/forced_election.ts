@@ -101,6 +101,7 @@ function planForcedElection(
       describeBlockedElection(members),
       `at risk: every record and change after entry ${members.lastIndex}, in any log; only ${absent} can tell how many there are`,
       "new records reuse their offsets, and a node that returns with them saves them for `proglog log discarded`",
+      "open Kafka transactions are aborted, and transactional producers are fenced",
     ],
   };
 }

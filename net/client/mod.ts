@@ -166,10 +166,12 @@ export type { Message, UnknownField, WireType } from "../rpc/protobuf.ts";
 export type { GetServersResponse, Server } from "../rpc/gen/log/v1/log_pb.ts";
 export { KeyOperation } from "../rpc/gen/proglog/v1/admin_pb.ts";
 export type {
+  BlockedElection,
   DamagedEntries,
   DiscardedEntries,
   Durations,
   Event,
+  EvictionBound,
   FailedCheck,
   FeatureLevel,
   GetEventsResponse,
@@ -182,6 +184,7 @@ export type {
   LogStatus,
   Member,
   MembersResponse,
+  PossibleLoss,
   RaftStatus,
   RaiseFeatureLevelResponse,
   RateSample,

@@ -173,7 +173,8 @@ for (const leaderPolicy of ["never", "always"] as const) {
     for (const id of cluster.ids) world.crash(id, { nextU32: () => 0 });
     cluster.ids = cluster.ids.filter((id) => id !== lost.id);
     for (const id of cluster.ids) await cluster.open(id);
-    await time.run(35_000);
+    await time.run(5_000);
+    await time.settled(world.node(cluster.ids[0]).replica.forceElection());
     await cluster.produce(6);
     const { replica } = await cluster.backUp();
     const values = await world.readValues(replica);

@@ -38,7 +38,12 @@ function lookUp(duringSearch) {
       recordsStart: 0,
     });
   };
-  const group = { guard, replica: sections, log: () => ({ id, findLatest }) };
+  const log = () => ({ id, findLatest, stableOffset: 8, endOffset: 8 });
+  const group = {
+    guard,
+    replica: Object.assign(sections, { logById: log }),
+    log,
+  };
   const call = { peer: {}, signal: new AbortController().signal };
   const request = { log: "users", key, consistency: "local" } as const;
   return getRecord(

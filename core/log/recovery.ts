@@ -147,11 +147,12 @@ async function recoverTail(
   try {
     scan.run();
     const { damage } = scan;
-    if (damage === undefined) throwIfTooShort(context, scan, provenIndex);
-    else {provenIndex = Math.max(
-        provenIndex,
-        findProofAfter(disk, segments, damage),
-      );}
+    if (damage === undefined) {
+      throwIfTooShort(context, scan, provenIndex);
+    } else {
+      const laterIndex = findProofAfter(disk, segments, damage);
+      provenIndex = Math.max(provenIndex, laterIndex);
+    }
     const error = damage && checkDamage(segments, damage, provenIndex);
     if (error === undefined) {
       return await finishRecovery(context, { segments, scan, sealedCount });

@@ -25,9 +25,10 @@ import {
   JUMP_ACCEPTED_AFTER_MS,
   sumJumps,
 } from "../cluster/trusted_time.ts";
-import { readWholeFile, replaceFileDurably } from "../disk/directories.ts";
+import { replaceFileDurably } from "../disk/directories.ts";
 import { isProglogError } from "../errors.ts";
 import { CLOCK_SKEW_MAX_MS } from "../log/time_search.ts";
+import { readFileTolerant } from "../log/tolerant_read.ts";
 import type { CompactionTimes } from "../pack/compaction/compactor.ts";
 import { MINUTE_MS } from "../timing/time.ts";
 import type { ReplicaLoop } from "./loop/replica_loop.ts";
@@ -236,7 +237,7 @@ export class ExpiryClock implements CompactionTimes {
 
   /** Returns the state in this node's file, or undefined if it is missing or damaged. */
   #readFile(): ClockState | undefined {
-    const bytes = readWholeFile(this.#parts.options.disk, this.#path);
+    const bytes = readFileTolerant(this.#parts.options.disk, this.#path);
     if (bytes === undefined) return undefined;
     try {
       const { state, crc } = decode(FILE, bytes, this.#path);

@@ -16,9 +16,10 @@ import {
 } from "../../bytes/bytes.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import type { ErasureRequest } from "../../cluster/storage_state.ts";
-import { readWholeFile, replaceFileDurably } from "../../disk/directories.ts";
+import { replaceFileDurably } from "../../disk/directories.ts";
 import { isProglogError } from "../../errors.ts";
 import type { Log } from "../../log/log.ts";
+import { readFileTolerant } from "../../log/tolerant_read.ts";
 import type { ReplicaOptions } from "../types.ts";
 
 const FILE_NAME = "first_deletion";
@@ -64,8 +65,9 @@ export class ErasureSchedule {
   async #loadOrSaveFirstDeletion(): Promise<number> {
     const { disk, directory, clock } = this.#parts.options;
     const path = `${directory}/${FILE_NAME}`;
-    const stored = readWholeFile(disk, path);
-    if (stored?.length === FILE_BYTES) {
+    const stored = readFileTolerant(disk, path);
+    // An unreadable sector reads as zeros.
+    if (stored?.length === FILE_BYTES && stored.some((byte) => byte !== 0)) {
       return readU64(byteWindow(stored).view, 0);
     }
     const nowMs = Math.floor(clock.wallMs());

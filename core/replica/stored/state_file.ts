@@ -313,7 +313,7 @@ function getLogIntegrity(
   if (!isUnsynced) return memory;
   if (cacheId === undefined) return "doubtful";
   const stored = new Uint8Array(CACHE_ID_BYTES);
-  file.readAt(stored, CACHE_ID_POSITION);
+  readTolerant(file, stored, CACHE_ID_POSITION);
   const isSameCache = encodeCacheId(cacheId).every((byte, at) =>
     byte === stored[at]
   );

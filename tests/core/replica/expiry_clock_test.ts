@@ -1,5 +1,6 @@
 /** Tests that a pending clock jump survives restarts, elections and new members. */
 import assert from "node:assert/strict";
+import { readWholeFile } from "../../../core/disk/directories.ts";
 import { DAY_MS, HOUR_MS, MINUTE_MS } from "../../../core/timing/time.ts";
 import {
   bootstrapMember,
@@ -186,4 +187,30 @@ Deno.test("a stream expires although one append was stamped in the future", asyn
   assert.equal(replica.sections.logs.findId("stream"), id);
   await cluster.skip(MINUTE_MS);
   assert.equal(replica.sections.logs.findId("stream"), undefined);
+});
+
+for (const name of ["clock", "first_deletion"]) {
+  Deno.test(`a node replaces an unreadable file "${name}"`, async () => {
+    await using cluster = await createCluster(["a"], 9);
+    const { world } = cluster;
+    await cluster.skip(31 * DAY_MS);
+    await world.stop("a");
+    const { disk } = world.node("a");
+    const path = `/data/default/${name}`;
+    disk.breakSector(path, 0);
+    await cluster.open("a");
+    await cluster.skip(HOUR_MS);
+    await cluster.append();
+    assert.ok(readWholeFile(disk, path)!.some((byte) => byte !== 0));
+  });
+}
+
+Deno.test("ExpiryClock treats the idle time before an election as a jump below level 10", async () => {
+  await using cluster = await createCluster(["a"], 9);
+  await cluster.skip(2 * DAY_MS);
+  await cluster.restart();
+  const { expiryClock } = await cluster.leader();
+  assert.equal(Math.round(expiryClock.pendingJump!.sizeMs / DAY_MS), 2);
+  await cluster.skip(DAY_MS);
+  assert.equal(expiryClock.pendingJump, undefined);
 });

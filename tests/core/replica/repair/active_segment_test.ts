@@ -1,6 +1,7 @@
 /** Tests damage in the active segment, and bad sectors in the files that a start reads. */
 import assert from "node:assert/strict";
 import { verifyLogFiles } from "../../../../core/log/verify.ts";
+import { StateFile } from "../../../../core/replica/stored/state_file.ts";
 import { flipEntry, locateEntries, LOG_DIRECTORY } from "../support/damage.ts";
 import { ReplicaWorld, type WorldNode } from "../support/replica_world.ts";
 
@@ -118,3 +119,19 @@ for (
     await checkRepaired(world, node);
   });
 }
+
+Deno.test("a member with unsynced entries starts as doubtful if its cache ID is unreadable", async () => {
+  const { world, node } = await createCluster(IDS, {
+    fsync: { kind: "never" },
+  });
+  world.kill(node.id);
+  const directory = "/data/default";
+  const { hardState } = StateFile.read(node.disk, directory)!;
+  node.disk.breakSector(`${directory}/state`, 2 * SECTOR_BYTES);
+  assert.deepEqual(StateFile.read(node.disk, directory)!.hardState, {
+    ...hardState,
+    memory: "doubtful",
+  });
+  await world.open(node.id);
+  await checkRepaired(world, node);
+});

@@ -403,3 +403,26 @@ testWithAgent(
     assert.equal(position.state, saved);
   },
 );
+
+testWithAgent(
+  "a stream accepts requests without a condition while messages are withheld",
+  async ({ cluster, producer }) => {
+    const send = async (method: string, name: string, body?: string) => {
+      const url = `http://${cluster.address}/v1/stream/${name}`;
+      const headers = { "content-type": "text/plain" };
+      const response = await fetch(url, { method, headers, body });
+      const text = await response.text();
+      assert.ok(response.ok, `${method} ${name}: ${text}`);
+      return text;
+    };
+    await send("PUT", "chat", "a");
+    await producer.send({ topic: "chat" }, ["b"]);
+    await send("PUT", "chat", "a");
+    await send("POST", "chat", "c");
+    await producer.send(ORDERS, ["x"]);
+    await send("PUT", log, "y");
+    assert.equal(await producer.commit(), 0);
+    assert.equal(await send("GET", "chat"), "abc");
+    assert.deepEqual(await cluster.values(log), ["x", "y"]);
+  },
+);

@@ -179,3 +179,25 @@ Deno.test("an erasure reports a log until its lag has passed", async () => {
   await checkLifetime(0);
   assert.equal(replica.packStatus.laggedLogCount, 0);
 });
+
+for (const packedCount of [0, 2, 3]) {
+  Deno.test(`retention passes a record from the future, with ${packedCount} of 3 records packed`, async () => {
+    const { cluster, clock } = await createNode(COMPACTION_LABELS.lagMs);
+    await using _ = cluster;
+    const { time, world } = cluster;
+    const { replica } = world.node("a");
+    const log = replica.log(
+      await time.settled(createLog(replica, "aged", { retentionMs: AGE_MS })),
+    );
+    for (const [n, aheadMs] of [0, 400 * DAY_MS, 0].entries()) {
+      clock.aheadMs = aheadMs;
+      const records = encodePairs([["a", "1"]]);
+      await time.settled(log.propose({ records, count: 1 }));
+      if (n + 1 === packedCount) await packAll(cluster);
+    }
+    await time.run(0.7 * AGE_MS);
+    assert.equal(log.lowestOffset, 0);
+    await time.run(0.6 * AGE_MS);
+    assert.equal(log.lowestOffset, 3);
+  });
+}

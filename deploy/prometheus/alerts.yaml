@@ -339,7 +339,7 @@ groups:
           severity: warning
         annotations:
           summary: "The clock of {{ $labels.instance }} is ahead of the trusted time"
-          description: "Unless the cluster was down for that long, correct the clock. Retention accepts the new time after a day."
+          description: "Unless the cluster was down or idle for that long, correct the clock. Retention accepts the new time after a day."
 
       - alert: ProglogProducersEvicted
         expr: increase(proglog_early_evictions_total{bound=~"producer_histories|transaction_producers"}[15m]) > 0

@@ -566,7 +566,7 @@ tests:
           - exp_labels: { job: proglog, instance: a, severity: warning }
             exp_annotations:
               summary: "The clock of a is ahead of the trusted time"
-              description: "Unless the cluster was down for that long, correct the clock. Retention accepts the new time after a day."
+              description: "Unless the cluster was down or idle for that long, correct the clock. Retention accepts the new time after a day."
       - alertname: ProglogProducersEvicted
         eval_time: 10m
         exp_alerts:

@@ -16,6 +16,6 @@ export function listClockNotices({ nodes }: ClusterSnapshot): string[] {
         formatDuration(Number(clockJumpRemainingMs))
       }, so correct the clock if it is wrong`
       : "Correct the clock if it is wrong";
-    return `${name}: its clock is ${jump} ahead of the trusted time, after a jump or an outage. ${advice}`;
+    return `${name}: its clock is ${jump} ahead of the trusted time, after a jump, an outage or an idle period. ${advice}`;
   });
 }

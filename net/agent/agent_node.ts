@@ -141,6 +141,7 @@ export class AgentNode implements Node, LeaderFinder {
       messageBytesMax: options.messageBytesMax,
       createsLogs: options.createsLogs,
       transactionTimeoutMaxMs: options.transactionTimeoutMaxMs,
+      warn: (message, fields) => host.logger.warn(message, fields),
       onLetterError: (failure) =>
         host.logger.warn("cannot write a dead letter", failure),
     });

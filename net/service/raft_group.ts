@@ -23,6 +23,7 @@ import type { GroupReplica, ServedLog } from "./replica.ts";
 import { LeaderTerm } from "./leader_term.ts";
 import { TopicGuard } from "./topic_guard.ts";
 import { TransactionCoordinator } from "./transactions/coordinator.ts";
+import type { FencedGroup } from "./transactions/recovery_fence.ts";
 import type { LetterErrorListener } from "./queues/dead_letter_writer.ts";
 
 /** The dependencies and settings of a `RaftGroup`. */
@@ -40,6 +41,8 @@ export interface RaftGroupOptions {
   readonly recordBytesMax?: number | undefined;
   /** Maximum size of a gRPC request. The default is no limit. */
   readonly messageBytesMax?: number | undefined;
+  /** Logs a warning for the operator. */
+  readonly warn?: FencedGroup["warn"];
   readonly onLetterError?: LetterErrorListener | undefined;
   /** Whether producing to a log that does not exist creates it. */
   readonly createsLogs?: boolean | undefined;
@@ -59,8 +62,9 @@ export class RaftGroup {
   readonly guard: Guard;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
-  /** Lets long scans yield to the event loop. */
   readonly random: Random;
+  readonly warn: RaftGroupOptions["warn"];
+  /** Lets long scans yield to the event loop. */
   readonly timeSlicer: TimeSlicer;
   /** Maximum size of a record, including its tag and length, unless its topic allows more. */
   readonly recordBytesMax: number;
@@ -89,6 +93,7 @@ export class RaftGroup {
     this.guard = new TopicGuard(options.guard, options.replica);
     this.clock = options.clock;
     this.random = options.random;
+    this.warn = options.warn;
     this.scheduler = options.scheduler;
     this.timeSlicer = new TimeSlicer(options);
     this.recordBytesMax = options.recordBytesMax ?? RECORD_BYTES_DEFAULT;

@@ -28,7 +28,7 @@ import {
   trimLog,
   trimPartitions,
 } from "./partition_offsets.ts";
-import { issueProducerId } from "./producer_ids.ts";
+import { issueProducerId } from "../../../core/cluster/producer_ids.ts";
 import { FetchHistory } from "./read_pass.ts";
 import { ScratchBuffer } from "./scratch_buffer.ts";
 import { WorkMeter } from "./work_meter.ts";

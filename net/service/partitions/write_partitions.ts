@@ -24,7 +24,7 @@ import {
   PartitionLookup,
   toFailure,
 } from "./partition_lookup.ts";
-import { getIssueTimeMs } from "./producer_ids.ts";
+import { getIssueTimeMs } from "../../../core/cluster/producer_ids.ts";
 import type { WorkMeter } from "./work_meter.ts";
 import type { AddressedBatch, WriteLane } from "./write_lane.ts";
 import type { WriteWindow } from "./write_window.ts";

@@ -14,16 +14,18 @@ import {
 } from "../../../core/cluster/transactions/commands.ts";
 import {
   createFenceCompletion,
+  createFenceRequest,
   readFence,
 } from "../../../core/cluster/transactions/fence_label.ts";
 import type { Transaction } from "../../../core/cluster/transactions/types.ts";
 import type { Clock, Random } from "../../../core/env.ts";
+import { ProglogError } from "../../../core/errors.ts";
 import { HOUR_MS, MINUTE_MS, SECOND_MS } from "../../../core/timing/time.ts";
 import type { LeaderTerm } from "../leader_term.ts";
 import {
   getIssueTimeMs,
   issueProducerIdAt,
-} from "../partitions/producer_ids.ts";
+} from "../../../core/cluster/producer_ids.ts";
 import {
   checkStateComplete,
   executeCommand,
@@ -42,6 +44,10 @@ export interface FencedGroup {
   readonly leaderTerm: LeaderTerm;
   readonly clock: Clock;
   readonly random: Random;
+  /** Logs a warning for the operator. */
+  readonly warn?:
+    | ((message: string, fields?: Record<string, string | number>) => void)
+    | undefined;
 }
 
 /** The recovery fence of a Raft group. */
@@ -49,6 +55,8 @@ export class RecoveryFence {
   readonly #group: FencedGroup;
   readonly #batches: BatchTracker;
   #running: Promise<void> | undefined;
+  /** The last term in which the lack of a free label was logged. */
+  #blockedTerm: AbortSignal | undefined;
 
   /** Creates the fence. `batches` must track every transactional batch. */
   constructor(group: FencedGroup, batches: BatchTracker) {
@@ -98,23 +106,64 @@ export class RecoveryFence {
     checkStateComplete(this.#group);
     if (!this.isDue) return;
     const forcedTerm = replica.forcedElectionTerm;
+    const cause = readFence(replica.logs) === "requested"
+      ? "restore, recover, fork or accepted loss"
+      : "forced election";
+    await this.#abortAll(term);
+    await this.#reserveLabel(term);
     const evicted = await this.#evictAll(term);
     const issuedBeforeMs = chooseFenceTimeMs(evicted, clock.wallMs());
-    await this.#recreate(term, evicted, issuedBeforeMs);
+    await this.#recreate(term, [...evicted], issuedBeforeMs);
     term.throwIfAborted();
     await executeCommand(
       replica,
       createFenceCompletion({ forcedTerm, issuedBeforeMs }),
     );
+    if (evicted.length === 0) return;
+    this.#group.warn?.(
+      "fenced all transactional IDs, because acknowledged writes may have been lost; restart their producers",
+      { cause, ids: evicted.length },
+    );
   }
 
-  /** Aborts the open transactions, evicts all IDs, and returns them. */
-  async #evictAll(term: AbortSignal): Promise<Transaction[]> {
-    const { transactions } = this.#group.replica;
-    if (!transactions.isInUse) return [];
+  /** Aborts the open transactions, including their batches in flight. */
+  async #abortAll(term: AbortSignal): Promise<void> {
+    if (!this.#group.replica.transactions.isInUse) return;
     // A batch that followed the eviction of its producer would be visible.
     await this.#batches.drained;
     await this.#execute(term, { kind: "abort_all" });
+  }
+
+  /**
+   * Writes the current state to the label, so that the completion can be recorded.
+   * Rejects with `overloaded`, which clients retry, if the label does not fit.
+   */
+  async #reserveLabel(term: AbortSignal): Promise<void> {
+    const { replica } = this.#group;
+    term.throwIfAborted();
+    const fence = readFence(replica.logs);
+    const result = await replica.execute(
+      fence === "requested"
+        ? createFenceRequest()
+        : createFenceCompletion(fence),
+    );
+    if (result.ok) return;
+    const remedy = 'remove a label from the log "default"';
+    if (this.#blockedTerm !== term) {
+      this.#group.warn?.(`cannot admit transactional producers: ${remedy}`, {
+        reason: result.message,
+      });
+    }
+    this.#blockedTerm = term;
+    throw new ProglogError(
+      "overloaded",
+      `Cannot fence the transactional IDs: ${remedy}. ${result.message}`,
+    );
+  }
+
+  /** Evicts all IDs, and returns them. No transaction may be open. */
+  async #evictAll(term: AbortSignal): Promise<Transaction[]> {
+    const { transactions } = this.#group.replica;
     const evicted = [...transactions.all];
     while (transactions.hasIdleIds(Infinity)) {
       const idleBeforeMs = Number.MAX_SAFE_INTEGER;

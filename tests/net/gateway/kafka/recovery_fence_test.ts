@@ -1,6 +1,8 @@
 /** Tests that every transactional producer is fenced when history may have been lost. */
 import assert from "node:assert/strict";
+import { createLabelCommand } from "../../../../core/cluster/feature_state.ts";
 import { createFenceRequest } from "../../../../core/cluster/transactions/fence_label.ts";
+import { LOG_LABELS_MAX } from "../../../../core/limits.ts";
 import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
 import { INIT_PRODUCER_ID } from "../../../../net/protocol/kafka/messages/records.ts";
 import { TransactionExpiry } from "../../../../net/service/transactions/expiry.ts";
@@ -97,7 +99,7 @@ testBroker("RecoveryFence aborts a batch that is in flight", async (broker) => {
   assert.deepEqual(await read(broker), ["2 new"]);
 });
 
-for (const commandCount of [1, 2, 3]) {
+for (const commandCount of [1, 2, 3, 4]) {
   testBroker(
     `RecoveryFence is repeated by the next leader after ${commandCount} of its commands`,
     async (broker) => {
@@ -173,5 +175,39 @@ testBroker(
     broker.group.random = { nextU32: () => numbers.shift() };
     await broker.settled(broker.group.transactions.recoveryFence.run());
     assert.equal(broker.node.replica.sections.transactions.size, 2);
+  },
+);
+
+testBroker(
+  "RecoveryFence waits for a free label before it replaces any ID, and logs both steps once",
+  async (broker) => {
+    const { group, world, node: { replica } } = broker;
+    const setLabel = (n: number, value: string) =>
+      broker.settled(replica.execute(createLabelCommand(`label${n}`, value)));
+    const producer = await open(broker);
+    for (let n = 0; n < LOG_LABELS_MAX; n++) await setLabel(n, "x");
+    const warnings: unknown[][] = [];
+    group.warn = (...args) => warnings.push(args);
+    Object.defineProperty(group.replica, "forcedElectionTerm", { value: 1 });
+    const expiry = new TransactionExpiry(group, assert.ifError);
+    await world.time.run(1_500);
+    assert.equal(replica.sections.transactions.open.size, 0);
+    await world.time.run(3_000);
+    assert.equal(
+      replica.sections.transactions.get("t")?.producerId,
+      producer.identity.producerId,
+    );
+    assert.equal(
+      await new TransactionalProducer(broker).init(),
+      KAFKA_ERROR.COORDINATOR_LOAD_IN_PROGRESS,
+    );
+    await setLabel(0, "");
+    await world.time.run(3_000);
+    expiry.stop();
+    await producer.assertFenced();
+    await commit(broker, {});
+    assert.equal(warnings.length, 2);
+    assert.match(warnings[0][0], /remove a label from the log "default"/);
+    assert.deepEqual(warnings[1][1], { cause: "forced election", ids: 1 });
   },
 );

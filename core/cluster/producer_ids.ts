@@ -5,8 +5,8 @@
  * 0 (1 bit) | second of issue (32 bits) | random (31 bits)
  * ```
  */
-import type { Clock, Random } from "../../../core/env.ts";
-import { SECOND_MS } from "../../../core/timing/time.ts";
+import type { Clock, Random } from "../env.ts";
+import { SECOND_MS } from "../timing/time.ts";
 
 const RANDOM_BITS = 31n;
 

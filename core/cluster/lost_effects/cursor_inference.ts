@@ -107,7 +107,7 @@ export class CursorInference {
     const { logId, name, epoch } = lease;
     const index = logIndex(epoch - sections.restored.restoredEpochMax);
     yield {
-      subject: describe(sections, lease),
+      subject: describeCursor(sections, lease),
       apply: ({ queues, logs }) => {
         const offset = logs.startOffset(logId) ?? 0;
         const open = {
@@ -160,7 +160,7 @@ function* inferSuccess(
   for (const job of write.jobs) {
     if (sections.queues.get(job)?.finished.has(job.offset) ?? true) continue;
     yield {
-      subject: describe(sections, job),
+      subject: describeCursor(sections, job),
       apply: ({ queues }) => {
         if (queues.get(job) !== undefined) queues.completeJob(job, entry);
       },
@@ -174,12 +174,16 @@ function changeCursor(
   fields: Partial<CursorState>,
 ): Correction {
   return {
-    subject: describe(sections, cursor),
+    subject: describeCursor(sections, cursor),
     apply: ({ cursors }) => cursors.overwrite(cursor, fields),
   };
 }
 
-function describe({ logs }: Sections, { logId, name }: CursorRef): string {
+/** Returns the name of a cursor for a message. */
+export function describeCursor(
+  { logs }: Sections,
+  { logId, name }: CursorRef,
+): string {
   return `the cursor "${name}" of the log "${logs.name(logId) ?? logId}"`;
 }
 

@@ -9,6 +9,7 @@ import { PUBLISHER_ID } from "../atomic_writes/commands.ts";
 import type { CommittedEntry } from "../replicated_state.ts";
 import type { Sections } from "../sections.ts";
 import { tryDecodeTransactionCommand } from "../transactions/commands.ts";
+import type { Transaction } from "../transactions/types.ts";
 
 /** A change that restores an effect of lost entries. */
 export interface Correction {
@@ -32,6 +33,7 @@ export class Evidence {
   /** A bitmap of the entries whose atomic writes were published. */
   readonly #published: Uint8Array;
   readonly #owners = new Map<string, string>();
+  readonly #ids = new Map<bigint, string>();
   #lastPublishedIndex = 0;
 
   /** Creates an empty instance for the entries from `from` to `to`. */
@@ -59,13 +61,24 @@ export class Evidence {
     }
   }
 
+  /** Adds a transactional ID that the node had applied before the entries were damaged. */
+  addApplied({ id, owner, producerId }: Transaction): void {
+    this.#ids.set(producerId, id);
+    this.#owners.set(id, owner);
+  }
+
+  /** Returns the applied transactional ID that has a producer ID, if any. */
+  findId(producerId: bigint): string | undefined {
+    return this.#ids.get(producerId);
+  }
+
   /** Reports whether the atomic write of an entry was published, and so had succeeded. */
   isPublished(index: number): boolean {
     const bit = index - this.#firstIndex;
     return ((this.#published[bit >>> 3] ?? 0) & 1 << (bit & 7)) !== 0;
   }
 
-  /** Returns the owner of a transactional ID, if an `init` command names it. */
+  /** Returns the owner of a transactional ID, if it is known. */
   findOwner(id: string): string | undefined {
     return this.#owners.get(id);
   }

@@ -48,8 +48,10 @@ export class TransactionInference {
     const { logId, marks, isCarried } = entry;
     if (isCarried || sections.logs.name(logId) === undefined) return;
     for (const mark of marks) {
-      const id = sections.transactions.findByProducer(mark.producerId)?.id;
+      const id = sections.transactions.findByProducer(mark.producerId)?.id ??
+        this.#evidence.findId(mark.producerId);
       if (id === undefined || this.#confirmed.has(id)) continue;
+      yield* this.#inferProducerId(sections, id, mark.producerId);
       yield* inferEpoch(sections, id, mark);
       yield* this.#inferOpen(sections, { ...mark, id, logId }, entry);
     }

@@ -10,7 +10,11 @@
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import type { CursorState } from "../../cluster/cursors.ts";
 import { FEATURES } from "../../cluster/feature_levels.ts";
-import { CursorInference } from "../../cluster/lost_effects/cursor_inference.ts";
+import {
+  CursorInference,
+  describeCursor,
+} from "../../cluster/lost_effects/cursor_inference.ts";
+import { DoubtfulRecords } from "../../cluster/lost_effects/doubtful_records.ts";
 import {
   type Correction,
   Evidence,
@@ -33,8 +37,8 @@ import { Replay, type ReplayObserver, scanEntries } from "./replay.ts";
  * epoch, a log and an opening index in turn, and the last replay confirms them.
  */
 const PASSES_MAX = 6;
-/** Maximum number of subjects that an error names. */
-const NAMED_SUBJECTS_MAX = 5;
+/** Maximum number of subjects that a message names. */
+const NAMED_SUBJECTS_MAX = 20;
 
 /** The dependencies of a `LossCorrector`. */
 export interface LossCorrectorParts {
@@ -47,6 +51,8 @@ export interface LossCorrectorParts {
 
 /** The correction of one advance of the base. It observes the replay up to that base. */
 export class LossCorrector implements ReplayObserver {
+  /** The warnings about what no intact entry shows. They are final after `correct`. */
+  readonly warnings: string[] = [];
   readonly #parts: LossCorrectorParts;
   readonly #range: { readonly from: LogIndex; readonly to: LogIndex };
   readonly #evidence: Evidence;
@@ -54,6 +60,10 @@ export class LossCorrector implements ReplayObserver {
   readonly #appliedCursors: readonly CursorState[];
   #inferences: (TransactionInference | CursorInference)[] = [];
   #needsFence = false;
+  /** The append times around the lost entries. */
+  readonly #period = { fromMs: 0, toMs: Infinity };
+  /** The cursors at the last damage that may have held a command. */
+  #cursorsAtLoss: readonly CursorState[] | undefined;
 
   /** Reads the evidence in the applied entries from the first damaged one on. */
   static async create(
@@ -77,6 +87,8 @@ export class LossCorrector implements ReplayObserver {
     this.#appliedCursors = sections.isSuspended
       ? []
       : [...sections.cursors.values()];
+    if (sections.isSuspended) return;
+    for (const id of sections.transactions.all) this.#evidence.addApplied(id);
   }
 
   /** Whether the loss may affect a Kafka transaction. It is final after `correct`. */
@@ -93,6 +105,10 @@ export class LossCorrector implements ReplayObserver {
     ];
     this.#needsFence ||= (range.mayHoldCommand ?? true) ||
       transactions.open.size > 0;
+    if (range.mayHoldCommand ?? true) {
+      this.#cursorsAtLoss = [...sections.cursors.values()];
+      this.#period.toMs = Infinity;
+    }
     const ends = this.#parts.log.findEndOffsets(range);
     for (const logId of atomicWrites.listLogs()) {
       // Parts precede all other records, so the lost records were their publication.
@@ -103,9 +119,16 @@ export class LossCorrector implements ReplayObserver {
   }
 
   beforeEntry(sections: Sections, entry: CommittedEntry): void {
+    this.#updatePeriod(entry);
     for (const inference of this.#inferences) {
       for (const { apply } of inference.infer(sections, entry)) apply(sections);
     }
+  }
+
+  #updatePeriod({ appendTimeMs }: CommittedEntry): void {
+    if (appendTimeMs === 0) return;
+    if (this.#cursorsAtLoss === undefined) this.#period.fromMs = appendTimeMs;
+    else if (this.#period.toMs === Infinity) this.#period.toMs = appendTimeMs;
   }
 
   /**
@@ -114,8 +137,13 @@ export class LossCorrector implements ReplayObserver {
    */
   async correct(base: Replay): Promise<void> {
     for (let pass = 1;; pass++) {
-      const { replay, corrections } = await this.#replayRest(base);
-      if (corrections.length === 0) return this.#finish(base.sections, replay);
+      const doubtful = new DoubtfulRecords(this.#period);
+      const { replay, corrections } = await this.#replayRest(base, doubtful);
+      if (corrections.length === 0) {
+        this.#finish(base.sections, replay);
+        this.#checkRecords(doubtful);
+        return this.#checkCursors(base.sections, replay.sections);
+      }
       if (pass === PASSES_MAX) throw uncorrectableError(corrections);
       for (const { apply, applyAtStart = apply } of corrections) {
         applyAtStart(base.sections);
@@ -126,6 +154,7 @@ export class LossCorrector implements ReplayObserver {
   /** Replays the entries after the base, and returns the first correction of each subject. */
   async #replayRest(
     { sections, lastReplayed }: Replay,
+    doubtful: DoubtfulRecords,
   ): Promise<{ replay: Replay; corrections: IndexedCorrection[] }> {
     const inferences = this.#inferences.map((inference) => inference.fork());
     const corrections = new Map<string, IndexedCorrection>();
@@ -148,6 +177,9 @@ export class LossCorrector implements ReplayObserver {
             });
           }
         }
+        if (this.#cursorsAtLoss === undefined) return;
+        this.#updatePeriod(entry);
+        doubtful.add(sections, entry);
       },
     };
     await replay.advanceGradually(this.#parts, this.#range.to);
@@ -195,6 +227,44 @@ export class LossCorrector implements ReplayObserver {
       end.features.level >= FEATURES.transactions.level;
     if (this.#needsFence) requestFence(base.logs);
   }
+
+  /** Throws if an expired transaction would be visible, and warns of other doubtful records. */
+  #checkRecords(doubtful: DoubtfulRecords): void {
+    if (!this.#needsFence) return;
+    const { logs } = this.#parts.sections;
+    const expired = doubtful.listExpired(logs);
+    if (expired.length > 0) throw uncorrectableError(expired);
+    this.#warn(
+      "records may be uncommitted, because the commands of their producers may be lost",
+      doubtful.list(logs).map(({ subject }) => subject),
+    );
+  }
+
+  /** Warns of the cursors that have input from before the base, and no later commit. */
+  #checkCursors(base: Sections, end: Sections): void {
+    const { logs, isSuspended } = this.#parts.sections;
+    const subjects = (this.#cursorsAtLoss ?? []).flatMap((before) => {
+      const cursor = end.cursors.get(before);
+      if (cursor === undefined) return [];
+      const { logId, offset } = cursor;
+      // Jobs finish in any order, so a later one says nothing about a lost one.
+      const isKnown = !end.queues.get(cursor) &&
+        (!isSuspended || offset !== before.offset);
+      const next = Math.max(offset, logs.startOffset(logId) ?? Infinity);
+      if (isKnown || next >= (base.logs.nextOffset(logId) ?? 0)) return [];
+      return [`${describeCursor(end, cursor)} at offset ${next}`];
+    });
+    this.#warn(
+      "records may be processed again, because a commit may be lost",
+      subjects,
+    );
+  }
+
+  #warn(risk: string, subjects: readonly string[]): void {
+    if (subjects.length > 0) {
+      this.warnings.push(`${risk}: ${formatSubjects(subjects)}`);
+    }
+  }
 }
 
 /** A correction and the entry that needs it. */
@@ -202,14 +272,17 @@ interface IndexedCorrection extends Correction {
   readonly index: LogIndex;
 }
 
+function formatSubjects(subjects: readonly string[]): string {
+  const named = subjects.slice(0, NAMED_SUBJECTS_MAX);
+  const omittedCount = subjects.length - named.length;
+  if (omittedCount > 0) named.push(`${omittedCount} more`);
+  return named.join(", ");
+}
+
 function uncorrectableError(
-  corrections: readonly IndexedCorrection[],
+  corrections: readonly Pick<IndexedCorrection, "subject" | "index">[],
 ): ProglogError {
-  const subjects = corrections.slice(0, NAMED_SUBJECTS_MAX).map(({ subject }) =>
-    subject
-  );
-  const omittedCount = corrections.length - subjects.length;
-  if (omittedCount > 0) subjects.push(`${omittedCount} more`);
+  const subjects = corrections.map(({ subject }) => subject);
   const lastIndex = corrections.reduce(
     (last, { index }) => Math.max(last, index),
     0,
@@ -217,7 +290,7 @@ function uncorrectableError(
   return new ProglogError(
     "unavailable",
     `Cannot drop the damaged entries: that would change later outcomes of ${
-      subjects.join(", ")
+      formatSubjects(subjects)
     }; repair them from a copy, or trim all logs past entry ${lastIndex}`,
     { outcome: "not_done" },
   );

@@ -140,6 +140,9 @@ export class SnapshotStore {
           { damage: describeDamage(range) },
         );
       }
+      for (const warning of corrector?.warnings ?? []) {
+        this.#options.watcher.warn?.(warning);
+      }
       return state;
     });
   }

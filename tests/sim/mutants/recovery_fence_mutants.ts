@@ -95,6 +95,16 @@ export const RECOVERY_FENCE_MUTANTS: readonly Mutant[] = [
       replace: "false",
     },
   ),
+  lossMutant("lost_init_exposes_applied_abort", "lost producer", {
+    file: CORRECTOR,
+    find: "this.#evidence.addApplied(id)",
+    replace: "",
+  }),
+  lossMutant("lost_init_exposes_expired_records", "expired transaction", {
+    file: CORRECTOR,
+    find: "expired.length > 0",
+    replace: "false",
+  }),
   lossMutant("lost_entry_undoes_applied_commit", "had applied", {
     file: CORRECTOR,
     find: "{ offset: applied.offset }",

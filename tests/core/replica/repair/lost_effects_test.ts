@@ -9,6 +9,7 @@ import { CURSORS } from "../../../../core/cluster/cursors.ts";
 import { FEATURES } from "../../../../core/cluster/feature_levels.ts";
 import { encodeQueueCommand } from "../../../../core/cluster/queue_commands.ts";
 import { QUEUES } from "../../../../core/cluster/queues.ts";
+import { encodeStorageCommand } from "../../../../core/cluster/storage_state.ts";
 import { offset } from "../../../../core/ids.ts";
 import {
   batchOf,
@@ -47,10 +48,10 @@ class History {
   readonly records: { log: string; index: number; value: string }[] = [];
   broker: TestBroker;
 
-  static async create(): Promise<History> {
+  static async create({ hasPacks = false } = {}): Promise<History> {
     const world = await ReplicaWorld.create([NODE], {
       segmentBytesMax: 100,
-      packs: false,
+      packs: hasPacks && {},
     });
     const history = new History(world);
     await history.broker.create(...LOGS);
@@ -313,8 +314,8 @@ for (const [subject, write] of Object.entries(SCENARIOS)) {
 }
 
 /** Returns a history with a cursor, and a function that commits it from an offset. */
-async function createWithCursor() {
-  const history = await History.create();
+async function createWithCursor(options = {}) {
+  const history = await History.create(options);
   const cursor = { logId: history.getId("b"), name: "c" };
   await history.execute(
     CURSORS,
@@ -367,3 +368,90 @@ Deno.test("LossCorrector does not publish a write again whose publication was lo
   await history.checkRecords(lostIndex);
   await history.world.stopAll();
 });
+
+/** Returns a history whose producer has an open record, and the entries of its commands. */
+async function createWithOpenRecord() {
+  const history = await History.create();
+  await TransactionalProducer.open(history.broker, { value: "aborted" });
+  history.record("a", "aborted");
+  const recordIndex = history.lastIndex;
+  await history.broker.produce("a", batchOf(["plain"]));
+  history.record("a", "plain");
+  return { history, recordIndex, lost: [recordIndex - 2, recordIndex - 1] };
+}
+
+async function expireTransaction({ broker, replica }: History): Promise<void> {
+  const open = replica.sections.transactions.get("t");
+  await broker.settled(broker.group.transactions.abort(open, "timeout"));
+}
+
+Deno.test("LossCorrector hides the aborted records of a lost producer that the node had applied", async () => {
+  const { history, lost } = await createWithOpenRecord();
+  await expireTransaction(history);
+  for (const index of lost) flipEntry(history.broker.node.disk, index);
+  await history.trimThrough(lost[1]);
+  assert.match(history.broker.node.warnings.join(), /dropped damaged entries/);
+  await history.checkRecords(lost[1]);
+  await history.world.stopAll();
+});
+
+Deno.test("LossCorrector keeps the damage while an expired transaction would be visible", async () => {
+  const { history, recordIndex, lost } = await createWithOpenRecord();
+  await expireTransaction(history);
+  await history.restart("kill", lost);
+  await assert.rejects(history.trimThrough(lost[1]), {
+    message: new RegExp(
+      `offsets 0 to 0 of the log "a"; .* past entry ${recordIndex}$`,
+    ),
+  });
+  await history.trimThrough(recordIndex);
+  await history.checkRecords(recordIndex);
+  assert.doesNotMatch(
+    history.broker.node.warnings.join(),
+    /may be uncommitted/,
+  );
+  await history.world.stopAll();
+});
+
+Deno.test("LossCorrector names the records of a producer that no command mentions", async () => {
+  const { history, lost } = await createWithOpenRecord();
+  await history.restart("kill", lost);
+  await history.trimThrough(lost[1]);
+  assert.match(
+    history.broker.node.warnings.join(),
+    /may be uncommitted.*offsets 0 to 0 of the log "a"/,
+  );
+  await history.world.stopAll();
+});
+
+for (const isLast of [true, false]) {
+  Deno.test(`LossCorrector ${isLast ? "names a" : "names no"} cursor whose lost commit is ${isLast ? "its last" : "superseded"}`, async () => {
+    const { history, process } = await createWithCursor({ hasPacks: true });
+    // Packed input outlives the trim.
+    await history.broker.produce("b", batchOf(["0", "1", "2"]));
+    await history.broker.settled(
+      history.replica.execute(encodeStorageCommand({ kind: "erase" })),
+    );
+    await history.world.time.until(
+      () => history.replica.packStatus.isErased,
+      60_000,
+    );
+    // An open transaction keeps the following entries in their segments.
+    await TransactionalProducer.open(history.broker);
+    history.record("a", "aborted");
+    const lostIndex = history.lastIndex + 1;
+    await process("lost", 0);
+    if (!isLast) await process("later", 1);
+    await history.transact("unrelated", {});
+    await history.world.time.run(1_100);
+    history.broker.node.disk.remove("/data/default/checkpoint");
+    await history.restart("kill", [lostIndex]);
+    assert.equal(history.replica.sections.isSuspended, true);
+    await history.trimThrough(lostIndex + 1);
+    assert.equal(history.replica.sections.isSuspended, false);
+    const warning =
+      /may be processed again.*the cursor "c" of the log "b" at offset/;
+    assert.equal(warning.test(history.broker.node.warnings.join()), isLast);
+    await history.world.stopAll();
+  });
+}

@@ -14,7 +14,7 @@ export const ARCHIVE_REMEDIES: Readonly<
   archive_damaged:
     "The leader uploads again what it still has. If the problem remains, list the affected records with `proglog storage verify`, then restore the objects or run `proglog storage accept-loss`",
   archive_held:
-    "Run `proglog storage fork` on a copy, and wait until its packs have moved. If that cluster no longer exists, run `proglog storage claim` on this one",
+    "Start a restored cluster, or run `proglog storage fork` on a copy, and wait until its packs have moved. If that cluster no longer exists, run `proglog storage claim` on this one",
   archive_full:
     "Add space, or delete logs, lower `proglog storage set --archive-keep` and run `proglog storage pack`. If that frees too little, run `proglog storage reset-backup`",
 };

@@ -267,7 +267,8 @@ export class Storage {
    * Declares that no other cluster uses this cluster's prefix. The backup continues
    * in it, and the packs that other clusters hold may be deleted.
    *
-   * @throws {ProglogError} `conflict` if the prefix holds another history.
+   * @throws {ProglogError} `conflict` if the prefix holds another history, or if its
+   *   owner is running. Probing for the owner takes about 8 seconds.
    */
   async claim(options: ArchiveChangeOptions = {}): Promise<ClaimedArchive> {
     const { dryRun = false } = readOptions(options, ARCHIVE_CHANGE_CHECKS, {

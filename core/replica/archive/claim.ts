@@ -43,6 +43,7 @@ import { isProglogError, ProglogError } from "../../errors.ts";
 import { logIndex } from "../../ids.ts";
 import {
   deleteObjects,
+  isStoreFull,
   listObjects,
   type ObjectStore,
 } from "../../object_store.ts";
@@ -58,6 +59,7 @@ import {
   foreignError,
   getOwnerErrorKind,
   missingError,
+  runningOwnerError,
 } from "./owner_errors.ts";
 import { isOwnerRunning } from "./owner_probe.ts";
 import type { QuorumSync } from "./quorum_sync.ts";
@@ -70,6 +72,11 @@ const GRACE_INTERVALS = 3;
 const HEADS_KEPT = 2;
 /** Maximum number of heads that one advance writes. */
 const WRITE_ATTEMPTS_MAX = 4;
+/**
+ * The time between the listings of an operator's probe, in check intervals. The probe
+ * must end within the default timeout of a client, which is two intervals.
+ */
+const OPERATOR_PROBE_INTERVALS = 0.8;
 
 /** The dependencies of `Claim`. */
 export interface ClaimParts {
@@ -173,6 +180,34 @@ export class Claim {
   }
 
   /**
+   * Rejects if an operator may not force the claim, because the prefix holds another
+   * history or its owner is running. It writes only probes.
+   */
+  async checkCanForce(): Promise<void> {
+    const { term, options: { random } } = this.#parts;
+    try {
+      await this.check();
+    } catch (error) {
+      const kind = getOwnerErrorKind(error);
+      if (kind === "archive_missing") return;
+      if (kind !== "archive_copy" && !isDamageError(error)) throw error;
+    }
+    if (this.isOwner) return;
+    const isRunning = await isOwnerRunning({
+      term,
+      random,
+      intervalMs: OPERATOR_PROBE_INTERVALS * term.checkIntervalMs,
+      listProbes: async () => (await listOwnerObjects(term.archive)).probeKeys,
+    }).catch((error) => {
+      // Only a forced claim allows a sweep of a store that accepts no probe.
+      if (!isStoreFull(error)) throw error;
+      return false;
+    });
+    // A leader that has become the owner in the meantime deletes its own probes.
+    if (isRunning && !this.isOwner) throw runningOwnerError(term.prefix);
+  }
+
+  /**
    * Advances although the cluster may be a copy, or the archive seems to be missing.
    * It still rejects if the prefix is known to hold another history.
    */
@@ -220,7 +255,8 @@ export class Claim {
     const { term, suspicion, options: { random } } = this.#parts;
     const { headIndex } = this.#lastCheck;
     const listProbes = async () => (await this.check()).probeKeys;
-    if (await isOwnerRunning({ term, random, listProbes })) {
+    const intervalMs = term.checkIntervalMs;
+    if (await isOwnerRunning({ term, random, intervalMs, listProbes })) {
       await this.#serialize(() => suspicion.recordConflict(term));
       await this.check();
     } else this.#succeed(headIndex);

@@ -31,6 +31,15 @@ export function conflictError(prefix: string): ProglogError {
   );
 }
 
+/** Returns the error for an operator's claim of a prefix whose owner responds to probes. */
+export function runningOwnerError(prefix: string): ProglogError {
+  return new ProglogError(
+    "conflict",
+    `Cannot claim ${prefix}/: its owner is running; stop that cluster first`,
+    { details: { kind: "archive_copy" }, outcome: "not_done" },
+  );
+}
+
 /** Returns the error for a store that shows no trace of the cluster. */
 export function missingError(prefix: string): ProglogError {
   return createError(

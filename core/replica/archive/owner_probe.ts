@@ -10,8 +10,8 @@ import { EMPTY_BYTES } from "../../bytes/bytes.ts";
 import type { Random } from "../../env.ts";
 import type { ArchiveTerm } from "./term.ts";
 
-/** The number of check intervals within which a running owner deletes a probe. */
-const WAIT_INTERVALS = 2;
+/** The number of listings within which a running owner deletes a probe. */
+const LISTINGS_MAX = 2;
 /** The number of probes that must disappear. One may be lost for other reasons. */
 const DELETIONS_MIN = 2;
 
@@ -19,6 +19,8 @@ const DELETIONS_MIN = 2;
 export interface OwnerProbe {
   readonly term: ArchiveTerm;
   readonly random: Random;
+  /** The delay before each listing. It must exceed half of the owner's check interval. */
+  readonly intervalMs: number;
   /** Lists the keys of the probes. It may reject to cancel the wait. */
   readonly listProbes: () => Promise<readonly string[]>;
 }
@@ -32,12 +34,12 @@ export async function isOwnerRunning(probe: OwnerProbe): Promise<boolean> {
 }
 
 async function isProbeDeleted(
-  { term, random, listProbes }: OwnerProbe,
+  { term, random, intervalMs, listProbes }: OwnerProbe,
 ): Promise<boolean> {
   const key = createProbeKey(term.prefix, random);
   await term.store.put(key, EMPTY_BYTES);
-  for (let count = 0; count < WAIT_INTERVALS; count++) {
-    await term.sleep(term.checkIntervalMs);
+  for (let count = 0; count < LISTINGS_MAX; count++) {
+    await term.sleep(intervalMs);
     if (!(await listProbes()).includes(key)) return true;
   }
   return false;

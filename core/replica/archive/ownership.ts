@@ -282,17 +282,13 @@ export class Ownership {
 
   /**
    * Declares that no other cluster uses the prefix: continues in it, and removes all
-   * holds. It rejects if the prefix holds another history. It runs on the leader.
+   * holds. It rejects if the prefix holds another history, or if its owner is running.
+   * It runs on the leader.
    */
   async claim({ dryRun }: { readonly dryRun: boolean }): Promise<ClaimResult> {
     const { term, claim } = this.#requireTerm();
-    if (dryRun) {
-      await claim.check().catch((error) => {
-        const kind = getOwnerErrorKind(error);
-        if (kind === undefined || kind === "archive_foreign") throw error;
-      });
-      return { prefix: term.prefix, released: claim.holds };
-    }
+    await claim.checkCanForce();
+    if (dryRun) return { prefix: term.prefix, released: claim.holds };
     if (!await claim.force()) throw notDurableError();
     const released = claim.holds;
     await deleteObjects(term.store, released.map(({ key }) => key), {

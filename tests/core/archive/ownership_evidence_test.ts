@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { holdKey } from "../../../core/archive/owner_objects.ts";
 import { createLabelCommand } from "../../../core/cluster/feature_state.ts";
 import { LOG_LABELS_MAX } from "../../../core/limits.ts";
+import { isStoreFull } from "../../../core/object_store.ts";
 import { voterIds } from "../../../core/raft/configuration.ts";
 import {
   bootstrapMember,
@@ -264,4 +265,50 @@ Deno.test("Claim.force() suspends the checks only for its own duration", async (
   cluster.bucket.objects.clear();
   await cluster.untilProblem(leader, "archive_missing");
   assert.deepEqual(cluster.bucket.keys(), []);
+});
+
+for (const kind of ["files", "device"] as const) {
+  Deno.test(`claim() on a copy of the ${kind} is rejected until the original stops`, async () => {
+    await using cluster = await createPacked();
+    const { world, time } = cluster;
+    cluster.copyDisk("a", "copy", kind);
+    const writers = recordWriters(cluster, "head");
+    const copy = await cluster.openCopy("copy");
+    const { archiveOwnership } = copy.replica;
+    for (const dryRun of [false, true]) {
+      await assert.rejects(
+        time.settled(archiveOwnership.claim({ dryRun })),
+        /its owner is running/,
+      );
+    }
+    assert.deepEqual(writers, []);
+    await cluster.untilProblem(world.node("a"), undefined);
+
+    await world.stop("a");
+    const startMs = time.monotonicMs();
+    await time.settled(archiveOwnership.claim(FORCE));
+    // The default timeout of a client is two check intervals.
+    assert.ok(time.monotonicMs() - startMs < 2 * CHECK_INTERVAL_MS);
+    await cluster.untilProblem(copy, undefined);
+  });
+}
+
+Deno.test("claim() resumes the sweeps of a full store after a crash of all nodes", async () => {
+  await using cluster = await ArchiveWorld.create(["a"]);
+  const { world, time, bucket } = cluster;
+  await cluster.produce(120);
+  await cluster.backUp();
+  await world.kill("a");
+  bucket.capacityBytes = 0;
+  const node = await cluster.openCopy("a");
+  await cluster.execute({ kind: "configure", change: { archiveKeepMs: 0 } });
+  await eraseAll(cluster, node);
+  await cluster.untilProblem(node, "archive_full");
+  const { counters } = node.replica.archiveStatus;
+  assert.equal(counters.deletedObjects, 0);
+  await assert.rejects(
+    time.settled(node.replica.archiveOwnership.claim(FORCE)),
+    isStoreFull,
+  );
+  await time.until(() => counters.deletedObjects > 0, 120_000);
 });

@@ -22,6 +22,15 @@ const SIM: SeedKiller = {
 
 export const OWNERSHIP_MUTANTS: readonly Mutant[] = [
   {
+    name: "claim_displaces_a_running_owner",
+    edits: [{
+      file: "core/replica/archive/claim.ts",
+      find: "if (isRunning && !this.isOwner) throw",
+      replace: "if (false) throw",
+    }],
+    killers: [EVIDENCE],
+  },
+  {
     name: "leader_ignores_a_foreign_head",
     edits: [{
       file: "core/replica/archive/claim.ts",

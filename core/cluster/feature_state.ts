@@ -39,7 +39,7 @@ import type {
   ReplicatedState,
   SectionTag,
 } from "./replicated_state.ts";
-import { findLabelSetting, LOG_SETTINGS } from "./setting_table.ts";
+import { INTERNAL_LABELS, LOG_SETTINGS } from "./setting_table.ts";
 
 /** The tag of this section. It is permanent. */
 export const FEATURE_LEVEL = 6;
@@ -132,16 +132,15 @@ export class FeatureState implements ReplicatedState {
 
   /**
    * Resets the reserved labels in the state of a backup. They describe one
-   * specific cluster, so a backup contains none, and a restore keeps the pin
-   * of the target cluster.
+   * specific cluster, so a backup contains none, and a restore keeps those
+   * of the target cluster, except for its level.
    */
-  resetLabels({ pin }: { readonly pin: number | undefined }): void {
-    const labels = new Map([
-      [LEVEL_LABEL, ""],
-      [PIN_LABEL, `${pin ?? ""}`],
-      [LOG_SETTINGS.archiveSuspicion.label, ""],
-      [LOG_SETTINGS.recoveryFence.label, ""],
-    ]);
+  resetLabels(target?: FeatureState): void {
+    const labels = new Map(
+      INTERNAL_LABELS.map((
+        key,
+      ) => [key, (target && target.#getLabel(key)) ?? ""]),
+    ).set(LEVEL_LABEL, "");
     this.#logs.relabel(DEFAULT_LOG_ID, labels);
   }
 
@@ -246,7 +245,7 @@ export function isReservedLabel(
   key: string,
 ): boolean {
   return log.id === DEFAULT_LOG_ID &&
-    findLabelSetting(key)?.permission === "internal";
+    INTERNAL_LABELS.includes(key);
 }
 
 /** Returns the labels of a log without the reserved ones. */

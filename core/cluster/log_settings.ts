@@ -2,9 +2,10 @@
  * Defines the settings of a log, applies changes to them, and enforces the
  * limits on labels, both per log and across all logs.
  */
+import { DEFAULT_LOG_ID, type LogId } from "../ids.ts";
 import { LABEL_CHARS_MAX, LOG_LABELS_MAX } from "../limits.ts";
 import type { LogChange } from "./log_commands.ts";
-import { LOG_SETTINGS } from "./setting_table.ts";
+import { INTERNAL_LABELS, LOG_SETTINGS } from "./setting_table.ts";
 
 /**
  * The settings of a log. They are immutable, so logs with equal settings can
@@ -69,6 +70,42 @@ export function applyLogChange(
       nonEmptyLabels.sort(([a], [b]) => a < b ? -1 : a > b ? 1 : 0),
     ),
   };
+}
+
+/** The part of `Logs` on which the label limits depend. */
+export interface LabelTable {
+  readonly labelChars: number;
+  readonly exemptsClusterLabels: () => boolean;
+  settings(id: LogId): LogSettings | undefined;
+}
+
+/**
+ * Returns an error message if a change of an existing log would exceed a label limit.
+ * `labelChars` is the total length of all labels before the change.
+ */
+export function checkLabelChange(
+  logs: LabelTable,
+  { id, change, labelChars = logs.labelChars }: {
+    readonly id: LogId;
+    readonly change: LogChange;
+    readonly labelChars?: number;
+  },
+): string | undefined {
+  let before = logs.settings(id)!;
+  let after = applyLogChange(before, change);
+  if (id === DEFAULT_LOG_ID && logs.exemptsClusterLabels()) {
+    before = omitClusterLabels(before);
+    after = omitClusterLabels(after);
+  }
+  return checkLabelLimits(after, { before, table: { labelChars } });
+}
+
+/** Returns the settings of the default log without the labels that describe the cluster. */
+function omitClusterLabels(settings: LogSettings): LogSettings {
+  const keys = [...INTERNAL_LABELS, LOG_SETTINGS.retentionPauseAll.label];
+  return applyLogChange(settings, {
+    labels: new Map(keys.map((key) => [key, ""])),
+  });
 }
 
 /**

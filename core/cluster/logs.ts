@@ -25,6 +25,7 @@ import {
 import {
   applyLogChange,
   changesRetention,
+  checkLabelChange,
   checkLabelLimits,
   DEFAULT_LOG_SETTINGS,
   type LogSettings,
@@ -98,9 +99,15 @@ export class Logs implements ReplicatedState {
   /** Whether records were seen for a log whose "create" command was lost. */
   #isCreateCommandLost = false;
   readonly #getCapacity: () => number;
+  /** Reports whether the label limits ignore the labels that describe the cluster. */
+  readonly exemptsClusterLabels: () => boolean;
 
   /** Creates a section with the default log. `getCapacity` bounds the other logs. */
-  constructor(getCapacity: () => number = () => LOG_COUNT_MAX) {
+  constructor(
+    getCapacity: () => number = () => LOG_COUNT_MAX,
+    exemptsClusterLabels: () => boolean = () => false,
+  ) {
+    this.exemptsClusterLabels = exemptsClusterLabels;
     this.#getCapacity = getCapacity;
     this.#addDefaultLog();
   }
@@ -606,11 +613,10 @@ export class Logs implements ReplicatedState {
     const table = this.#table;
     switch (command.kind) {
       case "alter": {
-        const before = table.settings(row);
-        const settings = applyLogChange(before, command.change);
-        const problem = checkLabelLimits(settings, { before, table });
+        const { id, change } = command;
+        const problem = checkLabelChange(this, { id, change });
         if (problem !== undefined) return createRejection("too_large", problem);
-        table.setSettings(row, settings);
+        table.setSettings(row, applyLogChange(table.settings(row), change));
         return SUCCESS;
       }
       case "delete":

@@ -13,6 +13,7 @@
 import { DEFAULT_LOG_ID, type LogId } from "../ids.ts";
 import { MINUTE_MS } from "../timing/time.ts";
 import { encodeLogCommand } from "./log_commands.ts";
+import { checkLabelChange, type LabelTable } from "./log_settings.ts";
 import { LOGS, type Logs } from "./logs.ts";
 import type { Command } from "./replicated_state.ts";
 import { LOG_SETTINGS } from "./setting_table.ts";
@@ -62,10 +63,15 @@ export function awaitsRelease(
 
 /** Returns the names of the logs whose pause only an operator will remove. */
 export function listPausedLogs(
-  logs: Pick<Logs, "settings" | "names" | "labeledLogs">,
+  logs: Pick<Logs, "names" | "labeledLogs"> & LabelTable,
   nowMs: number,
 ): string[] {
-  if (getClusterPause(logs) === CONFIRMED) return [...logs.names()];
+  const pause = getClusterPause(logs);
+  // The leader cannot confirm a pause that exceeds the label limit of the default log.
+  const isLasting = pause === UNCHECKED
+    ? checkLabelChange(logs, { id: DEFAULT_LOG_ID, change: {} }) !== undefined
+    : pause !== undefined;
+  if (isLasting) return [...logs.names()];
   return logs.labeledLogs().filter(({ labels, createdMs, appendedMs }) =>
     awaitsRelease(
       { pause: labels.get(PAUSE_LABEL), createdMs, appendedMs },

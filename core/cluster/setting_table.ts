@@ -22,7 +22,8 @@ export interface LabelFormat<Value = unknown> {
 interface Row {
   /**
    * The permission that a change needs. "internal" marks a label of the default
-   * log that only agents write. On other logs, it counts as "admin".
+   * log that only agents write. On other logs, it counts as "admin". The label
+   * limits do not apply to it, so a new such row needs a feature level.
    */
   readonly permission: "produce" | "admin" | "internal";
   /**
@@ -358,6 +359,11 @@ export const RETENTION_SETTINGS: readonly RetentionSetting[] = selectRows(
 export const COMPACTION_DURATIONS: readonly CompactionDuration[] = selectRows(
   "compaction_duration",
 );
+
+/** The labels of the default log that only agents write. */
+export const INTERNAL_LABELS: readonly string[] = selectRows("label")
+  .filter(({ permission }) => permission === "internal")
+  .map(({ label }) => label);
 
 const SETTINGS_BY_LABEL: ReadonlyMap<string, LabelSetting> = new Map(
   [...selectRows("label"), ...COMPACTION_DURATIONS]

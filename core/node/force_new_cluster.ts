@@ -4,10 +4,13 @@
  * are backed up first, and the operation can be rerun after a failure at any
  * step.
  */
+import { FEATURES } from "../cluster/feature_levels.ts";
+import { createRaiseLevelCommand } from "../cluster/feature_state.ts";
 import {
   generateClusterId,
   type NodeIdentity,
 } from "../cluster/node_identity.ts";
+import { canRequestFence } from "../cluster/transactions/fence_label.ts";
 import { makeDirectoryDurably } from "../disk/directories.ts";
 import { ProglogError } from "../errors.ts";
 import { logIndex, term } from "../ids.ts";
@@ -19,7 +22,7 @@ import { NodeFile } from "./node_file.ts";
 import { recover } from "../replica/stored/recover.ts";
 import type { ReplicaEnvironment, ReplicaOptions } from "../replica/types.ts";
 import { groupZeroDirectory, type Survivor } from "./inspect.ts";
-import { appendFenceRequest } from "./restored_transactions.ts";
+import { appendCommands, appendFenceRequest } from "./restored_transactions.ts";
 
 /** The files that hold the node's identity, peers and state. */
 const METADATA_FILES = [
@@ -115,6 +118,14 @@ async function becomeOnlyMember(
       appendTimeMs: 0,
       meta,
     });
+    if (!canRequestFence(sections.logs)) {
+      // From this level on, the label limits do not apply to the fence.
+      appendCommands(
+        log,
+        [createRaiseLevelCommand(FEATURES.recoveryGuards)],
+        0,
+      );
+    }
     appendFenceRequest(log, {
       appendTimeMs: 0,
       hasTransactions: sections.transactions.isInUse,

@@ -16,7 +16,6 @@ import {
 } from "../archive/restore_reader.ts";
 import { byteWindow } from "../bytes/bytes.ts";
 import type { AppliedState } from "../cluster/applied_state.ts";
-import { encodeCommand } from "../cluster/command_codec.ts";
 import {
   decodeNodeIdentity,
   encodeNodeIdentity,
@@ -28,10 +27,18 @@ import { FEATURES } from "../cluster/feature_levels.ts";
 import { createRaiseLevelCommand } from "../cluster/feature_state.ts";
 import { splitSections } from "../cluster/section_codec.ts";
 import type { RetentionRisk } from "../cluster/retention_forecast.ts";
-import { createPauseCommand, UNCHECKED } from "../cluster/retention_pause.ts";
+import {
+  createPauseCommand,
+  getClusterPause,
+  UNCHECKED,
+} from "../cluster/retention_pause.ts";
 import type { Sections } from "../cluster/sections.ts";
 import { encodeStorageCommand } from "../cluster/storage_state.ts";
 import { TRANSACTIONS } from "../cluster/transactions/commands.ts";
+import {
+  createFenceRequest,
+  readFence,
+} from "../cluster/transactions/fence_label.ts";
 import {
   makeDirectoryDurably,
   readWholeFile,
@@ -73,6 +80,7 @@ import {
 } from "./restored_packs.ts";
 import { forecastRestoredNode } from "./restored_retention.ts";
 import {
+  appendCommands,
   appendFenceRequest,
   cancelForget,
   isTransactionEntry,
@@ -181,7 +189,12 @@ class ArchiveRestore implements RestoreSink {
       await this.#closeLog();
     }
     const { manifest, lastIndex, timeMs } = read;
-    const { sections, risks } = await this.#commit(end, manifest?.manifest);
+    let committed = await this.#commit(end, manifest?.manifest);
+    if (!hasGuards(committed.sections)) {
+      end = await this.#repeatGuards(timeMs);
+      committed = await this.#commit(end, manifest?.manifest);
+    }
+    const { sections, risks } = committed;
     const packs = await this.#writeManifest(end, {
       stored: manifest,
       sections,
@@ -190,7 +203,7 @@ class ArchiveRestore implements RestoreSink {
   }
 
   async start(state: AppliedState): Promise<void> {
-    const { disk, directory, nodeId, random, config } = this.#replica;
+    const { disk, directory, nodeId } = this.#replica;
     const { destination } = this.#options;
     await this.#closeLog();
     const identity = encodeNodeIdentity(this.#identity);
@@ -206,13 +219,7 @@ class ArchiveRestore implements RestoreSink {
       const file = { directory, name: BASE_FILE_NAME };
       await saveState(disk, file, { ...state, reason: "trimmed" });
     }
-    const { log } = await Log.open({
-      disk,
-      directory: `${directory}/log`,
-      random,
-      config,
-    });
-    this.#log = log;
+    const log = await this.#openLog();
     this.#hasTransactions = splitSections(state.sections).has(TRANSACTIONS);
     if (hasBase) await log.resetTo(state.lastIncluded);
   }
@@ -229,6 +236,17 @@ class ArchiveRestore implements RestoreSink {
     { manifest }: EncodedManifest,
   ): Promise<ProglogError | undefined> {
     return this.#packs.secure(point, manifest);
+  }
+
+  async #openLog(): Promise<Log> {
+    const { disk, directory, random, config } = this.#replica;
+    const { log } = await Log.open({
+      disk,
+      directory: `${directory}/log`,
+      random,
+      config,
+    });
+    return this.#log = log;
   }
 
   async #closeLog(): Promise<void> {
@@ -253,20 +271,31 @@ class ArchiveRestore implements RestoreSink {
     if (this.#packs.hasDamage) {
       commands.push(createRaiseLevelCommand(FEATURES.lostPacks));
     }
-    const common = { term: term(log.lastTerm + 1), appendTimeMs };
     log.append({
-      ...common,
       index: logIndex(log.lastIndex + 1),
+      term: term(log.lastTerm + 1),
+      appendTimeMs,
       kind: "configuration",
       meta: encodeConfiguration(configuration),
     });
-    for (const command of commands) {
-      log.append({
-        ...common,
-        index: logIndex(log.lastIndex + 1),
-        kind: "control",
-        meta: encodeCommand(command),
-      });
+    appendCommands(log, commands, appendTimeMs);
+  }
+
+  /**
+   * Repeats the pause and the fence request at the feature level from which the label
+   * limits do not apply to them. Resolves to the new end of the log.
+   */
+  async #repeatGuards(appendTimeMs: number): Promise<LogPoint> {
+    const log = await this.#openLog();
+    try {
+      appendCommands(log, [
+        createRaiseLevelCommand(FEATURES.recoveryGuards),
+        createPauseCommand("all", UNCHECKED),
+        createFenceRequest(),
+      ], appendTimeMs);
+      return log.endPoint;
+    } finally {
+      await this.#closeLog();
     }
   }
 
@@ -336,6 +365,11 @@ class ArchiveRestore implements RestoreSink {
   #path(name: string): string {
     return `${this.#options.directory}/${name}`;
   }
+}
+
+/** Reports whether a restored state has the pause of retention and the fence request. */
+function hasGuards({ logs }: Sections): boolean {
+  return getClusterPause(logs) !== undefined && readFence(logs) === "requested";
 }
 
 async function createEmptyManifest(name: string): Promise<EncodedManifest> {

@@ -1,5 +1,6 @@
 /** Adapts the transactions in a log from which a new cluster is started. */
 import { decodeCommand, encodeCommand } from "../cluster/command_codec.ts";
+import type { Command } from "../cluster/replicated_state.ts";
 import {
   encodeTransactionCommand,
   TRANSACTIONS,
@@ -45,6 +46,15 @@ export function appendFenceRequest(
   if (hasTransactions) {
     commands.push(encodeTransactionCommand({ kind: "abort_all" }));
   }
+  appendCommands(log, commands, appendTimeMs);
+}
+
+/** Appends commands in the last term of a log. */
+export function appendCommands(
+  log: Log,
+  commands: readonly Command[],
+  appendTimeMs: number,
+): void {
   for (const command of commands) {
     log.append({
       index: logIndex(log.lastIndex + 1),

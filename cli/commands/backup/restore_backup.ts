@@ -115,7 +115,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<void> {
     firstOffsets.get(id) ?? nextOffset
   );
   // The restored state replaces the state of the target cluster, so copy the
-  // target's feature level pin into it.
+  // target's internal labels, such as its feature level pin, into it.
   sections.features.resetLabels((await readState(client)).features);
   if (canPauseRetention(await client.status())) {
     sections.logs.relabel(

@@ -8,6 +8,7 @@
  */
 import { DEFAULT_LOG_ID } from "../../ids.ts";
 import { createLabelCommand } from "../feature_state.ts";
+import { checkLabelChange } from "../log_settings.ts";
 import type { Logs } from "../logs.ts";
 import type { Command } from "../replicated_state.ts";
 import { LOG_SETTINGS } from "../setting_table.ts";
@@ -38,6 +39,12 @@ export function readFence(logs: Logs): CompletedFence | typeof REQUESTED {
 /** Returns the command that requests a fence. */
 export function createFenceRequest(): Command {
   return createLabelCommand(LABEL, REQUESTED);
+}
+
+/** Reports whether the label limits admit the request of a fence. */
+export function canRequestFence(logs: Logs): boolean {
+  const change = { labels: new Map([[LABEL, REQUESTED]]) };
+  return checkLabelChange(logs, { id: DEFAULT_LOG_ID, change }) === undefined;
 }
 
 /** Returns the command that records a completed fence. */

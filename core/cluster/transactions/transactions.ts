@@ -21,7 +21,7 @@ import { type GroupCommit, utf8Bytes } from "../consumer_group_codec.ts";
 import type { ConsumerGroups } from "../consumer_groups.ts";
 import {
   applyLogChange,
-  checkLabelLimits,
+  checkLabelChange,
   countLabelChars,
 } from "../log_settings.ts";
 import type { Logs } from "../logs.ts";
@@ -605,15 +605,15 @@ function checkGapLabels(
   logs: Logs,
   logIds: readonly LogId[],
 ): TransactionResult | undefined {
-  const table = { labelChars: logs.labelChars };
+  let { labelChars } = logs;
   for (const logId of logIds) {
     const before = logs.settings(logId);
     if (before === undefined) return { status: "log_deleted", logId };
     const after = applyLogChange(before, ALLOW_GAPS);
-    if (checkLabelLimits(after, { before, table }) !== undefined) {
+    if (checkLabelChange(logs, { id: logId, change: ALLOW_GAPS, labelChars })) {
       return { status: "label_limit", logId };
     }
-    table.labelChars += countLabelChars(after) - countLabelChars(before);
+    labelChars += countLabelChars(after) - countLabelChars(before);
   }
   return undefined;
 }

@@ -2,12 +2,16 @@
  * The operations that restore a backup into an unused cluster. Each one is
  * idempotent: records that the log already has are not appended again.
  */
+import { FEATURES } from "../../../core/cluster/feature_levels.ts";
 import {
   encodeRestoreCommand,
   RESTORE,
   type RestoreCommand,
 } from "../../../core/cluster/restore_state.ts";
-import { createFenceRequest } from "../../../core/cluster/transactions/fence_label.ts";
+import {
+  canRequestFence,
+  createFenceRequest,
+} from "../../../core/cluster/transactions/fence_label.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { APPEND_RUNS_MAX } from "../../../core/limits.ts";
@@ -88,12 +92,20 @@ async function endRestore(
 ): Promise<Record<never, never>> {
   const { replica } = group;
   if (replica.restored.isInProgress) {
+    if (!canRequestFence(replica.logs)) {
+      // From this level on, the label limits do not apply to the fence and the pause.
+      await replica.featureGate.require(FEATURES.recoveryGuards).catch(
+        (error) => {
+          if (!isProglogError(error)) throw error;
+        },
+      );
+    }
     const result = await replica.execute(createFenceRequest());
-    // The default log may have no room for the label. That is safe if no ID exists.
+    // A pin or an older member may leave no room. That is safe if no ID exists.
     if (!result.ok && replica.transactions.isInUse) {
       throw new ProglogError(
         result.reason,
-        `Cannot fence the transactional IDs: remove a label from the log "default", and repeat the restore. ${result.message}`,
+        `Cannot fence the transactional IDs: remove labels from the log "default" or allow feature level ${FEATURES.recoveryGuards.level}, and repeat the restore. ${result.message}`,
       );
     }
   }

@@ -6,7 +6,9 @@ import {
   createPauseCommand,
   listPausedLogs,
 } from "../../../core/cluster/retention_pause.ts";
+import { readFence } from "../../../core/cluster/transactions/fence_label.ts";
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
+import { LOG_LABELS_MAX } from "../../../core/limits.ts";
 import { ArchiveWorld } from "./archive_world.ts";
 
 /** Restores 60 records 20 s after their loss, and starts a node with the given limits. */
@@ -88,3 +90,24 @@ Deno.test("a restore keeps an expired stream, and resumes the retention of logs 
     ["stream"],
   );
 });
+
+for (const freeCount of [0, 1, 2]) {
+  Deno.test(`a restore pauses retention and requests the fence with ${freeCount} free labels`, async () => {
+    await using cluster = await ArchiveWorld.create(["a"]);
+    const { logs } = (await cluster.leader()).replica.sections;
+    const length = LOG_LABELS_MAX - freeCount -
+      logs.settings(DEFAULT_LOG_ID).labels.size;
+    const labels = new Map(
+      Array.from({ length }, (_, n) => [`copy.${n}`, "x"]),
+    );
+    const change = { labels, retentionMs: 15_000 };
+    await execute(cluster, { kind: "alter", id: DEFAULT_LOG_ID, change });
+    const replica = await (await restoreLate(cluster, {})).start();
+    await cluster.time.run(16_000);
+    const { sections } = replica;
+    assert.deepEqual(await cluster.world.readValues(replica), cluster.values);
+    assert.deepEqual(listPausedLogs(sections.logs, 0), ["default"]);
+    assert.equal(readFence(sections.logs), "requested");
+    assert.equal(sections.features.level === 10, freeCount < 2);
+  });
+}

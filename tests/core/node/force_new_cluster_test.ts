@@ -3,9 +3,12 @@
  * forcing a new cluster.
  */
 import assert from "node:assert/strict";
+import { createLabelCommand } from "../../../core/cluster/feature_state.ts";
 import { encodeNodeIdentity } from "../../../core/cluster/node_identity.ts";
+import { readFence } from "../../../core/cluster/transactions/fence_label.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, logIndex, term } from "../../../core/ids.ts";
+import { LOG_LABELS_MAX } from "../../../core/limits.ts";
 import { readIdentity } from "../../../core/node/node_file.ts";
 import {
   findMostUpToDate,
@@ -30,7 +33,7 @@ const VALUES = ["one", "two", "three", "four"];
  * Creates a three-node cluster and kills every node. Node "c" lacks the last
  * record.
  */
-async function lostCluster(): Promise<ReplicaWorld> {
+async function lostCluster({ labelCount = 0 } = {}): Promise<ReplicaWorld> {
   const world = new ReplicaWorld();
   const ids = ["a", "b", "c"];
   for (const id of ids) {
@@ -43,6 +46,10 @@ async function lostCluster(): Promise<ReplicaWorld> {
   for (const id of ids) await world.bootstrap(id, ids);
   const [last = "", ...others] = VALUES.toReversed();
   await world.time.settled((await world.leader()).replica.featureGate.pin(2));
+  for (let n = 0; n < labelCount; n++) {
+    const { replica } = await world.leader();
+    await world.time.settled(replica.execute(createLabelCommand(`l${n}`, "x")));
+  }
   await world.produce(await world.leader(), others.toReversed());
   await world.converge();
   if ((await world.leader()).id === "c") {
@@ -146,4 +153,15 @@ Deno.test("forceNewCluster() can be rerun after a power loss at any step", async
     assert.deepEqual(readValues(up), VALUES, `operation ${failAt}`);
     await world.stopAll();
   }
+});
+
+Deno.test("forceNewCluster() requests the fence if the default log has no free label", async () => {
+  const world = await lostCluster({ labelCount: LOG_LABELS_MAX });
+  const env = createEnvironment(world, "b");
+  await forceNewCluster(env, inspectNode(env.disk, DATA));
+  await world.open("b", OPTIONS);
+  const { replica } = await world.leader(["b"]);
+  await world.time.run(1_000);
+  assert.equal(readFence(replica.sections.logs), "requested");
+  await world.stopAll();
 });

@@ -289,7 +289,7 @@ for (const [level, use] of [[2, openQueue], [3, useFuture]] as const) {
       group.settled(restore(a, backup.encode())),
       /would remove the pin/,
     );
-    backup.features.resetLabels({ pin: level });
+    backup.features.resetLabels(a.replica.sections.features);
     assert.ok((await group.settled(restore(a, backup.encode()))).ok);
     await group.expect(level, level);
     await world.stopAll();

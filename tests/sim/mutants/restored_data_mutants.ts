@@ -3,6 +3,7 @@ import type { Mutant } from "./mutant.ts";
 
 const PACKS = "tests/core/archive/restored_packs_test.ts";
 const RETENTION = "tests/core/archive/restored_retention_test.ts";
+const RECOVER = "tests/core/node/force_new_cluster_test.ts";
 const COMMANDS = "tests/cli/commands/backup/retention_test.ts";
 const DELAY = "tests/core/replica/packs/compaction_delay_test.ts";
 const TRANSACTIONS = "tests/cli/commands/backup/transactions_test.ts";
@@ -10,12 +11,22 @@ const TRANSACTIONS = "tests/cli/commands/backup/transactions_test.ts";
 function mutant(
   name: string,
   file: string,
-  edit: Mutant["edits"][number],
+  ...edits: Mutant["edits"]
 ): Mutant {
-  return { name, edits: [edit], killers: [{ kind: "test", file }] };
+  return { name, edits, killers: [{ kind: "test", file }] };
 }
 
 export const RESTORED_DATA_MUTANTS: readonly Mutant[] = [
+  mutant("full_labels_disable_restore_guards", RETENTION, {
+    file: "core/node/restore_from_archive.ts",
+    find: "if (!hasGuards(committed.sections)) {",
+    replace: "if (false) {",
+  }),
+  mutant("full_labels_disable_recover_fence", RECOVER, {
+    file: "core/node/force_new_cluster.ts",
+    find: "if (!canRequestFence(sections.logs)) {",
+    replace: "if (false) {",
+  }),
   mutant("restore_holds_no_packs", PACKS, {
     file: "core/node/restored_packs.ts",
     find: "await holdPacks(store, packs.values(), hold);",
@@ -38,7 +49,11 @@ export const RESTORED_DATA_MUTANTS: readonly Mutant[] = [
   }),
   mutant("archive_restore_pauses_no_retention", RETENTION, {
     file: "core/node/restore_from_archive.ts",
-    find: 'createPauseCommand("all", UNCHECKED),',
+    find: 'createPauseCommand("all", UNCHECKED),\n    ];',
+    replace: "];",
+  }, {
+    file: "core/node/restore_from_archive.ts",
+    find: "getClusterPause(logs) !== undefined &&",
     replace: "",
   }),
   mutant("retention_ignores_pause", RETENTION, {

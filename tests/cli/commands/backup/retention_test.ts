@@ -198,3 +198,25 @@ Deno.test("restore --log checks all logs before it writes, and can skip what doe
   );
   assert.deepEqual(cursors.sort(), ["mail", "reader"]);
 });
+
+for (const target of ["an unpinned", "a pinned"]) {
+  Deno.test(`restore into ${target} cluster reports the pause if the default log has no free label`, async () => {
+    await using cluster = await TestCluster.start();
+    await cluster.client.produce("a");
+    const isPinned = target === "a pinned";
+    const labels = new Map(
+      Array.from({ length: isPinned ? 31 : 32 }, (_, n) => [`label${n}`, "x"]),
+    );
+    const file = await editBackupState(cluster, {
+      default: { retentionMs: 1, labels },
+    });
+    await cluster.replace();
+    if (isPinned) await run(cluster, "feature-level", "pin", "9");
+    await run(cluster, "restore", file);
+    const { pausedLogs, featureLevel } = await cluster.client.status();
+    assert.deepEqual(pausedLogs, ["default"]);
+    assert.equal(featureLevel.level >= 10, !isPinned);
+    await run(cluster, "logs", "release", "--all");
+    assert.equal((await cluster.client.status()).pausedLogCount, 0);
+  });
+}

@@ -6,11 +6,12 @@
  * The state is a label of the default log, so it needs no feature level. Its value
  * is "requested", or "TERM:MILLISECONDS" after a fence. The format is permanent.
  */
+import { ProglogError } from "../../errors.ts";
 import { DEFAULT_LOG_ID } from "../../ids.ts";
 import { createLabelCommand } from "../feature_state.ts";
 import { checkLabelChange } from "../log_settings.ts";
 import type { Logs } from "../logs.ts";
-import type { Command } from "../replicated_state.ts";
+import type { Command, CommandResult } from "../replicated_state.ts";
 import { LOG_SETTINGS } from "../setting_table.ts";
 
 const LABEL = LOG_SETTINGS.recoveryFence.label;
@@ -39,6 +40,18 @@ export function readFence(logs: Logs): CompletedFence | typeof REQUESTED {
 /** Returns the command that requests a fence. */
 export function createFenceRequest(): Command {
   return createLabelCommand(LABEL, REQUESTED);
+}
+
+/** Requests a fence on the leader. Rejects if the default log has no room for the label. */
+export async function proposeFence(
+  leader: { execute(command: Command): Promise<CommandResult> },
+): Promise<void> {
+  const result = await leader.execute(createFenceRequest());
+  if (result.ok) return;
+  throw new ProglogError(
+    result.reason,
+    `Cannot fence the transactional IDs: that needs a label of the log "default". ${result.message}`,
+  );
 }
 
 /** Reports whether the label limits admit the request of a fence. */

@@ -14,6 +14,7 @@ import {
   encodeStorageCommand,
   type StorageCommand,
 } from "../../cluster/storage_state.ts";
+import { proposeFence } from "../../cluster/transactions/fence_label.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
 import type { Log } from "../../log/log.ts";
 import {
@@ -261,13 +262,20 @@ export class Ownership {
     const { options: { packs, random, clock }, featureGate } = this.#parts;
     const { term, claim } = this.#requireTerm();
     const confirmed = claim.check().then(() => claim.confirm());
-    const isDenied = await confirmed.then(() => false, (error) => {
+    const denial = await confirmed.then(() => undefined, (error) => {
       const kind = getOwnerErrorKind(error);
       if (kind === undefined || kind === "archive_missing") throw error;
-      return true;
+      return kind;
     });
-    if (!isDenied) return { prefix: term.prefix, previousPrefix: undefined };
+    if (denial === undefined) {
+      return { prefix: term.prefix, previousPrefix: undefined };
+    }
     await featureGate.require(FEATURES.archiveFork);
+    // The fork gives up the other history, in which producers may have written.
+    const { transactions } = this.#parts.sections;
+    if (denial === "archive_foreign" && transactions.isInUse) {
+      await proposeFence(featureGate);
+    }
     const prefix = generateClusterId(random, clock.wallMs());
     await createPrefix(term.store, prefix);
     await term.store.put(

@@ -5,7 +5,7 @@
  * that manifest like any other, so one that can read such a record refuses it.
  */
 import { FEATURES } from "../../cluster/feature_levels.ts";
-import { createFenceRequest } from "../../cluster/transactions/fence_label.ts";
+import { proposeFence } from "../../cluster/transactions/fence_label.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";
 import { getLiveRange, type Pack } from "../../pack/manifest.ts";
@@ -17,7 +17,6 @@ import {
   scanReadable,
   toLostRange,
 } from "../../pack/salvage.ts";
-import { rejectedError } from "../errors.ts";
 import type { PackJobRunner, PackJobRunnerParts } from "./pack_job_runner.ts";
 import { findMissingObjects } from "./pack_listing.ts";
 import type { AcceptLossOptions, LostRecords } from "./types.ts";
@@ -76,9 +75,7 @@ export class LossAcceptance {
   /** Requests the recovery fence. It precedes the loss, so that a crash cannot skip it. */
   async #requestFence(): Promise<void> {
     const { commands, sections } = this.#parts;
-    if (!sections.transactions.isInUse) return;
-    const result = await commands.execute(createFenceRequest());
-    if (!result.ok) throw rejectedError(result);
+    if (sections.transactions.isInUse) await proposeFence(commands);
   }
 
   /** Returns the packs that are known to be damaged, or that the archive lacks. */

@@ -48,6 +48,15 @@ export const RECOVERY_FENCE_MUTANTS: readonly Mutant[] = [
       filter: "Lost records on disk",
     }],
   },
+  mutant(
+    "fork_after_rollback_fences_nothing",
+    "tests/core/node/recovery_fence_test.ts",
+    {
+      file: "core/replica/archive/ownership.ts",
+      find: "await proposeFence(featureGate);",
+      replace: "",
+    },
+  ),
   mutant("forced_election_fences_nothing", FENCE_TEST, {
     file: FENCE,
     find: " || fence.forcedTerm < forcedElectionTerm",

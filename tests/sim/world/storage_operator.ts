@@ -153,7 +153,10 @@ export class StorageOperator {
       if (nowMs - (this.#deniedAtMs ??= nowMs) < this.#options.forkAfterMs) {
         return;
       }
-      await replica.archiveOwnership.fork();
+      world.countEvent("storage_fork_started");
+      await replica.archiveOwnership.fork().finally(() =>
+        world.countEvent("storage_fork_ended")
+      );
       world.recordEvent("storage_fork", "acknowledged");
     } else if (
       problem === "archive_missing" || (this.mayClaim && holds.length > 0)

@@ -71,8 +71,8 @@ export class TransactionalProducer {
   #identity = { producerId: -1n, producerEpoch: -1 };
   /** The request that issued the epoch, and the time at which it was first sent. */
   #initialization: { request?: FencingRequest; sentMs: number } = { sentMs: 0 };
-  /** The value of `#forcedCount` when the request that issued the epoch was sent. */
-  #initialForcedCount = 0;
+  /** The number of completed recoveries when the request that issued the epoch was sent. */
+  #initialRecoveryCount = 0;
   #transaction: Transaction | undefined;
 
   constructor(context: WorkloadContext, transactionalId: string) {
@@ -92,7 +92,7 @@ export class TransactionalProducer {
     const sentMs = machine.nowMs;
     const fields = { ...this.#claim, transactionTimeoutMs: this.timeoutMs };
     const send = async (connection: KafkaClient) => {
-      const forcedCount = this.#forcedCount;
+      const recoveryCount = this.#countRecoveries("ended");
       const request = model.transactions.beginFencing(this.#transactionalId);
       const response = await this.#session
         .send(connection, INIT_PRODUCER_ID, 4, fields);
@@ -102,7 +102,7 @@ export class TransactionalProducer {
       this.#identity = { producerId, producerEpoch };
       model.transactions.producers.push(this.#claim);
       this.#initialization = { request, sentMs };
-      this.#initialForcedCount = forcedCount;
+      this.#initialRecoveryCount = recoveryCount;
       this.#nextSequences.clear();
       return response.errorCode;
     };
@@ -213,9 +213,14 @@ export class TransactionalProducer {
     this.#session.close();
   }
 
-  /** The number of forced elections. `ElectionOperator` checks that each had a cause. */
-  get #forcedCount(): number {
-    return this.#context.machine.world.coverage.get("forced_election_won") ?? 0;
+  /**
+   * Returns the number of forced elections and of forks, which fence all producers.
+   * `ElectionOperator` checks that each election had a cause.
+   */
+  #countRecoveries(forks: "started" | "ended"): number {
+    const { coverage } = this.#context.machine.world;
+    return (coverage.get("forced_election_won") ?? 0) +
+      (coverage.get(`storage_fork_${forks}`) ?? 0);
   }
 
   get #claim() {
@@ -309,7 +314,7 @@ export class TransactionalProducer {
     const { request, sentMs } = this.#initialization;
     const ageMs = nowMs - (this.#transaction?.beganMs ?? nowMs);
     return ageMs >= CLOCK_RATE_MIN * this.timeoutMs ||
-      this.#forcedCount > this.#initialForcedCount ||
+      this.#countRecoveries("started") > this.#initialRecoveryCount ||
       model.transactions.fencingRequests.some((other) =>
         other !== request && other.transactionalId === this.#transactionalId &&
         other.respondedMs >= sentMs

@@ -271,7 +271,7 @@ export const LOG_SETTINGS = {
     permission: "admin",
     inheritedBy: [],
   },
-  /** The same for all logs. It has an effect only on the default log. */
+  /** A pause of retention in all logs. It has an effect only on the default log. */
   retentionPauseAll: {
     type: "label",
     label: "proglog.retention-pause-all",

@@ -168,7 +168,7 @@ export interface RaftState {
   catchUpTarget: { readonly term: Term; readonly index: LogIndex } | undefined;
   /** The latest forced elections, by term. See forced_elections.ts. */
   forcedElections: readonly ForcedElection[];
-  /** Undefined while a leader is in contact. See blocked_election.ts. */
+  /** The state of the wait for a leader, if none is in contact. See blocked_election.ts. */
   leaderless: LeaderlessState | undefined;
   /** Whether the hard state has changed since the last `Ready`. */
   isHardStateDirty: boolean;

@@ -133,6 +133,15 @@ groups:
           summary: "{{ $labels.instance }} lacks live records"
           description: "It fetches them if the leader has them. `proglog health` names the log and the offsets."
 
+      - alert: ProglogRetentionPaused
+        expr: max by (job) (proglog_retention_paused_logs) > 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "A restore has paused the retention of some logs"
+          description: "They grow until you run `proglog logs release`. `proglog health` names them."
+
       - alert: ProglogPossibleLoss
         expr: max by (job) (proglog_server_possible_loss) > 0
         for: 2m

@@ -372,6 +372,8 @@ tests:
         values: "100x90"
       - series: 'proglog_certificate_expiry_timestamp_seconds{job="proglog", instance="a", use="server"}'
         values: "867600x90"
+      - series: 'proglog_retention_paused_logs{job="proglog", instance="a"}'
+        values: "2x90"
       - series: 'proglog_server_possible_loss{job="proglog", instance="a", group="0"}'
         values: "1x90"
       - series: 'proglog_disk_discarded_entries{job="proglog", instance="a", group="0"}'
@@ -454,6 +456,13 @@ tests:
             exp_annotations:
               summary: "a has unrepaired corruption on its disk"
               description: "It is repaired automatically if another node has the entries. `proglog status NODE` shows what is damaged."
+      - alertname: ProglogRetentionPaused
+        eval_time: 70m
+        exp_alerts:
+          - exp_labels: { job: proglog, severity: warning }
+            exp_annotations:
+              summary: "A restore has paused the retention of some logs"
+              description: "They grow until you run `proglog logs release`. `proglog health` names them."
       - alertname: ProglogPossibleLoss
         eval_time: 20m
         exp_alerts:

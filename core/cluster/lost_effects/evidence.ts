@@ -13,7 +13,7 @@ import type { Transaction } from "../transactions/types.ts";
 
 /** A change that restores an effect of lost entries. */
 export interface Correction {
-  /** What it changes, as a message names it. */
+  /** The name of the changed object, for messages. */
   readonly subject: string;
   /** Changes the state just before the entry that needs the correction. */
   readonly apply: (sections: Sections) => void;

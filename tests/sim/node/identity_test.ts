@@ -7,30 +7,22 @@ import { encodeRecords } from "../../../core/log/record.ts";
 import { Trace } from "../world/trace.ts";
 import { NodeWorld } from "./node_world.ts";
 import { simulateNodes } from "./node_simulation.ts";
-import { drawCloneOptions, drawOptions } from "./options.ts";
+import { drawCloneOptions } from "./options.ts";
 import type { SimNode } from "./sim_node.ts";
 import { findConvergenceProblem } from "./convergence.ts";
+import { NO_FAULTS } from "./scenario.ts";
 
-/** Options without random network, disk or clock faults. */
-const NO_FAULTS = {
-  ...drawOptions(1),
+const OPTIONS = {
+  ...NO_FAULTS,
   machineCount: 3,
   bootstrapMode: "first",
-  loss: 0,
-  duplication: 0,
-  reordering: 0,
-  delayMaxMs: 2,
-  syncMaxMs: 1,
-  fsync: { kind: "always" },
-  clockSkew: 0,
-  olderNodes: "none",
 } as const;
 
 const ABC = ["a", "b", "c"];
 
 /** Returns a converged cluster that node "a" has bootstrapped. */
 async function startCluster(machineCount = 3): Promise<NodeWorld> {
-  const options = { ...NO_FAULTS, machineCount };
+  const options = { ...OPTIONS, machineCount };
   const world = new NodeWorld(options, new Trace({ mode: "off" }));
   for (const host of world.hosts.values()) host.start();
   await runUntil(world, 30_000);

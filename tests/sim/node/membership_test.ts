@@ -13,25 +13,13 @@ import { ElectionOperator } from "../world/election_operator.ts";
 import { findEntries } from "../world/tail_damage.ts";
 import { Trace } from "../world/trace.ts";
 import { NodeWorld } from "./node_world.ts";
-import { drawOptions } from "./options.ts";
 import { findConvergenceProblem } from "./convergence.ts";
+import { NO_FAULTS } from "./scenario.ts";
 
-/** Options without random network, disk or clock faults. */
-const NO_FAULTS = {
-  ...drawOptions(1),
-  machineCount: 4,
-  loss: 0,
-  duplication: 0,
-  reordering: 0,
-  delayMaxMs: 2,
-  syncMaxMs: 1,
-  fsync: { kind: "always" },
-  clockSkew: 0,
-  olderNodes: "none",
-} as const;
+const OPTIONS = { ...NO_FAULTS, machineCount: 4 } as const;
 
 Deno.test("nodes that all restart at new addresses during a partition converge after it heals", async () => {
-  const world = new NodeWorld(NO_FAULTS, new Trace({ mode: "off" }));
+  const world = new NodeWorld(OPTIONS, new Trace({ mode: "off" }));
   const hosts = [...world.hosts.values()];
   for (const host of hosts) host.start();
   await runUntil(world, 30_000);
@@ -47,7 +35,7 @@ Deno.test("nodes that all restart at new addresses during a partition converge a
 });
 
 Deno.test("nodes that restart without seeds converge within ten seconds of each address change", async () => {
-  const world = new NodeWorld(NO_FAULTS, new Trace({ mode: "off" }));
+  const world = new NodeWorld(OPTIONS, new Trace({ mode: "off" }));
   const hosts = [...world.hosts.values()];
   for (const host of hosts) host.start();
   await runUntil(world, 30_000);
@@ -70,7 +58,7 @@ Deno.test("nodes that restart without seeds converge within ten seconds of each 
 
 Deno.test("a cluster with a lost disk and a torn tail waits for an operator, and then replaces the node", async () => {
   const world = new NodeWorld(
-    { ...NO_FAULTS, machineCount: 3 },
+    { ...OPTIONS, machineCount: 3 },
     new Trace({ mode: "off" }),
   );
   const [hosts, nodes] = [[...world.hosts.values()], [...world.nodes.values()]];
@@ -101,7 +89,7 @@ const LONG_LEAVE_MS = 45_000;
 
 Deno.test("one of three voters keeps its vote while it is stopped for longer than the grace period", async () => {
   const world = new NodeWorld(
-    { ...NO_FAULTS, machineCount: 3 },
+    { ...OPTIONS, machineCount: 3 },
     new Trace({ mode: "off" }),
   );
   for (const host of world.hosts.values()) host.start();
@@ -129,7 +117,7 @@ Deno.test("one of three voters keeps its vote while it is stopped for longer tha
 });
 
 Deno.test("a voter is removed after its own leave, but not after a forced leave in gossip", async () => {
-  const world = new NodeWorld(NO_FAULTS, new Trace({ mode: "off" }));
+  const world = new NodeWorld(OPTIONS, new Trace({ mode: "off" }));
   for (const host of world.hosts.values()) host.start();
   await runUntil(world, 30_000);
   const nodes = [...world.nodes.values()];
@@ -165,7 +153,7 @@ Deno.test("a voter is removed after its own leave, but not after a forced leave 
 const REPLACED_MAX_MS = 45_000;
 
 Deno.test("a wiped node that restarts at a new address replaces its old member after the grace period", async () => {
-  const world = new NodeWorld(NO_FAULTS, new Trace({ mode: "off" }));
+  const world = new NodeWorld(OPTIONS, new Trace({ mode: "off" }));
   for (const host of world.hosts.values()) host.start();
   await runUntil(world, 30_000);
   const lost = [...world.nodes.values()].find((node) =>
@@ -184,7 +172,7 @@ Deno.test("a wiped node that restarts at a new address replaces its old member a
 
 Deno.test("nodes that wait for unresponsive seeds bootstrap soon after the seeds start", async () => {
   const world = new NodeWorld(
-    { ...NO_FAULTS, machineCount: 3, bootstrapMode: "expect" },
+    { ...OPTIONS, machineCount: 3, bootstrapMode: "expect" },
     new Trace({ mode: "off" }),
   );
   const lagging = ["x", "y", "z"];
@@ -205,7 +193,7 @@ Deno.test("nodes that wait for unresponsive seeds bootstrap soon after the seeds
 
 Deno.test("a new member that leads before gossip delivers the cluster ID generates no second one", async () => {
   const world = new NodeWorld(
-    { ...NO_FAULTS, bootstrapMode: "first" },
+    { ...OPTIONS, bootstrapMode: "first" },
     new Trace({ mode: "off" }),
   );
   const nodes = [...world.nodes.values()];
@@ -226,7 +214,7 @@ Deno.test("a new member that leads before gossip delivers the cluster ID generat
 
 Deno.test("initial voters get the ID of a founder that fails before gossip delivers it", async () => {
   const world = new NodeWorld(
-    { ...NO_FAULTS, machineCount: 3, bootstrapMode: "expect" },
+    { ...OPTIONS, machineCount: 3, bootstrapMode: "expect" },
     new Trace({ mode: "off" }),
   );
   using _ = hideClusterIdsInGossip();
@@ -243,7 +231,7 @@ Deno.test("initial voters get the ID of a founder that fails before gossip deliv
 
 Deno.test("nodes store the cluster ID once their full disks have space again", async () => {
   const world = new NodeWorld(
-    { ...NO_FAULTS, machineCount: 3, bootstrapMode: "expect" },
+    { ...OPTIONS, machineCount: 3, bootstrapMode: "expect" },
     new Trace({ mode: "off" }),
   );
   const { adopt } = IdentityPart.prototype;
@@ -261,7 +249,7 @@ Deno.test("nodes store the cluster ID once their full disks have space again", a
 
 Deno.test("members generate a cluster ID after the removal of an older founder that stored none", async () => {
   const world = new NodeWorld(
-    { ...NO_FAULTS, machineCount: 3, bootstrapMode: "expect" },
+    { ...OPTIONS, machineCount: 3, bootstrapMode: "expect" },
     new Trace({ mode: "off" }),
   );
   // An older founder does not store the creation time in the first entry.

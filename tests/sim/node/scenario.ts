@@ -7,7 +7,7 @@ import { NodeWorld } from "./node_world.ts";
 import { drawOptions } from "./options.ts";
 
 /** The options of a run without random network, disk or clock faults. */
-const NO_FAULTS = {
+export const NO_FAULTS = {
   ...drawOptions(1),
   loss: 0,
   duplication: 0,

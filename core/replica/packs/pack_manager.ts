@@ -464,15 +464,22 @@ export class PackManager {
 
   /** An urgency of 1 if this node cannot serve until it has copied packs, else 0. */
   get #lagUrgency(): number {
-    const { reports: { leader }, pendingEntries, missing } = this.#parts;
-    const needsSnapshot =
-      (leader?.baseIndex ?? 0) > pendingEntries.applied.index;
-    return needsSnapshot || missing.mayExist ? 1 : 0;
+    return this.#needsSnapshot || this.#parts.missing.mayExist ? 1 : 0;
+  }
+
+  /** Whether the leader has dropped entries that this node has not applied. */
+  get #needsSnapshot(): boolean {
+    const { reports: { leader }, pendingEntries } = this.#parts;
+    return (leader?.baseIndex ?? 0) > pendingEntries.applied.index;
   }
 
   /** Reports whether appends or reads may fail until a failed step succeeds. */
   #isRetryUrgent(error: ProglogError): boolean {
     const { reports, sections } = this.#parts;
+    // A copy fails whenever a job of the leader replaces the file. The longer the
+    // backoff, the more of the files that were already copied become obsolete.
+    const isCopyFailure = error.details["kind"] === "not_copied";
+    if (isCopyFailure && this.#needsSnapshot) return true;
     if (sections.storage.archive === undefined) return false;
     // Appends wait for segments to move to the archive.
     if (reports.isLowOnSpace || reports.local.space !== "ok") return true;

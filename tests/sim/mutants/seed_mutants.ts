@@ -94,6 +94,11 @@ const PACK_MUTANTS: readonly Mutant[] = [
     find: "if (peer !== this.#leaderId) await this.#probe(peer, name);",
     replace: "",
   }, `${REPLICA}/packs/manifest_installer_test.ts`),
+  mutant("back_off_while_jobs_replace_the_files_of_a_snapshot", {
+    file: "core/replica/packs/pack_manager.ts",
+    find: "if (isCopyFailure && this.#needsSnapshot) return true;",
+    replace: "",
+  }, `${REPLICA}/packs/manifest_installer_test.ts`),
   mutant("delay_an_installation_while_its_packs_are_swept", {
     file: "core/replica/packs/pack_manager.ts",
     find: 'this.#manifestInstaller.isDue && error.code !== "corrupt"',

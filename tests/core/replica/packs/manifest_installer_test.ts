@@ -253,3 +253,23 @@ Deno.test("a leader packs the records that a majority lacks, instead of waiting 
   }
   await world.stopAll();
 });
+
+Deno.test("a follower that needs a snapshot catches up soon after many failed copies", async () => {
+  const world = await ReplicaWorld.create(IDS);
+  const leader = await world.leader();
+  const [{ id }] = world.getFollowers(leader) as [WorldNode];
+  await packAll(world, leader);
+  await world.converge();
+  await world.stop(id);
+  await produceValues(world, leader);
+  await packAll(world, leader);
+  const { repairDelayMs, time } = world;
+  world.repairDelayMs = 600_000;
+  const replica = await world.open(id);
+  // End the fault just after a failure, when the backoff is at its maximum.
+  await time.until(() => replica.packStatus.counters.failures >= 8, 300_000);
+  world.repairDelayMs = repairDelayMs;
+  await time.run(3_000);
+  assert.deepEqual(await world.readValues(replica), VALUES);
+  await world.stopAll();
+});

@@ -88,7 +88,12 @@ Deno.test("docs/runbook.md, Damage: a repair keeps a transaction open, and a tri
     await cluster.agent(NODE).stop("SIGKILL");
     await damageFirstCommand(paths.DATA);
     await cluster.launch(NODE);
-    await cluster.run("trim", "--before", `${PADDING_COUNT}`);
+    const trim = ["trim", "--before", `${PADDING_COUNT}`];
+    assert.match(
+      await cluster.run(...trim, "--dry-run"),
+      /stop the consumers first/,
+    );
+    await cluster.run(...trim);
     for (const log of [DEBITS, CREDITS]) {
       await cluster.run("trim", "--log", log, "--before", intactOffset);
     }

@@ -17,7 +17,10 @@ export interface LogDeletion {
  * ID, because the caller may not be permitted to see it.
  */
 export function addTransactionRemarks(
-  { replica: { transactions, logs } }: Pick<RaftGroup, "replica">,
+  { replica: { transactions, logs, isSkippingCommands } }: Pick<
+    RaftGroup,
+    "replica"
+  >,
   plan: Plan,
   deletions: readonly LogDeletion[],
 ): Plan {
@@ -44,6 +47,11 @@ export function addTransactionRemarks(
   if (stopsAtTransaction) {
     remarks.push(
       "the deletion stops at an open transaction: the records that it withholds stay, whatever their age",
+    );
+  }
+  if (isSkippingCommands) {
+    remarks.push(
+      "damaged entries may hold commits or aborts: if this drops them, input can be repeated and uncommitted records can appear; stop the consumers first, and check the agent's warnings afterwards",
     );
   }
   return { ...plan, remarks };

@@ -176,7 +176,10 @@ for (const shutdown of ["kill", "stop"] as const) {
     const world = await ReplicaWorld.create(IDS, OPTIONS);
     const { intact, damaged } = await acknowledgeOnTwo(world);
     const disk = damaged.disk.clone();
-    await world.produce(intact, ["second"]);
+    for (const value of ["second", "third"]) {
+      await world.produce(intact, [value]);
+    }
+    const { commitIndex } = intact.replica.status();
     world.crash(damaged.id);
     damaged.disk = disk;
     // The commit hint is written once a second.
@@ -192,12 +195,14 @@ for (const shutdown of ["kill", "stop"] as const) {
     world.crash(intact.id);
     await rejoin(world, intact);
     // The log is now shorter than the commit index that the node had stored.
+    assert(intact.replica.status().lastIndex < commitIndex);
     world.crash(intact.id, LOSE_UNSYNCED);
     await rejoin(world, intact);
     assert.deepEqual(readValues(intact.replica), ["one"]);
     assert.deepEqual(readSaved(intact), [
       "default 1 acknowledged",
       "default 2 second",
+      "default 3 third",
     ]);
     await world.stopAll();
   });

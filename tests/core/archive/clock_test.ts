@@ -26,12 +26,16 @@ for (const aheadMs of [2 * DAY_MS, -2 * DAY_MS]) {
     const before = await cluster.catalog();
     const { sweeps } = replica.archiveStatus.counters;
     await produceSkewed(cluster, aheadMs, 60);
-    // A new leader has no memory of the jump.
     await cluster.produce(1);
     assert.ok(replica.archiveStatus.counters.sweeps > sweeps);
     await cluster.world.stop("a");
     await cluster.open("a");
-    await cluster.time.run(3_000);
+    await cluster.produce(60);
+    const restarted = (await cluster.backUp()).replica;
+    await cluster.time.until(
+      () => restarted.archiveStatus.counters.sweeps > 1,
+      60_000,
+    );
     const { points } = await cluster.catalog();
     assert.deepEqual(points.slice(0, before.points.length), before.points);
   });

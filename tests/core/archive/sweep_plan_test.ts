@@ -138,6 +138,11 @@ Deno.test("planSweep() does not date its history by a restore point from the fut
   assert.deepEqual(await plan({ points }), keysOf(points[0], points[1]));
 });
 
+Deno.test("planSweep() does not date its history by a restore point from a clock that was behind", async () => {
+  const points = [8_000, 1_000, 9_000].map((timeMs, n) => point(n, { timeMs }));
+  assert.deepEqual(await plan({ points, keepMs: 5_000 }), []);
+});
+
 Deno.test("planSweep() deletes a copy of entries only if other objects hold all of them", async () => {
   const [whole, copy, sameEnd] = [tail(6, 9), tail(7, 8), tail(8, 9)];
   const tails = [whole, copy, sameEnd, tail(20, 21)];

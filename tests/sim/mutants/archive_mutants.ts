@@ -132,7 +132,7 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
       find: "Math.max(latestMs, timeMs)",
       replace: "timeMs",
     }],
-    killers: [CLOCK],
+    killers: [{ kind: "test", file: "tests/core/archive/sweep_plan_test.ts" }],
   },
   {
     name: "full_store_keeps_dead_packs",

@@ -23,8 +23,15 @@ export const RECOVERY_FENCE_MUTANTS: readonly Mutant[] = [
       file: "core/node/restored_transactions.ts",
       find: "[createFenceRequest()]",
       replace: "[]",
+    }, {
+      file: "core/node/restore_from_archive.ts",
+      find: ' && readFence(logs) === "requested"',
+      replace: "",
     }],
-    killers: [SEEDS],
+    killers: [SEEDS, {
+      kind: "test",
+      file: "tests/core/archive/restored_retention_test.ts",
+    }],
   },
   {
     name: "backup_file_fences_only_open_transactions",

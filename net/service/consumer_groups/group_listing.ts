@@ -34,6 +34,8 @@ const NO_LAG: LagStats = {
 /** The committed offset of a group in a partition, and the lag that follows from it. */
 interface Position {
   readonly committedOffset: number;
+  /** The stable offset from which the lag was counted, under its published name. */
+  readonly nextOffset: number;
   readonly lag: LagStats;
 }
 
@@ -194,7 +196,7 @@ function readPosition(
   const input = { cursor, queue: undefined, state, log, retention, nowMs };
   const lag = computeLag(input);
   if (isCold(lag)) return lag;
-  return { committedOffset, lag };
+  return { committedOffset, nextOffset: log.stableOffset, lag };
 }
 
 function summarize(

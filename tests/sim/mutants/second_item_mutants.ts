@@ -34,6 +34,15 @@ export const SECOND_ITEM_MUTANTS: readonly Mutant[] = [
       replace: "read.appendTimeMs",
     }),
   ),
+  mutant(
+    "lag_and_end_from_different_times",
+    "tests/net/service/consumer_groups/group_listing_test.ts",
+    {
+      file: "net/service/consumer_groups/group_listing.ts",
+      find: "nextOffset: log.stableOffset, lag",
+      replace: "lag",
+    },
+  ),
   mutant("guess_the_append_time_of_a_cold_batch", COMPRESSION_TEST, {
     file: "net/service/partitions/write_partitions.ts",
     find: "await whenWarm(",

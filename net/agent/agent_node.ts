@@ -109,7 +109,7 @@ export interface AgentNodeOptions extends NodeParts {
 export class AgentNode implements Node, LeaderFinder {
   readonly guard: Guard;
   readonly nodeId: string;
-  readonly #group: RaftGroup;
+  readonly raftGroup: RaftGroup;
   readonly #stopGroupExpiry: () => void;
   readonly #transactionExpiry: TransactionExpiry;
   readonly #options: AgentNodeOptions;
@@ -130,7 +130,7 @@ export class AgentNode implements Node, LeaderFinder {
       clock: host.clock,
       timeoutMs: LEADER_CONNECT_TIMEOUT_MS,
     });
-    this.#group = new RaftGroup({
+    this.raftGroup = new RaftGroup({
       ...host,
       replica: groups.group,
       log: groupZero.findLog,
@@ -145,10 +145,10 @@ export class AgentNode implements Node, LeaderFinder {
       onLetterError: (failure) =>
         host.logger.warn("cannot write a dead letter", failure),
     });
-    this.guard = this.#group.guard;
-    this.#stopGroupExpiry = startGroupExpiry(this.#group, host);
+    this.guard = this.raftGroup.guard;
+    this.#stopGroupExpiry = startGroupExpiry(this.raftGroup, host);
     this.#transactionExpiry = new TransactionExpiry(
-      this.#group,
+      this.raftGroup,
       (cause) => host.fail(cause),
     );
     this.leaderChanged();
@@ -168,19 +168,14 @@ export class AgentNode implements Node, LeaderFinder {
 
   /** Must be called whenever the group's leader may have changed. */
   leaderChanged(): void {
-    this.#group.leaderChanged();
+    this.raftGroup.leaderChanged();
   }
 
   /** Ends all leases and queues, and closes the connections to the leader. */
   close(): void {
     this.#stopGroupExpiry();
     this.#transactionExpiry.stop();
-    this.#group.close();
-  }
-
-  /** Returns the group of a log. One group holds all logs. */
-  groupFor(_log: string): RaftGroup {
-    return this.#group;
+    this.raftGroup.close();
   }
 
   /**

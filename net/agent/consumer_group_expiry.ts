@@ -9,13 +9,13 @@ const INTERVAL_MS = 10 * MINUTE_MS;
 
 /** Starts the expiry of consumer groups, and returns a function that stops it. */
 export function startGroupExpiry(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   { scheduler, logger }: Pick<Host, "scheduler" | "logger">,
 ): () => void {
   const run = async (): Promise<void> => {
     cancel = scheduler.after(INTERVAL_MS, run);
     try {
-      const { length: groups } = await expireGroups(group);
+      const { length: groups } = await expireGroups(raftGroup);
       if (groups > 0) logger.info("deleted idle consumer groups", { groups });
     } catch (error) {
       if (!isProglogError(error)) throw error;

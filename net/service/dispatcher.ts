@@ -329,7 +329,7 @@ export function runOnLeader<Request, Response>(
   { call, request }: { readonly call: Call; readonly request: Request },
 ): Promise<Response> {
   const log = spec.authorize(call, request);
-  const group = node.groupFor(log);
+  const group = node.raftGroup;
   const { generation } = node.guard;
   const authorize = (): void => {
     if (node.guard.generation === generation) return;

@@ -1,6 +1,6 @@
 /**
  * The interface between the service and the node that it runs on: the Raft
- * groups, and the operations on the cluster. net/agent/agent_node.ts implements
+ * group, and the operations on the cluster. net/agent/agent_node.ts implements
  * it.
  */
 import type { Plan } from "../../core/cluster/plan.ts";
@@ -28,11 +28,8 @@ export interface Node {
    */
   readonly fencedError: ProglogError | undefined;
   readonly guard: Guard;
-  /**
-   * Returns the Raft group that holds a log, or would hold it if it existed.
-   * `ANY_LOG` selects the group that holds the cluster's own state.
-   */
-  groupFor(log: string): RaftGroup;
+  /** The Raft group, which holds all logs and the cluster's own state. */
+  readonly raftGroup: RaftGroup;
   /** Returns the nodes that serve clients. */
   servers(): readonly ServerInfo[];
   /**

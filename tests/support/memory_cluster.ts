@@ -18,7 +18,7 @@ import type {
 import type { RecordBatch } from "../../net/service/types.ts";
 import type { ServedLog } from "../../net/service/replica.ts";
 import type { CommittedReadRequest } from "../../core/log/record_run.ts";
-import { ANY_LOG, type Node } from "../../net/service/node.ts";
+import type { Node } from "../../net/service/node.ts";
 import { tryToStatusError } from "../../net/rpc/error_status.ts";
 import { Waiters } from "../../core/replica/reader.ts";
 import { type ClusterCalls, fakeCluster } from "./fake_cluster.ts";
@@ -155,7 +155,7 @@ export class MemoryNode {
 
   /** The node's only group. */
   get group(): RaftGroup {
-    return this.backend.groupFor(ANY_LOG);
+    return this.backend.raftGroup;
   }
 
   /** The gRPC handlers of the node. */

@@ -64,7 +64,7 @@ export function createTestNode(
     ...fakeCluster(name),
     fencedError: undefined,
     guard: group.guard,
-    groupFor: () => group,
+    raftGroup: group,
     servers: () => [],
   };
 }

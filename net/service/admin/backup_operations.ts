@@ -68,7 +68,8 @@ export function backupOperations(
     readState: dispatcher.stream(
       { method: method.readState, isUnlimited: true },
       async (call, { featureLevel }, sink) => {
-        const group = node.groupFor(authorizeAdmin(node, call));
+        authorizeAdmin(node, call);
+        const group = node.raftGroup;
         // The heartbeat round of the barrier tells the leader of the lease.
         let isNeeded = hasCompactedLogs(group);
         using _lease = group.replica.backupLeases.acquire(
@@ -98,7 +99,8 @@ export function backupOperations(
     readRecords: dispatcher.stream(
       { method: method.readRecords, isUnlimited: true },
       async (call, { ranges }, sink) => {
-        const group = node.groupFor(authorizeAdmin(node, call));
+        authorizeAdmin(node, call);
+        const group = node.raftGroup;
         if (ranges.length > RANGES_MAX) throw tooManyRangesError();
         // After a full request, the next one may have more compacted logs.
         const mayContinue = ranges.length === RANGES_MAX &&

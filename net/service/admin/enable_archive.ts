@@ -12,7 +12,7 @@ import {
 import { LOCAL, manifestKey } from "../../../core/pack/names.ts";
 import * as api from "../../rpc/gen/proglog/v1/storage_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
-import { ANY_LOG, type Node } from "../node.ts";
+import type { Node } from "../node.ts";
 import type { Call } from "../types.ts";
 import type { NodeStorage } from "./agent_process.ts";
 import {
@@ -88,7 +88,7 @@ async function checkCopy(
 ): Promise<string[]> {
   const { node, storage, call } = context;
   const pause = async (): Promise<void> => {
-    await node.groupFor(ANY_LOG).timeSlicer.yieldIfDue();
+    await node.raftGroup.timeSlicer.yieldIfDue();
     call.signal.throwIfAborted();
   };
   const warnings: string[] = [];
@@ -228,7 +228,7 @@ async function probeMember(
   if (address === undefined) return `${name} is unreachable`;
   try {
     const { nodeId }: Fields<api.ProbeArchiveResponse> = await node
-      .groupFor(ANY_LOG).forwarder
+      .raftGroup.forwarder
       .callNode(api.Storage.method.probeArchive, call, { address, request });
     return nodeId === id ? undefined : `${name} is unreachable at ${address}`;
   } catch (error) {

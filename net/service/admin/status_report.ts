@@ -5,7 +5,7 @@ import type { Histogram } from "../../../core/histogram.ts";
 import type * as api from "../../rpc/gen/proglog/v1/admin_pb.ts";
 import type { Fields } from "../../rpc/types.ts";
 import { toApiLimit } from "../logs/log_info.ts";
-import { ANY_LOG, type GroupStatus, type Node } from "../node.ts";
+import { type GroupStatus, type Node } from "../node.ts";
 import type { GroupReplica } from "../replica.ts";
 import { reportOldestTransaction } from "../transactions/open_report.ts";
 import type { LogStatus, NodeStatus } from "./agent_process.ts";
@@ -18,7 +18,7 @@ export function statusReport(
   node: Node,
   status: NodeStatus,
 ): Fields<api.GetStatusResponse> {
-  const { replica, clock, recordBytesMax } = node.groupFor(ANY_LOG);
+  const { replica, clock, recordBytesMax } = node.raftGroup;
   const paused = replica.isLeader
     ? listPausedLogs(replica.logs, clock.wallMs())
     : [];

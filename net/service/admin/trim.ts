@@ -50,7 +50,7 @@ export async function trim(
     },
   }, { call, request });
   if (ranLocally || request.dryRun) return response;
-  const log = node.groupFor(name).log(DEFAULT_LOG);
+  const log = node.raftGroup.log(DEFAULT_LOG);
   return { ...response, removedBytes: await log?.reclaim() ?? 0 };
 }
 

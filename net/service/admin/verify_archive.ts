@@ -3,7 +3,6 @@ import type { ArchiveProblem } from "../../../core/archive/types.ts";
 import type { Logs } from "../../../core/cluster/logs.ts";
 import type * as api from "../../rpc/gen/proglog/v1/storage_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
-import { ANY_LOG } from "../node.ts";
 import { waitForCapacity } from "../records/fetch_stream.ts";
 import type { Sink } from "../types.ts";
 import { authorizeAdmin } from "./admin_access.ts";
@@ -21,7 +20,7 @@ export async function verifyArchive(
   { deep }: Plain<api.VerifyRequest>,
   sink: Sink<Fields<api.VerifyResponse>>,
 ): Promise<void> {
-  const { replica, clock, timeSlicer } = node.groupFor(ANY_LOG);
+  const { replica, clock, timeSlicer } = node.raftGroup;
   let sentAtMs = -Infinity;
   const report = await storage.verify({
     deep,

@@ -78,7 +78,7 @@ function transact(
 ): Promise<TransactResponse> {
   validate(request);
   const log = authorize(node.guard, call, request);
-  const group = node.groupFor(log);
+  const group = node.raftGroup;
   const isRepeatable = request.producerId === 0n ? "no" : "yes";
   return group.forwarder.unary(Transactions.method.transact, call, {
     log,

@@ -57,24 +57,26 @@ export type CommitFailure =
 
 /** Commits offsets, and returns the outcome of each in the order of the request. */
 export async function commitOffsets(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { groupId, claim, offsets }: CommitOffsetsRequest,
 ): Promise<readonly CommitFailure[]> {
-  const leaderTerm = group.leaderTerm.confirmed ??
-    await group.leaderTerm.confirm();
+  const leaderTerm = raftGroup.leaderTerm.confirmed ??
+    await raftGroup.leaderTerm.confirm();
   leaderTerm.throwIfAborted();
-  checkStateComplete(group);
-  authorizeGroup(group, call.peer, groupId);
-  const resolver = new PartitionResolver(group, call.peer);
-  const checked = offsets.map((offset) => checkOffset(group, resolver, offset));
-  const rejection = group.coordinator.checkCommit(groupId, claim);
+  checkStateComplete(raftGroup);
+  authorizeGroup(raftGroup, call.peer, groupId);
+  const resolver = new PartitionResolver(raftGroup, call.peer);
+  const checked = offsets.map((offset) =>
+    checkOffset(raftGroup, resolver, offset)
+  );
+  const rejection = raftGroup.coordinator.checkCommit(groupId, claim);
   if (rejection !== undefined) {
     return checked.map((item) => "failure" in item ? item.failure : rejection);
   }
-  const identity = identifyGroup(group, call.peer, groupId);
+  const identity = identifyGroup(raftGroup, call.peer, groupId);
   const valid = checked.flatMap((item) => "failure" in item ? [] : item);
-  const results = await store(group, call, { identity, valid, leaderTerm });
+  const results = await store(raftGroup, call, { identity, valid, leaderTerm });
   const failures = new Map<WriteResult, CommitFailure>();
   for (const result of new Set(results.values())) {
     failures.set(result, toFailure(result, { groupId, resolver }));
@@ -109,7 +111,7 @@ export function checkOffset(
 
 /** Writes the offsets that change the state, and returns their results. */
 async function store(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { identity, valid, leaderTerm }: {
     readonly identity: GroupIdentity;
@@ -119,19 +121,22 @@ async function store(
 ): Promise<ReadonlyMap<LogId, WriteResult>> {
   // If a request names a partition twice, the last offset applies.
   const latest = new Map(valid.map((offset) => [offset.logId, offset]));
-  const offsets = omitUnchanged(group, identity, [...latest.values()]);
+  const offsets = omitUnchanged(raftGroup, identity, [...latest.values()]);
   if (offsets.length === 0) {
     // A deposed leader may have compared the offsets with stale ones.
-    await leaderBarrier(group, call);
+    await leaderBarrier(raftGroup, call);
     return new Map();
   }
   const commit = { group: identity, offsets };
-  const results = await group.offsetWriter.write(commit, leaderTerm);
+  const results = await raftGroup.offsetWriter.write(commit, leaderTerm);
   const byLog = new Map<LogId, WriteResult>();
   for (const [index, { logId }] of offsets.entries()) {
     byLog.set(logId, results[index] ?? "done");
     // The commit has fenced the native reader of the cursor, if there was one.
-    group.consumers.leases.cursorChanged({ logId, name: identity.cursorName });
+    raftGroup.consumers.leases.cursorChanged({
+      logId,
+      name: identity.cursorName,
+    });
   }
   return byLog;
 }

@@ -52,16 +52,16 @@ export type DeletionFailure = ProglogError | "subscribed" | undefined;
 
 /** Deletes a group and its offsets. Throws `not_found`, or `conflict` if it has members. */
 export async function deleteGroup(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   groupId: string,
 ): Promise<void> {
-  await groupBarrier(group, call, [groupId]);
-  authorizeGroup(group, call.peer, groupId, "manage");
-  const description = group.coordinator.describe(groupId);
+  await groupBarrier(raftGroup, call, [groupId]);
+  authorizeGroup(raftGroup, call.peer, groupId, "manage");
+  const description = raftGroup.coordinator.describe(groupId);
   if (description === undefined) throw noSuchGroupError(groupId);
   if (description.members.length > 0) throw hasMembersError(groupId);
-  await removeGroup(group, groupId);
+  await removeGroup(raftGroup, groupId);
 }
 
 /**
@@ -69,27 +69,29 @@ export async function deleteGroup(
  * a named group does not exist, or if the caller may not delete it.
  */
 export async function deleteGroups(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { filter = ALL_GROUPS, dryRun }: Plain<api.DeleteGroupsRequest>,
 ): Promise<Fields<api.DeleteGroupsResponse>> {
-  await groupBarrier(group, call, filter.names);
-  checkDeletionFilter(group, call, filter);
+  await groupBarrier(raftGroup, call, filter.names);
+  checkDeletionFilter(raftGroup, call, filter);
   const selected = await Array.fromAsync(
-    selectGroups(group, call, { filter, access: "manage" }),
+    selectGroups(raftGroup, call, { filter, access: "manage" }),
   );
   const names = { deleted: [] as string[], active: [] as string[] };
   try {
     for (const chunk of toChunks(selected, CONCURRENT_DELETIONS_MAX)) {
-      await groupBarrier(group, call, chunk);
+      await groupBarrier(raftGroup, call, chunk);
       // A group may have changed, or been created by another subject, since the scan.
-      const current = chunk.filter(createMatcher(group, filter))
-        .filter((id) => findOwner(group, id) !== undefined);
-      for (const id of current) authorizeGroup(group, call.peer, id, "manage");
+      const current = chunk.filter(createMatcher(raftGroup, filter))
+        .filter((id) => findOwner(raftGroup, id) !== undefined);
+      for (const id of current) {
+        authorizeGroup(raftGroup, call.peer, id, "manage");
+      }
       const removals = await Promise.all(
         current.map((id) =>
-          currentMembers(group, id).length === 0 &&
-          (dryRun || removeUnlessJoined(group, id))
+          currentMembers(raftGroup, id).length === 0 &&
+          (dryRun || removeUnlessJoined(raftGroup, id))
         ),
       );
       for (const [index, id] of current.entries()) {
@@ -110,7 +112,7 @@ export async function deleteGroups(
 }
 
 function checkDeletionFilter(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { names, prefix, owner, idleMs, topic }: GroupFilter,
 ): void {
@@ -121,18 +123,18 @@ function checkDeletionFilter(
     );
   }
   for (const name of names) {
-    authorizeGroup(group, call.peer, name, "manage");
-    if (findOwner(group, name) === undefined) throw noSuchGroupError(name);
+    authorizeGroup(raftGroup, call.peer, name, "manage");
+    if (findOwner(raftGroup, name) === undefined) throw noSuchGroupError(name);
   }
 }
 
 /** Deletes a group, and resolves to false if a member's generation was stored first. */
 async function removeUnlessJoined(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   groupId: string,
 ): Promise<boolean> {
   try {
-    await removeGroup(group, groupId);
+    await removeGroup(raftGroup, groupId);
     return true;
   } catch (error) {
     if (isProglogError(error, "conflict")) return false;
@@ -140,14 +142,17 @@ async function removeUnlessJoined(
   }
 }
 
-async function removeGroup(group: RaftGroup, groupId: string): Promise<void> {
-  const logIds = group.replica.consumerGroups.get(groupId)?.offsets.keys();
+async function removeGroup(
+  raftGroup: RaftGroup,
+  groupId: string,
+): Promise<void> {
+  const logIds = raftGroup.replica.consumerGroups.get(groupId)?.offsets.keys();
   if (logIds !== undefined) {
-    const notifyReaders = prepareNotification(group, groupId, [...logIds]);
-    await changeGroups(group.replica, { kind: "delete", groupId });
+    const notifyReaders = prepareNotification(raftGroup, groupId, [...logIds]);
+    await changeGroups(raftGroup.replica, { kind: "delete", groupId });
     notifyReaders();
   }
-  forgetIfDeleted(group, groupId);
+  forgetIfDeleted(raftGroup, groupId);
 }
 
 /**
@@ -156,21 +161,21 @@ async function removeGroup(group: RaftGroup, groupId: string): Promise<void> {
  * are not consumers.
  */
 export async function deleteOffsets(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { groupId, partitions }: DeleteOffsetsRequest,
 ): Promise<readonly DeletionFailure[]> {
-  await groupBarrier(group, call, [groupId]);
-  authorizeGroup(group, call.peer, groupId, "manage");
-  const description = group.coordinator.describe(groupId);
+  await groupBarrier(raftGroup, call, [groupId]);
+  authorizeGroup(raftGroup, call.peer, groupId, "manage");
+  const description = raftGroup.coordinator.describe(groupId);
   if (description === undefined) throw noSuchGroupError(groupId);
   const { members, protocolType } = description;
   if (members.length > 0 && protocolType !== CONSUMER_PROTOCOL) {
     throw hasMembersError(groupId);
   }
   const subscribed = findSubscribedTopics(members);
-  const resolver = new PartitionResolver(group, call.peer);
-  const stored = group.replica.consumerGroups.get(groupId)?.offsets;
+  const resolver = new PartitionResolver(raftGroup, call.peer);
+  const stored = raftGroup.replica.consumerGroups.get(groupId)?.offsets;
   const logIds = new Set<LogId>();
   const failures = partitions.map((ref): DeletionFailure => {
     const logId = resolver.resolve(ref);
@@ -179,7 +184,7 @@ export async function deleteOffsets(
     if (stored?.has(logId)) logIds.add(logId);
     return undefined;
   });
-  await removeOffsets(group, groupId, [...logIds]);
+  await removeOffsets(raftGroup, groupId, [...logIds]);
   return failures;
 }
 
@@ -188,12 +193,12 @@ export async function deleteOffsets(
  * their IDs. It does nothing on a follower. Rejects like `GroupReplica.execute`.
  */
 export async function expireGroups(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
 ): Promise<readonly string[]> {
-  const { replica, timeSlicer } = group;
+  const { replica, timeSlicer } = raftGroup;
   const { consumerGroups, expiryClock } = replica;
   if (consumerGroups.size === 0 || !replica.isLeader) return [];
-  const leaderTerm = await group.leaderTerm.confirm();
+  const leaderTerm = await raftGroup.leaderTerm.confirm();
   const nowMs = Math.floor(expiryClock.nowMs(GROUP_RETENTION_MS));
   const idleBeforeMs = Math.max(1, nowMs - GROUP_RETENTION_MS);
   const expiredIds: string[] = [];
@@ -203,29 +208,29 @@ export async function expireGroups(
     leaderTerm.throwIfAborted();
     const idle = chunk.filter((stored) =>
       consumerGroups.isIdle(stored, idleBeforeMs) &&
-      currentMembers(group, stored.id).length === 0
+      currentMembers(raftGroup, stored.id).length === 0
     );
     if (idle.length === 0) continue;
     const cursorNames = idle.map(({ cursorName }) => cursorName);
     await changeGroups(replica, { kind: "expire", idleBeforeMs, cursorNames });
     for (const { id } of idle) {
       if (consumerGroups.get(id) === undefined) expiredIds.push(id);
-      forgetIfDeleted(group, id);
+      forgetIfDeleted(raftGroup, id);
     }
   }
   return expiredIds;
 }
 
 async function removeOffsets(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   groupId: string,
   allLogIds: readonly LogId[],
 ): Promise<void> {
-  const notifyReaders = prepareNotification(group, groupId, allLogIds);
+  const notifyReaders = prepareNotification(raftGroup, groupId, allLogIds);
   const writes = toChunks(allLogIds, DELETED_OFFSETS_PER_COMMAND).map((
     logIds,
   ) =>
-    changeGroups(group.replica, { kind: "delete_offsets", groupId, logIds })
+    changeGroups(raftGroup.replica, { kind: "delete_offsets", groupId, logIds })
   );
   await Promise.all(writes);
   notifyReaders();
@@ -244,9 +249,9 @@ function prepareNotification(
 }
 
 /** Removes a deleted group from the coordinator, unless a member has joined since. */
-function forgetIfDeleted(group: RaftGroup, groupId: string): void {
-  if (group.replica.consumerGroups.get(groupId) !== undefined) return;
-  group.coordinator.forget(groupId);
+function forgetIfDeleted(raftGroup: RaftGroup, groupId: string): void {
+  if (raftGroup.replica.consumerGroups.get(groupId) !== undefined) return;
+  raftGroup.coordinator.forget(groupId);
 }
 
 function hasMembersError(groupId: string): ProglogError {

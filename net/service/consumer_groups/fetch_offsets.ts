@@ -42,19 +42,19 @@ export type FetchedOffsets = readonly FetchedOffset[] | ProglogError;
  * does not exist has no offsets.
  */
 export async function fetchOffsets(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   queries: readonly OffsetsQuery[],
 ): Promise<readonly FetchedOffsets[]> {
-  await groupBarrier(group, call, queries.map(({ groupId }) => groupId));
-  const resolver = new PartitionResolver(group, call.peer);
+  await groupBarrier(raftGroup, call, queries.map(({ groupId }) => groupId));
+  const resolver = new PartitionResolver(raftGroup, call.peer);
   return queries.map((query) =>
-    readOffsets(group, query, { caller: call.peer, resolver })
+    readOffsets(raftGroup, query, { caller: call.peer, resolver })
   );
 }
 
 function readOffsets(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   { groupId, partitions, requiresStable }: OffsetsQuery,
   { caller, resolver }: {
     readonly caller: Caller;
@@ -62,30 +62,34 @@ function readOffsets(
   },
 ): FetchedOffsets {
   try {
-    authorizeGroup(group, caller, groupId);
+    authorizeGroup(raftGroup, caller, groupId);
   } catch (error) {
     if (isProglogError(error)) return error;
     throw error;
   }
-  const identity = identifyGroup(group, caller, groupId);
+  const identity = identifyGroup(raftGroup, caller, groupId);
   const read = (ref: PartitionRef): FetchedOffset => {
     const logId = resolver.resolve(ref);
     if (logId instanceof ProglogError) {
       return isDenial(logId) ? { ...ref, denial: logId } : ref;
     }
-    const { transactions } = group.replica;
+    const { transactions } = raftGroup.replica;
     if (requiresStable && transactions.hasPendingOffset(groupId, logId)) {
       return { ...ref, isUnstable: true };
     }
-    const committed = group.replica.consumerGroups.getResumeOffset(
+    const committed = raftGroup.replica.consumerGroups.getResumeOffset(
       identity,
       logId,
     );
     if (committed === undefined) return ref;
-    return { ...ref, committed, epoch: getTopicEpoch(group.replica, logId) };
+    return {
+      ...ref,
+      committed,
+      epoch: getTopicEpoch(raftGroup.replica, logId),
+    };
   };
   return partitions?.map(read) ??
-    listPartitions(group, groupId).map(read).filter((
+    listPartitions(raftGroup, groupId).map(read).filter((
       { committed, isUnstable },
     ) => committed !== undefined || isUnstable);
 }

@@ -22,41 +22,46 @@ export interface PartitionRef {
  * these groups had in flight. Rejects with `not_leader` or `unavailable`.
  */
 export async function groupBarrier(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   groupIds: readonly string[] = [],
 ): Promise<void> {
-  const leaderTerm = group.leaderTerm.confirmed ??
-    await group.leaderTerm.confirm();
-  const writes = groupIds.flatMap((id) => group.offsetWriter.pending(id) ?? []);
+  const leaderTerm = raftGroup.leaderTerm.confirmed ??
+    await raftGroup.leaderTerm.confirm();
+  const writes = groupIds.flatMap((id) =>
+    raftGroup.offsetWriter.pending(id) ?? []
+  );
   for (const id of groupIds) {
-    const transactionalWrite = group.transactions.waitForOffsets(id);
+    const transactionalWrite = raftGroup.transactions.waitForOffsets(id);
     if (transactionalWrite !== undefined) writes.push(transactionalWrite);
   }
-  await Promise.all([leaderBarrier(group, call), ...writes]);
+  await Promise.all([leaderBarrier(raftGroup, call), ...writes]);
   leaderTerm.throwIfAborted();
-  checkStateComplete(group);
+  checkStateComplete(raftGroup);
 }
 
 /**
  * Lets a long scan yield to the event loop if that is due. Rejects if the request or
  * the leadership has ended meanwhile.
  */
-export async function pauseScan(group: RaftGroup, call: Call): Promise<void> {
-  const pause = group.timeSlicer.yieldIfDue();
+export async function pauseScan(
+  raftGroup: RaftGroup,
+  call: Call,
+): Promise<void> {
+  const pause = raftGroup.timeSlicer.yieldIfDue();
   if (pause !== undefined) await pause;
   call.signal.throwIfAborted();
-  leaderContext(group, call).recheck();
+  leaderContext(raftGroup, call).recheck();
 }
 
 /** Returns the current members of a group. */
 export function currentMembers(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   groupId: string,
 ): readonly StoredMember[] {
-  const source = group.leaderTerm.confirmed === undefined
-    ? group.replica.consumerGroups.get(groupId)?.generation
-    : group.coordinator.describe(groupId);
+  const source = raftGroup.leaderTerm.confirmed === undefined
+    ? raftGroup.replica.consumerGroups.get(groupId)?.generation
+    : raftGroup.coordinator.describe(groupId);
   return source?.members ?? [];
 }
 
@@ -68,13 +73,13 @@ export function noSuchGroupError(groupId: string): ProglogError {
 
 /** Finds the logs of the partitions of one request. It authorizes each topic once. */
 export class PartitionResolver {
-  readonly #group: RaftGroup;
+  readonly #raftGroup: RaftGroup;
   readonly #caller: Caller;
   readonly #topics = new Map<string, Topic | ProglogError | undefined>();
   #notFound: ProglogError | undefined;
 
-  constructor(group: RaftGroup, caller: Caller) {
-    this.#group = group;
+  constructor(raftGroup: RaftGroup, caller: Caller) {
+    this.#raftGroup = raftGroup;
     this.#caller = caller;
   }
 
@@ -99,11 +104,11 @@ export class PartitionResolver {
 
   #open(name: string): Topic | ProglogError | undefined {
     try {
-      this.#group.guard.authorize(this.#caller, name, "consume");
+      this.#raftGroup.guard.authorize(this.#caller, name, "consume");
     } catch (error) {
       if (isProglogError(error)) return error;
       throw error;
     }
-    return findLiveTopic(this.#group, name);
+    return findLiveTopic(this.#raftGroup, name);
   }
 }

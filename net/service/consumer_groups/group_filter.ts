@@ -27,21 +27,23 @@ export const ALL_GROUPS: GroupFilter = {
 
 /** Returns the IDs of the groups that a caller may access, in no particular order. */
 export function listUsableGroups(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   caller: Caller,
   access: Access = "use",
 ): string[] {
-  const mayAccess = createAccessPredicate(group.guard, caller);
-  const groupIds = new Set(group.coordinator.groupIds());
-  for (const { id } of group.replica.consumerGroups.values()) groupIds.add(id);
+  const mayAccess = createAccessPredicate(raftGroup.guard, caller);
+  const groupIds = new Set(raftGroup.coordinator.groupIds());
+  for (const { id } of raftGroup.replica.consumerGroups.values()) {
+    groupIds.add(id);
+  }
   return [...groupIds].filter((groupId) =>
-    mayAccess(toGroupResource(group, groupId), access)
+    mayAccess(toGroupResource(raftGroup, groupId), access)
   );
 }
 
 /** Yields the IDs of the matching groups that a caller may access, in order, starting at `from`. */
 export async function* selectGroups(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { filter, from = "", access }: {
     readonly filter: GroupFilter;
@@ -49,26 +51,26 @@ export async function* selectGroups(
     readonly access?: Access;
   },
 ): AsyncGenerator<string> {
-  const matches = createMatcher(group, filter);
-  const groupIds = listUsableGroups(group, call.peer, access);
+  const matches = createMatcher(raftGroup, filter);
+  const groupIds = listUsableGroups(raftGroup, call.peer, access);
   for (const groupId of groupIds.filter((id) => id >= from).sort()) {
-    await pauseScan(group, call);
+    await pauseScan(raftGroup, call);
     if (matches(groupId)) yield groupId;
   }
 }
 
 /** Returns a function that reports whether a group currently meets the conditions of a filter. */
 export function createMatcher(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   { names, prefix, owner, idleMs, topic }: GroupFilter,
 ): (groupId: string) => boolean {
   const selectedNames = new Set(names);
   return (groupId) =>
     (names.length === 0 || selectedNames.has(groupId)) &&
     groupId.startsWith(prefix) &&
-    (owner === "" || findOwner(group, groupId) === owner) &&
-    (idleMs === 0 || isIdle(group, groupId, idleMs)) &&
-    (topic === "" || usesTopic(group, groupId, topic));
+    (owner === "" || findOwner(raftGroup, groupId) === owner) &&
+    (idleMs === 0 || isIdle(raftGroup, groupId, idleMs)) &&
+    (topic === "" || usesTopic(raftGroup, groupId, topic));
 }
 
 /** Returns the assignments of each member, which are empty unless they are consumers. */
@@ -80,23 +82,31 @@ export function listAssignments(
   );
 }
 
-function isIdle(group: RaftGroup, groupId: string, idleMs: number): boolean {
-  const { consumerGroups, expiryClock } = group.replica;
+function isIdle(
+  raftGroup: RaftGroup,
+  groupId: string,
+  idleMs: number,
+): boolean {
+  const { consumerGroups, expiryClock } = raftGroup.replica;
   const stored = consumerGroups.get(groupId);
   // The idle time of a restored group has not started yet.
   if (stored === undefined || stored.activeMs === 0) return false;
   return consumerGroups.isIdle(stored, expiryClock.nowMs(idleMs) - idleMs) &&
-    group.offsetWriter.pending(groupId) === undefined &&
-    currentMembers(group, groupId).length === 0;
+    raftGroup.offsetWriter.pending(groupId) === undefined &&
+    currentMembers(raftGroup, groupId).length === 0;
 }
 
-function usesTopic(group: RaftGroup, groupId: string, name: string): boolean {
-  const { consumerGroups, topics } = group.replica;
+function usesTopic(
+  raftGroup: RaftGroup,
+  groupId: string,
+  name: string,
+): boolean {
+  const { consumerGroups, topics } = raftGroup.replica;
   const logIds = consumerGroups.get(groupId)?.offsets.keys() ?? [];
   for (const logId of logIds) {
     if (topics.findByLog(logId)?.topic.name === name) return true;
   }
-  const description = group.coordinator.describe(groupId);
+  const description = raftGroup.coordinator.describe(groupId);
   return description !== undefined &&
     listAssignments(description).flat().some(({ topic }) => topic === name);
 }

@@ -61,22 +61,24 @@ interface GroupSnapshot extends GroupDescription {
 
 /** Returns one page of the groups that the caller may use, ordered by name. */
 export async function listGroupPage(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { filter = ALL_GROUPS, page, limit }: Plain<api.ListGroupsRequest>,
 ): Promise<Fields<api.ListGroupsResponse>> {
-  await groupBarrier(group, call);
+  await groupBarrier(raftGroup, call);
   const countMax = Math.min(limit || PAGE_SIZE_MAX, PAGE_SIZE_MAX);
   const groups: Fields<api.GroupInfo>[] = [];
   const size = { partitions: 0, chars: 0 };
-  for await (const name of selectGroups(group, call, { filter, from: page })) {
+  for await (
+    const name of selectGroups(raftGroup, call, { filter, from: page })
+  ) {
     const isFull = groups.length === countMax ||
       size.partitions >= PAGE_PARTITIONS_MAX || size.chars >= PAGE_CHARS_MAX;
     if (isFull) return { groups, nextPage: name };
-    const snapshot = takeSnapshot(group, name);
+    const snapshot = takeSnapshot(raftGroup, name);
     if (snapshot === undefined) continue;
-    const progress = await readProgress(group, call, snapshot);
-    groups.push(summarize(group, snapshot, progress));
+    const progress = await readProgress(raftGroup, call, snapshot);
+    groups.push(summarize(raftGroup, snapshot, progress));
     size.partitions += Math.max(
       snapshot.logIds.length,
       progress.reduce((sum, { topic }) => sum + topic.logIds.length, 0),
@@ -90,20 +92,20 @@ export async function listGroupPage(
 
 /** Describes a group with its members and partitions. Throws `not_found`. */
 export async function inspectGroup(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { name }: Plain<api.DescribeGroupRequest>,
 ): Promise<Fields<api.GroupInfo>> {
-  await groupBarrier(group, call, [name]);
-  authorizeGroup(group, call.peer, name);
-  const snapshot = takeSnapshot(group, name);
+  await groupBarrier(raftGroup, call, [name]);
+  authorizeGroup(raftGroup, call.peer, name);
+  const snapshot = takeSnapshot(raftGroup, name);
   if (snapshot === undefined) throw noSuchGroupError(name);
-  const progress = await readProgress(group, call, snapshot);
+  const progress = await readProgress(raftGroup, call, snapshot);
   return {
-    ...summarize(group, snapshot, progress),
+    ...summarize(raftGroup, snapshot, progress),
     topics: progress.map((item) => ({
-      ...summarizeTopic(group, item),
-      partitions: describePartitions(group, item),
+      ...summarizeTopic(raftGroup, item),
+      partitions: describePartitions(raftGroup, item),
     })),
     members: snapshot.members.map((member, index) => ({
       id: member.id,
@@ -116,16 +118,16 @@ export async function inspectGroup(
 }
 
 function takeSnapshot(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   name: string,
 ): GroupSnapshot | undefined {
-  const description = group.coordinator.describe(name);
+  const description = raftGroup.coordinator.describe(name);
   if (description === undefined) return undefined;
-  const stored = group.replica.consumerGroups.get(name);
+  const stored = raftGroup.replica.consumerGroups.get(name);
   return {
     ...description,
     name,
-    owner: findOwner(group, name) ?? "",
+    owner: findOwner(raftGroup, name) ?? "",
     activeMs: stored?.activeMs ?? 0,
     assignments: listAssignments(description),
     logIds: [...stored?.offsets.keys() ?? []],
@@ -137,28 +139,30 @@ function takeSnapshot(
  * ordered by name. It omits topics that the caller may neither consume nor administer.
  */
 async function readProgress(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { name, members, assignments, logIds }: GroupSnapshot,
 ): Promise<TopicProgress[]> {
   const byName = new Map<string, TopicProgress | undefined>();
   const open = (topic: string): TopicProgress | undefined => {
-    if (!byName.has(topic)) byName.set(topic, openTopic(group, call, topic));
+    if (!byName.has(topic)) {
+      byName.set(topic, openTopic(raftGroup, call, topic));
+    }
     return byName.get(topic);
   };
-  const context = leaderContext(group, call);
+  const context = leaderContext(raftGroup, call);
   for (const logId of logIds) {
-    await pauseScan(group, call);
-    const found = group.replica.topics.findByLog(logId);
+    await pauseScan(raftGroup, call);
+    const found = raftGroup.replica.topics.findByLog(logId);
     const progress = found && open(found.topic.name);
     if (found === undefined || progress === undefined) continue;
-    const read = () => readPosition(group, name, logId);
+    const read = () => readPosition(raftGroup, name, logId);
     const position = await readWhenWarm(context, read);
     if (position) progress.positions.set(found.partition, position);
   }
   for (const [index, { id }] of members.entries()) {
     for (const { topic, partitions } of assignments[index] ?? []) {
-      await pauseScan(group, call);
+      await pauseScan(raftGroup, call);
       const memberIds = open(topic)?.memberIds;
       for (const partition of partitions) memberIds?.set(partition, id);
     }
@@ -168,31 +172,31 @@ async function readProgress(
 }
 
 function openTopic(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   { peer }: Call,
   name: string,
 ): TopicProgress | undefined {
-  const topic = findLiveTopic(group, name);
+  const topic = findLiveTopic(raftGroup, name);
   const access = { log: name, actions: ["consume", "admin"] } as const;
-  if (!topic || !isPermitted(group.guard, peer, access)) return undefined;
+  if (!topic || !isPermitted(raftGroup.guard, peer, access)) return undefined;
   return { topic, positions: new Map(), memberIds: new Map() };
 }
 
 /** Returns undefined if the offset is missing or negative, which clients read as missing. */
 function readPosition(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   groupId: string,
   logId: LogId,
 ): Position | undefined | Cold {
-  const { consumerGroups, cursors, logs, retention } = group.replica;
+  const { consumerGroups, cursors, logs, retention } = raftGroup.replica;
   const committedOffset = consumerGroups.getOffset(groupId, logId)?.offset;
   if (committedOffset === undefined || committedOffset < 0) return undefined;
   const name = consumerGroups.get(groupId)!.cursorName;
   const cursor = cursors.get({ logId, name })!;
   const state = logs.get(logId);
-  const log = state && group.log(state.name);
+  const log = state && raftGroup.log(state.name);
   if (state === undefined || log === undefined) return undefined;
-  const nowMs = group.clock.wallMs();
+  const nowMs = raftGroup.clock.wallMs();
   const input = { cursor, queue: undefined, state, log, retention, nowMs };
   const lag = computeLag(input);
   if (isCold(lag)) return lag;
@@ -200,12 +204,12 @@ function readPosition(
 }
 
 function summarize(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   snapshot: GroupSnapshot,
   progress: readonly TopicProgress[],
 ): Fields<api.GroupInfo> {
   const { name, state, owner, protocolType, activeMs } = snapshot;
-  const topics = progress.map((item) => summarizeTopic(group, item));
+  const topics = progress.map((item) => summarizeTopic(raftGroup, item));
   return {
     name,
     state,

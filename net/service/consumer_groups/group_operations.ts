@@ -7,7 +7,6 @@ import type { GroupDescription } from "../../../core/kafka/types.ts";
 import type { Dispatcher, UnaryOperation } from "../dispatcher.ts";
 import { createAccessPredicate } from "../ownership.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import { ANY_LOG } from "../node.ts";
 import type { Call } from "../types.ts";
 import {
   type CommitFailure,
@@ -68,73 +67,76 @@ export interface ConsumerGroupOperations {
 export function consumerGroupOperations(
   dispatcher: Dispatcher,
 ): ConsumerGroupOperations {
-  const group = () => dispatcher.node.groupFor(ANY_LOG);
+  const raftGroup = () => dispatcher.node.raftGroup;
   // A fenced node does not count as the leader, so it needs no further check.
   const spec = {};
   return {
     commitOffsets: dispatcher.withoutMethod(
       spec,
-      (call, request) => commitOffsets(group(), call, request),
+      (call, request) => commitOffsets(raftGroup(), call, request),
     ),
     fetchOffsets: dispatcher.withoutMethod(
       spec,
-      (call, queries) => fetchOffsets(group(), call, queries),
+      (call, queries) => fetchOffsets(raftGroup(), call, queries),
     ),
     deleteOffsets: dispatcher.audited(
       "ConsumerGroups.DeleteOffsets",
       dispatcher.withoutMethod(
         spec,
-        (call, request) => deleteOffsets(group(), call, request),
+        (call, request) => deleteOffsets(raftGroup(), call, request),
       ),
     ),
     describe: dispatcher.withoutMethod(
       spec,
-      (call, groupIds) => describeGroups(group(), call, groupIds),
+      (call, groupIds) => describeGroups(raftGroup(), call, groupIds),
     ),
-    list: dispatcher.withoutMethod(spec, (call) => listGroups(group(), call)),
+    list: dispatcher.withoutMethod(
+      spec,
+      (call) => listGroups(raftGroup(), call),
+    ),
     mayDelete: ({ peer }, groupId) =>
-      createAccessPredicate(group().guard, peer)(
-        toGroupResource(group(), groupId),
+      createAccessPredicate(raftGroup().guard, peer)(
+        toGroupResource(raftGroup(), groupId),
         "manage",
       ),
     delete: dispatcher.audited(
       "ConsumerGroups.Delete",
       dispatcher.withoutMethod(
         spec,
-        (call, { groupId }) => deleteGroup(group(), call, groupId),
+        (call, { groupId }) => deleteGroup(raftGroup(), call, groupId),
       ),
     ),
   };
 }
 
 async function describeGroups(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   groupIds: readonly string[],
 ): Promise<readonly DescribedGroup[]> {
-  await groupBarrier(group, call);
+  await groupBarrier(raftGroup, call);
   return groupIds.map((groupId) => {
     try {
-      authorizeGroup(group, call.peer, groupId);
+      authorizeGroup(raftGroup, call.peer, groupId);
     } catch (error) {
       if (isProglogError(error)) return error;
       throw error;
     }
-    return group.coordinator.describe(groupId);
+    return raftGroup.coordinator.describe(groupId);
   });
 }
 
 async function listGroups(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
 ): Promise<readonly GroupSummary[]> {
-  const { guard, replica } = group;
+  const { guard, replica } = raftGroup;
   guard.authorizeSubject?.(call.peer);
   // Clients ask every broker, and merge the lists.
   if (!replica.isLeader) return [];
-  await groupBarrier(group, call);
-  return listUsableGroups(group, call.peer).flatMap((groupId) => {
-    const found = group.coordinator.describe(groupId);
+  await groupBarrier(raftGroup, call);
+  return listUsableGroups(raftGroup, call.peer).flatMap((groupId) => {
+    const found = raftGroup.coordinator.describe(groupId);
     if (found === undefined) return [];
     return { groupId, state: found.state, protocolType: found.protocolType };
   });

@@ -145,26 +145,30 @@ export function changeGroups(
 }
 
 /** Returns the owner of a group, or undefined if the group does not exist. */
-export function findOwner(group: Group, groupId: string): string | undefined {
-  return group.replica.consumerGroups.get(groupId)?.owner ??
-    group.coordinator.ownerOf(groupId);
+export function findOwner(
+  raftGroup: Group,
+  groupId: string,
+): string | undefined {
+  return raftGroup.replica.consumerGroups.get(groupId)?.owner ??
+    raftGroup.coordinator.ownerOf(groupId);
 }
 
 /** Like `findOwner`, but includes a group that a commit in flight is creating. */
-function findCreator(group: Group, groupId: string): string | undefined {
-  return findOwner(group, groupId) ?? group.offsetWriter.pendingOwner(groupId);
+function findCreator(raftGroup: Group, groupId: string): string | undefined {
+  return findOwner(raftGroup, groupId) ??
+    raftGroup.offsetWriter.pendingOwner(groupId);
 }
 
 /** Returns the identity of a group, or the one that the caller would create. */
 export function identifyGroup(
-  group: Group,
+  raftGroup: Group,
   caller: Caller,
   id: string,
 ): GroupIdentity {
-  return group.replica.consumerGroups.get(id) ?? {
+  return raftGroup.replica.consumerGroups.get(id) ?? {
     id,
     cursorName: toCursorName(id),
-    owner: findCreator(group, id) ?? caller.subject ?? "",
+    owner: findCreator(raftGroup, id) ?? caller.subject ?? "",
   };
 }
 
@@ -174,12 +178,12 @@ export function identifyGroup(
  * Throws `invalid_argument` for an overlong ID.
  */
 export function authorizeGroup(
-  group: Group,
+  raftGroup: Group,
   caller: Caller,
   groupId: string,
   access: Access = "use",
 ): void {
-  group.guard.authorizeSubject?.(caller);
+  raftGroup.guard.authorizeSubject?.(caller);
   if (utf8Bytes(groupId) > GROUP_ID_BYTES_MAX) {
     throw new ProglogError(
       "invalid_argument",
@@ -188,16 +192,16 @@ export function authorizeGroup(
       }: it is longer than ${GROUP_ID_BYTES_MAX} bytes`,
     );
   }
-  const resource = toGroupResource(group, groupId);
-  authorizeResource(group.guard, caller, { resource, access });
+  const resource = toGroupResource(raftGroup, groupId);
+  authorizeResource(raftGroup.guard, caller, { resource, access });
 }
 
 /** Returns a group as a resource whose access can be decided. */
-export function toGroupResource(group: Group, groupId: string): Resource {
+export function toGroupResource(raftGroup: Group, groupId: string): Resource {
   return {
     kind: "group",
     name: groupId,
-    createdBy: findCreator(group, groupId),
+    createdBy: findCreator(raftGroup, groupId),
   };
 }
 

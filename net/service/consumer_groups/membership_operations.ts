@@ -14,7 +14,6 @@ import type {
   SyncResponse,
 } from "../../../core/kafka/types.ts";
 import type { Dispatcher, UnaryOperation } from "../dispatcher.ts";
-import { ANY_LOG } from "../node.ts";
 import type { Call } from "../types.ts";
 import type { Coordinator } from "./coordinator.ts";
 import { checkStateComplete } from "../replica.ts";
@@ -54,9 +53,11 @@ export function membershipOperations(
     join: onCoordinator(dispatcher, (coordinator, call, request) => {
       const { subject = "", address } = call.peer;
       const clientHost = `/${parseEndpoint(address)?.host ?? address}`;
-      const group = dispatcher.node.groupFor(ANY_LOG);
-      const identity = identifyGroup(group, call.peer, request.groupId);
-      group.replica.tables.check(findGroupClaims(group.replica, identity));
+      const { raftGroup } = dispatcher.node;
+      const identity = identifyGroup(raftGroup, call.peer, request.groupId);
+      raftGroup.replica.tables.check(
+        findGroupClaims(raftGroup.replica, identity),
+      );
       const joining = { ...request, subject, clientHost };
       return whileOpen(call, coordinator.join(request.groupId, joining));
     }),
@@ -92,14 +93,14 @@ function onCoordinator<Request extends { readonly groupId: string }, Response>(
     if (request.groupId === "") {
       throw new ProglogError("invalid_argument", "The group ID is empty");
     }
-    const group = dispatcher.node.groupFor(ANY_LOG);
-    if (group.leaderTerm.confirmed === undefined) {
-      await group.leaderTerm.confirm();
+    const { raftGroup } = dispatcher.node;
+    if (raftGroup.leaderTerm.confirmed === undefined) {
+      await raftGroup.leaderTerm.confirm();
     }
-    checkStateComplete(group);
+    checkStateComplete(raftGroup);
     // No `await` may follow this check, or two subjects could both create the group.
-    authorizeGroup(group, call.peer, request.groupId);
-    return execute(group.coordinator, call, request);
+    authorizeGroup(raftGroup, call.peer, request.groupId);
+    return execute(raftGroup.coordinator, call, request);
   });
 }
 

@@ -8,21 +8,26 @@ import type { Caller } from "../types.ts";
 import { currentMembers } from "./group_access.ts";
 
 /** Throws `conflict` if a cursor belongs to a consumer group that has members. */
-export function checkNoGroupMembers(group: RaftGroup, cursor: CursorRef): void {
-  const stored = findOwningGroup(group, cursor);
+export function checkNoGroupMembers(
+  raftGroup: RaftGroup,
+  cursor: CursorRef,
+): void {
+  const stored = findOwningGroup(raftGroup, cursor);
   if (stored === undefined) return;
-  if (currentMembers(group, stored.id).length === 0) return;
+  if (currentMembers(raftGroup, stored.id).length === 0) return;
   throw conflictError(cursor, stored, "stop its members first");
 }
 
 /** Throws `conflict` if the commit of an open transaction would move a cursor. */
 export function checkNoPendingOffset(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   cursor: CursorRef,
 ): void {
-  const stored = findOwningGroup(group, cursor);
+  const stored = findOwningGroup(raftGroup, cursor);
   if (stored === undefined) return;
-  if (!group.replica.transactions.hasPendingOffset(stored.id, cursor.logId)) {
+  if (
+    !raftGroup.replica.transactions.hasPendingOffset(stored.id, cursor.logId)
+  ) {
     return;
   }
   throw conflictError(
@@ -37,16 +42,19 @@ export function checkNoPendingOffset(
  * that is the group's owner, so that the group can adopt it.
  */
 export function resolveCursorCreator(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   caller: Caller,
   cursor: CursorRef,
 ): string | undefined {
-  return findOwningGroup(group, cursor)?.owner ?? caller.subject;
+  return findOwningGroup(raftGroup, cursor)?.owner ?? caller.subject;
 }
 
 /** Throws `conflict` if a cursor belongs to a consumer group. */
-export function checkNotGroupCursor(group: RaftGroup, cursor: CursorRef): void {
-  const stored = findOwningGroup(group, cursor);
+export function checkNotGroupCursor(
+  raftGroup: RaftGroup,
+  cursor: CursorRef,
+): void {
+  const stored = findOwningGroup(raftGroup, cursor);
   if (stored === undefined) return;
   throw conflictError(cursor, stored, "it cannot be a work queue");
 }

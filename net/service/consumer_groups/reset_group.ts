@@ -73,20 +73,24 @@ interface Move extends Target {
  * `not_found`, or `conflict` if the group has members or pending offsets.
  */
 export async function resetGroup(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: Request,
 ): Promise<Fields<api.ResetGroupResponse>> {
-  await groupBarrier(group, call, [request.name]);
-  authorizeGroup(group, call.peer, request.name);
-  const identity = identifyGroup(group, call.peer, request.name);
+  await groupBarrier(raftGroup, call, [request.name]);
+  authorizeGroup(raftGroup, call.peer, request.name);
+  const identity = identifyGroup(raftGroup, call.peer, request.name);
   const moves: Move[] = [];
-  for (const target of findTargets(group, call, request)) {
-    await pauseScan(group, call);
-    moves.push(await resolveMove(group, call, { request, identity, target }));
+  for (const target of findTargets(raftGroup, call, request)) {
+    await pauseScan(raftGroup, call);
+    moves.push(
+      await resolveMove(raftGroup, call, { request, identity, target }),
+    );
   }
-  const { plan, ...totals } = planReset(group, identity, moves);
-  if (!request.dryRun) await commitMoves(group, call, { request, plan, moves });
+  const { plan, ...totals } = planReset(raftGroup, identity, moves);
+  if (!request.dryRun) {
+    await commitMoves(raftGroup, call, { request, plan, moves });
+  }
   return {
     ...totals,
     plan: planReport(plan, request),
@@ -96,7 +100,11 @@ export async function resetGroup(
   };
 }
 
-function findTargets(group: RaftGroup, call: Call, request: Request): Target[] {
+function findTargets(
+  raftGroup: RaftGroup,
+  call: Call,
+  request: Request,
+): Target[] {
   const { topics, partitions } = request;
   if (partitions.length > 0 && topics.length !== 1) {
     throw new ProglogError(
@@ -104,11 +112,13 @@ function findTargets(group: RaftGroup, call: Call, request: Request): Target[] {
       `Cannot select partitions of ${topics.length} topics: name exactly one`,
     );
   }
-  const names = topics.length > 0 ? topics : findTopics(group, request.name);
+  const names = topics.length > 0
+    ? topics
+    : findTopics(raftGroup, request.name);
   return [...new Set(names)].sort().flatMap((topic) => {
     checkTopicName(topic);
-    group.guard.authorize(call.peer, topic, "consume");
-    const { logIds } = requireTopic(group, topic);
+    raftGroup.guard.authorize(call.peer, topic, "consume");
+    const { logIds } = requireTopic(raftGroup, topic);
     const selected = new Set(partitions.length ? partitions : logIds.keys());
     return [...selected].sort((a, b) => a - b).map((partition) => {
       const logId = logIds[partition];
@@ -124,9 +134,11 @@ function findTargets(group: RaftGroup, call: Call, request: Request): Target[] {
 }
 
 /** Returns the topic of each offset of a group. Throws `not_found` if there is none. */
-function findTopics(group: RaftGroup, groupId: string): string[] {
-  const { consumerGroups, topics } = group.replica;
-  if (findOwner(group, groupId) === undefined) throw noSuchGroupError(groupId);
+function findTopics(raftGroup: RaftGroup, groupId: string): string[] {
+  const { consumerGroups, topics } = raftGroup.replica;
+  if (findOwner(raftGroup, groupId) === undefined) {
+    throw noSuchGroupError(groupId);
+  }
   const logIds = [...consumerGroups.get(groupId)?.offsets.keys() ?? []];
   const names = logIds.flatMap((id) => topics.findByLog(id)?.topic.name ?? []);
   if (names.length > 0) return names;
@@ -137,7 +149,7 @@ function findTopics(group: RaftGroup, groupId: string): string[] {
 }
 
 async function resolveMove(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { request, identity, target }: {
     readonly request: Request;
@@ -145,18 +157,19 @@ async function resolveMove(
     readonly target: Target;
   },
 ): Promise<Move> {
-  const log = findLogName(group, target);
-  const position = await searchTailPosition(group, call, { ...request, log }) ??
-    request;
-  return await readWhenWarm(leaderContext(group, call), () => {
-    const opened = openLog(group, findLogName(group, target), call);
+  const log = findLogName(raftGroup, target);
+  const position =
+    await searchTailPosition(raftGroup, call, { ...request, log }) ??
+      request;
+  return await readWhenWarm(leaderContext(raftGroup, call), () => {
+    const opened = openLog(raftGroup, findLogName(raftGroup, target), call);
     const isPastEnd = position.start === Start.OFFSET &&
       position.offset > opened.log.endOffset;
     const toOffset = isPastEnd
       ? opened.log.stableOffset
       : resolvePosition(opened, position);
     if (isCold(toOffset)) return toOffset;
-    const fromOffset = findResumeOffset(group, identity, opened);
+    const fromOffset = findResumeOffset(raftGroup, identity, opened);
     return { ...target, opened, fromOffset, toOffset };
   });
 }
@@ -188,25 +201,25 @@ function findResumeOffset(
 }
 
 function planReset(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   { id, cursorName: name, owner }: GroupIdentity,
   moves: readonly Move[],
 ): { plan: Plan; skippedRecords: number; repeatedRecords: number } {
   const cursors = moves.map(({ opened, logId, fromOffset, toOffset }) => {
-    const holder = group.replica.cursors.get({ logId, name })?.holder ?? "";
+    const holder = raftGroup.replica.cursors.get({ logId, name })?.holder ?? "";
     const cursor = { name, holder, offset: fromOffset ?? toOffset };
     return describeMove(opened.state, cursor, toOffset);
   });
   const hasPendingOffsets = moves.some(({ logId }) =>
-    group.replica.transactions.hasPendingOffset(id, logId)
+    raftGroup.replica.transactions.hasPendingOffset(id, logId)
   );
   const ownedBy = owner === "" ? "" : `, and ${owner} becomes its owner`;
   const plan = {
     ...planCursorMoves(`reset consumer group ${quoteName(id)}`, cursors),
-    remarks: findOwner(group, id) === undefined
+    remarks: findOwner(raftGroup, id) === undefined
       ? [`the reset creates the group${ownedBy}`]
       : [],
-    rejection: currentMembers(group, id).length > 0
+    rejection: currentMembers(raftGroup, id).length > 0
       ? HAS_MEMBERS
       : hasPendingOffsets
       ? HAS_PENDING_OFFSETS
@@ -221,7 +234,7 @@ function planReset(
 
 /** Stores the new offsets. If only some are stored, the error says how many. */
 async function commitMoves(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { request: { name: groupId }, plan, moves }: {
     readonly request: Request;
@@ -237,12 +250,12 @@ async function commitMoves(
   }
   const offsets = moves.map((target) => {
     // The commit names the topic, which must still be the one that was searched.
-    findLogName(group, target);
+    findLogName(raftGroup, target);
     const { topic, partition, toOffset: offset } = target;
     return { topic, partition, offset, metadata: "" };
   });
   const commit = { groupId, claim: NO_MEMBER, offsets };
-  const results = await commitOffsets(group, call, commit);
+  const results = await commitOffsets(raftGroup, call, commit);
   const failures = results.filter((result) => result !== undefined);
   const [cause] = failures;
   if (cause === undefined) return;

@@ -96,7 +96,7 @@ export async function subscribe(
     );
   }
   const name = authorizeRead(node, open.log, call);
-  const group = node.groupFor(name);
+  const group = node.raftGroup;
   const method = Consumers.method.subscribe;
   const stream = {
     method,

@@ -11,7 +11,6 @@ import { Admin } from "../../rpc/gen/proglog/v1/admin_pb.ts";
 import { always, type Dispatcher, type UnaryOperation } from "../dispatcher.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { PrepaidQuota } from "../limits/subject_limits.ts";
-import { ANY_LOG } from "../node.ts";
 import { CompressionGate } from "./compression_gate.ts";
 import {
   type Fetched,
@@ -75,7 +74,7 @@ const READ_SPEC = { method: Log.method.consume, servesRecords: true };
 export function partitionOperations(
   dispatcher: Dispatcher,
 ): PartitionOperations {
-  const getGroup = (): RaftGroup => dispatcher.node.groupFor(ANY_LOG);
+  const getGroup = (): RaftGroup => dispatcher.node.raftGroup;
   const trim = dispatcher.unary(
     { method: Admin.method.trim, isUnlimited: true, isAudited: always },
     (_call, request: LogTrim) => trimLog(getGroup(), request),
@@ -115,7 +114,7 @@ function writeOperation(
     (_call, task) => proposeWrites(task),
   );
   return async (call, request) => {
-    const group = dispatcher.node.groupFor(ANY_LOG);
+    const group = dispatcher.node.raftGroup;
     const arrival = group.transactions.nextArrival();
     const lane = lanes.get(request.connection) ?? new WriteLane();
     lanes.set(request.connection, lane);
@@ -155,7 +154,7 @@ function fetchOperation(dispatcher: Dispatcher): PartitionOperations["fetch"] {
   return dispatcher.unary<FetchPartitionsRequest, Outcome<Fetched>[]>(
     { ...READ_SPEC, responseBytes: fetchedBytes },
     (call, request) => {
-      const group = dispatcher.node.groupFor(ANY_LOG);
+      const group = dispatcher.node.raftGroup;
       const history = histories.get(request.connection) ?? new FetchHistory();
       histories.set(request.connection, history);
       const task = { group, call, request, history, meter, buffers };

@@ -61,7 +61,7 @@ export interface QueueOperations extends JobOperations {
 export function queueOperations(dispatcher: Dispatcher): QueueOperations {
   const { node } = dispatcher;
   const { method } = Queues;
-  const deadLetterCounts = new DeadLetterCounts(node.groupFor(ANY_LOG));
+  const deadLetterCounts = new DeadLetterCounts(node.raftGroup);
   const authorize = (
     call: Call,
     { log }: { readonly log?: string | undefined },

@@ -40,7 +40,7 @@ export async function serveWorkStream(
   const { open, capacity } = firstRequest;
   const options = requireOptions(open);
   const name = authorizeRead(node, options.log, call);
-  const group = node.groupFor(name);
+  const group = node.raftGroup;
   const stream = {
     method: Queues.method.work,
     log: name,

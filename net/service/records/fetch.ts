@@ -190,7 +190,7 @@ export async function openForReading(
 ): Promise<ReadableLog> {
   const name = parseLogName(request.log);
   node.guard.authorize(call.peer, name, "consume");
-  const group = node.groupFor(name);
+  const group = node.raftGroup;
   const expected = { name, id: request.logId };
   if (request.logId !== undefined) await confirmLogId(group, expected, call);
   const access = { name, action: "consume" } as const;

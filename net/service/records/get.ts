@@ -61,7 +61,7 @@ export async function getRecord(
   if (key.length === 0) {
     throw new ProglogError("invalid_argument", "Cannot look up an empty key");
   }
-  const group = node.groupFor(name);
+  const group = node.raftGroup;
   const target = { name, action: "consume" } as const;
   let log = await findLogAfterBarrier(group, target, call);
   // A follower may not have applied the change that enabled compaction yet.

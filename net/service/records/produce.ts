@@ -60,7 +60,7 @@ export function authorizeProduce(
 ): ProduceTask {
   const log = parseLogName(request.log);
   node.guard.authorize(call.peer, log, "produce");
-  const group = node.groupFor(log);
+  const group = node.raftGroup;
   const isRepeatable = request.producerId === 0n ? "no" : "yes";
   return {
     group,

@@ -7,7 +7,7 @@ import { isProglogError } from "../../../core/errors.ts";
 import { STREAM_IN_FLIGHT_BYTES_MAX } from "../../../core/limits.ts";
 import { withChildSpan } from "../../../core/trace.ts";
 import { checkToken } from "../guard.ts";
-import { ANY_LOG, type Node } from "../node.ts";
+import type { Node } from "../node.ts";
 import type {
   Call,
   ProduceRequest,
@@ -38,7 +38,7 @@ export async function produceStream(
   { requests, sink }: ProduceChannel,
 ): Promise<void> {
   // A stream is ordered across logs, so all its requests go to the same leader.
-  const { forwarder, accessWatcher } = node.groupFor(ANY_LOG);
+  const { forwarder, accessWatcher } = node.raftGroup;
   const bytesMax = STREAM_IN_FLIGHT_BYTES_MAX;
   const pipeline = new ProducePipeline(forwarder, call, { sink, bytesMax });
   const reader = new RequestReader(node, call, pipeline);

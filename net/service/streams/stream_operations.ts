@@ -55,7 +55,7 @@ export function streamOperations(dispatcher: Dispatcher): StreamOperations {
       (call, request) => {
         const log = parseLogName(request.name);
         node.guard.authorize(call.peer, log, "produce");
-        const group = node.groupFor(log);
+        const group = node.raftGroup;
         return group.forwarder.unary(method, call, {
           log,
           request,
@@ -73,7 +73,7 @@ export function streamOperations(dispatcher: Dispatcher): StreamOperations {
       },
     ),
     localEnd: (name) => {
-      const { logs } = node.groupFor(name).replica;
+      const { logs } = node.raftGroup.replica;
       const logId = logs.findId(name);
       if (logId === undefined) return undefined;
       return { logId, offset: logs.nextOffset(logId) ?? 0 };

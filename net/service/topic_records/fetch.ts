@@ -71,7 +71,7 @@ export class TopicFetch {
     checkTopicName(request.topic);
     node.guard.authorize(call.peer, request.topic, "consume");
     this.#task = task;
-    this.#group = node.groupFor(request.topic);
+    this.#group = node.raftGroup;
     if (request.position) this.#position = decodePosition(request.position);
     this.#topicId = request.expectId;
   }

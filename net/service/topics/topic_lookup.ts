@@ -10,7 +10,7 @@ import { logNameBarrier } from "../barriers.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { TurnBudget } from "../limits/turn_budget.ts";
 import { authorizeAny, isPermitted, VIEW_ACTIONS } from "../logs/log_access.ts";
-import { ANY_LOG, type Node } from "../node.ts";
+import type { Node } from "../node.ts";
 import type { Call } from "../types.ts";
 import {
   checkTopicName,
@@ -49,7 +49,7 @@ export class TopicLookup {
    * node is known to be up to date, and `unavailable` otherwise.
    */
   async find(call: Call, refs: readonly TopicRef[]): Promise<LookupResult[]> {
-    const group = this.#node.groupFor(ANY_LOG);
+    const group = this.#node.raftGroup;
     const isCurrent = refs.length > 0 && await this.#catchUp(group);
     const results: LookupResult[] = [];
     for (const ref of refs) {
@@ -67,7 +67,7 @@ export class TopicLookup {
 
   /** Returns the visible topics whose names have no "/", which Kafka forbids. */
   async list(call: Call): Promise<TopicInfo[]> {
-    const group = this.#node.groupFor(ANY_LOG);
+    const group = this.#node.raftGroup;
     await this.#catchUp(group);
     const infos: TopicInfo[] = [];
     for (const log of [...group.replica.logs.names()]) {
@@ -84,14 +84,14 @@ export class TopicLookup {
 
   /** Returns the size in bytes of each partition, or none if the topic is deleted. */
   getPartitionSizes({ id }: TopicInfo): number[] {
-    const { logs, topics } = this.#node.groupFor(ANY_LOG).replica;
+    const { logs, topics } = this.#node.raftGroup.replica;
     const logIds = topics.findByLog(id as LogId)?.topic.logIds ?? [];
     return logIds.map((logId) => logs.get(logId)!.sizeBytes);
   }
 
   /** Returns the epoch of a topic. */
   getEpoch({ id }: TopicInfo): number {
-    return getTopicEpoch(this.#node.groupFor(ANY_LOG).replica, id as LogId);
+    return getTopicEpoch(this.#node.raftGroup.replica, id as LogId);
   }
 
   /** Returns the actions that the caller may perform on a topic. */

@@ -130,6 +130,6 @@ export function topicOperations(
     getPartitionSizes: (topic) => lookup.getPartitionSizes(topic),
     getEpoch: (topic) => lookup.getEpoch(topic),
     permittedActions: (call, name) => lookup.permittedActions(call, name),
-    defaultRetention: () => node.groupFor(ANY_LOG).replica.retention,
+    defaultRetention: () => node.raftGroup.replica.retention,
   };
 }

@@ -65,7 +65,7 @@ export function transactionAdminOperations(
 
 /** Returns one page. Its token is the index of the entry that opened its first transaction. */
 function listPage(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { page }: Plain<api.ListTransactionsRequest>,
 ): Fields<api.ListTransactionsResponse> {
@@ -75,11 +75,11 @@ function listPage(
       `Invalid page ${quoteName(page)}: expected the next_page of a response`,
     );
   }
-  checkStateComplete(group);
-  const mayUse = createTransactionPredicate(group.guard, call.peer);
+  checkStateComplete(raftGroup);
+  const mayUse = createTransactionPredicate(raftGroup.guard, call.peer);
   const transactions: TransactionReport[] = [];
   let logCount = 0;
-  for (const transaction of group.replica.transactions.open) {
+  for (const transaction of raftGroup.replica.transactions.open) {
     if (transaction.openedIndex < Number(page) || !mayUse(transaction)) {
       continue;
     }
@@ -89,24 +89,24 @@ function listPage(
     ) {
       return { transactions, nextPage: `${transaction.openedIndex}` };
     }
-    transactions.push(reportToCaller(group, call, transaction));
+    transactions.push(reportToCaller(raftGroup, call, transaction));
     logCount += transaction.ranges.size;
   }
   return { transactions, nextPage: "" };
 }
 
 async function abort(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: Plain<api.AbortTransactionRequest>,
 ): Promise<Fields<api.AbortTransactionResponse>> {
   const { id } = request;
-  checkStateComplete(group);
-  const found = group.replica.transactions.get(id);
+  checkStateComplete(raftGroup);
+  const found = raftGroup.replica.transactions.get(id);
   if (found === undefined) {
     throw notOpenError(id, "there is no such transactional ID");
   }
-  if (!createTransactionPredicate(group.guard, call.peer)(found)) {
+  if (!createTransactionPredicate(raftGroup.guard, call.peer)(found)) {
     throw transactionError("not_owner", found);
   }
   if (found.state !== "open") {
@@ -116,9 +116,10 @@ async function abort(
   if (found.openedIndex !== expectedIndex) {
     throw notOpenError(id, "it has ended, and its producer has opened another");
   }
-  const transaction = reportToCaller(group, call, found);
+  const transaction = reportToCaller(raftGroup, call, found);
   if (
-    !request.dryRun && !await group.transactions.abort(transaction, "operator")
+    !request.dryRun &&
+    !await raftGroup.transactions.abort(transaction, "operator")
   ) {
     throw notOpenError(id, "it has just ended");
   }

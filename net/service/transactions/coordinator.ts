@@ -61,7 +61,7 @@ export interface CoordinatedGroup extends FencedGroup {
 /** The transaction coordinator of a Raft group. */
 export class TransactionCoordinator {
   readonly recoveryFence: RecoveryFence;
-  readonly #group: CoordinatedGroup;
+  readonly #raftGroup: CoordinatedGroup;
   /** The batches in flight of all sessions, including superseded ones. */
   readonly #batches = new BatchTracker();
   /** The sessions of this term, by transactional ID. */
@@ -72,9 +72,9 @@ export class TransactionCoordinator {
   /** The arrival number at which this node became the leader, if it is the leader. */
   #termArrival: number | undefined;
 
-  constructor(group: CoordinatedGroup) {
-    this.#group = group;
-    this.recoveryFence = new RecoveryFence(group, this.#batches);
+  constructor(raftGroup: CoordinatedGroup) {
+    this.#raftGroup = raftGroup;
+    this.recoveryFence = new RecoveryFence(raftGroup, this.#batches);
     this.leaderChanged();
   }
 
@@ -85,7 +85,7 @@ export class TransactionCoordinator {
 
   /** Must be called whenever this node may have gained or lost leadership. */
   leaderChanged(): void {
-    if (this.#group.replica.isLeader) {
+    if (this.#raftGroup.replica.isLeader) {
       this.#termArrival ??= this.nextArrival();
     } else {
       this.#termArrival = undefined;
@@ -110,7 +110,7 @@ export class TransactionCoordinator {
     claim: ProducerClaim,
     channel: Channel,
   ): AdmittedProducer | ProglogError {
-    const { replica, guard, leaderTerm } = this.#group;
+    const { replica, guard, leaderTerm } = this.#raftGroup;
     const leadershipError = leaderTerm.checkConfirmed();
     if (leadershipError !== undefined) return leadershipError;
     const { id } = claim;
@@ -144,8 +144,8 @@ export class TransactionCoordinator {
   async confirmRejection(error: ProglogError): Promise<never> {
     const rejection = getRejection(error);
     if (rejection !== undefined && rejection !== "stale_connection") {
-      checkStateComplete(this.#group);
-      await this.#group.leaderTerm.reconfirm();
+      checkStateComplete(this.#raftGroup);
+      await this.#raftGroup.leaderTerm.reconfirm();
     }
     throw error;
   }
@@ -168,7 +168,7 @@ export class TransactionCoordinator {
         transactionError("invalid_state", { id, explanation }),
       );
     }
-    return this.#group.replica.transactions.isAtRangeLimit
+    return this.#raftGroup.replica.transactions.isAtRangeLimit
       ? Promise.reject(transactionError("overloaded", { id }))
       : session.batches.track(this.#batches.track(propose()));
   }
@@ -176,7 +176,7 @@ export class TransactionCoordinator {
   /** Proposes a command, and resolves to its result. Rejects like `GroupReplica.execute`. */
   async execute(command: TransactionCommand): Promise<TransactionResult> {
     const response = executeCommand(
-      this.#group.replica,
+      this.#raftGroup.replica,
       encodeTransactionCommand(command),
     );
     if (command.kind === "offsets") {
@@ -234,7 +234,7 @@ export class TransactionCoordinator {
 
   /** Removes the sessions of evicted IDs if there are many. */
   #pruneSessions(): void {
-    const { transactions } = this.#group.replica;
+    const { transactions } = this.#raftGroup.replica;
     if (this.#sessions.size < transactions.size + EXCESS_SESSIONS_MAX) return;
     for (const id of this.#sessions.keys()) {
       if (transactions.get(id) === undefined) this.#sessions.delete(id);

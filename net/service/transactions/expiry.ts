@@ -17,7 +17,7 @@ const ABORTS_MAX = 1_000;
 
 /** The periodic check for expired transactions and IDs. It runs until it is stopped. */
 export class TransactionExpiry {
-  readonly #group: RaftGroup;
+  readonly #raftGroup: RaftGroup;
   readonly #fail: (cause: unknown) => void;
   /** The term to which the deadlines belong. */
   #term: AbortSignal | undefined;
@@ -27,8 +27,8 @@ export class TransactionExpiry {
   #cancelTimer: () => void;
 
   /** Starts the checks. `fail` receives unexpected errors. */
-  constructor(group: RaftGroup, fail: (cause: unknown) => void) {
-    this.#group = group;
+  constructor(raftGroup: RaftGroup, fail: (cause: unknown) => void) {
+    this.#raftGroup = raftGroup;
     this.#fail = fail;
     this.#cancelTimer = this.#schedule();
   }
@@ -39,7 +39,7 @@ export class TransactionExpiry {
   }
 
   #schedule(): () => void {
-    const { scheduler, replica } = this.#group;
+    const { scheduler, replica } = this.#raftGroup;
     return scheduler.after(CHECK_INTERVAL_MS, () => {
       this.#cancelTimer = this.#schedule();
       if (!replica.transactions.isInUse || !replica.isLeader) return;
@@ -48,11 +48,11 @@ export class TransactionExpiry {
   }
 
   async #check(): Promise<void> {
-    const { leaderTerm, transactions } = this.#group;
+    const { leaderTerm, transactions } = this.#raftGroup;
     this.#isChecking = true;
     try {
       const term = await leaderTerm.confirm();
-      checkStateComplete(this.#group);
+      checkStateComplete(this.#raftGroup);
       if (transactions.recoveryFence.isDue) {
         return await transactions.recoveryFence.run();
       }
@@ -73,7 +73,7 @@ export class TransactionExpiry {
 
   /** Starts the timeouts of new transactions, and returns those that have expired. */
   #findExpired(term: AbortSignal): Transaction[] {
-    const { replica, clock } = this.#group;
+    const { replica, clock } = this.#raftGroup;
     const previous = term === this.#term ? this.#deadlinesMs : undefined;
     const nowMs = clock.monotonicMs();
     const expired: Transaction[] = [];
@@ -89,7 +89,7 @@ export class TransactionExpiry {
   }
 
   async #evictIdleIds(): Promise<void> {
-    const { replica, transactions } = this.#group;
+    const { replica, transactions } = this.#raftGroup;
     const nowMs = Math.floor(
       replica.expiryClock.nowMs(TRANSACTIONAL_ID_IDLE_MAX_MS),
     );

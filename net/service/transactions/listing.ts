@@ -50,20 +50,20 @@ export interface ActiveProducer extends ProducerEpoch {
 
 /** Lists the matching IDs that the caller may use. A follower lists none. */
 export async function listTransactions(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   filter: TransactionFilter,
 ): Promise<TransactionSummary[]> {
-  authorizeProducer(group, call);
+  authorizeProducer(raftGroup, call);
   // Clients query every broker, and merge the lists.
-  if (!group.replica.isLeader) return [];
-  await groupBarrier(group, call);
-  const nowMs = group.clock.wallMs();
-  const all = [...group.replica.transactions.all];
+  if (!raftGroup.replica.isLeader) return [];
+  await groupBarrier(raftGroup, call);
+  const nowMs = raftGroup.clock.wallMs();
+  const all = [...raftGroup.replica.transactions.all];
   const summaries: TransactionSummary[] = [];
   for (let start = 0; start < all.length; start += SCAN_STEP) {
-    await pauseScan(group, call);
-    const mayUse = createTransactionPredicate(group.guard, call.peer);
+    await pauseScan(raftGroup, call);
+    const mayUse = createTransactionPredicate(raftGroup.guard, call.peer);
     for (const transaction of all.slice(start, start + SCAN_STEP)) {
       if (!matches(transaction, filter, nowMs) || !mayUse(transaction)) {
         continue;
@@ -88,19 +88,19 @@ function matches(
 
 /** Describes transactional IDs, in the order of the request. */
 export async function describeTransactions(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   ids: readonly string[],
 ): Promise<Outcome<TransactionDescription>[]> {
-  authorizeProducer(group, call);
-  await groupBarrier(group, call);
+  authorizeProducer(raftGroup, call);
+  await groupBarrier(raftGroup, call);
   const unknownError = transactionError("unknown_id", { id: undefined });
   const outcomes: Outcome<TransactionDescription>[] = [];
   for (const id of ids) {
-    await pauseScan(group, call);
-    const transaction = group.replica.transactions.get(id);
+    await pauseScan(raftGroup, call);
+    const transaction = raftGroup.replica.transactions.get(id);
     outcomes.push(
-      transaction ? describe(group, call, transaction) : unknownError,
+      transaction ? describe(raftGroup, call, transaction) : unknownError,
     );
   }
   return outcomes;
@@ -126,19 +126,20 @@ function describe(
 
 /** Returns the producers that have an open transaction in each partition. */
 export async function describeProducers(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   names: readonly PartitionName[],
 ): Promise<Outcome<ActiveProducer[]>[]> {
-  await groupBarrier(group, call);
-  const partitions = await findPartitions(group, call, {
+  await groupBarrier(raftGroup, call);
+  const partitions = await findPartitions(raftGroup, call, {
     action: "consume",
     names,
   });
   return partitions.map((partition) => {
     if (partition instanceof ProglogError) return partition;
     const { logId } = partition;
-    const members = group.replica.transactions.logs.get(logId)?.members ?? [];
+    const members = raftGroup.replica.transactions.logs.get(logId)?.members ??
+      [];
     return Array.from(members, ({ producerId, epoch, openedMs, ranges }) => (
       { producerId, epoch, openedMs, firstOffset: ranges.get(logId)?.[0]?.from }
     ));

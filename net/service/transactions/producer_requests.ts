@@ -77,13 +77,13 @@ export interface EndRequest extends TransactionRequest {
 
 /** Starts a new epoch of a transactional ID, and aborts its open transaction. */
 export async function initProducer(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { id, timeoutMs, current }: InitRequest,
 ): Promise<ProducerEpoch> {
-  const { replica, transactionTimeoutMaxMs: timeoutMaxMs } = group;
-  authorizeProducer(group, call, id);
-  const term = await group.leaderTerm.confirm();
+  const { replica, transactionTimeoutMaxMs: timeoutMaxMs } = raftGroup;
+  authorizeProducer(raftGroup, call, id);
+  const term = await raftGroup.leaderTerm.confirm();
   if (id === "" || utf8Bytes(id) > TRANSACTIONAL_ID_BYTES_MAX) {
     throw transactionError("invalid_id", { id });
   }
@@ -92,21 +92,21 @@ export async function initProducer(
       `the transaction timeout is ${timeoutMs} ms, and --transaction-timeout-max allows 1 to ${timeoutMaxMs} ms`;
     throw transactionError("invalid_timeout", { id, explanation });
   }
-  checkStateComplete(group);
+  checkStateComplete(raftGroup);
   await requireFeature(replica, FEATURES.transactions);
-  const { recoveryFence } = group.transactions;
+  const { recoveryFence } = raftGroup.transactions;
   while (recoveryFence.isDue) await recoveryFence.run();
   if (current !== undefined && recoveryFence.covers(current.producerId)) {
-    await group.transactions.confirmRejection(
+    await raftGroup.transactions.confirmRejection(
       transactionError("history_lost", { id }),
     );
   }
   const owner = replica.transactions.get(id)?.owner ?? call.peer.subject ?? "";
-  if (!createTransactionPredicate(group.guard, call.peer)({ owner })) {
+  if (!createTransactionPredicate(raftGroup.guard, call.peer)({ owner })) {
     throw transactionError("not_owner", { id });
   }
   const newProducerId = recoveryFence.issueProducerId();
-  const result = await group.transactions.execute({
+  const result = await raftGroup.transactions.execute({
     kind: "init",
     id,
     owner,
@@ -118,18 +118,18 @@ export async function initProducer(
   const producer = result.producer!;
   // A request with an epoch may be a retry, whose result an earlier leader issued.
   if (current === undefined && !term.aborted) {
-    group.transactions.startSession(id, producer);
+    raftGroup.transactions.startSession(id, producer);
   }
   return producer;
 }
 
 /** Adds partitions to a transaction. If one of them is rejected, all get an error. */
 export async function addPartitions(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { producer, partitions: names }: AddPartitionsRequest,
 ): Promise<Outcome<undefined>[]> {
-  const partitions = await findPartitions(group, call, {
+  const partitions = await findPartitions(raftGroup, call, {
     action: "produce",
     names,
   });
@@ -137,15 +137,15 @@ export async function addPartitions(
     partition instanceof ProglogError ? [] : partition.logId
   );
   return await runAdmitted(
-    group,
+    raftGroup,
     call,
     { producer, channel: "control" },
     async () => {
       const result = logIds.length === names.length
-        ? await addLogs(group, producer, [...new Set(logIds)])
+        ? await addLogs(raftGroup, producer, [...new Set(logIds)])
         : { status: "not_attempted", logId: undefined } as const;
       if (result.status === "done") return names.map(() => undefined);
-      const error = toError(group.replica, result.status, producer);
+      const error = toError(raftGroup.replica, result.status, producer);
       const skipped = result.logId === undefined
         ? error
         : transactionError("not_attempted", producer);
@@ -174,59 +174,59 @@ async function addLogs(
 
 /** Authorizes a consumer group, and opens a transaction if none is open. */
 export function addOffsets(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { producer, groupId }: AddOffsetsRequest,
 ): Promise<void> {
   return runAdmitted(
-    group,
+    raftGroup,
     call,
     { producer, channel: "control" },
     async ({ transaction, session }) => {
-      authorizeGroup(group, call.peer, groupId);
+      authorizeGroup(raftGroup, call.peer, groupId);
       if (transaction.state === "open" && !session.isEnding) {
-        return await group.leaderTerm.reconfirm();
+        return await raftGroup.leaderTerm.reconfirm();
       }
-      const result = await group.transactions.execute({
+      const result = await raftGroup.transactions.execute({
         kind: "add",
         ...producer,
         logIds: [],
       });
-      checkResult(group.replica, result, producer);
+      checkResult(raftGroup.replica, result, producer);
     },
   );
 }
 
 /** Adds offsets to the open transaction, and returns the outcome of each in order. */
 export function commitOffsets(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: TransactionRequest & CommitOffsetsRequest,
 ): Promise<readonly CommitFailure[]> {
   const { producer, groupId, offsets } = request;
   return runAdmitted(
-    group,
+    raftGroup,
     call,
     { producer, channel: "offsets" },
     async ({ session }) => {
-      authorizeGroup(group, call.peer, groupId);
+      authorizeGroup(raftGroup, call.peer, groupId);
       if (session.isEnding) {
-        return await group.transactions.confirmRejection(
+        return await raftGroup.transactions.confirmRejection(
           transactionError("invalid_state", producer),
         );
       }
-      const resolver = new PartitionResolver(group, call.peer);
+      const resolver = new PartitionResolver(raftGroup, call.peer);
       const checked = offsets.map((offset) =>
-        checkOffset(group, resolver, offset)
+        checkOffset(raftGroup, resolver, offset)
       );
-      const rejection = checkMember(group, request);
+      const rejection = checkMember(raftGroup, request);
       if (rejection === undefined) {
         const valid = checked.flatMap((item) => "failure" in item ? [] : item);
-        await storeOffsets(group, producer, {
-          group: identifyGroup(group, call.peer, groupId),
+        await storeOffsets(raftGroup, producer, {
+          group: identifyGroup(raftGroup, call.peer, groupId),
           offsets: valid,
         });
-      } else await group.leaderTerm.reconfirm();
+      } else await raftGroup.leaderTerm.reconfirm();
       return checked.map((item) =>
         "failure" in item ? item.failure : rejection
       );
@@ -266,7 +266,7 @@ async function storeOffsets(
 
 /** Commits or aborts the open transaction with one command, after its batches in flight. */
 export function endTransaction(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: EndRequest,
 ): Promise<void> {
@@ -274,16 +274,16 @@ export function endTransaction(
   // The request is admitted again, because a retry may supersede it while it waits.
   const propose = (): Promise<void> =>
     runAdmitted(
-      group,
+      raftGroup,
       call,
       source,
-      (admitted) => proposeEnd(group, request, admitted),
+      (admitted) => proposeEnd(raftGroup, request, admitted),
     );
   return runAdmitted(
-    group,
+    raftGroup,
     call,
     source,
-    ({ session }) => session.end(group.transactions.nextArrival(), propose),
+    ({ session }) => session.end(raftGroup.transactions.nextArrival(), propose),
   );
 }
 
@@ -330,15 +330,15 @@ async function proposeEnd(
 
 /** Admits a request on the leader, and calls `run` without a further wait. */
 async function runAdmitted<T>(
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   { producer, channel }: TransactionRequest & { readonly channel: Channel },
   run: (admitted: AdmittedProducer) => Promise<T>,
 ): Promise<T> {
-  const { leaderTerm, transactions } = group;
+  const { leaderTerm, transactions } = raftGroup;
   if (leaderTerm.confirmed === undefined) await leaderTerm.confirm();
-  authorizeProducer(group, call, producer.id);
-  checkStateComplete(group);
+  authorizeProducer(raftGroup, call, producer.id);
+  checkStateComplete(raftGroup);
   const admitted = transactions.admit(call, producer, channel);
   return admitted instanceof ProglogError
     ? await transactions.confirmRejection(admitted)

@@ -52,21 +52,21 @@ export interface FencedGroup {
 
 /** The recovery fence of a Raft group. */
 export class RecoveryFence {
-  readonly #group: FencedGroup;
+  readonly #raftGroup: FencedGroup;
   readonly #batches: BatchTracker;
   #running: Promise<void> | undefined;
   /** The last term in which the lack of a free label was logged. */
   #blockedTerm: AbortSignal | undefined;
 
   /** Creates the fence. `batches` must track every transactional batch. */
-  constructor(group: FencedGroup, batches: BatchTracker) {
-    this.#group = group;
+  constructor(raftGroup: FencedGroup, batches: BatchTracker) {
+    this.#raftGroup = raftGroup;
     this.#batches = batches;
   }
 
   /** Whether history may have been lost since the last fence. No epoch is valid then. */
   get isDue(): boolean {
-    const { logs, forcedElectionTerm } = this.#group.replica;
+    const { logs, forcedElectionTerm } = this.#raftGroup.replica;
     const fence = readFence(logs);
     return fence === "requested" || fence.forcedTerm < forcedElectionTerm;
   }
@@ -76,7 +76,7 @@ export class RecoveryFence {
    * the lost history from one that was evicted, whose producer may continue.
    */
   covers(producerId: bigint): boolean {
-    const { transactions } = this.#group.replica;
+    const { transactions } = this.#raftGroup.replica;
     return this.isDue ||
       (transactions.findByProducer(producerId) === undefined &&
         producerId >= 0n && getIssueTimeMs(producerId) < this.#issuedBeforeMs);
@@ -84,7 +84,7 @@ export class RecoveryFence {
 
   /** Returns a new producer ID that the last fence does not cover. */
   issueProducerId(): bigint {
-    const { clock, random } = this.#group;
+    const { clock, random } = this.#raftGroup;
     const timeMs = Math.max(clock.wallMs(), this.#issuedBeforeMs);
     return issueProducerIdAt(timeMs, random);
   }
@@ -96,14 +96,14 @@ export class RecoveryFence {
   }
 
   get #issuedBeforeMs(): number {
-    const fence = readFence(this.#group.replica.logs);
+    const fence = readFence(this.#raftGroup.replica.logs);
     return fence === "requested" ? 0 : fence.issuedBeforeMs;
   }
 
   async #run(): Promise<void> {
-    const { replica, leaderTerm, clock } = this.#group;
+    const { replica, leaderTerm, clock } = this.#raftGroup;
     const term = await leaderTerm.confirm();
-    checkStateComplete(this.#group);
+    checkStateComplete(this.#raftGroup);
     if (!this.isDue) return;
     const forcedTerm = replica.forcedElectionTerm;
     const cause = readFence(replica.logs) === "requested"
@@ -120,7 +120,7 @@ export class RecoveryFence {
       createFenceCompletion({ forcedTerm, issuedBeforeMs }),
     );
     if (evicted.length === 0) return;
-    this.#group.warn?.(
+    this.#raftGroup.warn?.(
       "fenced all transactional IDs, because acknowledged writes may have been lost; restart their producers",
       { cause, ids: evicted.length },
     );
@@ -128,7 +128,7 @@ export class RecoveryFence {
 
   /** Aborts the open transactions, including their batches in flight. */
   async #abortAll(term: AbortSignal): Promise<void> {
-    if (!this.#group.replica.transactions.isInUse) return;
+    if (!this.#raftGroup.replica.transactions.isInUse) return;
     // A batch that followed the eviction of its producer would be visible.
     await this.#batches.drained;
     await this.#execute(term, { kind: "abort_all" });
@@ -139,7 +139,7 @@ export class RecoveryFence {
    * Rejects with `overloaded`, which clients retry, if the label does not fit.
    */
   async #reserveLabel(term: AbortSignal): Promise<void> {
-    const { replica } = this.#group;
+    const { replica } = this.#raftGroup;
     term.throwIfAborted();
     const fence = readFence(replica.logs);
     const result = await replica.execute(
@@ -150,9 +150,12 @@ export class RecoveryFence {
     if (result.ok) return;
     const remedy = 'remove a label from the log "default"';
     if (this.#blockedTerm !== term) {
-      this.#group.warn?.(`cannot admit transactional producers: ${remedy}`, {
-        reason: result.message,
-      });
+      this.#raftGroup.warn?.(
+        `cannot admit transactional producers: ${remedy}`,
+        {
+          reason: result.message,
+        },
+      );
     }
     this.#blockedTerm = term;
     throw new ProglogError(
@@ -163,7 +166,7 @@ export class RecoveryFence {
 
   /** Evicts all IDs, and returns them. No transaction may be open. */
   async #evictAll(term: AbortSignal): Promise<Transaction[]> {
-    const { transactions } = this.#group.replica;
+    const { transactions } = this.#raftGroup.replica;
     const evicted = [...transactions.all];
     while (transactions.hasIdleIds(Infinity)) {
       const idleBeforeMs = Number.MAX_SAFE_INTEGER;
@@ -181,7 +184,7 @@ export class RecoveryFence {
     evicted: Transaction[],
     issuedMs: number,
   ): Promise<void> {
-    const { random } = this.#group;
+    const { random } = this.#raftGroup;
     const create = async (transaction: Transaction): Promise<void> => {
       const { id, owner, timeoutMs } = transaction;
       const newProducerId = issueProducerIdAt(issuedMs, random);
@@ -207,7 +210,7 @@ export class RecoveryFence {
     term.throwIfAborted();
     const encoded = encodeTransactionCommand(command);
     return decodeTransactionResult(
-      await executeCommand(this.#group.replica, encoded),
+      await executeCommand(this.#raftGroup.replica, encoded),
     );
   }
 }

@@ -3,7 +3,6 @@
  * rejects them with `not_leader`. Records are appended with `partitions.write`.
  */
 import type { Dispatcher, UnaryOperation } from "../dispatcher.ts";
-import { ANY_LOG } from "../node.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Call } from "../types.ts";
 import {
@@ -21,7 +20,7 @@ import {
 
 /** The implementation of an operation on a Raft group. */
 type Implementation<Request, Response> = (
-  group: RaftGroup,
+  raftGroup: RaftGroup,
   call: Call,
   request: Request,
 ) => Promise<Response>;
@@ -49,7 +48,7 @@ export interface TransactionOperations {
 export function transactionOperations(
   dispatcher: Dispatcher,
 ): TransactionOperations {
-  const getGroup = (): RaftGroup => dispatcher.node.groupFor(ANY_LOG);
+  const getGroup = (): RaftGroup => dispatcher.node.raftGroup;
   // A fenced node does not count as the leader, so it needs no further check.
   const bind = <Request, Response>(
     run: Implementation<Request, Response>,

@@ -148,7 +148,7 @@ async function createFixture(disk) {
     log: f.findLog,
     guard: policy,
   });
-  const group = node.groupFor(LOG);
+  const group = node.raftGroup;
   const service = createTestService(node, { clock, scheduler: time });
   await f.run(service.logs.create, { name: LOG });
   for (let n = 0; n < RECORD_COUNT; n++) {

@@ -125,19 +125,6 @@ Deno.test("every operation on a log checks the caller's permission", async () =>
   }
 });
 
-Deno.test("every operation on a log passes that log to groupFor()", async () => {
-  const timers = createTimers();
-  const node = createTestNode("a", timers);
-  const groupFor = (log: string) => {
-    if (log !== LOG) return node.groupFor(log);
-    throw new ProglogError("not_found", "Reached the group of the log");
-  };
-  const service = createTestService({ ...node, groupFor }, timers);
-  for (const name of Object.keys(OPERATIONS)) {
-    await assert.rejects(run(service, name), /Reached the group/, name);
-  }
-});
-
 Deno.test("the test table covers every operation on records, logs, cursors and queues", () => {
   const timers = createTimers();
   const service = createTestService(createTestNode("a", timers), timers);

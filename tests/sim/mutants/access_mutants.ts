@@ -9,7 +9,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   }),
   killedByRow("fetch_offsets_without_a_barrier", "OffsetFetch", {
     file: "net/service/consumer_groups/group_access.ts",
-    find: "[leaderBarrier(group, call), ...writes]",
+    find: "[leaderBarrier(raftGroup, call), ...writes]",
     replace: "writes",
   }),
   killedByRow("read_a_cached_answer_without_permission", "GET /v1/stream", {
@@ -59,7 +59,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     "concurrent first commits",
     {
       file: "net/service/consumer_groups/group_store.ts",
-      find: " ?? group.offsetWriter.pendingOwner(groupId)",
+      find: " ?? raftGroup.offsetWriter.pendingOwner(groupId)",
       replace: "",
     },
   ),

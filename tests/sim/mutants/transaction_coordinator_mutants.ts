@@ -28,7 +28,7 @@ export const TRANSACTION_COORDINATOR_MUTANTS: readonly Mutant[] = [
   }),
   mutant("deposed_leader_rejects_transaction", TEST, {
     file: COORDINATOR,
-    find: "await this.#group.leaderTerm.reconfirm();",
+    find: "await this.#raftGroup.leaderTerm.reconfirm();",
     replace: "",
   }),
   mutant("offset_fetch_ignores_pending_offsets", TEST, {

@@ -311,7 +311,7 @@ for (
       node.fencedError = new ProglogError("unavailable", "Fenced");
     },
     "the node loses its leader": ({ node }) => {
-      const { forwarder } = node.groupFor("a");
+      const { forwarder } = node.raftGroup;
       forwarder.leaders.leader = () => undefined;
       forwarder.leaderChanged();
     },

@@ -203,7 +203,7 @@ export class AccessNode {
           token === TOKEN && !cluster.isTokenRevoked ? "alice" : undefined,
       },
     });
-    this.group = node.groupFor("");
+    this.group = node.raftGroup;
     this.group.leaderChanged();
     // An agent notifies the service of a new leader in the same way.
     events.push = () => {

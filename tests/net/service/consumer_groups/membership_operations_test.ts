@@ -36,7 +36,7 @@ function setUp() {
   const options = { clock: time, scheduler: time };
   const node = createTestNode("a", { ...options, replica, guard });
   const { membership } = createTestService(node, options);
-  return { time, replica, group: node.groupFor("*"), membership };
+  return { time, replica, group: node.raftGroup, membership };
 }
 
 function callOf(subject: string, signal = new AbortController().signal) {

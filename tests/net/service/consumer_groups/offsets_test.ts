@@ -65,7 +65,7 @@ class Leader {
     ...this.#time,
     replica: this.replica,
   });
-  readonly group = this.#node.groupFor("*");
+  readonly group = this.#node.raftGroup;
   readonly operations =
     createTestService(this.#node, this.#time).consumerGroups;
 

@@ -13,7 +13,7 @@ const CURSOR = { logId: DEFAULT_LOG_ID, name: "billing" };
 
 Deno.test("a durable commit is in the replicated state when it is acknowledged", async () => {
   const { node, log } = await makeLogService();
-  const group = node.groupFor("default");
+  const group = node.raftGroup;
   try {
     const records = encodeRecords([{ value: new Uint8Array(1) }]);
     await group.log("default").propose({ records, count: 1 });

@@ -16,7 +16,7 @@ const call = createTestCall();
 /** Runs `test` on a leader whose cursor is leased. `leave` ends the reader's call. */
 async function withLease(test) {
   const { node, log } = await makeLogService();
-  const group = node.groupFor("default");
+  const group = node.raftGroup;
   const { leases } = group.consumers;
   const put = { ...CURSOR, offset: 0, holdBytesMax: undefined };
   await changeCursor(group, { kind: "put", ...put });

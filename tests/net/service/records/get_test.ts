@@ -47,7 +47,7 @@ function lookUp(duringSearch) {
   const call = { peer: {}, signal: new AbortController().signal };
   const request = { log: "users", key, consistency: "local" } as const;
   return getRecord(
-    { guard, groupFor: () => group } as never,
+    { guard, raftGroup: group } as never,
     call as never,
     request,
   );

@@ -19,7 +19,7 @@ function createPipeline(
   time = new VirtualTime(),
 ): ProducePipeline {
   const { forwarder } = createTestNode("a", { clock: time, scheduler: time })
-    .groupFor("default");
+    .raftGroup;
   const sink = {
     send: (responses) => sent.push(...responses) > 0,
     drained: () => Promise.resolve(),

@@ -133,7 +133,7 @@ export class TestBroker {
       messageBytesMax: 3 * MIB,
       guard: { generation: 0, authorize },
     });
-    this.group = testNode.groupFor("");
+    this.group = testNode.raftGroup;
     this.limits = new SubjectLimits({ ...timers, rules: [] });
     this.service = createTestService(testNode, {
       ...timers,

@@ -169,11 +169,20 @@ export function optional<T>(check: Check<T>): Check<T | undefined> {
     value === undefined || value === null ? undefined : check(value, name);
 }
 
+/**
+ * Wraps a check so that it also accepts undefined, but not null. Use it for a value
+ * that is unsafe to ignore, such as a condition: null is what a failed lookup returns.
+ */
+export function omittable<T>(check: Check<T>): Check<T | undefined> {
+  return (value, name) => value === undefined ? undefined : check(value, name);
+}
+
 /** Returns a check for an array whose elements all pass `check`. */
 export function listOf<T>(check: Check<T>): Check<T[]> {
   return (value, name) => {
     if (!Array.isArray(value)) throw wrongTypeError(value, name, "an array");
-    return value.map((item, index) => check(item, `${name}[${index}]`));
+    // Unlike `map`, `Array.from` visits the holes of a sparse array.
+    return Array.from(value, (item, index) => check(item, `${name}[${index}]`));
   };
 }
 
@@ -195,6 +204,8 @@ export interface OptionsPolicy<Option extends string = string>
   extends UnknownOptionPolicy<Option> {
   /** The argument's name in error messages. Defaults to "options". */
   readonly name?: string;
+  /** The text before an option's name in error messages, such as "appends[0].". */
+  readonly prefix?: string;
 }
 
 /**
@@ -207,7 +218,7 @@ export function parseOptions<C extends OptionChecks>(
   checks: C,
   policy: OptionsPolicy & { readonly warn: (message: string) => void },
 ): CheckedOptions<C> {
-  const { name = "options", warn } = policy;
+  const { name = "options", prefix = "", warn } = policy;
   const knownNames = Object.keys(checks);
   const expected = `an object with ${knownNames.join(", ")}`;
   const options = requireObject(value ?? {}, name, expected);
@@ -215,7 +226,7 @@ export function parseOptions<C extends OptionChecks>(
     warn(warning);
   }
   return Object.fromEntries(
-    knownNames.map((key) => [key, checks[key]?.(options[key], key)]),
+    knownNames.map((key) => [key, checks[key]?.(options[key], prefix + key)]),
   ) as CheckedOptions<C>;
 }
 

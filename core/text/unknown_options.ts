@@ -25,7 +25,7 @@ export interface UnknownOptionPolicy<Option extends string = string> {
    * dry run is an error.
    */
   readonly isDestructive?: boolean;
-  /** Whether every unknown option is an error. */
+  /** Whether every unknown option is an error, even one that is null. */
   readonly isStrict?: boolean;
 }
 
@@ -43,7 +43,8 @@ export function checkUnknownOptions(
   const isAbsent = (option: string) => (options[option] ?? null) === null;
   const warnings: string[] = [];
   for (const name of Object.keys(options)) {
-    if (knownNames.includes(name) || isAbsent(name)) continue;
+    if (knownNames.includes(name)) continue;
+    if (isAbsent(name) && !policy.isStrict) continue;
     if (extras !== "all" && extras.includes(name)) continue;
     if (isDestructive && requestsDryRun(name, options[name])) {
       throw unknownOptionError(
@@ -108,7 +109,7 @@ function requestsDryRun(name: string, value: unknown): boolean {
  * Reports whether two names differ only in case, in separators, and by at most
  * one inserted, deleted, replaced or transposed letter.
  */
-function isTypo(name: string, option: string): boolean {
+export function isTypo(name: string, option: string): boolean {
   const [a, b] = [normalize(name), normalize(option)];
   if (a === b) return true;
   let at = 0;

@@ -5,7 +5,6 @@
 import { flagProperties } from "../../core/log/record_walk.ts";
 import {
   type Checks,
-  describeType,
   milliseconds,
   optional,
   text,
@@ -17,6 +16,7 @@ import {
   type Job as WireJob,
   JobResult_Outcome as Outcome,
 } from "../rpc/gen/proglog/v1/queues_pb.ts";
+import { readAppends } from "./job_output.ts";
 import type { LogRecord } from "./records.ts";
 import type { TransactionAppend } from "./transact.ts";
 import type { AttemptResult, HeldJob } from "./work_session.ts";
@@ -32,11 +32,6 @@ export interface JobDoneOptions {
   /** The job's output, as in `ProglogClient.transact`. */
   readonly appends?: readonly TransactionAppend[];
 }
-
-const DONE_CHECKS = {
-  // The transaction validates the appends.
-  appends: optional((value) => value as readonly TransactionAppend[]),
-} satisfies Checks<JobDoneOptions>;
 
 /** The options of {@link Job.retry}. */
 export interface JobRetryOptions {
@@ -371,20 +366,4 @@ function createJobView(
   return Object.defineProperty(view, "signal", SIGNAL_DESCRIPTOR) as
     & typeof view
     & Job;
-}
-
-/**
- * Returns the appends in the argument of `Job.done`. It ignores unrelated
- * values, because the method may be used as a callback, as in `then(job.done)`.
- */
-function readAppends(
-  options: unknown,
-): readonly TransactionAppend[] | undefined {
-  if (
-    describeType(options) !== "an object" && !("appends" in Object(options))
-  ) return undefined;
-  return readOptions(options, DONE_CHECKS, {
-    call: "job.done()",
-    critical: ["appends"],
-  }).appends;
 }

@@ -4,14 +4,17 @@ import {
   type Check,
   type CheckedOptions,
   type Checks,
+  describeType,
+  invalidArgumentError,
   listOf,
+  omittable,
   optional,
   type OptionChecks,
   text,
   type WholeNumber,
   wholeNumber,
 } from "../../core/text/arguments.ts";
-import { readOptions } from "../os/options.ts";
+import { readOptions, warnOnce } from "../os/options.ts";
 import { Transactions } from "../rpc/gen/proglog/v1/transactions_pb.ts";
 import { methodPath } from "../rpc/protobuf.ts";
 import { TRANSACT_CODEC } from "../rpc/transact_messages.ts";
@@ -26,7 +29,10 @@ import { sendIdempotent, type WriterDependencies } from "./topic_writer.ts";
 
 const TRANSACT_PATH = methodPath(Transactions.method.transact);
 
-/** The changes that `ProglogClient.transact` applies, all or none. */
+/**
+ * The changes that `ProglogClient.transact` applies, all or none. A list, a condition,
+ * a target or `records` may be omitted, but must not be null.
+ */
 export interface Transaction {
   /** Up to 100 appends, each to a different log, with 4 MiB of records in total. */
   readonly appends?: readonly TransactionAppend[];
@@ -107,17 +113,17 @@ const APPEND_CHECKS = {
   topic: optional(text),
   // `encodeBatch` validates the records.
   records: optional((value) => value as BatchInput),
-  expectNextOffset: optional(wholeNumber),
-  expectLogId: optional(wholeNumber),
+  expectNextOffset: omittable(wholeNumber),
+  expectLogId: omittable(wholeNumber),
   ...RECORD_OPTION_CHECKS,
 } satisfies Checks<TransactionAppend>;
 
 const COMMIT_CHECKS = {
   log: optional(text),
   cursor: text,
-  from: optional(wholeNumber),
+  from: omittable(wholeNumber),
   nextOffset: wholeNumber,
-  epoch: optional(wholeNumber),
+  epoch: omittable(wholeNumber),
 } satisfies Checks<TransactionCommit>;
 
 const JOB_CHECKS = {
@@ -125,13 +131,21 @@ const JOB_CHECKS = {
   queue: text,
   worker: text,
   offset: wholeNumber,
-  epoch: optional(wholeNumber),
+  epoch: omittable(wholeNumber),
 } satisfies Checks<TransactionJob>;
 
+/** The names of the conditions of an append. */
+const CONDITIONS = Object.keys(APPEND_CHECKS).filter((name) =>
+  name.startsWith("expect")
+);
+
+/** The fields without which a transaction does less, or has fewer conditions. */
+const CRITICAL_FIELDS = ["appends", "commits", "jobs", "from", ...CONDITIONS];
+
 const checkTransaction = strictObject({
-  appends: optional(listOf(strictObject(APPEND_CHECKS))),
-  commits: optional(listOf(strictObject(COMMIT_CHECKS))),
-  jobs: optional(listOf(strictObject(JOB_CHECKS))),
+  appends: omittable(listOf(checkAppend)),
+  commits: omittable(listOf(strictObject(COMMIT_CHECKS))),
+  jobs: omittable(listOf(strictObject(JOB_CHECKS))),
 });
 
 /**
@@ -182,6 +196,73 @@ function withDefaults<
 function strictObject<C extends OptionChecks>(
   checks: C,
 ): Check<CheckedOptions<C>> {
-  return (value, name) =>
-    readOptions(value, checks, { call: "transact()", name, isStrict: true });
+  return (value, name) => {
+    const call = "transact()";
+    const prefix = name === "transaction" ? "" : `${name}.`;
+    const checked = readOptions(value, checks, {
+      call,
+      name,
+      prefix,
+      isStrict: true,
+    });
+    checkTarget(Object(value), prefix);
+    warnAboutUndefined(Object(value), CRITICAL_FIELDS, call);
+    return checked;
+  };
+}
+
+/**
+ * Checks an append. Throws `invalid_argument` for one that has lost its records.
+ * @internal
+ */
+export function checkAppend(
+  value: unknown,
+  name: string,
+): CheckedOptions<typeof APPEND_CHECKS> {
+  const append = strictObject(APPEND_CHECKS)(value, name);
+  if (append.records !== undefined) return append;
+  const fields = Object(value);
+  if ("records" in fields) {
+    throw invalidArgumentError(`${name}.records`, {
+      actual: describeType(fields.records),
+      expected: "records, or [] for none",
+    });
+  }
+  if (CONDITIONS.some((field) => fields[field] !== undefined)) return append;
+  if (!append.log && !append.topic) {
+    throw invalidArgumentError(name, {
+      actual: describeType(value),
+      expected: "an append with records or a condition",
+    });
+  }
+  warnOnce(
+    "an append without records or a condition only checks that its log exists",
+  );
+  return append;
+}
+
+/** Checks that a part selects the default log only by omitting `log` and `topic`. */
+function checkTarget(part: Record<string, unknown>, prefix: string): void {
+  const field = ["log", "topic"].find((name) => name in part);
+  if (field === undefined || part["log"] || part["topic"]) return;
+  throw invalidArgumentError(prefix + field, {
+    actual: part[field] === "" ? "an empty string" : describeType(part[field]),
+    expected: `the name of a ${field}`,
+  });
+}
+
+/**
+ * Warns about each of the named fields that is present but undefined.
+ * @internal
+ */
+export function warnAboutUndefined(
+  fields: Record<string, unknown>,
+  names: readonly string[],
+  call: string,
+): void {
+  for (const name of names) {
+    if (name in fields && fields[name] === undefined) {
+      warnOnce(`${call} ignores "${name}", which is undefined`);
+    }
+  }
 }

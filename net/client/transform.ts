@@ -154,7 +154,7 @@ class Session<Input extends PartitionRecord> {
       const lease = this.#leases.get(partition)!;
       this.#leases.set(partition, { ...lease, from: nextOffset });
       const { log, cursor, epoch, from } = lease;
-      return { log, cursor, epoch, from, nextOffset };
+      return { ...(log && { log }), cursor, epoch, from, nextOffset };
     });
     const appends = await this.#task.handler(records);
     // A handler that lacks a return statement must not discard its input.

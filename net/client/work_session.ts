@@ -226,7 +226,7 @@ export class WorkSession implements JobSource {
   ): Promise<void> {
     const { queue: { log = "", queue = "" }, worker } = this.#options;
     const { offset, epoch } = job;
-    const jobs = [{ log, queue, worker, offset, epoch }];
+    const jobs = [{ ...(log && { log }), queue, worker, offset, epoch }];
     await this.#deps.transact({ appends, jobs });
     const delivery = this.#heldJobs.get(offset);
     if (delivery?.epoch !== epoch) return;

@@ -19,9 +19,6 @@ import {
 
 type Fields = Record<string, unknown>;
 
-/** The fields that must not be null, which is what jq prints for a failed lookup. */
-const CONDITIONS = ["expectNextOffset", "expectLogId", "from"];
-
 /** Parses one transaction. Throws `invalid_argument`. */
 export function parseTransaction(
   input: Uint8Array,
@@ -36,6 +33,7 @@ export function parseTransaction(
   const transaction: Fields = {
     ...fields,
     appends: appends.map((append, n) => {
+      if (!("records" in append)) return append;
       const path = `appends[${n}].records`;
       const records = readList(append["records"], path)
         .map((record, index) =>
@@ -143,18 +141,13 @@ function readObject(
     if (fields.has(name)) {
       throw inputError(`${path} has the field ${quoteName(name)} twice`);
     }
-    if (field === null && CONDITIONS.includes(name)) {
-      throw inputError(
-        `${path}.${written} is null; omit it to have no condition`,
-      );
-    }
     fields.set(name, field);
   }
   return Object.fromEntries(fields);
 }
 
 function readList(value: unknown, path: string): unknown[] {
-  const list = value ?? [];
+  const list = value === undefined ? [] : value;
   if (Array.isArray(list)) return list;
   throw inputError(`${path} must be an array, not ${describeType(value)}`);
 }

@@ -106,7 +106,7 @@ const INVALID_INPUTS: Record<
   "a Markdown fence": ["```json\n{}\n```", /line 1 has a Markdown fence/],
   "a null condition": [
     toInput({ records: ["x"], expectNextOffset: null }),
-    /appends\[0\]\.expectNextOffset is null/,
+    /appends\[0\]\.expectNextOffset: .* got null/,
   ],
   "a misspelled list": [`{"appends": [${APPEND}], "commit": []}`, /"commit"/],
   "a misspelled condition": [

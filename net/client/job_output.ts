@@ -1,0 +1,76 @@
+/** Finds the output of a job in the argument of `Job.done`. */
+import {
+  describeType,
+  invalidArgumentError,
+  listOf,
+  omittable,
+} from "../../core/text/arguments.ts";
+import { isTypo } from "../../core/text/unknown_options.ts";
+import { readOptions, warnOnce } from "../os/options.ts";
+import { type TransactionAppend, warnAboutUndefined } from "./transact.ts";
+
+const DONE_CHECKS = {
+  // The transaction validates the appends.
+  appends: omittable(listOf((value) => value as TransactionAppend)),
+};
+
+/** For each kind of part of a transaction, the fields by which it is recognized. */
+const PART_SHAPES = [
+  ["log", "records"],
+  ["topic", "records"],
+  ["log", "expectNextOffset"],
+  ["cursor", "nextOffset"],
+  ["queue", "worker", "offset"],
+];
+
+/**
+ * Returns the appends in the argument of `Job.done`. Anything that resembles a part
+ * of a transaction is either returned or refused with `invalid_argument`. Other
+ * values are ignored, because the method may be a callback, as in `then(job.done)`.
+ * @internal
+ */
+export function readAppends(
+  output: unknown,
+): readonly TransactionAppend[] | undefined {
+  if (output === undefined || output === null) return undefined;
+  const fields = Object(output);
+  const hasAppends = "appends" in fields;
+  if (!hasAppends && containsPart(output)) {
+    return Array.isArray(output) ? output : [output];
+  }
+  const type = describeType(output);
+  if (typeof fields.then === "function") {
+    throw invalidArgumentError("options", {
+      actual: type,
+      expected: "an object with appends",
+    });
+  }
+  if (!hasAppends && type !== "an object") {
+    if (Array.isArray(output) && output.length === 0) return undefined;
+    warnOnce(`job.done() ignores ${type}; pass { appends } to store output`);
+    return undefined;
+  }
+  warnAboutUndefined(fields, ["appends"], "job.done()");
+  return readOptions(output, DONE_CHECKS, {
+    call: "job.done()",
+    critical: ["appends"],
+    isStrict: hasAppends || Object.values(fields).some(containsPart),
+  }).appends;
+}
+
+/** Reports whether a value is a part of a transaction, or a collection with one. */
+function containsPart(value: unknown): boolean {
+  const isCollection = Array.isArray(value) || value instanceof Set;
+  return isCollection ? [...value].flat().some(isPart) : isPart(value);
+}
+
+function isPart(value: unknown): boolean {
+  if (Object.prototype.toString.call(value) !== "[object Object]") return false;
+  // The result of a call such as `cursors.get` is not a commit.
+  const names = Object.keys(Object(value));
+  if (names.includes("lagRecords")) return false;
+  return names.join() === "records" ||
+    PART_SHAPES.some((shape) =>
+      shape.every((field) => names.some((name) => isTypo(name, field)))
+    );
+}

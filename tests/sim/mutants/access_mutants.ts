@@ -59,8 +59,8 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     "concurrent first commits",
     {
       file: "net/service/consumer_groups/group_store.ts",
-      find: " ?? raftGroup.offsetWriter.pendingOwner(groupId)",
-      replace: "",
+      find: "raftGroup.offsetWriter.pendingOwner(groupId)",
+      replace: "undefined",
     },
   ),
   killedByRevocationTest(

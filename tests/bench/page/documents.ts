@@ -104,8 +104,10 @@ export function formatHeadline(results: Results): string {
   const headlines = lines
     .filter(({ row, variant }) => row in HEADLINES && variant === undefined)
     .map(({ row, ours, peers }) => {
-      const others = peers.map((peer) => `${peer.system} ${formatRate(peer)}`)
-        .join(", ");
+      const others = peers.map((peer) =>
+        `${withVersion(peer.system, results)}: ${formatRate(peer)}`
+      )
+        .join("; ");
       return `- ${HEADLINES[row]} ${formatRate(ours)} records a second${
         others && ` (${others})`
       }.`;
@@ -114,6 +116,15 @@ export function formatHeadline(results: Results): string {
   const version = results.versions?.find((text) => text.startsWith("proglog"));
   const source = version ? [`These figures are from ${version}.`] : [];
   return `${headlines.join("\n")}\n\n${[...leads, ...source].join(" ")}`;
+}
+
+/** Returns the name of a system with the version that was measured. */
+function withVersion(system: string, { versions = [] }: Results): string {
+  const name = versions.find((text) => text.startsWith(`${system} `));
+  if (name === undefined) {
+    throw new Error(`The results have no version of ${system}`);
+  }
+  return name;
 }
 
 /** Formats a rate without its unit. */

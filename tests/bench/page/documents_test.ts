@@ -30,6 +30,7 @@ function measure(
 const RESULTS: Results = {
   date: "2026-12-26",
   machine: "one",
+  versions: ["NATS 2.1", "Redis 8.0"],
   figures: [
     ...measure("many: records_per_s", "/s", {
       proglog: [90_000, 20_000, 30_049],
@@ -70,7 +71,7 @@ Deno.test("formatPage() shows medians and marks the best rate and the best time"
 
 Deno.test("formatHeadline() repeats the page's figures and names where each peer is ahead", () => {
   assert.deepEqual(formatHeadline(RESULTS).split("\n"), [
-    "- With 64 writers, one node appends 30,000 records a second (NATS 6,000, Redis 50,000).",
+    "- With 64 writers, one node appends 30,000 records a second (NATS 2.1: 6,000; Redis 8.0: 50,000).",
     "",
     "NATS is ahead in latency to a live reader. Redis is ahead in concurrent writes to one node.",
   ]);
@@ -80,4 +81,9 @@ Deno.test("selectTables() omits a row that failed for a peer", () => {
   const failures = [{ name: "many", system: "Redis", error: "refused" }];
   const [table] = selectTables({ ...RESULTS, failures });
   assert.deepEqual(table?.lines.map(({ row }) => row), ["live"]);
+});
+
+Deno.test("formatHeadline() rejects a peer's figure without its version", () => {
+  const results = { ...RESULTS, versions: ["Redis 8.0"] };
+  assert.throws(() => formatHeadline(results), /no version of NATS/);
 });

@@ -10,6 +10,8 @@ import { until, Workspace } from "./support/process.ts";
 import { freePort } from "../support/free_port.ts";
 
 const LINES = 500_000;
+/** Longer than the default, for an election on a slow machine. */
+const TIMEOUT = ["--timeout", "60s"];
 const root = join(import.meta.dirname ?? ".", "..", "..");
 
 await Workspace.use(async (workspace) => {
@@ -24,15 +26,16 @@ await Workspace.use(async (workspace) => {
     );
     return workspace.agent({ name: `node-${n + 1}`, gossipPort, args });
   }));
-  const addresses = agents.flatMap((agent) => agent.address);
+  const addresses = [...agents.flatMap((agent) => agent.address), ...TIMEOUT];
   const servers = async () => {
     const listed = await workspace.run(["servers", "--json", ...addresses]);
     return listed.code === 0 ? JSON.parse(listed.stdout).servers : [];
   };
-  await until(
-    "the three nodes have formed a cluster",
-    async () => (await servers()).length === 3,
-  );
+  const findLeader = async () =>
+    (await servers()).find((server) => server.is_leader);
+  await until("the three nodes have elected a leader", async () => {
+    return (await servers()).length === 3 && await findLeader() !== undefined;
+  });
   printCommand("proglog servers");
   printOutput(await workspace.run(["servers", ...addresses]));
 
@@ -40,9 +43,11 @@ await Workspace.use(async (workspace) => {
   printCommand("proglog produce < README.md");
   printOutput(await workspace.run(["produce", ...addresses], { stdin: file }));
 
-  const leader = (await servers()).find((server: { is_leader: boolean }) =>
-    server.is_leader
-  );
+  let leader = await findLeader();
+  await until("there is a leader", async () => {
+    leader ??= await findLeader();
+    return leader !== undefined;
+  });
   const leaderAgent = agents.find((agent) =>
     leader.rpc_addr.endsWith(`:${agent.rpcPort}`)
   );
@@ -50,7 +55,7 @@ await Workspace.use(async (workspace) => {
   const lines = Array.from({ length: LINES }, (_, n) => `line ${n}\n`).join("");
   printCommand(`seq ${LINES} | proglog produce --json`);
   const producing = workspace.run(
-    ["produce", "--json", "--timeout", "30s", ...addresses],
+    ["produce", "--json", ...addresses],
     { stdin: lines },
   );
   await until("the first lines are durable", async () => {
@@ -67,7 +72,7 @@ await Workspace.use(async (workspace) => {
   if (produced.code !== 0) throw new Error(produced.stderr);
   console.log("every line was acknowledged");
 
-  const survivor = survivors[0]?.address ?? [];
+  const survivor = [...survivors[0]?.address ?? [], ...TIMEOUT];
   printCommand("proglog consume");
   const consumed = await workspace.run(["consume", ...survivor]);
   if (consumed.stdout !== file + lines) {
@@ -75,7 +80,7 @@ await Workspace.use(async (workspace) => {
   }
   await until("the old leader is reported as failed", async () => {
     const { stdout } = await workspace.run(["servers", ...survivor]);
-    return stdout.includes("FAILED");
+    return stdout.includes("FAILED") && stdout.includes("leader");
   });
   printCommand("proglog servers");
   printOutput(await workspace.run(["servers", ...survivor]));
@@ -90,6 +95,9 @@ function printCommand(command: string): void {
   console.log(`\n$ ${command}`);
 }
 
-function printOutput(result: { stdout: string; stderr: string }): void {
+function printOutput(
+  result: { code: number; stdout: string; stderr: string },
+): void {
+  if (result.code !== 0) throw new Error(result.stderr);
   console.log((result.stdout + result.stderr).trimEnd());
 }

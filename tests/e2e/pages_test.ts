@@ -44,12 +44,6 @@ const START = ["proglog certs init", "proglog agent"];
 
 const PAGES: readonly Page[] = [
   {
-    page: "README.md",
-    needs: [curl()],
-    coveredElsewhere: [0],
-    expected: [/serving/, /./, /./, /Hello, world/],
-  },
-  {
     page: "docs/logs.md",
     before: [
       ...START,
@@ -242,7 +236,7 @@ const RUNS_UNTIL_INTERRUPTED =
 /**
  * Matches commands that start a server, which keeps running for later commands.
  */
-const STARTS_SERVER = /^(npx )?proglog (agent|dev)|task start/;
+const STARTS_SERVER = /^(npx )?proglog (agent|dev)/;
 /**
  * Matches commands that change the shell's state, and so are repeated before
  * each later command.

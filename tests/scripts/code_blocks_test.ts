@@ -19,7 +19,7 @@ const PAGES = [
 const RUN_BY: Readonly<Record<string, readonly string[]>> = {
   "CHANGELOG.md": ["compat/support/documented_upgrade.ts"],
   "CONTRIBUTING.md": ["e2e/pages_test.ts"],
-  "README.md": ["e2e/pages_test.ts"],
+  "README.md": ["e2e/readme_test.ts"],
   "docs/recipes.md": [
     "e2e/pages_test.ts",
     "net/client/resumable/store_test.ts",

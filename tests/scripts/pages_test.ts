@@ -192,8 +192,8 @@ const RELEASED_PAGES = [
   "swim.md",
 ];
 
-Deno.test("each page that a release names exists, or the index lists its successor", () => {
-  const formerNames = readSection("docs/README.md", "Former page names");
+Deno.test("each page that a release names exists, or the changelog lists its successor", () => {
+  const formerNames = readSection("CHANGELOG.md", "Former page names");
   const lost = RELEASED_PAGES.filter((name) =>
     !PAGES.includes(`docs/${name}`) && !formerNames.includes(`\`${name}\``)
   );

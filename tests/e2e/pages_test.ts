@@ -9,7 +9,6 @@ import {
   generateMetricsPage,
   scrapeNewAgent,
 } from "../../scripts/gen/metrics_page.ts";
-import { curl } from "../interop/programs.ts";
 import { readCodeBlocks } from "../support/code_blocks.ts";
 import { allOf, type Requirement, testWith } from "../support/requirements.ts";
 import { Terminal } from "../support/terminal.ts";
@@ -244,18 +243,6 @@ const STARTS_SERVER = /^(npx )?proglog (agent|dev)/;
 const SETS_SHELL_STATE = /^(export|umask) /;
 
 /**
- * A fake `npx`. It runs `npx --yes deno@VERSION` with the current Deno in this
- * checkout.
- */
-const NPX = `if [ "$1" = --yes ]; then
-  shift 2
-  cd "${ROOT}"
-  exec "${Deno.execPath()}" "$@"
-fi
-exec "$@"
-`;
-
-/**
  * A simulated user's shell, with its own home directory and ports, and with
  * `proglog` on the PATH.
  */
@@ -274,7 +261,7 @@ class UserShell {
         mode: 0o755,
       });
     write("proglog", `exec ${program().join(" ")} "$@"\n`);
-    write("npx", NPX);
+    write("npx", 'exec "$@"\n');
     return new UserShell(home, {
       PATH: `${bin}:${Deno.env.get("PATH")}`,
       HOME: home,

@@ -32,7 +32,7 @@ testWith(
       const block = (await readCodeBlocks("README.md"))
         .find(({ name }) => name === "first-steps");
       const cleanup = Deno.readTextFileSync(join(ROOT, "README.md"))
-        .match(/(?<=`)(proglog leave|kill) [^`]+/g);
+        .match(/(?<=`)(proglog leave |kill %)[^`]+/g);
       const script = [PREAMBLE, block.code, WAIT_FOR_JOIN, ...cleanup, "wait"];
       const { code, stdout, stderr } = await new Deno.Command("unshare", {
         args: [

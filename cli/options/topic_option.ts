@@ -19,9 +19,9 @@ const LOOKUP_GRACE_MS = 500;
 export function topicOption(
   description: string,
   conflicts: string[] = ["log"],
-): Option<"--topic <name>"> {
+): Option<"-t, --topic <name>"> {
   return commandLineOnly(
-    new Option("--topic <name>", description).conflicts(conflicts),
+    new Option("-t, --topic <name>", description).conflicts(conflicts),
   );
 }
 

@@ -265,7 +265,7 @@ function deleteCommand(): AnyCommand {
     .addOption(
       commandLineOnly(
         new Option(
-          "--topic",
+          "-t, --topic",
           "delete all partitions of the Kafka topic with this name",
         ),
       ),

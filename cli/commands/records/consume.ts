@@ -81,7 +81,7 @@ function declareConsumeCommand() {
     .addOption(
       commandLineOnly(
         repeatableOption(
-          "--partition <n>",
+          "-p, --partition <n>",
           "with --topic: read only this partition",
           parsePartition,
         ).conflicts("cursor"),
@@ -117,7 +117,7 @@ function declareConsumeCommand() {
     .addOption(
       commandLineOnly(
         new Option(
-          "--key <text>",
+          "-k, --key <text>",
           "print only the records with exactly this key",
         ).conflicts("cursor"),
       ),

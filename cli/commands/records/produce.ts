@@ -83,7 +83,7 @@ function declareProduceCommand() {
     .addOption(
       commandLineOnly(
         valueOption(
-          "--partition <n>",
+          "-p, --partition <n>",
           "with --topic: partition of all records",
           parsePartition,
         ),
@@ -125,7 +125,7 @@ function declareProduceCommand() {
     )
     .option(
       "--json-base64",
-      "like --json-input, for the older output without append_time_ms, in which value and key are base64",
+      "like --json-input, but decode value and key from base64, as the JSON API does",
       false,
     );
 }

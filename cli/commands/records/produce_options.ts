@@ -19,7 +19,7 @@ const utf8 = new TextEncoder();
 /** Declares the options that determine the contents of records. */
 export function recordOptions() {
   return new Command()
-    .option("--key <text>", "key for every record")
+    .option("-k, --key <text>", "key for every record")
     .addOption(
       repeatableOption(
         "--header <name=value>",

@@ -59,7 +59,9 @@ function listCommand(): AnyCommand {
     examples: ["proglog groups list --topic orders"],
   });
   return addClientOptions(addOptions(command, filterOptions()))
-    .addOption(textOption("--topic <name>", "only groups that read this topic"))
+    .addOption(
+      textOption("-t, --topic <name>", "only groups that read this topic"),
+    )
     .action(async ({ topic, ...values }, cmd) => {
       const filter = { ...toFilter(values), ...(topic && { topic }) };
       const options = readClientOptions(cmd);
@@ -132,12 +134,12 @@ function resetOptions() {
   return new Command()
     .addOption(resetPositionOption())
     .addOption(commandLineOnly(listOption(
-      "--topic <name>",
+      "-t, --topic <name>",
       "move the offsets in this topic; by default, in all in which the group has one",
       parseText,
     )))
     .addOption(commandLineOnly(listOption(
-      "--partition <number>",
+      "-p, --partition <number>",
       "move only this partition of --topic",
       (text) => parseWholeNumber(text, range),
     )));

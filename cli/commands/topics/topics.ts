@@ -225,7 +225,7 @@ function deleteCommand(): AnyCommand {
 function partitionsOption(description: string) {
   return commandLineOnly(
     valueOption(
-      "--partitions <count>",
+      "-p, --partitions <count>",
       description,
       (text) => parseWholeNumber(text, { min: 1, max: PARTITION_COUNT_MAX }),
     ),

@@ -18,7 +18,6 @@ import {
   Command,
   CommanderError,
   type CommandWith,
-  optionSource,
   setOption,
 } from "./options/commander.ts";
 import { VERSION } from "../net/version.ts";
@@ -37,11 +36,18 @@ import {
 import { findHelpGroup, HELP_CONFIGURATION } from "./options/help_format.ts";
 import { TOPICS } from "./commands/help/topics.ts";
 import { useLocalAgent } from "./shared/local_agent.ts";
-import { type ClientCommand, isClientCommand } from "./options/options.ts";
 import {
-  findMisspelledVariables,
+  type ClientCommand,
+  commandPath,
+  isClientCommand,
+  rootCommand,
+} from "./options/options.ts";
+import {
+  findUnusedVariables,
   type StartupWarnings,
 } from "./options/environment.ts";
+import { InputCheck } from "./options/input_check.ts";
+import { explainUnknownSubcommand } from "./options/subcommands.ts";
 import type { CommandTrace } from "./shared/command_trace.ts";
 import { isCommandName, loadCommands } from "./commands.ts";
 
@@ -99,11 +105,14 @@ function configureCommand(command: AnyCommand): void {
 
 /**
  * Runs a command line and returns the exit code. Errors are printed, not
- * thrown.
+ * thrown. Tests pass `build` to replace the actions of the commands.
  */
-export async function run(args: readonly string[]): Promise<number> {
+export async function run(
+  args: readonly string[],
+  build: typeof buildProgram = buildProgram,
+): Promise<number> {
   let trace: CommandTrace | undefined;
-  const exitCode = await runCommand(args, async (command) => {
+  const exitCode = await runCommand(args, build, async (command) => {
     if (!isClientCommand(command)) return;
     trace = await startTrace(command);
     setOption(command, "trace", { value: trace?.span });
@@ -128,29 +137,35 @@ async function startTrace(
  */
 async function runCommand(
   args: readonly string[],
+  build: typeof buildProgram,
   beforeAction: (command: AnyCommand) => Promise<void>,
 ): Promise<number> {
+  let parsedInput: InputCheck | undefined;
   try {
     const argv = expandShorthand(args);
-    const program = await buildProgram(selectCommandToLoad(argv));
+    const program = await build(selectCommandToLoad(argv));
+    const input = new InputCheck(program, argv);
+    parsedInput = input;
+    program.hook("preAction", (_, command) => checkInput(command, input));
     program.hook("preAction", async (_, command) => {
       if (!isClientCommand(command) || command.name() === COPY_COMMAND) {
         return;
       }
       if (isArchiveRestore(command)) return;
-      warnOfOverriddenContext(command);
       await useLocalAgent(command, getEnv);
     });
     program.hook("preAction", (_, command) => beforeAction(command));
-    program.hook(
-      "preAction",
-      (_, command) => warnAboutMisspelledVariables(program, command),
-    );
     await program.parseAsync(argv, { from: "user" });
     return EXIT.ok;
   } catch (error) {
     if (error instanceof ExitError) return error.exitCode;
     if (error instanceof CommanderError) {
+      parsedInput?.explainParseError().forEach(printNotice);
+      if (error.code === "commander.version" && isCommandName(args[0])) {
+        printNotice(
+          `${args[0]} did not run: -v and --version only print the version`,
+        );
+      }
       return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
     }
     const failure = describeFailure(error, args[0]);
@@ -159,39 +174,25 @@ async function runCommand(
   }
 }
 
-/** Warns if PROGLOG_ADDR sends a command to another address than its --context. */
-function warnOfOverriddenContext(command: ClientCommand): void {
-  const isOverridden = optionSource(command, "context") === "cli" &&
-    optionSource(command, "addr") === "env";
-  if (!isOverridden) return;
-  printNotice(
-    `PROGLOG_ADDR overrides the address of the context "${command.opts().context}"`,
-  );
-}
-
 /**
- * Warns about misspelled environment variables. An agent writes the warnings to
+ * Checks the input of a command and prints the warnings. An agent writes them to
  * its log instead, and `completion` omits them because its stderr is not shown.
  */
-async function warnAboutMisspelledVariables(
-  program: AnyCommand,
+async function checkInput(
   command: CommandWith<StartupWarnings>,
+  input: InputCheck,
 ): Promise<void> {
-  const warnings = await findVariableWarnings(program);
+  const values = getAllVariables();
+  const findUnused = (commandTree: AnyCommand) =>
+    findUnusedVariables(command, values, collectOptionNames(commandTree));
+  // A variable that this command does not know may belong to another command.
+  const unused = findUnused(rootCommand(command)).length === 0
+    ? []
+    : findUnused(await buildProgram());
+  const warnings = input.run(command, { values, unused });
   if (command.name() === "agent") {
     setOption(command, "startupWarnings", { value: warnings });
   } else if (command.name() !== "completion") warnings.forEach(printNotice);
-}
-
-async function findVariableWarnings(program: AnyCommand): Promise<string[]> {
-  const variables = getAllVariables();
-  const findMisspelled = (commandTree: AnyCommand) =>
-    findMisspelledVariables(variables, collectOptionNames(commandTree));
-  if (findMisspelled(program).length === 0) return [];
-  // A variable that this command does not know may belong to another command.
-  return findMisspelled(await buildProgram()).map(({ name, intended }) =>
-    `the environment variable ${name} has no effect: did you mean ${intended}?`
-  );
 }
 
 /**
@@ -230,13 +231,15 @@ function expandShorthand(args: readonly string[]): readonly string[] {
  * Reformats a usage error from Commander as one line that points to the
  * command's help.
  */
-function formatUsageError(command: AnyCommand, text: string): string {
-  const message = text.trim().replace(/^error: /, "").replace(/\s+/g, " ")
+function formatUsageError(failed: AnyCommand, text: string): string {
+  const original = text.trim().replace(/^error: /, "").replace(/\s+/g, " ")
     .replace(/\.$/, "")
     .replace(
       /^command-argument value ('.*?') is invalid for argument '(.*?)'/,
       "$1 is not a valid $2",
     );
+  const { command, message } = explainUnknownSubcommand(failed, original) ??
+    { command: failed, message: original };
   const punctuation = message.endsWith("?") ? "" : ".";
   return `proglog: ${message}${punctuation} See \`${
     fullName(command)
@@ -244,9 +247,7 @@ function formatUsageError(command: AnyCommand, text: string): string {
 }
 
 function fullName(command: AnyCommand): string {
-  return command.parent === null
-    ? command.name()
-    : `${fullName(command.parent)} ${command.name()}`;
+  return `proglog ${commandPath(command)}`.trimEnd();
 }
 
 if (import.meta.main) {

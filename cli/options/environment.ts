@@ -3,7 +3,7 @@
  * classifies other variables with the same prefix: those injected by
  * Kubernetes, and misspellings.
  */
-import type { Option } from "./commander.ts";
+import type { AnyCommand, Option } from "./commander.ts";
 import { findClosestMatch } from "../../core/text/closest_match.ts";
 import {
   toVariableName,
@@ -65,6 +65,39 @@ export function blankSettings(
   return Object.fromEntries(settings.map((name) => [name, ""]));
 }
 
+/** An environment variable that has no effect. */
+export interface UnusedVariable {
+  readonly name: string;
+  /** The variable name that corresponds to the intended option. */
+  readonly intended: string;
+  readonly advice: string;
+}
+
+/**
+ * Returns the variables that are misspelled, or that stand for an option which
+ * `command` accepts only as a flag. `knownOptions` are the configurable options.
+ */
+export function findUnusedVariables(
+  command: AnyCommand,
+  variables: Readonly<Record<string, string>>,
+  knownOptions: ReadonlySet<string>,
+): UnusedVariable[] {
+  const flagOnly = command.options.flatMap((option) => {
+    const name = environmentVariableName(option);
+    const isUnused = variables[name] && !knownOptions.has(option.name()) &&
+      command.getOptionValueSource(option.attributeName()) !== "cli";
+    const advice = `pass --${option.name()} on the command line`;
+    return isUnused ? [{ name, intended: name, advice }] : [];
+  });
+  const misspelled = findMisspelledVariables(variables, knownOptions)
+    .filter(({ name }) => !flagOnly.some((other) => other.name === name))
+    .map((variable) => ({
+      ...variable,
+      advice: `did you mean ${variable.intended}?`,
+    }));
+  return [...flagOnly, ...misspelled];
+}
+
 /**
  * Returns the unknown PROGLOG_ variables that resemble a known one, each with
  * the name that was probably intended.
@@ -93,7 +126,7 @@ export function findMisspelledVariables(
 }
 
 /**
- * The warnings about misspelled variables, which main.ts passes to the agent
+ * The warnings about ignored input, which main.ts passes to the agent
  * command.
  */
 export type StartupWarnings = { startupWarnings?: readonly string[] };

@@ -46,6 +46,20 @@ export function rootCommand(command: AnyCommand): AnyCommand {
   return command.parent === null ? command : rootCommand(command.parent);
 }
 
+/** Returns the words that select a command, such as "topics list". */
+export function commandPath(command: AnyCommand): string {
+  if (command.parent === null) return "";
+  return `${commandPath(command.parent)} ${command.name()}`.trimStart();
+}
+
+/** Returns the option of a command that has this name, such as "dry-run". */
+export function findOption(
+  command: AnyCommand,
+  name: string,
+): Option | undefined {
+  return command.options.find((option) => option.name() === name);
+}
+
 /** An option whose parser returns a `T`. */
 type ParsedOption<Flags extends string, T> = Option<
   Flags,

@@ -2,7 +2,7 @@
  * Runs the CLI inside the test process with captured standard streams, which is
  * about ten times faster than starting a subprocess.
  */
-import { run } from "../../../cli/main.ts";
+import { type buildProgram, run } from "../../../cli/main.ts";
 import { nonBlocking } from "../../../net/os/nonblocking.ts";
 
 /** The input and environment of one run. */
@@ -11,6 +11,8 @@ export interface RunOptions {
   readonly input?: string | Uint8Array<ArrayBuffer>;
   /** Environment variables to set in addition to those of the test process. */
   readonly env?: Readonly<Record<string, string>>;
+  /** Builds the command tree, in place of `buildProgram`. */
+  readonly build?: typeof buildProgram;
 }
 
 /**
@@ -20,7 +22,7 @@ export interface RunOptions {
  */
 export async function proglog(
   args: readonly string[],
-  { input = "", env = {} }: RunOptions = {},
+  { input = "", env = {}, build }: RunOptions = {},
 ): Promise<{ code: number; out: string; err: string }> {
   const out: Uint8Array<ArrayBuffer>[] = [];
   const err: Uint8Array<ArrayBuffer>[] = [];
@@ -44,7 +46,7 @@ export async function proglog(
     replace(target, name, value)
   );
   try {
-    const code = await run(args);
+    const code = await run(args, build);
     return {
       code,
       out: await new Blob(out).text(),

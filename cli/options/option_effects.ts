@@ -1,0 +1,194 @@
+/**
+ * Describes how the options of a command interact: which have no effect in a
+ * combination, and which make the command delete data. These combinations were accepted
+ * by a release. A new option declares `conflicts()` instead, which is a usage error.
+ */
+import type { AnyCommand } from "./commander.ts";
+import { commandPath, findOption } from "./options.ts";
+
+/** A rule that says when options have no effect. All names are without dashes. */
+export interface IneffectiveRule {
+  /** The path of the command. If undefined, the rule applies to every command. */
+  readonly command?: string;
+  readonly options: readonly string[];
+  /** Whether `options` have no effect with one of `others`, or without all of them. */
+  readonly when: "with" | "without";
+  readonly others: readonly string[];
+}
+
+/** The combinations in which an option has no effect. */
+export const INEFFECTIVE_RULES: readonly IneffectiveRule[] = [
+  {
+    options: ["as", "tls-cert-file", "tls-key-file", "tls-ca-file"],
+    when: "with",
+    others: ["insecure"],
+  },
+  { options: ["as"], when: "with", others: ["tls-cert-file"] },
+  {
+    command: "agent",
+    options: [
+      "acl-model-file",
+      "acl-policy-file",
+      "tokens-file",
+      "server-tls-cert-file",
+      "server-tls-key-file",
+      "server-tls-ca-file",
+      "peer-tls-cert-file",
+      "peer-tls-key-file",
+      "peer-tls-ca-file",
+    ],
+    when: "with",
+    others: ["insecure"],
+  },
+  {
+    command: "agent",
+    options: ["rpc-port"],
+    when: "with",
+    others: ["rpc-addr"],
+  },
+  {
+    command: "agent",
+    options: ["advertise-kafka-addr", "kafka-rack"],
+    when: "without",
+    others: ["kafka-addr"],
+  },
+  {
+    command: "agent",
+    options: ["trace-percent"],
+    when: "without",
+    others: ["otlp-endpoint"],
+  },
+  {
+    command: "agent",
+    options: ["join-timeout"],
+    when: "without",
+    others: ["join", "start-join-addrs"],
+  },
+  {
+    command: "produce",
+    options: ["batch", "delimiter"],
+    when: "with",
+    others: ["tombstone"],
+  },
+  {
+    command: "consume",
+    options: ["ack-every"],
+    when: "without",
+    others: ["cursor"],
+  },
+  {
+    command: "consume",
+    options: ["exec-batch"],
+    when: "without",
+    others: ["exec"],
+  },
+  {
+    command: "consume",
+    options: ["consistency"],
+    when: "with",
+    others: ["cursor"],
+  },
+  {
+    command: "work",
+    options: [
+      "queue",
+      "workers",
+      "by-key",
+      "max-attempts",
+      "retry-after",
+      "job-timeout",
+      "lease",
+    ],
+    when: "with",
+    others: ["requeue"],
+  },
+  {
+    command: "health",
+    options: ["http-addr"],
+    when: "without",
+    others: ["live"],
+  },
+  {
+    command: "health",
+    options: ["wait"],
+    when: "with",
+    others: ["live", "watch"],
+  },
+  {
+    command: "health",
+    options: ["watch", "addr", "json"],
+    when: "with",
+    others: ["live"],
+  },
+  {
+    command: "restore",
+    options: ["addr", "cluster-id"],
+    when: "with",
+    others: ["data-dir"],
+  },
+];
+
+/**
+ * The commands that delete data only with one of the listed options. Any other command
+ * is destructive if it has both --dry-run and --yes.
+ */
+export const DESTRUCTIVE_OPTIONS: ReadonlyMap<string, readonly string[]> =
+  new Map([
+    ["produce", ["tombstone"]],
+    ["logs set", [
+      "retention-bytes",
+      "retention-age",
+      "compact",
+      "tombstone-age",
+      "compact-lag",
+    ]],
+    ["storage set", ["archive-keep", "erase-within"]],
+    ["log discarded", ["delete"]],
+    ["recover", ["yes"]],
+    ["topics grow", []],
+    ["queues retry", []],
+    ["feature-level raise", []],
+  ]);
+
+/** Reports whether a parsed command deletes data. A dry run does not. */
+export function isDestructive(command: AnyCommand): boolean {
+  if (isSet(command, "dry-run")) return false;
+  const options = DESTRUCTIVE_OPTIONS.get(commandPath(command));
+  return options?.some((name) => isSet(command, name)) ??
+    ["dry-run", "yes"].every((name) => findOption(command, name) !== undefined);
+}
+
+/**
+ * Returns a warning for each option on the command line that has no effect. Other
+ * sources cause no warning, because all commands share them.
+ */
+export function findIneffectiveOptions(command: AnyCommand): string[] {
+  const path = commandPath(command);
+  return INEFFECTIVE_RULES.flatMap((rule) => {
+    if ((rule.command ?? path) !== path) return [];
+    const present = rule.others.find((name) => isSet(command, name));
+    if ((present !== undefined) !== (rule.when === "with")) return [];
+    const others = present ?? rule.others.join(" or --");
+    return rule.options.filter((name) =>
+      readOption(command, name).source === "cli"
+    )
+      .map((name) => `--${name} has no effect ${rule.when} --${others}`);
+  });
+}
+
+/** Reports whether the user has set an option, to a value other than false. */
+function isSet(command: AnyCommand, name: string): boolean {
+  const { source = "default", value } = readOption(command, name);
+  return source !== "default" && value !== false;
+}
+
+function readOption(
+  command: AnyCommand,
+  name: string,
+): { readonly source: string | undefined; readonly value: unknown } {
+  const key = findOption(command, name)?.attributeName() ?? "";
+  return {
+    source: command.getOptionValueSource(key),
+    value: command.getOptionValue(key),
+  };
+}

@@ -1,0 +1,97 @@
+/**
+ * Explains a word that was probably meant as a subcommand. Commander passes an unknown
+ * word to the default subcommand, so `topics ls` means `topics list ls`.
+ */
+import { findClosestMatch } from "../../core/text/closest_match.ts";
+import type { AnyCommand } from "./commander.ts";
+import { commandPath } from "./options.ts";
+
+/** Groups of verbs that command-line tools use for the same operation. */
+const SYNONYMS: readonly (readonly string[])[] = [
+  ["list", "ls"],
+  ["describe", "show", "status", "info", "get", "inspect"],
+  ["create", "add", "new", "issue", "take"],
+  ["delete", "remove", "rm", "del", "drop", "revoke", "discard"],
+  ["set", "alter", "edit", "update"],
+  ["rename", "mv", "move"],
+  ["reset", "seek"],
+  ["verify", "check"],
+  ["restore"],
+  ["help"],
+];
+
+/** Returns a warning if a default subcommand took a verb as its argument. */
+export function findMisreadSubcommand(command: AnyCommand): string[] {
+  const parent = findDefaultingParent(command);
+  const [word] = command.args;
+  const [argument] = command.registeredArguments;
+  if (!parent || !word || !argument || !isVerb(parent, word)) return [];
+  return [
+    `"${word}" is read as the ${argument.name()} of \`proglog ${
+      commandPath(command)
+    }\`, not as a command. ${formatAdvice(parent, word)}`,
+  ];
+}
+
+/**
+ * Returns the group and a better message for a usage error that an unknown subcommand
+ * caused, or undefined if the error has another cause.
+ */
+export function explainUnknownSubcommand(
+  command: AnyCommand,
+  message: string,
+): { readonly command: AnyCommand; readonly message: string } | undefined {
+  const parent = message.startsWith("unknown command")
+    ? command
+    : findDefaultingParent(command);
+  const [word] = command.args;
+  if (!parent?.parent || !word || word.startsWith("-")) return undefined;
+  const isCause = message.startsWith("unknown option")
+    ? command.registeredArguments.length === 0 || isVerb(parent, word)
+    : /^(unknown command|too many arguments)/.test(message);
+  if (!isCause) return undefined;
+  const problem = listNames(parent).includes(word) ? "misplaced" : "unknown";
+  return {
+    command: parent,
+    message: `${problem} command '${word}'. ${formatAdvice(parent, word)}`,
+  };
+}
+
+/** Returns the parent of a command that runs as its default, without being named. */
+function findDefaultingParent(command: AnyCommand): AnyCommand | undefined {
+  const { parent } = command;
+  const names = [command.name(), ...command.aliases()];
+  return parent === null || names.includes(parent.args[0] ?? "")
+    ? undefined
+    : parent;
+}
+
+function isVerb(parent: AnyCommand, word: string): boolean {
+  return SYNONYMS.flat().includes(word) ||
+    findIntended(parent, word) !== undefined;
+}
+
+function findIntended(parent: AnyCommand, word: string): string | undefined {
+  const names = listNames(parent);
+  const synonyms = SYNONYMS.find((group) => group.includes(word));
+  if (synonyms !== undefined) {
+    return synonyms.find((name) => names.includes(name));
+  }
+  // In a short word, two swapped letters exceed the edit distance of a match.
+  const sortLetters = (text: string): string => [...text].sort().join("");
+  return findClosestMatch(word, names) ??
+    names.find((name) => sortLetters(name) === sortLetters(word));
+}
+
+function formatAdvice(parent: AnyCommand, word: string): string {
+  const names = listNames(parent);
+  if (names.includes(word)) return "Put the command before the options";
+  const intended = findIntended(parent, word);
+  return intended === undefined
+    ? `The commands are: ${names.join(", ")}`
+    : `Did you mean \`proglog ${commandPath(parent)} ${intended}\`?`;
+}
+
+function listNames(parent: AnyCommand): string[] {
+  return parent.commands.map((child) => child.name());
+}

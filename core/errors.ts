@@ -35,7 +35,18 @@ export type ErrorCode =
 export type Outcome = "not_done" | "unknown";
 
 /** Machine-readable context of an error, as plain values. */
-export type ErrorDetails = Readonly<Record<string, string | number>>;
+export type ErrorDetails =
+  & Readonly<Record<string, string | number>>
+  & TypedDetails;
+
+/**
+ * The details that have a narrower type. Applications see none, because a newer agent
+ * may send new values. scripts/check/closed_error_kinds.ts adds `kind` for this source.
+ *
+ * @internal
+ */
+// deno-lint-ignore no-empty-interface
+export interface TypedDetails {}
 
 /** An error caused by the disk, the network, corrupt data or invalid input. */
 export class ProglogError extends Error {

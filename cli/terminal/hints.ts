@@ -3,7 +3,8 @@
  * selected by the error's `details.kind`, then by the command and error code,
  * then by the error code alone.
  */
-import type { ProglogError } from "../../core/errors.ts";
+import type { ErrorCode, ProglogError } from "../../core/errors.ts";
+import type { ErrorKind } from "../../core/error_kinds.ts";
 import { ARCHIVE_REMEDIES } from "../shared/archive_remedies.ts";
 
 /**
@@ -198,7 +199,7 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "Specify the data directory of an older version; --to must be an empty directory with enough space",
   verifying: "Wait until that check has finished",
   wants_tls: "Omit --insecure",
-};
+} satisfies Partial<Record<ErrorKind | `${ErrorKind} ${ErrorCode}`, string>>;
 
 /**
  * Hints keyed by "COMMAND CODE", for commands where the generic hint would be

@@ -5,6 +5,7 @@
  */
 import { byteWindow } from "./bytes.ts";
 import { ProglogError } from "../errors.ts";
+import type { ErrorKind } from "../error_kinds.ts";
 
 /**
  * Matches a log path in a format 1 data directory and captures the data
@@ -44,7 +45,7 @@ export function unsupportedVersionError(
 ): ProglogError {
   const supportedVersion = magic & 0xff;
   const [, directory] = FORMAT_1_LOG_PATH.exec(path) ?? [];
-  const [writerAge, kind] = version < supportedVersion
+  const [writerAge, kind]: [string, ErrorKind] = version < supportedVersion
     ? ["an older", "older_format"]
     : ["a newer", "newer_format"];
   return new ProglogError(

@@ -139,7 +139,7 @@ export function finishRotation(directory: string): void {
 }
 
 function readPemText(directory: string, name: string): string {
-  const description = { noun: "file", kind: "certificate" };
+  const description = { noun: "file", kind: "certificate" } as const;
   return readPem(join(directory, name), description).text;
 }
 

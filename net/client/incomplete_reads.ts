@@ -69,7 +69,7 @@ export class IncompleteReads {
       kind: "withheld",
       log: name,
       next_offset: `${expectedOffset}`,
-    };
+    } as const;
     throw new ProglogError(
       "conflict",
       `Cannot append at offset ${expectedOffset}: the last read of log "${name}" stopped at an open transaction; read it again`,

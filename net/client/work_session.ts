@@ -316,7 +316,7 @@ export class WorkSession implements JobSource {
     this.#warnAtMs = Infinity;
     const message =
       `Cannot reach the queue, and will keep trying: ${failure.message}`;
-    const details = { kind: "queue_outage" };
+    const details = { kind: "queue_outage" } as const;
     this.#options.onWarning(
       new ProglogError("unavailable", message, { details, cause: failure }),
     );
@@ -393,7 +393,7 @@ export class WorkSession implements JobSource {
     this.#leaseMs = leaseMs;
     this.#isJoined = this.#hasEverJoined = true;
     if (this.#warnAtMs === Infinity) {
-      const details = { kind: "queue_reconnected" };
+      const details = { kind: "queue_reconnected" } as const;
       this.#options.onWarning(
         new ProglogError("unavailable", "Reconnected to the queue", {
           details,

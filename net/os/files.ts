@@ -8,6 +8,7 @@ import { dirname } from "node:path";
 import process from "node:process";
 import { concatBytes } from "../../core/bytes/bytes.ts";
 import { type ErrorCode, ProglogError } from "../../core/errors.ts";
+import type { ErrorKind } from "../../core/error_kinds.ts";
 import { normalizeLines, readUtf8 } from "../../core/text/text_format.ts";
 import {
   inheritPermissions,
@@ -34,7 +35,7 @@ export interface FileDescription {
   /** A noun for the file, such as "certificate file". */
   readonly noun: string;
   /** The value of `details.kind` in errors. */
-  readonly kind: string;
+  readonly kind: ErrorKind;
   /** Text to append after the path, such as " that signs certificates". */
   readonly suffix?: string;
 }

@@ -10,6 +10,7 @@ import { join } from "node:path";
 import { Readable } from "node:stream";
 import { createGunzip } from "node:zlib";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
+import type { ErrorKind } from "../../core/error_kinds.ts";
 import { getSystemCode } from "./system_error.ts";
 import { standardInput } from "./terminal.ts";
 
@@ -205,7 +206,9 @@ function readError(name: string, cause: unknown): ProglogError {
 }
 
 /** Returns the error code, the error kind and the reason for a read failure. */
-function classifyError(cause: unknown): [ProglogError["code"], string, string] {
+function classifyError(
+  cause: unknown,
+): [ProglogError["code"], ErrorKind, string] {
   const code = getSystemCode(cause);
   if (code.startsWith("Z_")) {
     return ["corrupt", "gzip", `invalid gzip data: ${getErrorMessage(cause)}`];

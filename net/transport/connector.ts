@@ -10,6 +10,7 @@ import { connect as connectTcp, isIP, type Socket } from "node:net";
 import tls, { type PeerCertificate, type TLSSocket } from "node:tls";
 import type { Scheduler } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
+import type { ErrorKind } from "../../core/error_kinds.ts";
 import { readHosts } from "../../certs/certificate_identity.ts";
 import {
   explainServerFailure,
@@ -246,7 +247,7 @@ export function toConnectError(
 }
 
 /** Returns the kind of a failed connection attempt, if it has a specific remedy. */
-function getFailureKind(error: Error): string | undefined {
+function getFailureKind(error: Error): ErrorKind | undefined {
   const code = "code" in error ? error.code : undefined;
   if (code === "ERR_SSL_WRONG_VERSION_NUMBER") return "no_tls";
   if (code === HOST_MISMATCH_CODE) return "certificate_host";
@@ -294,7 +295,7 @@ function connectError(
   { host, port }: Endpoint,
   code: "unavailable" | "unauthenticated",
   reason: string,
-  { cause, kind }: { cause?: Error; kind?: string | undefined } = {},
+  { cause, kind }: { cause?: Error; kind?: ErrorKind | undefined } = {},
 ): ProglogError {
   const endpoint = formatEndpoint({ host, port });
   return new ProglogError(code, `Cannot connect to ${endpoint}: ${reason}`, {

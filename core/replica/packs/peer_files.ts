@@ -5,6 +5,7 @@
 import { concatBytes, EMPTY_BYTES } from "../../bytes/bytes.ts";
 import { crc32 } from "../../bytes/crc32.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
+import type { ErrorKind } from "../../error_kinds.ts";
 import type { ByteRange } from "../../object_store.ts";
 import type { PackSource } from "../../pack/block_cache.ts";
 import type { Pack } from "../../pack/manifest.ts";
@@ -167,7 +168,7 @@ export class PeerFiles {
     const names = new Map(configuration.members.map((m) => [m.id, m.name]));
     const preferred = [this.#preferredPeer, leaderId];
     const problems: string[] = [];
-    let kind = "not_copied";
+    let kind: ErrorKind = "not_copied";
     for (const peer of new Set([...preferred, ...names.keys()])) {
       if (peer === undefined || peer === id) continue;
       try {

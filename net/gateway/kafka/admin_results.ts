@@ -1,5 +1,6 @@
 /** Runs the items of an administrative request, and maps their errors to Kafka's. */
 import { isProglogError, outcomeOf } from "../../../core/errors.ts";
+import type { ErrorKind } from "../../../core/error_kinds.ts";
 import {
   KAFKA_ERROR,
   type KafkaErrorCode,
@@ -11,7 +12,10 @@ import type { KafkaCall } from "./route.ts";
 const ITEMS_IN_FLIGHT_MAX = 16;
 
 /** The codes of the errors that `details.kind` identifies. */
-const CODES_BY_KIND: ReadonlyMap<unknown, KafkaErrorCode> = new Map([
+const CODES_BY_KIND: ReadonlyMap<unknown, KafkaErrorCode> = new Map<
+  ErrorKind,
+  KafkaErrorCode
+>([
   ["topic_name", KAFKA_ERROR.INVALID_TOPIC],
   ["topic_config", KAFKA_ERROR.INVALID_CONFIG],
   ["partition_count", KAFKA_ERROR.INVALID_PARTITIONS],

@@ -1,5 +1,6 @@
 /** Maps the errors of the operations on consumer groups to Kafka's error codes. */
 import { isProglogError, type ProglogError } from "../../../core/errors.ts";
+import type { ErrorKind } from "../../../core/error_kinds.ts";
 import {
   KAFKA_ERROR,
   type KafkaErrorCode,
@@ -36,7 +37,7 @@ const NOT_READY_KINDS: readonly unknown[] = [
   "feature_unconfirmed",
   "feature_unsupported",
   "groups_incomplete",
-];
+] satisfies ErrorKind[];
 
 /** Reports an error that concerns a whole group, and returns its code. */
 export function reportGroupError(

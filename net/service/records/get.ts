@@ -200,7 +200,7 @@ function unknownKeyError(
   log: string,
   tombstoneOffset: number | undefined,
 ): ProglogError {
-  const details = { kind: "unknown_key", log };
+  const details = { kind: "unknown_key", log } as const;
   return tombstoneOffset === undefined
     ? new ProglogError(
       "not_found",

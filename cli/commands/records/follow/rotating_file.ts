@@ -51,7 +51,7 @@ const OPEN_FILES_MAX = 256;
 const CLOSED_FILES_MAX = 16;
 /** Maximum total size of the decompressed files in memory. */
 const DECOMPRESSED_BYTES_MAX = 256 * 1024 * 1024;
-const INPUT_DESCRIPTION = { noun: "file", kind: "input" };
+const INPUT_DESCRIPTION = { noun: "file", kind: "input" } as const;
 
 /**
  * The state of a reader. It is saved as JSON, so its field names must not

@@ -74,7 +74,7 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
   {
     tier: "ci",
     pattern:
-      "tests/{combinations,compat,e2e,formats,host,interop}/**/*_test.ts",
+      "tests/{combinations,compat,e2e,formats,host,interop,loops}/**/*_test.ts",
   },
   // Fixed seeds that reach every common event. The first tier runs the same
   // simulators with the seeds of the commit.

@@ -11,6 +11,8 @@ export interface RunOptions {
   readonly input?: string | Uint8Array<ArrayBuffer>;
   /** Environment variables to set in addition to those of the test process. */
   readonly env?: Readonly<Record<string, string>>;
+  /** Receives the output while the command runs. */
+  readonly onOutput?: (stream: "out" | "err", bytes: Uint8Array) => void;
   /** Builds the command tree, in place of `buildProgram`. */
   readonly build?: typeof buildProgram;
 }
@@ -22,7 +24,7 @@ export interface RunOptions {
  */
 export async function proglog(
   args: readonly string[],
-  { input = "", env = {}, build }: RunOptions = {},
+  { input = "", env = {}, onOutput, build }: RunOptions = {},
 ): Promise<{ code: number; out: string; err: string }> {
   const out: Uint8Array<ArrayBuffer>[] = [];
   const err: Uint8Array<ArrayBuffer>[] = [];
@@ -35,9 +37,17 @@ export async function proglog(
     [Deno.stdin, "readable", new Blob([input]).stream()],
     [Deno.stdin, "isTerminal", () => false],
     [Deno.stdout, "isTerminal", () => false],
-    [Deno.stdout, "writeSync", writeTo(out)],
+    [
+      Deno.stdout,
+      "writeSync",
+      writeTo(out, (bytes) => onOutput?.("out", bytes)),
+    ],
     [Deno.stderr, "isTerminal", () => false],
-    [Deno.stderr, "writeSync", writeTo(err)],
+    [
+      Deno.stderr,
+      "writeSync",
+      writeTo(err, (bytes) => onOutput?.("err", bytes)),
+    ],
     [nonBlocking, "write", (_: number, bytes: Uint8Array) => bytes],
     [Deno.env, "get", (name: string) => all[name]],
     [Deno.env, "toObject", () => all],
@@ -57,9 +67,13 @@ export async function proglog(
   }
 }
 
-function writeTo(pieces: Uint8Array<ArrayBuffer>[]) {
+function writeTo(
+  pieces: Uint8Array<ArrayBuffer>[],
+  onWrite: (bytes: Uint8Array) => void,
+) {
   return (bytes: Uint8Array): number => {
     pieces.push(new Uint8Array(bytes));
+    onWrite(bytes);
     return bytes.length;
   };
 }

@@ -1,5 +1,5 @@
 /**
- * Converts the record shapes that the public API accepts to `NewRecord`. A
+ * Converts the record shapes that the client and the CLI accept to `NewRecord`. A
  * field that is neither a string nor bytes is rejected, because it would
  * otherwise be stored as zeros or as an empty value.
  */
@@ -20,6 +20,14 @@ import {
   type RecordHeader,
   TOMBSTONE_FLAG,
 } from "./record.ts";
+import {
+  type Fields,
+  isBitSet,
+  isPresent,
+  type RecordReadOptions,
+  translateHeader,
+  translateRecord,
+} from "./record_forms.ts";
 
 /** A name-value pair attached to a record. Names may repeat. */
 export interface HeaderFields {
@@ -94,36 +102,33 @@ export interface JsonRecord extends Omit<RecordFields, "value" | "headers"> {
   readonly headers?: readonly HeaderFields[] | HeaderMap;
 }
 
+const DEFAULT_OPTIONS: RecordReadOptions = {};
+
 /**
- * Converts one record. Unknown properties are ignored, and a null field counts
- * as absent. `prefix` is prepended to field names in errors, as in
- * "records[3].". Throws `invalid_argument`.
+ * Converts one record in any form. A null field counts as absent. `prefix` is
+ * prepended to field names in errors, as in "records[3].". Throws `invalid_argument`.
  */
-export function toNewRecord(input: unknown, prefix = ""): NewRecord {
+export function toNewRecord(
+  input: unknown,
+  prefix = "",
+  options: RecordReadOptions = DEFAULT_OPTIONS,
+): NewRecord {
   const bareValue = tryToBytes(input);
-  if (bareValue !== undefined) return { value: bareValue };
-  if (typeof input !== "object" || input === null || !("value" in input)) {
-    if (typeof input === "object" && input !== null && "json" in input) {
-      return toNewRecord(
-        { ...input, value: toJson(input.json, prefix) },
-        prefix,
-      );
-    }
-    if (!isTombstoneInput(input)) {
-      throw invalidBytesError(input, `${prefix}value`);
-    }
+  if (bareValue !== undefined) {
+    return options.isBase64
+      ? toNewRecord({ value: input }, prefix, options)
+      : { value: bareValue };
   }
-  const fields: UncheckedFields = input;
+  if (typeof input !== "object" || input === null || Array.isArray(input)) {
+    throw invalidBytesError(input, `${prefix}value`);
+  }
+  const fields: UncheckedFields = translateRecord(
+    input as Fields,
+    prefix,
+    options,
+  );
   const flags = toFlags(fields);
-  const value = fields.tombstone === true
-    ? fields.value ?? EMPTY_BYTES
-    : fields.value;
-  if (value === null && fields.key) {
-    throw invalidArgumentError(`${prefix}value`, {
-      actual: "null",
-      expected: "a string or bytes (tombstone: true deletes the key)",
-    });
-  }
+  const value = fields.value ?? findOtherValue(fields, prefix);
   const key = fields.key ?? undefined;
   const headers = fields.headers ?? undefined;
   const timestampMs = fields.timestampMs ?? undefined;
@@ -133,7 +138,7 @@ export function toNewRecord(input: unknown, prefix = ""): NewRecord {
     ...(key === undefined ? {} : { key: fieldToBytes(key, prefix, "key") }),
     ...(headers === undefined
       ? {}
-      : { headers: toHeaders(headers, `${prefix}headers`) }),
+      : { headers: toHeaders(headers, `${prefix}headers`, options) }),
     ...(timestampMs === undefined
       ? {}
       : { timestampMs: wholeNumber(timestampMs, `${prefix}timestampMs`) }),
@@ -143,12 +148,22 @@ export function toNewRecord(input: unknown, prefix = ""): NewRecord {
 }
 
 type UncheckedFields = Partial<
-  Record<keyof RecordFields | "tombstone" | "flags", unknown>
+  Record<keyof RecordFields | "json" | "tombstone" | "flags", unknown>
 >;
 
-function isTombstoneInput(input: unknown): input is UncheckedFields {
-  return typeof input === "object" && input !== null && "tombstone" in input &&
-    input.tombstone === true;
+/** Returns the value of a record whose field "value" is absent or null. */
+function findOtherValue(fields: UncheckedFields, prefix: string): Bytes {
+  const hasValue = "value" in fields;
+  if ("json" in fields && !hasValue) return toJson(fields.json, prefix);
+  if (fields.tombstone === true) return EMPTY_BYTES;
+  // A null value alone does not delete a key: jq prints null for a misspelled field.
+  if (fields.value === null && fields.key) {
+    throw invalidArgumentError(`${prefix}value`, {
+      actual: "null",
+      expected: "a string or bytes (tombstone: true deletes the key)",
+    });
+  }
+  throw invalidBytesError(hasValue ? fields.value : fields, `${prefix}value`);
 }
 
 /**
@@ -157,7 +172,7 @@ function isTombstoneInput(input: unknown): input is UncheckedFields {
  * are still ignored.
  */
 function toFlags({ flags, tombstone }: UncheckedFields): number {
-  const bits = typeof flags === "number" && flags >>> 0 === flags ? flags : 0;
+  const bits = isBitSet(flags) ? flags : 0;
   if (typeof tombstone !== "boolean") return bits;
   return (tombstone ? bits | TOMBSTONE_FLAG : bits & ~TOMBSTONE_FLAG) >>> 0;
 }
@@ -192,13 +207,21 @@ function fieldToBytes(
 }
 
 /** Converts a list of headers or a `HeaderMap`. Throws `invalid_argument`. */
-export function toHeaders(headers: unknown, argument: string): RecordHeader[] {
+export function toHeaders(
+  headers: unknown,
+  argument: string,
+  options: RecordReadOptions = DEFAULT_OPTIONS,
+): RecordHeader[] {
   if (isHeaderMap(headers)) {
     return Object.entries(headers)
-      .filter(([, value]) => value !== undefined && value !== null)
+      .filter(([, value]) => isPresent(value))
       .map(([name, value]) => ({
         name,
-        value: fieldToBytes(value, `${argument}.`, name),
+        value: fieldToBytes(
+          translateHeader({ value }, `${argument}.`, options)["value"],
+          `${argument}.`,
+          name,
+        ),
       }));
   }
   if (!Array.isArray(headers)) {
@@ -210,12 +233,17 @@ export function toHeaders(headers: unknown, argument: string): RecordHeader[] {
   }
   return headers.map((header: unknown, index) => {
     const prefix = `${argument}[${index}].`;
-    const { name, value, isNull }: Partial<
-      Record<keyof HeaderFields, unknown>
-    > = header ?? {};
+    const input = typeof header === "object" ? header ?? {} : {};
+    const fields = translateHeader(input as Fields, prefix, options);
+    const { name, value, isNull } = fields;
+    // A header may lack a value, unless another field may have been meant as one.
+    const isEmpty = value === null || (!("value" in fields) &&
+      Object.entries(input).every(([field, item]) =>
+        field === "name" || item === null || typeof item === "boolean"
+      ));
     return normalizeHeader({
       name: text(name, `${prefix}name`),
-      value: fieldToBytes(value, prefix, "value"),
+      value: isEmpty ? EMPTY_BYTES : fieldToBytes(value, prefix, "value"),
       isNull: isNull === true,
     });
   });
@@ -235,16 +263,17 @@ function isHeaderMap(value: unknown): value is object {
 /** Converts a record or an array of records. Throws `invalid_argument`. */
 export function toNewRecords(
   input: RecordInput | readonly RecordInput[],
+  options: RecordReadOptions = DEFAULT_OPTIONS,
 ): NewRecord[] {
-  if (!Array.isArray(input)) return [toNewRecord(input)];
+  if (!Array.isArray(input)) return [toNewRecord(input, "", options)];
   const records: NewRecord[] = [];
   try {
-    for (const item of input) records.push(toNewRecord(item));
+    for (const item of input) records.push(toNewRecord(item, "", options));
     return records;
   } catch {
     // Convert the invalid record again, to throw an error with its index. This
     // keeps string building off the successful path.
     const index = records.length;
-    return [toNewRecord(input[index], `records[${index}].`)];
+    return [toNewRecord(input[index], `records[${index}].`, options)];
   }
 }

@@ -31,12 +31,43 @@ import { warnOnce } from "../os/options.ts";
 import { WIRE_BYTES } from "../../core/bytes/wire_reader.ts";
 import { type ConsumeBatch, TAG_RECORDS } from "../rpc/log_messages.ts";
 import type { RecordTransform } from "./record_options.ts";
+import {
+  formatIgnoredField,
+  type RecordReadOptions,
+} from "../../core/log/record_forms.ts";
 
 /**
  * The records of one atomic batch: a single record, an array of records, or the
  * result of {@link RecordBuilder.take}.
  */
 export type BatchInput = RecordInput | readonly RecordInput[] | EncodedRecords;
+
+/** The options that warn about ignored fields, except unrelated ones. */
+const WARN_ABOUT_MISTAKES: RecordReadOptions = {
+  onIgnored(field, prefix): void {
+    if (field.kind === "unrelated") return;
+    warnOnce(`ignoring ${formatIgnoredField(field, prefix)}`, {
+      key: field.name,
+    });
+  },
+};
+
+/**
+ * The options that refuse a record if a part of it would be lost.
+ * @internal
+ */
+export const REFUSE_MISTAKES: RecordReadOptions = {
+  onIgnored(field, prefix): void {
+    if (field.kind !== "mistake") {
+      return WARN_ABOUT_MISTAKES.onIgnored?.(field, prefix);
+    }
+    throw new ProglogError(
+      "invalid_argument",
+      `Cannot use ${formatIgnoredField(field, prefix)}`,
+      { details: { argument: prefix + field.name } },
+    );
+  },
+};
 
 /**
  * Encodes a batch, applying `transform` to each record if it is given. Throws
@@ -45,12 +76,11 @@ export type BatchInput = RecordInput | readonly RecordInput[] | EncodedRecords;
 export function encodeBatch(
   input: BatchInput,
   transform?: RecordTransform,
+  options: RecordReadOptions = WARN_ABOUT_MISTAKES,
 ): EncodedRecords {
   let records: NewRecord[];
-  if (!isEncoded(input)) {
-    records = toNewRecords(input);
-    warnAboutDelayField(Array.isArray(input) ? input[0] : input);
-  } else if (transform === undefined) return checkBatch(input);
+  if (!isEncoded(input)) records = toNewRecords(input, options);
+  else if (transform === undefined) return checkBatch(input);
   else records = decodeBatch(input);
   if (transform !== undefined) records = records.map(transform);
   for (const { headers } of records) {
@@ -67,18 +97,6 @@ function decodeBatch(batch: EncodedRecords): NewRecord[] {
     actual: "a malformed batch",
     expected: "the result of RecordBuilder.take()",
   });
-}
-
-/**
- * Warns about a `delay` or `delayMs` field in a record. Unknown fields are
- * ignored, and ignoring this one would run a job early.
- */
-function warnAboutDelayField(record: unknown): void {
-  if (typeof record !== "object" || record === null) return;
-  if (!("delayMs" in record || "delay" in record)) return;
-  warnOnce(
-    "a delay in a record is ignored; pass { delayMs } as the second argument of produce() or send()",
-  );
 }
 
 function warnAboutHeader({ kind, message }: NotBeforeWarning): void {
@@ -141,10 +159,9 @@ export class RecordBuilder {
    * @throws {ProglogError} `invalid_argument` if the record is invalid.
    */
   add(record: RecordInput): void {
-    const checked = toNewRecord(record);
+    const checked = toNewRecord(record, "", WARN_ABOUT_MISTAKES);
     const warning = checked.headers && checkNotBefore(checked.headers);
     if (warning !== undefined) warnAboutHeader(warning);
-    warnAboutDelayField(record);
     const encoded = encodeRecords([checked]);
     this.#reserve(encoded.length);
     this.#bytes.set(encoded, this.#size);

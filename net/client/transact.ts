@@ -24,7 +24,7 @@ import {
   RECORD_OPTION_CHECKS,
   type RecordOptions,
 } from "./record_options.ts";
-import { type BatchInput, encodeBatch } from "./records.ts";
+import { type BatchInput, encodeBatch, REFUSE_MISTAKES } from "./records.ts";
 import { sendIdempotent, type WriterDependencies } from "./topic_writer.ts";
 
 const TRANSACT_PATH = methodPath(Transactions.method.transact);
@@ -168,7 +168,11 @@ export async function transact(
     );
     const records = Array.isArray(batch) && batch.length === 0
       ? EMPTY_BYTES
-      : encodeBatch(batch, createRecordTransform(append, deps.clock)).records;
+      : encodeBatch(
+        batch,
+        createRecordTransform(append, deps.clock),
+        REFUSE_MISTAKES,
+      ).records;
     return { log, topic, records, expectNextOffset, expectLogId };
   });
   const commits = (checked.commits ?? []).map(withDefaults);

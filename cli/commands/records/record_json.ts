@@ -3,18 +3,28 @@
  * --json-input`. Valid UTF-8 is written as a string, and other bytes as base64
  * in a field with the suffix "_base64", so every record survives a round trip.
  */
+import { Buffer } from "node:buffer";
 import { concatBytes, EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
-import { ProglogError } from "../../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { PROPOSAL_BYTES_MAX } from "../../../core/limits.ts";
 import {
   EMPTY_KEY_FLAG,
   hasNullValue,
   type NewRecord,
-  NO_TIMESTAMP_FLAG,
   type RecordHeader,
   TOMBSTONE_FLAG,
   ZERO_TIMESTAMP_FLAG,
 } from "../../../core/log/record.ts";
+import {
+  encodeLatin1,
+  type Fields,
+  FLAG_FIELDS,
+  formatIgnoredField,
+  type IgnoredField,
+} from "../../../core/log/record_forms.ts";
+import { toNewRecord } from "../../../core/log/record_input.ts";
+import { quoteName } from "../../../core/names.ts";
+import { findDuplicateKey } from "../../../net/rpc/json_scanner.ts";
 
 /** A record with its offset and append time. */
 export interface ConsumedRecord extends NewRecord {
@@ -27,34 +37,7 @@ export interface ConsumedRecord extends NewRecord {
   readonly appendTimeMs: number;
 }
 
-type Fields = Record<string, unknown>;
-
-/**
- * The boolean fields that represent the bits of `flags`. The other fields cannot
- * imply them, because in input an empty key and a timestamp of 0 mean none.
- */
-const FLAG_FIELDS = Object.entries({
-  tombstone: TOMBSTONE_FLAG,
-  empty_key: EMPTY_KEY_FLAG,
-  zero_timestamp: ZERO_TIMESTAMP_FLAG,
-  no_timestamp: NO_TIMESTAMP_FLAG,
-});
-const RECORD_FIELDS = [
-  "offset",
-  "partition",
-  "append_time_ms",
-  "timestamp_ms",
-  "headers",
-  "key",
-  "key_base64",
-  "value",
-  "value_base64",
-  ...FLAG_FIELDS.map(([name]) => name),
-];
-const HEADER_FIELDS = ["name", "value", "value_base64", "is_null"];
-
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
-const utf8 = new TextEncoder();
 
 /** Serializes a record as one line of JSON, omitting empty optional fields. */
 export function recordToJson(record: ConsumedRecord): string {
@@ -86,7 +69,9 @@ function encodeHeader(header: RecordHeader): Fields {
 }
 
 function encodeFlags(flags: number): Fields {
-  const present = FLAG_FIELDS.filter(([, flag]) => flags & flag);
+  const present = Object.entries(FLAG_FIELDS).filter(([, flag]) =>
+    flags & flag
+  );
   return Object.fromEntries(present.map(([name]) => [name, true]));
 }
 
@@ -113,6 +98,8 @@ export interface JsonRecordParserOptions {
    * of mistake.
    */
   readonly warn: (message: string) => void;
+  /** Called with each record and its field "partition". It may throw to refuse the record. */
+  readonly onRecord?: (record: NewRecord, partition: unknown) => void;
 }
 
 /** A multi-line object whose closing brace has not been read yet. */
@@ -129,11 +116,14 @@ interface OpenObject {
 export class JsonRecordParser {
   readonly #isBase64: boolean;
   readonly #warn: (message: string) => void;
+  readonly #onRecord: JsonRecordParserOptions["onRecord"];
+  #hasWarnedOfDuplicate = false;
   #openObject: OpenObject | undefined;
   #hasCheckedBase64: boolean;
   #hasWarnedOfSeconds = false;
 
-  constructor({ isBase64 = false, warn }: JsonRecordParserOptions) {
+  constructor({ isBase64 = false, warn, onRecord }: JsonRecordParserOptions) {
+    this.#onRecord = onRecord;
     this.#isBase64 = isBase64;
     this.#hasCheckedBase64 = isBase64;
     this.#warn = warn;
@@ -180,19 +170,37 @@ export class JsonRecordParser {
   }
 
   #parse(json: Uint8Array, source: InputLocation): NewRecord {
-    const reader = new ObjectReader(
-      (reason, cause) => inputError(source, reason, cause),
-      {
+    const fields = parseFields(json, source);
+    try {
+      const record = readJsonRecord(fields, {
         isBase64: this.#isBase64,
         unknownFieldHint: "without --json-input the whole line is the value",
-      },
+      });
+      this.#onRecord?.(record, fields["partition"] ?? undefined);
+      // Only the output of a consumer has an offset.
+      if ("offset" in fields) this.#warnIfBase64(fields, source);
+      else {
+        this.#warnIfTimestampInSeconds(record, source);
+        this.#warnIfDuplicate(json, source);
+      }
+      return record;
+    } catch (cause) {
+      if (!isProglogError(cause)) throw cause;
+      throw inputError(source, toReason(cause), cause);
+    }
+  }
+
+  #warnIfDuplicate(json: Uint8Array, { line }: InputLocation): void {
+    const name = this.#hasWarnedOfDuplicate
+      ? undefined
+      : findDuplicateKey(json);
+    if (name === undefined) return;
+    this.#hasWarnedOfDuplicate = true;
+    this.#warn(
+      `line ${line} has the field ${
+        quoteName(name)
+      } twice; only the last one is used`,
     );
-    const fields = reader.parseFields(json);
-    const record = reader.toRecord(fields);
-    // Only the output of `consume` has an offset.
-    if ("offset" in fields) this.#warnIfBase64(fields, source);
-    else this.#warnIfTimestampInSeconds(record, source);
-    return record;
   }
 
   /**
@@ -275,147 +283,91 @@ function inputError(
   );
 }
 
-/** A function that returns the error for an invalid record. */
-type ErrorFactory = (reason: string, cause?: unknown) => ProglogError;
-
-/** Configures an `ObjectReader`. */
-interface ObjectReaderOptions {
-  /** Whether "value" and "key" are base64. */
-  readonly isBase64: boolean;
-  /** The advice that follows the error for an unknown field. */
-  readonly unknownFieldHint: string;
+/** Returns the message of an error as a clause of another message. */
+export function toReason({ message }: Error): string {
+  return message.replace(/^./, (letter) => letter.toLowerCase());
 }
 
-/** Converts one JSON object to a record. A null field counts as absent. */
-export class ObjectReader {
-  readonly #createError: ErrorFactory;
-  readonly #options: ObjectReaderOptions;
-
-  constructor(createError: ErrorFactory, options: ObjectReaderOptions) {
-    this.#createError = createError;
-    this.#options = options;
-  }
-
-  /** Converts an object that has already been parsed. */
-  read(value: unknown): NewRecord {
-    return this.toRecord(this.#checkObject(value, "it", RECORD_FIELDS));
-  }
-
-  parseFields(line: Uint8Array): Fields {
-    let text = "";
-    try {
-      text = strictUtf8.decode(line);
-    } catch (cause) {
-      throw this.#createError("it is not UTF-8", cause);
-    }
-    try {
-      const parsed: unknown = JSON.parse(text);
-      if (Array.isArray(parsed)) throw this.#createError(ARRAY_MESSAGE);
-      return this.#checkObject(parsed, "it", RECORD_FIELDS);
-    } catch (cause) {
-      if (!(cause instanceof SyntaxError)) throw cause;
-      throw this.#createError(explainSyntaxError(text.trim()), cause);
-    }
-  }
-
-  toRecord(fields: Fields): NewRecord {
-    let flags = 0;
-    for (const [name, flag] of FLAG_FIELDS) {
-      if (this.#readBoolean(fields, name)) flags |= flag;
-    }
-    // A null value alone does not delete a key: jq prints null for a misspelled
-    // field.
-    const value = this.#readBytes(fields, "value");
-    if (value === undefined && (flags & TOMBSTONE_FLAG) === 0) {
-      const hint =
-        fields["value"] === null && (fields["key"] ?? fields["key_base64"])
-          ? `; "tombstone": true deletes the key`
-          : "";
-      throw this.#createError(`it has no "value"${hint}`);
-    }
-    const headers = fields["headers"] ?? [];
-    if (!Array.isArray(headers)) {
-      throw this.#createError(`"headers" must be an array`);
-    }
-    return {
-      value: value ?? new Uint8Array(0),
-      key: this.#readBytes(fields, "key") ?? new Uint8Array(0),
-      headers: headers.map((item) => this.#toHeader(item)),
-      timestampMs: this.#readTimestamp(fields),
-      ...(flags !== 0 && { flags }),
-    };
-  }
-
-  #toHeader(item: unknown): RecordHeader {
-    const header = this.#checkObject(item, "a header", HEADER_FIELDS);
-    const name = header["name"];
-    if (typeof name !== "string") throw this.#createError(HEADER_NAME_MESSAGE);
-    return {
-      name,
-      value: this.#readBytes(header, "value") ?? new Uint8Array(0),
-      ...(this.#readBoolean(header, "is_null") && { isNull: true }),
-    };
-  }
-
-  #readBoolean(fields: Fields, name: string): boolean {
-    const value = fields[name] ?? false;
-    if (typeof value === "boolean") return value;
-    throw this.#createError(`"${name}" must be true or false`);
-  }
-
-  #checkObject(
-    value: unknown,
-    subject: string,
-    knownFields: readonly string[],
-  ): Fields {
-    if (typeof value !== "object" || value === null || Array.isArray(value)) {
-      throw this.#createError(`${subject} is not a JSON object`);
-    }
-    const unknownField = Object.keys(value).find((name) =>
-      !knownFields.includes(name)
+/**
+ * Converts a parsed record with the client's reader. Throws `invalid_argument` if a
+ * field would be ignored, except for "partition", which the caller handles.
+ */
+export function readJsonRecord(
+  value: unknown,
+  { isBase64, unknownFieldHint }: {
+    readonly isBase64: boolean;
+    readonly unknownFieldHint: string;
+  },
+): NewRecord {
+  const onIgnored = (field: IgnoredField, prefix: string): void => {
+    if (field.name === "partition" && prefix === "") return;
+    const hint = field.kind === "unrelated" ? `; ${unknownFieldHint}` : "";
+    throw new ProglogError(
+      "invalid_argument",
+      `Cannot use ${formatIgnoredField(field, prefix)}${hint}`,
     );
-    if (unknownField === undefined) return value as Fields;
-    throw this.#createError(
-      `unknown field "${unknownField}" (expected ${
-        knownFields.join(", ")
-      }); ${this.#options.unknownFieldHint}`,
-    );
-  }
+  };
+  return toNewRecord(value, "", { isBase64, onIgnored });
+}
 
-  #readBytes(fields: Fields, name: string): Uint8Array | undefined {
-    const text = fields[name] ?? undefined;
-    const base64 = fields[`${name}_base64`] ?? undefined;
-    if (text !== undefined && base64 !== undefined) {
-      throw this.#createError(`it has both "${name}" and "${name}_base64"`);
-    }
-    if (typeof text === "string") {
-      return this.#options.isBase64
-        ? this.#decodeBase64(text, name)
-        : utf8.encode(text);
-    }
-    if (text !== undefined) {
-      throw this.#createError(`"${name}" must be a string`);
-    }
-    return base64 === undefined
-      ? undefined
-      : this.#decodeBase64(base64, `${name}_base64`);
-  }
+/**
+ * Parses JSON that contains records. If one has the field "json", numbers that a
+ * double would round, such as 64-bit IDs, keep their digits. Throws `SyntaxError`.
+ */
+export function parseRecordJson(text: string): unknown {
+  if (!text.includes('"json"')) return JSON.parse(text);
+  const { rawJSON } = JSON as JSON & { rawJSON(text: string): unknown };
+  return JSON.parse(
+    text,
+    (_, value: unknown, context?: { source: string }) =>
+      typeof value === "number" && !Number.isSafeInteger(value)
+        ? rawJSON(context!.source)
+        : value,
+  );
+}
 
-  #decodeBase64(text: unknown, name: string): Uint8Array {
-    try {
-      return Uint8Array.fromBase64(text as string);
-    } catch (cause) {
-      throw this.#createError(`"${name}" is not base64`, cause);
+/** Parses the JSON of one record, which is an object or a string. */
+function parseFields(json: Uint8Array, source: InputLocation): Fields {
+  let text: string;
+  let parse = parseRecordJson;
+  try {
+    text = strictUtf8.decode(json);
+  } catch (cause) {
+    text = Buffer.from(json).toString("latin1");
+    if (!KCAT_LINE.test(text)) {
+      throw inputError(source, "it is not UTF-8", cause);
     }
+    parse = parseBinaryKcatLine;
   }
+  let value: unknown;
+  try {
+    value = parse(text);
+  } catch (cause) {
+    if (!(cause instanceof SyntaxError)) throw cause;
+    throw inputError(source, explainSyntaxError(text.trim()), cause);
+  }
+  if (Array.isArray(value)) throw inputError(source, ARRAY_MESSAGE);
+  if (typeof value === "string") return { value };
+  if (typeof value === "object" && value !== null) return value as Fields;
+  throw inputError(source, "it is not a JSON object");
+}
 
-  #readTimestamp(fields: Fields): number {
-    const time = fields["timestamp_ms"] ?? 0;
-    if (typeof time !== "number" || !Number.isSafeInteger(time) || time < 0) {
-      throw this.#createError(`"timestamp_ms" must be a non-negative integer`);
-    }
-    return time;
-  }
+/** The start of a line of `kcat -J`. */
+const KCAT_LINE = /^\{"topic":"[^"]*","partition":\d+,"offset":/;
+
+/**
+ * Parses a line of `kcat -J` that was decoded as Latin-1. kcat copies the bytes of
+ * binary records into its strings, and escapes only ASCII characters.
+ */
+function parseBinaryKcatLine(text: string): unknown {
+  return JSON.parse(text, (name, value: unknown) => {
+    if (typeof value !== "string") return value;
+    const bytes = encodeLatin1(value);
+    // The values of headers are at the odd positions of their list.
+    const isData = name === "key" || name === "payload" ||
+      Number(name) % 2 === 1;
+    return isData && value !== "" ? bytes : Buffer.from(bytes).toString();
+  });
 }
 
 /**
@@ -432,7 +384,6 @@ function explainSyntaxError(text: string): string {
     : "it is not JSON";
 }
 
-const HEADER_NAME_MESSAGE = `a header's "name" must be a string`;
 const ARRAY_MESSAGE =
   "it starts an array, but each record must be a separate object: convert it with `jq -c '.[]' FILE`";
 const INCOMPLETE_OBJECT_MESSAGE =

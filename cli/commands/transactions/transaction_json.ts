@@ -3,18 +3,19 @@
  * Field names may be in camelCase or snake_case, and a record is a string or an
  * object as in `produce --json-input`. The client validates all other fields.
  */
-import { ProglogError } from "../../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { NewRecord } from "../../../core/log/record.ts";
 import { quoteName } from "../../../core/names.ts";
 import { describeType } from "../../../core/text/arguments.ts";
 import { normalizeLines, readUtf8 } from "../../../core/text/text_format.ts";
 import type { Transaction } from "../../../net/client/mod.ts";
 import { findDuplicateKey } from "../../../net/rpc/json_scanner.ts";
-import { toSnakeCase } from "../../terminal/output.ts";
 import {
   isBase64OfText,
   type JsonRecordParserOptions,
-  ObjectReader,
+  parseRecordJson,
+  readJsonRecord,
+  toReason,
 } from "../records/record_json.ts";
 
 type Fields = Record<string, unknown>;
@@ -33,9 +34,9 @@ export function parseTransaction(
   const transaction: Fields = {
     ...fields,
     appends: appends.map((append, n) => {
-      if (!("records" in append)) return append;
+      if ((append["records"] ?? null) === null) return append;
       const path = `appends[${n}].records`;
-      const records = readList(append["records"], path)
+      const records = [append["records"]].flat()
         .map((record, index) =>
           readRecord(record, `${path}[${index}]`, options)
         );
@@ -61,7 +62,7 @@ function parseJson(input: Uint8Array): unknown {
   if (text.trim() === "") throw inputError("the input is empty");
   let value: unknown;
   try {
-    value = JSON.parse(text);
+    value = parseRecordJson(text);
   } catch (cause) {
     if (!(cause instanceof SyntaxError)) throw cause;
     throw inputError(explainSyntaxError(text, cause), cause);
@@ -107,15 +108,19 @@ function readRecord(
   path: string,
   { isBase64 = false }: JsonRecordParserOptions,
 ): NewRecord {
-  const reader = new ObjectReader(
-    (reason, cause) => inputError(`${path}: ${reason}`, cause),
-    { isBase64, unknownFieldHint: "to store JSON, write it as a string" },
-  );
-  return reader.read(
-    typeof value === "string"
-      ? { value }
-      : readObject(value, path, toSnakeCase),
-  );
+  try {
+    const record = readJsonRecord(value, {
+      isBase64,
+      unknownFieldHint:
+        'to store JSON, write it as a string or in the field "json"',
+    });
+    // The client warns about a partition.
+    const { partition } = value as Fields;
+    return { ...record, ...(partition !== undefined && { partition }) };
+  } catch (cause) {
+    if (!isProglogError(cause)) throw cause;
+    throw inputError(`${path}: ${toReason(cause)}`, cause);
+  }
 }
 
 /** Reports whether valid appends look like those of a request to the JSON API. */

@@ -103,7 +103,7 @@ Deno.test("produce() warns once about each kind of delay that would be ignored o
       /"tomorrow" is neither .* does not delay the job/,
       /"1900000000" is read as seconds/,
       /"50" is a time before 2002/,
-      /a delay in a record is ignored/,
+      /ignoring the field "delay(Ms)?" of a record/,
       /unknown option "delay"; did you mean "delayMs"/,
     ];
     assert.equal(warnings.length, expected.length, warnings.join("\n"));

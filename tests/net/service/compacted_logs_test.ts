@@ -226,7 +226,7 @@ Deno.test("the CLI writes, prints and copies tombstones, and gets values", async
       "produce --log a --json-input",
       '{"key":"live","value":null}',
     );
-    assert.match(nullValue.err, /"tombstone": true deletes the key/);
+    assert.match(nullValue.err, /tombstone: true deletes the key/);
     assert.equal((await cli("produce --log a --tombstone")).code, 2);
   });
 });

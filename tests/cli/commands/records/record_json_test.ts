@@ -62,18 +62,21 @@ Deno.test("JsonRecordParser reports the reason and line number of invalid input"
       ["[", /starts an array, .*`jq -c '\.\[\]' FILE`/],
       ['[{"value":"x"}]', /starts an array/],
       ["5", /not a JSON object/],
-      ["{}", /has no "value"/],
-      ['{"valeu":"x"}', /unknown field "valeu" \(expected offset/],
-      ['{"value":"x","value_base64":"eA=="}', /both "value"/],
-      ['{"value":3}', /"value" must be a string/],
-      ['{"value_base64":"?"}', /not base64/],
-      ['{"value":"x","headers":{}}', /"headers" must be an array/],
+      ["{}", /invalid value/],
+      ['{"valeu":"x"}', /"valeu" .* did you mean "value"/],
+      ['{"value":"x","value_base64":"eA=="}', /"value_base64", got both/],
+      ['{"value":3}', /value: expected a string/],
+      ['{"value_base64":"?"}', /expected base64/],
+      ['{"value":"x","headers":5}', /headers: expected an array/],
       [
         '{"value":"x","headers":[{"value":"y"}]}',
-        /header's "name" must be a string/,
+        /name: expected a string/,
       ],
-      ['{"value":"x","timestamp_ms":-1}', /must be a non-negative integer/],
-      ['{"offset":0,"value":null}', /has no "value"/],
+      [
+        '{"value":"x","timestamp_ms":-1}',
+        /"timestamp_ms" .* expected a whole number/,
+      ],
+      ['{"offset":0,"value":null}', /invalid value: .* got null/],
     ] as const
   ) assert.throws(() => parse(text), { message: reason });
   const latin1 = Uint8Array.of(0x22, 0xfc, 0x22);
@@ -145,7 +148,7 @@ Deno.test("JsonRecordParser reads indented objects, as jq prints them", () => {
       "Cannot read the object on line 2: the input ends before its closing brace",
   });
   assert.throws(() => readAll('{\n  "value": 5\n}'), {
-    message: /^Cannot read the object on line 1: "value" must be/,
+    message: /^Cannot read the object on line 1: invalid value/,
   });
   assert.throws(() => readAll(`{\n${`${"x".repeat(1 << 20)}\n`.repeat(80)}`), {
     message: /^Cannot read the object on line 1: it is longer than/,

@@ -117,13 +117,13 @@ const INVALID_INPUTS: Record<
     '{"appends": [{"expectNextOffset": 9007199254740993}]}',
     /expectNextOffset: expected a whole number/,
   ],
-  "a record outside a list": [
-    toInput({ records: "x" }),
-    /records must be an array/,
+  "null records": [
+    toInput({ records: null }),
+    /appends\[0\]\.records: .* got null/,
   ],
   "a JSON value as a record": [
     toInput({ records: ["x", { cents: 1 }] }),
-    /records\[1\]: unknown field "cents".*as a string/,
+    /records\[1\]: cannot use the field "cents".*as a string/,
   ],
 };
 

@@ -14,12 +14,16 @@ const INDENT = "  ";
  * spaces.
  */
 const GROUPS: readonly (readonly [heading: string, names: string])[] = [
-  ["Start:", "dev agent certs tokens config"],
+  ["Everyday:", "produce consume topics logs groups console"],
   [
-    "Read and write:",
-    "produce consume get transact work queues copy logs topics groups transactions cursors trim",
+    "Check the cluster (run `proglog health` first):",
+    "health explain doctor status top usage servers members",
   ],
-  ["Watch:", "status top health explain doctor usage console servers members"],
+  ["Set up:", "dev agent certs tokens contexts config"],
+  [
+    "Work with records:",
+    "get transact work queues copy cursors transactions trim",
+  ],
   [
     "Change the cluster:",
     "transfer-leader drain remove leave gossip feature-level log-level",
@@ -31,6 +35,7 @@ const GROUPS: readonly (readonly [heading: string, names: string])[] = [
 ];
 const DEFAULT_HEADING = "More:";
 const HEADING_ORDER = [...GROUPS.map(([heading]) => heading), DEFAULT_HEADING];
+const COMMAND_ORDER = GROUPS.flatMap(([, names]) => names.split(" "));
 
 /** Returns the heading under which the help lists a command. */
 export function findHelpGroup(name: string): string {
@@ -74,6 +79,14 @@ export const HELP_CONFIGURATION: HelpConfiguration = {
     const lineBreak = `\n${INDENT}${INDENT}`;
     const lines = helper.boxWrap(description, helpWidth - lineBreak.length);
     return `${INDENT}${term}${lineBreak}${lines.replaceAll("\n", lineBreak)}`;
+  },
+  /** Lists the top-level commands in the order of `GROUPS`. */
+  visibleCommands(command) {
+    const commands = new Help().visibleCommands(command);
+    if (command.parent !== null) return commands;
+    return commands.toSorted((a, b) =>
+      COMMAND_ORDER.indexOf(a.name()) - COMMAND_ORDER.indexOf(b.name())
+    );
   },
   groupItems(_, visible, groupFor) {
     const groups = Map.groupBy(visible, groupFor);

@@ -12,14 +12,18 @@ export const TOPICS: ReadonlyMap<string, Topic> = new Map([
   ["offsets", {
     summary: "positions in a log: numbers, earliest, latest, -10, @TIME",
     text: `
-The records of a log have the offsets 0, 1, 2 and so on. An offset is never used
-twice, even after its record was deleted.
+The records of a log have the offsets 0, 1, 2 and so on. Deleting records does
+not free their offsets. Offsets are reused only if the newest records are lost,
+as after a forced election or the restore of a backup.
 
   earliest       the oldest record
   latest         the end of the log: only new records
   42             the record with this offset
   -10            the last ten records
   @1h  @08:30    the first record appended since then: \`proglog help times\`
+
+Each partition of a topic has its own offsets. In consume, -10 selects ten
+records in total; in a reset of a group or a cursor, ten in each partition.
 
   $ proglog consume --offset -10 --follow
   $ proglog consume --offset 42 --count 1 --json
@@ -67,7 +71,8 @@ this case; check with \`proglog consume --offset -10\`.`,
   --json         one object per line: offset, append_time_ms, key, headers,
                  value; value_base64 for bytes that are not text
   --format TEXT  %o offset   %t time, %T in ms   %k key   %v value
-                 %S size of the value   %h headers   %%   \\n \\t \\0
+                 %S size of the value   %h headers   %p partition
+                 %%   \\n \\t \\0
 
 On a terminal, every format except --raw escapes control characters.
 

@@ -129,7 +129,7 @@ function resetCommand(): AnyCommand {
 export function resetPositionOption() {
   return valueOption(
     "--to <position>",
-    "new position: an offset, earliest, latest, -N for the last N records, or @TIME such as @1h or @2026-01-31",
+    "new position: an offset, earliest, latest, -N for the last N records, or @TIME such as @1h or @2026-01-31; in a topic, it applies to each partition",
     parseStartPosition,
   ).makeOptionMandatory();
 }

@@ -83,7 +83,7 @@ function declareCopyCommand() {
     .addOption(
       valueOption(
         "-o, --offset <position>",
-        "where a new copy starts, as in `proglog consume`",
+        "where a new copy starts, as in `proglog consume`; with --topic, only earliest, latest or @TIME",
         parseStartPosition,
       ).default({ start: "earliest", offset: 0 }, "earliest"),
     )

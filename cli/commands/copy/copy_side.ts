@@ -7,7 +7,7 @@ import type { LogInfo, ProglogClient } from "../../../net/client/mod.ts";
 
 /** The client methods that a copy uses. */
 export type CopyClient =
-  & Pick<ProglogClient, "consume" | "produce">
+  & Pick<ProglogClient, "consume" | "produce" | "topics">
   & {
     readonly logs: Pick<ProglogClient["logs"], "alter" | "create" | "describe">;
   };

@@ -11,6 +11,7 @@ import { CopyTarget, readPositions } from "./copy_target.ts";
 import { findRestoredPosition } from "./restored_source.ts";
 import { allowsGaps } from "./same_offsets.ts";
 import { streamLabels } from "./stream_metadata.ts";
+import { createConfiguredLog } from "./target_configs.ts";
 
 /**
  * The origin of a target that is a partition: "new" if this copy has created its
@@ -128,7 +129,7 @@ function selectLabels(
 async function createTarget(options: OpenTargetOptions): Promise<LogInfo> {
   const { source, target: { client, log } } = options;
   try {
-    return await client.logs.create(log, {
+    return await createConfiguredLog(options, {
       ...inheritLimits("copy", source.info),
       labels: selectLabels(options),
     });

@@ -2,7 +2,6 @@
  * The target topic of `proglog copy --topic`: creates it with the settings that a
  * copy inherits, and adds partitions when the source has more.
  */
-import { isConfigInherited } from "../../../core/cluster/setting_rules.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type {
   ProglogClient,
@@ -11,10 +10,11 @@ import type {
 } from "../../../net/client/mod.ts";
 import type { CopyClient } from "./copy_side.ts";
 import { readPositions } from "./copy_target.ts";
+import { formatOmittedConfigs, splitConfigs } from "./target_configs.ts";
 
 /** A topic name and a client of its cluster. */
 export interface TopicSide {
-  readonly client: CopyClient & Pick<ProglogClient, "topics" | "clusterId">;
+  readonly client: CopyClient & Pick<ProglogClient, "clusterId">;
   readonly topic: string;
 }
 
@@ -101,20 +101,14 @@ async function createTarget(
   onWarning: (message: string) => void,
 ): Promise<TopicDefinition | undefined> {
   const { client, topic } = target;
-  const { inherited = [], omitted = [] } = Object.groupBy(
-    Object.entries(configs),
-    ([key]) => isConfigInherited("copy", key) ? "inherited" : "omitted",
-  );
+  const { inherited, omitted } = splitConfigs(configs);
   try {
     const created = await client.topics.create(topic, {
       partitionCount,
-      configs: Object.fromEntries(inherited),
+      configs: inherited,
     });
-    if (omitted.length > 0) {
-      const list = omitted.map((entry) => entry.join("=")).join(" and ");
-      onWarning(
-        `a copy does not inherit ${list}; to configure ${topic}, use \`proglog topics set\``,
-      );
+    if (Object.keys(omitted).length > 0) {
+      onWarning(formatOmittedConfigs(topic, omitted));
     }
     return created;
   } catch (error) {

@@ -56,6 +56,33 @@ export function isRetriable(
 }
 
 /**
+ * Reports whether an error is an outage: a failure that is caused by the state of the
+ * cluster, such as a missing leader, a full disk or a quota, and not by the request.
+ * Long-running operations wait for an outage to end. The failed request may have
+ * taken effect.
+ */
+export function isOutage(error: unknown): boolean {
+  if (!(error instanceof ProglogError)) return false;
+  const { code, details } = error;
+  switch (code) {
+    case "deadline_exceeded":
+    case "not_leader":
+    case "outcome_unknown":
+    case "overloaded":
+      return true;
+    case "unavailable":
+      return details["kind"] !== "client_closed";
+    case "disk_failed":
+    case "disk_full":
+      // These details identify a failure of the caller's own files.
+      return !("path" in details) && details["kind"] !== "output" &&
+        details["kind"] !== "input_file";
+    default:
+      return false;
+  }
+}
+
+/**
  * Reports whether a failed request can be retried safely, because it is
  * idempotent or is known not to have taken effect.
  */

@@ -35,7 +35,7 @@ import type { CallKind } from "./endpoints.ts";
 import type { IncompleteReads } from "./incomplete_reads.ts";
 import { type ConnectionPool, streamResponses } from "./routing.ts";
 import { asProglogError } from "../rpc/error_status.ts";
-import { explainDeletedRecords, ReconnectPolicy } from "./reconnect.ts";
+import { OutagePolicy } from "./outages.ts";
 import type { RetryEnvironment } from "./retry.ts";
 
 /** The options of `ProglogClient.consume` and `ProglogClient.records`. */
@@ -181,7 +181,7 @@ export async function* consumeBatches(
   const callOptions = options.signal === undefined
     ? {}
     : { signal: options.signal };
-  const retry = new ReconnectPolicy(options);
+  const retry = new OutagePolicy(options);
   const preferredKind = options.consistency === "leader" ? "write" : "read";
   let kind: CallKind = preferredKind;
   for (let attempt = 0; !retry.isCancelled; attempt++) {
@@ -343,5 +343,27 @@ function laggingError({ offset }: ConsumerProgress): ProglogError {
   return new ProglogError(
     "unavailable",
     `The agent is lagging: it does not have offset ${offset} yet`,
+  );
+}
+
+/**
+ * Returns a more descriptive error if `error` means that unread records were
+ * deleted. Otherwise it returns `error` unchanged.
+ */
+export function explainDeletedRecords(
+  error: ProglogError,
+  log: string,
+): ProglogError {
+  const { code, details } = error;
+  const deletedCount = Number(details["lowest_offset"]) -
+    Number(details["offset"]);
+  if (code !== "offset_out_of_range" || !(deletedCount > 0)) return error;
+  const noun = deletedCount === 1 ? "record" : "records";
+  return new ProglogError(
+    code,
+    `Cannot continue reading log "${
+      log || "default"
+    }": trim or retention deleted ${deletedCount} unread ${noun}; ${error.message}`,
+    { details, cause: error },
   );
 }

@@ -43,7 +43,8 @@ import { type ConnectionPool, streamResponses } from "./routing.ts";
 import { CURSOR_INFO_FIELDS } from "./cursors.ts";
 import { flattenBatches, type LogRecord, sliceBatch } from "./records.ts";
 import { asProglogError } from "../rpc/error_status.ts";
-import { explainDeletedRecords, ReconnectPolicy } from "./reconnect.ts";
+import { explainDeletedRecords } from "./consumer.ts";
+import { OutagePolicy } from "./outages.ts";
 import type { RetryEnvironment } from "./retry.ts";
 
 /** The options of `ProglogClient.subscribe`. */
@@ -218,7 +219,7 @@ export class Subscription
   readonly #deps: SubscriptionDependencies;
   readonly #clientId: string;
   readonly #leaseMs: number;
-  readonly #reconnect: ReconnectPolicy;
+  readonly #reconnect: OutagePolicy;
   /**
    * The log's ID, which keeps a reconnect from reading a new log of the same
    * name.
@@ -250,7 +251,7 @@ export class Subscription
   constructor(deps: SubscriptionDependencies) {
     this.#deps = deps;
     const { clientId, leaseMs, signal } = deps.options;
-    this.#reconnect = new ReconnectPolicy({ ...deps, signal });
+    this.#reconnect = new OutagePolicy({ ...deps, signal });
     this.#clientId = clientId ?? `client-${deps.random.nextU32()}`;
     this.#leaseMs = leaseMs ?? LEASE_DEFAULT_MS;
     this.#logId = deps.leaseOnly?.logId;

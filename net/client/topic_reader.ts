@@ -27,7 +27,7 @@ import {
 import type { PartitionOffset, TopicFetchRequest } from "../rpc/types.ts";
 import { type ConsumeRange, RANGE_CHECKS } from "./consumer.ts";
 import type { CallKind } from "./endpoints.ts";
-import { ReconnectPolicy } from "./reconnect.ts";
+import { OutagePolicy } from "./outages.ts";
 import type { LogRecord } from "./records.ts";
 import { type RetryEnvironment, RetryState } from "./retry.ts";
 import { type ConnectionPool, streamResponses } from "./routing.ts";
@@ -194,7 +194,7 @@ class Fetcher {
   readonly #deps: ReaderDependencies;
   readonly #signal: AbortSignal | undefined;
   readonly #firstRequest: TopicFetchRequest;
-  readonly #reconnect: ReconnectPolicy;
+  readonly #reconnect: OutagePolicy;
   /**
    * The servers to use. After a failure it is the leader, because a follower may be
    * cut off or run an older version.
@@ -210,7 +210,7 @@ class Fetcher {
     const reconnectTimeoutMs = follow
       ? range.reconnectTimeoutMs ?? deps.reconnectTimeoutMs
       : deps.timeoutMs;
-    this.#reconnect = new ReconnectPolicy({
+    this.#reconnect = new OutagePolicy({
       ...deps,
       reconnectTimeoutMs,
       signal,

@@ -309,7 +309,7 @@ export class WorkSession implements JobSource {
     if (!this.#hasEverJoined || this.#isClosing) {
       return await this.#retry.backOff(failure);
     }
-    await this.#retry.backOffWithoutDeadline(failure);
+    await this.#retry.backOffDuringOutage(failure, "attempt");
     const nowMs = this.#deps.clock.monotonicMs();
     this.#warnAtMs ??= nowMs + OUTAGE_WARNING_THRESHOLD_MS;
     if (nowMs < this.#warnAtMs) return;

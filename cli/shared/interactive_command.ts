@@ -34,7 +34,7 @@ export function isInteractiveCommand(
  * `sudo` and wrapper scripts do. A launcher's command line ends with the same
  * arguments.
  */
-function isLauncher(
+export function isLauncher(
   parent: ProcessInfo,
   child: ProcessInfo,
   args: readonly string[],
@@ -55,6 +55,11 @@ function isLauncher(
  */
 function withoutQuoting(text: string): string {
   return text.replaceAll(/[\s'"\\]/g, "");
+}
+
+/** Reports whether a process is a shell. The name of a login shell starts with "-". */
+export function isShell(process: ProcessInfo): boolean {
+  return /^-?(a|ba|da|fi|k|z|t?c)?sh$/.test(programName(process));
 }
 
 function programName({ commandLine }: ProcessInfo): string {

@@ -135,3 +135,24 @@ function parseEntry(line: string): ProcessEntry {
     isZombie: state.startsWith("Z"),
   };
 }
+
+/** The open file that is the stdin of a process. */
+export interface StdinInfo {
+  /** The path of the file, or an identifier such as "pipe:[1234]". */
+  readonly target: string;
+  /** The file position of the next read. */
+  readonly position: number;
+}
+
+/** Looks up the stdin of a process. Returns undefined if /proc does not show it. */
+export function inspectStdin(pid: number | "self"): StdinInfo | undefined {
+  try {
+    const info = Deno.readTextFileSync(`/proc/${pid}/fdinfo/0`);
+    return {
+      target: Deno.readLinkSync(`/proc/${pid}/fd/0`),
+      position: Number(/^pos:\s*(\d+)/m.exec(info)?.[1]),
+    };
+  } catch {
+    return undefined;
+  }
+}

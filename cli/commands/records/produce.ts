@@ -42,6 +42,7 @@ import {
 import { recordOptions, toCommonFields } from "./produce_options.ts";
 import { Progress } from "../../terminal/progress.ts";
 import { JsonRecordParser } from "./record_json.ts";
+import { warnOfUnusedInput } from "./unused_input.ts";
 import { parseWholeNumber } from "../../text/units.ts";
 
 const BATCH_COUNT_DEFAULT = 1_000;
@@ -136,6 +137,7 @@ async function produce(
 ): Promise<void> {
   const options = command.opts();
   checkPartitionOption(command);
+  warnOfUnusedInput(command, values);
   if (options.tombstone) return await produceTombstone(values, command);
   if (options.follow !== undefined) {
     return await follow(options.follow, values, command);

@@ -10,6 +10,7 @@ import type { NewRecord, RecordHeader } from "../../../core/log/record.ts";
 import type { RecordBuilder } from "../../../net/client/mod.ts";
 import type { Line } from "./line_splitter.ts";
 import { repeatableOption, valueOption } from "../../options/options.ts";
+import { printNotice } from "../../terminal/output.ts";
 import { unescapeText } from "./record_format.ts";
 import type { JsonRecordParser } from "./record_json.ts";
 import { type Parsed, parseDurationMs } from "../../text/units.ts";
@@ -45,7 +46,7 @@ export function recordOptions() {
       valueOption(
         "--key-separator <text>",
         "split each line at this text into key and value; quotes and spaces are kept",
-        parseSeparator,
+        parseKeySeparator,
       ).conflicts(["key", "jsonInput", "jsonBase64"]),
     )
     .addOption(
@@ -64,7 +65,7 @@ export type CommonFields = Pick<NewRecord, "key" | "headers">;
 export interface LineFormat {
   /** The fields to set on every record. */
   readonly common: CommonFields | undefined;
-  readonly keySeparator: Uint8Array | undefined;
+  readonly keySeparator: KeySeparator | undefined;
   /** The parser for JSON input; undefined if each line is a plain value. */
   readonly json: JsonRecordParser | undefined;
 }
@@ -88,7 +89,7 @@ export function addLine(
   const record = json !== undefined
     ? json.read(value, number)
     : keySeparator !== undefined
-    ? splitKeyAndValue(keySeparator, value)
+    ? keySeparator.split(value, number)
     : { value };
   if (record === undefined) return;
   builder.add(common === undefined ? record : { ...record, ...common });
@@ -137,6 +138,43 @@ function parseSeparator(text: string): Parsed<Uint8Array> {
   return value.length > 0
     ? { ok: true, value }
     : { ok: false, message: "The value must not be empty" };
+}
+
+function parseKeySeparator(text: string): Parsed<KeySeparator> {
+  const parsed = parseSeparator(text);
+  return parsed.ok
+    ? { ok: true, value: new KeySeparator(text, parsed.value) }
+    : parsed;
+}
+
+/** The value of --key-separator. It warns about the first line that has no key. */
+class KeySeparator {
+  readonly #text: string;
+  readonly #bytes: Uint8Array;
+  #hasWarned = false;
+
+  constructor(text: string, bytes: Uint8Array) {
+    this.#text = text;
+    this.#bytes = bytes;
+  }
+
+  /** Converts a line to a record. `lineNumber` is 0 if it is unknown. */
+  split(line: Uint8Array, lineNumber: number): NewRecord {
+    const record = splitKeyAndValue(this.#bytes, line);
+    if (record.key?.length || this.#hasWarned) return record;
+    this.#hasWarned = true;
+    const subject = lineNumber === 0 ? "a line" : `line ${lineNumber}`;
+    const problem = record.key === undefined ? "lacks" : "starts with";
+    printNotice(
+      `${subject} ${problem} the key separator "${this.#text}": all such lines become records without a key`,
+    );
+    return record;
+  }
+
+  /** Returns the separator as the user wrote it, for `proglog config show`. */
+  toJSON(): string {
+    return this.#text;
+  }
 }
 
 /**

@@ -53,8 +53,7 @@ const TARGET_OPTIONS: ReadonlyMap<string, readonly string[]> = new Map([
   ["cluster-id", ["addr", "context"]],
   ["log", ["topic"]],
   ["topic", ["log"]],
-  ["partition", []],
-  ["queue", []],
+  ["partition", ["log"]],
   ["prefix", []],
   ["owner", []],
 ]);

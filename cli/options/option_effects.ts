@@ -66,7 +66,7 @@ export const INEFFECTIVE_RULES: readonly IneffectiveRule[] = [
   },
   {
     command: "produce",
-    options: ["batch", "delimiter"],
+    options: ["batch"],
     when: "with",
     others: ["tombstone"],
   },
@@ -119,6 +119,12 @@ export const INEFFECTIVE_RULES: readonly IneffectiveRule[] = [
     options: ["watch", "addr", "json"],
     when: "with",
     others: ["live"],
+  },
+  {
+    command: "log discarded",
+    options: ["dry-run", "yes"],
+    when: "without",
+    others: ["delete"],
   },
   {
     command: "restore",

@@ -53,7 +53,7 @@ type DryRunValues = OptionsOf<typeof dryRunOptions>;
 function planOptions() {
   return dryRunOptions().option(
     "--yes",
-    "skip the confirmation prompt (scripts are never prompted)",
+    "skip the confirmation prompt, which appears only on a terminal",
     false,
   );
 }
@@ -104,13 +104,31 @@ export async function confirmPlan(
   fetchPlan: (client: ProglogClient) => Promise<ConfirmablePlan>,
   prompter: Prompter = TERMINAL_PROMPTER,
 ): Promise<void> {
+  await confirmPlans(
+    command,
+    async (client) => [await fetchPlan(client)],
+    prompter,
+  );
+}
+
+/** Prompts like `confirmPlan`, once for several plans. */
+export async function confirmPlans(
+  command: CommandWith<ClientValues & PlanValues>,
+  fetchPlans: (client: ProglogClient) => Promise<readonly ConfirmablePlan[]>,
+  prompter: Prompter = TERMINAL_PROMPTER,
+): Promise<void> {
   await confirmChange(command, async (client) => {
-    const plan = await fetchPlan(client);
     // No prompt is needed if the server will reject the change, or if nothing is
     // lost.
-    if (plan.refusal !== undefined || !needsConfirmation(plan)) return [];
-    const change = `${plan.change[0]?.toUpperCase()}${plan.change.slice(1)}`;
-    return [...formatPlan(plan), `${change}?`];
+    const plans = (await fetchPlans(client)).filter((plan) =>
+      plan.refusal === undefined && needsConfirmation(plan)
+    );
+    const change = plans.length > 1 ? "make these changes" : plans[0]?.change;
+    if (change === undefined) return [];
+    return [
+      ...plans.flatMap(formatPlan),
+      `${change[0]?.toUpperCase()}${change.slice(1)}?`,
+    ];
   }, prompter);
 }
 
@@ -124,10 +142,19 @@ export async function confirmChange(
   prompter: Prompter = TERMINAL_PROMPTER,
 ): Promise<void> {
   const options = readClientOptions(command);
-  const shouldPrompt = readMode(command) === "do" &&
-    !options.json && !command.opts().yes && prompter.isInteractive;
-  if (!shouldPrompt) return;
-  const lines = (await withClient(options, fetchLines)).map(escapeInvisible);
+  if (options.json) return;
+  await confirm(command, () => withClient(options, fetchLines), prompter);
+}
+
+/** Prompts like `confirmChange`, for a command that has no client. */
+export async function confirm(
+  command: CommandWith<PlanValues>,
+  describe: () => readonly string[] | Promise<readonly string[]>,
+  prompter: Prompter = TERMINAL_PROMPTER,
+): Promise<void> {
+  const { dryRun, yes } = command.opts();
+  if (dryRun || yes || !prompter.isInteractive) return;
+  const lines = (await describe()).map(escapeInvisible);
   if (lines.length === 0) return;
   const reply = await prompter.prompt(`${lines.join("\n")} [y/N] `);
   if (/^y(es)?$/i.test(reply?.trim() ?? "")) return;

@@ -18,10 +18,12 @@ import {
 import { createDisk } from "../../../net/os/disk.ts";
 import {
   type AnyCommand,
+  type CommandWith,
   Option,
   type OptionsOf,
 } from "../../options/commander.ts";
 import { commandLineOnly, defineCommand } from "../../options/options.ts";
+import { addPlanOptions, confirm } from "../../shared/plan.ts";
 import {
   printEscaped,
   printNotice,
@@ -50,8 +52,10 @@ export function discardedCommand(): AnyCommand {
   return declareCommand().action(run);
 }
 
+type DiscardedValues = OptionsOf<typeof declareCommand>;
+
 function declareCommand() {
-  return defineCommand("discarded", {
+  const command = defineCommand("discarded", {
     summary: "print the records that the cluster lost and this node saved",
     examples: [
       "proglog log discarded ~/.local/state/proglog",
@@ -70,11 +74,13 @@ function declareCommand() {
       "--delete",
       "delete all saved records, which ends their report in health",
     ).conflicts("log")));
+  return addPlanOptions(command);
 }
 
 async function run(
   directory: string,
-  options: OptionsOf<typeof declareCommand>,
+  options: DiscardedValues,
+  command: CommandWith<DiscardedValues>,
 ): Promise<void> {
   const disk = createDisk();
   const replicas = findReplicas(directory);
@@ -82,7 +88,7 @@ async function run(
   if (files.length === 0) {
     return printNotice(`${directory} has no discarded entries`);
   }
-  if (options.delete) return await deleteFiles(files);
+  if (options.delete) return await deleteFiles(command, files);
   const entries = replicas.values().flatMap((path) =>
     readDiscardedEntries(disk, path)
   );
@@ -101,7 +107,15 @@ function findReplicas(directory: string): string[] {
   throw new ProglogError("not_found", `Cannot find a log in ${directory}`);
 }
 
-async function deleteFiles(files: readonly DiscardedFile[]): Promise<void> {
+async function deleteFiles(
+  command: CommandWith<DiscardedValues>,
+  files: readonly DiscardedFile[],
+): Promise<void> {
+  const plan = files.map(({ path, recordCount }) =>
+    `would delete ${path} with ${formatRecordCount(recordCount)}`
+  );
+  if (command.opts().dryRun) return plan.forEach(printEscaped);
+  await confirm(command, () => [...plan, "Delete the saved records?"]);
   const disk = createDisk();
   for (const { path, recordCount } of files) {
     disk.remove(path);

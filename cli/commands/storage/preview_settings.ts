@@ -1,9 +1,15 @@
-/** `proglog storage set --dry-run`: shows the effect of a change of settings. */
+/** The effect of `proglog storage set`, for --dry-run and the confirmation prompt. */
 import type { StorageSettings } from "../../../net/client/mod.ts";
 import type { ClientOptions } from "../../options/options.ts";
 import { printJson, printLine, toPlainJson } from "../../terminal/output.ts";
 import { takeClusterSnapshot } from "../monitor/cluster_snapshot.ts";
 import { formatSettings, requireClusterStorage } from "./storage_status.ts";
+
+/** A range of times to which the archive can no longer restore after a change. */
+interface LostHistory {
+  readonly fromMs: number;
+  readonly toMs: number;
+}
 
 /** Prints the settings after a change, and the history that the archive would lose. */
 export async function previewSettings(
@@ -12,18 +18,39 @@ export async function previewSettings(
 ): Promise<void> {
   const storage = requireClusterStorage(await takeClusterSnapshot(options));
   const settings = { ...storage.settings, ...change };
-  const fromMs = Number(storage.backup?.restorableFromMs ?? 0);
-  const keptFromMs = Date.now() - (change.archiveKeepMs ?? Infinity);
-  const lostHistory = fromMs > 0 && fromMs < keptFromMs
-    ? { fromMs, toMs: keptFromMs }
-    : undefined;
+  const lostHistory = findLostHistory(storage, change);
   if (options.json) {
     return printJson(toPlainJson({ ...settings, lostHistory, done: false }));
   }
   printLine(`would set ${formatSettings(settings)}`);
-  if (lostHistory === undefined) return;
-  const [from, to] = [fromMs, keptFromMs].map((timeMs) =>
+  if (lostHistory !== undefined) printLine(formatLostHistory(lostHistory));
+}
+
+/** Returns the prompt for a change, or no lines if the archive loses no history. */
+export async function describeLostHistory(
+  options: ClientOptions,
+  change: Partial<StorageSettings>,
+): Promise<string[]> {
+  if (change.archiveKeepMs === undefined) return [];
+  const storage = requireClusterStorage(await takeClusterSnapshot(options));
+  const lostHistory = findLostHistory(storage, change);
+  return lostHistory === undefined
+    ? []
+    : [formatLostHistory(lostHistory), "Change --archive-keep?"];
+}
+
+function findLostHistory(
+  { backup }: ReturnType<typeof requireClusterStorage>,
+  { archiveKeepMs = Infinity }: Partial<StorageSettings>,
+): LostHistory | undefined {
+  const fromMs = Number(backup?.restorableFromMs ?? 0);
+  const toMs = Date.now() - archiveKeepMs;
+  return fromMs > 0 && fromMs < toMs ? { fromMs, toMs } : undefined;
+}
+
+function formatLostHistory({ fromMs, toMs }: LostHistory): string {
+  const [from, to] = [fromMs, toMs].map((timeMs) =>
     new Date(timeMs).toISOString()
   );
-  printLine(`would give up restores to the times from ${from} to ${to}`);
+  return `would give up restores to the times from ${from} to ${to}`;
 }

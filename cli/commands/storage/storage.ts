@@ -12,7 +12,11 @@ import {
   valueOption,
 } from "../../options/options.ts";
 import { withClient } from "../../shared/connection.ts";
-import { addDryRunOption } from "../../shared/plan.ts";
+import {
+  addDryRunOption,
+  addPlanOptions,
+  confirmChange,
+} from "../../shared/plan.ts";
 import {
   printEscaped,
   printJson,
@@ -25,7 +29,7 @@ import { acceptLossCommand } from "./accept_loss.ts";
 import { withArchiveTimeout } from "./archive_timeout.ts";
 import { claimCommand, forkCommand } from "./ownership.ts";
 import { packCommand } from "./pack.ts";
-import { previewSettings } from "./preview_settings.ts";
+import { describeLostHistory, previewSettings } from "./preview_settings.ts";
 import { resetBackupCommand } from "./reset_backup.ts";
 import { formatSettings, statusCommand } from "./storage_status.ts";
 import { verifyCommand } from "./verify.ts";
@@ -98,7 +102,7 @@ function setCommand(): AnyCommand {
       "proglog storage set --backup-every 30s --archive-keep 7d",
     ],
   });
-  return addDryRunOption(addClientOptions(command))
+  return addPlanOptions(addClientOptions(command))
     .addOption(durationOption(
       "--backup-every <duration>",
       "interval at which new records are uploaded to the archive (initially 10s)",
@@ -128,6 +132,10 @@ function setCommand(): AnyCommand {
       if (cmd.opts().dryRun) {
         return await previewSettings(options, parseStorageSettings(changes));
       }
+      await confirmChange(
+        cmd,
+        () => describeLostHistory(options, parseStorageSettings(changes)),
+      );
       const settings = await withClient(
         options,
         (client) => client.storage.configure(changes),

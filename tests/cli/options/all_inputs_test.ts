@@ -53,7 +53,7 @@ const MAY_BE_EMPTY = ["--key", "--reason", "--kafka-rack"];
 const DELETING_VERB =
   /\b(delete|trim|discard|reset|abort|accept-loss|release)$|^(remove|leave)$/;
 const TARGET_FLAG =
-  /^--(log|topic|prefix|owner|queue|context|addr|cluster-id|config-file)$/;
+  /^--(log|topic|prefix|owner|context|addr|cluster-id|config-file)$/;
 
 const PROGRAM = await buildProgram();
 const COMMANDS = listCommands(PROGRAM);

@@ -108,6 +108,15 @@ Deno.test("log discarded --delete removes all files, and cannot select a log", (
     assert.match((await proglog(command)).err, /has no discarded entries/);
   }));
 
+Deno.test("log discarded --delete --dry-run keeps the files that --yes deletes", () =>
+  withData(async (data) => {
+    const command = ["log", "discarded", data, "--delete"];
+    const plan = (await proglog([...command, "--dry-run"])).out;
+    assert.equal(plan.match(/^would delete /gm)?.length, 2);
+    const { out } = await proglog([...command, "--yes"]);
+    assert.equal(out, plan.replaceAll("would delete", "deleted"));
+  }));
+
 Deno.test("log discarded rejects a path that holds no log", () =>
   withData(async (data) => {
     const path = join(data, "groups/0/typo");

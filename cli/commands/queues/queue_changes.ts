@@ -29,16 +29,17 @@ import {
 import { printNotice, toPlainJson } from "../../terminal/output.ts";
 import {
   addPlanOptions,
-  confirmPlan,
+  type ConfirmablePlan,
+  confirmPlans,
   printPlan,
   readMode,
 } from "../../shared/plan.ts";
+import { letterOption } from "./queue_jobs.ts";
 import {
   defineJobCommand,
-  letterOption,
-  parseOffset,
-  resolveQueue,
-} from "./queue_jobs.ts";
+  readSelection,
+  resolveQueues,
+} from "./queue_selection.ts";
 import { formatCount } from "../../shared/queue_table.ts";
 
 const SKIPPED_SHOWN_MAX = 20;
@@ -62,9 +63,10 @@ export function retryCommand(): AnyCommand {
     examples: [
       "proglog queues retry jobs 42",
       "proglog queues retry jobs --all dead --dry-run",
+      "proglog queues retry --topic orders --all dead",
     ],
-  }).action((log: string, offsets: number[] = [], _, cmd) =>
-    changeJobs(cmd, { log, offsets }, {
+  }).action((_log, _offsets, _, cmd) =>
+    changeJobs(cmd, {
       name: "retry",
       apply: ({ queues }, selection, mode) => queues.retryJobs(selection, mode),
       describeEffects: describeRetry,
@@ -90,8 +92,8 @@ export function discardCommand(): AnyCommand {
   })
     .addOption(commandLineOnly(reason))
     .addOption(commandLineOnly(drop))
-    .action((log: string, offsets: number[] = [], { reason = "", drop }, cmd) =>
-      changeJobs(cmd, { log, offsets }, {
+    .action((_log, _offsets, { reason = "", drop }, cmd) =>
+      changeJobs(cmd, {
         name: "discard",
         apply: ({ queues }, selection, mode) =>
           queues.discardJobs({ ...selection, reason, drop }, mode),
@@ -110,10 +112,6 @@ function defineChangeCommand(
     .argument(
       "[offsets...]",
       "the offsets of the jobs in the log",
-      (
-        text,
-        previousOffsets: number[] = [],
-      ) => [...previousOffsets, parseOffset(text)],
     )
     .addOption(commandLineOnly(all))
     .addOption(letterOption());
@@ -121,47 +119,76 @@ function defineChangeCommand(
 
 type ChangeCommand = CommandWith<OptionsOf<typeof defineChangeCommand>>;
 
-/** The log and the job offsets given on the command line. */
-interface Target {
-  readonly log: string;
-  readonly offsets: readonly number[];
-}
+/** The selected jobs of one log. */
+type LogSelection = JobSelection & { readonly log: string };
 
 async function changeJobs(
   command: ChangeCommand,
-  target: Target,
   action: JobAction,
 ): Promise<void> {
   const { all } = command.opts();
-  if ((all === undefined) === (target.offsets.length === 0)) {
+  const target = readSelection(command);
+  const { offsets } = target;
+  if ((all === undefined) === (offsets.length === 0)) {
     command.error("specify either job offsets or --all <state>");
   }
-  const options = readClientOptions(command);
-  // Select the jobs only once, so that the change applies to exactly the jobs
-  // that the user confirmed.
-  const selection = await withClient(
-    options,
-    (client) => selectJobs(client, command, target),
-  );
-  await confirmPlan(command, async (client) => {
-    const changes = await action.apply(client, selection, "dry_run");
-    const isDestructive = changes.changed.some(({ state }) =>
-      action.name === "discard" || all !== undefined || state === "running"
-    );
-    const plan = toPlan(changes, { selection, action, done: false });
-    return { ...plan, isDestructive };
+  await withClient(readClientOptions(command), async (client) => {
+    // Select the jobs only once, so that the change applies to exactly the jobs
+    // that the user confirmed.
+    const selections: LogSelection[] = [];
+    for (const { log, queue } of await resolveQueues(client, target)) {
+      selections.push(
+        await selectJobs(client, command, { log, queue, offsets }),
+      );
+    }
+    await confirmPlans(command, async () => {
+      const plans: ConfirmablePlan[] = [];
+      for (const selection of selections) {
+        const changes = await action.apply(client, selection, "dry_run");
+        const isDestructive = changes.changed.some(({ state }) =>
+          action.name === "discard" || all !== undefined || state === "running"
+        );
+        const plan = toPlan(changes, {
+          command,
+          selection,
+          action,
+          done: false,
+        });
+        plans.push({ ...plan, isDestructive });
+      }
+      return plans;
+    });
+    for (const selection of selections) {
+      await applyChange(client, { command, selection, action });
+    }
   });
+}
+
+/** A change to the selected jobs of one log. */
+interface JobChange {
+  readonly command: ChangeCommand;
+  readonly selection: LogSelection;
+  readonly action: JobAction;
+}
+
+async function applyChange(
+  client: ProglogClient,
+  change: JobChange,
+): Promise<void> {
+  const { command, selection, action } = change;
+  const { all, json, topic } = command.opts();
   const mode = readMode(command);
-  const changes = await withClient(
-    options,
-    (client) => action.apply(client, selection, mode),
-  );
-  const plan = toPlan(changes, { selection, action, done: mode === "do" });
+  const changes = await action.apply(client, selection, mode);
+  const plan = toPlan(changes, { ...change, done: mode === "do" });
   const { changed, skipped } = changes;
-  const extraFields = { jobs: toPlainJson(changed), skipped };
+  const extraFields = {
+    jobs: toPlainJson(changed),
+    skipped,
+    ...(topic !== undefined && { log: selection.log }),
+  };
   const isFailure = all === undefined && skipped.length > 0;
-  if (options.json || changed.length > 0 || !isFailure) {
-    printPlan(plan, { json: options.json, extraFields });
+  if (json || changed.length > 0 || !isFailure) {
+    printPlan(plan, { json, extraFields });
   }
   reportSkipped(changes, { selection, action, isFailure });
 }
@@ -169,10 +196,10 @@ async function changeJobs(
 async function selectJobs(
   client: ProglogClient,
   command: ChangeCommand,
-  target: Target,
-): Promise<JobSelection & { readonly log: string }> {
+  target: LogSelection,
+): Promise<LogSelection> {
   const values = command.opts();
-  const { log, queue } = await resolveQueue(client, target.log, values.queue);
+  const { log, queue } = target;
   const state = values.all as UnfinishedJobState | undefined;
   if (state === undefined) {
     return { log, queue, offsets: target.offsets, isLetter: values.letter };
@@ -187,19 +214,18 @@ async function selectJobs(
 
 function toPlan(
   changes: JobChanges,
-  { selection: { log, queue }, action, done }: {
-    readonly selection: JobSelection & { readonly log: string };
-    readonly action: JobAction;
+  { command, selection: { log, queue }, action, done }: JobChange & {
     readonly done: boolean;
   },
 ): Plan {
+  const place = command.opts().topic === undefined ? "" : ` in log ${log}`;
   const [first, ...rest] = changes.changed;
   const jobs = first !== undefined && rest.length === 0
     ? `job ${first.offset}`
     : formatCount(changes.changed.length, "job");
   return {
     ...NO_EFFECT,
-    change: `${action.name} ${jobs} of queue ${queue}`,
+    change: `${action.name} ${jobs} of queue ${queue}${place}`,
     done,
     refusal: undefined,
     voters: undefined,

@@ -1,43 +1,18 @@
-/** The arguments and output formats that the subcommands of `proglog queues` share. */
+/** The options and output formats that the subcommands of `proglog queues` share. */
 import { formatDuration, formatSize } from "../../../core/text/units.ts";
 import { Option } from "../../options/commander.ts";
-import { ProglogError } from "../../../core/errors.ts";
 import { escapeInvisible } from "../../../core/names.ts";
-import type {
-  JobInfo,
-  ProglogClient,
-  QueueInfo,
-} from "../../../net/client/mod.ts";
-import {
-  addClientOptions,
-  commandLineOnly,
-  defineCommand,
-  unwrapParsed,
-} from "../../options/options.ts";
-import { withTopicWarning } from "../../options/topic_option.ts";
+import type { JobInfo, QueueInfo } from "../../../net/client/mod.ts";
+import { commandLineOnly } from "../../options/options.ts";
 import { recordToJson } from "../records/record_json.ts";
 import { formatTable } from "../../text/table.ts";
 import { formatLocalSeconds } from "../../text/times.ts";
-import { parseWholeNumber } from "../../text/units.ts";
 import { elideEnd } from "../../text/width.ts";
 
 /** Maximum number of bytes of a value that `show` prints without --json. */
 const SHOWN_BYTES_MAX = 4_096;
 const VALUE_WIDTH_MAX = 40;
 const REASON_WIDTH_MIN = 24;
-
-/** Declares a subcommand that works on the jobs of one queue. */
-export function defineJobCommand(
-  name: string,
-  help: Parameters<typeof defineCommand>[1],
-) {
-  const command = defineCommand(name, help).argument(
-    "<log>",
-    "the log of the queue",
-  );
-  return addClientOptions(command)
-    .option("--queue <name>", "the queue (default: the log's only queue)");
-}
 
 /**
  * Creates the --letter option, which selects jobs by their offsets in the
@@ -49,56 +24,6 @@ export function letterOption() {
       "--letter",
       "interpret offsets as offsets in the dead-letter log",
     ).default(false),
-  );
-}
-
-/**
- * Parses an offset argument, with an optional leading "#". Throws a usage error
- * if it is invalid.
- */
-export function parseOffset(text: string): number {
-  const range = { min: 0, max: Number.MAX_SAFE_INTEGER };
-  return unwrapParsed(parseWholeNumber(text.replace(/^#/, ""), range));
-}
-
-/**
- * Returns the queue `name` of a log, or the log's only queue if `name` is
- * undefined. Throws if there is no such queue, or if the choice is ambiguous.
- * Warns if the log is only a part of the topic with its name.
- */
-export async function resolveQueue(
-  client: ProglogClient,
-  log: string,
-  name: string | undefined,
-): Promise<QueueInfo> {
-  const advice = {
-    log,
-    command: `proglog queues --topic ${log}`,
-    purpose: "each has its own queue and offsets; to list their logs",
-  };
-  const queues = await withTopicWarning(
-    client,
-    advice,
-    () => Array.fromAsync(client.queues.list({ log })),
-  );
-  const chosen = name === undefined && queues.length === 1
-    ? queues[0]
-    : queues.find(({ queue }) => queue === name);
-  if (chosen !== undefined) return chosen;
-  const names = queues.map(({ queue }) => queue).join(", ");
-  if (queues.length > 0 && name === undefined) {
-    throw new ProglogError(
-      "invalid_argument",
-      `Log "${log}" has several queues: choose one of ${names} with --queue`,
-    );
-  }
-  // This throws if the log does not exist.
-  await client.logs.describe(log);
-  throw new ProglogError(
-    "not_found",
-    queues.length > 0
-      ? `There is no queue "${name}" on log "${log}": it has ${names}`
-      : `Log "${log}" has no queue: \`proglog queues\` lists all queues`,
   );
 }
 

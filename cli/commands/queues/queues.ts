@@ -3,6 +3,7 @@
  * subcommands that change jobs are in queue_changes.ts.
  */
 import { type AnyCommand, Option } from "../../options/commander.ts";
+import { assert } from "../../../core/assert.ts";
 import { UNFINISHED_JOB_STATES } from "../../../net/client/jobs.ts";
 import type {
   JobInfo,
@@ -28,14 +29,18 @@ import {
   findQueueProblems,
 } from "../../shared/queue_findings.ts";
 import {
-  defineJobCommand,
   formatJobDetails,
   formatJobTable,
   jobToJson,
   letterOption,
-  parseOffset,
-  resolveQueue,
 } from "./queue_jobs.ts";
+import {
+  defineJobCommand,
+  type JobCommand,
+  listTopicQueues,
+  readSelection,
+  resolveQueues,
+} from "./queue_selection.ts";
 import { formatQueueTable, queueToJson } from "../../shared/queue_table.ts";
 import { parseWholeNumber } from "../../text/units.ts";
 
@@ -78,7 +83,7 @@ function listCommand(): AnyCommand {
         (client) =>
           topic === undefined
             ? listQueues(client, log)
-            : listTopicQueues(client, topic),
+            : listTopicQueues(client, { name: topic }),
       );
       if (options.json) return printJson({ queues: queues.map(queueToJson) });
       if (queues.length === 0) {
@@ -105,19 +110,6 @@ function listQueues(
   );
 }
 
-/** Returns the queues of a topic, ordered by partition. */
-async function listTopicQueues(
-  { topics, queues }: ProglogClient,
-  topic: string,
-): Promise<QueueInfo[]> {
-  const { partitions } = await topics.describe(topic, { partitions: true });
-  const byLog = Map.groupBy(
-    await Array.fromAsync(queues.list()),
-    ({ log }) => log,
-  );
-  return partitions.flatMap(({ log }) => byLog.get(log) ?? []);
-}
-
 function jobsCommand(): AnyCommand {
   const state = new Option(
     "--state <state>",
@@ -132,18 +124,13 @@ function jobsCommand(): AnyCommand {
   })
     .addOption(commandLineOnly(state))
     .addOption(limitOption("maximum number of jobs"))
-    .action(async (log: string, { queue, state, limit }, cmd) => {
-      const options = readClientOptions(cmd);
-      const states = [state as UnfinishedJobState | undefined];
-      const listing = await withClient(
-        options,
-        (client) => listJobs(client, { log, queue, states, limit }),
-      );
-      printJobs(listing, {
-        ...options,
+    .action((_, { state, limit }, cmd) =>
+      showJobs(cmd, {
+        states: [state as UnfinishedJobState | undefined],
+        limit,
         emptyMessage: `no ${state ?? "open"} jobs`,
-      });
-    });
+      })
+    );
 }
 
 function failuresCommand(): AnyCommand {
@@ -152,15 +139,13 @@ function failuresCommand(): AnyCommand {
     examples: ["proglog queues failures jobs --queue mail"],
   })
     .addOption(limitOption("maximum number of jobs in each of the two states"))
-    .action(async (log: string, { queue, limit }, cmd) => {
-      const options = readClientOptions(cmd);
-      const states = ["retrying", "dead"] as const;
-      const listing = await withClient(
-        options,
-        (client) => listJobs(client, { log, queue, states, limit }),
-      );
-      printJobs(listing, { ...options, emptyMessage: "no failed jobs" });
-    });
+    .action((_, { limit }, cmd) =>
+      showJobs(cmd, {
+        states: ["retrying", "dead"],
+        limit,
+        emptyMessage: "no failed jobs",
+      })
+    );
 }
 
 function showCommand(): AnyCommand {
@@ -168,12 +153,18 @@ function showCommand(): AnyCommand {
     summary: "show the state and the record of one job",
     examples: ["proglog queues show jobs 42"],
   })
-    .argument("<offset>", "the offset of the job in the log", parseOffset)
+    .argument("[offset]", "the offset of the job in the log (required)")
     .addOption(letterOption())
-    .action(async (log: string, offset: number, values, cmd) => {
+    .action(async (_log, _offset, values, cmd) => {
+      const selection = readSelection(cmd);
+      const [offset, ...others] = selection.offsets;
+      if (offset === undefined || others.length > 0) {
+        return cmd.error("specify the offset of one job");
+      }
       const options = readClientOptions(cmd);
       await withClient(options, async (client) => {
-        const info = await resolveQueue(client, log, values.queue);
+        const [info] = await resolveQueues(client, selection);
+        assert(info !== undefined, "a selection has a queue");
         const queueId = { log: info.log, queue: info.queue };
         const isLetter = values.letter;
         const job = await client.queues.job({ ...queueId, offset, isLetter });
@@ -202,24 +193,36 @@ interface Listing {
   readonly unwritten: QueueInfo["unwrittenLetters"];
 }
 
+/** The jobs that a command lists in each selected queue. */
+interface JobQuery {
+  /**
+   * The states to list. An undefined element selects all open jobs: those
+   * that are neither done nor dead.
+   */
+  readonly states: readonly (UnfinishedJobState | undefined)[];
+  readonly limit: number;
+  readonly emptyMessage: string;
+}
+
+/** Prints the jobs of a queue, with one listing for each partition. */
+async function showJobs(command: JobCommand, query: JobQuery): Promise<void> {
+  const selection = readSelection(command);
+  const options = readClientOptions(command);
+  await withClient(options, async (client) => {
+    for (const info of await resolveQueues(client, selection)) {
+      if (selection.kind === "topic" && !options.json) {
+        printEscaped(`log ${info.log}:`);
+      }
+      printJobs(await listJobs(client, info, query), { ...options, ...query });
+    }
+  });
+}
+
 async function listJobs(
   client: ProglogClient,
-  { states, limit, ...requested }: {
-    readonly log: string;
-    readonly queue: string | undefined;
-    /**
-     * The states to list. An undefined element selects all open jobs: those
-     * that are neither done nor dead.
-     */
-    readonly states: readonly (UnfinishedJobState | undefined)[];
-    readonly limit: number;
-  },
+  { log, queue, unwrittenLetters }: QueueInfo,
+  { states, limit }: JobQuery,
 ): Promise<Listing> {
-  const { log, queue, unwrittenLetters } = await resolveQueue(
-    client,
-    requested.log,
-    requested.queue,
-  );
   const jobs: JobInfo[] = [];
   let isTruncated = false;
   for (const state of states) {

@@ -21,6 +21,7 @@ import {
   addClientOptions,
   defineCommand,
   readClientOptions,
+  textOption,
   valueOption,
 } from "../../options/options.ts";
 import { printJson, printLine, printNotice } from "../../terminal/output.ts";
@@ -56,6 +57,7 @@ function declareWorkCommand() {
     ],
   }).argument("[log]", "log whose records are the jobs");
   return addClientOptions(command)
+    .addOption(textOption("--log <name>", "the log, in place of the argument"))
     .addOption(
       topicOption(
         "take the jobs of all partitions of this topic, in place of a log",
@@ -126,8 +128,14 @@ interface Source {
   readonly name: string;
 }
 
-function readSource(log: string | undefined, command: WorkCommand): Source {
-  const { topic } = command.opts();
+function readSource(
+  argument: string | undefined,
+  command: WorkCommand,
+): Source {
+  const { topic, log = argument } = command.opts();
+  if (log !== (argument ?? log)) {
+    command.error("specify either a log or --log <name>");
+  }
   if (topic === undefined && log !== undefined) {
     return { kind: "log", name: log };
   }

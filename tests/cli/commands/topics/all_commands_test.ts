@@ -39,6 +39,12 @@ const bench = (name: string, options: string): Row[] => [
 ];
 const jobs = (line: string, output: RegExp): Row[] => [
   partial(`queues ${line}`, output, "queues --topic $T"),
+  partial(
+    `queues ${line.replace("$T", "--log $T")}`,
+    output,
+    "queues --topic $T",
+  ),
+  whole(`queues ${line.replace("$T", "--topic $T --partition 0")}`, output),
 ];
 const COMPACT = { before: "topics set $T --compact" };
 const BACKUP = { before: "backup $D/$T.backup --log $T" };
@@ -74,6 +80,10 @@ const TABLE: Record<string, readonly Row[]> = {
   ],
   work: [
     {
+      ...partial("work --log $T --requeue", /1/, "work --topic $T"),
+      before: "queues discard $T 0",
+    },
+    {
       ...partial("work $T --requeue", /1/, "work --topic $T"),
       before: "queues discard $T 0",
     },
@@ -86,11 +96,25 @@ const TABLE: Record<string, readonly Row[]> = {
     partial("queues list --log $T", /\nq +t\d+ /, "queues --topic $T"),
     whole("queues list --topic $T", /(\nq .*){3}/),
   ],
-  "queues jobs": jobs("jobs $T", /v0/),
+  "queues jobs": [
+    ...jobs("jobs $T", /v0/),
+    whole("queues jobs --topic $T", /v0.*\/1:.*v1.*\/2:.*v2/s),
+    { ...whole("queues jobs $T --topic $T", /exactly one of/), code: 2 },
+    { ...whole("queues jobs --topic $T -p 3", /no partition 3/), code: 1 },
+  ],
   "queues failures": jobs("failures $T", /./),
   "queues show": jobs("show $T 0", /v0/),
-  "queues retry": jobs("retry $T --all dead --dry-run", /would retry 0/),
-  "queues discard": jobs("discard $T 0", /discarded job 0/),
+  "queues retry": [...jobs("retry $T --all dead --dry-run", /would retry 0/), {
+    ...whole(
+      "queues retry --topic $T --all dead",
+      /(retried job 0 of queue q in log .*){3}/s,
+    ),
+    before: "queues discard --topic $T --all ready",
+  }],
+  "queues discard": [...jobs("discard $T 0", /discarded job 0/), {
+    ...whole("queues discard --topic $T 0", /choose one with --partition/),
+    code: 1,
+  }],
   "topics describe": [whole("topics describe $T", /records +3,/)],
   "topics set": [
     whole("topics set $T --retention-age 1ms --dry-run", /delete 3 records/),

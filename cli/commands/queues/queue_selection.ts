@@ -1,0 +1,170 @@
+/** The arguments and options that select the queues of a `proglog queues` subcommand. */
+import { ProglogError } from "../../../core/errors.ts";
+import type { ProglogClient, QueueInfo } from "../../../net/client/mod.ts";
+import type { CommandWith, OptionsOf } from "../../options/commander.ts";
+import {
+  addClientOptions,
+  commandLineOnly,
+  defineCommand,
+  textOption,
+  valueOption,
+} from "../../options/options.ts";
+import { topicOption, withTopicWarning } from "../../options/topic_option.ts";
+import { parseWholeNumber } from "../../text/units.ts";
+import {
+  checkPartitionOption,
+  parsePartition,
+} from "../records/partition_option.ts";
+
+/** Declares a subcommand that works on one queue of a log or a topic. */
+export function defineJobCommand(
+  name: string,
+  help: Parameters<typeof defineCommand>[1],
+) {
+  const command = defineCommand(name, help).argument(
+    "[log]",
+    "the log of the queue; omit it with --log or --topic",
+  );
+  return addClientOptions(command)
+    .addOption(textOption("--log <name>", "the log of the queue"))
+    .addOption(topicOption("the topic of the queue: all partitions"))
+    .addOption(
+      commandLineOnly(
+        valueOption(
+          "-p, --partition <n>",
+          "with --topic: only this partition",
+          parsePartition,
+        ),
+      ),
+    )
+    .option("--queue <name>", "the queue (default: the log's only queue)");
+}
+
+/** A command that `defineJobCommand` has declared. */
+export type JobCommand = CommandWith<OptionsOf<typeof defineJobCommand>>;
+
+/** The queue and the jobs that a command line names. */
+export interface QueueSelection {
+  readonly kind: "log" | "topic";
+  readonly name: string;
+  readonly partition: number | undefined;
+  readonly queue: string | undefined;
+  readonly offsets: readonly number[];
+}
+
+/**
+ * Returns the selection of a parsed command, or exits with a usage error. The first
+ * argument is the log unless an option names it, and the others are offsets.
+ */
+export function readSelection(command: JobCommand): QueueSelection {
+  checkPartitionOption(command);
+  const { log, topic, partition, queue } = command.opts();
+  const words = [...command.args];
+  const name = topic ?? log ?? words.shift();
+  const takesOffsets = command.registeredArguments.length > 1;
+  if (name === undefined || (words.length > 0 && !takesOffsets)) {
+    return command.error("specify exactly one of a log, --log and --topic");
+  }
+  const offsets = words.map((word) => {
+    const range = { min: 0, max: Number.MAX_SAFE_INTEGER };
+    const parsed = parseWholeNumber(word.replace(/^#/, ""), range);
+    return parsed.ok
+      ? parsed.value
+      : command.error(`'${word}' is not a valid offset. ${parsed.message}`);
+  });
+  return {
+    kind: topic === undefined ? "log" : "topic",
+    name,
+    partition,
+    queue,
+    offsets,
+  };
+}
+
+/**
+ * Returns the selected queue of a log, or of each partition that has it. Without a
+ * name, it is the only queue. Throws if there is no such queue, or if the choice is
+ * ambiguous. Warns if a log is only a part of the topic with its name.
+ */
+export async function resolveQueues(
+  client: ProglogClient,
+  selection: QueueSelection,
+): Promise<QueueInfo[]> {
+  const { kind, name, queue } = selection;
+  const queues = kind === "topic"
+    ? await listTopicQueues(client, selection)
+    : await listLogQueues(client, name);
+  const names = [...new Set(queues.map((info) => info.queue))];
+  const subject = `${kind === "topic" ? "Topic" : "Log"} "${name}"`;
+  if (queue === undefined && names.length > 1) {
+    throw new ProglogError(
+      "invalid_argument",
+      `${subject} has several queues: choose one of ${
+        names.join(", ")
+      } with --queue`,
+    );
+  }
+  const chosen = queues.filter((info) => info.queue === (queue ?? names[0]));
+  if (chosen.length > 0) return chosen;
+  // This throws if the log does not exist.
+  await client.logs.describe(name);
+  throw new ProglogError(
+    "not_found",
+    queues.length > 0
+      ? `There is no queue "${queue}" on ${kind} "${name}": it has ${
+        names.join(", ")
+      }`
+      : `${subject} has no queue: \`proglog queues\` lists all queues`,
+  );
+}
+
+function listLogQueues(
+  client: ProglogClient,
+  log: string,
+): Promise<QueueInfo[]> {
+  const advice = {
+    log,
+    command: `proglog queues --topic ${log}`,
+    purpose: "each has its own queue and offsets; to list their logs",
+  };
+  return withTopicWarning(
+    client,
+    advice,
+    () => Array.fromAsync(client.queues.list({ log })),
+  );
+}
+
+/**
+ * Returns the queues of a topic or of one partition, ordered by partition. Throws if
+ * `offsets` could refer to more than one partition.
+ */
+export async function listTopicQueues(
+  { topics, queues }: ProglogClient,
+  { name, partition, offsets = [] }:
+    & Pick<QueueSelection, "name">
+    & Partial<QueueSelection>,
+): Promise<QueueInfo[]> {
+  const { partitions } = await topics.describe(name, { partitions: true });
+  const selected = partitions.filter((_, index) =>
+    index === (partition ?? index)
+  );
+  if (selected.length === 0) {
+    throw new ProglogError(
+      "not_found",
+      `Topic "${name}" has no partition ${partition}: the last is ${
+        partitions.length - 1
+      }`,
+    );
+  }
+  if (offsets.length > 0 && selected.length > 1) {
+    throw new ProglogError(
+      "invalid_argument",
+      `Each partition of topic "${name}" has its own offsets: choose one with --partition`,
+    );
+  }
+  const byLog = Map.groupBy(
+    await Array.fromAsync(queues.list()),
+    ({ log }) => log,
+  );
+  return selected.flatMap(({ log }) => byLog.get(log) ?? []);
+}

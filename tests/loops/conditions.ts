@@ -59,6 +59,12 @@ export const CONDITIONS: readonly Condition[] = [
   // A loop without a lease loses only its connections.
   { name: "lost lease", run: (cell) => testOutage(cell, isolateLoop) },
   { name: "large backlog", run: testBacklog },
+  {
+    name: "small request limit",
+    agentOptions: { messageBytesMax: 16_384, recordBytesMax: 8_192 },
+    findExemption: needsTarget,
+    run: testRequestLimit,
+  },
   { name: "idle log", run: testIdleLog },
   {
     name: "open tail in source",
@@ -127,6 +133,16 @@ async function testBacklog(cell: Cell): Promise<void> {
   await cell.feed(60);
   for (const size of [{ headerBytes: 200_000 }, { valueBytes: 200_000 }]) {
     for (let round = 0; round < 2; round++) await cell.feed(4, size);
+  }
+  await cell.start();
+  await finish(cell);
+  cell.assertAttempts(1);
+}
+
+/** Tests that a loop shrinks its batches until the agent accepts them. */
+async function testRequestLimit(cell: Cell): Promise<void> {
+  for (let round = 0; round < 10; round++) {
+    await cell.feed(4, { valueBytes: 3_000 });
   }
   await cell.start();
   await finish(cell);

@@ -6,12 +6,12 @@ import { FORMS } from "./support/types.ts";
 
 for (const loop of await loadLoops()) {
   for (const form of FORMS) {
-    for (const { name, nodeCount, findExemption, run } of CONDITIONS) {
+    for (const { name, findExemption, run, ...cluster } of CONDITIONS) {
       const title = `${loop.name}, ${form}, ${name}`;
       const exemption = loop.exemptions?.[form] ?? loop.exemptions?.[name] ??
         findExemption?.(loop);
       if (exemption) console.log(`${title} does not apply: ${exemption}`);
-      else Deno.test(title, () => Cell.use({ loop, form, nodeCount }, run));
+      else Deno.test(title, () => Cell.use({ loop, form, ...cluster }, run));
     }
   }
 }

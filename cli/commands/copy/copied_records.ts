@@ -98,8 +98,8 @@ function translateHeaders(
 
 /**
  * Concatenates batches without adding timestamps or a checkpoint. This is the
- * fallback for records that would otherwise exceed the size limit. If the copy
- * is killed before it saves its position, these records are appended twice.
+ * fallback for a record that would otherwise exceed the size limit. If the copy
+ * is killed before it saves its position, that record is appended twice.
  */
 export function concatUnchanged(
   batches: readonly ConsumeBatch[],

@@ -16,6 +16,7 @@ import type {
   CursorPosition,
   LogInfo,
 } from "../../../net/client/mod.ts";
+import { splitBatch } from "../records/split_batch.ts";
 import { type CopySide, describeSameLog } from "./copy_side.ts";
 import { type CopyTarget, isWithheldError } from "./copy_target.ts";
 import { openTarget, type TargetOrigin } from "./open_target.ts";
@@ -277,7 +278,6 @@ export class LogCopy {
         if (group.length > 0) {
           const result = await this.#append(target, group);
           if (result !== "appended") return result;
-          options.onCopied(countRecords(group), countBytes(group));
           if (clock.monotonicMs() >= untilMs) return "paused";
           if (clock.monotonicMs() - lastSavedMs < SAVE_INTERVAL_MS) continue;
         }
@@ -290,14 +290,32 @@ export class LogCopy {
     }
   }
 
-  /**
-   * Appends batches, and retries while a transaction is open in the target. Returns
-   * "end" if the copy is stopped first.
-   */
+  /** Appends batches, in halves if they exceed a limit of the target. */
   async #append(
     target: CopyTarget,
     batches: readonly ConsumeBatch[],
   ): Promise<"appended" | TransferEnd> {
+    const { onCopied, signal } = this.#options;
+    const result = await this.#appendWhenStable(target, batches);
+    if (result === "appended") {
+      onCopied(countRecords(batches), countBytes(batches));
+    }
+    if (result !== "too_large") return result;
+    for (const half of halve(batches)) {
+      const result = signal.aborted ? "end" : await this.#append(target, half);
+      if (result !== "appended") return result;
+    }
+    return "appended";
+  }
+
+  /**
+   * Appends batches, and retries while a transaction is open in the target. Returns
+   * "end" if the copy is stopped first.
+   */
+  async #appendWhenStable(
+    target: CopyTarget,
+    batches: readonly ConsumeBatch[],
+  ): Promise<"appended" | "too_large" | TransferEnd> {
     const options = this.#options;
     const { clock, scheduler, signal, targetWaitMaxMs = Infinity } = options;
     const deadlineMs = clock.monotonicMs() + targetWaitMaxMs;
@@ -377,6 +395,17 @@ async function* groupBatches(
     }
     yield group;
   }
+}
+
+/** Splits a group of at least two records into two groups. */
+function halve(group: readonly ConsumeBatch[]): ConsumeBatch[][] {
+  const first = group[0]!;
+  const batches = group.length > 1 ? group : Array.from(
+    splitBatch(first, Math.ceil(first.count / 2)),
+    (batch) => ({ ...batch, nextOffset: first.nextOffset }),
+  );
+  const middle = Math.ceil(batches.length / 2);
+  return [batches.slice(0, middle), batches.slice(middle)];
 }
 
 function countRecords(group: readonly ConsumeBatch[]): number {

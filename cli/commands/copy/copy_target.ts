@@ -102,6 +102,12 @@ export function readPositions({ labels }: LogInfo): CopyPosition[] {
     });
 }
 
+/**
+ * The result of an append. After "too_large", the caller must append the records in
+ * smaller batches.
+ */
+type AppendResult = "appended" | "position_changed" | "too_large";
+
 /** Appends the records of one source to a log, each exactly once. */
 export class CopyTarget {
   /** Whether the records have the same offsets in both logs. */
@@ -204,7 +210,7 @@ export class CopyTarget {
   async append(
     batches: readonly ConsumeBatch[],
     signal?: AbortSignal,
-  ): Promise<"appended" | "position_changed"> {
+  ): Promise<AppendResult> {
     if (this.keepsOffsets) return await this.#appendAtSameOffsets(batches);
     const { client, log } = this.#target;
     const previousNext = this.#nextSourceOffset;
@@ -229,6 +235,7 @@ export class CopyTarget {
       } catch (error) {
         if (!isProglogError(error)) throw error;
         if (hasCheckpoint && error.code === "too_large") {
+          if (copied.count > 1) return "too_large";
           hasCheckpoint = false;
           continue;
         }
@@ -268,7 +275,7 @@ export class CopyTarget {
    */
   async #appendAtSameOffsets(
     batches: readonly ConsumeBatch[],
-  ): Promise<"appended" | "position_changed"> {
+  ): Promise<AppendResult> {
     const { client, log } = this.#target;
     const offsets = listOffsets(batches);
     const stamped = encodeCopiedRecords(batches, undefined, 0);
@@ -285,6 +292,7 @@ export class CopyTarget {
       } catch (error) {
         if (!isProglogError(error)) throw error;
         if (hasTimestamps && error.code === "too_large") {
+          if (stamped.count > 1) return "too_large";
           hasTimestamps = false;
           continue;
         }

@@ -3,7 +3,7 @@
  * with the records on stdin. Exit code 0 marks them as processed.
  */
 import { ProglogError } from "../../../core/errors.ts";
-import { offsetAfter, sliceOffsets } from "../../../core/log/batch_offsets.ts";
+import { offsetAfter } from "../../../core/log/batch_offsets.ts";
 import { RecordCursor } from "../../../core/log/record_walk.ts";
 import {
   describeExit,
@@ -13,6 +13,7 @@ import {
 } from "../../../net/os/shell.ts";
 import type { PrintableBatch, Printer } from "./record_printer.ts";
 import { recordVariables } from "./record_variables.ts";
+import { splitBatch } from "./split_batch.ts";
 import type { Shutdown } from "../../shared/shutdown.ts";
 
 /** Describes how to run the --exec command. */
@@ -75,27 +76,6 @@ export async function* execForBatch(
       : commandFailedError(result, { ...subBatch, lastOffset: nextOffset - 1 });
     yield { nextOffset, count, failure };
     if (failure !== undefined) return;
-  }
-}
-
-/**
- * Splits the first `batch.count` records into batches of at most `countMax`
- * records. Each starts at the offset of its first record.
- */
-function* splitBatch(
-  batch: PrintableBatch,
-  countMax: number,
-): Generator<PrintableBatch, void, undefined> {
-  const { partition, appendTimeMs } = batch;
-  const cursor = new RecordCursor(batch.records);
-  for (let index = 0; index < batch.count;) {
-    const count = Math.min(countMax, batch.count - index);
-    const start = cursor.end;
-    for (let n = 0; n < count; n++) cursor.next();
-    const records = batch.records.subarray(start, cursor.end);
-    const offsets = sliceOffsets(batch, { start: index, end: index + count });
-    yield { ...offsets, partition, appendTimeMs, records };
-    index += count;
   }
 }
 

@@ -11,7 +11,7 @@ import { RPC_PORT } from "../../sim/node/sim_sockets.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { Trace } from "../../sim/world/trace.ts";
 import { DirectProducer } from "../../support/transaction_commands.ts";
-import type { Form, Loop } from "./types.ts";
+import type { Condition, Form, Loop } from "./types.ts";
 import { VirtualProcess } from "./virtual_process.ts";
 
 const MIB = 1024 * 1024;
@@ -76,17 +76,15 @@ export class Cell {
 
   /** Runs a test on a new cluster that has the empty logs or topics "in" and "out". */
   static async use(
-    { loop, form, nodeCount = 1 }: {
-      loop: Loop;
-      form: Form;
-      nodeCount?: number;
-    },
+    { loop, form, nodeCount = 1, agentOptions }:
+      & { loop: Loop; form: Form }
+      & Pick<Condition, "nodeCount" | "agentOptions">,
     test: (cell: Cell) => Promise<void>,
   ): Promise<void> {
     const cell = new Cell(loop, form, nodeCount);
     using _process = cell.process;
     try {
-      await cell.#startCluster();
+      await cell.#startCluster(agentOptions);
       await test(cell);
     } finally {
       // A command restores the standard streams when it ends.
@@ -312,13 +310,14 @@ export class Cell {
     return this.nodes.map(({ address }) => `${address}:${RPC_PORT}`);
   }
 
-  async #startCluster(): Promise<void> {
+  async #startCluster(agentOptions: Condition["agentOptions"]): Promise<void> {
     const { world, nodes, admin } = this;
     for (const [name, host] of world.hosts) {
       world.startOverrides.set(name, {
         segmentBytesMax: 64 * MIB,
         localBytes: 1024 * MIB,
         kafkaAddress: undefined,
+        ...agentOptions,
       });
       // --insecure accepts only loopback addresses.
       const node = world.nodes.get(name)!;

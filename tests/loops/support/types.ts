@@ -1,4 +1,5 @@
 /** The rows and columns of the table of loops. */
+import type { AgentOptions } from "../../../net/agent/agent_config.ts";
 import type { Cell } from "./cell.ts";
 
 /** The forms of a loop. */
@@ -36,6 +37,8 @@ export interface Condition {
   readonly name: string;
   /** The size of the cluster. The default is 1. */
   readonly nodeCount?: number;
+  /** The options of the agents that differ from the defaults. */
+  readonly agentOptions?: Partial<AgentOptions>;
   /** Returns the reason why the condition does not apply to a loop, if there is one. */
   findExemption?(loop: Loop): string | undefined;
   /** Starts the loop, applies the condition and checks the outcome. */

@@ -155,7 +155,7 @@ async function work(source: Source, command: WorkCommand): Promise<void> {
   const target = to === undefined
     ? undefined
     : await withClient(readClientOptions(command), (client) =>
-      findOutputTarget(client, to));
+      findOutputTarget(client, to, { [source.kind]: source.name }));
   using shutdown = listenForShutdown({
     signals: ["SIGHUP", "SIGINT", "SIGTERM"],
     runsCommands: true,

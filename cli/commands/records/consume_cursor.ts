@@ -11,6 +11,7 @@ import type {
   SubscribeOptions,
   TopicSubscribeOptions,
 } from "../../../net/client/mod.ts";
+import { createScheduler } from "../../../net/os/clock.ts";
 import { getHostName } from "../../../net/os/process.ts";
 import { withClient } from "../../shared/connection.ts";
 import { execForBatch, type ExecOptions } from "./consume_exec.ts";
@@ -141,7 +142,11 @@ async function runTask(
   if (to === undefined || execution === undefined) {
     return await consumeUntilStopped(source.subscribe(options), task);
   }
-  const target = await findOutputTarget(client, to);
+  const target = await findOutputTarget(
+    client,
+    to,
+    topic === undefined ? { log } : { topic },
+  );
   try {
     await transformUntilStopped(
       (limits, handler) => source.transform({ ...options, ...limits }, handler),
@@ -193,13 +198,14 @@ async function consumeUntilStopped(
   first: Source,
   task: ConsumeTask,
 ): Promise<void> {
+  const progress = { remaining: task.countMax };
   for (
     let nextSubscription = first;;
     nextSubscription = nextSubscription.createSuccessor()
   ) {
     await using subscription = nextSubscription;
     try {
-      return await processRecords(subscription, task);
+      return await processRecords(subscription, task, progress);
     } catch (error) {
       if (task.stop.aborted) return;
       const isNotFoundWithoutReason = isProglogError(error, "not_found") &&
@@ -228,11 +234,11 @@ function cursorDeletedError(
 async function processRecords(
   subscription: Source,
   task: ConsumeTask,
+  progress: { remaining: number },
 ): Promise<void> {
-  const acks = new AckBatcher(subscription, task.ackEvery);
-  let remaining = task.countMax;
+  using acks = new AckBatcher(subscription, task.ackEvery);
   for await (const batch of untilAborted(subscription.batches(), task.stop)) {
-    const count = Math.min(remaining, batch.count);
+    const count = Math.min(progress.remaining, batch.count);
     const { partition = 0 } = batch;
     if (task.execution === undefined) {
       task.printer.print(batch);
@@ -250,8 +256,8 @@ async function processRecords(
         if (task.stop.aborted) break;
       }
     }
-    remaining -= count;
-    if (remaining === 0 || task.stop.aborted) break;
+    progress.remaining -= count;
+    if (progress.remaining === 0 || task.stop.aborted) break;
   }
   acks.flush();
 }
@@ -278,13 +284,14 @@ async function* untilAborted<T>(
 }
 
 /** Batches acknowledgements according to --ack-every. */
-class AckBatcher {
+class AckBatcher implements Disposable {
   readonly #subscription: Source;
   readonly #every: AckEvery;
   /** The offset after the last processed record, by partition, until it is acknowledged. */
   readonly #nextOffsets = new Map<number, number>();
   #unackedCount = 0;
   #lastAckMs = performance.now();
+  #cancelTimer: (() => void) | undefined;
 
   constructor(subscription: Source, every: AckEvery) {
     this.#subscription = subscription;
@@ -304,13 +311,24 @@ class AckBatcher {
   ): void {
     this.#nextOffsets.set(partition, nextOffset);
     this.#unackedCount += count;
-    const isDue = "records" in this.#every
-      ? this.#unackedCount >= this.#every.records
-      : performance.now() - this.#lastAckMs >= this.#every.ms;
-    if (isDue) this.flush();
+    if ("records" in this.#every) {
+      if (this.#unackedCount >= this.#every.records) this.flush();
+      return;
+    }
+    // A backlog can delay the timer, so check the clock as well.
+    const delayMs = this.#lastAckMs + this.#every.ms - performance.now();
+    if (delayMs <= 0) return this.flush();
+    this.#cancelTimer ??= createScheduler().after(delayMs, () => this.flush());
+  }
+
+  /** Cancels the next acknowledgement. */
+  [Symbol.dispose](): void {
+    this.#cancelTimer?.();
   }
 
   flush(): void {
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
     for (const [partition, nextOffset] of this.#nextOffsets) {
       this.#subscription.ack(nextOffset, partition);
     }

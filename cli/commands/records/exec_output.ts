@@ -14,6 +14,7 @@ import type {
 import type { ShellResult } from "../../../net/os/shell.ts";
 import { REQUEST_RECORDS_MAX } from "../../../net/rpc/log_messages.ts";
 import { commandLineOnly, valueOption } from "../../options/options.ts";
+import { printNotice } from "../../terminal/output.ts";
 import { parseText } from "../../text/units.ts";
 import type { Line } from "./line_splitter.ts";
 import { detectLayout } from "./text_input.ts";
@@ -35,13 +36,25 @@ export function outputOption() {
 
 /**
  * Returns the target with this name. Throws `not_found`, so that no command runs
- * whose output has no destination.
+ * whose output has no destination. Warns if the target overlaps `source`.
  */
 export async function findOutputTarget(
   client: ProglogClient,
   name: string,
+  source: OutputTarget,
 ): Promise<OutputTarget> {
-  await client.logs.describe(name);
+  const { topic = name } = await client.logs.describe(name);
+  // A log can be a partition of the topic on the other side.
+  const feedsItself = source.log === undefined
+    ? source.topic === topic
+    : source.log === name ||
+      (source.log.startsWith(`${name}/`) &&
+        (await client.logs.describe(source.log)).topic === name);
+  if (feedsItself) {
+    printNotice(
+      `--to ${name} appends to the input of this command, so its output is processed again, possibly without end`,
+    );
+  }
   try {
     await client.topics.describe(name);
     return { topic: name };

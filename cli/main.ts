@@ -47,7 +47,10 @@ import {
   type StartupWarnings,
 } from "./options/environment.ts";
 import { InputCheck } from "./options/input_check.ts";
-import { explainUnknownSubcommand } from "./options/subcommands.ts";
+import {
+  explainMisplacedName,
+  explainUnknownSubcommand,
+} from "./options/subcommands.ts";
 import type { CommandTrace } from "./shared/command_trace.ts";
 import { isCommandName, loadCommands } from "./commands.ts";
 
@@ -239,7 +242,7 @@ function formatUsageError(failed: AnyCommand, text: string): string {
       "$1 is not a valid $2",
     );
   const { command, message } = explainUnknownSubcommand(failed, original) ??
-    { command: failed, message: original };
+    { command: failed, message: explainMisplacedName(failed, original) };
   const punctuation = message.endsWith("?") ? "" : ".";
   return `proglog: ${message}${punctuation} See \`${
     fullName(command)

@@ -194,9 +194,13 @@ function readTexts(
 function findOverriddenOptions(occurrences: readonly Occurrence[]): string[] {
   const format = ({ option, text }: Occurrence): string =>
     `--${option.name()}${text === undefined ? "" : ` "${text}"`}`;
+  const isKeyed = ({ flags }: Option): boolean => /<(key|log)=/.test(flags);
   const groups = Map.groupBy(
-    occurrences.filter(({ option }) => !isRepeatable(option)),
-    ({ option }) => option.attributeName(),
+    occurrences.filter(({ option }) =>
+      !isRepeatable(option) || isKeyed(option)
+    ),
+    ({ option, text }) =>
+      `${option.attributeName()} ${isKeyed(option) ? text?.split("=")[0] : ""}`,
   );
   return [...groups.values()].flatMap((group) => {
     const [last, ...ignored] = new Set(group.map(format).reverse());

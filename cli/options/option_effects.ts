@@ -132,6 +132,20 @@ export const INEFFECTIVE_RULES: readonly IneffectiveRule[] = [
     when: "with",
     others: ["data-dir"],
   },
+  // These conflict as flags, but `others` may come from the environment or a file.
+  { command: "consume", options: ["raw"], when: "with", others: ["json"] },
+  {
+    command: "consume",
+    options: ["since", "partition"],
+    when: "with",
+    others: ["cursor"],
+  },
+  {
+    command: "work",
+    options: ["exec", "to"],
+    when: "with",
+    others: ["requeue"],
+  },
 ];
 
 /**

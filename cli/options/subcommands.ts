@@ -1,10 +1,11 @@
 /**
- * Explains a word that was probably meant as a subcommand. Commander passes an unknown
- * word to the default subcommand, so `topics ls` means `topics list ls`.
+ * Explains a word that was probably meant as a subcommand, or as the name of a log.
+ * Commander passes an unknown word to the default subcommand, so `topics ls` means
+ * `topics list ls`.
  */
 import { findClosestMatch } from "../../core/text/closest_match.ts";
 import type { AnyCommand } from "./commander.ts";
-import { commandPath } from "./options.ts";
+import { commandPath, findOption } from "./options.ts";
 
 /** Groups of verbs that command-line tools use for the same operation. */
 const SYNONYMS: readonly (readonly string[])[] = [
@@ -55,6 +56,27 @@ export function explainUnknownSubcommand(
     command: parent,
     message: `${problem} command '${word}'. ${formatAdvice(parent, word)}`,
   };
+}
+
+/**
+ * Adds advice to a usage error if the name of a log or a topic is an argument where the
+ * command expects an option, or the reverse.
+ */
+export function explainMisplacedName(
+  command: AnyCommand,
+  message: string,
+): string {
+  const argument = command.registeredArguments[0]?.name();
+  const flag = /^unknown option '--(log|topic|group|cursor)['=]/.exec(message)
+    ?.[1];
+  if (flag !== undefined && (argument === flag || argument === "name")) {
+    return `unknown option '--${flag}'. Pass the name as an argument`;
+  }
+  const forms = ["log", "topic"].filter((name) => findOption(command, name))
+    .map((name) => `--${name} ${command.args[0]}`);
+  const isName = message.startsWith("too many arguments") &&
+    command.args.length === 1 && forms.length > 0;
+  return isName ? `${message}. Did you mean ${forms.join(" or ")}?` : message;
 }
 
 /** Returns the parent of a command that runs as its default, without being named. */

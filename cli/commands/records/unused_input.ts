@@ -13,13 +13,19 @@ import { printNotice } from "../../terminal/output.ts";
 /** The options that apply only to lines, by attribute name. */
 const LINE_OPTIONS = ["keySeparator", "delimiter"];
 
-/** Warns about stdin and the options for lines, if the records come from elsewhere. */
+/** Warns about headers, options for lines and stdin that the records do not use. */
 export function warnOfUnusedInput(
   command: AnyCommand,
   values: readonly string[],
 ): void {
   const isFlag = (key: string): boolean =>
     command.getOptionValueSource(key) === "cli";
+  const isJson = ["jsonInput", "jsonBase64"].some((key) =>
+    command.getOptionValue(key)
+  );
+  if (isJson && isFlag("header")) {
+    printNotice("--header replaces all headers of the JSON records");
+  }
   const source = ["follow", "tombstone", "file"].find((key) =>
     command.getOptionValue(key) !== undefined
   );

@@ -331,15 +331,18 @@ testEach(
       const [other] = others.map((name) => toWords(findOption(command, name)));
       for (const name of options) {
         const alone = toWords(findOption(command, name));
-        const [ineffective, effective] = when === "with"
-          ? [[...alone, ...other], alone]
-          : [alone, [...alone, ...other]];
-        yield [
-          toLine(command, ineffective),
-          ["warned"],
-          `--${name} has no effect ${when}`,
-        ];
-        yield [toLine(command, effective), ["used"], ""];
+        const isConflict = findOption(command, name).conflictsWith.includes(
+          others[0],
+        );
+        const env = isConflict ? { [toVariableName(others[0])]: "1" } : {};
+        const combined = toLine(
+          command,
+          isConflict ? alone : [...alone, ...other],
+        );
+        const warned = [["warned"], `--${name} has no effect ${when}`];
+        const used = [["used"], ""];
+        yield [combined, ...when === "with" ? warned : used, env];
+        yield [toLine(command, alone), ...when === "with" ? used : warned];
       }
     }
   },

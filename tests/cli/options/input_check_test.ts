@@ -1,0 +1,114 @@
+/** Tests the effect of misread input on a cluster, and the text of the warnings. */
+import assert from "node:assert/strict";
+import { TestCluster } from "../support/cluster.ts";
+import { proglog } from "../support/proglog.ts";
+
+type Row = [line: string, message: RegExp, env?: Record<string, string>];
+
+const toArgs = (line: string): string[] =>
+  line.split(" ").map((word) => word === "''" ? "" : word);
+
+Deno.test("InputCheck refuses to delete from a log or a cluster that was not named", async () => {
+  await using cluster = await TestCluster.start();
+  await cluster.client.produce(["keep"]);
+  Deno.writeTextFileSync(
+    `${cluster.directory}/config.yaml`,
+    JSON.stringify({
+      addr: cluster.address,
+      contexts: {
+        here: { addr: cluster.address },
+        other: { addr: "127.0.0.1:1" },
+      },
+    }),
+  );
+  const rows: Row[] = [
+    ["trim --before 1 --log ''", /--log is empty/],
+    ["trim --before 1 --log a --log=", /--log is empty/],
+    ["trim --before 1 --cluster-id ''", /--cluster-id is empty/],
+    ["trim --before 1 --as --log=a", /--as takes the flag --log=a/],
+    ["trim --before 1 --as --dry-run", /--as takes the flag --dry-run/],
+    ["trim --before 1 --context other", /PROGLOG_ADDR overrides/],
+    ["trim --before 1", /PROGLOG_LOG is empty/, { PROGLOG_LOG: "" }],
+    ["trim --before 1", /PROGLOG_ADDR is empty/, { PROGLOG_ADDR: "" }],
+    ["trim --before 1", /pass --topic/, { PROGLOG_TOPIC: "a" }],
+    ["trim --before 1", /did you mean PROGLOG_LOG\?/, { PROGLOG_LOGG: "a" }],
+    ["logs set '' --retention-age 1ms", /<log> is empty/],
+    ["produce --log '' --key k --tombstone", /--log is empty/],
+  ];
+  for (const [line, message, env] of rows) {
+    const { code, err } = await cluster.run(toArgs(line), env);
+    assert.equal(code, 2, line);
+    assert.match(err, message);
+  }
+  assert.deepEqual(await cluster.values("default"), ["keep"]);
+  const named = toArgs("trim --before 1 --log default --context here");
+  assert.partialDeepStrictEqual(await cluster.run(named, { PROGLOG_LOG: "" }), {
+    code: 0,
+    err: "",
+  });
+  assert.deepEqual(await cluster.values("default"), []);
+});
+
+Deno.test("InputCheck warns about other misread input, which keeps its meaning", async () => {
+  await using cluster = await TestCluster.start();
+  const rows: Row[] = [
+    ["produce a --log ''", /--log is empty/],
+    ["produce b --key --json", /--key takes the flag --json/],
+    ["produce c --key=--json", /^$/],
+    ["produce d --log other --log default", /--log "other" is ignored/],
+    ["produce e:1 --key-separator :", /--key-separator has no effect/],
+    ["produce ''", /^$/],
+    ["produce -- --log", /^$/],
+    ['produce {"value":"f"} --json-input --header a=1', /--header replaces/],
+    ["produce x -v", /produce did not run/],
+    ["trim --before 1 --log '' --dry-run", /--log is empty/],
+    ["logs create a --compact --no-compact", /--compact is ignored/],
+    [
+      "logs set a --label k=1 --label j=1 --label k=2",
+      /^[^\n]*"k=1" is ignored.*\n$/,
+    ],
+    ["topics ls", /"ls" is read as the prefix .* `proglog topics list`\?/],
+    ["topics --json list", /Put the command before the options/],
+    ["topics list ls", /^$/],
+    ["topics orders", /^$/],
+    ["storage set --archive-keep 0 --yes", /^$/],
+  ];
+  for (const [line, message] of rows) {
+    const { code, err } = await cluster.run(toArgs(line));
+    assert.equal(code, 0, `${line}: ${err}`);
+    assert.match(err, message, line);
+  }
+  assert.deepEqual(await cluster.values("default"), [
+    "a",
+    "b",
+    "c",
+    "d",
+    "e:1",
+    "",
+    "--log",
+    "f",
+  ]);
+  const { err } = await proglog(
+    toArgs(`produce --key-separator : --insecure --addr ${cluster.address}`),
+    { input: "k:1\n\nno key\n" },
+  );
+  assert.match(err, /^proglog: line 2 lacks the key separator ":".*\n$/);
+});
+
+Deno.test("a usage error says what was probably meant", async () => {
+  const rows: Row[] = [
+    ["topics rm a", /unknown command 'rm'.* `proglog topics delete`\?/],
+    ["topics add a --partitions 3", /`proglog topics create`\?/],
+    ["groups lsit", /`proglog groups list`\?/],
+    ["topics --json delete a", /misplaced command 'delete'/],
+    ["consume --log --topic a", /--log takes the flag --topic/],
+    ["consume a", /Did you mean --log a or --topic a\?/],
+    ["topics describe --topic a", /Pass the name as an argument/],
+    ["logs describe --log=a", /Pass the name as an argument/],
+  ];
+  for (const [line, message] of rows) {
+    const { code, err } = await proglog(toArgs(line));
+    assert.equal(code, 2, line);
+    assert.match(err, message);
+  }
+});

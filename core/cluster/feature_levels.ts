@@ -97,6 +97,7 @@ export const FEATURES = {
     version: "0.7.0",
     name: "the fences of evicted producers",
   },
+  relativeResets: { level: 11, version: "0.7.0", name: "relative resets" },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 /** The highest level that this version supports. */

@@ -4,6 +4,8 @@
  */
 import {
   type Checks,
+  describeType,
+  invalidArgumentError,
   oneOf,
   optional,
   text,
@@ -94,6 +96,9 @@ export interface CursorPosition {
   readonly offset?: WholeNumber;
 }
 
+/** The largest distance of a shift, in either direction. */
+export const SHIFT_MAX = 2 ** 31 - 1;
+
 const NAME_CHECKS = {
   log: optional(text),
   cursor: text,
@@ -141,13 +146,15 @@ export const CURSOR_INFO_FIELDS:
 /** Manages the cursors of a cluster. Available as `ProglogClient.cursors`. */
 export class Cursors {
   readonly #callLeader: LeaderCall;
+  readonly #callLeaderOnce: LeaderCall;
 
   /**
    * Use `ProglogClient.cursors` instead.
    * @internal
    */
-  constructor(callLeader: LeaderCall) {
+  constructor(callLeader: LeaderCall, callLeaderOnce: LeaderCall) {
     this.#callLeader = callLeader;
+    this.#callLeaderOnce = callLeaderOnce;
   }
 
   /**
@@ -280,6 +287,34 @@ export class Cursors {
   }
 
   /**
+   * Adds `by`, which may be negative, to the committed offset of a cursor, and fences
+   * its current subscriber. An offset outside the log is clamped, with a remark in the
+   * plan. A request whose outcome is unknown is not retried.
+   *
+   * @param mode Pass "dry_run" to preview the change without applying it.
+   * @throws {ProglogError} `conflict` if a concurrent request moves the cursor, or if
+   *   it is a work queue.
+   */
+  async shift(
+    options: CursorName & { readonly by: number },
+    mode: Mode = "do",
+  ): Promise<Plan> {
+    const dryRun = isDryRun(mode);
+    const { log = "", cursor, by } = readOptions(options, {
+      ...NAME_CHECKS,
+      by: checkShift,
+    }, {
+      call: "cursors.shift()",
+      extras: CURSOR_INFO_FIELDS,
+      critical: ["log"],
+      isDestructive: !dryRun,
+    });
+    const call = dryRun ? this.#callLeader : this.#callLeaderOnce;
+    const request = { log, name: cursor, by, dryRun };
+    return fromWirePlan((await call(Consumers.method.shift, request)).plan);
+  }
+
+  /**
    * Deletes a cursor and its committed offset.
    *
    * @param mode Pass "dry_run" to preview the change without applying it.
@@ -299,6 +334,18 @@ export class Cursors {
       (await this.#callLeader(method.deleteCursor, request)).plan,
     );
   }
+}
+
+/** Validates the signed distance of a shift. */
+export function checkShift(value: unknown, name: string): number {
+  const isNumber = typeof value === "number";
+  if (isNumber && Number.isInteger(value) && Math.abs(value) <= SHIFT_MAX) {
+    return value;
+  }
+  throw invalidArgumentError(name, {
+    actual: isNumber ? `${value}` : describeType(value),
+    expected: `an integer from -${SHIFT_MAX} to ${SHIFT_MAX}`,
+  });
 }
 
 function toWirePosition(

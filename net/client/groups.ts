@@ -18,9 +18,10 @@ import {
   type GroupPartition as WirePartition,
   Groups as Service,
   type Lag as WireLag,
+  type ResetGroupResponse,
 } from "../rpc/gen/proglog/v1/groups_pb.ts";
 import { STARTS } from "../rpc/log_messages.ts";
-import type { CursorPosition } from "./cursors.ts";
+import { checkShift, type CursorPosition } from "./cursors.ts";
 import { fromWirePlan, isDryRun, type Mode, type Plan } from "./plan.ts";
 import type { LeaderCall } from "./unary.ts";
 
@@ -133,7 +134,13 @@ export interface GroupReset extends CursorPosition {
   readonly partitions?: readonly WholeNumber[];
 }
 
-/** The result of {@link Groups.reset}. */
+/** The partitions that a shift moves, and its distance. */
+export interface GroupShift extends Pick<GroupReset, "topics" | "partitions"> {
+  /** The number to add to each committed offset. A negative number moves it back. */
+  readonly by: number;
+}
+
+/** The result of {@link Groups.reset} and {@link Groups.shift}. */
 export interface GroupResetResult {
   /** The effect of the reset. It lists the cursors of at most 100 partitions. */
   readonly plan: Plan;
@@ -183,6 +190,12 @@ const RESET_CHECKS = {
   start: optional(oneOf(STARTS)),
   offset: optional(wholeNumber),
 } satisfies Checks<GroupReset>;
+
+const SHIFT_CHECKS = {
+  topics: RESET_CHECKS.topics,
+  partitions: RESET_CHECKS.partitions,
+  by: checkShift,
+} satisfies Checks<GroupShift>;
 
 /**
  * Manages the consumer groups of Kafka clients. Available as `ProglogClient.groups`.
@@ -265,17 +278,40 @@ export class Groups {
       offset: BigInt(offset ?? 0),
       dryRun,
     });
-    return {
-      plan: fromWirePlan(response.plan),
-      skippedRecords: Number(response.skippedRecords),
-      repeatedRecords: Number(response.repeatedRecords),
-      moves: response.moves.map((move) => ({
-        topic: move.topic,
-        partition: move.partition,
-        fromOffset: toOptionalNumber(move.fromOffset),
-        toOffset: Number(move.toOffset),
-      })),
-    };
+    return toResetResult(response);
+  }
+
+  /**
+   * Moves the offsets of a group that has no members, relative to their committed
+   * values. The plan has remarks about clamped offsets, and about partitions that have
+   * none and do not move. A request whose outcome is unknown is not retried.
+   *
+   * @param mode Pass "dry_run" to preview the change without applying it.
+   * @throws {ProglogError} `conflict` if the group has members or a concurrent request
+   *   moves an offset, or `not_found` if it has no offset in the selected partitions.
+   */
+  async shift(
+    name: string,
+    shift: GroupShift,
+    mode: Mode = "do",
+  ): Promise<GroupResetResult> {
+    const dryRun = isDryRun(mode);
+    const { topics, partitions, by } = readOptions(shift, SHIFT_CHECKS, {
+      call: "groups.shift()",
+      name: "shift",
+      isDestructive: !dryRun,
+    });
+    if (topics?.length === 0) throw emptyListError("topics");
+    if (partitions?.length === 0) throw emptyListError("partitions");
+    const call = dryRun ? this.#callLeader : this.#callLeaderOnce;
+    const response = await call(Service.method.shift, {
+      name: text(name, "name"),
+      topics: topics ?? [],
+      partitions: partitions ?? [],
+      by,
+      dryRun,
+    });
+    return toResetResult(response);
   }
 
   /**
@@ -333,6 +369,20 @@ function withDefaults(
   },
 ): { names: string[]; prefix: string; owner: string; topic: string } {
   return { names, prefix, owner, topic };
+}
+
+function toResetResult(response: ResetGroupResponse): GroupResetResult {
+  return {
+    plan: fromWirePlan(response.plan),
+    skippedRecords: Number(response.skippedRecords),
+    repeatedRecords: Number(response.repeatedRecords),
+    moves: response.moves.map((move) => ({
+      topic: move.topic,
+      partition: move.partition,
+      fromOffset: toOptionalNumber(move.fromOffset),
+      toOffset: Number(move.toOffset),
+    })),
+  };
 }
 
 function toGroupInfo(group: WireGroup): GroupInfo {

@@ -76,6 +76,7 @@ export type {
   GroupPartition,
   GroupReset,
   GroupResetResult,
+  GroupShift,
   GroupTopic,
   OffsetMove,
 } from "./groups.ts";

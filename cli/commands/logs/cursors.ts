@@ -3,10 +3,11 @@
  * deletes unread records, and resets or deletes cursors.
  */
 import { formatDuration, formatSize } from "../../../core/text/units.ts";
-import type {
-  AnyCommand,
-  CommandWith,
-  OptionsOf,
+import {
+  addOptions,
+  type AnyCommand,
+  type CommandWith,
+  type OptionsOf,
 } from "../../options/commander.ts";
 import type {
   CursorInfo,
@@ -16,12 +17,11 @@ import type {
   QueueInfo,
 } from "../../../net/client/mod.ts";
 import { withClient } from "../../shared/connection.ts";
-import { parseStartPosition } from "../records/consume.ts";
+import { readResetPosition, resetPositionOptions } from "./reset_options.ts";
 import {
   addClientOptions,
   defineCommand,
   readClientOptions,
-  valueOption,
 } from "../../options/options.ts";
 import { topicOption, withTopicWarning } from "../../options/topic_option.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
@@ -108,30 +108,28 @@ async function listCursors(
 }
 
 function resetCommand(): AnyCommand {
-  return defineChangeCommand("reset", {
+  const command = defineChangeCommand("reset", {
     summary: "move a cursor forward or back; its consumers continue from there",
     examples: [
       "proglog cursors reset billing --to earliest --dry-run",
       "proglog cursors reset billing --to 2026-01-31T08:00:00Z",
       "proglog cursors reset billing --topic orders --to @1h",
+      "proglog cursors reset billing --by 1",
     ],
-  }).addOption(resetPositionOption()).action((cursor, { to }, cmd) =>
-    runChange(cmd, {
-      cursor,
-      verb: "move",
-      apply: ({ cursors }, log, mode) =>
-        cursors.reset({ log, cursor, ...to }, mode),
-    })
+  });
+  return addOptions(command, resetPositionOptions()).action(
+    (cursor, _, cmd) => {
+      const position = readResetPosition(cmd);
+      return runChange(cmd, {
+        cursor,
+        verb: "move",
+        apply: ({ cursors }, log, mode) =>
+          "by" in position
+            ? cursors.shift({ log, cursor, ...position }, mode)
+            : cursors.reset({ log, cursor, ...position }, mode),
+      });
+    },
   );
-}
-
-/** Creates the option --to, the position to which a cursor or a group moves. */
-export function resetPositionOption() {
-  return valueOption(
-    "--to <position>",
-    "new position: an offset, earliest, latest, -N for the last N records, or @TIME such as @1h or @2026-01-31; in a topic, it applies to each partition",
-    parseStartPosition,
-  ).makeOptionMandatory();
 }
 
 function deleteCommand(): AnyCommand {

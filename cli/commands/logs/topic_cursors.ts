@@ -57,12 +57,14 @@ export async function changeTopicCursor(
   }
   if (mode === "do") await applyAll(change, { logs, plans });
   const missingCount = allLogs.length - logs.length;
+  const remarks = logs.flatMap((log) => plans.get(log)!.remarks);
   return {
     ...plans.get(logs[0]!)!,
     change: `${verb} cursor ${cursor} of topic ${topic}`,
     cursors: logs.flatMap((log) => plans.get(log)!.cursors),
     cursorCount: logs.length,
-    remarks: missingCount === 0 ? [] : [
+    remarks: missingCount === 0 ? remarks : [
+      ...remarks,
       `the cursor does not exist in ${missingCount} of ${allLogs.length} partitions`,
     ],
   };

@@ -2,7 +2,11 @@
 import { ProglogError } from "../../../core/errors.ts";
 import { PARTITION_COUNT_MAX } from "../../../core/limits.ts";
 import { quoteName } from "../../../core/names.ts";
-import type { GroupFilter, GroupReset } from "../../../net/client/mod.ts";
+import type {
+  GroupFilter,
+  Mode,
+  ProglogClient,
+} from "../../../net/client/mod.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
 import {
   addOptions,
@@ -31,7 +35,10 @@ import {
   parseText,
   parseWholeNumber,
 } from "../../text/units.ts";
-import { resetPositionOption } from "../logs/cursors.ts";
+import {
+  readResetPosition,
+  resetPositionOptions,
+} from "../logs/reset_options.ts";
 import {
   formatDeletion,
   formatGroupDetails,
@@ -101,17 +108,22 @@ function resetCommand(): AnyCommand {
       "proglog groups reset billing --to earliest --dry-run",
       "proglog groups reset billing --topic orders --to @1h",
       "proglog groups reset billing --topic orders --partition 3 --to 1042",
+      "proglog groups reset billing -t orders -p 3 --by 1",
     ],
   }).argument("<group>", "name of the group");
   return addPlanOptions(addClientOptions(addOptions(command, resetOptions())))
-    .action(async (name, { to, topic, partition }, cmd) => {
-      const reset: GroupReset = {
-        ...to,
+    .action(async (name, { topic, partition }, cmd) => {
+      const request = {
+        ...readResetPosition(cmd),
         ...(topic !== undefined && { topics: topic }),
         ...(partition !== undefined && { partitions: partition }),
       };
-      await confirmChange(cmd, async ({ groups }) => {
-        const result = await groups.reset(name, reset, "dry_run");
+      const reset = ({ groups }: ProglogClient, mode: Mode) =>
+        "by" in request
+          ? groups.shift(name, request, mode)
+          : groups.reset(name, request, mode);
+      await confirmChange(cmd, async (client) => {
+        const result = await reset(client, "dry_run");
         // Like that of a cursor, a rewind only repeats records.
         if (result.plan.refusal || result.skippedRecords === 0) return [];
         return [...formatReset(result), `Reset group ${quoteName(name)}?`];
@@ -119,7 +131,7 @@ function resetCommand(): AnyCommand {
       const options = readClientOptions(cmd);
       const result = await withClient(
         options,
-        ({ groups }) => groups.reset(name, reset, readMode(cmd)),
+        (client) => reset(client, readMode(cmd)),
       );
       const { plan, ...effect } = result;
       const { done, refusal, remarks } = plan;
@@ -131,8 +143,7 @@ function resetCommand(): AnyCommand {
 
 function resetOptions() {
   const range = { min: 0, max: PARTITION_COUNT_MAX - 1 };
-  return new Command()
-    .addOption(resetPositionOption())
+  return resetPositionOptions()
     .addOption(commandLineOnly(listOption(
       "-t, --topic <name>",
       "move the offsets in this topic; by default, in all in which the group has one",

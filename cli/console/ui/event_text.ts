@@ -181,6 +181,7 @@ const ADMIN_CALLS: Readonly<Record<string, CallDescription>> = {
   "Storage.Configure": ["change", "changed", () => "the storage settings"],
   "Storage.Erase": ["request", "requested", () => "an erasure"],
   "Consumers.Reset": ["reset", "reset", describeCursor],
+  "Consumers.Shift": ["shift", "shifted", describeCursor],
   "Consumers.DeleteCursor": ["delete", "deleted", describeCursor],
   "Topics.Create": ["create", "created", describeTopic],
   "Topics.Adopt": ["form", "formed", describeTopic],
@@ -193,6 +194,7 @@ const ADMIN_CALLS: Readonly<Record<string, CallDescription>> = {
   "Topics.Configure": ["configure", "configured", describeTopic],
   "Topics.Delete": ["delete", "deleted", describeTopic],
   "Groups.Reset": ["reset", "reset", ({ name }) => `the group ${name}`],
+  "Groups.Shift": ["shift", "shifted", ({ name }) => `the group ${name}`],
   "Groups.Delete": ["delete", "deleted", describeGroups],
   "Transactions.AbortTransaction": [
     "abort",

@@ -78,6 +78,7 @@ export function apiMethods(service: Service): Methods {
     binder.unary(Consumers.method.listCursors, cursors.list),
     binder.unary(Consumers.method.commit, cursors.commit),
     binder.unary(Consumers.method.reset, cursors.reset),
+    binder.unary(Consumers.method.shift, cursors.shift),
     binder.unary(Consumers.method.deleteCursor, cursors.delete),
 
     ...workerMethods(service),
@@ -159,6 +160,7 @@ function groupMethods(binder: Binder, { groupAdmin }: Service): MethodEntry[] {
     binder.unary(method.list, groupAdmin.list),
     binder.unary(method.describe, groupAdmin.describe),
     binder.unary(method.reset, groupAdmin.reset),
+    binder.unary(method.shift, groupAdmin.shift),
     binder.unary(method.delete, groupAdmin.delete),
   ];
 }

@@ -9,13 +9,14 @@ import { ANY_LOG } from "../node.ts";
 import type { Call } from "../types.ts";
 import { deleteGroups } from "./deletions.ts";
 import { inspectGroup, listGroupPage } from "./group_listing.ts";
-import { resetGroup } from "./reset_group.ts";
+import { resetGroup, shiftGroup } from "./reset_group.ts";
 
 /** The operations that manage consumer groups. A follower forwards them to the leader. */
 export interface GroupAdminOperations {
   readonly list: ApiOperation<api.ListGroupsRequest, api.ListGroupsResponse>;
   readonly describe: ApiOperation<api.DescribeGroupRequest, api.GroupInfo>;
   readonly reset: ApiOperation<api.ResetGroupRequest, api.ResetGroupResponse>;
+  readonly shift: ApiOperation<api.ShiftGroupRequest, api.ResetGroupResponse>;
   readonly delete: ApiOperation<
     api.DeleteGroupsRequest,
     api.DeleteGroupsResponse
@@ -43,6 +44,9 @@ export function groupAdminOperations(
     ),
     reset: dispatcher.onLeader(
       { ...change, method: method.reset, execute: resetGroup },
+    ),
+    shift: dispatcher.onLeader(
+      { ...change, method: method.shift, execute: shiftGroup },
     ),
     delete: dispatcher.onLeader(
       { ...change, method: method.delete, execute: deleteGroups },

@@ -1,6 +1,7 @@
 /**
  * Moves the offsets of a consumer group on the leader. Positions are resolved as for
- * cursors, and are stored like the commit of a Kafka client that is not a member.
+ * cursors, and are stored like the commit of a Kafka client that is not a member. A
+ * shift moves the group's cursors instead, on the condition that they are unchanged.
  */
 import type { GroupIdentity } from "../../../core/cluster/consumer_group_types.ts";
 import { formatRejection, type Plan } from "../../../core/cluster/plan.ts";
@@ -9,13 +10,24 @@ import {
   planCursorMoves,
 } from "../../../core/cluster/plan_records.ts";
 import { isCold } from "../../../core/cold_read.ts";
-import { ProglogError } from "../../../core/errors.ts";
+import {
+  isProglogError,
+  outcomeOf,
+  ProglogError,
+} from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { quoteName } from "../../../core/names.ts";
 import { Start } from "../../rpc/gen/log/v1/log_pb.ts";
 import type * as api from "../../rpc/gen/proglog/v1/groups_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
 import { readWhenWarm } from "../cold_reads.ts";
+import { commitShift } from "../consumers/cursor_changes.ts";
+import {
+  describeClamps,
+  type Destination,
+  resolveShift,
+  toDestination,
+} from "../consumers/destination.ts";
 import {
   type OpenedLog,
   openLog,
@@ -39,6 +51,9 @@ import { authorizeGroup, findOwner, identifyGroup } from "./group_store.ts";
 
 type Request = Plain<api.ResetGroupRequest>;
 
+/** Maximum number of partitions with a shift in flight, for one request. */
+const CONCURRENT_SHIFTS_MAX = 256;
+
 /** The claim of a client that commits without being a member. */
 const NO_MEMBER = { generationId: -1, memberId: "", instanceId: undefined };
 
@@ -61,11 +76,9 @@ interface Target extends PartitionRef {
 }
 
 /** The change of one offset. */
-interface Move extends Target {
-  readonly opened: OpenedLog;
+interface Move extends Target, Destination {
   /** The offset at which the group would have resumed, if it has one. */
   readonly fromOffset: number | undefined;
-  readonly toOffset: number;
 }
 
 /**
@@ -94,16 +107,66 @@ export async function resetGroup(
   return {
     ...totals,
     plan: planReport(plan, request),
-    moves: moves.map(({ topic, partition, fromOffset, toOffset }) => (
-      { topic, partition, fromOffset, toOffset }
-    )),
+    moves: moves.map(toOffsetMove),
   };
+}
+
+/**
+ * Moves the offsets of a group relative to their committed values. Throws like
+ * `resetGroup`, and `conflict` if one of them changes meanwhile.
+ */
+export async function shiftGroup(
+  raftGroup: RaftGroup,
+  call: Call,
+  request: Plain<api.ShiftGroupRequest>,
+): Promise<Fields<api.ResetGroupResponse>> {
+  const { name, by } = request;
+  await groupBarrier(raftGroup, call, [name]);
+  authorizeGroup(raftGroup, call.peer, name);
+  const identity = identifyGroup(raftGroup, call.peer, name);
+  const targets = findTargets(raftGroup, call, request);
+  if (findOwner(raftGroup, name) === undefined) throw noSuchGroupError(name);
+  const moves: Move[] = [];
+  for (const target of targets) {
+    await pauseScan(raftGroup, call);
+    const opened = openLog(raftGroup, findLogName(raftGroup, target), call);
+    const from = findResumeOffset(raftGroup, identity, opened);
+    if (from === undefined) continue;
+    const destination = resolveShift(opened, { from, by });
+    moves.push({ ...target, ...destination, fromOffset: from });
+  }
+  if (moves.length === 0) {
+    throw new ProglogError(
+      "not_found",
+      `Cannot shift consumer group ${
+        quoteName(name)
+      }: it has no committed offset in the selected partitions`,
+    );
+  }
+  const { plan, ...totals } = planReset(raftGroup, identity, moves);
+  if (!request.dryRun) await commitShifts(raftGroup, { identity, plan, moves });
+  const omittedCount = targets.length - moves.length;
+  const remarks = omittedCount === 0 ? plan.remarks : [
+    ...plan.remarks,
+    `there is no committed offset to shift in ${omittedCount} of ${targets.length} partitions`,
+  ];
+  return {
+    ...totals,
+    plan: planReport({ ...plan, remarks }, request),
+    moves: moves.map(toOffsetMove),
+  };
+}
+
+function toOffsetMove(
+  { topic, partition, fromOffset, toOffset }: Move,
+): Fields<api.OffsetMove> {
+  return { topic, partition, fromOffset, toOffset };
 }
 
 function findTargets(
   raftGroup: RaftGroup,
   call: Call,
-  request: Request,
+  request: Pick<Request, "name" | "topics" | "partitions">,
 ): Target[] {
   const { topics, partitions } = request;
   if (partitions.length > 0 && topics.length !== 1) {
@@ -170,7 +233,8 @@ async function resolveMove(
       : resolvePosition(opened, position);
     if (isCold(toOffset)) return toOffset;
     const fromOffset = findResumeOffset(raftGroup, identity, opened);
-    return { ...target, opened, fromOffset, toOffset };
+    const destination = toDestination(opened, position, toOffset);
+    return { ...target, ...destination, fromOffset };
   });
 }
 
@@ -216,9 +280,12 @@ function planReset(
   const ownedBy = owner === "" ? "" : `, and ${owner} becomes its owner`;
   const plan = {
     ...planCursorMoves(`reset consumer group ${quoteName(id)}`, cursors),
-    remarks: findOwner(raftGroup, id) === undefined
-      ? [`the reset creates the group${ownedBy}`]
-      : [],
+    remarks: [
+      ...findOwner(raftGroup, id) === undefined
+        ? [`the reset creates the group${ownedBy}`]
+        : [],
+      ...describeClamps(moves),
+    ],
     rejection: currentMembers(raftGroup, id).length > 0
       ? HAS_MEMBERS
       : hasPendingOffsets
@@ -242,12 +309,7 @@ async function commitMoves(
     readonly moves: readonly Move[];
   },
 ): Promise<void> {
-  if (plan.rejection === HAS_PENDING_OFFSETS) {
-    throw new ProglogError("conflict", formatRejection(plan)!, {
-      details: { kind: "withheld" },
-      outcome: "not_done",
-    });
-  }
+  if (plan.rejection === HAS_PENDING_OFFSETS) throw rejectionError(plan);
   const offsets = moves.map((target) => {
     // The commit names the topic, which must still be the one that was searched.
     findLogName(raftGroup, target);
@@ -264,8 +326,7 @@ async function commitMoves(
     throw new ProglogError("not_leader", message, { outcome: "not_done" });
   }
   if (typeof cause === "string") {
-    const message = formatRejection({ ...plan, rejection: HAS_MEMBERS })!;
-    throw new ProglogError("conflict", message, { outcome: "not_done" });
+    throw rejectionError({ ...plan, rejection: HAS_MEMBERS });
   }
   if (failures.length === moves.length) throw cause;
   throw new ProglogError(
@@ -275,4 +336,47 @@ async function commitMoves(
     } of ${moves.length} partitions were reset`,
     { cause, outcome: "unknown" },
   );
+}
+
+/** Stores shifted offsets. If only some are stored, the error says how many. */
+async function commitShifts(
+  raftGroup: RaftGroup,
+  { identity: { cursorName: name }, plan, moves }: {
+    readonly identity: GroupIdentity;
+    readonly plan: Plan;
+    readonly moves: readonly Move[];
+  },
+): Promise<void> {
+  if (plan.rejection !== undefined) throw rejectionError(plan);
+  for (let start = 0; start < moves.length; start += CONCURRENT_SHIFTS_MAX) {
+    const batch = moves.slice(start, start + CONCURRENT_SHIFTS_MAX);
+    const results = await Promise.allSettled(
+      batch.map(({ logId, fromOffset, toOffset: to }) =>
+        commitShift(raftGroup, { logId, name }, { from: fromOffset!, to })
+      ),
+    );
+    const failures = results.flatMap((result) => {
+      if (result.status === "fulfilled") return [];
+      if (isProglogError(result.reason)) return [result.reason];
+      throw result.reason;
+    });
+    const cause = failures.find((error) => outcomeOf(error) === "unknown") ??
+      failures[0];
+    if (cause === undefined) continue;
+    const doneCount = start + batch.length - failures.length;
+    if (doneCount === 0) throw cause;
+    // The code of the cause could invite a retry, which would shift some offsets twice.
+    throw new ProglogError(
+      "conflict",
+      `${cause.message}; at least ${doneCount} of ${moves.length} partitions were shifted, so check the offsets before you retry`,
+      { cause, outcome: "unknown" },
+    );
+  }
+}
+
+function rejectionError(plan: Plan): ProglogError {
+  return new ProglogError("conflict", formatRejection(plan)!, {
+    details: plan.rejection === HAS_PENDING_OFFSETS ? { kind: "withheld" } : {},
+    outcome: "not_done",
+  });
 }

@@ -5,6 +5,8 @@ import {
   encodeCursorCommand,
 } from "../../../core/cluster/cursor_commands.ts";
 import { CURSORS, type CursorState } from "../../../core/cluster/cursors.ts";
+import { FEATURES } from "../../../core/cluster/feature_levels.ts";
+import type { Plan } from "../../../core/cluster/plan.ts";
 import {
   planCursorDeletion,
   planCursorMove,
@@ -21,6 +23,7 @@ import type {
   PutCursorRequest,
   ResetRequest,
   ResetResponse,
+  ShiftRequest,
 } from "../../rpc/gen/proglog/v1/consumers_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
 import {
@@ -36,6 +39,12 @@ import type { Call } from "../types.ts";
 import { commitError } from "./commit_queue.ts";
 import { authorizeCursor } from "./cursor_access.ts";
 import { computeLag } from "./cursor_lag.ts";
+import {
+  describeClamps,
+  type Destination,
+  resolveShift,
+  toDestination,
+} from "./destination.ts";
 import {
   cursorRef,
   type OpenedLog,
@@ -158,17 +167,66 @@ export async function resetCursor(
   const position = search === undefined ? request : await search;
   const openedLog = openLog(group, request.log, call);
   const cursor = requireCursor(group, openedLog, request.name);
-  authorizeCursor(group, call.peer, { cursor, access: "manage" });
-  checkNoGroupMembers(group, cursor);
-  checkNoPendingOffset(group, cursor);
+  admitMove(group, call, cursor);
   const offset = resolvePosition(openedLog, position);
   if (isCold(offset)) return offset;
-  const plan = planCursorMove(openedLog.state, cursor, offset);
+  const plan = planMove(cursor, toDestination(openedLog, position, offset));
   if (!request.dryRun) {
     const ref = cursorRef(openedLog, request.name);
     await changeCursor(group, { kind: "reset", ...ref, offset });
   }
   return { plan: planReport(plan, request) };
+}
+
+/** Moves a cursor relative to its committed offset, which ends its lease. */
+export async function shiftCursor(
+  group: RaftGroup,
+  call: Call,
+  request: Plain<ShiftRequest>,
+): Promise<Fields<ResetResponse>> {
+  const openedLog = openLog(group, request.log, call);
+  const cursor = requireCursor(group, openedLog, request.name);
+  admitMove(group, call, cursor);
+  checkNotQueue(group, cursor);
+  const from = cursor.offset;
+  const destination = resolveShift(openedLog, { from, by: request.by });
+  const plan = planMove(cursor, destination);
+  if (!request.dryRun) {
+    await commitShift(group, cursor, { from, to: destination.toOffset });
+  }
+  return { plan: planReport(plan, request) };
+}
+
+/** Moves a cursor if it is still at `from` when the command is applied. Throws `conflict` otherwise. */
+export async function commitShift(
+  group: RaftGroup,
+  cursor: CursorRef,
+  { from, to }: { readonly from: number; readonly to: number },
+): Promise<void> {
+  await group.replica.featureGate.require(FEATURES.relativeResets);
+  // A member or a transaction may have arrived since the shift was planned.
+  checkNoGroupMembers(group, cursor);
+  checkNoPendingOffset(group, cursor);
+  await changeCursor(group, {
+    kind: "reset",
+    logId: cursor.logId,
+    name: cursor.name,
+    offset: to,
+    expectedOffset: from,
+  });
+}
+
+/** Throws unless the caller may reset or shift a cursor now. */
+function admitMove(group: RaftGroup, call: Call, cursor: CursorState): void {
+  authorizeCursor(group, call.peer, { cursor, access: "manage" });
+  checkNoGroupMembers(group, cursor);
+  checkNoPendingOffset(group, cursor);
+}
+
+function planMove(cursor: CursorState, destination: Destination): Plan {
+  const { opened, toOffset } = destination;
+  const plan = planCursorMove(opened.state, cursor, toOffset);
+  return { ...plan, remarks: describeClamps([destination]) };
 }
 
 /** Deletes a cursor, and returns its last state. */

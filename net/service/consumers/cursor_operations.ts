@@ -8,6 +8,7 @@ import {
   type PutCursorRequest,
   type ResetRequest,
   type ResetResponse,
+  type ShiftRequest,
   type SubscribeRequest,
 } from "../../rpc/gen/proglog/v1/consumers_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
@@ -28,6 +29,7 @@ import {
   describeCursor,
   putCursor,
   resetCursor,
+  shiftCursor,
 } from "./cursor_changes.ts";
 import { type CursorPage, listCursors } from "./list_cursors.ts";
 import { authorizeRead, openLog } from "./open_cursor.ts";
@@ -40,6 +42,7 @@ export interface CursorOperations {
   readonly list: UnaryOperation<Plain<ListCursorsRequest>, CursorPage>;
   readonly commit: UnaryOperation<CommitRequest, Record<never, never>>;
   readonly reset: UnaryOperation<Plain<ResetRequest>, Fields<ResetResponse>>;
+  readonly shift: UnaryOperation<Plain<ShiftRequest>, Fields<ResetResponse>>;
   readonly delete: UnaryOperation<
     Plain<DeleteCursorRequest>,
     Fields<DeleteCursorResponse>
@@ -85,6 +88,11 @@ export function cursorOperations(dispatcher: Dispatcher): CursorOperations {
       ...audited,
       method: method.reset,
       execute: resetCursor,
+    }),
+    shift: dispatcher.onLeader({
+      ...audited,
+      method: method.shift,
+      execute: shiftCursor,
     }),
     delete: dispatcher.onLeader({
       ...audited,

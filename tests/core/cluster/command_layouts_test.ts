@@ -131,7 +131,18 @@ testLayout(encodeCursorCommand, decodeCursorCommand, [
     kind: "commit",
     commits: [{ ...queue, offset: 2 }, { ...queue, offset: 3 }],
   }],
-  ["03ac02016302", { kind: "reset", ...cursor, offset: 2 }],
+  ["03ac02016302", {
+    kind: "reset",
+    ...cursor,
+    offset: 2,
+    expectedOffset: undefined,
+  }],
+  ["03ac0201630200", {
+    kind: "reset",
+    ...cursor,
+    offset: 2,
+    expectedOffset: 0,
+  }],
   ["04ac020163", { kind: "delete", ...cursor }],
   ["05ac02016301680203", {
     kind: "acquire",

@@ -37,6 +37,7 @@ import { REPAIR_MUTANTS } from "./repair_mutants.ts";
 import { REPLICA_MUTANTS } from "./replica_mutants.ts";
 import { RESTORE_MUTANTS } from "./restore_mutants.ts";
 import { RESTORED_DATA_MUTANTS } from "./restored_data_mutants.ts";
+import { SHIFT_MUTANTS } from "./shift_mutants.ts";
 import { SCOPE_MUTANTS } from "./scope_mutants.ts";
 import { TRANSACTION_TOOL_MUTANTS } from "./transaction_tool_mutants.ts";
 import { SECOND_ITEM_MUTANTS } from "./second_item_mutants.ts";
@@ -97,6 +98,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...STREAM_MUTANTS,
   ...STORE_MUTANTS,
   ...SCOPE_MUTANTS,
+  ...SHIFT_MUTANTS,
   ...SECOND_ITEM_MUTANTS,
   ...TRANSACTION_TOOL_MUTANTS,
   ...RECOVERY_FENCE_MUTANTS,

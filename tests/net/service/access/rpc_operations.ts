@@ -318,7 +318,7 @@ function cursorOperations(): Operation[] {
     ...toAdvances("foreign").map((request) =>
       row(request, shares, "leader", FOREIGN)
     ),
-    ...[method.reset, method.deleteCursor].flatMap((method) => [
+    ...[method.reset, method.shift, method.deleteCursor].flatMap((method) => [
       row(rpc(method, own), CONSUME, "leader", OWN),
       row(rpc(method, foreign), overrides, "leader", FOREIGN),
       row(rpc(method, { ...own, dryRun: true }), CONSUME, "leader", DRY_RUN),
@@ -558,6 +558,7 @@ function groupOperations(
     row(rpc(method.list), mayUse, "leader", { lists: name }),
     row(rpc(method.describe, { name }), mayUse, "leader"),
     row(rpc(method.reset, reset), resets, "leader"),
+    row(rpc(method.shift, { name, topics: [log], by: 1 }), resets, "leader"),
     row(
       rpc(method.reset, { ...reset, dryRun: true }),
       resets,

@@ -11,7 +11,7 @@ import { file_proglog_v1_plan } from "./plan_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
 
 export const file_proglog_v1_consumers: GenFile = /*@__PURE__*/
-  fileDesc("Chpwcm9nbG9nL3YxL2NvbnN1bWVycy5wcm90bxIKcHJvZ2xvZy52MSKLAQoQUHV0Q3Vyc29yUmVxdWVzdBILCgNsb2cYASABKAkSDAoEbmFtZRgCIAEoCRIcCgVzdGFydBgDIAEoDjINLmxvZy52MS5TdGFydBIOCgZvZmZzZXQYBCABKAQSGwoOaG9sZF9ieXRlc19tYXgYBSABKARIAIgBAUIRCg9faG9sZF9ieXRlc19tYXgiLQoQR2V0Q3Vyc29yUmVxdWVzdBILCgNsb2cYASABKAkSDAoEbmFtZRgCIAEoCSKWAgoGQ3Vyc29yEgsKA2xvZxgBIAEoCRIMCgRuYW1lGAIgASgJEhMKC25leHRfb2Zmc2V0GAMgASgEEg0KBWVwb2NoGAQgASgEEg4KBmhvbGRlchgFIAEoCRIWCg5ob2xkX2J5dGVzX21heBgGIAEoBBIUCgxjb21taXR0ZWRfbXMYByABKAQSDwoHd2FpdGluZxgIIAEoDRITCgtsYWdfcmVjb3JkcxgKIAEoBBIRCglsYWdfYnl0ZXMYCyABKAQSDgoGbGFnX21zGAwgASgEEhwKD3RpbWVfdG9fbG9zc19tcxgNIAEoBEgAiAEBEhQKDGxvc3RfcmVjb3JkcxgOIAEoBEISChBfdGltZV90b19sb3NzX21zIksKEkxpc3RDdXJzb3JzUmVxdWVzdBIQCgNsb2cYASABKAlIAIgBARIMCgRwYWdlGAIgASgJEg0KBWxpbWl0GAMgASgNQgYKBF9sb2ciTQoTTGlzdEN1cnNvcnNSZXNwb25zZRIjCgdjdXJzb3JzGAEgAygLMhIucHJvZ2xvZy52MS5DdXJzb3ISEQoJbmV4dF9wYWdlGAIgASgJIl8KDUNvbW1pdFJlcXVlc3QSCwoDbG9nGAEgASgJEgwKBG5hbWUYAiABKAkSEwoLbmV4dF9vZmZzZXQYAyABKAQSDQoFZXBvY2gYBCABKAQSDwoHZHVyYWJsZRgFIAEoCCIQCg5Db21taXRSZXNwb25zZSJoCgxSZXNldFJlcXVlc3QSCwoDbG9nGAEgASgJEgwKBG5hbWUYAiABKAkSHAoFc3RhcnQYAyABKA4yDS5sb2cudjEuU3RhcnQSDgoGb2Zmc2V0GAQgASgEEg8KB2RyeV9ydW4YBSABKAgiLwoNUmVzZXRSZXNwb25zZRIeCgRwbGFuGAEgASgLMhAucHJvZ2xvZy52MS5QbGFuIkEKE0RlbGV0ZUN1cnNvclJlcXVlc3QSCwoDbG9nGAEgASgJEgwKBG5hbWUYAiABKAkSDwoHZHJ5X3J1bhgDIAEoCCJaChREZWxldGVDdXJzb3JSZXNwb25zZRIiCgZjdXJzb3IYASABKAsyEi5wcm9nbG9nLnYxLkN1cnNvchIeCgRwbGFuGAIgASgLMhAucHJvZ2xvZy52MS5QbGFuIqwDChBTdWJzY3JpYmVSZXF1ZXN0Ei8KBG9wZW4YASABKAsyIS5wcm9nbG9nLnYxLlN1YnNjcmliZVJlcXVlc3QuT3BlbhI4CgZjb21taXQYAiABKAsyKC5wcm9nbG9nLnYxLlN1YnNjcmliZVJlcXVlc3QuQ29tbWl0UGxhY2Ua9wEKBE9wZW4SCwoDbG9nGAEgASgJEg4KBmN1cnNvchgCIAEoCRIRCgljbGllbnRfaWQYAyABKAkSEAoIbGVhc2VfbXMYBCABKA0SFwoPYmF0Y2hfYnl0ZXNfbWF4GAUgASgNEhwKBXN0YXJ0GAYgASgOMg0ubG9nLnYxLlN0YXJ0Eg4KBm9mZnNldBgHIAEoBBIYChBhbGxfYXBwZW5kX3RpbWVzGAggASgIEg4KBmxvZ19pZBgJIAEoDRISCgptdXN0X2V4aXN0GAogASgIEhQKDGFjY2VwdHNfZ2FwcxgLIAEoCBISCgpsZWFzZV9vbmx5GAwgASgIGjMKC0NvbW1pdFBsYWNlEhMKC25leHRfb2Zmc2V0GAEgASgEEg8KB2R1cmFibGUYAiABKAgiwQMKEVN1YnNjcmliZVJlc3BvbnNlEjYKB3dhaXRpbmcYAyABKAsyJS5wcm9nbG9nLnYxLlN1YnNjcmliZVJlc3BvbnNlLldhaXRpbmcSMgoFbGVhc2UYASABKAsyIy5wcm9nbG9nLnYxLlN1YnNjcmliZVJlc3BvbnNlLkxlYXNlEh0KEGNvbW1pdHRlZF9vZmZzZXQYAiABKARIAIgBARITCgtiYXNlX29mZnNldBgKIAEoBBIfCgdyZWNvcmRzGAsgAygLMg4ubG9nLnYxLlJlY29yZBINCgVjb3VudBgMIAEoDRIWCg5hcHBlbmRfdGltZV9tcxgNIAEoBBITCgtuZXh0X29mZnNldBgOIAEoBBIOCgZsb2dfaWQYDyABKA0SFQoNb2Zmc2V0X2RlbHRhcxgQIAMoDRIVCg1yZXN1bWVfb2Zmc2V0GBEgASgEGhkKB1dhaXRpbmcSDgoGaG9sZGVyGAEgASgJGkEKBUxlYXNlEg0KBWVwb2NoGAEgASgEEhMKC25leHRfb2Zmc2V0GAIgASgEEhQKDGxvc3RfcmVjb3JkcxgDIAEoBEITChFfY29tbWl0dGVkX29mZnNldDL5AwoJQ29uc3VtZXJzEj0KCVB1dEN1cnNvchIcLnByb2dsb2cudjEuUHV0Q3Vyc29yUmVxdWVzdBoSLnByb2dsb2cudjEuQ3Vyc29yEj0KCUdldEN1cnNvchIcLnByb2dsb2cudjEuR2V0Q3Vyc29yUmVxdWVzdBoSLnByb2dsb2cudjEuQ3Vyc29yEk4KC0xpc3RDdXJzb3JzEh4ucHJvZ2xvZy52MS5MaXN0Q3Vyc29yc1JlcXVlc3QaHy5wcm9nbG9nLnYxLkxpc3RDdXJzb3JzUmVzcG9uc2USPwoGQ29tbWl0EhkucHJvZ2xvZy52MS5Db21taXRSZXF1ZXN0GhoucHJvZ2xvZy52MS5Db21taXRSZXNwb25zZRI8CgVSZXNldBIYLnByb2dsb2cudjEuUmVzZXRSZXF1ZXN0GhkucHJvZ2xvZy52MS5SZXNldFJlc3BvbnNlElEKDERlbGV0ZUN1cnNvchIfLnByb2dsb2cudjEuRGVsZXRlQ3Vyc29yUmVxdWVzdBogLnByb2dsb2cudjEuRGVsZXRlQ3Vyc29yUmVzcG9uc2USTAoJU3Vic2NyaWJlEhwucHJvZ2xvZy52MS5TdWJzY3JpYmVSZXF1ZXN0Gh0ucHJvZ2xvZy52MS5TdWJzY3JpYmVSZXNwb25zZSgBMAFCHloccHJvZ2xvZy9wcm9nbG9nL3YxO3Byb2dsb2d2MWIGcHJvdG8z", [file_log_v1_log, file_proglog_v1_plan]);
+  fileDesc("Chpwcm9nbG9nL3YxL2NvbnN1bWVycy5wcm90bxIKcHJvZ2xvZy52MSKLAQoQUHV0Q3Vyc29yUmVxdWVzdBILCgNsb2cYASABKAkSDAoEbmFtZRgCIAEoCRIcCgVzdGFydBgDIAEoDjINLmxvZy52MS5TdGFydBIOCgZvZmZzZXQYBCABKAQSGwoOaG9sZF9ieXRlc19tYXgYBSABKARIAIgBAUIRCg9faG9sZF9ieXRlc19tYXgiLQoQR2V0Q3Vyc29yUmVxdWVzdBILCgNsb2cYASABKAkSDAoEbmFtZRgCIAEoCSKWAgoGQ3Vyc29yEgsKA2xvZxgBIAEoCRIMCgRuYW1lGAIgASgJEhMKC25leHRfb2Zmc2V0GAMgASgEEg0KBWVwb2NoGAQgASgEEg4KBmhvbGRlchgFIAEoCRIWCg5ob2xkX2J5dGVzX21heBgGIAEoBBIUCgxjb21taXR0ZWRfbXMYByABKAQSDwoHd2FpdGluZxgIIAEoDRITCgtsYWdfcmVjb3JkcxgKIAEoBBIRCglsYWdfYnl0ZXMYCyABKAQSDgoGbGFnX21zGAwgASgEEhwKD3RpbWVfdG9fbG9zc19tcxgNIAEoBEgAiAEBEhQKDGxvc3RfcmVjb3JkcxgOIAEoBEISChBfdGltZV90b19sb3NzX21zIksKEkxpc3RDdXJzb3JzUmVxdWVzdBIQCgNsb2cYASABKAlIAIgBARIMCgRwYWdlGAIgASgJEg0KBWxpbWl0GAMgASgNQgYKBF9sb2ciTQoTTGlzdEN1cnNvcnNSZXNwb25zZRIjCgdjdXJzb3JzGAEgAygLMhIucHJvZ2xvZy52MS5DdXJzb3ISEQoJbmV4dF9wYWdlGAIgASgJIl8KDUNvbW1pdFJlcXVlc3QSCwoDbG9nGAEgASgJEgwKBG5hbWUYAiABKAkSEwoLbmV4dF9vZmZzZXQYAyABKAQSDQoFZXBvY2gYBCABKAQSDwoHZHVyYWJsZRgFIAEoCCIQCg5Db21taXRSZXNwb25zZSJoCgxSZXNldFJlcXVlc3QSCwoDbG9nGAEgASgJEgwKBG5hbWUYAiABKAkSHAoFc3RhcnQYAyABKA4yDS5sb2cudjEuU3RhcnQSDgoGb2Zmc2V0GAQgASgEEg8KB2RyeV9ydW4YBSABKAgiRgoMU2hpZnRSZXF1ZXN0EgsKA2xvZxgBIAEoCRIMCgRuYW1lGAIgASgJEgoKAmJ5GAMgASgREg8KB2RyeV9ydW4YBCABKAgiLwoNUmVzZXRSZXNwb25zZRIeCgRwbGFuGAEgASgLMhAucHJvZ2xvZy52MS5QbGFuIkEKE0RlbGV0ZUN1cnNvclJlcXVlc3QSCwoDbG9nGAEgASgJEgwKBG5hbWUYAiABKAkSDwoHZHJ5X3J1bhgDIAEoCCJaChREZWxldGVDdXJzb3JSZXNwb25zZRIiCgZjdXJzb3IYASABKAsyEi5wcm9nbG9nLnYxLkN1cnNvchIeCgRwbGFuGAIgASgLMhAucHJvZ2xvZy52MS5QbGFuIqwDChBTdWJzY3JpYmVSZXF1ZXN0Ei8KBG9wZW4YASABKAsyIS5wcm9nbG9nLnYxLlN1YnNjcmliZVJlcXVlc3QuT3BlbhI4CgZjb21taXQYAiABKAsyKC5wcm9nbG9nLnYxLlN1YnNjcmliZVJlcXVlc3QuQ29tbWl0UGxhY2Ua9wEKBE9wZW4SCwoDbG9nGAEgASgJEg4KBmN1cnNvchgCIAEoCRIRCgljbGllbnRfaWQYAyABKAkSEAoIbGVhc2VfbXMYBCABKA0SFwoPYmF0Y2hfYnl0ZXNfbWF4GAUgASgNEhwKBXN0YXJ0GAYgASgOMg0ubG9nLnYxLlN0YXJ0Eg4KBm9mZnNldBgHIAEoBBIYChBhbGxfYXBwZW5kX3RpbWVzGAggASgIEg4KBmxvZ19pZBgJIAEoDRISCgptdXN0X2V4aXN0GAogASgIEhQKDGFjY2VwdHNfZ2FwcxgLIAEoCBISCgpsZWFzZV9vbmx5GAwgASgIGjMKC0NvbW1pdFBsYWNlEhMKC25leHRfb2Zmc2V0GAEgASgEEg8KB2R1cmFibGUYAiABKAgiwQMKEVN1YnNjcmliZVJlc3BvbnNlEjYKB3dhaXRpbmcYAyABKAsyJS5wcm9nbG9nLnYxLlN1YnNjcmliZVJlc3BvbnNlLldhaXRpbmcSMgoFbGVhc2UYASABKAsyIy5wcm9nbG9nLnYxLlN1YnNjcmliZVJlc3BvbnNlLkxlYXNlEh0KEGNvbW1pdHRlZF9vZmZzZXQYAiABKARIAIgBARITCgtiYXNlX29mZnNldBgKIAEoBBIfCgdyZWNvcmRzGAsgAygLMg4ubG9nLnYxLlJlY29yZBINCgVjb3VudBgMIAEoDRIWCg5hcHBlbmRfdGltZV9tcxgNIAEoBBITCgtuZXh0X29mZnNldBgOIAEoBBIOCgZsb2dfaWQYDyABKA0SFQoNb2Zmc2V0X2RlbHRhcxgQIAMoDRIVCg1yZXN1bWVfb2Zmc2V0GBEgASgEGhkKB1dhaXRpbmcSDgoGaG9sZGVyGAEgASgJGkEKBUxlYXNlEg0KBWVwb2NoGAEgASgEEhMKC25leHRfb2Zmc2V0GAIgASgEEhQKDGxvc3RfcmVjb3JkcxgDIAEoBEITChFfY29tbWl0dGVkX29mZnNldDK3BAoJQ29uc3VtZXJzEj0KCVB1dEN1cnNvchIcLnByb2dsb2cudjEuUHV0Q3Vyc29yUmVxdWVzdBoSLnByb2dsb2cudjEuQ3Vyc29yEj0KCUdldEN1cnNvchIcLnByb2dsb2cudjEuR2V0Q3Vyc29yUmVxdWVzdBoSLnByb2dsb2cudjEuQ3Vyc29yEk4KC0xpc3RDdXJzb3JzEh4ucHJvZ2xvZy52MS5MaXN0Q3Vyc29yc1JlcXVlc3QaHy5wcm9nbG9nLnYxLkxpc3RDdXJzb3JzUmVzcG9uc2USPwoGQ29tbWl0EhkucHJvZ2xvZy52MS5Db21taXRSZXF1ZXN0GhoucHJvZ2xvZy52MS5Db21taXRSZXNwb25zZRI8CgVSZXNldBIYLnByb2dsb2cudjEuUmVzZXRSZXF1ZXN0GhkucHJvZ2xvZy52MS5SZXNldFJlc3BvbnNlEjwKBVNoaWZ0EhgucHJvZ2xvZy52MS5TaGlmdFJlcXVlc3QaGS5wcm9nbG9nLnYxLlJlc2V0UmVzcG9uc2USUQoMRGVsZXRlQ3Vyc29yEh8ucHJvZ2xvZy52MS5EZWxldGVDdXJzb3JSZXF1ZXN0GiAucHJvZ2xvZy52MS5EZWxldGVDdXJzb3JSZXNwb25zZRJMCglTdWJzY3JpYmUSHC5wcm9nbG9nLnYxLlN1YnNjcmliZVJlcXVlc3QaHS5wcm9nbG9nLnYxLlN1YnNjcmliZVJlc3BvbnNlKAEwAUIeWhxwcm9nbG9nL3Byb2dsb2cvdjE7cHJvZ2xvZ3YxYgZwcm90bzM", [file_log_v1_log, file_proglog_v1_plan]);
 
 export type PutCursorRequest = Message<"proglog.v1.PutCursorRequest"> & {
   log: string;
@@ -96,12 +96,22 @@ export type ResetRequest = Message<"proglog.v1.ResetRequest"> & {
 export const ResetRequestSchema: GenMessage<ResetRequest> = /*@__PURE__*/
   messageDesc(file_proglog_v1_consumers, 7);
 
+export type ShiftRequest = Message<"proglog.v1.ShiftRequest"> & {
+  log: string;
+  name: string;
+  by: number;
+  dryRun: boolean;
+};
+
+export const ShiftRequestSchema: GenMessage<ShiftRequest> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_consumers, 8);
+
 export type ResetResponse = Message<"proglog.v1.ResetResponse"> & {
   plan?: Plan | undefined;
 };
 
 export const ResetResponseSchema: GenMessage<ResetResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_consumers, 8);
+  messageDesc(file_proglog_v1_consumers, 9);
 
 export type DeleteCursorRequest = Message<"proglog.v1.DeleteCursorRequest"> & {
   log: string;
@@ -110,7 +120,7 @@ export type DeleteCursorRequest = Message<"proglog.v1.DeleteCursorRequest"> & {
 };
 
 export const DeleteCursorRequestSchema: GenMessage<DeleteCursorRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_consumers, 9);
+  messageDesc(file_proglog_v1_consumers, 10);
 
 export type DeleteCursorResponse = Message<"proglog.v1.DeleteCursorResponse"> & {
   cursor?: Cursor | undefined;
@@ -118,7 +128,7 @@ export type DeleteCursorResponse = Message<"proglog.v1.DeleteCursorResponse"> & 
 };
 
 export const DeleteCursorResponseSchema: GenMessage<DeleteCursorResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_consumers, 10);
+  messageDesc(file_proglog_v1_consumers, 11);
 
 export type SubscribeRequest = Message<"proglog.v1.SubscribeRequest"> & {
   open?: SubscribeRequest_Open | undefined;
@@ -126,7 +136,7 @@ export type SubscribeRequest = Message<"proglog.v1.SubscribeRequest"> & {
 };
 
 export const SubscribeRequestSchema: GenMessage<SubscribeRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_consumers, 11);
+  messageDesc(file_proglog_v1_consumers, 12);
 
 export type SubscribeRequest_Open = Message<"proglog.v1.SubscribeRequest.Open"> & {
   log: string;
@@ -144,7 +154,7 @@ export type SubscribeRequest_Open = Message<"proglog.v1.SubscribeRequest.Open"> 
 };
 
 export const SubscribeRequest_OpenSchema: GenMessage<SubscribeRequest_Open> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_consumers, 11, 0);
+  messageDesc(file_proglog_v1_consumers, 12, 0);
 
 export type SubscribeRequest_CommitPlace = Message<"proglog.v1.SubscribeRequest.CommitPlace"> & {
   nextOffset: bigint;
@@ -152,7 +162,7 @@ export type SubscribeRequest_CommitPlace = Message<"proglog.v1.SubscribeRequest.
 };
 
 export const SubscribeRequest_CommitPlaceSchema: GenMessage<SubscribeRequest_CommitPlace> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_consumers, 11, 1);
+  messageDesc(file_proglog_v1_consumers, 12, 1);
 
 export type SubscribeResponse = Message<"proglog.v1.SubscribeResponse"> & {
   waiting?: SubscribeResponse_Waiting | undefined;
@@ -169,14 +179,14 @@ export type SubscribeResponse = Message<"proglog.v1.SubscribeResponse"> & {
 };
 
 export const SubscribeResponseSchema: GenMessage<SubscribeResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_consumers, 12);
+  messageDesc(file_proglog_v1_consumers, 13);
 
 export type SubscribeResponse_Waiting = Message<"proglog.v1.SubscribeResponse.Waiting"> & {
   holder: string;
 };
 
 export const SubscribeResponse_WaitingSchema: GenMessage<SubscribeResponse_Waiting> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_consumers, 12, 0);
+  messageDesc(file_proglog_v1_consumers, 13, 0);
 
 export type SubscribeResponse_Lease = Message<"proglog.v1.SubscribeResponse.Lease"> & {
   epoch: bigint;
@@ -185,7 +195,7 @@ export type SubscribeResponse_Lease = Message<"proglog.v1.SubscribeResponse.Leas
 };
 
 export const SubscribeResponse_LeaseSchema: GenMessage<SubscribeResponse_Lease> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_consumers, 12, 1);
+  messageDesc(file_proglog_v1_consumers, 13, 1);
 
 export const Consumers: GenService<{
   putCursor: {
@@ -211,6 +221,11 @@ export const Consumers: GenService<{
   reset: {
     methodKind: "unary";
     input: typeof ResetRequestSchema;
+    output: typeof ResetResponseSchema;
+  },
+  shift: {
+    methodKind: "unary";
+    input: typeof ShiftRequestSchema;
     output: typeof ResetResponseSchema;
   },
   deleteCursor: {

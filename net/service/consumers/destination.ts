@@ -1,0 +1,57 @@
+/** The offset to which a reset or a shift moves a cursor, and the report of its clamping. */
+import { Start } from "../../rpc/gen/log/v1/log_pb.ts";
+import type { OpenedLog, RequestedPosition } from "./open_cursor.ts";
+
+/** The number of clamped offsets that a plan lists. Further ones are counted. */
+const LISTED_CLAMPS_MAX = 5;
+
+/** The new offset of a cursor or a consumer group in one log. */
+export interface Destination {
+  readonly opened: OpenedLog;
+  /** The offset before clamping. */
+  readonly requestedOffset: number;
+  readonly toOffset: number;
+}
+
+/** Returns the destination of a reset whose position was resolved to `toOffset`. */
+export function toDestination(
+  opened: OpenedLog,
+  { start, offset }: RequestedPosition,
+  toOffset: number,
+): Destination {
+  const requestedOffset = start === Start.OFFSET ? offset : toOffset;
+  return { opened, requestedOffset, toOffset };
+}
+
+/** Returns the destination of a shift. It never skips records that a transaction withholds. */
+export function resolveShift(
+  opened: OpenedLog,
+  { from, by }: { readonly from: number; readonly by: number },
+): Destination {
+  const { lowestOffset, stableOffset, endOffset } = opened.log;
+  // A reader of uncommitted records may already be past the stable offset.
+  const offsetMax = Math.max(stableOffset, Math.min(from, endOffset));
+  const requestedOffset = from + by;
+  const toOffset = Math.max(lowestOffset, Math.min(requestedOffset, offsetMax));
+  return { opened, requestedOffset, toOffset };
+}
+
+/** Returns the remarks of a plan about the offsets that were clamped. */
+export function describeClamps(destinations: readonly Destination[]): string[] {
+  const clamped = destinations.filter(({ requestedOffset, toOffset }) =>
+    requestedOffset !== toOffset
+  );
+  const remarks = clamped.slice(0, LISTED_CLAMPS_MAX).map(describeClamp);
+  if (remarks.length === clamped.length) return remarks;
+  return [...remarks, `${clamped.length} offsets are clamped in total`];
+}
+
+function describeClamp(
+  { opened: { name, log }, requestedOffset, toOffset }: Destination,
+): string {
+  const end = toOffset < log.endOffset
+    ? "an open transaction withholds the rest"
+    : "the end";
+  const reason = requestedOffset < toOffset ? "the start" : end;
+  return `offset ${requestedOffset} is clamped to ${toOffset}: ${reason} of log ${name}`;
+}

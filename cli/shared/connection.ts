@@ -2,33 +2,34 @@
  * Manages the client connection of a command, and warns when agents are slow or
  * unreachable.
  */
-import type { ProglogError } from "../../core/errors.ts";
 import { createClient, type ProglogClient } from "../../net/client/mod.ts";
 import { isTerminal } from "../../net/os/terminal.ts";
 import type { ClientOptions } from "../options/options.ts";
 import { printNotice } from "../terminal/output.ts";
+import { createOutageReporter, type OutageReporter } from "./outages.ts";
 
 /** How long a command waits before it prints a warning. */
 const WARNING_DELAY_MS = 1_000;
-/**
- * How long no error must occur before the next one is reported as a new outage.
- */
-const NEW_OUTAGE_AFTER_MS = 60_000;
 
-/** Calls `use` with a new client, and closes the client afterwards. */
+/**
+ * Calls `use` with a new client, and closes the client afterwards. `use` also receives
+ * the reporter of the client's connection errors, so that an outage is reported once.
+ */
 export async function withClient<T>(
   options: ClientOptions,
-  use: (client: ProglogClient) => Promise<T>,
+  use: (client: ProglogClient, reportOutage: OutageReporter) => Promise<T>,
 ): Promise<T> {
   const { addrs, tls, timeoutMs, clusterId, trace, isQuiet } = options;
   let warningTimer: ReturnType<typeof setTimeout> | undefined;
+  const reportOutage = createOutageReporter();
   const client = createClient({
     addrs,
     tls,
     timeoutMs,
     clusterId,
     trace,
-    ...(!isQuiet && { onUnreachable: createOutageReporter(WARNING_DELAY_MS) }),
+    ...(!isQuiet &&
+      { onUnreachable: delayReports(reportOutage, WARNING_DELAY_MS) }),
     // Start the timer at the first dial: an interactive `produce` may not send
     // anything for a long time.
     ...(!isQuiet && isTerminal("stderr") && {
@@ -41,30 +42,23 @@ export async function withClient<T>(
     printNotice(`no response from ${addrs.join(", ")} yet`);
   };
   try {
-    return await use(client);
+    return await use(client, reportOutage);
   } finally {
     clearTimeout(warningTimer);
     await client.close();
   }
 }
 
-/**
- * Returns a handler that reports a connection error once per outage, and only
- * after errors have persisted for `delayMs`.
- */
-function createOutageReporter(delayMs: number): (error: ProglogError) => void {
+/** Returns a reporter that ignores errors until they have persisted for `delayMs`. */
+function delayReports(report: OutageReporter, delayMs: number): OutageReporter {
   let firstErrorAtMs = -Infinity;
   let lastErrorAtMs = -Infinity;
-  let isReported = false;
-  return ({ message }) => {
+  return (error) => {
     const nowMs = performance.now();
     // Retries back off, so gaps between errors are normal. Restart the delay
     // only after a long gap.
     if (nowMs - lastErrorAtMs > 5 * delayMs) firstErrorAtMs = nowMs;
-    if (nowMs - lastErrorAtMs > NEW_OUTAGE_AFTER_MS) isReported = false;
     lastErrorAtMs = nowMs;
-    if (isReported || nowMs - firstErrorAtMs < delayMs) return;
-    isReported = true;
-    printNotice(`${message}. Retrying`);
+    if (nowMs - firstErrorAtMs >= delayMs) report(error);
   };
 }

@@ -23,6 +23,7 @@ import { topicOption, withTopicWarning } from "../../options/topic_option.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import { getEnv, onSignal } from "../../../net/os/process.ts";
+import { createOutageReporter } from "../../shared/outages.ts";
 import { withClient } from "../../shared/connection.ts";
 import { parseStartPosition } from "../records/consume.ts";
 import { useLocalAgent } from "../../shared/local_agent.ts";
@@ -168,9 +169,6 @@ interface CopySides {
  */
 type CommonOptions = Omit<CopyOptions, "source" | "target" | "onBegin">;
 
-/** The minimum time between two messages about an outage. */
-const RETRY_MESSAGE_INTERVAL_MS = 60_000;
-
 /** One run of the command. */
 interface CopyRun extends CopySides {
   /** The source and the target as the user wrote them. */
@@ -232,23 +230,17 @@ function createCommonOptions(
   signal: AbortSignal,
   tally: Tally,
 ): CommonOptions {
-  const clock = createClock();
   const { follow, timeout } = command.opts();
-  let nextRetryMessageMs = 0;
   return {
     start: readStart(command),
     follow,
     targetWaitMaxMs: follow ? readReconnectTimeoutMs(command) : timeout,
     failsOnOutage: readReconnectTimeoutMs(command) !== Infinity,
     signal,
-    clock,
+    clock: createClock(),
     scheduler: createScheduler(),
     onWarning: printNotice,
-    onRetry: ({ message }) => {
-      if (clock.monotonicMs() < nextRetryMessageMs) return;
-      nextRetryMessageMs = clock.monotonicMs() + RETRY_MESSAGE_INTERVAL_MS;
-      printNotice(`${message}. Retrying until the cluster is available`);
-    },
+    onRetry: createOutageReporter(),
     onWithheld: (source, count) => {
       tally.withheldCount += count;
       printWithheldNotice(source, count);

@@ -10,6 +10,7 @@ import {
 } from "../../../core/cluster/log_ends.ts";
 import type { Clock } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { isOutage } from "../../../core/outcomes.ts";
 import { sleep } from "../../../core/timing/time.ts";
 import type {
   ConsumeBatch,
@@ -21,7 +22,7 @@ import { type CopySide, describeSameLog } from "./copy_side.ts";
 import { type CopyTarget, isWithheldError } from "./copy_target.ts";
 import { openTarget, type TargetOrigin } from "./open_target.ts";
 import { isCopyOf, readRecord } from "./same_offsets.ts";
-import { isTransient, type OutageOptions, retryOutages } from "./outages.ts";
+import { type OutageOptions, retryOutages } from "./outages.ts";
 
 /** The arguments of {@link copyLog}. */
 export interface CopyOptions extends OutageOptions {
@@ -242,7 +243,7 @@ export class LogCopy {
     } catch (error) {
       if (!isProglogError(error)) throw error;
       const { code } = error;
-      if (isTransient(error)) throw error;
+      if (isOutage(error)) throw error;
       // The error may be caused by a deleted or renamed log. If so, report that
       // instead.
       const { lowestOffset } = await this.#checkLogIds(target);

@@ -7,7 +7,7 @@
 import { setImmediate } from "node:timers/promises";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { checkNotBefore } from "../../../core/log/job_headers.ts";
-import { isRetriable } from "../../../core/outcomes.ts";
+import { isOutage } from "../../../core/outcomes.ts";
 import type { Job } from "../../../net/client/mod.ts";
 import { createScheduler } from "../../../net/os/clock.ts";
 import { pollOutput } from "../../../net/os/nonblocking.ts";
@@ -228,9 +228,7 @@ async function storeOutput(
   } catch (error) {
     if (!isProglogError(error)) throw error;
     if (isOutputError(error)) return await failAttempt(job, error.message);
-    const isTransient = isRetriable(error, "node") ||
-      ["fenced", "deadline_exceeded"].includes(error.code);
-    if (!isTransient) throw error;
+    if (!isOutage(error) && error.code !== "fenced") throw error;
     // If the transaction was applied after all, the release has no effect.
     await whenStderrIsReady(() =>
       printNotice(

@@ -21,6 +21,7 @@ import type {
   PartitionOffset,
   ProglogClient,
 } from "../../../net/client/mod.ts";
+import type { OutageReporter } from "../../shared/outages.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addClientOptions,
@@ -215,7 +216,7 @@ function withProducer(
 /** Runs a task with a client, and warns if --log names only a part of a topic. */
 function withTargetClient(
   command: ProduceCommand,
-  run: (client: ProglogClient) => Promise<void>,
+  run: (client: ProglogClient, reportOutage: OutageReporter) => Promise<void>,
 ): Promise<void> {
   const { log, topic, follow } = command.opts();
   const advice = {
@@ -224,7 +225,8 @@ function withTargetClient(
   };
   return withClient(
     readClientOptions(command),
-    (client) => withTopicWarning(client, advice, () => run(client)),
+    (client, reportOutage) =>
+      withTopicWarning(client, advice, () => run(client, reportOutage)),
   );
 }
 
@@ -245,7 +247,7 @@ async function follow(
   try {
     await withTargetClient(
       command,
-      (client) =>
+      (client, reportOutage) =>
         followFile(client, {
           file,
           log: options.log,
@@ -255,6 +257,7 @@ async function follow(
           delimiter: options.delimiter,
           batchCountMax: options.batch,
           report: selectReporter(options),
+          reportOutage,
           timeoutMs: options.timeout,
           signal: stop.signal,
         }),

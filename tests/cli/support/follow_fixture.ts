@@ -13,6 +13,7 @@ import {
 import { ProglogError } from "../../../core/errors.ts";
 import { decodeRecords } from "../../../net/client/mod.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
+import { SeededRandom } from "../../sim/world/random.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
 
 /** The options of `produce --follow` without flags. */
@@ -25,6 +26,7 @@ export const DEFAULT_FOLLOW_OPTIONS = {
   batchCountMax: 1000,
   timeoutMs: 10_000,
   report: () => {},
+  reportOutage: () => {},
 };
 
 /**
@@ -126,6 +128,7 @@ export class FollowFixture {
     }, {
       clock: this.time,
       scheduler: this.time,
+      random: new SeededRandom(1),
       stateDirectory: this.root,
       warn: (text) =>
         this.warnings.push(text.replaceAll(`${this.path(".")}/`, "")),

@@ -4,12 +4,8 @@
  * restarts of this process.
  */
 import { resolve } from "node:path";
-import type { Clock, Scheduler } from "../../../../core/env.ts";
-import {
-  isProglogError,
-  outcomeOf,
-  ProglogError,
-} from "../../../../core/errors.ts";
+import type { Clock, Random, Scheduler } from "../../../../core/env.ts";
+import { isProglogError, ProglogError } from "../../../../core/errors.ts";
 import { sleep } from "../../../../core/timing/time.ts";
 import {
   type Accepted,
@@ -21,11 +17,16 @@ import { clusterReplacedError } from "../../../../net/client/retry.ts";
 import { createClock, createScheduler } from "../../../../net/os/clock.ts";
 import { pathExists } from "../../../../net/os/files.ts";
 import { getEnv } from "../../../../net/os/process.ts";
+import { createRandom } from "../../../../net/os/random.ts";
 import { checkFollowable, RotatingFile } from "./rotating_file.ts";
 import { stateDirectory } from "../../../options/data_directory.ts";
 import { LineReader } from "./follow_lines.ts";
 import { PositionFile } from "./follow_position.ts";
 import { recoverPosition } from "./follow_recovery.ts";
+import {
+  type OutageReporter,
+  retryUntilStopped,
+} from "../../../shared/outages.ts";
 import { printNotice } from "../../../terminal/output.ts";
 import type { LineFormat } from "../produce_options.ts";
 import { isTableLimitError } from "../../../../core/cluster/tables.ts";
@@ -43,12 +44,14 @@ export interface FollowOptions extends LineFormat {
   readonly signal: AbortSignal;
   /** Called for each acknowledged batch, in order. */
   readonly report: (accepted: Accepted) => void;
+  readonly reportOutage: OutageReporter;
 }
 
 /** The dependencies of a follower. Tests replace them. */
 export interface FollowEnvironment {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
+  readonly random: Random;
   /** The directory under which the directory of position files is created. */
   readonly stateDirectory: string;
   readonly warn: (message: string) => void;
@@ -92,6 +95,7 @@ function createDefaultEnvironment(): FollowEnvironment {
   return {
     clock: createClock(),
     scheduler: createScheduler(),
+    random: createRandom(),
     stateDirectory: stateDirectory(getEnv),
     warn: printNotice,
   };
@@ -169,7 +173,7 @@ class Follower {
     };
     let accepted: Accepted | undefined;
     try {
-      accepted = await retry(this.#context, append, whileWaiting);
+      accepted = await retry(this.#context, append, { whileWaiting });
     } catch (error) {
       if (!isProglogError(error)) throw error;
       if (error.code === "too_large" && !isTableLimitError(error)) {
@@ -226,55 +230,48 @@ class Follower {
  */
 async function fetchClusterId(context: Context): Promise<string | undefined> {
   const { client, clock, signal, timeoutMs } = context;
-  let deadlineMs = clock.monotonicMs() + timeoutMs;
   while (!signal.aborted) {
-    try {
-      await awaitWithStopGrace(context, client.servers());
-      if (client.clusterId !== undefined) return client.clusterId;
-      deadlineMs = clock.monotonicMs() + timeoutMs;
-    } catch (error) {
-      if (!isTransient(error) || clock.monotonicMs() >= deadlineMs) throw error;
-    }
+    // The timeout includes the first attempt. The client reports unreachable agents.
+    const deadlineMs = clock.monotonicMs() + timeoutMs;
+    const failAtDeadline = (error: ProglogError): void => {
+      if (clock.monotonicMs() >= deadlineMs) throw error;
+    };
+    await retry(context, () => client.servers(), { onWait: failAtDeadline });
+    if (client.clusterId !== undefined) return client.clusterId;
     await sleep(context.scheduler, POLL_INTERVAL_MS, context.signal);
   }
   return undefined;
 }
 
 /**
- * Retries an idempotent call after transient errors. Returns undefined if the
- * signal is aborted.
+ * Retries an idempotent call during an outage. Returns undefined if the signal is
+ * aborted.
  */
 async function retry<T>(
   context: Context,
   call: () => Promise<T>,
-  whileWaiting?: () => void,
+  { whileWaiting, onWait = context.reportOutage }: {
+    readonly whileWaiting?: () => void;
+    readonly onWait?: OutageReporter;
+  } = {},
 ): Promise<T | undefined> {
-  let isReported = false;
-  while (!context.signal.aborted) {
-    try {
-      return await awaitWithStopGrace(context, call(), whileWaiting);
-    } catch (error) {
-      if (!isProglogError(error) || !isTransient(error)) throw error;
-      // Warn only about a full disk: the client already warns about unreachable
-      // agents.
-      if (error.code === "disk_full" && !isReported) {
-        context.warn(`${error.message}. Retrying`);
-        isReported = true;
-      }
-    }
-    await sleep(context.scheduler, POLL_INTERVAL_MS, context.signal);
-    whileWaiting?.();
+  const { clock, scheduler, random, signal } = context;
+  if (signal.aborted) return undefined;
+  // A failure of `whileWaiting` must also end the retries.
+  const ended = new AbortController();
+  const end = () => ended.abort();
+  signal.addEventListener("abort", end);
+  const options = { clock, scheduler, random, onWait };
+  try {
+    const result = retryUntilStopped(call, {
+      ...options,
+      signal: ended.signal,
+    });
+    return await awaitWithStopGrace(context, result, whileWaiting);
+  } finally {
+    signal.removeEventListener("abort", end);
+    end();
   }
-  return undefined;
-}
-
-function isTransient(error: unknown): boolean {
-  if (!isProglogError(error)) return false;
-  // An error with a path comes from writing the local position file, and is
-  // fatal.
-  if (error.code === "disk_full") return !("path" in error.details);
-  return outcomeOf(error) === "unknown" ||
-    ["unavailable", "overloaded", "not_leader"].includes(error.code);
 }
 
 /**

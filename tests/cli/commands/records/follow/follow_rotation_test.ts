@@ -304,7 +304,7 @@ Deno.test("followFile() keeps files that are rotated and deleted during an outag
     fixture.rename("app.log.1");
   }
   fixture.network = "up";
-  await fixture.run();
+  await fixture.run(1_500);
   assert.deepEqual(fixture.records, lines);
   assert.deepEqual(fixture.warnings, [
     "app.log does not exist yet: waiting for it",

@@ -67,7 +67,7 @@ export function findQueueProblems(info: QueueInfo): QueueFinding[] {
     problem: string,
     remedy: string,
   ) => findings.push({ kind, subject, problem, remedy });
-  if (info.isAtLimit) {
+  if (info.isAtLimit && !info.isPaused) {
     const limit = formatCount(QUEUE_WAITING_JOBS_MAX, "job");
     addFinding(
       "at_limit",
@@ -86,14 +86,20 @@ export function findQueueProblems(info: QueueInfo): QueueFinding[] {
       }`,
     );
   }
-  if (workers === 0 && info.retentionHeldMs > 0) {
+  if ((workers === 0 || info.isPaused) && info.retentionHeldMs > 0) {
     const heldDuration = formatDuration(info.retentionHeldMs);
     addFinding(
       "holds_retention",
-      `has no workers, and its open jobs keep records ${heldDuration} beyond the log's age limit`,
-      `Start a worker, or delete the queue with ${
-        suggest("cursors delete", [queue], { log })
-      }`,
+      `${
+        info.isPaused ? "is paused" : "has no workers"
+      }, and its open jobs keep records ${heldDuration} beyond the log's age limit`,
+      info.isPaused
+        ? `Raise the age limit, or resume the queue with ${
+          suggest("queues resume", [log], { queue })
+        }`
+        : `Start a worker, or delete the queue with ${
+          suggest("cursors delete", [queue], { log })
+        }`,
     );
   }
   if (info.unwrittenLetters !== undefined) {
@@ -112,7 +118,7 @@ export function findQueueProblems(info: QueueInfo): QueueFinding[] {
       }, then retry or discard the jobs`,
     );
   }
-  if (oldest !== undefined && oldest.ageMs > JOB_AGE_MAX_MS) {
+  if (!info.isPaused && oldest !== undefined && oldest.ageMs > JOB_AGE_MAX_MS) {
     const age = formatDuration(oldest.ageMs);
     const showCommand = suggest("queues show", [log, `${oldest.offset}`], {
       queue,

@@ -58,7 +58,12 @@ function toRow(info: QueueInfo): string[] {
   const { queue, log, open, running, delayed, failed, workers } = info;
   const dead = info.deadLetters ?? info.dead;
   const counts = [open, running, delayed, failed, dead, workers].map(String);
-  return [queue, log, ...counts, formatOldestJob(info)];
+  return [
+    info.isPaused ? `${queue} (paused)` : queue,
+    log,
+    ...counts,
+    formatOldestJob(info),
+  ];
 }
 
 function formatOldestJob({ oldest, open, delayed }: QueueInfo): string {
@@ -110,6 +115,7 @@ export function queueToJson({ oldest, ...info }: QueueInfo) {
     dead_letters: info.deadLetters ?? null,
     dead_log: info.deadLog ?? null,
     unwritten_letters: info.unwrittenLetters ?? null,
+    paused: info.isPaused,
     at_limit: info.isAtLimit,
     retention_held_ms: info.retentionHeldMs,
     oldest: oldest === undefined ? null : {

@@ -10,6 +10,7 @@ import { assert } from "../assert.ts";
 import { ProglogError } from "../errors.ts";
 import { ATOMIC_WRITES } from "./atomic_writes/commands.ts";
 import { CONSUMER_GROUPS } from "./consumer_groups.ts";
+import { QUEUE_PAUSES } from "./queue_pauses.ts";
 import { QUEUES } from "./queues.ts";
 import type { SectionTag } from "./replicated_state.ts";
 import { STORAGE } from "./storage_state.ts";
@@ -98,6 +99,12 @@ export const FEATURES = {
     name: "the fences of evicted producers",
   },
   relativeResets: { level: 11, version: "0.7.0", name: "relative resets" },
+  queuePauses: {
+    level: 11,
+    version: "0.7.0",
+    name: "paused queues",
+    section: QUEUE_PAUSES,
+  },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 /** The highest level that this version supports. */

@@ -103,7 +103,13 @@ export { Subscription } from "./subscription.ts";
 export type { SubscribedRecord, SubscribeOptions } from "./subscription.ts";
 export { Queues } from "./queues.ts";
 export type { OldestJob, QueueStats } from "../../core/cluster/queue_stats.ts";
-export type { JobName, QueueInfo, QueueSettings } from "./queues.ts";
+export type {
+  JobName,
+  QueueInfo,
+  QueuePauseResult,
+  QueueSettings,
+  QueueTarget,
+} from "./queues.ts";
 export type {
   ChangedJob,
   JobChanges,

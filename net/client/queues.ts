@@ -57,6 +57,8 @@ export interface QueueInfo extends QueueStats {
   readonly retryMs: number;
   /** Whether jobs with the same record key run one at a time, in order. */
   readonly byKey: boolean;
+  /** Whether the queue is paused. See {@link Queues.pause}. */
+  readonly isPaused: boolean;
   /**
    * The number of dead letters that were neither retried nor discarded. It is
    * undefined for agents older than 0.3.0.
@@ -105,6 +107,32 @@ export interface QueueSettings {
    */
   readonly byKey?: boolean;
 }
+
+/** The queue of a log, or the queues with one name in all partitions of a topic. */
+export interface QueueTarget {
+  /** The name of the log. Defaults to "default". */
+  readonly log?: string;
+  /** The name of the topic, instead of `log`. */
+  readonly topic?: string;
+  /** The name of the queue. */
+  readonly queue: string;
+}
+
+/** The result of {@link Queues.pause} and {@link Queues.resume}. */
+export interface QueuePauseResult {
+  /** The number of selected queues. A topic has one per partition. */
+  readonly queues: number;
+  /** The number of selected queues that were not in the requested state yet. */
+  readonly changed: number;
+  /** The number of their jobs that workers hold. */
+  readonly running: number;
+}
+
+const TARGET_CHECKS = {
+  log: optional(text),
+  topic: optional(text),
+  queue: text,
+} satisfies Checks<QueueTarget>;
 
 const SETTINGS_CHECKS = {
   log: optional(text),
@@ -180,6 +208,25 @@ export class Queues {
         ...(byKey !== undefined && { byKey }),
       },
     });
+  }
+
+  /**
+   * Stops the assignment of jobs until {@link resume} is called. Running jobs
+   * finish, workers stay connected, and no attempt is used.
+   *
+   * @throws {ProglogError} `not_found` if the queue does not exist.
+   */
+  pause(target: QueueTarget): Promise<QueuePauseResult> {
+    return this.#pauseOrResume("pause", target);
+  }
+
+  /**
+   * Ends a pause. Idle workers receive jobs immediately.
+   *
+   * @throws {ProglogError} `not_found` if the queue does not exist.
+   */
+  resume(target: QueueTarget): Promise<QueuePauseResult> {
+    return this.#pauseOrResume("resume", target);
   }
 
   /**
@@ -316,6 +363,21 @@ export class Queues {
     return { requeued: Object.fromEntries(requeued), skipped };
   }
 
+  async #pauseOrResume(
+    action: "pause" | "resume",
+    target: QueueTarget,
+  ): Promise<QueuePauseResult> {
+    const { log = "", topic = "", queue } = readOptions(target, TARGET_CHECKS, {
+      call: `queues.${action}()`,
+      critical: ["log", "topic"],
+    });
+    const { queues, changed, running } = await this.#callLeader(
+      QueueService.method[`${action}Queue`],
+      { log, topic, queue },
+    );
+    return { queues, changed, running };
+  }
+
   async #changeJobs(
     method: typeof QueueService.method.retryJobs,
     selection:
@@ -391,6 +453,7 @@ function toQueueInfo(queue: Queue): QueueInfo {
       : Number(queue.deadLetters),
     deadLog: queue.deadLog || undefined,
     isAtLimit: queue.isAtLimit,
+    isPaused: queue.isPaused,
     ...(queue.unwrittenLetters > 0 && {
       unwrittenLetters: {
         count: queue.unwrittenLetters,

@@ -44,6 +44,9 @@ export async function restoreQueues(
         failed: failed.splice(0, ITEMS_PER_REQUEST),
       });
     } while (finished.length + failed.length > 0);
+    if (sections.queues.pauses.has(queue)) {
+      await client.queues.pause({ log: name, queue: queue.name });
+    }
   }
 }
 

@@ -24,6 +24,7 @@ import {
 import { topicOption, withTopicWarning } from "../../options/topic_option.ts";
 import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import { discardCommand, retryCommand } from "./queue_changes.ts";
+import { pauseCommand, resumeCommand } from "./queue_pause.ts";
 import {
   describeUnwrittenLetters,
   findQueueProblems,
@@ -49,7 +50,7 @@ const LIMIT_DEFAULT = 100;
 /** Creates the `proglog queues` command. */
 export function queuesCommand(): AnyCommand {
   return defineCommand("queues", {
-    summary: "list work queues; inspect, retry and discard their jobs",
+    summary: "list and pause work queues; inspect and retry their jobs",
     examples: [
       "proglog queues",
       "proglog queues failures jobs",
@@ -61,7 +62,9 @@ export function queuesCommand(): AnyCommand {
     .addCommand(failuresCommand())
     .addCommand(showCommand())
     .addCommand(retryCommand())
-    .addCommand(discardCommand());
+    .addCommand(discardCommand()).addCommand(pauseCommand()).addCommand(
+      resumeCommand(),
+    );
 }
 
 function listCommand(): AnyCommand {

@@ -31,6 +31,7 @@ interface QueueTimes {
 interface NamedQueueStats extends JobCounts {
   readonly log: string;
   readonly queue: string;
+  readonly isPaused: boolean;
   /** The job ages, or undefined until the oldest jobs have been read. */
   readonly times: QueueTimes | undefined;
 }
@@ -116,6 +117,12 @@ const QUEUE_METRICS: readonly (Omit<Metric, "read"> & {
     read: ({ isAtLimit }) => Number(isAtLimit),
   },
   {
+    name: "proglog_queue_paused",
+    help: "1 if an operator has paused the queue.",
+    type: "gauge",
+    read: ({ isPaused }) => Number(isPaused),
+  },
+  {
     name: "proglog_queue_workers",
     help: "Workers that are connected or hold a lease.",
     type: "gauge",
@@ -151,7 +158,13 @@ function collectQueueStats(
       toKey(state),
       () => readQueueTimes(sources, state),
     );
-    return [{ ...countJobs(input), log: name, queue: state.name, times }];
+    return [{
+      ...countJobs(input),
+      log: name,
+      queue: state.name,
+      times,
+      isPaused: group.queues.pauses.has(state),
+    }];
   });
 }
 

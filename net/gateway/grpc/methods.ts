@@ -83,6 +83,8 @@ export function apiMethods(service: Service): Methods {
 
     ...workerMethods(service),
     binder.unary(Queues.method.putQueue, queues.put),
+    binder.unary(Queues.method.pauseQueue, queues.pause),
+    binder.unary(Queues.method.resumeQueue, queues.resume),
     binder.unary(Queues.method.listQueues, queues.list),
     binder.unary(Queues.method.listJobs, queues.listJobs),
     binder.unary(Queues.method.getJob, queues.getJob),

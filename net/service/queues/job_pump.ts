@@ -55,6 +55,8 @@ export interface JobPumpOptions {
   readonly signal: AbortSignal;
   /** Returns how much longer assignments are suspended, or 0. */
   readonly assignmentDelayMs: () => number;
+  /** Reports whether an operator has paused the queue. */
+  readonly isPaused: () => boolean;
   readonly onFailure: (cause: unknown) => void;
 }
 
@@ -204,6 +206,7 @@ export class JobPump {
 
   /** Assigns the jobs that can start. Returns false if more work remains. */
   #assignJobs(): boolean {
+    if (this.#options.isPaused()) return true;
     const { dispatcher } = this.#options;
     const assigned = new Map<string, AssignedJob[]>();
     let [count, bytes] = [0, 0];

@@ -141,6 +141,7 @@ export class LeaderQueue {
       writer: this.#outcomeWriter,
       signal: this.#ended.signal,
       assignmentDelayMs: () => this.#assignmentDelayMs(),
+      isPaused: () => options.replica.queues.pauses.has(state),
       onFailure,
     });
     this.#deadLetterWriter = new DeadLetterWriter({
@@ -406,6 +407,11 @@ export class LeaderQueue {
    */
   logChanged(): void {
     for (const link of this.#leases.links()) link.logChanged();
+    this.#pump.wake();
+  }
+
+  /** Schedules the assignment of jobs. Call it after the queue was paused or resumed. */
+  pauseChanged(): void {
     this.#pump.wake();
   }
 

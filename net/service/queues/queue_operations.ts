@@ -17,14 +17,17 @@ import {
 import {
   type ListQueuesRequest,
   type ListQueuesResponse,
+  type PauseQueueRequest,
+  type PauseQueueResponse,
   type PutQueueRequest,
   Queues,
 } from "../../rpc/gen/proglog/v1/queues_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
-import type {
-  Dispatcher,
-  DuplexOperation,
-  UnaryOperation,
+import {
+  always,
+  type Dispatcher,
+  type DuplexOperation,
+  type UnaryOperation,
 } from "../dispatcher.ts";
 import { ANY_LOG } from "../node.ts";
 import { isLogExpired } from "../logs/live_logs.ts";
@@ -40,6 +43,7 @@ import { type JobOperations, jobOperations } from "./job_operations.ts";
 import { DeadLetterCounts } from "./dead_letter_counts.ts";
 import { openQueue, requireOptions } from "./open_queue.ts";
 import { truncateReason } from "./outcome_writer.ts";
+import { pauseOrResumeQueue } from "./pause_queue.ts";
 import { settleJobs, takeJobs } from "./poll.ts";
 import { computeQueueStats, type QueueStatsInput } from "./queue_stats.ts";
 import { retentionHeldMs } from "./retention_hold.ts";
@@ -51,11 +55,18 @@ export interface QueueOperations extends JobOperations {
   readonly takeJobs: UnaryOperation<TakeJobsRequest, WorkResponse>;
   readonly settleJobs: UnaryOperation<SettleJobsRequest, WorkResponse>;
   readonly put: UnaryOperation<Plain<PutQueueRequest>, Record<never, never>>;
+  readonly pause: PauseOperation;
+  readonly resume: PauseOperation;
   readonly list: UnaryOperation<
     Plain<ListQueuesRequest>,
     Fields<ListQueuesResponse>
   >;
 }
+
+type PauseOperation = UnaryOperation<
+  Plain<PauseQueueRequest>,
+  Fields<PauseQueueResponse>
+>;
 
 /** Returns the operations on work queues. */
 export function queueOperations(dispatcher: Dispatcher): QueueOperations {
@@ -70,8 +81,20 @@ export function queueOperations(dispatcher: Dispatcher): QueueOperations {
     call: Call,
     { options }: Pick<TakeJobsRequest, "options">,
   ) => authorizeRead(node, options?.log ?? "", call);
+  const pauseOperation = (kind: "pause" | "resume"): PauseOperation =>
+    dispatcher.onLeader<Plain<PauseQueueRequest>, Fields<PauseQueueResponse>>({
+      method: kind === "pause" ? method.pauseQueue : method.resumeQueue,
+      isRepeatable: "yes",
+      isAudited: always,
+      authorize: (call, { log, topic }) =>
+        authorizeRead(node, topic || log, call),
+      execute: (group, call, request) =>
+        pauseOrResumeQueue(group, call, { ...request, kind }),
+    });
   return {
     ...jobOperations(dispatcher),
+    pause: pauseOperation("pause"),
+    resume: pauseOperation("resume"),
     work: dispatcher.duplex(
       { method: method.work, responseBytes },
       (call, requests, sink) => serveWorkStream(node, call, { requests, sink }),
@@ -240,6 +263,7 @@ function describeWithStats({ replica }: RaftGroup, input: QueueStatsInput) {
     ...input.state,
     ...stats,
     byKey: input.state.isByKey,
+    isPaused: replica.queues.pauses.has(input.state),
     retentionHeldMs: heldMs,
     unwrittenLetters: stats.unwrittenLetters?.count,
     letterError: stats.unwrittenLetters?.reason,

@@ -78,6 +78,8 @@ const OPERATIONS = {
   "queues.list": [{ log: LOG }],
   "queues.listJobs": [{ ...QUEUE, page: "" }],
   "queues.getJob": [QUEUE],
+  "queues.pause": [QUEUE],
+  "queues.resume": [QUEUE],
   "queues.retryJobs": [QUEUE],
   "queues.discardJobs": [QUEUE],
   "queues.requeueLetters": [{ log: LOG, page: "" }],

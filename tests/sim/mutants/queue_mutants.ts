@@ -9,87 +9,97 @@ const WORKERS: TestKiller = {
   file: "tests/sim/queue/queue_sim_test.ts",
 };
 
-export const QUEUE_MUTANTS: readonly Mutant[] = [
-  {
-    name: "advance_floor_past_unfinished_job",
-    edits: [{
-      file: "core/cluster/offset_runs.ts",
-      find: "    if (merged.start === this.#floor) {",
-      replace: "    if (merged.start <= this.#floor + 1) {",
-    }],
-    killers: [
-      WORKERS,
-      { kind: "test", file: "tests/core/cluster/queues_test.ts" },
-    ],
-  },
-  {
-    name: "reassign_jobs_before_workers_reconnect",
-    edits: [{
-      file: LEADER,
-      find: "    if (waitMs > 0) return waitMs;",
-      replace: "    if (waitMs === Infinity) return waitMs;",
-    }],
-    killers: [WORKERS],
-  },
-  {
-    name: "confirm_a_dead_letter_before_it_is_written",
-    edits: [{
-      file: LETTERS,
-      find:
-        "        await this.#append(job);\n        await this.#confirm(job);\n",
-      replace:
-        "        await this.#confirm(job);\n        await this.#append(job);\n",
-    }],
-    killers: [WORKERS],
-  },
-  {
-    name: "write_a_dead_letter_again",
-    edits: [{
-      file: LETTERS,
-      find: "        producer: { id, epoch: job.letterNumber, sequence: 1 },\n",
-      replace: "        ...(id === 0n && { producer: undefined }),\n",
-    }],
-    killers: [WORKERS],
-  },
-  {
-    name: "heartbeat_does_not_extend_lease",
-    edits: [{
-      file: LEADER,
-      find: "    this.#leases.renew(name);",
-      replace: "    this.#leases.getLeaseMs(name);",
-    }],
-    killers: [{
-      kind: "test",
-      file: "tests/net/service/queues/leader_queue_test.ts",
-    }],
-  },
-  {
-    name: "keep_a_job_that_a_stream_reported_as_lost",
-    edits: [{
-      file: "net/service/queues/work_stream.ts",
-      find: "queue.requeueRevokedJobs(this.#worker, lost);",
-      replace: "",
-    }],
-    killers: [
-      { kind: "test", file: "tests/net/service/queues/leader_queue_test.ts" },
-    ],
-  },
-  {
-    name: "keep_jobs_that_a_worker_never_received",
-    edits: [{
-      file: LEADER,
-      find: "      .filter((offset) => !claimed.has(offset));",
-      replace: "      .filter((offset) => claimed.has(-1 - offset));",
-    }],
-    killers: [WORKERS],
-  },
-  {
-    name: "count_every_worker_loss_as_attempt",
-    edits: [{
-      file: "core/cluster/job_dispatcher.ts",
-      find: "countsAsAttempt: isOnlyRunningJob && job.lossCount > 1",
-      replace: "countsAsAttempt: isOnlyRunningJob || job.lossCount > 0",
-    }],
-    killers: [WORKERS],
-  },
-];
+export const QUEUE_MUTANTS: readonly Mutant[] = [{
+  name: "assign_jobs_of_a_paused_queue",
+  edits: [{
+    file: "net/service/queues/job_pump.ts",
+    find: "if (this.#options.isPaused()) return true;",
+    replace: "",
+  }],
+  killers: [WORKERS],
+}, {
+  name: "end_a_pause_when_the_queue_is_reset",
+  edits: [{
+    file: "core/cluster/queue_pauses.ts",
+    find: "!this.#parts.hasCursor(ref)",
+    replace: "!this.#parts.hasQueue(ref)",
+  }],
+  killers: [{
+    kind: "test",
+    file: "tests/cli/commands/queues/queue_pause_test.ts",
+  }],
+}, {
+  name: "advance_floor_past_unfinished_job",
+  edits: [{
+    file: "core/cluster/offset_runs.ts",
+    find: "    if (merged.start === this.#floor) {",
+    replace: "    if (merged.start <= this.#floor + 1) {",
+  }],
+  killers: [
+    WORKERS,
+    { kind: "test", file: "tests/core/cluster/queues_test.ts" },
+  ],
+}, {
+  name: "reassign_jobs_before_workers_reconnect",
+  edits: [{
+    file: LEADER,
+    find: "    if (waitMs > 0) return waitMs;",
+    replace: "    if (waitMs === Infinity) return waitMs;",
+  }],
+  killers: [WORKERS],
+}, {
+  name: "confirm_a_dead_letter_before_it_is_written",
+  edits: [{
+    file: LETTERS,
+    find:
+      "        await this.#append(job);\n        await this.#confirm(job);\n",
+    replace:
+      "        await this.#confirm(job);\n        await this.#append(job);\n",
+  }],
+  killers: [WORKERS],
+}, {
+  name: "write_a_dead_letter_again",
+  edits: [{
+    file: LETTERS,
+    find: "        producer: { id, epoch: job.letterNumber, sequence: 1 },\n",
+    replace: "        ...(id === 0n && { producer: undefined }),\n",
+  }],
+  killers: [WORKERS],
+}, {
+  name: "heartbeat_does_not_extend_lease",
+  edits: [{
+    file: LEADER,
+    find: "    this.#leases.renew(name);",
+    replace: "    this.#leases.getLeaseMs(name);",
+  }],
+  killers: [{
+    kind: "test",
+    file: "tests/net/service/queues/leader_queue_test.ts",
+  }],
+}, {
+  name: "keep_a_job_that_a_stream_reported_as_lost",
+  edits: [{
+    file: "net/service/queues/work_stream.ts",
+    find: "queue.requeueRevokedJobs(this.#worker, lost);",
+    replace: "",
+  }],
+  killers: [
+    { kind: "test", file: "tests/net/service/queues/leader_queue_test.ts" },
+  ],
+}, {
+  name: "keep_jobs_that_a_worker_never_received",
+  edits: [{
+    file: LEADER,
+    find: "      .filter((offset) => !claimed.has(offset));",
+    replace: "      .filter((offset) => claimed.has(-1 - offset));",
+  }],
+  killers: [WORKERS],
+}, {
+  name: "count_every_worker_loss_as_attempt",
+  edits: [{
+    file: "core/cluster/job_dispatcher.ts",
+    find: "countsAsAttempt: isOnlyRunningJob && job.lossCount > 1",
+    replace: "countsAsAttempt: isOnlyRunningJob || job.lossCount > 0",
+  }],
+  killers: [WORKERS],
+}];

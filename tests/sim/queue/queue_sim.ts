@@ -1,11 +1,12 @@
 /**
  * A deterministic simulator for one work queue. Workers crash, hang, and report
  * results late or twice, reads are cold at random, and the leader changes while
- * commands are in flight.
+ * commands are in flight. An operator pauses and resumes the queue.
  * The queue, its replicated state and the log are production code.
  */
 import assert from "node:assert/strict";
 import { encodeQueueCommand } from "../../../core/cluster/queue_commands.ts";
+import { encodePauseCommand } from "../../../core/cluster/queue_pauses.ts";
 import { QUEUES } from "../../../core/cluster/queues.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, offset as offsetOf } from "../../../core/ids.ts";
@@ -37,7 +38,13 @@ const EVENTS_MAX = 40;
 
 /** The number of times that each kind of event occurred in a run. */
 export type Coverage = Record<
-  "leaders" | "crashes" | "hangs" | "lostResponses" | "letters" | "coldReads",
+  | "leaders"
+  | "crashes"
+  | "hangs"
+  | "lostResponses"
+  | "letters"
+  | "coldReads"
+  | "pauses",
   number
 >;
 
@@ -73,6 +80,7 @@ export class QueueSim {
     lostResponses: 0,
     letters: 0,
     coldReads: 0,
+    pauses: 0,
   };
   readonly #log: Replica;
   /** The worker that is running a job, by job key. */
@@ -88,6 +96,8 @@ export class QueueSim {
   #term = 0;
   /** The number of commands that the log is applying. */
   #applying = 0;
+  /** Whether a pause was confirmed, and no resumption has been requested since. */
+  #isPaused = false;
   #failure: string | undefined;
   readonly #events: string[] = [];
   queues: LeaderQueues;
@@ -113,12 +123,16 @@ export class QueueSim {
       if (fault === 0) await this.#changeLeader();
       if (fault === 1) this.#replace(worker);
       if (fault === 2) worker.hang();
+      if (fault === 4) {
+        await this.#setPause(this.#isPaused ? "resume" : "pause");
+      }
       if (fault === 3) {
         // The worst case for a new leader: a worker that never comes back.
         this.#replace(worker);
         await this.#changeLeader();
       }
     }
+    await this.#setPause("resume");
     this.isLivenessPhase = true;
     const cursor = () => this.#log.sections.cursors.get(QUEUE)?.offset;
     const isFinished = () => cursor() === JOBS || this.#failure !== undefined;
@@ -209,6 +223,21 @@ export class QueueSim {
   /** Records that a worker lost a job. */
   lost(offset: number): void {
     this.#losses.set(offset, (this.#losses.get(offset) ?? 0) + 1);
+  }
+
+  async #setPause(kind: "pause" | "resume"): Promise<void> {
+    this.addTrace(kind);
+    this.#isPaused = false;
+    const command = encodePauseCommand({ kind, scope: "log", ...QUEUE });
+    assert.ok((await this.time.settled(this.#log.execute(command))).ok);
+    this.queues.get(QUEUE)?.pauseChanged();
+    this.#isPaused = kind === "pause";
+    if (this.#isPaused) this.coverage.pauses += 1;
+  }
+
+  /** Checks that the leader may assign jobs to a worker now. */
+  checkAssignment(): void {
+    if (this.#isPaused) this.#failure ??= "a paused queue assigned a job";
   }
 
   async #changeLeader(): Promise<void> {

@@ -14,6 +14,7 @@ Deno.test("a queue finishes every job and runs one job per key at a time, despit
     lostResponses: 0,
     letters: 0,
     coldReads: 0,
+    pauses: 0,
   };
   for (let seed = SEED; seed < SEED + SEEDS; seed++) {
     const coverage = await runQueueSeed(seed);

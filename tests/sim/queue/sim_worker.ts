@@ -109,6 +109,7 @@ export class SimWorker {
     const link: WorkerLink = {
       kind: "stream",
       deliver: (jobs) => {
+        this.#sim.checkAssignment();
         this.#receive(link, jobs);
         return true;
       },

@@ -115,6 +115,14 @@ const TABLE: Record<string, readonly Row[]> = {
     ...whole("queues discard --topic $T 0", /choose one with --partition/),
     code: 1,
   }],
+  "queues pause": [
+    partial("queues pause $T", /queue q of log/, "queues --topic $T"),
+    whole("queues pause --topic $T", /3 partitions/),
+  ],
+  "queues resume": [
+    partial("queues resume $T", /queue q of log/, "queues --topic $T"),
+    whole("queues resume --topic $T", /3 partitions/),
+  ],
   "topics describe": [whole("topics describe $T", /records +3,/)],
   "topics set": [
     whole("topics set $T --retention-age 1ms --dry-run", /delete 3 records/),

@@ -371,6 +371,8 @@ function queueOperations(): Operation[] {
     ...byOwner(method.putQueue, (queue) => ({
       options: { ...queue, attemptsMax: 9 },
     })),
+    ...byOwner(method.pauseQueue, (queue) => queue),
+    ...byOwner(method.resumeQueue, (queue) => queue),
     row(rpc(method.listJobs, foreign), CONSUME, "leader"),
     row(
       rpc(method.listJobs, { ...foreign, state: "JOB_STATE_DEAD" }),

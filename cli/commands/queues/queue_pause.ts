@@ -1,0 +1,75 @@
+/** `proglog queues pause` and `proglog queues resume`: stop and restart the assignment of jobs. */
+import type { QueuePauseResult, QueueTarget } from "../../../net/client/mod.ts";
+import type { AnyCommand } from "../../options/commander.ts";
+import { readClientOptions } from "../../options/options.ts";
+import { withClient } from "../../shared/connection.ts";
+import { formatCount } from "../../shared/queue_table.ts";
+import { printEscaped, printJson } from "../../terminal/output.ts";
+import {
+  defineJobCommand,
+  readSelection,
+  resolveQueues,
+} from "./queue_selection.ts";
+
+type Action = "pause" | "resume";
+
+/** Creates the `queues pause` command. */
+export function pauseCommand(): AnyCommand {
+  return definePauseCommand(
+    "pause",
+    "stop assigning the jobs of a queue; running jobs finish",
+  );
+}
+
+/** Creates the `queues resume` command. */
+export function resumeCommand(): AnyCommand {
+  return definePauseCommand(
+    "resume",
+    "assign the jobs of a paused queue again",
+  );
+}
+
+function definePauseCommand(action: Action, summary: string): AnyCommand {
+  return defineJobCommand(action, {
+    summary,
+    examples: [
+      `proglog queues ${action} jobs`,
+      `proglog queues ${action} --topic orders --queue mail`,
+    ],
+  }).action(async (_log, _values, cmd) => {
+    const selection = readSelection(cmd);
+    const options = readClientOptions(cmd);
+    await withClient(options, async (client) => {
+      const { log, queue } = (await resolveQueues(client, selection))[0]!;
+      const isWholeTopic = selection.kind === "topic" &&
+        selection.partition === undefined;
+      const target = isWholeTopic
+        ? { topic: selection.name, queue }
+        : { log, queue };
+      const result = await client.queues[action](target);
+      if (!options.json) {
+        return printEscaped(formatResult(action, target, result));
+      }
+      printJson({ ...target, paused: action === "pause", ...result });
+    });
+  });
+}
+
+function formatResult(
+  action: Action,
+  { log, topic, queue }: QueueTarget,
+  { queues, changed, running }: QueuePauseResult,
+): string {
+  const subject = topic === undefined
+    ? `queue ${queue} of log ${log}`
+    : `queue ${queue} of topic ${topic} (${formatCount(queues, "partition")})`;
+  if (action === "resume") {
+    return changed > 0 ? `resumed ${subject}` : `${subject} is not paused`;
+  }
+  const outcome = changed > 0
+    ? `paused ${subject}`
+    : `${subject} is already paused`;
+  return running === 0
+    ? outcome
+    : `${outcome}; ${formatCount(running, "job")} still running`;
+}

@@ -1,0 +1,69 @@
+/** Pauses and resumes the queue of a log, or the queues of a topic, on the leader. */
+import { isInternalCursor } from "../../../core/cluster/dead_letter_log.ts";
+import {
+  encodePauseCommand,
+  type PauseCommand,
+} from "../../../core/cluster/queue_pauses.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import type {
+  PauseQueueRequest,
+  PauseQueueResponse,
+} from "../../rpc/gen/proglog/v1/queues_pb.ts";
+import type { Fields, Plain } from "../../rpc/types.ts";
+import { authorizeCursor } from "../consumers/cursor_access.ts";
+import { cursorRef, openLog } from "../consumers/open_cursor.ts";
+import type { RaftGroup } from "../raft_group.ts";
+import { executeCommand } from "../replica.ts";
+import { requireTopic } from "../topics/topic_changes.ts";
+import type { Call } from "../types.ts";
+
+type Request = Plain<PauseQueueRequest> & Pick<PauseCommand, "kind">;
+
+/** Pauses or resumes the selected queues atomically. Throws `not_found` if there is none. */
+export async function pauseOrResumeQueue(
+  group: RaftGroup,
+  call: Call,
+  request: Request,
+): Promise<Fields<PauseQueueResponse>> {
+  const { replica, consumers } = group;
+  const { pauses } = replica.queues;
+  const command = resolveCommand(group, call, request);
+  const selected = pauses.select(command);
+  for (const cursor of selected) {
+    authorizeCursor(group, call.peer, { cursor, access: "manage" });
+  }
+  const isPause = command.kind === "pause";
+  const changed = selected.filter((ref) => pauses.has(ref) !== isPause).length;
+  // A request without an effect must not raise the feature level.
+  if (changed > 0) await executeCommand(replica, encodePauseCommand(command));
+  let running = 0;
+  for (const ref of pauses.select(command)) {
+    const queue = consumers.queues.get(ref);
+    queue?.pauseChanged();
+    running += queue?.listRunningJobs().length ?? 0;
+  }
+  return { queues: selected.length, changed, running };
+}
+
+function resolveCommand(
+  group: RaftGroup,
+  call: Call,
+  { kind, log, topic, queue }: Request,
+): PauseCommand {
+  if (log && topic) {
+    const message =
+      `Cannot ${kind} queue "${queue}": name a log or a topic, not both`;
+    throw new ProglogError("invalid_argument", message);
+  }
+  if (topic) requireTopic(group, topic);
+  const openedLog = openLog(group, topic || log, call);
+  const scope = topic ? "topic" : "log";
+  const command: PauseCommand = { kind, scope, ...cursorRef(openedLog, queue) };
+  const exists = group.replica.queues.pauses.select(command).length > 0;
+  if (exists && !isInternalCursor(command)) return command;
+  throw new ProglogError(
+    "not_found",
+    `There is no queue "${queue}" on ${scope} "${openedLog.name}"`,
+    { details: { log: openedLog.name, queue } },
+  );
+}

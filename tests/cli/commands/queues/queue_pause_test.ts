@@ -1,0 +1,137 @@
+// Tests of `proglog queues pause` and `resume`.
+
+import assert from "node:assert/strict";
+import {
+  call,
+  MAIL,
+  produce,
+  TestWorker,
+} from "../../../support/queue_fixture.ts";
+import { TestCluster } from "../../support/cluster.ts";
+
+Deno.test("queues pause stops the assignment of jobs until queues resume", async (t) => {
+  await using cluster = await TestCluster.start();
+  const { client } = cluster;
+  const run = async (line: string, target = cluster): Promise<string> => {
+    const { code, out, err } = await target.run(line.split(" "));
+    assert.equal(code, 0, err);
+    return out;
+  };
+  const poll = async (log: string): Promise<unknown[]> =>
+    (await call(client, "takeJobs", {
+      options: { ...MAIL, log },
+      worker: "w2",
+    })).jobs;
+  const listPaused = async (target = cluster): Promise<string[]> =>
+    JSON.parse(await run("queues --json", target)).queues
+      .filter(({ paused }) => paused).map(({ log }) => log);
+  await client.logs.create("jobs");
+  await produce(client, ["a", "b"]);
+  const worker = new TestWorker(client);
+  const running = await worker.take();
+
+  await t.step("a running job finishes, and no other starts", async () => {
+    assert.equal(
+      await run("queues pause jobs"),
+      "paused queue mail of log jobs; 1 job still running\n",
+    );
+    assert.deepEqual(await worker.settle(running, "DONE"), []);
+    assert.deepEqual(await poll("jobs"), []);
+    assert.match(await run("queues pause jobs"), /already paused\n/);
+    assert.match(await run("queues"), /^mail \(paused\) +jobs +1 +0 /m);
+  });
+
+  await t.step(
+    "an idle worker gets the first attempt of the next job",
+    async () => {
+      const taking = worker.take();
+      await run("queues resume jobs");
+      assert.partialDeepStrictEqual(await taking, [{ offset: 1n, attempt: 1 }]);
+    },
+  );
+
+  await t.step(
+    "a pause survives new settings, a reset, a rename and a restart",
+    async () => {
+      await client.queues.pause(MAIL);
+      await client.queues.put({ ...MAIL, byKey: true });
+      await run("cursors reset mail --log jobs --to earliest --yes");
+      await run("logs rename jobs tasks");
+      await cluster.stop();
+      await cluster.resume();
+      assert.deepEqual(await listPaused(), ["tasks"]);
+      assert.deepEqual(await poll("tasks"), []);
+    },
+  );
+
+  await t.step(
+    "a pause survives a backup and both kinds of restore",
+    async () => {
+      const directory = await Deno.makeTempDir();
+      try {
+        await using other = await TestCluster.start();
+        await run(`backup ${directory}/all`);
+        await run(`restore ${directory}/all`, other);
+        await run(`restore ${directory}/all --log tasks=copy`, other);
+        assert.deepEqual(await listPaused(other), ["copy", "tasks"]);
+      } finally {
+        await Deno.remove(directory, { recursive: true });
+      }
+    },
+  );
+
+  await t.step(
+    "a queue that is deleted and created again is active",
+    async () => {
+      await run("cursors delete mail --log tasks --yes");
+      assert.equal((await poll("tasks")).length, 1);
+    },
+  );
+
+  await t.step("--topic covers partitions that are added later", async () => {
+    await client.topics.create("t", { partitionCount: 2 });
+    for (const log of ["t", "t/1"]) await client.queues.put({ ...MAIL, log });
+    assert.match(await run("queues pause --topic t"), /\(2 partitions\)/);
+    await run("topics grow t --partitions 3 --yes");
+    await produce(client, ["new"], "t/2");
+    assert.deepEqual(await poll("t/2"), []);
+    await run("queues resume --topic t --partition 1");
+    await run("cursors reset mail --log t/1 --to earliest --yes");
+    assert.deepEqual(await listPaused(), ["t", "t/2"]);
+    await run("queues resume --topic t");
+    assert.equal((await poll("t/2")).length, 1);
+  });
+
+  await t.step("invalid arguments pause nothing", async () => {
+    await client.queues.put({ log: "t/1", queue: "audit" });
+    for (
+      const [line, message] of [
+        ["pause", /exactly one of/],
+        ["pause t --topic t", /exactly one of/],
+        ["pause --topic t", /several queues/],
+        ["pause --topic t --queue x", /no queue "x" on topic "t"/],
+        ["pause --topic t/1 --queue mail", /topic/],
+        ["pause --topic default", /has no queue/],
+      ] as const
+    ) {
+      assert.match(
+        (await cluster.run(["queues", ...line.split(" ")])).err,
+        message,
+      );
+    }
+    await assert.rejects(
+      client.queues.pause({ ...MAIL, topic: "t" }),
+      /not both/,
+    );
+    assert.deepEqual(await listPaused(), []);
+  });
+});
+
+Deno.test("queues pause needs feature level 11, and a resume without effect does not", async () => {
+  await using cluster = await TestCluster.start({ featureLevelPin: 10 });
+  const { queues } = cluster.client;
+  await queues.put({ queue: "q" });
+  await assert.rejects(queues.pause({ queue: "q" }), /pinned at level 10/);
+  assert.equal((await queues.resume({ queue: "q" })).changed, 0);
+  await assert.rejects(queues.resume({ queue: "x" }), { code: "not_found" });
+});

@@ -87,7 +87,13 @@ export function checkNoneExist(
     `Cannot write to ${directory}: these files already exist: ${
       existing.join(", ")
     }`,
-    { details: { directory, kind: "certificate" } },
+    {
+      details: {
+        directory,
+        kind: "certificate",
+        missing_count: plannedFiles.length - existing.length,
+      },
+    },
   );
 }
 

@@ -13,7 +13,7 @@ import {
   type WholeNumber,
   wholeNumber,
 } from "../../core/text/arguments.ts";
-import { ProglogError } from "../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { PARTITION_COUNT_MAX } from "../../core/limits.ts";
 import { readOptions } from "../os/options.ts";
 import { Logs } from "../rpc/gen/proglog/v1/logs_pb.ts";
@@ -180,6 +180,32 @@ export class Topics {
   }
 
   /**
+   * Returns a topic, creating it with `settings` if it does not exist. An existing
+   * topic keeps its partitions and configuration, and does not require the "create"
+   * permission.
+   *
+   * @param mode Pass "dry_run" to check the request without applying it.
+   */
+  async ensure(
+    name: string,
+    settings: NewTopic = {},
+    mode: Mode = "do",
+  ): Promise<TopicDefinition & { readonly existed: boolean }> {
+    try {
+      return { ...await this.create(name, settings, mode), existed: false };
+    } catch (error) {
+      // A permission or a quota may reject the request before its name is checked.
+      const codes = ["already_exists", "permission_denied", "too_large"];
+      if (!isProglogError(error) || !codes.includes(error.code)) throw error;
+      const topic = await this.#callLeader(Service.method.describe, { name })
+        .catch((cause) => {
+          throw isProglogError(cause, "not_found") ? error : cause;
+        });
+      return { ...toDefinition(topic), existed: true };
+    }
+  }
+
+  /**
    * Returns the configuration and the totals of a topic. If `partitions` is set,
    * it also returns the state of each partition.
    *
@@ -283,10 +309,13 @@ function checkPartitionCount(value: unknown, name: string): number {
  * Returns the error for an action that the leader is too old for.
  * @internal
  */
-export function olderLeaderError(action: string): ProglogError {
+export function olderLeaderError(
+  action: string,
+  version: string = "0.6.0",
+): ProglogError {
   return new ProglogError(
     "invalid_argument",
-    `Cannot ${action}: the leader runs a version before 0.6.0`,
+    `Cannot ${action}: the leader runs a version before ${version}`,
     { details: { kind: "older_agent" }, outcome: "not_done" },
   );
 }

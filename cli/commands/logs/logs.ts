@@ -16,6 +16,10 @@ import type {
   Logs,
 } from "../../../net/client/mod.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
+import {
+  ifNotExistsOption,
+  warnOfOtherSettings,
+} from "../../options/if_not_exists.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   compactionOptions,
@@ -90,21 +94,34 @@ function createCommand(): AnyCommand {
     examples: [
       "proglog logs create orders/eu",
       "proglog logs create sensors/7 --retention-age 7d --label site=north",
-      "proglog logs create users --compact",
+      "proglog logs create users --compact --if-not-exists",
     ],
-  }).action(async (name, values, cmd) => {
-    const changes = toLogChanges(values);
-    const options = readClientOptions(cmd);
-    const log = await withClient(
-      options,
-      ({ logs }) => logs.create(name, changes),
-    );
-    for (const warning of validateLabels(values.label).warnings) {
-      printNotice(warning);
-    }
-    if (options.json) printJson(logToJson(log));
-    else for (const line of formatLogDetails(log)) printEscaped(line);
-  });
+  }).addOption(ifNotExistsOption("the log exists")).action(
+    async (name, values, cmd) => {
+      const changes = toLogChanges(values);
+      const options = readClientOptions(cmd);
+      const log = await withClient(
+        options,
+        ({ logs }) =>
+          values.ifNotExists
+            ? logs.ensure(name, changes)
+            : logs.create(name, changes),
+      );
+      if (values.ifNotExists) {
+        const { labels = {}, ...requested } = changes;
+        warnOfOtherSettings(`log ${name}`, { requested, actual: log });
+        warnOfOtherSettings(`log ${name}`, {
+          requested: labels,
+          actual: log.labels,
+        });
+      }
+      for (const warning of validateLabels(values.label).warnings) {
+        printNotice(warning);
+      }
+      if (options.json) printJson(logToJson(log));
+      else for (const line of formatLogDetails(log)) printEscaped(line);
+    },
+  );
 }
 
 function setCommand(): AnyCommand {

@@ -18,6 +18,7 @@ import {
   configDirectory,
   type WrittenFile,
 } from "../../../net/auth/security_files.ts";
+import { ifNotExistsOption } from "../../options/if_not_exists.ts";
 import { rotateCommand } from "./certs_rotate.ts";
 import {
   defineCommand,
@@ -69,17 +70,19 @@ function bundleCommand(): AnyCommand {
     )
     .addOption(validityOption())
     .option("--force", "replace the files of an earlier bundle", false)
+    .addOption(ifNotExistsOption("all of the files exist").conflicts("force"))
     .option("--json", "print JSON", false)
     .action((out: string, options, command) =>
       withUsageErrors(command, async () => {
         const { writeBundle } = await import("../../../net/auth/bundle.ts");
-        const files = writeBundle({
-          directory: resolveConfigDirectory(),
-          out,
-          hosts: options.host,
-          validityDays: options.validityDays,
-          existing: options.force ? "replace" : "fail",
-        });
+        const files = createFiles(options, () =>
+          writeBundle({
+            directory: resolveConfigDirectory(),
+            out,
+            hosts: options.host,
+            validityDays: options.validityDays,
+            existing: options.force ? "replace" : "fail",
+          }));
         printWritten(files, options);
       })
     );
@@ -100,16 +103,18 @@ function initCommand(): AnyCommand {
     )
     .addOption(validityOption())
     .option("--force", "replace existing files", false)
+    .addOption(ifNotExistsOption("all of the files exist").conflicts("force"))
     .option("--json", "print JSON", false)
     .action((options, command) =>
       withUsageErrors(command, async () => {
         const { initSecurityFiles } = await loadPki();
-        const files = initSecurityFiles({
-          directory: resolveConfigDirectory(),
-          hosts: options.host,
-          validityDays: options.validityDays,
-          existing: options.force ? "replace" : "fail",
-        });
+        const files = createFiles(options, () =>
+          initSecurityFiles({
+            directory: resolveConfigDirectory(),
+            hosts: options.host,
+            validityDays: options.validityDays,
+            existing: options.force ? "replace" : "fail",
+          }));
         printWritten(files, options);
       })
     );
@@ -149,16 +154,18 @@ function issueCommand(): AnyCommand {
     .argument("<name>", "common name of the client")
     .addOption(validityOption())
     .option("--force", "replace the files of an earlier certificate", false)
+    .addOption(ifNotExistsOption("all of the files exist").conflicts("force"))
     .option("--json", "print JSON", false)
     .action((name: string, options, command) =>
       withUsageErrors(command, async () => {
         const { issueClientCertificate } = await loadPki();
-        const files = issueClientCertificate({
-          directory: resolveConfigDirectory(),
-          name,
-          validityDays: options.validityDays,
-          existing: options.force ? "replace" : "fail",
-        });
+        const files = createFiles(options, () =>
+          issueClientCertificate({
+            directory: resolveConfigDirectory(),
+            name,
+            validityDays: options.validityDays,
+            existing: options.force ? "replace" : "fail",
+          }));
         printWritten(files, options);
       })
     );
@@ -197,6 +204,22 @@ function renewCommand(): AnyCommand {
  */
 function loadPki() {
   return import("../../../net/auth/pki.ts");
+}
+
+/** Runs `create`. With --if-not-exists, a complete set of existing files is no error. */
+function createFiles(
+  { ifNotExists }: { readonly ifNotExists?: boolean | undefined },
+  create: () => WrittenFile[],
+): WrittenFile[] {
+  try {
+    return create();
+  } catch (error) {
+    const isComplete = isProglogError(error, "already_exists") &&
+      error.details["missing_count"] === 0;
+    if (!ifNotExists || !isComplete) throw error;
+    printNotice("the files already exist, and were not changed");
+    return [];
+  }
 }
 
 function resolveConfigDirectory(): string {

@@ -2,7 +2,11 @@
 import { PARTITION_COUNT_MAX } from "../../../core/limits.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
-import { addOptions, type AnyCommand } from "../../options/commander.ts";
+import {
+  addOptions,
+  type AnyCommand,
+  optionSource,
+} from "../../options/commander.ts";
 import {
   addClientOptions,
   commandLineOnly,
@@ -11,6 +15,10 @@ import {
   readClientOptions,
   valueOption,
 } from "../../options/options.ts";
+import {
+  ifNotExistsOption,
+  warnOfOtherSettings,
+} from "../../options/if_not_exists.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addDryRunOption,
@@ -81,10 +89,12 @@ function createCommand(): AnyCommand {
     summary: "create a topic",
     examples: [
       "proglog topics create orders --partitions 12 --retention-age 7d",
-      "proglog topics create users --partitions 6 --compact",
+      "proglog topics create users -p 6 --compact --if-not-exists",
     ],
   }).argument("<name>", "name of the topic")
-    .addOption(partitionsOption("number of partitions").default(1));
+    .addOption(partitionsOption("number of partitions").default(1)).addOption(
+      ifNotExistsOption("the topic exists"),
+    );
   return addDryRunOption(
     addClientOptions(addOptions(command, topicSettingOptions())),
   ).action(async (name, values, cmd) => {
@@ -93,8 +103,26 @@ function createCommand(): AnyCommand {
     const options = readClientOptions(cmd);
     const topic = await withClient(
       options,
-      ({ topics }) => topics.create(name, settings, readMode(cmd)),
+      ({ topics }) =>
+        topics[values.ifNotExists ? "ensure" : "create"](
+          name,
+          settings,
+          readMode(cmd),
+        ),
     );
+    if ("existed" in topic && topic.existed) {
+      const hasCount = optionSource(cmd, "partitions") === "cli";
+      warnOfOtherSettings(`topic ${name}`, {
+        requested: {
+          ...configs,
+          "--partitions": hasCount ? values.partitions : undefined,
+        },
+        actual: { ...topic.configs, "--partitions": topic.partitionCount },
+      });
+      if (options.json) printJson({ ...definitionToJson(topic), done: false });
+      else printEscaped(`topic ${name} already exists`);
+      return;
+    }
     findIgnoredKeys(configs, topic.configs).forEach(printNotice);
     const done = !values.dryRun;
     if (options.json) return printJson({ ...definitionToJson(topic), done });

@@ -134,7 +134,10 @@ export const REMOVE_NODE_CHECKS = {
 export interface TrimOptions {
   /** The name of the log. */
   readonly log: string;
-  /** Records below this offset, or appended before this time, are deleted. */
+  /**
+   * Records below this offset, or appended before this time, are deleted. "latest"
+   * deletes all records that no open transaction withholds.
+   */
   readonly before: WholeNumber | Date;
   /** Whether to apply or only preview the change. Defaults to "do". */
   readonly mode?: Mode;
@@ -142,7 +145,8 @@ export interface TrimOptions {
 
 const TRIM_CHECKS = {
   log: text,
-  before: checkOffsetOrDate,
+  before: (value: unknown, name: string): number | Date | "latest" =>
+    value === "latest" ? value : checkOffsetOrDate(value, name),
   mode: checkMode,
 } satisfies Checks<TrimOptions>;
 
@@ -150,13 +154,25 @@ const TRIM_CHECKS = {
  * Validates the options of `trim` and returns its request. Throws
  * `invalid_argument`.
  */
-export function toTrimRequest(options: TrimOptions) {
+export async function toTrimRequest(
+  options: TrimOptions,
+  logs: {
+    describe(
+      log: string,
+    ): Promise<{ stableOffset?: number; nextOffset: number }>;
+  },
+) {
   const checked = readOptions(options, TRIM_CHECKS, {
     call: "trim()",
     name: "trimming",
     isDestructive: !isDryRun(options?.mode),
   });
-  const { log, before, mode } = checked;
+  const { log, mode } = checked;
+  let { before } = checked;
+  if (before === "latest") {
+    const { stableOffset, nextOffset } = await logs.describe(log);
+    before = stableOffset ?? nextOffset;
+  }
   return {
     log,
     dryRun: isDryRun(mode),

@@ -25,6 +25,7 @@ import {
   type Mode,
   type Plan,
 } from "./plan.ts";
+import { olderLeaderError } from "./topics.ts";
 import {
   createRecordTransform,
   RECORD_OPTION_CHECKS,
@@ -81,8 +82,8 @@ export interface TopicProducerSettings {
 
 /** The options of {@link TopicClient.trim}. */
 export interface TopicTrimOptions {
-  /** The records that were appended before this time are deleted. */
-  readonly before: Date;
+  /** The records that were appended before this time are deleted; with "latest", all readable records. */
+  readonly before: Date | "latest";
   /** Whether to apply or only preview the change. Defaults to "do". */
   readonly mode?: Mode;
 }
@@ -98,7 +99,8 @@ const PRODUCER_CHECKS = {
 } satisfies Checks<TopicProducerSettings>;
 
 const TRIM_CHECKS = {
-  before: checkDate,
+  before: (value: unknown, name: string): Date | "latest" =>
+    value === "latest" ? value : checkDate(value, name),
   mode: checkMode,
 } satisfies Checks<TopicTrimOptions>;
 
@@ -298,11 +300,19 @@ export class TopicClient {
       call: "topic.trim()",
       isDestructive: !isDryRun(options?.mode),
     });
-    const { plan } = await this.#deps.callLeader(TopicRecords.method.trim, {
-      topic: this.name,
-      beforeTimeMs: BigInt(before.getTime()),
-      dryRun: isDryRun(mode),
-    });
+    const { plan, beforeLatest } = await this.#deps.callLeader(
+      TopicRecords.method.trim,
+      {
+        topic: this.name,
+        ...before === "latest"
+          ? { beforeLatest: true }
+          : { beforeTimeMs: BigInt(before.getTime()) },
+        dryRun: isDryRun(mode),
+      },
+    );
+    if (before === "latest" && !beforeLatest) {
+      throw olderLeaderError(`empty topic "${this.name}"`, "0.7.0");
+    }
     return fromWirePlan(plan);
   }
 }

@@ -14,6 +14,7 @@ import {
   ProglogError,
 } from "../../../core/errors.ts";
 import type {
+  LogInfo,
   Mode,
   Plan,
   ProglogClient,
@@ -35,6 +36,7 @@ import {
   printPlan,
   readMode,
 } from "../../shared/plan.ts";
+import { printWithheldNotice } from "../../shared/withheld.ts";
 import { futureTimeError, parseTime } from "../../text/times.ts";
 import { type Parsed, parseWholeNumber } from "../../text/units.ts";
 
@@ -58,29 +60,38 @@ type TrimCommand = CommandWith<OptionsOf<typeof declareTrimCommand>>;
 
 function declareTrimCommand() {
   const command = defineCommand("trim", {
-    summary: "delete the oldest records of a log or a topic",
+    summary: "empty a log or a topic, or delete its oldest records",
     examples: [
       "proglog trim --before 7d --dry-run",
       "proglog trim --before 1000000 --log default --json",
       "proglog trim --before 7d --topic orders",
+      "proglog trim --before latest --topic orders",
     ],
   });
   return addPlanOptions(addClientOptions(command))
     .addOption(
       valueOption(
         "--before <position>",
-        "new start of the log: an offset, or a local time such as 7d (ago), 08:30, 2026-01-31, or ISO 8601",
+        "new start of the log: an offset, latest (deletes all records and keeps the settings), or a local time such as 7d (ago), 08:30, 2026-01-31, or ISO 8601",
         (text) => parseBefore(text, Date.now()),
       ).makeOptionMandatory(),
     )
     .option("--log <name>", "log to trim", "default")
-    .addOption(topicOption("topic to trim: all partitions, before a time"));
+    .addOption(
+      topicOption("topic to trim: all partitions, before a time or latest"),
+    );
 }
 
 async function trimLog(command: TrimCommand): Promise<void> {
   const options = readClientOptions(command);
   const { before, log } = command.opts();
-  const request = { before, log };
+  // The end is read once, so that records appended after the prompt are kept.
+  const request = {
+    log,
+    before: before === "latest"
+      ? await withClient(options, (client) => findLatest(client, log))
+      : before,
+  };
   const mode = readMode(command);
   const preview = async (client: ProglogClient): Promise<Plan> =>
     (await client.trim({ ...request, mode: "dry_run" })).plan;
@@ -99,9 +110,9 @@ async function trimLog(command: TrimCommand): Promise<void> {
 async function trimTopic(command: TrimCommand, name: string): Promise<void> {
   const options = readClientOptions(command);
   const { before } = command.opts();
-  if (!(before instanceof Date)) {
+  if (before !== "latest" && !(before instanceof Date)) {
     return command.error(
-      `--topic requires a time in --before, because each partition has its own offsets; to trim partition N before an offset, use --log ${name}/N`,
+      `--topic requires a time in --before, or latest, because each partition has its own offsets; to trim partition N before an offset, use --log ${name}/N`,
     );
   }
   const trim = (client: ProglogClient, mode: Mode): Promise<Plan> =>
@@ -109,6 +120,34 @@ async function trimTopic(command: TrimCommand, name: string): Promise<void> {
   await confirmPlan(command, (client) => trim(client, "dry_run"));
   const mode = readMode(command);
   printPlan(await withClient(options, (client) => trim(client, mode)), options);
+  if (before !== "latest") return;
+  const { partitions } = await withClient(
+    options,
+    ({ topics }) => topics.describe(name, { partitions: true }),
+  );
+  warnOfWithheld(name, partitions);
+}
+
+/** Returns the offset after the last readable record of a log. */
+async function findLatest(
+  { logs }: ProglogClient,
+  log: string,
+): Promise<number> {
+  const info = await logs.describe(log);
+  warnOfWithheld(log, [info]);
+  return info.stableOffset ?? info.nextOffset;
+}
+
+function warnOfWithheld(
+  name: string,
+  logs: readonly Pick<LogInfo, "nextOffset" | "stableOffset">[],
+): void {
+  const count = logs.reduce(
+    (sum, { nextOffset, stableOffset = nextOffset }) =>
+      sum + nextOffset - stableOffset,
+    0,
+  );
+  if (count > 0) printWithheldNotice(name, count);
 }
 
 /**
@@ -180,13 +219,15 @@ async function trimAllServers(
 }
 
 /**
- * Parses --before as an offset or a time. A future time is rejected, because it
+ * Parses --before as an offset, latest or a time. A future time is rejected, because it
  * would delete every record.
  */
 export function parseBefore(
   text: string,
   nowMs: number,
 ): Parsed<TrimOptions["before"]> {
+  if (text === "latest") return { ok: true, value: text };
+  if (text === "now") return { ok: true, value: new Date(nowMs) };
   if (/^\d+$/.test(text)) {
     return parseWholeNumber(text, { min: 0, max: 2 ** 53 - 1 });
   }

@@ -29,7 +29,7 @@ export async function trimTopic(
   call: Call,
   request: Plain<TrimTopicRequest>,
 ): Promise<Fields<TrimTopicResponse>> {
-  const { topic: name, beforeTimeMs } = request;
+  const { topic: name, beforeTimeMs, beforeLatest } = request;
   const { replica } = group;
   checkTrimTime(group, beforeTimeMs);
   const topic = findLiveTopic(group, name);
@@ -41,7 +41,7 @@ export async function trimTopic(
     logs.entries(),
     CONCURRENT_SEARCHES,
     async ([partition, log]) => {
-      offsets[partition] = await readWhenWarm(
+      offsets[partition] = beforeLatest ? log.stableOffset : await readWhenWarm(
         context,
         () => group.catchUpPacer.deferIfDue() ?? log.offsetAtTime(beforeTimeMs),
       );
@@ -53,7 +53,9 @@ export async function trimTopic(
   }
   const time = new Date(beforeTimeMs).toISOString();
   const effect = planTopicTrim(partitionsWithCursors(group, topic), {
-    change: `delete the records of topic ${name} before ${time}`,
+    change: beforeLatest
+      ? `delete the records of topic ${name}`
+      : `delete the records of topic ${name} before ${time}`,
     startOffsets: offsets,
   });
   const deletions = topic.logIds.map((logId, partition) => ({
@@ -71,5 +73,5 @@ export async function trimTopic(
       },
     );
   }
-  return { plan: planReport(plan, request) };
+  return { plan: planReport(plan, request), beforeLatest };
 }

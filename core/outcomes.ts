@@ -11,6 +11,7 @@
  * The error code determines whether an error is transient, and `outcomeOf`
  * determines whether the request may have taken effect.
  */
+import type { ErrorKind } from "./error_kinds.ts";
 import {
   type ErrorCode,
   outcomeOf,
@@ -55,6 +56,15 @@ export function isRetriable(
   return RETRIED_BY[code]?.includes(sender) ?? false;
 }
 
+/** The kinds of errors that arise in the caller's own process. */
+const LOCAL_KINDS: ReadonlySet<unknown> = new Set<ErrorKind>([
+  "client_closed",
+  "input_file",
+  "output",
+  "producer_full",
+  "spawn",
+]);
+
 /**
  * Reports whether an error is an outage: a failure that is caused by the state of the
  * cluster, such as a missing leader, a full disk or a quota, and not by the request.
@@ -64,19 +74,18 @@ export function isRetriable(
 export function isOutage(error: unknown): boolean {
   if (!(error instanceof ProglogError)) return false;
   const { code, details } = error;
+  if (LOCAL_KINDS.has(details["kind"])) return false;
   switch (code) {
     case "deadline_exceeded":
     case "not_leader":
     case "outcome_unknown":
     case "overloaded":
-      return true;
     case "unavailable":
-      return details["kind"] !== "client_closed";
+      return true;
     case "disk_failed":
     case "disk_full":
-      // These details identify a failure of the caller's own files.
-      return !("path" in details) && details["kind"] !== "output" &&
-        details["kind"] !== "input_file";
+      // A path identifies one of the caller's own files.
+      return !("path" in details);
     default:
       return false;
   }

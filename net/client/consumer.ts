@@ -35,7 +35,7 @@ import type { CallKind } from "./endpoints.ts";
 import type { IncompleteReads } from "./incomplete_reads.ts";
 import { type ConnectionPool, streamResponses } from "./routing.ts";
 import { asProglogError } from "../rpc/error_status.ts";
-import { OutagePolicy } from "./outages.ts";
+import { OutagePolicy, type WarningListener } from "./outages.ts";
 import type { RetryEnvironment } from "./retry.ts";
 
 /** The options of `ProglogClient.consume` and `ProglogClient.records`. */
@@ -98,6 +98,11 @@ export interface ConsumeRange {
    * version 0.7.0 or later.
    */
   readonly onWithheld?: (count: number) => void;
+  /**
+   * Called with the cause of an outage that has lasted for three seconds, and then
+   * once a minute.
+   */
+  readonly onWarning?: (warning: ProglogError) => void;
   /** Ends the iteration without an error when aborted. */
   readonly signal?: AbortSignal;
 }
@@ -115,6 +120,7 @@ export const RANGE_CHECKS = {
   key: optional(bytes),
   onStart: optional(callback<(offset: number) => void>()),
   onWithheld: optional(callback<(count: number) => void>()),
+  onWarning: optional(callback<(warning: ProglogError) => void>()),
   signal: optional(abortSignal),
 } satisfies Checks<ConsumeRange>;
 
@@ -145,6 +151,7 @@ export interface ConsumeOptions extends RetryEnvironment {
   readonly reconnectTimeoutMs: number;
   readonly onStart?: (offset: number) => void;
   readonly onWithheld?: ((count: number) => void) | undefined;
+  readonly onWarning?: WarningListener | undefined;
   readonly signal?: AbortSignal;
 }
 
@@ -190,6 +197,7 @@ export async function* consumeBatches(
     const responses = streamResponses({ ...options, retry }, {
       kind,
       mayBeIdle: options.follow,
+      onLeaderless: () => retry.reportMissingLeader(),
       open: (client) =>
         client.serverStream(CONSUME_STREAM_PATH, request, callOptions),
     });

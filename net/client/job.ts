@@ -11,6 +11,7 @@ import {
 } from "../../core/text/arguments.ts";
 import { deferred } from "../../core/timing/deferred.ts";
 import { ProglogError } from "../../core/errors.ts";
+import { isOutage } from "../../core/outcomes.ts";
 import { readOptions } from "../os/options.ts";
 import {
   type Job as WireJob,
@@ -77,8 +78,9 @@ export interface Job extends LogRecord {
   done(): Promise<void>;
   /**
    * Reports success and appends records in one transaction, so that a job's output is
-   * stored exactly once. If the transaction fails, the job still needs a result. A
-   * handler that then returns without reporting one has failed.
+   * stored exactly once. During an outage it waits, until the worker is stopped. If the
+   * transaction fails, the job still needs a result. A handler that then returns
+   * without reporting one has failed.
    */
   done(options: JobDoneOptions): Promise<void>;
   /**
@@ -207,7 +209,9 @@ export class OpenJob implements HeldJob {
       this.#settled.reject(this.#abortReason);
       return this.#settled.promise;
     }
-    this.result = result;
+    const shouldRelease = result.outcome !== Outcome.DONE &&
+      isClusterFailure(this.#transactionError);
+    this.result = shouldRelease ? { outcome: Outcome.RELEASED } : result;
     this.#owner.onEnd(this);
     this.#owner.sendResult(this);
     return this.#settled.promise;
@@ -241,6 +245,21 @@ export class OpenJob implements HeldJob {
       this.#transactionError = error;
     });
     return transaction;
+  }
+
+  /**
+   * The error of the job's transaction, if the job has no result and the error would
+   * recur for other jobs until the configuration changes.
+   */
+  get configurationError(): ProglogError | undefined {
+    const error = this.#transactionError;
+    if (this.result !== undefined || !(error instanceof ProglogError)) {
+      return undefined;
+    }
+    const isMisconfigured = error.code === "permission_denied" ||
+      error.code === "unauthenticated" ||
+      error.details["kind"] === "feature_pinned";
+    return isMisconfigured ? error : undefined;
   }
 
   /** Whether `settleWithAppends` is in progress or has failed. */
@@ -304,6 +323,12 @@ export class OpenJob implements HeldJob {
     this.abort(reason);
     return this.#state === "held" || this.result !== undefined;
   }
+}
+
+/** Reports whether a job's transaction failed because of an outage or a lost lease. */
+function isClusterFailure(error: unknown): boolean {
+  return isOutage(error) ||
+    (error instanceof ProglogError && error.code === "fenced");
 }
 
 /** The key under which a `Job` refers to its internal state. */

@@ -2,14 +2,15 @@
  * How long-running operations wait for the end of an outage, as `isOutage` defines
  * it. Requests use `retryDuringOutage`. Streams use its `OutagePolicy` directly:
  *
- * 1. The first response must arrive within the client's timeout, so that a
- *    wrong address fails.
+ * 1. The first response must arrive within the client's timeout, so that a wrong
+ *    address fails. See `waitsAtStartup` for the exception.
  * 2. After that, each outage may last `reconnectTimeoutMs`, which can be
  *    Infinity.
  * 3. Any other error ends the operation immediately. If the agents now
  *    belong to another cluster, it ends within the client's timeout.
  */
 import { deferred } from "../../core/timing/deferred.ts";
+import type { Clock } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { isOutage } from "../../core/outcomes.ts";
 import { createClock, createScheduler } from "../os/clock.ts";
@@ -19,6 +20,14 @@ import {
   RetryState,
   type WaitListener,
 } from "./retry.ts";
+
+/** The duration from which an outage of a stream is reported. It exceeds an election. */
+const WARNING_THRESHOLD_MS = 3_000;
+/** The minimum time between two warnings with the same cause. */
+const WARNING_INTERVAL_MS = 60_000;
+
+/** A callback that receives the warnings of a long-running operation. */
+export type WarningListener = (warning: ProglogError) => void;
 
 /**
  * The options of {@link retryDuringOutage}. The clock, the scheduler and the source
@@ -31,6 +40,8 @@ export interface OutageOptions extends Partial<RetryEnvironment> {
   readonly onWait: WaitListener;
   /** The time limit for retries, from the first failure. Defaults to Infinity. */
   readonly reconnectTimeoutMs?: number | undefined;
+  /** Selects the outages to wait for. By default, all are. */
+  readonly shouldRetry?: (error: ProglogError) => boolean;
 }
 
 /**
@@ -51,13 +62,83 @@ export async function retryDuringOutage<T>(
       return await operation();
     } catch (error) {
       if (!(error instanceof ProglogError) || !isOutage(error)) throw error;
+      if (options.shouldRetry?.(error) === false) throw error;
       policy ??= createRequestPolicy(options);
       await policy.backOff(error);
       if (!policy.isCancelled) continue;
       const message = `Stopped during an outage: ${error.message}`;
-      throw new ProglogError("cancelled", message, { cause: error });
+      throw new ProglogError("cancelled", message, {
+        details: { kind: "outage" },
+        cause: error,
+      });
     }
   }
+}
+
+/** Reports whether `error` means that the signal has ended {@link retryDuringOutage}. */
+export function isStoppedDuringOutage(error: unknown): boolean {
+  return error instanceof ProglogError && error.code === "cancelled" &&
+    error.details["kind"] === "outage";
+}
+
+/** Returns the warning that an operation is waiting for the end of an outage. */
+export function outageWarning(cause: ProglogError): ProglogError {
+  return new ProglogError(
+    cause.code,
+    `Waiting for the cluster: ${cause.message}`,
+    {
+      details: { kind: "outage" },
+      cause,
+    },
+  );
+}
+
+/** Returns a listener that passes on one warning of each kind and code per minute. */
+export function throttleWarnings(
+  clock: Clock,
+  listener: WarningListener | undefined,
+): WarningListener {
+  const mutedUntilMs = new Map<string, number>();
+  return (warning) => {
+    const key = `${warning.details["kind"]} ${warning.code}`;
+    const nowMs = clock.monotonicMs();
+    if (nowMs < (mutedUntilMs.get(key) ?? -Infinity)) return;
+    mutedUntilMs.set(key, nowMs + WARNING_INTERVAL_MS);
+    listener?.(warning);
+  };
+}
+
+/** The state that determines whether an operation waits for its first response. */
+interface StartupOptions {
+  readonly pool?: { readonly hasReachedCluster: boolean };
+  /** Whether the caller has set no time limit for outages. */
+  readonly mayWaitAtStartup?: boolean;
+}
+
+/**
+ * Reports whether an operation waits for an outage that precedes its first response.
+ * It does if it has no time limit, and the addresses are known to be valid.
+ */
+export function waitsAtStartup(
+  failure: ProglogError,
+  { pool, mayWaitAtStartup = false }: StartupOptions,
+): boolean {
+  return mayWaitAtStartup && isOutage(failure) &&
+    (pool?.hasReachedCluster === true || failure.code === "overloaded");
+}
+
+/** Settles like `operation`, or resolves when the signal is aborted. */
+export function abandonOnAbort(
+  operation: Promise<void>,
+  signal: AbortSignal,
+): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const onAbort = (): void => resolve();
+    if (signal.aborted) onAbort();
+    signal.addEventListener("abort", onAbort, { once: true });
+    operation.then(resolve, reject)
+      .finally(() => signal.removeEventListener("abort", onAbort));
+  });
 }
 
 /** Returns the policy for requests that enforce their own deadlines. */
@@ -76,7 +157,7 @@ function createRequestPolicy(options: OutageOptions): OutagePolicy {
 }
 
 /** The timeouts, the abort signal and the callbacks of an {@link OutagePolicy}. */
-export interface OutagePolicyOptions extends RetryEnvironment {
+export interface OutagePolicyOptions extends RetryEnvironment, StartupOptions {
   /** The time limit for the first response. */
   readonly timeoutMs: number;
   /** The time limit for each later outage. */
@@ -84,6 +165,8 @@ export interface OutagePolicyOptions extends RetryEnvironment {
   readonly signal?: AbortSignal | undefined;
   /** Called before each delay after the first response. */
   readonly onWait?: WaitListener | undefined;
+  /** Called when an outage has lasted for three seconds, and then once a minute. */
+  readonly onWarning?: WarningListener | undefined;
 }
 
 /**
@@ -92,13 +175,19 @@ export interface OutagePolicyOptions extends RetryEnvironment {
  */
 export class OutagePolicy {
   readonly #options: OutagePolicyOptions;
+  #warn: WarningListener;
   #retry: RetryState;
   #hasResponse = false;
   #isCancelled = false;
+  #isClosing = false;
+  /** The time of the first failure of the current outage. */
+  #outageStartMs: number | undefined;
   #interrupt: (() => void) | undefined;
 
   constructor(options: OutagePolicyOptions) {
-    this.#options = options;
+    const mayWaitAtStartup = options.reconnectTimeoutMs === Infinity;
+    this.#options = { mayWaitAtStartup, ...options };
+    this.#warn = throttleWarnings(options.clock, options.onWarning);
     this.#retry = new RetryState(options, options.timeoutMs);
   }
 
@@ -115,17 +204,51 @@ export class OutagePolicy {
     this.#interrupt?.();
   }
 
+  /** Interrupts the current wait, and limits further retries to the client's timeout. */
+  beginShutdown(): void {
+    this.#isClosing = true;
+    this.#retry.interrupt();
+  }
+
+  /** Returns the error to report for `failure`. See `RetryState.errorToReport`. */
+  errorToReport(failure: ProglogError): ProglogError {
+    return this.#retry.errorToReport(failure);
+  }
+
+  /** Warns that a reader is connected, but gets no records because there is no leader. */
+  reportMissingLeader(): void {
+    const details = { kind: "no_leader" } as const;
+    this.#warn(
+      outageWarning(
+        new ProglogError("unavailable", "No agent knows of a leader", {
+          details,
+        }),
+      ),
+    );
+  }
+
   /** Records a response, which ends the current outage. */
   recordSuccess(): void {
+    if (this.#outageStartMs !== undefined) {
+      this.#outageStartMs = undefined;
+      this.#warn = throttleWarnings(
+        this.#options.clock,
+        this.#options.onWarning,
+      );
+    }
     if (this.#hasResponse) return this.#retry.recordSuccess();
     this.#hasResponse = true;
-    const { timeoutMs, reconnectTimeoutMs, onWait } = this.#options;
+    const { timeoutMs, reconnectTimeoutMs } = this.#options;
     // Each attempt times out even without an overall limit, so that an
     // unresponsive agent is replaced.
     const outageTimeoutMs = this.#retriesIndefinitely
       ? timeoutMs
       : reconnectTimeoutMs;
-    this.#retry = new RetryState(this.#options, outageTimeoutMs, onWait);
+    this.#retry = new RetryState(
+      this.#options,
+      outageTimeoutMs,
+      (error, delayMs) => this.#reportWait(error, delayMs),
+    );
   }
 
   /**
@@ -143,6 +266,9 @@ export class OutagePolicy {
   async backOff(failure: ProglogError): Promise<void> {
     if (failure.details["kind"] === "client_closed") throw failure;
     if (this.isCancelled) return;
+    if (!this.#hasResponse && waitsAtStartup(failure, this.#options)) {
+      this.recordSuccess();
+    }
     const timeoutScope = this.#retriesIndefinitely ? "attempt" : "outage";
     try {
       await this.#raceWithCancellation(
@@ -156,8 +282,19 @@ export class OutagePolicy {
     }
   }
 
+  #reportWait(failure: ProglogError, delayMs: number): void {
+    const { clock, onWait } = this.#options;
+    onWait?.(failure, delayMs);
+    const nowMs = clock.monotonicMs();
+    const startMs = this.#outageStartMs ??= nowMs;
+    if (nowMs + delayMs - startMs >= WARNING_THRESHOLD_MS) {
+      this.#warn(outageWarning(failure));
+    }
+  }
+
   get #retriesIndefinitely(): boolean {
-    return this.#hasResponse && this.#options.reconnectTimeoutMs === Infinity;
+    return this.#hasResponse && !this.#isClosing &&
+      this.#options.reconnectTimeoutMs === Infinity;
   }
 
   async #raceWithCancellation<T>(operation: Promise<T>): Promise<T> {

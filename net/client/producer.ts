@@ -227,6 +227,7 @@ export class Producer {
         new ProglogError(
           "overloaded",
           `Cannot send: ${PRODUCER_RECENT_REQUESTS_MAX} requests are already in flight`,
+          { details: { kind: "producer_full" } },
         ),
       );
     }

@@ -312,6 +312,7 @@ export function sliceBatch(
 /** Decodes batches, and yields their records with offsets and append times. */
 export async function* flattenBatches(
   batches: AsyncIterable<ConsumeBatch>,
+  signal?: AbortSignal,
 ): AsyncGenerator<LogRecord, void, undefined> {
   for await (const batch of batches) {
     const { appendTimeMs } = batch;
@@ -320,6 +321,7 @@ export async function* flattenBatches(
       const offset = recordOffset(batch, index);
       index += 1;
       yield { ...record, offset, appendTimeMs };
+      if (signal?.aborted) return;
     }
   }
 }

@@ -84,6 +84,9 @@ export class ConnectionPool {
   readonly #picker = new ServerPicker();
   readonly #leaderListeners = new Set<(leader: string) => void>();
   readonly #partitionListeners = new Set<PartitionListener>();
+  readonly #leaderlessListeners = new Set<() => void>();
+  /** Whether the previous periodic refresh found no leader. */
+  #wasLeaderless = false;
   #endpoints: Endpoints;
   /** Whether the server list must be fetched before the next call is routed. */
   #isStale = true;
@@ -110,6 +113,11 @@ export class ConnectionPool {
   /** The currently known servers. */
   get endpoints(): Endpoints {
     return this.#endpoints;
+  }
+
+  /** Whether any server has responded, which shows that the addresses are valid. */
+  get hasReachedCluster(): boolean {
+    return this.#lastResponder !== undefined;
   }
 
   /** The ID of the cluster that the pool is pinned to, if it is known. */
@@ -180,6 +188,15 @@ export class ConnectionPool {
   onPartitioned(listener: PartitionListener): () => void {
     this.#partitionListeners.add(listener);
     return () => this.#partitionListeners.delete(listener);
+  }
+
+  /**
+   * Registers a listener that is called periodically while no server knows of a
+   * leader. Returns a function that removes it.
+   */
+  onLeaderless(listener: () => void): () => void {
+    this.#leaderlessListeners.add(listener);
+    return () => this.#leaderlessListeners.delete(listener);
   }
 
   /** Closes all connections and stops refreshing. */
@@ -259,6 +276,12 @@ export class ConnectionPool {
     const partitioned = await this.#findPartitioned();
     for (const { address } of partitioned) this.#connections.avoid(address);
     await this.#fetchServers();
+    const isLeaderless = this.#endpoints.leader === undefined &&
+      partitioned.some(({ symptom }) => symptom === "leaderless");
+    if (isLeaderless && this.#wasLeaderless) {
+      for (const listener of [...this.#leaderlessListeners]) listener();
+    }
+    this.#wasLeaderless = isLeaderless;
     if (this.#endpoints.leader === undefined) return;
     for (const { address, symptom } of partitioned) {
       this.#markPartitioned(address, symptom);
@@ -326,6 +349,9 @@ export const SUSPICION_THRESHOLD_MS = 400;
  * noticed its failure yet.
  */
 export const HEALTH_CHECK_INTERVAL_MS = 150;
+/** The number of checks that cover an election. Later ones use the longer interval. */
+const FREQUENT_HEALTH_CHECK_COUNT = 30;
+const SLOW_HEALTH_CHECK_INTERVAL_MS = 500;
 
 interface HealthCheckOptions {
   readonly pool: ConnectionPool;
@@ -344,9 +370,13 @@ export async function awaitWithHealthChecks<T>(
   response: Promise<T>,
   { pool, scheduler, address, kind }: HealthCheckOptions,
 ): Promise<T> {
+  let checkCount = 0;
   const check = () => {
     pool.checkHealth(address, kind);
-    cancel = scheduler.after(HEALTH_CHECK_INTERVAL_MS, check);
+    const delayMs = ++checkCount < FREQUENT_HEALTH_CHECK_COUNT
+      ? HEALTH_CHECK_INTERVAL_MS
+      : SLOW_HEALTH_CHECK_INTERVAL_MS;
+    cancel = scheduler.after(delayMs, check);
   };
   let cancel = scheduler.after(SUSPICION_THRESHOLD_MS, check);
   try {
@@ -363,6 +393,8 @@ export interface StreamCall {
   readonly open: (client: GrpcClient) => AsyncIterableIterator<Uint8Array>;
   /** Whether the stream may be idle indefinitely after its first response. */
   readonly mayBeIdle: boolean;
+  /** Called periodically while the call is open and the cluster has no leader. */
+  readonly onLeaderless?: () => void;
   /** Runs before the call is closed, unless the call has failed. */
   readonly beforeEnd?: () => Promise<void>;
 }
@@ -378,7 +410,7 @@ export async function* streamResponses(
     readonly scheduler: Scheduler;
     readonly retry: Pick<RetryState, "withDeadline">;
   },
-  { kind, open, mayBeIdle, beforeEnd }: StreamCall,
+  { kind, open, mayBeIdle, onLeaderless, beforeEnd }: StreamCall,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const route = await retry.withDeadline(pool.route(kind));
   const { address, client } = route;
@@ -390,6 +422,7 @@ export async function* streamResponses(
     isPartitioned = true;
     responses.return?.();
   });
+  const stopWatchingLeader = onLeaderless && pool.onLeaderless(onLeaderless);
   try {
     for (let isFirst = true;; isFirst = false) {
       const nextResponse = responses.next();
@@ -412,6 +445,7 @@ export async function* streamResponses(
     throw error;
   } finally {
     stopListening();
+    stopWatchingLeader?.();
     if (!hasFailed) await beforeEnd?.();
     responses.return?.();
   }

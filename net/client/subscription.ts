@@ -17,6 +17,7 @@ import {
 } from "../../core/text/arguments.ts";
 import { readOptions } from "../os/options.ts";
 import { ProglogError } from "../../core/errors.ts";
+import { sleep } from "../../core/timing/time.ts";
 import { offsetAfter } from "../../core/log/batch_offsets.ts";
 import type { BidiCall, GrpcClient } from "../protocol/grpc/grpc_client.ts";
 import {
@@ -100,6 +101,11 @@ export interface SubscribeOptions {
   readonly onLease?: (
     lease: { readonly nextOffset: number; readonly lostRecords: number },
   ) => void;
+  /**
+   * Called with the cause of an outage that has lasted for three seconds, and then
+   * once a minute.
+   */
+  readonly onWarning?: (warning: ProglogError) => void;
   /** Ends the iteration without an error when aborted. */
   readonly signal?: AbortSignal;
 }
@@ -119,6 +125,7 @@ export const SUBSCRIBE_CHECKS = {
   appendTimes: optional(oneOf(APPEND_TIMES)),
   onWaiting: optional(callback<(holder: string) => void>()),
   onLease: optional(callback<NonNullable<SubscribeOptions["onLease"]>>()),
+  onWarning: optional(callback<(warning: ProglogError) => void>()),
   signal: optional(abortSignal),
 } satisfies Checks<SubscribeOptions>;
 
@@ -201,7 +208,11 @@ export interface SubscriptionDependencies extends RetryEnvironment {
   ) => Promise<void>;
 }
 
-const LEASE_DEFAULT_MS = 10_000;
+/**
+ * The default of `leaseMs`.
+ * @internal
+ */
+export const LEASE_DEFAULT_MS = 10_000;
 /**
  * How long an acknowledgement is delayed so that later ones can be sent in the
  * same message.
@@ -241,6 +252,7 @@ export class Subscription
   #acknowledgedOffset = 0;
   /** The offset that the leader has confirmed as committed. */
   #committedOffset = 0;
+  #heartbeatDueMs = Infinity;
   #cancelAck: (() => void) | undefined;
   #cancelHeartbeat: (() => void) | undefined;
 
@@ -250,8 +262,8 @@ export class Subscription
    */
   constructor(deps: SubscriptionDependencies) {
     this.#deps = deps;
-    const { clientId, leaseMs, signal } = deps.options;
-    this.#reconnect = new OutagePolicy({ ...deps, signal });
+    const { clientId, leaseMs, signal, onWarning } = deps.options;
+    this.#reconnect = new OutagePolicy({ ...deps, signal, onWarning });
     this.#clientId = clientId ?? `client-${deps.random.nextU32()}`;
     this.#leaseMs = leaseMs ?? LEASE_DEFAULT_MS;
     this.#logId = deps.leaseOnly?.logId;
@@ -294,6 +306,25 @@ export class Subscription
    */
   get holdsLease(): boolean {
     return this.#holdsLease && this.#call !== undefined;
+  }
+
+  /**
+   * Whether the application has kept the heartbeat timer from running. This happens
+   * on a backlog, because iterating over a batch does not yield to the event loop.
+   * @internal
+   */
+  get isHeartbeatOverdue(): boolean {
+    return this.holdsLease &&
+      this.#deps.clock.monotonicMs() > this.#heartbeatDueMs;
+  }
+
+  /**
+   * Releases the lease without a commit.
+   * @internal
+   */
+  abandon(): Promise<void> {
+    this.#acknowledgedOffset = this.#committedOffset;
+    return this[Symbol.asyncDispose]();
   }
 
   /**
@@ -349,6 +380,8 @@ export class Subscription
   async *[Symbol.asyncIterator](): AsyncGenerator<SubscribedRecord> {
     for await (const record of flattenBatches(this.batches())) {
       yield { ...record, ack: () => this.ack(record.offset + 1) };
+      if (this.isHeartbeatOverdue) await sleep(this.#deps.scheduler, 0);
+      if (this.#reconnect.isCancelled) return;
     }
   }
 
@@ -498,8 +531,10 @@ export class Subscription
    * to process one record.
    */
   #scheduleHeartbeat(): void {
+    const delayMs = this.#leaseMs / 3;
+    this.#heartbeatDueMs = this.#deps.clock.monotonicMs() + delayMs;
     this.#cancelHeartbeat = this.#deps.scheduler.after(
-      this.#leaseMs / 3,
+      delayMs,
       () => {
         this.#send({});
         this.#scheduleHeartbeat();

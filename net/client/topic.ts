@@ -191,7 +191,7 @@ export class TopicClient {
   records(
     range: TopicRange = {},
   ): AsyncGenerator<TopicRecord, void, undefined> {
-    return flattenPages(this.pages(range));
+    return flattenPages(this.pages(range), range?.signal);
   }
 
   /**
@@ -220,20 +220,14 @@ export class TopicClient {
     options: TopicTransformOptions,
     handler: TransformHandler<TopicRecord>,
   ): Promise<void> {
-    const { recordsMax, onCommit, ...subscribeOptions } = { ...options };
-    let subscription = this.subscribe(subscribeOptions);
-    await transform({
-      handler,
-      recordsMax,
-      onCommit,
-      signal: options.signal,
-      transact: this.#deps.transact,
-      async *subscribe(hooks) {
+    await transform(this.#deps, { options, handler }, (subscribeOptions) => {
+      let subscription = this.subscribe(subscribeOptions);
+      return async function* (hooks) {
         subscription = subscription.createSuccessor(hooks);
         for await (const batch of subscription.batches()) {
           yield* decodeTopicBatch(batch);
         }
-      },
+      };
     });
   }
 
@@ -318,9 +312,17 @@ export class TopicClient {
 }
 
 async function* flattenPages(
-  pages: AsyncIterable<readonly TopicBatch[]>,
+  pages: AsyncIterable<TopicBatch[]>,
+  signal: AbortSignal | undefined,
 ): AsyncGenerator<TopicRecord, void, undefined> {
-  for await (const page of pages) yield* page.flatMap(decodeTopicBatch);
+  for await (const page of pages) {
+    for (const batch of page) {
+      for (const record of decodeTopicBatch(batch)) {
+        yield record;
+        if (signal?.aborted) return;
+      }
+    }
+  }
 }
 
 function checkDate(value: unknown, name: string): Date {

@@ -99,6 +99,7 @@ export class TopicProducer {
       throw new ProglogError(
         "overloaded",
         `Cannot send: ${PENDING_BATCHES_MAX} batches are already unacknowledged`,
+        { details: { kind: "producer_full" } },
       );
     }
     const result = deferred<TopicAccepted>();

@@ -54,6 +54,7 @@ export interface TopicRange extends
     | "reconnectTimeoutMs"
     | "consistency"
     | "onWithheld"
+    | "onWarning"
     | "signal"
   > {
   /**
@@ -80,6 +81,7 @@ const TOPIC_RANGE_CHECKS = {
   reconnectTimeoutMs: RANGE_CHECKS.reconnectTimeoutMs,
   consistency: RANGE_CHECKS.consistency,
   onWithheld: RANGE_CHECKS.onWithheld,
+  onWarning: RANGE_CHECKS.onWarning,
   signal: RANGE_CHECKS.signal,
   offsets: optional(listOf(checkPartitionOffset)),
   partitions: optional(checkPartitions),
@@ -213,6 +215,7 @@ class Fetcher {
     this.#reconnect = new OutagePolicy({
       ...deps,
       reconnectTimeoutMs,
+      onWarning: range.onWarning,
       signal,
     });
     this.#hasResponse = range.topicId !== undefined;
@@ -273,6 +276,7 @@ class Fetcher {
     const responses = streamResponses({ ...this.#deps, retry }, {
       kind: this.#kind,
       mayBeIdle: false,
+      onLeaderless: () => this.#reconnect.reportMissingLeader(),
       open: (client) => client.serverStream(FETCH_PATH, message, options),
     });
     let response: Uint8Array | undefined;

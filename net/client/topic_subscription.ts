@@ -11,7 +11,7 @@ import { callback, type Checks, optional } from "../../core/text/arguments.ts";
 import { forEachConcurrently } from "../../core/timing/concurrency.ts";
 import { deferred } from "../../core/timing/deferred.ts";
 import { sleep } from "../../core/timing/time.ts";
-import { isRetriable } from "../../core/outcomes.ts";
+import { isOutage } from "../../core/outcomes.ts";
 import { readOptions } from "../os/options.ts";
 import type { PartitionOffset } from "../rpc/types.ts";
 import {
@@ -21,6 +21,13 @@ import {
   Subscription,
   type TransformHooks,
 } from "./subscription.ts";
+import {
+  abandonOnAbort,
+  outageWarning,
+  retryDuringOutage,
+  throttleWarnings,
+  waitsAtStartup,
+} from "./outages.ts";
 import type { Cursors } from "./cursors.ts";
 import {
   decodeTopicBatch,
@@ -118,6 +125,7 @@ export class TopicSubscription
   implements AsyncIterable<SubscribedTopicRecord>, AsyncDisposable {
   readonly #deps: SubscriberDependencies;
   readonly #options: CheckedOptions;
+  readonly #warn: (warning: ProglogError) => void;
   /** The holder of each partition's lease. */
   readonly #leases: Subscription[] = [];
   /** The partitions that have had no response to their request for the lease. */
@@ -140,6 +148,8 @@ export class TopicSubscription
   constructor(deps: SubscriberDependencies, options: CheckedOptions) {
     this.#deps = deps;
     const clientId = options.clientId ?? `client-${deps.random.nextU32()}`;
+    // An outage affects the reader and all leases.
+    this.#warn = throttleWarnings(deps.clock, options.onWarning);
     this.#options = { ...options, clientId };
   }
 
@@ -198,6 +208,10 @@ export class TopicSubscription
       for (const record of decodeTopicBatch(batch)) {
         const ack = (): void => this.ack(record.offset + 1, record.partition);
         yield { ...record, ack };
+        if (this.#leases[0]!.isHeartbeatOverdue) {
+          await sleep(this.#deps.scheduler, 0);
+        }
+        if (this.#options.signal?.aborted) return;
       }
     }
   }
@@ -227,6 +241,7 @@ export class TopicSubscription
     const isFirst = this.#closing === undefined;
     const closing = this.#closing ??= this.#close();
     await closing.catch((error) => {
+      if (this.#options.signal?.aborted && isOutage(error)) return;
       // A failure of the subscription is the cause, and is thrown instead.
       if (isFirst && this.#failure === undefined) throw error;
     });
@@ -236,8 +251,10 @@ export class TopicSubscription
     this.#cancelGrowthCheck?.();
     this.#change.abort();
     const errors: unknown[] = [];
+    // During an outage, each further commit would wait for its own timeout.
     const release = (lease: Subscription): Promise<void> =>
-      lease[Symbol.asyncDispose]().catch((error) => void errors.push(error));
+      (errors.some(isOutage) ? lease.abandon() : lease[Symbol.asyncDispose]())
+        .catch((error) => void errors.push(error));
     await forEachConcurrently(this.#leases.slice(1), CONCURRENT_CALLS, release);
     if (this.#leases[0] !== undefined) await release(this.#leases[0]);
     if (errors.length > 0) throw errors[0];
@@ -256,13 +273,32 @@ export class TopicSubscription
 
   /** Creates the cursors if they are new, and requests the lease of partition 0. */
   async #open(): Promise<void> {
-    if (this.#topic === undefined) {
+    if (this.#topic === undefined && !this.#isStopped) {
+      await abandonOnAbort(this.#prepareTopic(), this.#change.signal);
+    }
+    if (this.#isStopped) return;
+    this.#requestLease(this.#topic!.partitions[0]!);
+    this.#scheduleGrowthCheck();
+  }
+
+  #prepareTopic(): Promise<void> {
+    const { reconnectTimeoutMs = this.#deps.reconnectTimeoutMs } =
+      this.#options;
+    const startup = {
+      ...this.#deps,
+      mayWaitAtStartup: reconnectTimeoutMs === Infinity,
+    };
+    return retryDuringOutage(async () => {
       const topic = await this.#describe();
       await this.#createCursors(topic);
       this.#topic = topic;
-    }
-    this.#requestLease(this.#topic.partitions[0]!);
-    this.#scheduleGrowthCheck();
+    }, {
+      ...this.#deps,
+      reconnectTimeoutMs,
+      signal: this.#change.signal,
+      shouldRetry: (error) => waitsAtStartup(error, startup),
+      onWait: (error) => this.#warn(outageWarning(error)),
+    });
   }
 
   async #describe(): Promise<TopicInfo> {
@@ -322,6 +358,7 @@ export class TopicSubscription
         offset: 0,
         appendTimes: undefined,
         signal: undefined,
+        onWarning: this.#warn,
         onWaiting: (holder) => {
           onResponse();
           onWaiting?.(holder);
@@ -378,9 +415,7 @@ export class TopicSubscription
       this.#topic = topic;
       this.#requestRemainingLeases();
     } catch (error) {
-      const isTransient = isProglogError(error) &&
-        (isRetriable(error, "client") || error.code === "deadline_exceeded");
-      if (!isTransient) throw error;
+      if (!isOutage(error)) throw error;
     }
   }
 
@@ -403,6 +438,7 @@ export class TopicSubscription
       follow: true,
       reconnectTimeoutMs: this.#options.reconnectTimeoutMs,
       topicId: this.#topic!.id,
+      onWarning: this.#warn,
       signal,
     });
     try {

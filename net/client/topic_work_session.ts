@@ -5,12 +5,19 @@
  */
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { QUEUE_JOBS_PER_WORKER_MAX } from "../../core/limits.ts";
-import { isRetriable } from "../../core/outcomes.ts";
+import { isOutage } from "../../core/outcomes.ts";
 import { sleep } from "../../core/timing/time.ts";
 import {
   type Job as WireJob,
   JobResult_Outcome as Outcome,
 } from "../rpc/gen/proglog/v1/queues_pb.ts";
+import {
+  abandonOnAbort,
+  outageWarning,
+  retryDuringOutage,
+  throttleWarnings,
+  waitsAtStartup,
+} from "./outages.ts";
 import type { Queues } from "./queues.ts";
 import { SharedCapacity } from "./shared_capacity.ts";
 import { createTopicQueues } from "./topic_queues.ts";
@@ -55,6 +62,7 @@ export class TopicWorkSession implements JobSource {
   /** Aborted when the worker accepts no further jobs. */
   readonly #stopped = new AbortController();
   readonly #errors: unknown[] = [];
+  #hasStarted = false;
   #topicId: number | undefined;
 
   constructor(
@@ -110,7 +118,18 @@ export class TopicWorkSession implements JobSource {
 
   async #followGrowth(): Promise<void> {
     const { signal } = this.#stopped;
-    await abandonOnAbort(this.#addPartitions(), signal);
+    const { mayWaitAtStartup, onWarning } = this.#options;
+    const { clock, pool } = this.#deps;
+    const warn = throttleWarnings(clock, onWarning);
+    const startup = retryDuringOutage(() => this.#addPartitions(), {
+      ...this.#deps,
+      reconnectTimeoutMs: Infinity,
+      signal,
+      shouldRetry: (error) => waitsAtStartup(error, { pool, mayWaitAtStartup }),
+      onWait: (error) => warn(outageWarning(error)),
+    });
+    await abandonOnAbort(startup, signal);
+    this.#hasStarted = true;
     for (;;) {
       await sleep(this.#deps.scheduler, GROWTH_CHECK_INTERVAL_MS, signal);
       if (signal.aborted) return;
@@ -164,6 +183,8 @@ export class TopicWorkSession implements JobSource {
       queue: { ...queue, log },
       logId,
       capacity: 1,
+      // A new partition must not end a running worker.
+      mayWaitAtStartup: this.#options.mayWaitAtStartup || this.#hasStarted,
       onJob: (job) => this.#receive(job, partition),
       onWarning: (warning) => {
         const isRepeated = partition > 0 &&
@@ -192,22 +213,4 @@ export class TopicWorkSession implements JobSource {
     this.sendResult(surplusJob);
     return surplusJob;
   }
-}
-
-function isOutage(error: unknown): boolean {
-  return isProglogError(error) &&
-    (error.code === "deadline_exceeded" || isRetriable(error, "client"));
-}
-
-/** Settles like `operation`, or resolves when the signal is aborted. */
-function abandonOnAbort(
-  operation: Promise<void>,
-  signal: AbortSignal,
-): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const onAbort = (): void => resolve();
-    signal.addEventListener("abort", onAbort, { once: true });
-    operation.then(resolve, reject)
-      .finally(() => signal.removeEventListener("abort", onAbort));
-  });
 }

@@ -1,5 +1,6 @@
 /** Validates and sends transactions. Each is one idempotent request. */
 import { EMPTY_BYTES } from "../../core/bytes/bytes.ts";
+import type { Clock } from "../../core/env.ts";
 import {
   type Check,
   type CheckedOptions,
@@ -24,7 +25,12 @@ import {
   RECORD_OPTION_CHECKS,
   type RecordOptions,
 } from "./record_options.ts";
-import { type BatchInput, encodeBatch, REFUSE_MISTAKES } from "./records.ts";
+import {
+  type BatchInput,
+  encodeBatch,
+  type EncodedRecords,
+  REFUSE_MISTAKES,
+} from "./records.ts";
 import { sendIdempotent, type WriterDependencies } from "./topic_writer.ts";
 
 const TRANSACT_PATH = methodPath(Transactions.method.transact);
@@ -106,7 +112,17 @@ export interface TransactionResult {
  * A function that runs a transaction.
  * @internal
  */
-export type Transact = (transaction: Transaction) => Promise<TransactionResult>;
+export type Transact = (
+  transaction: Transaction,
+  retry?: Retry,
+) => Promise<TransactionResult>;
+
+/**
+ * A function that retries a request beyond the client's timeout. All attempts have the
+ * same sequence number, so the request is applied at most once.
+ * @internal
+ */
+export type Retry = <T>(send: () => Promise<T>) => Promise<T>;
 
 const APPEND_CHECKS = {
   log: optional(text),
@@ -134,8 +150,11 @@ const JOB_CHECKS = {
   epoch: omittable(wholeNumber),
 } satisfies Checks<TransactionJob>;
 
-/** The names of the conditions of an append. */
-const CONDITIONS = Object.keys(APPEND_CHECKS).filter((name) =>
+/**
+ * The names of the conditions of an append.
+ * @internal
+ */
+export const CONDITIONS = Object.keys(APPEND_CHECKS).filter((name) =>
   name.startsWith("expect")
 );
 
@@ -156,35 +175,50 @@ export async function transact(
   deps: Omit<WriterDependencies, "topic">,
   incompleteReads: IncompleteReads,
   transaction: Transaction,
+  retry: Retry = (send) => send(),
 ): Promise<TransactionResult> {
   const checked = checkTransaction(transaction, "transaction");
   const appends = (checked.appends ?? []).map((append, position) => {
-    const { log = "", topic = "", records: batch = [] } = append;
+    const { log = "", topic = "" } = append;
     const { expectNextOffset, expectLogId = 0 } = append;
     incompleteReads.checkCondition(
       log,
       expectNextOffset,
       `appends[${position}]`,
     );
-    const records = Array.isArray(batch) && batch.length === 0
-      ? EMPTY_BYTES
-      : encodeBatch(
-        batch,
-        createRecordTransform(append, deps.clock),
-        REFUSE_MISTAKES,
-      ).records;
+    const { records } = encodeAppend(append, deps.clock);
     return { log, topic, records, expectNextOffset, expectLogId };
   });
   const commits = (checked.commits ?? []).map(withDefaults);
   const jobs = (checked.jobs ?? []).map(withDefaults);
   const response = await deps.producerIds.use((sequencer) =>
     sendIdempotent(
-      deps,
+      {
+        sendRepeatable: (...args) => retry(() => deps.sendRepeatable(...args)),
+      },
       TRANSACT_PATH,
       TRANSACT_CODEC.encodeRequest({ appends, commits, jobs, ...sequencer }),
     )
   );
   return TRANSACT_CODEC.decodeResponse(response);
+}
+
+/**
+ * Encodes the records of an append, with its record options applied.
+ * @internal
+ */
+export function encodeAppend(
+  append: ReturnType<typeof checkAppend>,
+  clock: Clock,
+): EncodedRecords {
+  const { records = [] } = append;
+  return Array.isArray(records) && records.length === 0
+    ? { records: EMPTY_BYTES, count: 0 }
+    : encodeBatch(
+      records,
+      createRecordTransform(append, clock),
+      REFUSE_MISTAKES,
+    );
 }
 
 function withDefaults<

@@ -2,30 +2,49 @@
  * Processes the records of a cursor exactly once: each transaction stores the output
  * of a batch and advances the cursor from that batch's start. Whenever the cursor's
  * position is in doubt, the transform subscribes again and continues from there.
+ * A batch that exceeds a limit is processed again in smaller batches.
  */
-import { isProglogError } from "../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { ATOMIC_WRITE_PARTS_MAX } from "../../core/limits.ts";
-import { isRetriable } from "../../core/outcomes.ts";
 import {
   callback,
   invalidArgumentError,
-  listOf,
   optional,
   type WholeNumber,
   wholeNumber,
 } from "../../core/text/arguments.ts";
 import { deferred } from "../../core/timing/deferred.ts";
+import { sleep } from "../../core/timing/time.ts";
+import { emitWarning } from "../os/options.ts";
+import { BatchLimit } from "./batch_limit.ts";
+import {
+  isStoppedDuringOutage,
+  type OutageOptions,
+  outageWarning,
+  retryDuringOutage,
+  throttleWarnings,
+  type WarningListener,
+} from "./outages.ts";
 import type { LogRecord } from "./records.ts";
-import type {
-  CursorLease,
-  SubscribeOptions,
-  TransformHooks,
+import type { RetryEnvironment } from "./retry.ts";
+import {
+  type CursorLease,
+  LEASE_DEFAULT_MS,
+  type SubscribeOptions,
+  type TransformHooks,
 } from "./subscription.ts";
 import type { TopicSubscribeOptions } from "./topic_subscription.ts";
-import type { Transact, TransactionAppend } from "./transact.ts";
+import type {
+  Transact,
+  TransactionAppend,
+  TransactionCommit,
+} from "./transact.ts";
+import { mergeAppends } from "./transform_output.ts";
 
-/** The size of the keys and values at which a batch is full. */
+/** The size of the keys, values and headers at which a batch is full. */
 const BATCH_BYTES_TARGET = 512 * 1024;
+/** The delay before a transform subscribes again. */
+const RESUBSCRIBE_DELAY_MS = 100;
 
 /** The options of `ProglogClient.transform`. */
 export interface TransformOptions extends SubscribeOptions {
@@ -33,6 +52,11 @@ export interface TransformOptions extends SubscribeOptions {
   readonly recordsMax?: WholeNumber;
   /** Called with the number of input records when the commit of a batch is confirmed. */
   readonly onCommit?: (recordCount: number) => void;
+  /**
+   * Called on an outage, and when a batch must be processed again, at most once a
+   * minute for each cause. By default these are emitted as process warnings.
+   */
+  readonly onWarning?: (warning: ProglogError) => void;
 }
 
 /** The options of `TopicClient.transform`. */
@@ -41,6 +65,11 @@ export interface TopicTransformOptions extends TopicSubscribeOptions {
   readonly recordsMax?: WholeNumber;
   /** Called with the number of input records when the commit of a batch is confirmed. */
   readonly onCommit?: (recordCount: number) => void;
+  /**
+   * Called on an outage, and when a batch must be processed again, at most once a
+   * minute for each cause. By default these are emitted as process warnings.
+   */
+  readonly onWarning?: (warning: ProglogError) => void;
 }
 
 /** A function that returns the appends for a batch of records, or [] for none. */
@@ -50,67 +79,119 @@ export type TransformHandler<Input = LogRecord> = (
 
 type PartitionRecord = LogRecord & { readonly partition?: number };
 
-/**
- * The arguments of `transform`.
- * @internal
- */
-export interface TransformTask<Input> {
-  /** Starts a subscription that replaces the previous one. */
-  readonly subscribe: (hooks: TransformHooks) => AsyncIterable<Input>;
+/** The dependencies of a transform, and the timeouts of its client. */
+interface TransformEnvironment extends RetryEnvironment {
   readonly transact: Transact;
+  readonly timeoutMs: number;
+  readonly reconnectTimeoutMs?: number;
+}
+
+/** A function that starts a subscription, which replaces the previous one. */
+type Subscribe<Input> = (hooks: TransformHooks) => AsyncIterable<Input>;
+
+/** The settings and the state that all subscriptions of a transform share. */
+interface TransformTask<Input> extends TransformEnvironment {
+  readonly subscribe: Subscribe<Input>;
   readonly handler: TransformHandler<Input>;
-  readonly recordsMax: WholeNumber | undefined;
+  readonly limit: BatchLimit;
+  readonly leaseMs: number;
   readonly onCommit: ((recordCount: number) => void) | undefined;
+  readonly onWarning: WarningListener;
   readonly signal: AbortSignal | undefined;
 }
 
 /**
- * Runs a transform until its signal is aborted.
+ * Runs a transform until its signal is aborted. `prepare` validates the options of
+ * the subscription.
  * @internal
  */
-export async function transform<Input extends PartitionRecord>(
-  task: TransformTask<Input>,
+export async function transform<
+  Input extends PartitionRecord,
+  Options extends TransformOptions | TopicTransformOptions,
+>(
+  env: TransformEnvironment,
+  { options, handler }: { options: Options; handler: TransformHandler<Input> },
+  prepare: (
+    options: Omit<Options, "recordsMax" | "onCommit">,
+  ) => Subscribe<Input>,
 ): Promise<void> {
-  callback()(task.handler, "handler");
-  optional(callback())(task.onCommit, "onCommit");
-  const recordsMax = optional(wholeNumber)(task.recordsMax, "recordsMax") ??
-    ATOMIC_WRITE_PARTS_MAX;
-  if (recordsMax < 1 || recordsMax > ATOMIC_WRITE_PARTS_MAX) {
-    throw invalidArgumentError("recordsMax", {
-      actual: `${recordsMax}`,
-      expected: `a number from 1 to ${ATOMIC_WRITE_PARTS_MAX}`,
-    });
+  const { recordsMax, onCommit, ...subscribeOptions } = Object(
+    options,
+  ) as Options;
+  const onWarning = throttleWarnings(
+    env.clock,
+    optional(callback<WarningListener>())(options?.onWarning, "onWarning") ??
+      (({ message }) => emitWarning(message, "PROGLOG_TRANSFORM")),
+  );
+  const subscribe = prepare({ ...subscribeOptions, onWarning });
+  callback()(handler, "handler");
+  optional(callback())(onCommit, "onCommit");
+  const signal = options.signal ?? undefined;
+  const task: TransformTask<Input> = {
+    ...env,
+    subscribe,
+    handler,
+    limit: new BatchLimit(checkRecordsMax(recordsMax)),
+    leaseMs: Number(options.leaseMs || LEASE_DEFAULT_MS),
+    reconnectTimeoutMs: Number(
+      options.reconnectTimeoutMs ?? env.reconnectTimeoutMs ?? env.timeoutMs,
+    ),
+    onCommit,
+    onWarning,
+    signal,
+  };
+  while (!signal?.aborted) {
+    await new Session(task).run();
+    await sleep(env.scheduler, RESUBSCRIBE_DELAY_MS, signal);
   }
-  while (!task.signal?.aborted) await new Session(task, recordsMax).run();
+}
+
+function checkRecordsMax(value: unknown): number {
+  const recordsMax = optional(wholeNumber)(value, "recordsMax") ??
+    ATOMIC_WRITE_PARTS_MAX;
+  if (recordsMax >= 1 && recordsMax <= ATOMIC_WRITE_PARTS_MAX) {
+    return recordsMax;
+  }
+  throw invalidArgumentError("recordsMax", {
+    actual: `${recordsMax}`,
+    expected: `a number from 1 to ${ATOMIC_WRITE_PARTS_MAX}`,
+  });
 }
 
 /** One subscription of a transform. It reads the next batch during a transaction. */
 class Session<Input extends PartitionRecord> {
   readonly #task: TransformTask<Input>;
-  readonly #recordsMax: number;
+  readonly #outageOptions: OutageOptions;
   /** The leases by partition. */
   readonly #leases = new Map<number, CursorLease>();
+  /** Aborted when no further batch or retry may start. */
+  readonly #stopping = new AbortController();
+  /** Aborted to release the leases. */
   readonly #ended = new AbortController();
   #batch: Input[] = [];
   #batchBytes = 0;
   #changed = deferred<void>();
 
-  constructor(task: TransformTask<Input>, recordsMax: number) {
+  constructor(task: TransformTask<Input>) {
     this.#task = task;
-    this.#recordsMax = recordsMax;
+    this.#outageOptions = {
+      ...task,
+      signal: this.#stopping.signal,
+      onWait: (error) => task.onWarning(outageWarning(error)),
+    };
   }
 
   /** Resolves when the transform is stopped or must subscribe again. */
   async run(): Promise<void> {
     const { signal } = this.#task;
-    const notify = (): void => this.#notify();
-    signal?.addEventListener("abort", notify);
+    const stop = (): void => this.#stop();
+    signal?.addEventListener("abort", stop);
     const results = await Promise.allSettled(
       [this.#process(), this.#read()].map((loop) =>
         loop.finally(() => this.#end())
       ),
     );
-    signal?.removeEventListener("abort", notify);
+    signal?.removeEventListener("abort", stop);
     for (const result of results) {
       if (result.status === "rejected") throw result.reason;
     }
@@ -125,7 +206,7 @@ class Session<Input extends PartitionRecord> {
     };
     try {
       for await (const record of this.#task.subscribe({ signal, onLease })) {
-        this.#batchBytes += record.key.length + record.value.length;
+        this.#batchBytes += getSizeBytes(record);
         if (this.#batch.push(record) === 1) this.#notify();
         while (this.#isFull && !signal.aborted) await this.#changed.promise;
         if (signal.aborted) return;
@@ -136,45 +217,143 @@ class Session<Input extends PartitionRecord> {
   }
 
   async #process(): Promise<void> {
-    while (!this.#ended.signal.aborted && !this.#task.signal?.aborted) {
+    while (!this.#stopping.signal.aborted) {
       if (this.#batch.length === 0) await this.#changed.promise;
-      else await this.#processBatch();
+      else await this.#processBuffered();
     }
   }
 
-  async #processBatch(): Promise<void> {
+  /** Processes the buffered records, in several batches if the limit shrinks. */
+  async #processBuffered(): Promise<void> {
+    const { limit, onCommit } = this.#task;
     const records = this.#batch;
     this.#batch = [];
     this.#batchBytes = 0;
     this.#notify();
+    while (records.length > 0 && !this.#stopping.signal.aborted) {
+      const batch = records.slice(0, limit.recordsMax);
+      if (!await this.#processBatch(batch)) continue;
+      records.splice(0, batch.length);
+      limit.recordCommit(batch.length);
+      onCommit?.(batch.length);
+    }
+  }
+
+  /** Runs the handler and the transaction of a batch. Reports whether it committed. */
+  async #processBatch(records: readonly Input[]): Promise<boolean> {
+    const { clock, handler } = this.#task;
+    const count = records.length;
     const nextOffsets = new Map(
       records.map(({ partition = 0, offset }) => [partition, offset + 1]),
     );
-    const commits = [...nextOffsets].map(([partition, nextOffset]) => {
-      const lease = this.#leases.get(partition)!;
-      this.#leases.set(partition, { ...lease, from: nextOffset });
-      const { log, cursor, epoch, from } = lease;
-      return { ...(log && { log }), cursor, epoch, from, nextOffset };
-    });
-    const appends = await this.#task.handler(records);
-    // A handler that lacks a return statement must not discard its input.
-    listOf((append) => append)(appends, "result of the handler");
+    const startMs = clock.monotonicMs();
+    let appends: TransactionAppend[];
     try {
-      await this.#task.transact({ appends, commits });
+      const output = await retryDuringOutage(
+        async () => await handler([...records]),
+        this.#outageOptions,
+      );
+      appends = mergeAppends(output, clock);
     } catch (error) {
-      if (!canResume(error)) throw error;
-      return this.#end();
+      if (isProglogError(error, "too_large") && count > 1) {
+        this.#shrink(count / 2, error);
+      } else if (!this.#wasInterrupted(error)) throw error;
+      return false;
     }
-    this.#task.onCommit?.(records.length);
+    const handlerMs = clock.monotonicMs() - startMs;
+    try {
+      await this.#commit(appends, nextOffsets, count);
+      return true;
+    } catch (error) {
+      if (!(error instanceof ProglogError)) throw error;
+      this.#handleCommitError(error, { count, handlerMs });
+      return false;
+    }
+  }
+
+  /** Stores the output of `count` records, and advances the cursors of their partitions. */
+  async #commit(
+    appends: readonly TransactionAppend[],
+    nextOffsets: ReadonlyMap<number, number>,
+    count: number,
+  ): Promise<void> {
+    const commits = [...nextOffsets].map(
+      ([partition, nextOffset]): TransactionCommit => {
+        const { log, cursor, epoch, from } = this.#leases.get(partition)!;
+        return { ...(log && { log }), cursor, epoch, from, nextOffset };
+      },
+    );
+    // One timeout suggests a failed leader. Repeated ones may be due to the batch's size.
+    let timeoutCount = 0;
+    const shouldRetry = ({ code }: ProglogError): boolean =>
+      code !== "deadline_exceeded" || count === 1 || ++timeoutCount === 1;
+    await this.#task.transact(
+      { appends, commits },
+      (send) =>
+        retryDuringOutage(send, { ...this.#outageOptions, shouldRetry }),
+    );
+    for (const [partition, from] of nextOffsets) {
+      this.#leases.set(partition, { ...this.#leases.get(partition)!, from });
+    }
+  }
+
+  /** Prepares another attempt at a batch, or throws `error` if none can succeed. */
+  #handleCommitError(
+    error: ProglogError,
+    { count, handlerMs }: { count: number; handlerMs: number },
+  ): void {
+    if (this.#wasInterrupted(error)) return;
+    if (isBatchRejected(error) && count > 1) {
+      return this.#shrink(count / 2, error);
+    }
+    if (error.code === "deadline_exceeded") this.#shrink(count / 2, error);
+    else if (!isLeaseLost(error)) throw error;
+    else {
+      // A handler that blocks the event loop must return in time for a heartbeat.
+      const heartbeatCount = handlerMs / (this.#task.leaseMs / 3);
+      if (heartbeatCount < 2) this.#warn("Subscribing again", error);
+      else if (count > 1) this.#shrink(count / heartbeatCount, error);
+      else {this.#warn(
+          `Subscribing again after one record took ${
+            Math.round(handlerMs)
+          } ms, which may need a longer lease`,
+          error,
+        );}
+    }
+    this.#end();
+  }
+
+  /** Reports whether `error` means that the session stopped during an outage. */
+  #wasInterrupted(error: unknown): boolean {
+    return this.#stopping.signal.aborted && isStoppedDuringOutage(error);
+  }
+
+  #shrink(recordCount: number, cause: ProglogError): void {
+    this.#task.limit.shrinkTo(recordCount);
+    this.#warn("Retrying with smaller batches", cause);
+  }
+
+  #warn(action: string, cause: ProglogError): void {
+    this.#task.onWarning(
+      new ProglogError(cause.code, `${action}: ${cause.message}`, {
+        details: { kind: "batch_retried" },
+        cause,
+      }),
+    );
   }
 
   get #isFull(): boolean {
-    return this.#batch.length >= this.#recordsMax ||
+    return this.#batch.length >= this.#task.limit.recordsMax ||
       this.#batchBytes >= BATCH_BYTES_TARGET;
   }
 
   #end(): void {
     this.#ended.abort();
+    this.#stop();
+  }
+
+  #stop(): void {
+    this.#stopping.abort();
     this.#notify();
   }
 
@@ -184,13 +363,24 @@ class Session<Input extends PartitionRecord> {
   }
 }
 
-/** Reports whether a transaction failed because of an outage or a lost lease. */
-function canResume(error: unknown): boolean {
-  if (!isProglogError(error)) return false;
-  const { code, details } = error;
-  if (code === "fenced" || code === "conflict") {
-    return `${details["part"]}`.startsWith("commits");
-  }
-  return code === "deadline_exceeded" ||
-    (isRetriable(error, "node") && details["kind"] !== "client_closed");
+function getSizeBytes({ key, value, headers }: LogRecord): number {
+  return headers.reduce(
+    (sum, header) => sum + header.name.length + header.value.length,
+    key.length + value.length,
+  );
+}
+
+/**
+ * Reports whether a smaller batch may avoid an error: the transaction is too large, or
+ * has parts that cannot be combined, such as two conditional appends to one log.
+ */
+function isBatchRejected({ code, details }: ProglogError): boolean {
+  return code === "too_large" ||
+    (code === "invalid_argument" && details["kind"] === undefined);
+}
+
+/** Reports whether a transaction failed because a cursor has moved or has a new holder. */
+function isLeaseLost({ code, details }: ProglogError): boolean {
+  return (code === "fenced" || code === "conflict") &&
+    `${details["part"]}`.startsWith("commits");
 }

@@ -32,7 +32,8 @@ import {
   toBinary,
 } from "../rpc/protobuf.ts";
 import { asProglogError } from "../rpc/error_status.ts";
-import { type RetryEnvironment, RetryState } from "./retry.ts";
+import { OutagePolicy } from "./outages.ts";
+import type { RetryEnvironment } from "./retry.ts";
 import { type ConnectionPool, streamResponses } from "./routing.ts";
 import type { Transact, TransactionAppend } from "./transact.ts";
 
@@ -47,8 +48,6 @@ const LEGACY_LEASE_MAX_MS = 300_000;
  * the 64 KiB that every agent accepts.
  */
 const RESULTS_PER_REQUEST = 64;
-/** Duration of an outage after which a warning is emitted. */
-const OUTAGE_WARNING_THRESHOLD_MS = 3_000;
 
 /**
  * The dependencies of a worker.
@@ -57,6 +56,8 @@ const OUTAGE_WARNING_THRESHOLD_MS = 3_000;
 export interface WorkDependencies extends RetryEnvironment {
   readonly pool: ConnectionPool;
   readonly timeoutMs: number;
+  /** The client's time limit for outages. It applies only to the start of a worker. */
+  readonly reconnectTimeoutMs?: number;
   readonly transact: Transact;
 }
 
@@ -123,6 +124,8 @@ export interface WorkSessionOptions {
   /** Maximum number of jobs to hold at a time. */
   readonly capacity: number;
   readonly leaseMs: number | undefined;
+  /** Whether to wait for the end of an outage that precedes the first response. */
+  readonly mayWaitAtStartup: boolean;
   /** Called for each job that arrives. Returns the object that tracks it. */
   readonly onJob: (job: WireJob, partition?: number) => HeldJob;
   readonly onWarning: (warning: ProglogError) => void;
@@ -132,7 +135,7 @@ export interface WorkSessionOptions {
 export class WorkSession implements JobSource {
   readonly #deps: WorkDependencies;
   readonly #options: WorkSessionOptions;
-  readonly #retry: RetryState;
+  readonly #retry: OutagePolicy;
   readonly #heldJobs = new Map<number, HeldJob>();
   /** The jobs whose results have not been sent on the current call yet. */
   #jobsWithUnsentResults: HeldJob[] = [];
@@ -157,16 +160,17 @@ export class WorkSession implements JobSource {
   #cancelLeaseTimer: () => void = () => undefined;
   /** The time at which the previous call failed. */
   #lastFailureMs = -Infinity;
-  /**
-   * The time at which to warn about the current outage. It is Infinity after
-   * the warning, and undefined if there is no outage.
-   */
-  #warnAtMs: number | undefined;
+  #hasReportedOutage = false;
 
   constructor(deps: WorkDependencies, options: WorkSessionOptions) {
     this.#deps = deps;
     this.#options = options;
-    this.#retry = new RetryState(deps, deps.timeoutMs);
+    this.#retry = new OutagePolicy({
+      ...deps,
+      reconnectTimeoutMs: Infinity,
+      mayWaitAtStartup: options.mayWaitAtStartup,
+      onWarning: ({ cause }) => this.#reportOutage(asProglogError(cause)),
+    });
     this.#logId = options.logId ?? 0;
     this.#capacity = options.capacity;
     this.#leaseMs = Math.max(
@@ -185,7 +189,7 @@ export class WorkSession implements JobSource {
       for (;;) {
         const failure = await this.#runCall();
         if (this.#isFinished) return;
-        await this.#backOff(
+        await this.#retry.backOff(
           this.#wasDisplacedByOwnCall(failure)
             ? displacedError(failure)
             : failure,
@@ -261,7 +265,16 @@ export class WorkSession implements JobSource {
   /** Ends the session as soon as it holds no jobs. */
   close(): void {
     this.#isClosing = true;
-    this.#retry.interrupt();
+    this.#retry.beginShutdown();
+    // The leader reassigns the jobs of an expired lease, so a release need not reach it.
+    for (const { offset, isAborted, result } of this.#heldJobs.values()) {
+      if (
+        this.#hasReportedOutage && isAborted &&
+        result?.outcome === Outcome.RELEASED
+      ) {
+        this.#markJobLost(offset, jobLostError(offset));
+      }
+    }
     this.#endIfFinished();
   }
 
@@ -273,7 +286,10 @@ export class WorkSession implements JobSource {
     if (!this.#isFinished) return;
     this.#cancelHeartbeat();
     if (this.#isJoined) this.#call?.requests.end();
-    else this.#disconnect();
+    else {
+      this.#disconnect();
+      this.#retry.cancel();
+    }
   }
 
   #disconnect(): void {
@@ -304,16 +320,10 @@ export class WorkSession implements JobSource {
     }
   }
 
-  /** Waits before the next call, and warns once if the outage persists. */
-  async #backOff(failure: ProglogError): Promise<void> {
-    if (!this.#hasEverJoined || this.#isClosing) {
-      return await this.#retry.backOff(failure);
-    }
-    await this.#retry.backOffDuringOutage(failure, "attempt");
-    const nowMs = this.#deps.clock.monotonicMs();
-    this.#warnAtMs ??= nowMs + OUTAGE_WARNING_THRESHOLD_MS;
-    if (nowMs < this.#warnAtMs) return;
-    this.#warnAtMs = Infinity;
+  /** Warns once about each outage. */
+  #reportOutage(failure: ProglogError): void {
+    if (this.#hasReportedOutage) return;
+    this.#hasReportedOutage = true;
     const message =
       `Cannot reach the queue, and will keep trying: ${failure.message}`;
     const details = { kind: "queue_outage" } as const;
@@ -392,7 +402,7 @@ export class WorkSession implements JobSource {
   #handleJoined(leaseMs: number): void {
     this.#leaseMs = leaseMs;
     this.#isJoined = this.#hasEverJoined = true;
-    if (this.#warnAtMs === Infinity) {
+    if (this.#hasReportedOutage) {
       const details = { kind: "queue_reconnected" } as const;
       this.#options.onWarning(
         new ProglogError("unavailable", "Reconnected to the queue", {
@@ -400,7 +410,7 @@ export class WorkSession implements JobSource {
         }),
       );
     }
-    this.#warnAtMs = undefined;
+    this.#hasReportedOutage = false;
     this.#jobsWithUnsentResults = [...this.#heldJobs.values()].filter((
       { result },
     ) => result);

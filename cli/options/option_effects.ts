@@ -74,7 +74,7 @@ export const INEFFECTIVE_RULES: readonly IneffectiveRule[] = [
     command: "consume",
     options: ["ack-every"],
     when: "without",
-    others: ["cursor"],
+    others: ["cursor", "group"],
   },
   {
     command: "consume",
@@ -86,7 +86,7 @@ export const INEFFECTIVE_RULES: readonly IneffectiveRule[] = [
     command: "consume",
     options: ["consistency"],
     when: "with",
-    others: ["cursor"],
+    others: ["cursor", "group"],
   },
   {
     command: "work",

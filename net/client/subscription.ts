@@ -55,6 +55,11 @@ export interface SubscribeOptions {
   /** The name of the cursor. It is created if it does not exist. */
   readonly cursor: string;
   /**
+   * The ID of the consumer group whose offsets `cursor` stores.
+   * @internal
+   */
+  readonly consumerGroup?: string;
+  /**
    * The name of this subscriber. A subscriber that reconnects with the same
    * name regains its lease immediately. Defaults to a random name.
    */
@@ -117,6 +122,7 @@ export interface SubscribeOptions {
 export const SUBSCRIBE_CHECKS = {
   log: optional(text),
   cursor: text,
+  consumerGroup: optional(text),
   clientId: optional(text),
   leaseMs: optional(wholeNumber),
   reconnectTimeoutMs: optional(limit),
@@ -510,7 +516,10 @@ export class Subscription
     this.#send({
       open: {
         log,
-        cursor,
+        // An agent that ignores `group` rejects a request without a cursor.
+        ...(options.consumerGroup
+          ? { group: options.consumerGroup }
+          : { cursor }),
         clientId: this.#clientId,
         leaseMs: this.#leaseMs,
         start: STARTS.indexOf(start),

@@ -29,6 +29,7 @@ import {
   waitsAtStartup,
 } from "./outages.ts";
 import type { Cursors } from "./cursors.ts";
+import type { Groups } from "./groups.ts";
 import {
   decodeTopicBatch,
   findStartOffsets,
@@ -95,7 +96,11 @@ const CHECKS = {
  * @internal
  */
 export interface SubscriberDependencies extends ReaderDependencies {
-  readonly client: { readonly cursors: Cursors; readonly topics: Topics };
+  readonly client: {
+    readonly cursors: Cursors;
+    readonly topics: Topics;
+    readonly groups: Groups;
+  };
 }
 
 /**
@@ -321,6 +326,7 @@ export class TopicSubscription
     } catch (error) {
       if (!isProglogError(error, "not_found")) throw error;
     }
+    await this.#checkNoGroupMembers();
     const [first, ...others] = await findStartOffsets(this.#deps, {
       start,
       offset,
@@ -336,6 +342,25 @@ export class TopicSubscription
       });
     await forEachConcurrently(others, CONCURRENT_CALLS, put);
     await put(first!);
+  }
+
+  /** Throws `conflict` if the consumer group has members, which would resume at new cursors. */
+  async #checkNoGroupMembers(): Promise<void> {
+    const { consumerGroup } = this.#options;
+    if (consumerGroup === undefined) return;
+    try {
+      const { memberCount } = await this.#deps.client.groups.describe(
+        consumerGroup,
+      );
+      if (memberCount === 0) return;
+    } catch (error) {
+      if (isProglogError(error, "not_found")) return;
+      throw error;
+    }
+    throw new ProglogError(
+      "conflict",
+      `Cannot read as consumer group "${consumerGroup}": it has members`,
+    );
   }
 
   #requestLease({ partition, log, logId }: PartitionInfo): void {

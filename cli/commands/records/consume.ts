@@ -18,9 +18,11 @@ import type {
   ProglogClient,
   TopicClient,
 } from "../../../net/client/mod.ts";
+import { toCursorName } from "../../../net/service/consumer_groups/cursor_names.ts";
 import { withClient } from "../../shared/connection.ts";
 import { printWithheldNotice } from "../../shared/withheld.ts";
 import { consumeFromCursor, parseAckEvery } from "./consume_cursor.ts";
+import { printTranslated, type TranslateOptions } from "./consume_translate.ts";
 import {
   addClientOptions,
   commandLineOnly,
@@ -44,7 +46,7 @@ import { parseFormat } from "./record_format.ts";
 import { RecordTable, SAFE_LINES } from "./record_table.ts";
 import { Printer, type PrintOptions } from "./record_printer.ts";
 import { futureTimeError, parseTime } from "../../text/times.ts";
-import { type Parsed, parseWholeNumber } from "../../text/units.ts";
+import { type Parsed, parseText, parseWholeNumber } from "../../text/units.ts";
 
 type StartPosition = Required<Pick<ConsumeRange, "start" | "offset">>;
 
@@ -66,6 +68,8 @@ function declareConsumeCommand() {
       "proglog consume --topic orders --offset -10 --table",
       "proglog consume --key anna --follow",
       "proglog consume --since 08:00 --until 08:30 --format '%o %t %k %v\\n'",
+      "proglog consume --translate 'protoc --decode=Order order.proto'",
+      "proglog consume --topic orders --group billing",
       "proglog consume --cursor billing --exec ./bill.sh",
       "proglog consume --cursor billing --exec ./bill.sh --to bills",
       "proglog consume --cursor load --exec-batch 1000 --json --exec ./load.sh",
@@ -129,7 +133,13 @@ function declareConsumeCommand() {
         "stop after this many records",
         (text) => parseWholeNumber(text, { min: 1, max: 2 ** 53 - 1 }),
       ),
-    )
+    );
+  return addOptions(addOptions(reader, formatOptions()), cursorOptions());
+}
+
+/** Declares the options that determine how a record is printed. */
+function formatOptions() {
+  return new Command()
     .addOption(
       new Option("--raw", "print values without separators")
         .default(false).conflicts("json"),
@@ -144,8 +154,15 @@ function declareConsumeCommand() {
     .addOption(
       new Option("--table", "print offset, time, key and value in columns")
         .default(false).conflicts(["json", "raw", "format"]),
+    ).addOption(
+      commandLineOnly(
+        valueOption(
+          "--translate <command>",
+          "command that converts each value for printing, from stdin to stdout",
+          parseText,
+        ).conflicts("exec"),
+      ),
     );
-  return addOptions(reader, cursorOptions());
 }
 
 /** Declares --cursor and the options that require it. */
@@ -154,6 +171,15 @@ function cursorOptions() {
     .option(
       "--cursor <name>",
       "resume from this cursor, follow the log and commit the position; one consumer at a time (to stop early, use --count, not head)",
+    )
+    .addOption(
+      commandLineOnly(
+        valueOption(
+          "-g, --group <name>",
+          "like --cursor, with the offsets of this consumer group, which must have no Kafka members",
+          parseText,
+        ).conflicts(["cursor", "partition", "since", "until", "key"]),
+      ),
     )
     .addOption(
       valueOption(
@@ -206,11 +232,15 @@ async function consume(command: ConsumeCommand): Promise<void> {
   if (options.to !== undefined && options.exec === undefined) {
     command.error("--to requires --exec; to copy records, use `proglog copy`");
   }
-  if (options.cursor !== undefined) {
+  const { group, translate } = options;
+  const cursor = group === undefined ? options.cursor : toCursorName(group);
+  if (cursor !== undefined) {
     return await consumeFromCursor(readClientOptions(command), {
       log: options.log,
       topic: options.topic,
-      cursor: options.cursor,
+      cursor,
+      group,
+      translate,
       from: options.offset,
       count: options.count,
       exec: options.exec,
@@ -247,7 +277,12 @@ async function consume(command: ConsumeCommand): Promise<void> {
       signal: stop.signal,
       onWithheld: (count: number) => printWithheldNotice(topic ?? log, count),
     };
-    const task = { options, range, printer: createPrinter(command), progress };
+    const printer = createPrinter(command);
+    const shutdown = { stop: stop.signal, terminate: stop.signal };
+    const translation = translate === undefined
+      ? undefined
+      : { command: translate, printer, shutdown };
+    const task = { options, range, printer, translation, progress };
     await withClient(
       readClientOptions(command),
       (client) =>
@@ -274,12 +309,14 @@ interface PrintTask {
   readonly options: ConsumeValues;
   readonly range: Omit<ConsumeRange, "onStart">;
   readonly printer: Printer;
+  readonly translation: TranslateOptions | undefined;
   readonly progress: Progress | undefined;
 }
 
 async function printLog(
   client: ProglogClient,
-  { options: { log, key, until }, range, printer, progress }: PrintTask,
+  { options: { log, key, until }, range, printer, translation, progress }:
+    PrintTask,
 ): Promise<void> {
   const batches = client.consume({
     ...range,
@@ -291,7 +328,9 @@ async function printLog(
   });
   for await (const batch of batches) {
     const printedBefore = printer.printedCount;
-    const isFinished = printer.print(batch);
+    const isFinished = translation
+      ? await printTranslated([batch], translation)
+      : printer.print(batch);
     progress?.add(printer.printedCount - printedBefore);
     if (isFinished) return;
   }
@@ -299,13 +338,16 @@ async function printLog(
 
 async function printTopic(
   topic: TopicClient,
-  { options: { partition: partitions }, range, printer, progress }: PrintTask,
+  { options: { partition: partitions }, range, printer, translation, progress }:
+    PrintTask,
 ): Promise<void> {
   for await (
     const page of topic.pages({ ...range, ...(partitions && { partitions }) })
   ) {
     const printedBefore = printer.printedCount;
-    const isFinished = printer.printAll(page);
+    const isFinished = translation
+      ? await printTranslated(page, translation)
+      : printer.printAll(page);
     progress?.add(printer.printedCount - printedBefore);
     if (isFinished) return;
   }

@@ -1,5 +1,5 @@
 /**
- * `proglog consume --cursor NAME`: resumes from a stored cursor, and
+ * `proglog consume --cursor` and `--group`: resumes from a stored cursor, and
  * acknowledges records only after they were printed or their --exec command
  * succeeded. If another consumer holds the cursor's lease, this one waits until
  * the lease is released.
@@ -16,6 +16,7 @@ import { getHostName } from "../../../net/os/process.ts";
 import { withClient } from "../../shared/connection.ts";
 import { execForBatch, type ExecOptions } from "./consume_exec.ts";
 import { transformUntilStopped } from "./consume_transform.ts";
+import { translateBatch, type TranslateOptions } from "./consume_translate.ts";
 import { findOutputTarget } from "./exec_output.ts";
 import type { ClientOptions } from "../../options/options.ts";
 import { withTopicWarning } from "../../options/topic_option.ts";
@@ -57,6 +58,9 @@ interface CursorOptions {
   /** The topic to read instead of the log. */
   readonly topic: string | undefined;
   readonly cursor: string;
+  /** The consumer group whose offsets the cursor stores. */
+  readonly group: string | undefined;
+  readonly translate: string | undefined;
   /** Where a new cursor starts. */
   readonly from: Pick<SubscribeOptions, "start" | "offset">;
   readonly count: number | undefined;
@@ -77,10 +81,10 @@ export async function consumeFromCursor(
   options: CursorOptions,
   printer: Printer,
 ): Promise<void> {
-  const { log, topic, cursor } = options;
+  const { log, topic, cursor, group } = options;
   using shutdown = listenForShutdown({
     signals: ["SIGINT", "SIGTERM"],
-    runsCommands: options.exec !== undefined,
+    runsCommands: (options.exec ?? options.translate) !== undefined,
   });
   const task: ConsumeTask = {
     options,
@@ -92,11 +96,15 @@ export async function consumeFromCursor(
       printer,
       shutdown,
     },
+    translation: options.translate === undefined
+      ? undefined
+      : { command: options.translate, printer, shutdown },
     ackEvery: options.ackEvery ?? { records: 1 },
     stop: shutdown.stop,
   };
   const subscribeOptions = {
     ...options.from,
+    ...(group !== undefined && { consumerGroup: group }),
     cursor,
     reconnectTimeoutMs: options.reconnectTimeoutMs,
     clientId: `${getHostName()}-${crypto.randomUUID().slice(0, 8)}`,
@@ -108,7 +116,9 @@ export async function consumeFromCursor(
   };
   const advice = {
     log: topic === undefined ? log : undefined,
-    command: `proglog consume --topic ${log} --cursor ${cursor}`,
+    command: `proglog consume --topic ${log} ${
+      group === undefined ? `--cursor ${cursor}` : `--group ${group}`
+    }`,
   };
   await withClient(
     clientOptions,
@@ -186,6 +196,7 @@ interface ConsumeTask {
   readonly printer: Printer;
   readonly countMax: number;
   readonly execution: ExecOptions | undefined;
+  readonly translation: TranslateOptions | undefined;
   readonly ackEvery: AckEvery;
   readonly stop: AbortSignal;
 }
@@ -240,12 +251,15 @@ async function processRecords(
   for await (const batch of untilAborted(subscription.batches(), task.stop)) {
     const count = Math.min(progress.remaining, batch.count);
     const { partition = 0 } = batch;
-    if (task.execution === undefined) {
+    const results = task.execution
+      ? execForBatch({ ...batch, count }, task.execution)
+      : task.translation &&
+        translateBatch({ ...batch, count }, task.translation);
+    if (results === undefined) {
       task.printer.print(batch);
       const nextOffset = recordOffset(batch, count - 1) + 1;
       acks.markProcessed({ partition, nextOffset, count });
     } else {
-      const results = execForBatch({ ...batch, count }, task.execution);
       for await (const { failure, ...processed } of results) {
         if (failure === undefined) {
           acks.markProcessed({ ...processed, partition });

@@ -9,6 +9,7 @@ import {
   describeExit,
   isStartFailure,
   runShell,
+  type ShellOptions,
   type ShellResult,
 } from "../../../net/os/shell.ts";
 import type { PrintableBatch, Printer } from "./record_printer.ts";
@@ -50,25 +51,11 @@ export async function* execForBatch(
   { command, batchCountMax, printer, shutdown }: ExecOptions,
 ): AsyncGenerator<ExecResult, void, undefined> {
   for (const subBatch of splitBatch(batch, batchCountMax ?? 1)) {
-    const { baseOffset, count, records } = subBatch;
-    const firstRecord = new RecordCursor(records);
-    firstRecord.next();
-    const slice = (start: number, end: number) => records.subarray(start, end);
+    const { count } = subBatch;
     const nextOffset = offsetAfter(subBatch);
-    // Do not detach the command from the terminal: it may prompt for input, as
-    // psql does.
-    const result = await runShell(command, {
+    const result = await runForRecords(command, subBatch, {
       ...(shutdown && { terminate: shutdown.terminate, kill: shutdown.kill }),
-      input: batchCountMax === undefined
-        ? slice(firstRecord.valueStart, firstRecord.valueEnd)
-        : printer.render(subBatch),
-      env: recordVariables({
-        partition: batch.partition,
-        offset: baseOffset,
-        count,
-        key: slice(firstRecord.keyStart, firstRecord.keyEnd),
-        isTombstone: firstRecord.isTombstone,
-      }),
+      ...(batchCountMax !== undefined && { input: printer.render(subBatch) }),
     });
     const hasSucceeded = result.code === 0 && !result.wasTerminated;
     const failure = hasSucceeded
@@ -77,6 +64,29 @@ export async function* execForBatch(
     yield { nextOffset, count, failure };
     if (failure !== undefined) return;
   }
+}
+
+/** Runs a command for a batch. By default, its input is the value of the first record. */
+export function runForRecords(
+  command: string,
+  { partition, baseOffset, count, records }: PrintableBatch,
+  options: Partial<ShellOptions>,
+): Promise<ShellResult> {
+  const firstRecord = new RecordCursor(records);
+  firstRecord.next();
+  // Do not detach the command from the terminal: it may prompt for input, as
+  // psql does.
+  return runShell(command, {
+    input: records.subarray(firstRecord.valueStart, firstRecord.valueEnd),
+    env: recordVariables({
+      partition,
+      offset: baseOffset,
+      count,
+      key: records.subarray(firstRecord.keyStart, firstRecord.keyEnd),
+      isTombstone: firstRecord.isTombstone,
+    }),
+    ...options,
+  });
 }
 
 /** Returns the error for a command that failed for a range of records. */

@@ -59,9 +59,27 @@ export class Printer {
     return printsTime || this.#untilMs < Infinity ? "all" : "first";
   }
 
+  /** Whether values are printed without separators. */
+  get isRaw(): boolean {
+    return this.#format === "raw";
+  }
+
+  /** Reports whether the count limit is reached, or a batch is beyond the time limit. */
+  isFinishedAt({ count, appendTimeMs }: PrintableBatch): boolean {
+    return this.#remainingCount === 0 ||
+      (count > 0 && appendTimeMs > this.#untilMs);
+  }
+
+  /** Reports whether `print` would print the first record of a batch. */
+  selectsFirst(batch: PrintableBatch): boolean {
+    const cursor = new RecordCursor(batch.records);
+    return !this.isFinishedAt(batch) && cursor.next() &&
+      this.#matchesKey(cursor);
+  }
+
   /** Prints a batch. Returns true once the count or time limit is reached. */
   print(batch: PrintableBatch): boolean {
-    if (batch.count > 0 && batch.appendTimeMs > this.#untilMs) return true;
+    if (this.isFinishedAt(batch)) return true;
     writeOut(this.render(batch));
     return this.#remainingCount === 0;
   }
@@ -179,7 +197,7 @@ export class Printer {
  * Reports whether the current record is a tombstone without a value. A log that
  * is not compacted accepts tombstones with a value, which is then printed.
  */
-function isEmptyTombstone(cursor: RecordCursor): boolean {
+export function isEmptyTombstone(cursor: RecordCursor): boolean {
   return cursor.isTombstone && cursor.valueEnd === cursor.valueStart;
 }
 

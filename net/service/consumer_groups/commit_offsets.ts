@@ -33,6 +33,13 @@ import type { WriteResult } from "./offset_writer.ts";
  */
 const REFRESH_INTERVAL_MS = HOUR_MS;
 
+/** The claim of a client that commits without being a member. */
+export const NO_MEMBER: MemberClaim = {
+  generationId: -1,
+  memberId: "",
+  instanceId: undefined,
+};
+
 /** The position of a group in a partition. */
 export interface PartitionOffset extends PartitionRef {
   readonly offset: number;

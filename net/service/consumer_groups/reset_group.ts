@@ -39,7 +39,7 @@ import { planReport } from "../plan_report.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { checkTopicName, requireTopic } from "../topics/topic_changes.ts";
 import type { Call } from "../types.ts";
-import { commitOffsets } from "./commit_offsets.ts";
+import { commitOffsets, NO_MEMBER } from "./commit_offsets.ts";
 import {
   currentMembers,
   groupBarrier,
@@ -53,9 +53,6 @@ type Request = Plain<api.ResetGroupRequest>;
 
 /** Maximum number of partitions with a shift in flight, for one request. */
 const CONCURRENT_SHIFTS_MAX = 256;
-
-/** The claim of a client that commits without being a member. */
-const NO_MEMBER = { generationId: -1, memberId: "", instanceId: undefined };
 
 const HAS_MEMBERS = {
   reason: "has_members",

@@ -1,6 +1,6 @@
 /** Resolves a cursor to the resource that it stands for, and authorizes access to it. */
 import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
-import { parseCursorName } from "../consumer_groups/group_store.ts";
+import { parseCursorName } from "../consumer_groups/cursor_names.ts";
 import { findOwningGroup } from "../consumer_groups/native_access.ts";
 import { type Access, authorizeResource, type Resource } from "../ownership.ts";
 import type { RaftGroup } from "../raft_group.ts";

@@ -19,8 +19,11 @@ import type { Fields, Plain } from "../../rpc/types.ts";
 import { leaderBarrier } from "../barriers.ts";
 import {
   checkNoGroupMembers,
+  checkNoPendingOffset,
   resolveCursorCreator,
 } from "../consumer_groups/native_access.ts";
+import { toCursorName } from "../consumer_groups/cursor_names.ts";
+import { ensureGroupOffset } from "../consumer_groups/native_reader.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { parseName } from "../guard.ts";
 import { repeatOnLeader } from "../leader_reads.ts";
@@ -123,22 +126,38 @@ async function ensureCursor(
   call: Call,
   { log, open }: { readonly log: OpenedLog; readonly open: OpenRequest },
 ): Promise<CursorRef | Cold> {
-  const ref = cursorRef(log, open.cursor);
+  const { group: groupId } = open;
+  if (groupId && open.cursor) {
+    throw new ProglogError(
+      "invalid_argument",
+      "Cannot subscribe: name a cursor or a consumer group, not both",
+    );
+  }
+  const ref = cursorRef(log, groupId ? toCursorName(groupId) : open.cursor);
   checkNotQueue(group, ref);
   authorizeCursor(group, call.peer, { cursor: ref, access: "use" });
   checkNoGroupMembers(group, ref);
-  if (group.replica.cursors.get(ref) !== undefined) return ref;
+  if (groupId) checkNoPendingOffset(group, ref);
+  const existing = group.replica.cursors.get(ref);
+  if (existing !== undefined) {
+    if (groupId) await ensureGroupOffset(group, call, { ...existing, groupId });
+    return ref;
+  }
   if (open.mustExist) throw noSuchCursorError(ref);
   const search = searchTailPosition(group, call, open);
   const offset = resolvePosition(log, search ? await search : open);
   if (isCold(offset)) return offset;
-  await changeCursor(group, {
-    kind: "put",
-    ...ref,
-    offset,
-    holdBytesMax: undefined,
-    createdBy: resolveCursorCreator(group, call.peer, ref),
-  });
+  if (groupId) {
+    await ensureGroupOffset(group, call, { ...ref, offset, groupId });
+  } else {
+    await changeCursor(group, {
+      kind: "put",
+      ...ref,
+      offset,
+      holdBytesMax: undefined,
+      createdBy: resolveCursorCreator(group, call.peer, ref),
+    });
+  }
   // Another subject may have created the cursor first.
   authorizeCursor(group, call.peer, { cursor: ref, access: "use" });
   return ref;

@@ -16,7 +16,7 @@ import { Groups } from "../../../net/rpc/gen/proglog/v1/groups_pb.ts";
 import { Logs } from "../../../net/rpc/gen/proglog/v1/logs_pb.ts";
 import { Queues } from "../../../net/rpc/gen/proglog/v1/queues_pb.ts";
 import { Topics } from "../../../net/rpc/gen/proglog/v1/topics_pb.ts";
-import { toCursorName } from "../../../net/service/consumer_groups/group_store.ts";
+import { toCursorName } from "../../../net/service/consumer_groups/cursor_names.ts";
 import type { AccessCluster } from "./access/cluster.ts";
 import {
   run,

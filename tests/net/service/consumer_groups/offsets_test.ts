@@ -25,10 +25,8 @@ import {
 import { isLogName } from "../../../../core/names.ts";
 import { DAY_MS, HOUR_MS } from "../../../../core/timing/time.ts";
 import { expireGroups } from "../../../../net/service/consumer_groups/deletions.ts";
-import {
-  saveGeneration,
-  toCursorName,
-} from "../../../../net/service/consumer_groups/group_store.ts";
+import { toCursorName } from "../../../../net/service/consumer_groups/cursor_names.ts";
+import { saveGeneration } from "../../../../net/service/consumer_groups/group_store.ts";
 import { committedEntry } from "../../../support/committed_entry.ts";
 import { fakeGroup } from "../../../support/fake_cluster.ts";
 import { ManualScheduler } from "../../../support/manual_scheduler.ts";

@@ -1,7 +1,6 @@
 /**
- * The registry of top-level commands, in the order in which the help lists
- * them. Each command is imported on demand, so that an agent does not load
- * client code and a client does not load agent code.
+ * The registry of top-level commands. Each command is imported on demand, so
+ * that an agent does not load client code and a client does not load agent code.
  */
 import type { AnyCommand } from "./options/commander.ts";
 
@@ -13,6 +12,10 @@ const COMMANDS: ReadonlyMap<string, () => Promise<AnyCommand>> = new Map([
   [
     "config",
     async () => (await import("./commands/agent/config.ts")).configCommand(),
+  ],
+  [
+    "context",
+    async () => (await import("./commands/agent/context.ts")).contextCommand(),
   ],
   [
     "agent",

@@ -57,7 +57,7 @@ import { isCommandName, loadCommands } from "./commands.ts";
 /**
  * Commands that inspect other commands, and therefore need all of them loaded.
  */
-const INTROSPECTING_COMMANDS = ["completion", "config"];
+const INTROSPECTING_COMMANDS = ["completion", "config", "context"];
 /**
  * The name of the only client command that takes its addresses from --from and
  * --to, and so never defaults to the local agent.

@@ -140,7 +140,7 @@ const ALLOWED_IMPORTERS: Readonly<Record<string, string>> = {
   "string-width": "cli/text/load_string_width.cjs",
   "tar": "scripts/release/tarball.ts",
   "wabt": "scripts/gen/wasm.ts",
-  "yaml": "net/settings/config_file.ts",
+  "yaml": "net/settings/",
 };
 
 /** Returns all forbidden imports and import cycles. */

@@ -122,6 +122,8 @@ or $CONFIG_DIR. A context in that file names a cluster and a user:
     dev:  { addr: "127.0.0.1:8400" }
     prod: { addr: ["10.0.0.1:8400", "10.0.0.2:8400"], as: alice }
 
+  $ proglog context add test addr=10.0.1.1:8400 as=bob
+  $ proglog context use test
   $ proglog status --context prod
   $ proglog copy --from prod/orders --to dev/orders
   $ proglog config show status        # the options in use, and their sources

@@ -130,6 +130,7 @@ export type ErrorKind =
   | "topic_config"
   | "topic_name"
   | "topic_queues"
+  | "translate"
   | "unknown_key"
   | "unknown_log"
   | "unknown_partition"

@@ -89,8 +89,9 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   erasure_blocked:
     "Fix the cause, and run the command again to wait for the erasure",
   exec:
-    "Check the path, permissions and #! line of the program in --exec or --translate, and of the programs that it runs",
+    "Check the path, permissions and #! line of the program in --exec, and of the programs that it runs",
   exec_output: "Make the command print less, or lower --exec-batch",
+  translate: "Fix the command of --translate, or inspect the record without it",
   feature_label:
     "Use `proglog feature-level pin` or `proglog feature-level unpin`",
   feature_pin_flag:

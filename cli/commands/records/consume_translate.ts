@@ -8,11 +8,7 @@ import { offsetAfter } from "../../../core/log/batch_offsets.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
 import { decodeRecord, RecordCursor } from "../../../core/log/record_walk.ts";
 import { formatMiB } from "../../../core/text/units.ts";
-import {
-  describeExit,
-  isStartFailure,
-  type ShellResult,
-} from "../../../net/os/shell.ts";
+import { describeExit, type ShellResult } from "../../../net/os/shell.ts";
 import type { Shutdown } from "../../shared/shutdown.ts";
 import { type ExecResult, runForRecords } from "./consume_exec.ts";
 import {
@@ -111,6 +107,6 @@ function translationError(
   return new ProglogError(
     "cancelled",
     `Cannot translate the record at offset ${baseOffset}${place}: the command ${reason}`,
-    { details: isStartFailure(result) ? { kind: "exec" } : {} },
+    { details: { kind: "translate" } },
   );
 }

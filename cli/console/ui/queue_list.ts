@@ -78,6 +78,8 @@ export interface QueueRow {
   /** The totals. The other fields are those of the queue with the oldest job. */
   readonly queue: Queue;
   readonly logCount: number;
+  /** The number of its queues that are paused. */
+  readonly pausedCount: number;
 }
 
 /**
@@ -102,7 +104,11 @@ export function mergeQueues(queues: readonly Queue[]): QueueRow[] {
       failed: sum(({ failed }) => failed),
       deadLetters: `${sum(countDeadLetters)}`,
     };
-    return { queue, logCount: set.length };
+    return {
+      queue,
+      logCount: set.length,
+      pausedCount: set.filter(({ isPaused }) => isPaused).length,
+    };
   });
 }
 
@@ -136,7 +142,7 @@ export interface Problem {
 
 /** Returns the current problems of a queue. */
 export function findProblems(queue: Queue): Problem[] {
-  const { workers, oldestOffset } = queue;
+  const { workers, oldestOffset, isPaused } = queue;
   const deadLetterCount = countDeadLetters(queue);
   const deletedCount = Number(queue.deleted);
   const heldMs = Number(queue.retentionHeldMs);
@@ -148,14 +154,14 @@ export function findProblems(queue: Queue): Problem[] {
       remedy: `${queue.letterError}.`,
       target: "open",
     },
-    queue.isAtLimit && {
+    !isPaused && queue.isAtLimit && {
       kind: "at_limit",
       text: "is at its limit of delayed, failed and blocked jobs",
       remedy:
         "Later jobs are not dispatched. Move jobs with long delays to a separate log.",
       target: "open",
     },
-    ageMs > JOB_AGE_MAX_MS && {
+    !isPaused && ageMs > JOB_AGE_MAX_MS && {
       kind: "old_job",
       text: `has a job that has been due for ${formatDuration(ageMs)}`,
       remedy: workers === 0
@@ -163,12 +169,14 @@ export function findProblems(queue: Queue): Problem[] {
         : "Inspect the job, or add workers if there is a backlog.",
       target: Number(oldestOffset),
     },
-    workers === 0 && heldMs > 0 && {
+    (isPaused || workers === 0) && heldMs > 0 && {
       kind: "holds_retention",
-      text: `has no workers and holds back retention by ${
-        formatDuration(heldMs)
-      }`,
-      remedy: "Start a worker, or delete the queue.",
+      text: `${
+        isPaused ? "is paused" : "has no workers"
+      } and holds back retention by ${formatDuration(heldMs)}`,
+      remedy: isPaused
+        ? "Resume the queue, or raise the age limit."
+        : "Start a worker, or delete the queue.",
       target: "open",
     },
     deadLetterCount > 0 && {

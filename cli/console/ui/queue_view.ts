@@ -1,5 +1,6 @@
 /** The page of one work queue: its jobs by state, or a single job. */
 import { useState } from "preact/hooks";
+import { call } from "./api.ts";
 import { ChangeDialog } from "./change_dialog.ts";
 import { getJob, isTab, type JobPage, listJobs } from "./job_api.ts";
 import { type ActionResult, JobDialog, type JobRequest } from "./job_dialog.ts";
@@ -41,6 +42,8 @@ export function QueueView({ path }: { readonly path: string }) {
     setRequest(undefined);
     if (result !== undefined) setResult({ ...result, path });
   };
+  const handlePause = async (queue: Queue) =>
+    setResult({ ...await togglePause(queue), path });
   return html`
     <div class="head">
       <div>
@@ -51,6 +54,7 @@ export function QueueView({ path }: { readonly path: string }) {
       </div>
       ${queue !== undefined && html`
         <${Menu} label="Actions for ${name}" items=${[
+          [queue.isPaused ? "Resume" : "Pause", () => handlePause(queue)],
           ["Reset…", () => setDialogKind("reset")],
           ["Delete…", () => setDialogKind("delete")],
         ]} />
@@ -60,6 +64,7 @@ export function QueueView({ path }: { readonly path: string }) {
     ${queues !== undefined && queue === undefined &&
       html`<p class="card empty">There is no queue ${name} on log ${log}.</p>`}
     ${queue !== undefined && html`
+      ${queue.isPaused && renderPauseNotice()}
       <${QueueNotices} queues=${[queue]} excludedKind="dead_letters" />
       <${Toolbar} queue=${queue} tab=${tab} onRequest=${setRequest} />
       ${result?.path === path &&
@@ -76,6 +81,30 @@ export function QueueView({ path }: { readonly path: string }) {
       ${dialogKind !== undefined &&
         renderQueueDialog(dialogKind, queue, () => setDialogKind(undefined))}
     `}
+  `;
+}
+
+/** Pauses an active queue, or resumes a paused one. */
+async function togglePause(
+  { log, name, isPaused }: Queue,
+): Promise<ActionResult> {
+  const method = isPaused ? "ResumeQueue" : "PauseQueue";
+  try {
+    await call(`proglog.v1.Queues/${method}`, { log, queue: name });
+    return {
+      kind: "good",
+      text: `${isPaused ? "Resumed" : "Paused"} the queue of log ${log}.`,
+    };
+  } catch (error) {
+    return { kind: "bad", text: (error as Error).message };
+  }
+}
+
+function renderPauseNotice() {
+  return html`
+    <div class="notice warn">
+      <p>This queue is paused. Running jobs finish, and no others start.</p>
+    </div>
   `;
 }
 

@@ -32,7 +32,7 @@ export function QueuesView({ name }: { readonly name: string }) {
     ) ?? [];
   const rows = name === ""
     ? mergeQueues(matching)
-    : matching.map((queue) => ({ queue, logCount: 1 }));
+    : matching.flatMap((queue) => mergeQueues([queue]));
   return html`
     <div class="head">
       ${renderTitle("Queues", name)}
@@ -127,9 +127,18 @@ function renderName(row: QueueRow) {
   const text = workers === 0 ? "no workers" : pluralize(workers, "worker");
   return html`
     <a href=${formatRowLink(row)}><strong>${name}</strong></a>
+    ${renderPause(row)}
     <small class="phone">${renderLog(row)}</small>
     <small class="phone">${renderWorkers(row.queue, text)}</small>
   `;
+}
+
+function renderPause({ pausedCount, logCount }: QueueRow) {
+  if (pausedCount === 0) return undefined;
+  const text = pausedCount < logCount
+    ? `${pausedCount} of ${logCount} paused`
+    : "paused";
+  return html`<span class="warn">${` (${text})`}</span>`;
 }
 
 function renderLog({ queue: { log }, logCount }: QueueRow) {
@@ -138,8 +147,11 @@ function renderLog({ queue: { log }, logCount }: QueueRow) {
     : html`<a href="#logs/${log}">${log}</a>`;
 }
 
-function renderWorkers({ workers, open, delayed }: Queue, text: string) {
-  const needsWorkers = workers === 0 && Number(open) > delayed;
+function renderWorkers(
+  { workers, open, delayed, isPaused }: Queue,
+  text: string,
+) {
+  const needsWorkers = !isPaused && workers === 0 && Number(open) > delayed;
   return html`<span class=${needsWorkers ? "warn" : ""}>${text}</span>`;
 }
 

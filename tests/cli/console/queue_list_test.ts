@@ -13,7 +13,7 @@ Deno.test("mergeQueues() adds up the jobs of a topic and keeps the oldest", () =
   };
   const other = { ...counts, name: "mail", log: "orders/eu", oldestMs: "0" };
   const rows = mergeQueues([
-    { ...counts, name: "mail", log: "orders", oldestMs: "90" },
+    { ...counts, name: "mail", log: "orders", oldestMs: "90", isPaused: true },
     other,
     { ...counts, name: "mail", log: "orders/1", oldestMs: "100" },
   ] as never);
@@ -29,7 +29,8 @@ Deno.test("mergeQueues() adds up the jobs of a topic and keeps the oldest", () =
     {
       queue: { ...totals, name: "mail", log: "orders/1", oldestMs: "100" },
       logCount: 2,
+      pausedCount: 1,
     },
-    { queue: other, logCount: 1 },
+    { queue: other, logCount: 1, pausedCount: 0 },
   ]);
 });

@@ -183,6 +183,10 @@ Deno.test("findQueueProblems() reports exactly one finding for each problem", ()
   const old = { offset: 7, attempts: 0, ageMs: HOUR_MS, worker: "w1" };
   const rows = [
     [{ isAtLimit: true }, /limit of 250,000 jobs/],
+    [
+      { isPaused: true, isAtLimit: true, oldest: old },
+      /^is paused, .* age limit/,
+    ],
     [{ deleted: 3 }, /deleted 3 open jobs/],
     [{ workers: 0 }, /no workers, .* 60 min beyond the log's age limit/],
     [{ deadLetters: 2 }, /^2 dead letters$/],

@@ -74,4 +74,13 @@ Deno.test("findBreakingChanges() lets an argument become optional, but not requi
   ]];
   assert.deepEqual(findBreakingChanges(required, optional), []);
   assert.equal(findBreakingChanges(optional, required).length, 1);
+  const countBreaks = (arities: string) =>
+    findBreakingChanges([["a", "arguments", "one or one, none or more"]], [[
+      "a",
+      "arguments",
+      arities,
+    ]]).length;
+  assert.equal(countBreaks("none or one, none or more"), 0);
+  assert.equal(countBreaks("none or one, one or more"), 1);
+  assert.equal(countBreaks("none or one"), 1);
 });

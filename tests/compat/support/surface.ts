@@ -115,12 +115,19 @@ export function findBreakingChanges(
     if (next === description || next === "null" || description === "null") {
       return [];
     }
-    // A required argument may become optional.
-    const isRelaxed = item === "arguments" && description === "one or one" &&
-      next === "none or one";
-    if (isRelaxed) return [];
+    if (item === "arguments" && isRelaxed(description, next)) return [];
     return [`${owner}: ${item} was "${description}" and is "${next}"`];
   });
+}
+
+/** Reports whether argument lists differ only in arguments that became optional. */
+function isRelaxed(released: string, current: string): boolean {
+  const [before, after] = [released.split(", "), current.split(", ")];
+  return before.length === after.length &&
+    before.every((arity, index) =>
+      arity === after[index] ||
+      (arity === "one or one" && after[index] === "none or one")
+    );
 }
 
 /**

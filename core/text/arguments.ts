@@ -82,6 +82,12 @@ export function text(value: unknown, name: string): string {
   throw wrongTypeError(value, name, "a string");
 }
 
+/** Checks that `value` is a string that is not empty. */
+export function nonEmptyText(value: unknown, name: string): string {
+  if (value !== "") return text(value, name);
+  throw invalidArgumentError(name, { actual: '""', expected: "a name" });
+}
+
 /** Checks that `value` is a boolean. */
 export function flag(value: unknown, name: string): boolean {
   if (typeof value === "boolean") return value;
@@ -101,6 +107,16 @@ export function wholeNumber(value: unknown, name: string): number {
       ? quoteName(`${value}`).slice(1, -1)
       : describeType(value),
     expected: `a whole number from 0 to ${Number.MAX_SAFE_INTEGER}`,
+  });
+}
+
+/** Checks that `value` is a `WholeNumber` that fits in a 32-bit field of a request. */
+export function uint32(value: unknown, name: string): number {
+  const number = wholeNumber(value, name);
+  if (number < 2 ** 32) return number;
+  throw invalidArgumentError(name, {
+    actual: `${number}`,
+    expected: `a whole number from 0 to ${2 ** 32 - 1}`,
   });
 }
 
@@ -192,7 +208,12 @@ export function listOf<T>(check: Check<T>): Check<T[]> {
  */
 export function mapOf<T>(check: Check<T>): Check<Record<string, T>> {
   return (value, name) => {
-    const entries = Object.entries(requireObject(value, name, "an object"));
+    if (isOpaque(value) && !(value instanceof Map)) {
+      throw wrongTypeError(value, name, "an object");
+    }
+    const entries = value instanceof Map
+      ? [...value]
+      : Object.entries(requireObject(value, name, "an object"));
     return Object.fromEntries(
       entries.map(([key, item]) => [key, check(item, `${name}.${key}`)]),
     );
@@ -222,12 +243,59 @@ export function parseOptions<C extends OptionChecks>(
   const knownNames = Object.keys(checks);
   const expected = `an object with ${knownNames.join(", ")}`;
   const options = requireObject(value ?? {}, name, expected);
+  if (isOpaque(options)) {
+    if (policy.isDestructive || policy.isStrict) {
+      throw wrongTypeError(options, name, expected);
+    }
+    warn(
+      `${policy.call} ignores ${describeType(options)}; expected ${expected}`,
+    );
+  }
   for (const warning of checkUnknownOptions(options, knownNames, policy)) {
     warn(warning);
+  }
+  for (const key of knownNames) {
+    const warning = key in options
+      ? checkBlankOption(key, options[key], policy)
+      : undefined;
+    if (warning !== undefined) warn(warning);
   }
   return Object.fromEntries(
     knownNames.map((key) => [key, checks[key]?.(options[key], prefix + key)]),
   ) as CheckedOptions<C>;
+}
+
+/** The options that name a target or a condition. */
+const GUARD_OPTION =
+  /^(log|expect\w+|epoch|openedIndex|clusterId|dryRun|mode)$/;
+
+/**
+ * Checks an option that is present but may have no value, as after a failed lookup.
+ * Returns a warning for a target or a condition, and throws for a selector.
+ */
+function checkBlankOption(
+  key: string,
+  value: unknown,
+  { call, selectors, isStrict }: OptionsPolicy,
+): string | undefined {
+  if (value !== "" && value !== null && value !== undefined) return undefined;
+  const actual = value === "" ? "an empty string" : `${value}`;
+  // Programs commonly pass undefined for a filter that they do not use.
+  if (selectors?.includes(key) && (value !== undefined || key === "log")) {
+    const expected = key === "log" ? "the name of a log" : "a value";
+    throw invalidArgumentError(key, { actual, expected });
+  }
+  if (isStrict || value === undefined || !GUARD_OPTION.test(key)) {
+    return undefined;
+  }
+  return `${call} uses the default for the option "${key}", which is ${actual}`;
+}
+
+/** Reports whether a value is a built-in object whose content is not in its properties. */
+function isOpaque(value: unknown): boolean {
+  return /^\[object (Promise|Map|Set|Date|RegExp|URL|AbortSignal)\]$/.test(
+    Object.prototype.toString.call(value),
+  );
 }
 
 function requireObject(

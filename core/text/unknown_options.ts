@@ -25,6 +25,11 @@ export interface UnknownOptionPolicy<Option extends string = string> {
    * dry run is an error.
    */
   readonly isDestructive?: boolean;
+  /**
+   * The options that select what the call deletes or moves. Ignoring one would affect
+   * something that was not named, so it must not be misspelt, null or empty.
+   */
+  readonly selectors?: readonly Option[];
   /** Whether every unknown option is an error, even one that is null. */
   readonly isStrict?: boolean;
 }
@@ -59,6 +64,21 @@ export function checkUnknownOptions(
     if (intended !== undefined && critical.includes(intended)) {
       throw unknownOptionError(name, call, `did you mean "${intended}"?`);
     }
+    const advice = findAdvice(name, knownNames.filter(isAbsent), call);
+    if (isLostSelector(name, options, policy)) {
+      const remedy = intended === undefined
+        ? advice
+        : `did you mean "${intended}"?`;
+      throw unknownOptionError(
+        name,
+        call,
+        remedy ?? `expected ${knownNames.join(", ")}`,
+      );
+    }
+    if (advice !== undefined && !policy.isStrict) {
+      warnings.push(`${call} ignores the unknown option "${name}"; ${advice}`);
+      continue;
+    }
     if (extras === "all" && intended === undefined) continue;
     const similar = intended ??
       findClosestMatch(name, knownNames.filter(isAbsent));
@@ -74,6 +94,56 @@ export function checkUnknownOptions(
     );
   }
   return warnings;
+}
+
+/** Words of the CLI and of other clients, each with the corresponding option. */
+const SYNONYMS: ReadonlyMap<string, string> = new Map([
+  ["partitions", "partitionCount"],
+  ["numPartitions", "partitionCount"],
+  ["configEntries", "configs"],
+  ["fromBeginning", "start"],
+  ["groupId", "cursor"],
+  ["attempts", "attemptsMax"],
+]);
+
+/** Returns what a caller probably meant by an option that is not a misspelling. */
+function findAdvice(
+  name: string,
+  absentNames: readonly string[],
+  call: string,
+): string | undefined {
+  const synonym = SYNONYMS.get(name);
+  if (synonym !== undefined && absentNames.includes(synonym)) {
+    return `did you mean "${synonym}"?`;
+  }
+  if (name !== "topic" || !absentNames.includes("log")) return undefined;
+  return /^(produce|consume|get|subscribe|work|trim)/.test(call)
+    ? 'use client.topic(name), because "log" defaults to "default"'
+    : 'did you mean "log"?';
+}
+
+/** Reports whether an unknown option was meant to select what a call affects. */
+function isLostSelector(
+  name: string,
+  options: Readonly<Record<string, unknown>>,
+  { selectors, extras }: UnknownOptionPolicy,
+): boolean {
+  if (selectors === undefined) return false;
+  if (
+    selectors.some((known) =>
+      options[known] === undefined && isTypo(name, known)
+    )
+  ) return true;
+  const { log } = options;
+  if (!selectors.includes("log") || typeof log !== "string") {
+    return /^(log|topic|stream|group|partition|key)s?(name|id)?$/.test(
+      normalize(name),
+    ) ||
+      (name === "name" && extras !== "all");
+  }
+  // The name of a log includes its partition.
+  const value = options[name];
+  return name === "partition" && value !== 0 && !log.endsWith(`/${value}`);
 }
 
 function unknownOptionError(
@@ -96,7 +166,7 @@ const DRY_RUN_FLAG =
  * Reports whether an option requests a dry run: `dryRun: true` or a synonym, or
  * any option with the value "dry_run".
  */
-function requestsDryRun(name: string, value: unknown): boolean {
+export function requestsDryRun(name: string, value: unknown): boolean {
   if (typeof value === "string" && normalize(value) === "dryrun") return true;
   const isEnabled = ["true", "1", "yes", "on"].includes(
     typeof value === "object" ? "" : String(value).toLowerCase(),

@@ -24,6 +24,7 @@ import {
   type Mode,
   type Plan,
 } from "./plan.ts";
+import { rejectSurplusMode } from "./arguments.ts";
 
 /** Identifies a cursor. */
 export interface CursorName {
@@ -240,10 +241,12 @@ export class Cursors {
       readonly epoch?: WholeNumber;
     },
   ): Promise<void> {
+    rejectSurplusMode(arguments[1], "cursors.commit()");
     const checked = readOptions(options, COMMIT_CHECKS, {
       call: "cursors.commit()",
+      selectors: ["log"],
       extras: CURSOR_INFO_FIELDS,
-      critical: ["log", "epoch"],
+      critical: ["epoch"],
       isDestructive: true,
     });
     const { log = "", cursor, nextOffset, epoch = 0 } = checked;
@@ -271,8 +274,9 @@ export class Cursors {
       { ...NAME_CHECKS, ...POSITION_CHECKS },
       {
         call: "cursors.reset()",
+        selectors: ["log"],
         extras: CURSOR_INFO_FIELDS,
-        critical: ["log", "start", "offset"],
+        critical: ["start", "offset"],
         isDestructive: !isDryRun(mode),
       },
     );
@@ -324,8 +328,8 @@ export class Cursors {
     const dryRun = isDryRun(mode);
     const { log = "", cursor } = readOptions(name, NAME_CHECKS, {
       call: "cursors.delete()",
+      selectors: ["log"],
       extras: "all",
-      critical: ["log"],
       isDestructive: !dryRun,
     });
     const { method } = Consumers;

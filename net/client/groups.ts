@@ -4,6 +4,7 @@ import {
   type Checks,
   invalidArgumentError,
   listOf,
+  nonEmptyText,
   oneOf,
   optional,
   text,
@@ -179,9 +180,9 @@ export interface DeletedGroups {
 const FILTER_CHECKS = {
   names: optional(listOf(text)),
   prefix: optional(text),
-  owner: optional(checkName),
+  owner: optional(nonEmptyText),
   idleMs: optional(wholeNumber),
-  topic: optional(checkName),
+  topic: optional(nonEmptyText),
 } satisfies Checks<GroupFilter>;
 
 const RESET_CHECKS = {
@@ -260,7 +261,12 @@ export class Groups {
     const { topics, partitions, start, offset } = readOptions(
       reset,
       RESET_CHECKS,
-      { call: "groups.reset()", name: "reset", isDestructive: !dryRun },
+      {
+        call: "groups.reset()",
+        selectors: ["topics", "partitions"],
+        name: "reset",
+        isDestructive: !dryRun,
+      },
     );
     // In a request, an empty list means all.
     if (topics?.length === 0) throw emptyListError("topics");
@@ -325,6 +331,7 @@ export class Groups {
     const dryRun = isDryRun(mode);
     const { idleMs = 0, ...checked } = readOptions(filter, FILTER_CHECKS, {
       call: "groups.delete()",
+      selectors: ["names", "prefix", "owner", "topic", "idleMs"],
       name: "filter",
       isDestructive: !dryRun,
     });
@@ -338,12 +345,6 @@ export class Groups {
     );
     return { deletedCount, deleted, activeCount, active };
   }
-}
-
-/** Rejects an empty name, which in a request would select every group. */
-function checkName(value: unknown, name: string): string {
-  if (value !== "") return text(value, name);
-  throw invalidArgumentError(name, { actual: '""', expected: "a name" });
 }
 
 function checkPartition(value: unknown, name: string): number {

@@ -12,6 +12,7 @@ import {
   flag,
   limit,
   mapOf,
+  nonEmptyText,
   optional,
   type OptionsPolicy,
   text,
@@ -27,6 +28,7 @@ import {
 import { Topics } from "../rpc/gen/proglog/v1/topics_pb.ts";
 import type { LeaderCall } from "./unary.ts";
 import { fromWirePlan, isDryRun, type Mode, type Plan } from "./plan.ts";
+import { logName, rejectSurplusMode } from "./arguments.ts";
 
 /**
  * The retention limits of a log. A record that exceeds either limit is deleted.
@@ -179,7 +181,7 @@ export class Logs {
    */
   async create(name: string, changes: LogChanges = {}): Promise<LogInfo> {
     const request = {
-      name: text(name, "name"),
+      name: logName(name, "name"),
       settings: toWireSettings(
         checkChanges(changes, { call: "logs.create()" }),
       ),
@@ -233,7 +235,7 @@ export class Logs {
    *   suggests a similar name if there is one.
    */
   async describe(name: string): Promise<LogInfo> {
-    const request = { name: text(name, "name") };
+    const request = { name: logName(name, "name") };
     return toLogInfo(await this.#callLeader(Service.method.describe, request));
   }
 
@@ -254,7 +256,7 @@ export class Logs {
       isDestructive: !isDryRun(mode),
     });
     const request = {
-      name: text(name, "name"),
+      name: nonEmptyText(name, "name"),
       settings: toWireSettings(checked),
       defaultBytes: checked.retentionBytes === "default",
       defaultMs: checked.retentionMs === "default",
@@ -272,9 +274,10 @@ export class Logs {
    *   `already_exists` if `newName` is taken.
    */
   async rename(name: string, newName: string): Promise<LogInfo> {
+    rejectSurplusMode(arguments[2], "logs.rename()");
     const request = {
-      name: text(name, "name"),
-      newName: text(newName, "newName"),
+      name: nonEmptyText(name, "name"),
+      newName: nonEmptyText(newName, "newName"),
     };
     return toLogInfo(await this.#callLeader(Service.method.rename, request));
   }
@@ -287,7 +290,10 @@ export class Logs {
    * @throws {ProglogError} `not_found` if the log does not exist.
    */
   async delete(name: string, mode: Mode = "do"): Promise<Plan> {
-    const request = { name: text(name, "name"), dryRun: isDryRun(mode) };
+    const request = {
+      name: nonEmptyText(name, "name"),
+      dryRun: isDryRun(mode),
+    };
     const response = await this.#callLeader(Service.method.delete, request);
     return fromWirePlan(response.plan);
   }
@@ -302,7 +308,7 @@ export class Logs {
    */
   async deleteTopic(name: string, mode: Mode = "do"): Promise<Plan> {
     const request = {
-      name: text(name, "name"),
+      name: nonEmptyText(name, "name"),
       dryRun: isDryRun(mode),
       wholeTopic: true,
     };
@@ -325,7 +331,7 @@ export class Logs {
   }
 }
 
-function checkChanges(changes: LogChanges, policy: OptionsPolicy) {
+function checkChanges(changes: LogChanges, policy: OptionsPolicy<never>) {
   return readOptions(changes, CHANGES_CHECKS, {
     ...policy,
     name: "changes",

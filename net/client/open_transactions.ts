@@ -19,6 +19,7 @@ import {
   type Plan,
 } from "./plan.ts";
 import type { LeaderCall } from "./unary.ts";
+import { rejectSurplusMode } from "./arguments.ts";
 
 /** An open transaction of a Kafka producer. */
 export interface OpenTransactionInfo {
@@ -106,6 +107,7 @@ export class OpenTransactions {
    * @throws {ProglogError} `not_found` if the transaction is not open.
    */
   async abort(options: AbortTransactionOptions): Promise<AbortedTransaction> {
+    rejectSurplusMode(arguments[1], "transactions.abort()");
     const dryRun = isDryRun(options?.mode);
     const { id, openedIndex = 0 } = readOptions(options, ABORT_CHECKS, {
       call: "transactions.abort()",

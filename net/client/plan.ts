@@ -164,6 +164,7 @@ export async function toTrimRequest(
 ) {
   const checked = readOptions(options, TRIM_CHECKS, {
     call: "trim()",
+    selectors: ["log"],
     name: "trimming",
     isDestructive: !isDryRun(options?.mode),
   });

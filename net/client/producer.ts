@@ -33,11 +33,7 @@ import {
   HEALTH_CHECK_INTERVAL_MS,
   SUSPICION_THRESHOLD_MS,
 } from "./routing.ts";
-import {
-  createRecordTransform,
-  RECORD_OPTION_CHECKS,
-  type RecordOptions,
-} from "./record_options.ts";
+import { readSendOptions, type RecordOptions } from "./record_options.ts";
 import { type BatchInput, encodeBatch } from "./records.ts";
 import { asProglogError } from "../rpc/error_status.ts";
 import { type RetryEnvironment, RetryState } from "./retry.ts";
@@ -206,14 +202,7 @@ export class Producer {
   send(batch: BatchInput): Promise<Accepted>;
   send(batch: BatchInput, options?: RecordOptions): Promise<Accepted> {
     try {
-      // When `send` is a callback of `Array.prototype.map`, its second argument
-      // is an index.
-      const transform = typeof options !== "object"
-        ? undefined
-        : createRecordTransform(
-          readOptions(options, RECORD_OPTION_CHECKS, { call: "send()" }),
-          this.#options.clock,
-        );
+      const transform = readSendOptions(options, this.#options.clock);
       return this.#send(encodeBatch(batch, transform).records);
     } catch (error) {
       return Promise.reject(error);

@@ -7,8 +7,10 @@ import {
   type CheckedOptions,
   type Checks,
   flag,
+  nonEmptyText,
   optional,
   text,
+  uint32,
   type WholeNumber,
   wholeNumber,
 } from "../../core/text/arguments.ts";
@@ -41,6 +43,7 @@ import {
   type SkippedJob,
 } from "./jobs.ts";
 import { isDryRun, type Mode } from "./plan.ts";
+import { rejectSurplusMode } from "./arguments.ts";
 
 /** The settings and statistics of a work queue, as reported by the leader. */
 export interface QueueInfo extends QueueStats {
@@ -137,8 +140,8 @@ const TARGET_CHECKS = {
 const SETTINGS_CHECKS = {
   log: optional(text),
   queue: text,
-  attemptsMax: optional(wholeNumber),
-  retryMs: optional(wholeNumber),
+  attemptsMax: optional(uint32),
+  retryMs: optional(uint32),
   byKey: optional(flag),
 } satisfies Checks<QueueSettings>;
 /** Maximum number of jobs that one request lists or changes. */
@@ -246,6 +249,7 @@ export class Queues {
    *   it.
    */
   async retry(job: JobName): Promise<void> {
+    rejectSurplusMode(arguments[1], "queues.retry()");
     await this.#settleJob(job, { outcome: Outcome.RELEASED });
   }
 
@@ -256,6 +260,7 @@ export class Queues {
    *   it.
    */
   async discard(job: JobName, reason: string): Promise<void> {
+    rejectSurplusMode(arguments[2], "queues.discard()");
     const result = { outcome: Outcome.DEAD, reason: text(reason, "reason") };
     await this.#settleJob(job, result);
   }
@@ -311,6 +316,8 @@ export class Queues {
   async retryJobs(selection: JobSelection, mode?: Mode): Promise<JobChanges> {
     const checked = readOptions(selection, JOB_SELECTION_CHECKS, {
       call: "queues.retryJobs()",
+      critical: ["state", "isLetter"],
+      selectors: ["log"],
       isDestructive: !isDryRun(mode),
     });
     return await this.#changeJobs(QueueService.method.retryJobs, checked, mode);
@@ -326,6 +333,8 @@ export class Queues {
   async discardJobs(selection: JobDiscard, mode?: Mode): Promise<JobChanges> {
     const checked = readOptions(selection, JOB_DISCARD_CHECKS, {
       call: "queues.discardJobs()",
+      critical: ["state", "isLetter"],
+      selectors: ["log"],
       isDestructive: !isDryRun(mode),
     });
     return await this.#changeJobs(
@@ -343,6 +352,7 @@ export class Queues {
    * @param log The name of a dead-letter log, or of the log that it belongs to.
    */
   async requeue(log: string): Promise<RequeuedLetters> {
+    rejectSurplusMode(arguments[1], "queues.requeue()");
     const requeued = new Map<string, number>();
     let skipped = 0;
     let page = "";
@@ -350,7 +360,7 @@ export class Queues {
       const response = await this.#callLeaderOnce(
         QueueService.method.requeueLetters,
         {
-          log: text(log, "log"),
+          log: nonEmptyText(log, "log"),
           page,
         },
       );
@@ -424,7 +434,7 @@ export class Queues {
     const { log = "", queue, offset } = readOptions(job, JOB_NAME_CHECKS, {
       call: isDiscard ? "queues.discard()" : "queues.retry()",
       extras: "all",
-      critical: ["log"],
+      selectors: ["log"],
       isDestructive: true,
     });
     const { lost } = await this.#callLeader(QueueService.method.settleJobs, {

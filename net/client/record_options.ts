@@ -19,6 +19,7 @@ import {
   type HeaderMap,
   toHeaders,
 } from "../../core/log/record_input.ts";
+import { readOptions, warnOnce } from "../os/options.ts";
 
 /** Options that apply to every record of a batch. */
 export interface RecordOptions {
@@ -88,6 +89,31 @@ export function createRecordTransform(
         : withNotBefore(mergedHeaders, nowMs + Math.max(delayMs, 0)),
     };
   };
+}
+
+/**
+ * Returns the transform for the second argument of `send`, if it has options.
+ * @internal
+ */
+export function readSendOptions(
+  options: unknown,
+  clock: Clock,
+): RecordTransform | undefined {
+  if (typeof options === "object") {
+    return createRecordTransform(
+      readOptions(options, RECORD_OPTION_CHECKS, { call: "send()" }),
+      clock,
+    );
+  }
+  // When `send` is a callback of `Array.prototype.map`, the argument is an index.
+  if (options !== undefined && typeof options !== "number") {
+    warnOnce(
+      `send() ignores ${
+        describeType(options)
+      }; expected an object with key, headers, delayMs`,
+    );
+  }
+  return undefined;
 }
 
 function hasKey({ key, flags = 0 }: NewRecord): boolean {

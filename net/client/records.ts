@@ -177,15 +177,16 @@ export class RecordBuilder {
    * @throws {ProglogError} `invalid_argument` if the range is out of bounds.
    */
   addValue(bytes: Uint8Array, range: { start: number; end: number }): void {
-    const length = range.end - range.start;
     if (
-      !(bytes instanceof Uint8Array && isRangeInBounds(range, bytes.length))
+      !(bytes instanceof Uint8Array && range &&
+        isRangeInBounds(range, bytes.length))
     ) {
       throw invalidArgumentError("range", {
-        actual: `${range.start} to ${range.end}`,
+        actual: `${String(range?.start)} to ${String(range?.end)}`,
         expected: "a range within the given Uint8Array",
       });
     }
+    const length = range.end - range.start;
     this.#reserve(length + VALUE_OVERHEAD_BYTES);
     const target = this.#bytes;
     let position = this.#size;
@@ -225,7 +226,8 @@ function isRangeInBounds(
   { start, end }: { readonly start: number; readonly end: number },
   length: number,
 ): boolean {
-  return start >= 0 && start <= end && end <= length;
+  return Number.isInteger(start) && Number.isInteger(end) && start >= 0 &&
+    start <= end && end <= length;
 }
 
 /** A record that was read from a log. */

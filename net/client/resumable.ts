@@ -150,7 +150,7 @@ function parseUrls(value: unknown, name: string): URL[] {
 
 function parseUrl(value: unknown, name: string): URL {
   const url = text(value, name);
-  if (/^\s*https?:/i.test(url)) return new URL(url);
+  if (/^\s*https?:/i.test(url) && URL.canParse(url)) return new URL(url);
   throw invalidArgumentError(name, {
     actual: quoteName(url),
     expected: 'a URL such as "https://log1:8400"',

@@ -20,6 +20,7 @@ import {
 } from "../rpc/protobuf.ts";
 import type { ConnectionPool } from "./routing.ts";
 import type { LeaderCall } from "./unary.ts";
+import { rejectSurplusMode } from "./arguments.ts";
 
 /** The location of an archive. Agents read the credentials from their environment. */
 export interface ArchiveOptions {
@@ -236,6 +237,7 @@ export class Storage {
   async enable(
     options: ArchiveOptions & ArchiveChangeOptions,
   ): Promise<EnabledArchive> {
+    rejectSurplusMode(arguments[1], "storage.enable()");
     const { url, endpoint = "", region = "", dryRun } = readOptions(
       options,
       { ...ARCHIVE_CHECKS, ...ARCHIVE_CHANGE_CHECKS },
@@ -256,6 +258,7 @@ export class Storage {
    * @throws {ProglogError} `conflict` if the store shows no trace of the cluster.
    */
   async fork(): Promise<ForkedArchive> {
+    rejectSurplusMode(arguments[0], "storage.fork()");
     const { prefix, previousPrefix } = await this.#callLeader(
       Service.method.forkArchive,
       {},
@@ -271,6 +274,7 @@ export class Storage {
    *   owner is running. Probing for the owner takes about 8 seconds.
    */
   async claim(options: ArchiveChangeOptions = {}): Promise<ClaimedArchive> {
+    rejectSurplusMode(arguments[1], "storage.claim()");
     const { dryRun = false } = readOptions(options, ARCHIVE_CHANGE_CHECKS, {
       call: "storage.claim()",
       isDestructive: true,
@@ -296,6 +300,7 @@ export class Storage {
    * @throws {ProglogError} `conflict` if the cluster does not own its prefix.
    */
   async resetBackup(options: ArchiveChangeOptions = {}): Promise<ResetBackup> {
+    rejectSurplusMode(arguments[1], "storage.resetBackup()");
     const { dryRun = false } = readOptions(options, ARCHIVE_CHANGE_CHECKS, {
       call: "storage.resetBackup()",
       isDestructive: true,
@@ -316,17 +321,12 @@ export class Storage {
    *   a node that may have the records cannot be asked.
    */
   async acceptLoss(options: AcceptLossOptions = {}): Promise<AcceptedLoss> {
+    rejectSurplusMode(arguments[1], "storage.acceptLoss()");
     const { log, dryRun = false } = readOptions(options, LOSS_CHECKS, {
       call: "storage.acceptLoss()",
+      selectors: ["log"],
       isDestructive: true,
     });
-    // To the agent, an empty name means all logs.
-    if (log === "") {
-      throw new ProglogError(
-        "invalid_argument",
-        "Cannot accept a loss: the name of the log is empty",
-      );
-    }
     const method = Service.method.acceptLoss;
     return toPlain(
       method.output,
@@ -340,6 +340,7 @@ export class Storage {
    * @throws {ProglogError} `invalid_argument` if a value is out of range.
    */
   async configure(changes: StorageChanges): Promise<StorageSettings> {
+    rejectSurplusMode(arguments[1], "storage.configure()");
     const checked = readOptions(changes, CHANGE_CHECKS, {
       call: "storage.configure()",
       name: "changes",
@@ -365,6 +366,7 @@ export class Storage {
    * returned `erasureIndex`.
    */
   async erase(): Promise<{ readonly erasureIndex: number }> {
+    rejectSurplusMode(arguments[0], "storage.erase()");
     const { erasureIndex } = await this.#callLeader(Service.method.erase, {});
     return { erasureIndex: Number(erasureIndex) };
   }

@@ -9,6 +9,7 @@ import {
   describeType,
   invalidArgumentError,
   limit,
+  nonEmptyText,
   optional,
   type WholeNumber,
 } from "../../core/text/arguments.ts";
@@ -62,6 +63,7 @@ import {
 } from "./transform.ts";
 import type { LeaderCall } from "./unary.ts";
 import { type TopicWorkOptions, Work } from "./work.ts";
+import { rejectSurplusMode } from "./arguments.ts";
 
 /** The options of {@link TopicClient.produce}. */
 export interface TopicProduceSettings extends RecordOptions {
@@ -290,14 +292,16 @@ export class TopicClient {
    * @throws {ProglogError} `invalid_argument` if the time is in the future.
    */
   async trim(options: TopicTrimOptions): Promise<Plan> {
+    rejectSurplusMode(arguments[1], "topic.trim()");
     const { before, mode } = readOptions(options, TRIM_CHECKS, {
       call: "topic.trim()",
+      selectors: ["before"],
       isDestructive: !isDryRun(options?.mode),
     });
     const { plan, beforeLatest } = await this.#deps.callLeader(
       TopicRecords.method.trim,
       {
-        topic: this.name,
+        topic: nonEmptyText(this.name, "topic"),
         ...before === "latest"
           ? { beforeLatest: true }
           : { beforeTimeMs: BigInt(before.getTime()) },

@@ -9,13 +9,8 @@ import {
   withOutcome,
 } from "../../core/errors.ts";
 import { deferred } from "../../core/timing/deferred.ts";
-import { readOptions } from "../os/options.ts";
 import { joinRecords } from "../rpc/log_messages.ts";
-import {
-  createRecordTransform,
-  RECORD_OPTION_CHECKS,
-  type RecordOptions,
-} from "./record_options.ts";
+import { readSendOptions, type RecordOptions } from "./record_options.ts";
 import {
   type BatchInput,
   encodeBatch,
@@ -86,13 +81,7 @@ export class TopicProducer {
     batch: BatchInput,
     options?: RecordOptions,
   ): Promise<TopicAccepted> {
-    // As a callback of `Array.prototype.map`, the second argument is an index.
-    const transform = typeof options !== "object"
-      ? undefined
-      : createRecordTransform(
-        readOptions(options, RECORD_OPTION_CHECKS, { call: "send()" }),
-        this.#options.clock,
-      );
+    const transform = readSendOptions(options, this.#options.clock);
     const encoded = encodeBatch(batch, transform);
     if (this.#failure !== undefined) throw asNotDone(this.#failure.error);
     if (this.#pending.length >= PENDING_BATCHES_MAX) {

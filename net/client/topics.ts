@@ -8,6 +8,7 @@ import {
   invalidArgumentError,
   listOf,
   mapOf,
+  nonEmptyText,
   optional,
   text,
   type WholeNumber,
@@ -25,6 +26,7 @@ import {
 } from "../rpc/gen/proglog/v1/topics_pb.ts";
 import { fromWirePlan, isDryRun, type Mode, type Plan } from "./plan.ts";
 import type { LeaderCall } from "./unary.ts";
+import { logName } from "./arguments.ts";
 
 /** The name, partition count and configuration of a topic. */
 export interface TopicDefinition {
@@ -171,7 +173,7 @@ export class Topics {
     );
     return toDefinition(
       await this.#callLeader(Service.method.create, {
-        name: text(name, "name"),
+        name: logName(name, "name"),
         partitionCount,
         configs,
         dryRun: isDryRun(mode),
@@ -218,7 +220,10 @@ export class Topics {
     const { partitions = false } = readOptions(options, DESCRIBE_CHECKS, {
       call: "topics.describe()",
     });
-    const request = { name: text(name, "name"), includePartitions: partitions };
+    const request = {
+      name: logName(name, "name"),
+      includePartitions: partitions,
+    };
     const response = await this.#callLeader(Service.method.describe, request);
     if (response.hasTotals) return toTopicInfo(response);
     throw olderLeaderError(`describe topic "${name}"`);
@@ -243,7 +248,7 @@ export class Topics {
       isDestructive: !dryRun,
     });
     // An older leader would apply the change without reporting what it deletes.
-    await this.describe(name);
+    await this.describe(nonEmptyText(name, "name"));
     const response = await this.#callLeader(Service.method.configure, {
       name,
       changes: [
@@ -272,7 +277,7 @@ export class Topics {
   ): Promise<TopicDefinition> {
     return toDefinition(
       await this.#callLeader(Service.method.grow, {
-        name: text(name, "name"),
+        name: nonEmptyText(name, "name"),
         partitionCount: checkPartitionCount(partitionCount, "partitionCount"),
         dryRun: isDryRun(mode),
       }),
@@ -288,7 +293,7 @@ export class Topics {
    */
   async delete(name: string, mode: Mode = "do"): Promise<Plan> {
     const response = await this.#callLeader(Logs.method.delete, {
-      name: text(name, "name"),
+      name: nonEmptyText(name, "name"),
       dryRun: isDryRun(mode),
       wholeTopic: true,
     });

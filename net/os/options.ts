@@ -67,7 +67,11 @@ interface WarningOptions {
   readonly code?: string;
 }
 
-/** Sends all later warnings to `handler`. The CLI prints them in its own format. */
+/**
+ * Sends all later warnings to `handler`, including repetitions of earlier ones. The
+ * CLI prints them in its own format.
+ */
 export function setWarningHandler(handler: (message: string) => void): void {
   warningHandler = handler;
+  emittedKeys.clear();
 }

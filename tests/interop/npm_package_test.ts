@@ -3,9 +3,9 @@
  * 20 against a real agent. The examples in its README are run verbatim.
  */
 import assert from "node:assert/strict";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { packClient } from "../../scripts/release/pack.ts";
-import { Workspace } from "../e2e/support/process.ts";
+import { program, Workspace } from "../e2e/support/process.ts";
 import { testWith } from "../support/requirements.ts";
 import { INTEROP_DIRECTORY, oldestNode } from "./programs.ts";
 
@@ -68,6 +68,26 @@ async function run(
   const text = new TextDecoder();
   assert.ok(success, `${program}: ${text.decode(stderr)}`);
   return text.decode(stdout);
+}
+
+/** Runs the rows of public_calls.mjs, which has one for every public call. */
+async function runPublicCalls(project: Project): Promise<void> {
+  for (const path of ["client_calls.mjs", "../net/client/public_calls.mjs"]) {
+    await project.write(
+      basename(path),
+      await Deno.readTextFile(join(INTEROP_DIRECTORY, path)),
+    );
+  }
+  const executable = project.workspace.path("proglog");
+  const command = program().map((word) => `'${word}'`).join(" ");
+  await Deno.writeTextFile(executable, `#!/bin/sh\nexec ${command} "$@"\n`, {
+    mode: 0o755,
+  });
+  const printed = await project.run(node.path, [
+    "client_calls.mjs",
+    executable,
+  ]);
+  assert.deepEqual(printed.trimEnd().split("\n"), Object.keys(listCalls()));
 }
 
 /** Returns the JavaScript code blocks of a page, in order. */
@@ -165,6 +185,7 @@ void [records, views, wrong, Log, Raft, store];
 
 const LOG = `
 import { createDisk, createRandom, Log } from "@proglog/client/log";
+import { listCalls } from "../net/client/public_calls.mjs";
 const options = { disk: createDisk(), directory: "log", random: createRandom() };
 const { log } = await Log.open(options);
 await Log.open(options).catch((error) => console.log(error.code));
@@ -189,6 +210,8 @@ testWith(
         const printed = await project.run(node.path, ["first.mjs"], address);
         assert.equal(printed, "appended at 0\n0 hello\n");
       });
+      await t.step("every public call runs on Node", () =>
+        runPublicCalls(project));
       await t.step("the same example runs on Deno", async () => {
         const printed = await project.run(
           Deno.execPath(),

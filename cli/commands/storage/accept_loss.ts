@@ -43,8 +43,12 @@ export function acceptLossCommand(): AnyCommand {
     .action(async (_, cmd) => {
       const options = withArchiveTimeout(cmd, readClientOptions(cmd));
       const { dryRun, log } = cmd.opts();
+      const scope = log === undefined ? {} : { log };
       await confirmChange(cmd, async (client) => {
-        const loss = await client.storage.acceptLoss({ log, dryRun: true });
+        const loss = await client.storage.acceptLoss({
+          ...scope,
+          dryRun: true,
+        });
         return loss.lostRangeCount === 0 ? [] : [
           ...formatLostRanges(loss),
           FENCE_NOTICE,
@@ -62,7 +66,7 @@ export function acceptLossCommand(): AnyCommand {
           withTopicWarning(
             client,
             advice,
-            () => client.storage.acceptLoss({ log, dryRun }),
+            () => client.storage.acceptLoss({ ...scope, dryRun }),
           ),
       );
       if (options.json) {

@@ -110,7 +110,7 @@ Deno.test("an agent serves administrative calls", async () => {
       });
       assert.deepEqual(listed.keys.map(({ key }) => key), [key]);
       assert.equal(
-        (await rootClient.trim({ log: "", before: 0 })).lowestOffset,
+        (await rootClient.trim({ log: "default", before: 0 })).lowestOffset,
         0,
       );
 

@@ -31,7 +31,7 @@ Deno.test("the audit file has denials and changes, but no keys, reads or dry run
       await root.gossipKey({ operation: KeyOperation.LIST, key: "" });
       await assert.rejects(nobody.status(), { code: "permission_denied" });
       await root.produce("one");
-      await root.trim({ log: "", before: 1 });
+      await root.trim({ log: "default", before: 1 });
       const key = new Uint8Array(32).fill(9).toBase64();
       await root.gossipKey({ operation: KeyOperation.INSTALL, key });
       await assert.rejects(root.removeNode({ node: "only" }));

@@ -95,7 +95,7 @@ const CALLS: Readonly<
   servers: (client) => client.servers(),
   status: (client) => client.status(),
   members: (client) => client.members(),
-  trim: (client) => client.trim({ log: "", before: 1 }),
+  trim: (client) => client.trim({ log: "default", before: 1 }),
   transferLeader: (client) => client.transferLeader({}),
   removeNode: (client) => client.removeNode({ node: "b" }),
   gossipKey: (client) =>

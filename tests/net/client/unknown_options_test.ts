@@ -45,7 +45,7 @@ Deno.test("the client ignores an unknown option and warns once", () =>
       await createClient(js({ addrs: ["127.0.0.1:1"], cluster: "eu" })).close();
     });
     assert.deepEqual(warnings, [
-      'produce() ignores the unknown option "topic"',
+      'produce() ignores the unknown option "topic"; use client.topic(name), because "log" defaults to "default"',
       'consume() ignores the unknown option "folow"; did you mean "follow"?',
       'logs.create() ignores the unknown option "log"',
       'trim() ignores the unknown option "reason"',
@@ -96,7 +96,9 @@ Deno.test("the client treats a null option as an absent one", () =>
       const tls = null;
       await createClient(js({ addrs: ["127.0.0.1:1"], tls })).close();
     });
-    assert.deepEqual(warnings, []);
+    assert.deepEqual(warnings, [
+      'producer() uses the default for the option "log", which is null',
+    ]);
     await assert.rejects(client.trim(js({ log, before: null })), {
       code: "invalid_argument",
     });

@@ -241,7 +241,7 @@ Deno.test("storage verify finds a damaged pack only with --deep, and names the r
     cluster.run(["storage", "accept-loss", ...args]);
   await cluster.client.produce("d", { log: "orders" });
   assert.match((await acceptLoss("--log", "order")).err, /no log "order"/);
-  assert.match((await acceptLoss("--log", "")).err, /name of the log is empty/);
+  assert.match((await acceptLoss("--log", "")).err, /log.* empty/);
   assert.equal(
     (await acceptLoss("--log", "default")).out,
     "the leader knows of no lost records\nit finds damage inside a pack only by reading it: run `proglog consume --consistency leader` on the range first\n",

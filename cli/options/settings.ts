@@ -14,23 +14,16 @@ import { resolve } from "node:path";
 import { isProglogError } from "../../core/errors.ts";
 import { pathExists } from "../../net/os/files.ts";
 import {
-  AmbiguousScalar,
   type ConfigFile,
-  type ConfigValue,
   type ConfigValues,
   readConfigFile,
 } from "../../net/settings/config_file.ts";
 import {
   defaultConfigFile,
   type Environment,
-  parseBoolean,
   selectContext,
 } from "../../net/settings/sources.ts";
-import { findClosestMatch } from "../../core/text/closest_match.ts";
-import {
-  findShellSyntax,
-  type ShellSyntax,
-} from "../../core/text/shell_syntax.ts";
+import { findShellSyntax } from "../../core/text/shell_syntax.ts";
 import {
   type ClientValues,
   isCommandLineOnly,
@@ -40,6 +33,20 @@ import {
   environmentVariableName,
   isKubernetesServiceVariable,
 } from "./environment.ts";
+import {
+  checkLiteral,
+  configEntries,
+  formatShellProblem,
+  formatUnknownKey,
+  isUsableLiteralPath,
+  type ParseResult,
+  parseSwitch,
+  parseTexts,
+  readFromFile,
+  type Setting,
+  type SettingText,
+  toTexts,
+} from "../../net/settings/setting.ts";
 
 /** The inputs of {@link applySettings}. */
 export interface SettingsSources {
@@ -58,25 +65,6 @@ export interface SettingsSources {
 type ConfigurableCommand = CommandWith<
   Pick<ClientValues, "configFile" | "context">
 >;
-
-/**
- * The text of a value, or an unquoted YAML scalar such as 1e3 that can be read
- * in more than one way.
- */
-type SettingText = string | AmbiguousScalar;
-
-/** The unparsed value of an option from the environment or the config file. */
-export interface Setting {
-  /** The values; more than one for a repeatable option. */
-  readonly texts: readonly SettingText[];
-  /**
-   * The origin for error messages, such as "environment variable PROGLOG_ADDR".
-   */
-  readonly origin: string;
-  readonly source: "env" | "config";
-  /** A more specific message to report if parsing fails. */
-  readonly problem?: string | undefined;
-}
 
 /** Options that cannot be set in the environment or a config file. */
 const NON_CONFIGURABLE_OPTIONS = ["help", "version"];
@@ -101,7 +89,7 @@ export function applySettings(
   const context = readContext(command, { file, env });
   if (file === undefined) return;
   for (const option of options) {
-    const setting = readFromFile(option, file, context);
+    const setting = readFromFile(option.name(), file, context);
     applySetting(command, { option, setting, env });
   }
 }
@@ -202,45 +190,14 @@ function readFromEnvironment(
   // Leading quotes are always a mistake.
   const isAlwaysInvalid = option.parseArg === undefined ||
     /^\s*["']/.test(text);
-  const problem = shellSyntax && !isUsableLiteralPath(option, text, shellSyntax)
+  const problem = shellSyntax &&
+      !(isPathOption(option) && isUsableLiteralPath(text, shellSyntax))
     ? formatShellProblem(text, shellSyntax, `${name}=`)
     : undefined;
   if (problem !== undefined && isAlwaysInvalid) {
     command.error(`the ${origin} ${problem}`);
   }
   return { texts: [text], origin, source: "env", problem };
-}
-
-/**
- * Formats a shell syntax problem together with the corrected value, if it is
- * known.
- */
-function formatShellProblem(
-  value: string,
-  { problem, intended }: ShellSyntax,
-  assignmentPrefix = "",
-): string {
-  if (intended === undefined) return problem;
-  const ambiguityNote = pathExists(value) && pathExists(intended)
-    ? "; both paths exist, so check which one has your data"
-    : "";
-  return `${problem}: use ${assignmentPrefix}${intended}${ambiguityNote}`;
-}
-
-/**
- * Reports whether a path with unexpanded shell syntax should be used literally,
- * because it exists and the intended path does not. Version 0.1.0 created
- * directories such as `./~/data`, and an upgraded agent must still find its
- * data there. If both paths exist, either may be out of date, so the path is
- * rejected.
- */
-function isUsableLiteralPath(
-  option: Option,
-  value: string,
-  { intended }: ShellSyntax,
-): boolean {
-  return isPathOption(option) && pathExists(value) &&
-    (intended === undefined || !pathExists(intended));
 }
 
 function isPathOption({ flags }: Option): boolean {
@@ -296,26 +253,7 @@ function checkPathOrName(
 ): string | undefined {
   const isPathOrName = isPathOption(option) || option.name() === "node-name";
   if (!isPathOrName || typeof value !== "string") return undefined;
-  if (value === "") return "is empty";
-  const shellSyntax = findShellSyntax(value, { env, comments: "impossible" });
-  if (
-    shellSyntax === undefined || isUsableLiteralPath(option, value, shellSyntax)
-  ) {
-    return undefined;
-  }
-  return formatShellProblem(value, shellSyntax);
-}
-
-function readFromFile(
-  option: Option,
-  { path, values }: ConfigFile,
-  context: ConfigValues,
-): Setting | undefined {
-  const name = option.name();
-  const value = context.get(name) ?? values.get(name);
-  const texts = value === undefined ? [] : toTexts(value);
-  if (texts.length === 0) return undefined;
-  return { texts, origin: `key ${name} in ${path}`, source: "config" };
+  return checkLiteral(value, isPathOption(option) ? "path" : "name", env);
 }
 
 interface SettingInput {
@@ -345,37 +283,19 @@ function applySetting(
   }
 }
 
-function toTexts(value: ConfigValue): SettingText[] {
-  return [value].flat().map((item) =>
-    item instanceof AmbiguousScalar ? item : `${item}`
-  );
-}
-
-type ParseResult =
-  | { readonly ok: true; readonly value: unknown }
-  | { readonly ok: false; readonly problem: string };
-
 /** Parses the value of an option. A list counts as the option given repeatedly. */
 function parseSetting(
   option: Option,
   texts: readonly SettingText[],
   env: Environment,
 ): ParseResult {
-  if (texts.length > 1 && !isRepeatable(option)) {
-    return { ok: false, problem: "must be a single value, not a list" };
-  }
-  let result: ParseResult = { ok: true, value: undefined };
   // The parser of a repeatable option returns all values so far.
-  for (const text of texts) {
-    result = parseText(option, `${text}`, env);
-    if (!result.ok && text instanceof AmbiguousScalar) {
-      // An option that rejects 1e3 as text may accept the number 1000.
-      const resolved = parseText(option, text.resolved, env);
-      if (resolved.ok) result = resolved;
-    }
-    if (!result.ok) break;
-  }
-  return result;
+  const result = parseTexts(
+    texts,
+    isRepeatable(option) ? "list" : "single",
+    (text) => parseText(option, text, env),
+  );
+  return result.ok ? { ok: true, value: result.value.at(-1) } : result;
 }
 
 function parseText(
@@ -384,10 +304,10 @@ function parseText(
   env: Environment,
 ): ParseResult {
   if (option.isBoolean() || option.negate) {
-    const value = parseBoolean(text);
-    return value === undefined
-      ? { ok: false, problem: `must be true or false, not "${text}"` }
-      : { ok: true, value: option.negate ? !value : value };
+    const result = parseSwitch(text);
+    return result.ok && option.negate
+      ? { ok: true, value: !result.value }
+      : result;
   }
   const { parseArg } = option;
   if (parseArg === undefined) {
@@ -413,23 +333,6 @@ function rejectUnknownKeys(
       command.error(formatUnknownKey(key, config.file.path, config.knownKeys));
     }
   }
-}
-
-/** Returns all entries of a config file, including those in contexts. */
-function configEntries(
-  { values, contexts }: ConfigFile,
-): [string, ConfigValue][] {
-  return [values, ...contexts.values()].flatMap((map) => [...map]);
-}
-
-function formatUnknownKey(
-  key: string,
-  path: string,
-  known: ReadonlySet<string>,
-): string {
-  const suggestion = findClosestMatch(key, known);
-  const hint = suggestion === undefined ? "" : ` Did you mean ${suggestion}?`;
-  return `unknown key ${key} in ${path}.${hint}`;
 }
 
 /**

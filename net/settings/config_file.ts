@@ -61,7 +61,7 @@ export function parseConfig(text: string, path: string): ConfigFile {
   );
   return {
     path,
-    values: toConfigValues(topLevelValues, path),
+    values: toConfigValues(topLevelValues, path, "file"),
     contexts: new Map(
       Object.entries(
         checkMapping(contexts, { path, location: ` under ${CONTEXTS_KEY}` }),
@@ -71,6 +71,7 @@ export function parseConfig(text: string, path: string): ConfigFile {
           toConfigValues(
             checkMapping(values, { path, location: ` under ${name}` }),
             path,
+            "context",
           ),
         ]),
     ),
@@ -91,13 +92,17 @@ function checkMapping(
   );
 }
 
+/** Omits keys without a value, but keeps a context's address as an empty list. */
 function toConfigValues(
   mapping: Record<string, unknown>,
   path: string,
+  scope: "file" | "context",
 ): ConfigValues {
   return new Map(
-    Object.entries(mapping).filter(([, value]) => value !== null)
-      .map(([key, value]) => [key, checkValue(value, { key, path })]),
+    Object.entries(mapping).filter(([key, value]) =>
+      value !== null || (key === "addr" && scope === "context")
+    )
+      .map(([key, value]) => [key, checkValue(value ?? [], { key, path })]),
   );
 }
 

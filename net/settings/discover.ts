@@ -27,13 +27,28 @@ import {
 import {
   defaultConfigFile,
   type Environment,
-  parseBoolean,
   selectContext,
   toVariableName,
 } from "./sources.ts";
+import { isTypo } from "../../core/text/unknown_options.ts";
+import { warnOnce } from "../os/options.ts";
+import {
+  checkLiteral,
+  configEntries,
+  formatUnknownKey,
+  type ParseResult,
+  parseSwitch,
+  parseTexts,
+  readFromFile,
+  type Setting,
+} from "./setting.ts";
 
 /** The settings whose omission makes a client use another cluster. */
 const CLUSTER_SETTINGS: readonly string[] = ["addr", "context", "cluster-id"];
+
+const TLS_FILE_SETTINGS = ["tls-cert-file", "tls-key-file", "tls-ca-file"];
+/** The settings that the library reads from a config file. */
+const SETTINGS = [...CLUSTER_SETTINGS, ...TLS_FILE_SETTINGS, "as", "insecure"];
 
 /** The cluster that the settings select. */
 export interface DiscoveredCluster {
@@ -49,13 +64,6 @@ export interface DiscoverOptions {
   readonly needs: "certificate" | "ca" | "none";
   readonly env?: Environment;
   readonly defaultAddress?: Endpoint;
-}
-
-/** The value of a setting, as one or more strings, and its origin. */
-interface Setting {
-  readonly values: readonly string[];
-  /** The variable or config key that set the value, for error messages. */
-  readonly origin: string;
 }
 
 /** Looks up a setting by name. */
@@ -112,13 +120,21 @@ async function readSettings(env: Environment): Promise<SettingLookup> {
     const message = `unknown key ${key} in ${file.path}. Did you mean ${name}?`;
     throw new ProglogError("invalid_argument", message);
   }
-  return (name) => {
-    const value = context.get(name) ?? file.values.get(name) ?? [];
-    const values = [value].flat().map(String);
-    const origin = `key ${name} in ${file.path}`;
-    return lookUpVariable(name) ??
-      (values.length > 0 ? { values, origin } : undefined);
-  };
+  for (const [key] of configEntries(file)) {
+    if (resemblesSetting(key)) {
+      warnOnce(`ignoring the ${formatUnknownKey(key, file.path, SETTINGS)}`);
+    }
+  }
+  return (name) => lookUpVariable(name) ?? readFromFile(name, file, context);
+}
+
+/** Reports whether a key misspells a setting that the library reads. */
+export function resemblesSetting(key: string): boolean {
+  return !SETTINGS.includes(key) &&
+    (findMisspeltSetting(key) !== undefined ||
+      SETTINGS.some((name) =>
+        isTypo(key, name) || isTypo(`${key}-file`, name)
+      ));
 }
 
 /**
@@ -134,7 +150,11 @@ export function findMisspeltSetting(key: string): string | undefined {
 function readVariable(name: string, env: Environment): Setting | undefined {
   const text = env(name) ?? "";
   if (text === "") return undefined;
-  const setting = { values: [text], origin: `environment variable ${name}` };
+  const setting: Setting = {
+    texts: [text],
+    source: "env",
+    origin: `environment variable ${name}`,
+  };
   const shellSyntax = findShellSyntax(text, { env, comments: "possible" });
   if (shellSyntax === undefined || pathExists(text)) return setting;
   throw settingError(setting, shellSyntax.problem);
@@ -153,11 +173,22 @@ async function loadConfigFile(
 }
 
 function readAddresses(setting: Setting | undefined): Endpoint[] | undefined {
-  return setting?.values.flatMap((text) => text.split(",")).map((text) => {
+  return setting && parseSetting(setting, "list", parseAddresses).flat();
+}
+
+function parseAddresses(list: string): ParseResult<Endpoint[]> {
+  const value: Endpoint[] = [];
+  for (const text of list.split(",")) {
     const address = parseAgentAddress(text.trim());
-    if (address !== undefined) return address;
-    throw settingError(setting, `has "${text}", which is not a valid address`);
-  });
+    if (address === undefined) {
+      return {
+        ok: false,
+        problem: `has "${text}", which is not a valid address`,
+      };
+    }
+    value.push(address);
+  }
+  return { ok: true, value };
 }
 
 /**
@@ -169,11 +200,7 @@ function isInsecure(
   addrs: readonly Endpoint[],
 ): boolean {
   if (setting === undefined) return false;
-  const text = getSingleValue(setting) ?? "";
-  const isTlsDisabled = parseBoolean(text);
-  if (isTlsDisabled === undefined) {
-    throw settingError(setting, `must be true or false, not "${text}"`);
-  }
+  const [isTlsDisabled = false] = parseSetting(setting, "single", parseSwitch);
   const remote = isTlsDisabled ? findRemoteAddress(addrs) : undefined;
   if (remote === undefined) return isTlsDisabled;
   throw settingError(
@@ -194,12 +221,14 @@ function findTlsFiles(
     readonly agent: LocalAgent | undefined;
   },
 ): DiscoveredCluster["tls"] {
-  const [name, certFile, keyFile, caFile] = [
-    "as",
-    "tls-cert-file",
-    "tls-key-file",
-    "tls-ca-file",
-  ].map((key) => getSingleValue(settings(key)));
+  const name = getSingleValue(settings("as"));
+  const [certFile, keyFile, caFile] = TLS_FILE_SETTINGS.map((key) =>
+    // With a token, the client does not read the certificate or the key.
+    getSingleValue(settings(key), (path) =>
+      needs === "ca" && key !== "tls-ca-file"
+        ? undefined
+        : checkLiteral(path, "path", env))
+  );
   const hasExplicitPath = (certFile ?? keyFile ?? caFile) !== undefined;
   const agentFiles = hasExplicitPath
     ? undefined
@@ -221,11 +250,27 @@ function findTlsFiles(
   });
 }
 
-function getSingleValue(setting: Setting | undefined): string | undefined {
-  if (setting === undefined || setting.values.length === 1) {
-    return setting?.values[0];
-  }
-  throw settingError(setting, "must be a single value, not a list");
+function getSingleValue(
+  setting: Setting | undefined,
+  findProblem?: (text: string) => string | undefined,
+): string | undefined {
+  return setting &&
+    parseSetting(setting, "single", (value): ParseResult<string> => {
+      const problem = findProblem?.(value);
+      return problem === undefined
+        ? { ok: true, value }
+        : { ok: false, problem };
+    })[0];
+}
+
+function parseSetting<T>(
+  setting: Setting,
+  arity: "single" | "list",
+  parse: (text: string) => ParseResult<T>,
+): T[] {
+  const result = parseTexts(setting.texts, arity, parse);
+  if (result.ok) return result.value;
+  throw settingError(setting, setting.problem ?? result.problem);
 }
 
 function settingError({ origin }: Setting, problem: string): ProglogError {

@@ -17,6 +17,7 @@ import {
 import {
   discoverCluster,
   findMisspeltSetting,
+  resemblesSetting,
 } from "../../../net/settings/discover.ts";
 import { writeAgentRecord } from "../../../net/settings/local_agent.ts";
 
@@ -26,6 +27,10 @@ cluster-id: c1
 contexts:
   prod: { addr: [log1, "https://log2:9400"], as: alice }
   test: { addr: ":9400", insecure: yes }
+  blank: { addr: }
+  none: { addr: [] }
+  number: { addr: ":9400", insecure: 1.0 }
+  home: { tls-ca-file: ~/ca.pem }
 `;
 
 async function fromCommandLine(env, defaultAddress) {
@@ -84,6 +89,23 @@ Deno.test("discoverCluster() agrees with the command line", async (t) => {
     "variables override the file": [
       { ...file, PROGLOG_ADDR: "c", PROGLOG_AS: "bob" },
       { addrs: ["c:8400"], clusterId: "c1", tls: files("own", "bob") },
+    ],
+    "a context with a blank address": [
+      { ...file, PROGLOG_CONTEXT: "blank" },
+      /addr .* is empty/,
+    ],
+    "a context with no addresses": [
+      { ...file, PROGLOG_CONTEXT: "none" },
+      /addr .* is empty/,
+    ],
+    "a number as a switch": [{ ...file, PROGLOG_CONTEXT: "number" }, {
+      addrs: ["127.0.0.1:9400"],
+      clusterId: "c1",
+      tls: undefined,
+    }],
+    "an unexpanded path": [
+      { ...file, PROGLOG_CONTEXT: "home" },
+      /key tls-ca-file .*~/,
     ],
     "an unknown context": [{ ...file, PROGLOG_CONTEXT: "x" }, /no context "x"/],
     "a context without a config file": [
@@ -144,5 +166,6 @@ Deno.test("findMisspeltSetting() recognizes misspellings, and no option of a com
   );
   const options = [...collectOptionNames(await buildProgram())];
   assert.ok(options.includes("data-dir"));
-  assert.deepEqual(options.filter(findMisspeltSetting), []);
+  assert.deepEqual(options.filter(resemblesSetting), []);
+  assert.ok(["insecur", "tls_ca_file", "tls-ca"].every(resemblesSetting));
 });

@@ -348,7 +348,9 @@ export function validateConfigFile(
   return configEntries(file).flatMap(([name, value]) => {
     if (!known.has(name)) return [formatUnknownKey(name, file.path, known)];
     const option = findOption(program, name);
-    const result = option && parseSetting(option, toTexts(value), env);
+    const texts = toTexts(value);
+    if (texts.length === 0) return [];
+    const result = option && parseSetting(option, texts, env);
     return result === undefined || result.ok
       ? []
       : [`the key ${name} in ${file.path} ${result.problem}`];

@@ -310,7 +310,7 @@ export class Cursors {
     }, {
       call: "cursors.shift()",
       extras: CURSOR_INFO_FIELDS,
-      critical: ["log"],
+      selectors: ["log"],
       isDestructive: !dryRun,
     });
     const call = dryRun ? this.#callLeader : this.#callLeaderOnce;

@@ -304,6 +304,7 @@ export class Groups {
     const dryRun = isDryRun(mode);
     const { topics, partitions, by } = readOptions(shift, SHIFT_CHECKS, {
       call: "groups.shift()",
+      selectors: ["topics", "partitions"],
       name: "shift",
       isDestructive: !dryRun,
     });

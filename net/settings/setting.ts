@@ -50,11 +50,15 @@ export function readFromFile(
     origin: `key ${name} in ${path}`,
     source: "config",
   } as const;
-  if (texts.length > 0) return setting;
   // With the default address, the context would select another cluster.
-  return name === "addr" && context.has(name)
-    ? { ...setting, texts: [""], problem: "is empty in the selected context" }
-    : undefined;
+  if (name === "addr" && context.has(name) && texts.join("").trim() === "") {
+    return {
+      ...setting,
+      texts: [],
+      problem: "is empty in the selected context",
+    };
+  }
+  return texts.length > 0 ? setting : undefined;
 }
 
 /** Returns the items of a list, or a scalar as the only item. */
@@ -70,6 +74,7 @@ export function parseTexts<T>(
   arity: "single" | "list",
   parse: (text: string) => ParseResult<T>,
 ): ParseResult<T[]> {
+  if (texts.length === 0) return { ok: false, problem: "is empty" };
   if (texts.length > 1 && arity === "single") {
     return { ok: false, problem: "must be a single value, not a list" };
   }

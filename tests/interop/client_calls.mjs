@@ -43,7 +43,18 @@ async function runStoreCalls() {
   }
 }
 
+/** Reads a response that is large enough to make the client replace its buffer. */
+async function readLargeBatch() {
+  await client.produce(Array(3).fill(new Uint8Array(1_000_000)));
+  let count = 0;
+  for await (const batch of client.consume({ batchBytesMax: 4 << 20 })) {
+    count += batch.count;
+  }
+  assert.equal(count, 3);
+}
+
 try {
+  await readLargeBatch();
   await runStoreCalls();
   await client.logs.create("keys", { compact: true });
   await client.produce("v", { log: "keys", key: "k" });

@@ -82,7 +82,13 @@ Deno.test("parseOptions() rejects a wrong value and an argument that is not an o
 
 Deno.test("parseOptions() treats null and undefined as absent", () => {
   const rule = { call: "read()", warn: assert.fail };
-  for (const value of [null, undefined, { log: null, more: undefined }]) {
+  for (
+    const value of [null, undefined, {
+      log: undefined,
+      start: null,
+      more: undefined,
+    }]
+  ) {
     assert.deepEqual(parseOptions(value, CHECKS, rule), {
       log: undefined,
       start: undefined,

@@ -85,6 +85,7 @@ export function listCalls(archive = "file:///archive") {
     "ProglogClient.transact": {
       args: [{ appends, commits: [{ ...cursor, nextOffset: 2 }] }],
     },
+    "Cursors.shift": { args: [{ ...cursor, by: -1 }, "do"], deletes },
     "Cursors.reset": { args: [{ ...cursor, offset: 0 }, "do"], deletes },
     "ProglogClient.subscribe": { args: [cursor] },
     "Cursors.delete": { args: [cursor, "do"], deletes },
@@ -111,6 +112,8 @@ export function listCalls(archive = "file:///archive") {
     "Job.dead": { args: ["reason"] },
     "Job.release": {},
     "Queues.put": { args: [queue] },
+    "Queues.pause": { args: [queue] },
+    "Queues.resume": { args: [queue] },
     "Queues.list": { args: [{ log }] },
     "Queues.jobs": { args: [queue] },
     "Queues.job": { args: [{ ...queue, offset: 0 }] },
@@ -122,6 +125,10 @@ export function listCalls(archive = "file:///archive") {
 
     "Groups.reset": {
       args: ["g", { topics: ["events"], start: "earliest" }, "do"],
+      deletes,
+    },
+    "Groups.shift": {
+      args: ["g", { topics: ["events"], by: 1 }, "do"],
       deletes,
     },
     "Groups.list": { args: [{}] },

@@ -140,11 +140,11 @@ async function* vary(value, path: string, run, deletes: boolean) {
       () => run({ ...others, [key + key.at(-1)]: field ?? 1 }),
       TARGETS.includes([field].flat()[0]) ? forTarget : REPORTED,
     ];
-    if (key === "log") {
+    if (key === "log" && !listed?.[1].includes("topic")) {
       yield [
         `${path}.topic`,
         () => run({ ...others, topic: "t" }),
-        /appends/.test(path) ? HANDLED : forTarget,
+        forTarget,
       ];
     }
     yield [`${path}.${key} omitted`, () => run(others), HANDLED];

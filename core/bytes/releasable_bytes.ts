@@ -66,6 +66,8 @@ export function isWholeReleasable({ buffer, length }: Uint8Array): boolean {
 export function releaseBytes({ buffer }: Uint8Array): void {
   if (!allocatedLengths.delete(buffer)) return;
   if (!(buffer instanceof ArrayBuffer) || buffer.detached) return;
+  // Node 20, on which the client runs, can only leave it to the garbage collector.
+  if (typeof buffer.transfer !== "function") return;
   if (buffer.byteLength > Math.min(POOLED_BYTES_MAX, pool.capacityBytes)) {
     buffer.transfer(0);
     return;

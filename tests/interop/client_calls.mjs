@@ -43,18 +43,20 @@ async function runStoreCalls() {
   }
 }
 
-/** Reads a response that is large enough to make the client replace its buffer. */
-async function readLargeBatch() {
-  await client.produce(Array(3).fill(new Uint8Array(1_000_000)));
-  let count = 0;
-  for await (const batch of client.consume({ batchBytesMax: 4 << 20 })) {
-    count += batch.count;
+/** Reads and abandons large responses, for which the client frees its buffers. */
+async function readLargeBatches() {
+  for (let n = 0; n < 12; n++) await client.produce(new Uint8Array(1_000_000));
+  for (const batchBytesMax of [1 << 20, 2 << 20, 4 << 20]) {
+    const batches = client.consume({ batchBytesMax });
+    for (let n = 0; n < 2; n++) {
+      assert.ok((await batches.next()).value.count > 0);
+    }
+    await batches.return();
   }
-  assert.equal(count, 3);
 }
 
 try {
-  await readLargeBatch();
+  await readLargeBatches();
   await runStoreCalls();
   await client.logs.create("keys", { compact: true });
   await client.produce("v", { log: "keys", key: "k" });

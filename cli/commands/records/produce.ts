@@ -45,6 +45,7 @@ import { Progress } from "../../terminal/progress.ts";
 import { JsonRecordParser } from "./record_json.ts";
 import { warnOfUnusedInput } from "./unused_input.ts";
 import { parseWholeNumber } from "../../text/units.ts";
+import { ImportProducer } from "./import_producer.ts";
 
 const BATCH_COUNT_DEFAULT = 1_000;
 const utf8 = new TextEncoder();
@@ -122,13 +123,20 @@ function declareProduceCommand() {
     )
     .option(
       "--json-input",
-      "read records as JSON objects, as `consume --json` or jq prints them",
+      "read records as JSON objects, as `consume --json`, `kcat -J` or jq prints them",
       false,
     )
     .option(
       "--json-base64",
       "like --json-input, but decode value and key from base64, as the JSON API does",
       false,
+    ).addOption(
+      commandLineOnly(
+        new Option(
+          "--keep-partitions",
+          'with --topic and --json-input: append each record to the partition in its field "partition"',
+        ).conflicts(["partition", "key", "tombstone"]),
+      ),
     );
 }
 
@@ -138,6 +146,10 @@ async function produce(
 ): Promise<void> {
   const options = command.opts();
   checkPartitionOption(command);
+  const isJson = options.jsonInput || options.jsonBase64;
+  if (options.keepPartitions && (options.topic === undefined || !isJson)) {
+    command.error("--keep-partitions requires --topic and --json-input");
+  }
   warnOfUnusedInput(command, values);
   if (options.tombstone) return await produceTombstone(values, command);
   if (options.follow !== undefined) {
@@ -159,7 +171,7 @@ async function produce(
       keySeparator: options.keySeparator,
       delimiter: options.delimiter,
       batchCountMax: options.batch,
-      json: createJsonParser(options),
+      json: createJsonParser(options, producer),
       report: showsSummary ? () => undefined : selectReporter(options),
       progress: readsStdin && !isInteractive
         ? createInputProgress()
@@ -202,11 +214,13 @@ function withProducer(
   command: ProduceCommand,
   run: (producer: JobProducer) => Promise<void>,
 ): Promise<void> {
-  const { log, topic, partition } = command.opts();
-  return withTargetClient(command, (client) =>
+  const { log, topic, partition, keepPartitions } = command.opts();
+  return withTargetClient(command, async (client) =>
     run(
       topic === undefined
         ? client.producer({ log })
+        : keepPartitions
+        ? await ImportProducer.open(client, topic)
         : client.topic(topic).producer(
           partition === undefined ? {} : { partition },
         ),
@@ -279,11 +293,25 @@ function selectReporter(
 
 function createJsonParser(
   options: ProduceValues,
+  producer: JobProducer,
 ): JsonRecordParser | undefined {
-  const { jsonInput, jsonBase64 } = options;
-  return jsonInput || jsonBase64
-    ? new JsonRecordParser({ isBase64: jsonBase64, warn: printNotice })
-    : undefined;
+  if (!options.jsonInput && !options.jsonBase64) return undefined;
+  // --partition overrides the field explicitly.
+  let shouldWarn = options.partition === undefined;
+  return new JsonRecordParser({
+    isBase64: options.jsonBase64,
+    warn: printNotice,
+    onRecord(record, partition): void {
+      if (producer instanceof ImportProducer) {
+        return producer.place(record, partition);
+      }
+      if (!shouldWarn || partition === undefined) return;
+      shouldWarn = false;
+      printNotice(
+        'the field "partition" is ignored; to use it, pass --topic and --keep-partitions',
+      );
+    },
+  });
 }
 
 /**

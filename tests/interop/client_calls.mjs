@@ -43,20 +43,24 @@ async function runStoreCalls() {
   }
 }
 
-/** Reads and abandons large responses, for which the client frees its buffers. */
-async function readLargeBatches() {
-  for (let n = 0; n < 12; n++) await client.produce(new Uint8Array(1_000_000));
-  for (const batchBytesMax of [1 << 20, 2 << 20, 4 << 20]) {
-    const batches = client.consume({ batchBytesMax });
-    for (let n = 0; n < 2; n++) {
-      assert.ok((await batches.next()).value.count > 0);
-    }
-    await batches.return();
-  }
+/**
+ * Decodes a response of 1 MiB in small chunks, as a network delivers it. The decoder
+ * then frees a buffer, which the large chunks of a loopback connection do not cause.
+ */
+async function decodeLargeResponse() {
+  const url = new URL(
+    "../protocol/grpc/framing.js",
+    import.meta.resolve("@proglog/client"),
+  );
+  const { MessageDecoder } = await import(url);
+  const decoder = new MessageDecoder(1 << 20);
+  let message = decoder.next(Uint8Array.of(0, 0, 16, 0, 0));
+  while (message === undefined) message = decoder.next(new Uint8Array(16_384));
+  assert.equal(message.length, 1 << 20);
 }
 
 try {
-  await readLargeBatches();
+  await decodeLargeResponse();
   await runStoreCalls();
   await client.logs.create("keys", { compact: true });
   await client.produce("v", { log: "keys", key: "k" });

@@ -56,6 +56,7 @@ export function listCalls(archive = "file:///archive") {
     "Logs.describe": { args: [log] },
     "Logs.alter": { args: ["spare", { retentionMs: 1e9 }, "do"], deletes },
     "Topics.create": { args: ["events", { partitionCount: 2 }, "do"] },
+    "Topics.ensure": { args: ["events", {}] },
     "Topics.list": { args: [{}] },
     "Topics.describe": { args: ["events", { partitions: true }] },
     "Topics.grow": { args: ["events", 3, "do"] },

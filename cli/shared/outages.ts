@@ -1,29 +1,31 @@
 /** How a long-running command waits during an outage, and reports it. */
-import { isProglogError, type ProglogError } from "../../core/errors.ts";
+import type { ProglogError } from "../../core/errors.ts";
 import {
+  isStoppedDuringOutage,
   type OutageOptions,
+  outageWarning,
   retryDuringOutage,
+  throttleWarnings,
+  waitsAtStartup,
 } from "../../net/client/outages.ts";
+import type { ProglogClient } from "../../net/client/mod.ts";
+import { createClock } from "../../net/os/clock.ts";
 import { printNotice } from "../terminal/output.ts";
 
-/** How long no error must occur before the next one is reported as a new outage. */
-const NEW_OUTAGE_AFTER_MS = 60_000;
-
-/** A callback that receives a failure that a command retries. */
+/** A callback that receives a failure that a command retries, or the client's warning about it. */
 export type OutageReporter = (error: ProglogError) => void;
 
-/** Returns a reporter that prints one warning for each outage and error code. */
+/** Returns a reporter that prints each cause of an outage at most once a minute. */
 export function createOutageReporter(): OutageReporter {
-  const reportedCodes = new Set<string>();
-  let lastErrorAtMs = -Infinity;
-  return ({ code, message }) => {
-    const nowMs = performance.now();
-    if (nowMs - lastErrorAtMs > NEW_OUTAGE_AFTER_MS) reportedCodes.clear();
-    lastErrorAtMs = nowMs;
-    if (reportedCodes.has(code)) return;
-    reportedCodes.add(code);
-    printNotice(`${message}. Retrying`);
-  };
+  const warn = throttleWarnings(
+    createClock(),
+    ({ message, cause }) =>
+      printNotice(
+        cause instanceof Error ? `${cause.message}. Retrying` : message,
+      ),
+  );
+  return (error) =>
+    warn(error.details["kind"] === "outage" ? error : outageWarning(error));
 }
 
 /** Like `retryDuringOutage`, but returns undefined if it is stopped during an outage. */
@@ -34,9 +36,26 @@ export async function retryUntilStopped<T>(
   try {
     return await retryDuringOutage(operation, options);
   } catch (error) {
-    if (options.signal.aborted && isProglogError(error, "cancelled")) {
-      return undefined;
-    }
+    if (isStoppedDuringOutage(error)) return undefined;
     throw error;
   }
+}
+
+/**
+ * Like `retryUntilStopped`, for the first requests of a command. It retries only
+ * without a time limit and after an agent has responded, so that a wrong address fails.
+ */
+export function retryAtStartup<T>(
+  client: ProglogClient,
+  operation: () => Promise<T>,
+  options: OutageOptions & { readonly reconnectTimeoutMs: number },
+): Promise<T | undefined> {
+  return retryUntilStopped(operation, {
+    ...options,
+    shouldRetry: (error) =>
+      waitsAtStartup(error, {
+        pool: { hasReachedCluster: client.clusterId !== undefined },
+        mayWaitAtStartup: options.reconnectTimeoutMs === Infinity,
+      }),
+  });
 }

@@ -39,6 +39,7 @@ import {
   checkPartition,
   checkTopicRange,
   decodeTopicBatch,
+  findStartOffsets,
   readTopic,
   type TopicBatch,
   type TopicRange,
@@ -202,6 +203,16 @@ export class TopicClient {
    */
   pages(range: TopicRange = {}): AsyncGenerator<TopicBatch[], void, undefined> {
     return readTopic(this.#deps, checkTopicRange(range));
+  }
+
+  /**
+   * Returns the offset at which {@link pages} would start in each partition.
+   * @internal
+   */
+  findStartOffsets(
+    range: TopicRange,
+  ): Promise<NonNullable<TopicRange["offsets"]>> {
+    return findStartOffsets(this.#deps, checkTopicRange(range));
   }
 
   /**

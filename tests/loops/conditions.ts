@@ -56,6 +56,12 @@ export const CONDITIONS: readonly Condition[] = [
     nodeCount: 3,
     run: (cell) => testOutage(cell, separateNodes),
   },
+  { name: "quota at startup", run: (cell) => testStartup(cell, exhaustQuota) },
+  {
+    name: "no leader at startup",
+    nodeCount: 3,
+    run: (cell) => testStartup(cell, separateNodes),
+  },
   // A loop without a lease loses only its connections.
   { name: "lost lease", run: (cell) => testOutage(cell, isolateLoop) },
   { name: "large backlog", run: testBacklog },
@@ -214,7 +220,10 @@ async function testStopInOutage(cell: Cell, fault: Fault): Promise<void> {
   const { endFault, repeatable } = await startOutage(cell, fault);
   await cell.runFor(15_000);
   await cell.interrupt(OUTAGE_STOP_MAX_MS);
-  assert.equal(cell.result, "stopped");
+  // A command fails if it has processed records that it cannot commit.
+  const isUncommitted = repeatable.length > 0 &&
+    /Cannot commit cursor/.test(`${cell.result}`);
+  if (!isUncommitted) assert.equal(cell.result, "stopped");
   endFault();
   await cell.runFor(5_000);
   await resume(cell, repeatable);

@@ -23,7 +23,7 @@ import { topicOption, withTopicWarning } from "../../options/topic_option.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import { getEnv, onSignal } from "../../../net/os/process.ts";
-import { createOutageReporter } from "../../shared/outages.ts";
+import { createOutageReporter, retryAtStartup } from "../../shared/outages.ts";
 import { withClient } from "../../shared/connection.ts";
 import { parseStartPosition } from "../records/consume.ts";
 import { useLocalAgent } from "../../shared/local_agent.ts";
@@ -190,11 +190,19 @@ async function copyBetween(
   sides: CopySides,
 ): Promise<Report> {
   const { source, target, signal } = sides;
-  const { to, topic } = command.opts();
+  const { to, topic, follow } = command.opts();
   // Contact both clusters first. This obtains their IDs, and fails on a wrong
   // address, which --follow would otherwise retry forever.
-  await source.client.servers();
-  await target.client.servers();
+  for (const { client } of [source, target]) {
+    await retryAtStartup(client, () => client.servers(), {
+      signal,
+      onWait: createOutageReporter(),
+      reconnectTimeoutMs: follow ? readReconnectTimeoutMs(command) : 0,
+    });
+    if (signal.aborted) {
+      return { json: { copied: 0 }, text: "Nothing was copied" };
+    }
+  }
   rejectSelfCopy(source, target);
   const tally = {
     copiedCount: 0,

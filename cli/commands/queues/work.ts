@@ -15,12 +15,14 @@ import {
 import type { TopicWorkOptions, Work } from "../../../net/client/mod.ts";
 import { getHostName } from "../../../net/os/process.ts";
 import { withClient } from "../../shared/connection.ts";
+import { retryAtStartup } from "../../shared/outages.ts";
 import { findOutputTarget, outputOption } from "../records/exec_output.ts";
 import { JobRunner } from "./job_runner.ts";
 import {
   addClientOptions,
   defineCommand,
   readClientOptions,
+  readReconnectTimeoutMs,
   textOption,
   valueOption,
 } from "../../options/options.ts";
@@ -152,14 +154,21 @@ async function work(source: Source, command: WorkCommand): Promise<void> {
   if (exec === undefined) {
     command.error("--exec is required: it is the command to run for each job");
   }
-  const target = to === undefined
-    ? undefined
-    : await withClient(readClientOptions(command), (client) =>
-      findOutputTarget(client, to, { [source.kind]: source.name }));
   using shutdown = listenForShutdown({
     signals: ["SIGHUP", "SIGINT", "SIGTERM"],
     runsCommands: true,
   });
+  const reconnectTimeoutMs = readReconnectTimeoutMs(command);
+  const target = to === undefined ? undefined : await withClient(
+    readClientOptions(command),
+    (client, onWait) =>
+      retryAtStartup(
+        client,
+        () => findOutputTarget(client, to, { [source.kind]: source.name }),
+        { signal: shutdown.stop, onWait, reconnectTimeoutMs },
+      ),
+  );
+  if (shutdown.stop.aborted) return;
   const runner = new JobRunner({
     command: exec,
     timeoutMs: options.jobTimeout,
@@ -169,6 +178,7 @@ async function work(source: Source, command: WorkCommand): Promise<void> {
   const workOptions: TopicWorkOptions = {
     ...toWorkOptions(options),
     signal: AbortSignal.any([shutdown.stop, runner.failure]),
+    mayWaitAtStartup: reconnectTimeoutMs === Infinity,
     onWarning: ({ message }) => printNotice(message),
   };
   const { kind, name } = source;

@@ -2,7 +2,6 @@
  * `proglog consume`: prints the records of a log or a topic as lines, raw bytes,
  * JSON, a table or a custom format.
  */
-import { createScheduler } from "../../../net/os/clock.ts";
 import { onSignal } from "../../../net/os/process.ts";
 import { onStdoutClosed } from "../../../net/os/stdout_watch.ts";
 import {
@@ -41,6 +40,11 @@ import { printNotice } from "../../terminal/output.ts";
 import { Progress } from "../../terminal/progress.ts";
 import { topicOption, withTopicWarning } from "../../options/topic_option.ts";
 import { checkPartitionOption, parsePartition } from "./partition_option.ts";
+import {
+  followLogUntil,
+  followTopicUntil,
+  type WaitOptions,
+} from "./consume_until.ts";
 import { outputOption } from "./exec_output.ts";
 import { parseFormat } from "./record_format.ts";
 import { RecordTable, SAFE_LINES } from "./record_table.ts";
@@ -264,7 +268,6 @@ async function consume(command: ConsumeCommand): Promise<void> {
   const from: StartPosition = sinceMs === undefined
     ? options.offset
     : { start: "time", offset: sinceMs };
-  const cancelStopTimer = scheduleStop(options, () => stop.abort());
   const progress = options.follow ? undefined : createProgress(options);
   try {
     const { log, topic, follow, consistency } = options;
@@ -282,23 +285,26 @@ async function consume(command: ConsumeCommand): Promise<void> {
     const translation = translate === undefined
       ? undefined
       : { command: translate, printer, shutdown };
-    const task = { options, range, printer, translation, progress };
-    await withClient(
-      readClientOptions(command),
-      (client) =>
-        topic !== undefined
-          ? printTopic(client.topic(topic), task)
-          : withTopicWarning(
-            client,
-            { log, command: `proglog consume --topic ${log}` },
-            () => printLog(client, task),
-          ),
-    );
+    await withClient(readClientOptions(command), (client, onWarning) => {
+      const task = {
+        options,
+        range: { ...range, onWarning },
+        printer,
+        translation,
+        progress,
+      };
+      return topic !== undefined
+        ? printTopic(client.topic(topic), task)
+        : withTopicWarning(
+          client,
+          { log, command: `proglog consume --topic ${log}` },
+          () => printLog(client, task),
+        );
+    });
     progress?.stop();
     if (progress !== undefined) printNotice(progress.summary);
   } finally {
     progress?.stop();
-    cancelStopTimer();
     stopWatchingStdout();
     removeSignalHandler();
   }
@@ -307,7 +313,7 @@ async function consume(command: ConsumeCommand): Promise<void> {
 /** The records to read without a cursor, and where to print them. */
 interface PrintTask {
   readonly options: ConsumeValues;
-  readonly range: Omit<ConsumeRange, "onStart">;
+  readonly range: Omit<ConsumeRange, "onStart"> & WaitOptions;
   readonly printer: Printer;
   readonly translation: TranslateOptions | undefined;
   readonly progress: Progress | undefined;
@@ -318,14 +324,17 @@ async function printLog(
   { options: { log, key, until }, range, printer, translation, progress }:
     PrintTask,
 ): Promise<void> {
-  const batches = client.consume({
+  const logRange = {
     ...range,
     log,
     appendTimes: printer.appendTimes,
     // With --until, filter by key on the client: the first later record
     // ends the read, whatever its key.
     ...(key !== undefined && until === undefined && { key }),
-  });
+  };
+  const batches = range.follow && until !== undefined
+    ? followLogUntil(client, logRange, until)
+    : client.consume(logRange);
   for await (const batch of batches) {
     const printedBefore = printer.printedCount;
     const isFinished = translation
@@ -338,12 +347,14 @@ async function printLog(
 
 async function printTopic(
   topic: TopicClient,
-  { options: { partition: partitions }, range, printer, translation, progress }:
-    PrintTask,
+  { options, range, printer, translation, progress }: PrintTask,
 ): Promise<void> {
-  for await (
-    const page of topic.pages({ ...range, ...(partitions && { partitions }) })
-  ) {
+  const { partition: partitions, until } = options;
+  const topicRange = { ...range, ...(partitions && { partitions }) };
+  const pages = range.follow && until !== undefined
+    ? followTopicUntil(topic, topicRange, until)
+    : topic.pages(topicRange);
+  for await (const page of pages) {
     const printedBefore = printer.printedCount;
     const isFinished = translation
       ? await printTranslated(page, translation)
@@ -364,18 +375,6 @@ function createProgress(
     getRedirectedFileSize("stdout") !== undefined;
   if (!showsProgress) return undefined;
   return new Progress("records", count);
-}
-
-/**
- * Schedules `stop` for the --until time, so that --follow also ends on an idle
- * log. Returns a function that cancels the timer.
- */
-function scheduleStop(
-  { follow, until }: ConsumeValues,
-  stop: () => void,
-): () => void {
-  if (!follow || until === undefined) return () => undefined;
-  return createScheduler().after(Math.max(until - Date.now(), 0), stop);
 }
 
 const parseUntil = (text: string) => parseTime(text, Date.now());

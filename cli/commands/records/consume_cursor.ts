@@ -6,6 +6,7 @@
  */
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { recordOffset } from "../../../core/log/batch_offsets.ts";
+import { isOutage } from "../../../core/outcomes.ts";
 import type {
   ProglogClient,
   SubscribeOptions,
@@ -14,6 +15,11 @@ import type {
 import { createScheduler } from "../../../net/os/clock.ts";
 import { getHostName } from "../../../net/os/process.ts";
 import { withClient } from "../../shared/connection.ts";
+import {
+  type OutageReporter,
+  retryAtStartup,
+  retryUntilStopped,
+} from "../../shared/outages.ts";
 import { execForBatch, type ExecOptions } from "./consume_exec.ts";
 import { transformUntilStopped } from "./consume_transform.ts";
 import { translateBatch, type TranslateOptions } from "./consume_translate.ts";
@@ -86,7 +92,7 @@ export async function consumeFromCursor(
     signals: ["SIGINT", "SIGTERM"],
     runsCommands: (options.exec ?? options.translate) !== undefined,
   });
-  const task: ConsumeTask = {
+  const task: Omit<ConsumeTask, "onWait"> = {
     options,
     printer,
     countMax: options.count ?? Infinity,
@@ -122,11 +128,11 @@ export async function consumeFromCursor(
   };
   await withClient(
     clientOptions,
-    (client) =>
+    (client, onWait) =>
       withTopicWarning(
         client,
         advice,
-        () => runTask(client, subscribeOptions, task),
+        () => runTask(client, subscribeOptions, { ...task, onWait }),
       ),
   );
 }
@@ -138,7 +144,8 @@ async function runTask(
   task: ConsumeTask,
 ): Promise<void> {
   const {
-    options: { log, topic, to },
+    options: { log, topic, to, cursor, reconnectTimeoutMs },
+    onWait,
     printer: { appendTimes },
     execution,
     countMax,
@@ -147,16 +154,25 @@ async function runTask(
   const source = topic === undefined ? client : client.topic(topic);
   const options = {
     ...subscribeOptions,
+    onWarning: onWait,
     ...(topic === undefined && { log, appendTimes }),
   };
   if (to === undefined || execution === undefined) {
-    return await consumeUntilStopped(source.subscribe(options), task);
+    return await consumeUntilStopped(source.subscribe(options), task).catch(
+      (error) => {
+        throw stop.aborted && isOutage(error)
+          ? uncommittedError(cursor, error)
+          : error;
+      },
+    );
   }
-  const target = await findOutputTarget(
+  const target = await retryAtStartup(
     client,
-    to,
-    topic === undefined ? { log } : { topic },
+    () =>
+      findOutputTarget(client, to, topic === undefined ? { log } : { topic }),
+    { signal: stop, onWait, reconnectTimeoutMs },
   );
+  if (target === undefined) return;
   try {
     await transformUntilStopped(
       (limits, handler) => source.transform({ ...options, ...limits }, handler),
@@ -166,6 +182,14 @@ async function runTask(
     // A shutdown may have terminated the command.
     if (!stop.aborted || !isProglogError(error, "cancelled")) throw error;
   }
+}
+
+function uncommittedError(cursor: string, cause: ProglogError): ProglogError {
+  return new ProglogError(
+    cause.code,
+    `Cannot commit cursor "${cursor}", so the next reader may repeat the last records: ${cause.message}`,
+    { details: cause.details, cause },
+  );
 }
 
 function reportLostRecords(
@@ -188,6 +212,7 @@ interface Source extends AsyncDisposable {
   readonly epoch: number;
   batches(): AsyncIterator<PrintableBatch>;
   ack(nextOffset: number, partition: number): void;
+  flush(): Promise<void>;
   createSuccessor(): Source;
 }
 
@@ -199,6 +224,7 @@ interface ConsumeTask {
   readonly translation: TranslateOptions | undefined;
   readonly ackEvery: AckEvery;
   readonly stop: AbortSignal;
+  readonly onWait: OutageReporter;
 }
 
 /**
@@ -216,7 +242,7 @@ async function consumeUntilStopped(
   ) {
     await using subscription = nextSubscription;
     try {
-      return await processRecords(subscription, task, progress);
+      await processRecords(subscription, task, progress);
     } catch (error) {
       if (task.stop.aborted) return;
       const isNotFoundWithoutReason = isProglogError(error, "not_found") &&
@@ -226,8 +252,21 @@ async function consumeUntilStopped(
       }
       if (!isProglogError(error, "fenced")) throw error;
       printNotice(error.message);
+      continue;
     }
+    // Disposal commits too, but waits for only one timeout.
+    const { stop: signal, onWait, options } = task;
+    if (signal.aborted || options.reconnectTimeoutMs !== Infinity) return;
+    return await retryUntilStopped(
+      () => subscription.flush().catch(ignoreUnlessOutage),
+      { signal, onWait },
+    );
   }
+}
+
+/** Leaves a permanent failure of a commit for the subscription's disposal to report. */
+function ignoreUnlessOutage(error: unknown): void {
+  if (isOutage(error)) throw error;
 }
 
 function cursorDeletedError(

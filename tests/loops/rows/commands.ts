@@ -21,14 +21,22 @@ export const LOOPS: readonly Loop[] = [{
   run: (cell) => cell.command(`produce --log out --follow ${cell.file}`),
 }, {
   name: "consume --follow",
-  files: [],
+  files: [
+    "cli/commands/records/consume_until.ts",
+    "net/client/consumer.ts",
+    "net/client/topic_reader.ts",
+  ],
   input: "source",
   output: "stdout",
   // It has nothing to store, so SIGTERM keeps its default action.
   run: (cell) => cell.command(`consume --${cell.form} in --follow`, "SIGINT"),
 }, {
   name: "consume --cursor",
-  files: [],
+  files: [
+    "cli/commands/records/consume_cursor.ts",
+    "net/client/subscription.ts",
+    "net/client/topic_subscription.ts",
+  ],
   input: "source",
   output: "stdout",
   lease: "cursor",
@@ -42,7 +50,7 @@ export const LOOPS: readonly Loop[] = [{
   run: (cell) => consume(cell, "--cursor c --exec cat"),
 }, {
   name: "consume --exec --to",
-  files: [],
+  files: ["net/client/transform.ts"],
   input: "source",
   output: "target",
   lease: "cursor",
@@ -50,7 +58,12 @@ export const LOOPS: readonly Loop[] = [{
     consume(cell, "--cursor c --exec cat --exec-batch 100 --to out"),
 }, {
   name: "copy --follow",
-  files: ["cli/commands/copy/outages.ts"],
+  files: [
+    "cli/commands/copy/outages.ts",
+    "cli/commands/copy/copy_log.ts",
+    "cli/commands/copy/copy.ts",
+    "cli/commands/copy/copy_topic.ts",
+  ],
   input: "source",
   output: "target",
   run: (cell) =>
@@ -59,21 +72,25 @@ export const LOOPS: readonly Loop[] = [{
     ),
 }, {
   name: "copy --follow with a pattern",
-  files: [],
+  files: ["cli/commands/copy/copy_matching.ts"],
   input: "source",
   output: "target",
   exemptions: { topic: "--topic accepts no pattern" },
   run: (cell) => cell.command("copy --from in* --to out* --follow"),
 }, {
   name: "work --exec",
-  files: [],
+  files: ["net/client/work_session.ts", "net/client/topic_work_session.ts"],
   input: "source",
   output: "handler",
   lease: "queue",
   run: (cell) => work(cell, "--exec cat"),
 }, {
   name: "work --exec --to",
-  files: [],
+  files: [
+    "cli/commands/queues/job_runner.ts",
+    "cli/commands/queues/work.ts",
+    "net/client/job.ts",
+  ],
   input: "source",
   output: "target",
   lease: "queue",

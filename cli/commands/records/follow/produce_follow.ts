@@ -13,6 +13,7 @@ import {
   type EncodedRecords,
   type ProglogClient,
 } from "../../../../net/client/mod.ts";
+import { waitsAtStartup } from "../../../../net/client/outages.ts";
 import { clusterReplacedError } from "../../../../net/client/retry.ts";
 import { createClock, createScheduler } from "../../../../net/os/clock.ts";
 import { pathExists } from "../../../../net/os/files.ts";
@@ -233,10 +234,18 @@ async function fetchClusterId(context: Context): Promise<string | undefined> {
   while (!signal.aborted) {
     // The timeout includes the first attempt. The client reports unreachable agents.
     const deadlineMs = clock.monotonicMs() + timeoutMs;
-    const failAtDeadline = (error: ProglogError): void => {
-      if (clock.monotonicMs() >= deadlineMs) throw error;
-    };
-    await retry(context, () => client.servers(), { onWait: failAtDeadline });
+    let failure: ProglogError | undefined;
+    await retry(context, () => client.servers(), {
+      onWait: (error) => {
+        failure = waitsAtStartup(error, { mayWaitAtStartup: true })
+          ? undefined
+          : error;
+        if (failure === undefined) context.reportOutage(error);
+      },
+      whileWaiting: () => {
+        if (failure && clock.monotonicMs() >= deadlineMs) throw failure;
+      },
+    });
     if (client.clusterId !== undefined) return client.clusterId;
     await sleep(context.scheduler, POLL_INTERVAL_MS, context.signal);
   }

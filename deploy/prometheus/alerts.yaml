@@ -200,7 +200,7 @@ groups:
           severity: warning
         annotations:
           summary: "Group {{ $labels.consumer_group }} is {{ $value | humanizeDuration }} behind in topic {{ $labels.topic }}"
-          description: "Its members are down or too slow. `proglog groups describe` shows them, and the lag in each partition. Delete a group that is no longer used with `proglog groups delete`."
+          description: "Its members are down, too slow or not committing. `proglog groups describe` shows them, and the lag in each partition. Delete a group that is no longer used with `proglog groups delete`."
 
       # The two rules above cover the cursors of consumer groups, one for each
       # partition. Agents before 0.6.0 have no metrics of groups.
@@ -226,6 +226,17 @@ groups:
         annotations:
           summary: "Cursor {{ $labels.cursor }} of log {{ $labels.log }} is {{ $value | humanizeDuration }} behind"
           description: "Its reader is down or too slow. Delete a cursor that is no longer used with `proglog cursors delete`, and give cursors that are read once a day a rule of their own."
+
+      - alert: ProglogLagUnknown
+        expr: |
+          max by (job) (proglog_consumer_unmeasured_positions) > 0
+            or count by (job) (proglog_queue_open_jobs > 0 unless proglog_queue_oldest_job_seconds)
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The lag of some cursors, groups or queues is unknown"
+          description: "The leader has not read their oldest records, so the other lag alerts may not fire. `proglog health` reports damaged records and slow disks."
 
       - alert: ProglogQueueBehind
         expr: max by (job, log, queue) (proglog_queue_oldest_job_seconds) > 900

@@ -96,6 +96,36 @@ tests:
               summary: "Cursor mail of log default is 20m 0s behind"
               description: "Its reader is down or too slow. Delete a cursor that is no longer used with `proglog cursors delete`, and give cursors that are read once a day a rule of their own."
 
+  - name: a lag that stays unknown has an alert
+    interval: 1m
+    input_series:
+      - series: 'proglog_consumer_unmeasured_positions{job="cursors", instance="a"}'
+        values: "1x30"
+      - series: 'proglog_consumer_unmeasured_positions{job="healthy", instance="b"}'
+        values: "9x3 0x27"
+      - series: 'proglog_queue_open_jobs{job="healthy", instance="b", log="jobs", queue="mail"}'
+        values: "5x30"
+      - series: 'proglog_queue_oldest_job_seconds{job="healthy", instance="b", log="jobs", queue="mail"}'
+        values: "1x30"
+      - series: 'proglog_queue_open_jobs{job="queues", instance="c", log="jobs", queue="mail"}'
+        values: "5x30"
+    alert_rule_test:
+      - alertname: ProglogLagUnknown
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels:
+              job: cursors
+              severity: warning
+            exp_annotations:
+              summary: "The lag of some cursors, groups or queues is unknown"
+              description: "The leader has not read their oldest records, so the other lag alerts may not fire. `proglog health` reports damaged records and slow disks."
+          - exp_labels:
+              job: queues
+              severity: warning
+            exp_annotations:
+              summary: "The lag of some cursors, groups or queues is unknown"
+              description: "The leader has not read their oldest records, so the other lag alerts may not fire. `proglog health` reports damaged records and slow disks."
+
   - name: a consumer group has one alert for each topic, also when another agent leads
     interval: 1m
     input_series:
@@ -128,7 +158,7 @@ tests:
               severity: warning
             exp_annotations:
               summary: "Group billing is 20m 0s behind in topic orders"
-              description: "Its members are down or too slow. `proglog groups describe` shows them, and the lag in each partition. Delete a group that is no longer used with `proglog groups delete`."
+              description: "Its members are down, too slow or not committing. `proglog groups describe` shows them, and the lag in each partition. Delete a group that is no longer used with `proglog groups delete`."
       - alertname: ProglogGroupLosesRecords
         eval_time: 15m
         exp_alerts:

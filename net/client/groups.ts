@@ -78,6 +78,11 @@ export interface GroupTopic {
   readonly lag: GroupLag;
   /** The number of partitions that have records but no committed offset. `lag` omits them. */
   readonly uncommittedCount: number;
+  /**
+   * The worst-case lag in those partitions: all their retained records. It is
+   * undefined if there are none, or if the agent is older than 0.7.0.
+   */
+  readonly uncommittedLag?: GroupLag | undefined;
   /** All partitions in order. It is empty in the results of {@link Groups.list}. */
   readonly partitions: readonly GroupPartition[];
 }
@@ -399,11 +404,12 @@ function toGroupInfo(group: WireGroup): GroupInfo {
     activeMs: Number(group.activeMs) || undefined,
     lag: toLag(group.lag),
     topics: group.topics.map((
-      { topic, lag, uncommittedCount, partitions },
+      { topic, lag, uncommittedCount, uncommittedLag, partitions },
     ) => ({
       topic,
       lag: toLag(lag),
       uncommittedCount,
+      ...uncommittedLag && { uncommittedLag: toLag(uncommittedLag) },
       partitions: partitions.map(toPartition),
     })),
     members: group.members.map(toMember),

@@ -32,7 +32,9 @@ export function formatGroupTable(
       group.state,
       `${group.memberCount}`,
       `${formatLag(group.lag)}${countUncommitted(group) > 0 ? "+" : ""}`,
-      formatLagAge(group.lag),
+      group.lag.records === 0 && countUncommitted(group) > 0
+        ? "unknown"
+        : formatLagAge(group.lag),
       formatAge(group.activeMs, nowMs),
       group.owner ?? "-",
       formatTopicNames(group),
@@ -58,6 +60,7 @@ export function formatGroupDetails(group: GroupInfo, view: View): string[] {
     ...lag.timeToLossMs === undefined
       ? []
       : [["loss in", formatDuration(lag.timeToLossMs)]],
+    ...formatUncommitted(group),
     ["active", formatAge(group.activeMs, view.nowMs)],
     ...owner === undefined ? [] : [["owner", owner]],
   ]);
@@ -68,9 +71,24 @@ export function formatGroupDetails(group: GroupInfo, view: View): string[] {
   ];
 }
 
+/** Returns a row with the worst case in the partitions without a commit, if there are any. */
+function formatUncommitted({ topics }: GroupInfo): string[][] {
+  const lags = topics.flatMap(({ uncommittedLag }) => uncommittedLag ?? []);
+  if (lags.length === 0) return [];
+  const records = lags.reduce((sum, lag) => sum + lag.records, 0);
+  const lossMs = Math.min(...lags.map((lag) => lag.timeToLossMs ?? Infinity));
+  const loss = lossMs === Infinity
+    ? ""
+    : `, possible loss in ${formatDuration(lossMs)}`;
+  return [["no commit", `up to ${formatRecordCount(records)} unread${loss}`]];
+}
+
 function formatTotalLag(group: GroupInfo): string {
   const { lag } = group;
   const unknownCount = countUncommitted(group);
+  if (unknownCount > 0 && lag.records + lag.lostRecords === 0) {
+    return `unknown: ${formatPartitionCount(unknownCount)} without a commit`;
+  }
   return [
     formatRecordCount(lag.records),
     lag.records > 0 && `about ${formatSize(lag.bytes)}`,

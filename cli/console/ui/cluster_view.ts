@@ -35,7 +35,7 @@ const INCIDENTS_SHOWN_MAX = 3;
 export function ClusterView({ cluster }: { readonly cluster: Cluster }) {
   const [failure, setFailure] = useState("");
   const { data: report } = useReport();
-  const { data: queues = [] } = useQueues();
+  const { data: queues = [], failure: queueFailure } = useQueues();
   const runAction = ({ method, request, node }: Action) => {
     setFailure("");
     call(method, request, node === undefined ? {} : { node })
@@ -51,6 +51,9 @@ export function ClusterView({ cluster }: { readonly cluster: Cluster }) {
     <h2 class="visually-hidden">Cluster</h2>
     ${renderFailure(failure)}
     <div class="notices">
+      ${renderFailure(
+        queueFailure && `The state of the queues is unknown. ${queueFailure}`,
+      )}
       <${QueueNotices} queues=${queues} excludedKind="deleted_jobs" />
     </div>
     <section class="charts" aria-label="Past hour">

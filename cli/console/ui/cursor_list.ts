@@ -5,6 +5,7 @@
 import type { ComponentChild } from "preact";
 import { listAll } from "./api.ts";
 import { compareNames, pluralize } from "./format.ts";
+import type { TrackedGroup } from "./group_list.ts";
 import { compareByUrgency, type LagTotals, sumLags } from "./lag.ts";
 import { formatGroupLink, stripPartition } from "./links.ts";
 import type { Cursor, Lag } from "./messages.ts";
@@ -41,6 +42,29 @@ export function mergeCursors(cursors: readonly Cursor[]): CursorSet[] {
     ({ name, log }) =>
       name.startsWith(GROUP_PREFIX) ? name : `${name} ${stripPartition(log)}`,
   );
+}
+
+/**
+ * Adds the unknown lag of consumer groups to their sets, because a partition without a
+ * commit has no cursor. `groups` is undefined if they could not be listed.
+ */
+export function addUnknownLag(
+  sets: readonly CursorSet[],
+  groups: readonly TrackedGroup[] | undefined,
+): CursorSet[] {
+  const lags = new Map(
+    groups?.map(({ group, lag }) => [GROUP_PREFIX + group.name, lag]),
+  );
+  const names = new Set(sets.map(({ name }) => name));
+  // A set whose name is an escaped or hashed ID may belong to any unmatched group.
+  const mayBeUnknown = groups === undefined ||
+    [...lags].some(([name, lag]) => lag.unknown && !names.has(name));
+  const unmatched = { unknown: mayBeUnknown ? sumLags([]) : undefined };
+  return sets.map((set) => {
+    if (!set.name.startsWith(GROUP_PREFIX)) return set;
+    const { unknown } = lags.get(set.name) ?? unmatched;
+    return { ...set, lag: { ...set.lag, unknown } };
+  }).sort((a, b) => compareByUrgency(a.lag, b.lag));
 }
 
 /** Returns a set for each cursor, the most urgent first. */

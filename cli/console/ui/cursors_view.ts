@@ -5,6 +5,7 @@
 import { useMemo, useState } from "preact/hooks";
 import { ChangeDialog } from "./change_dialog.ts";
 import {
+  addUnknownLag,
   type CursorSet,
   findGroupLink,
   mergeCursors,
@@ -14,6 +15,7 @@ import {
   useCursors,
 } from "./cursor_list.ts";
 import { pluralize } from "./format.ts";
+import { useGroups } from "./group_list.ts";
 import {
   LAG_COLUMN,
   LAG_SIZE_COLUMN,
@@ -41,14 +43,18 @@ export function CursorsView({ name }: { readonly name: string }) {
   const [openDialog, setOpenDialog] = useState<CursorDialog>();
   const { data: allCursors, failure } = useCursors(openDialog);
   const { data: queues } = useQueues();
+  const groups = useGroups("");
   const sets = useMemo(() => {
     const belongsToQueue = createQueueCursorMatcher(queues);
     const cursors = allCursors?.filter((cursor) => !belongsToQueue(cursor));
     if (cursors === undefined) return undefined;
     return name === ""
-      ? mergeCursors(cursors)
+      ? addUnknownLag(
+        mergeCursors(cursors),
+        groups.failure ? undefined : groups.data,
+      )
       : separateCursors(cursors.filter((cursor) => cursor.name === name));
-  }, [allCursors, queues]);
+  }, [allCursors, queues, groups]);
   const isMatch = ({ name, log }: Cursor) => `${name} ${log}`.includes(search);
   return html`
     <div class="head">
@@ -98,11 +104,11 @@ function createColumns(onOpen: OpenHandler): Column<CursorSet>[] {
       <small class="phone">${renderCursorLogs(set)}</small>`;
   return [
     ["Cursor", "name", renderName],
-    ["Log", "wide name", renderCursorLogs],
+    ["Log", "wide name short", renderCursorLogs],
     LAG_COLUMN,
     LAG_SIZE_COLUMN,
     TIME_LAG_COLUMN,
-    ["Consumer", "wide", describeHolders],
+    ["Consumer", "wide name short", describeHolders],
     LOSS_COLUMN,
     [
       renderHiddenHeading("Actions"),

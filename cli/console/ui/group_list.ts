@@ -2,7 +2,7 @@
 import { useRef } from "preact/hooks";
 import { call, listAll } from "./api.ts";
 import { compareNames } from "./format.ts";
-import { compareByUrgency, type LagTotals, sumLags } from "./lag.ts";
+import { compareByUrgency, type LagTotals, sumGroupLags } from "./lag.ts";
 import type { Group } from "./messages.ts";
 import { type PollState, usePolling } from "./polling.ts";
 
@@ -10,7 +10,7 @@ const POLL_INTERVAL_MS = 3_000;
 /** Maximum number of samples for each group of a list, and for a group on its own page. */
 const SAMPLES_MAX = { list: 30, page: 1_200 };
 
-/** The number of unread records at one time. */
+/** The number of unread records at one time, in the worst case. */
 export interface LagSample {
   readonly atMs: number;
   readonly records: number;
@@ -20,7 +20,7 @@ export interface LagSample {
 export interface TrackedGroup {
   readonly group: Group;
   readonly lag: LagTotals;
-  /** The number of partitions that `lag` omits, because they have no committed offset. */
+  /** The number of partitions that have records but no committed offset. */
   readonly uncommittedCount: number;
   readonly samples: readonly LagSample[];
 }
@@ -80,9 +80,10 @@ export function trackGroups(
     const topics = group.topics.filter((item) =>
       topic === "" || item.topic === topic
     );
-    const lag = sumLags(topics.map(({ lag }) => lag));
+    const lag = sumGroupLags(topics);
     const history = histories.get(group.name) ?? [];
-    const samples = [...history, { atMs, records: lag.records }];
+    const records = lag.records + (lag.unknown?.records ?? 0);
+    const samples = [...history, { atMs, records }];
     const uncommittedCount = topics.reduce(
       (sum, item) => sum + item.uncommittedCount,
       0,

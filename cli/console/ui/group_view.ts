@@ -10,7 +10,12 @@ import {
   pluralize,
 } from "./format.ts";
 import { describeState, type TrackedGroup, useGroup } from "./group_list.ts";
-import { compareByUrgency, findTrend, sumLags } from "./lag.ts";
+import {
+  compareByUrgency,
+  findTrend,
+  type LagTotals,
+  sumGroupLags,
+} from "./lag.ts";
 import {
   LAG_COLUMN,
   LAG_SIZE_COLUMN,
@@ -26,7 +31,7 @@ import type {
   GroupPartition,
 } from "./messages.ts";
 import { ResetGroupDialog } from "./reset_dialog.ts";
-import { type Column, renderTable } from "./table.ts";
+import { renderTable } from "./table.ts";
 import { html, isReadOnly, renderPollStatus, renderTitle } from "./view.ts";
 
 /** The number of rows that each table shows at first. */
@@ -72,12 +77,16 @@ function describeGroup(group: Group): string {
   ].filter(Boolean).join(", ");
 }
 
-function renderDetails({ group, samples, uncommittedCount }: TrackedGroup) {
+function renderDetails(
+  { group, lag, samples, uncommittedCount }: TrackedGroup,
+) {
   const lags = samples.map(({ records }) => records);
   const trend = findTrend(lags);
+  const bound = lag.unknown?.records ? "at most" : "at least";
+  const title = lag.unknown ? `Total lag, ${bound}` : "Total lag";
   const line = { name: trend ? `records, ${trend}` : "records", values: lags };
   return html`
-    <${Chart} title="Total lag" times=${samples.map(({ atMs }) => atMs / 1_000)}
+    <${Chart} title=${title} times=${samples.map(({ atMs }) => atMs / 1_000)}
       lines=${[line]} formatValue=${formatShortCount} />
     ${renderUncommittedNotice(uncommittedCount)}
     ${group.topics.length > 0 && renderTopics(group)}
@@ -88,26 +97,28 @@ function renderDetails({ group, samples, uncommittedCount }: TrackedGroup) {
 
 /** Renders a notice if partitions have records, but no offset from which to count a lag. */
 function renderUncommittedNotice(count: number) {
-  return count > 0 && html`
-    <p
-      class="notice info">The lag does not include ${pluralize(
-        count,
-        "partition",
-      )} without a committed offset.</p>
-  `;
+  const text = `The group has committed no offset in ${
+    pluralize(count, "partition")
+  }, so all records there may be unread.`;
+  return count > 0 && html`<p class="notice">${text}</p>`;
 }
 
-function hasUnknownLag(
-  { committedOffset, nextOffset }: Pick<
-    GroupPartition,
-    "committedOffset" | "nextOffset"
-  >,
-): boolean {
-  return committedOffset === undefined && nextOffset !== "0";
+function getPartitionLag(
+  topic: Group["topics"][number],
+  partition: GroupPartition,
+): LagTotals {
+  // Agents before 0.7.0 do not say which partitions they count.
+  const isUncommitted = topic.uncommittedLag === undefined
+    ? topic.uncommittedCount > 0 && partition.committedOffset === undefined
+    : partition.uncommittedLag !== undefined;
+  return sumGroupLags([{
+    ...partition,
+    uncommittedCount: Number(isUncommitted),
+  }]);
 }
 
 function renderTopics({ topics }: Group) {
-  const items = topics.map((item) => ({ ...item, lag: sumLags([item.lag]) }))
+  const items = topics.map((item) => ({ ...item, lag: sumGroupLags([item]) }))
     .sort((a, b) => compareByUrgency(a.lag, b.lag));
   return renderTable<typeof items[number]>({
     label: "Topics",
@@ -166,8 +177,12 @@ function formatHost({ clientHost }: GroupMember): string {
 
 function renderPartitions({ topics, members }: Group) {
   const names = new Map(members.map((item) => [item.id, formatMember(item)]));
-  const items = topics.flatMap(({ topic, partitions }) =>
-    partitions.map((item) => ({ ...item, topic, lag: sumLags([item.lag]) }))
+  const items = topics.flatMap((progress) =>
+    progress.partitions.map((item) => ({
+      ...item,
+      topic: progress.topic,
+      lag: getPartitionLag(progress, item),
+    }))
   ).sort((a, b) => compareByUrgency(a.lag, b.lag));
   type Item = typeof items[number];
   const renderName = ({ topic, partition }: Item) =>
@@ -176,13 +191,6 @@ function renderPartitions({ topics, members }: Group) {
     }>${topic} / ${partition}</a>`;
   const formatCommitted = ({ committedOffset }: Item) =>
     committedOffset === undefined ? "–" : formatCount(Number(committedOffset));
-  const lagColumns = [LAG_COLUMN, TIME_LAG_COLUMN, LOSS_COLUMN].map(
-    ([heading, className, renderCell]): Column<Item> => [
-      heading,
-      className,
-      (item) => hasUnknownLag(item) ? "unknown" : renderCell(item),
-    ],
-  );
   return renderTable<Item>({
     label: "Partitions",
     noun: "partition",
@@ -191,7 +199,9 @@ function renderPartitions({ topics, members }: Group) {
       ["Member", "wide name", ({ memberId }) => names.get(memberId) ?? "–"],
       ["Committed", "number wide", formatCommitted],
       ["End", "number wide", (item) => formatCount(Number(item.nextOffset))],
-      ...lagColumns,
+      LAG_COLUMN,
+      TIME_LAG_COLUMN,
+      LOSS_COLUMN,
     ],
     items,
     getKey: ({ topic, partition }) => `${topic} ${partition}`,

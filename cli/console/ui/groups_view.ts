@@ -3,16 +3,11 @@ import { useState } from "preact/hooks";
 import { formatCount, pluralize } from "./format.ts";
 import { describeState, type TrackedGroup, useGroups } from "./group_list.ts";
 import { findTrend } from "./lag.ts";
-import { LOSS_COLUMN, TIME_LAG_COLUMN } from "./lag_columns.ts";
+import { LAG_COLUMN, LOSS_COLUMN, TIME_LAG_COLUMN } from "./lag_columns.ts";
 import { formatGroupLink, renderTopicLink } from "./links.ts";
 import { Sparkline } from "./sparkline.ts";
 import { type Column, renderTable } from "./table.ts";
-import {
-  getInputValue,
-  html,
-  renderPollStatus,
-  renderRecordCount,
-} from "./view.ts";
+import { getInputValue, html, renderPollStatus } from "./view.ts";
 
 /** Renders the Groups page. */
 export function GroupsView() {
@@ -69,10 +64,14 @@ function renderEmptyState(search: string) {
 const COLUMNS: readonly Column<TrackedGroup>[] = [
   ["Group", "name", renderName],
   ["State", "wide", renderState],
-  ["Members", "number wide", ({ group }) => formatCount(group.memberCount)],
+  [
+    "Members",
+    "number wide widest",
+    ({ group }) => formatCount(group.memberCount),
+  ],
   ["Topics", "wide name short", renderTopics],
-  ["Lag", "number", renderLag],
-  ["Trend", "wide trend", renderTrend],
+  LAG_COLUMN,
+  ["Trend", "wide widest trend", renderTrend],
   TIME_LAG_COLUMN,
   LOSS_COLUMN,
 ];
@@ -102,18 +101,6 @@ function renderTopics({ group: { topics } }: TrackedGroup) {
   return html`${renderTopicLink(first.topic)}${
     others.length > 0 && ` and ${formatCount(others.length)} more`
   }`;
-}
-
-function renderLag({ lag: { records }, uncommittedCount }: TrackedGroup) {
-  const text = records > 0 ? renderRecordCount(records) : "none";
-  if (uncommittedCount === 0) return text;
-  const omitted = pluralize(uncommittedCount, "partition");
-  return html`
-    <span
-      title="Not counting ${omitted} without a committed offset">${records > 0
-        ? html`at least ${text}`
-        : "unknown"}</span>
-  `;
 }
 
 function renderTrend({ samples }: TrackedGroup) {

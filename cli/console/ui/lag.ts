@@ -25,6 +25,28 @@ export interface LagTotals {
   readonly timeToLossMs: number;
   /** The number of records that were deleted before they were read. */
   readonly lostRecords: number;
+  /** The worst case of the lag that the other fields omit. Set only if some lag is unknown. */
+  readonly unknown?: LagTotals | undefined;
+}
+
+/** The lag of a group in a topic or a partition. */
+interface GroupProgress {
+  readonly lag?: Lag | undefined;
+  /** The number of partitions without a commit. Agents before 0.7.0 report no lag for them. */
+  readonly uncommittedCount: number;
+  readonly uncommittedLag?: Lag | undefined;
+}
+
+/** Adds up the lags of a group. Its lag is unknown if it has no visible topic. */
+export function sumGroupLags(items: readonly GroupProgress[]): LagTotals {
+  const known = sumLags(items.map(({ lag }) => lag));
+  const isUnknown = items.length === 0 ||
+    items.some(({ uncommittedCount }) => uncommittedCount > 0);
+  if (!isUnknown) return known;
+  return {
+    ...known,
+    unknown: sumLags(items.map((item) => item.uncommittedLag)),
+  };
 }
 
 /**
@@ -54,22 +76,33 @@ export function sumLags(lags: readonly (Lag | undefined)[]): LagTotals {
   return totals;
 }
 
-/** Orders lags by lost records, then by time until loss, then by size. */
+/** Orders lags by lost records, then by time until loss, then by size, in the worst case. */
 export function compareByUrgency(a: LagTotals, b: LagTotals): number {
-  return b.lostRecords - a.lostRecords ||
-    (a.timeToLossMs === b.timeToLossMs ? 0 : a.timeToLossMs - b.timeToLossMs) ||
-    b.records - a.records;
+  const [aMs, bMs] = [getSoonestLossMs(a), getSoonestLossMs(b)];
+  const count = (lag: LagTotals) => lag.records + (lag.unknown?.records ?? 0);
+  return b.lostRecords - a.lostRecords || (aMs === bMs ? 0 : aMs - bMs) ||
+    count(b) - count(a);
+}
+
+function getSoonestLossMs({ timeToLossMs, unknown }: LagTotals): number {
+  return Math.min(timeToLossMs, unknown?.timeToLossMs ?? Infinity);
 }
 
 /** Returns the CSS class and the text that describe actual or impending data loss. */
 export function describeLoss(
-  { lostRecords, timeToLossMs }: LagTotals,
+  lag: LagTotals,
 ): [className: string, text: string] {
-  if (lostRecords > 0) return ["bad", `${formatCount(lostRecords)} lost`];
-  if (timeToLossMs === Infinity) return ["quiet", "no risk"];
+  if (lag.lostRecords > 0) {
+    return ["bad", `${formatCount(lag.lostRecords)} lost`];
+  }
+  const lossMs = getSoonestLossMs(lag);
+  if (lossMs === Infinity) {
+    return lag.unknown ? ["warn", "unknown"] : ["quiet", "no risk"];
+  }
+  const when = lossMs === 0 ? "imminent" : `in ${formatDuration(lossMs)}`;
   return [
-    timeToLossMs < HOUR_MS ? "bad" : "warn",
-    timeToLossMs === 0 ? "imminent" : `in ${formatDuration(timeToLossMs)}`,
+    lossMs < HOUR_MS ? "bad" : "warn",
+    lossMs < lag.timeToLossMs ? `possibly ${when}` : when,
   ];
 }
 

@@ -1,4 +1,5 @@
 /** The table columns that show a lag. Cursors, groups and partitions share them. */
+import type { ComponentChild } from "preact";
 import { formatBytes, formatDuration } from "./format.ts";
 import { describeLoss, type LagTotals } from "./lag.ts";
 import type { Column } from "./table.ts";
@@ -10,25 +11,44 @@ type LagColumn = Column<{ readonly lag: LagTotals }>;
 export const LAG_COLUMN: LagColumn = [
   "Lag",
   "number",
-  ({ lag }) => lag.records > 0 ? renderRecordCount(lag.records) : "none",
+  ({ lag }) => renderMeasure(lag, "records", renderRecordCount) ?? "none",
 ];
 
 /** The size of the unread records. */
 export const LAG_SIZE_COLUMN: LagColumn = [
   "Size",
   "number wide",
-  ({ lag }) => lag.records > 0 ? formatBytes(lag.bytes) : "–",
+  ({ lag }) => renderMeasure(lag, "bytes", formatBytes) ?? "–",
 ];
 
 /** The age of the oldest unread record. */
 export const TIME_LAG_COLUMN: LagColumn = [
   "Time lag",
   "number wide",
-  ({ lag }) => lag.records > 0 ? formatDuration(lag.ageMs) : "–",
+  ({ lag }) => renderMeasure(lag, "ageMs", formatDuration) ?? "–",
 ];
 
 /** The records that are lost or at risk. */
-export const LOSS_COLUMN: LagColumn = ["Data loss", "", ({ lag }) => {
+export const LOSS_COLUMN: LagColumn = ["Data loss", "loss", ({ lag }) => {
   const [className, text] = describeLoss(lag);
   return html`<span class=${className}>${text}</span>`;
 }];
+
+/** Renders one measure of a lag, or its upper bound. Returns undefined if there is no lag. */
+function renderMeasure(
+  lag: LagTotals,
+  field: "records" | "bytes" | "ageMs",
+  render: (value: number) => ComponentChild,
+): ComponentChild {
+  const { unknown } = lag;
+  if (unknown === undefined) {
+    return lag.records > 0 ? render(lag[field]) : undefined;
+  }
+  if (unknown.records === 0) {
+    return lag.records > 0 ? html`at least ${render(lag[field])}` : "unknown";
+  }
+  const bound = field === "ageMs"
+    ? Math.max(lag.ageMs, unknown.ageMs)
+    : lag[field] + unknown[field];
+  return html`up to ${render(bound)}`;
+}

@@ -34,7 +34,7 @@ export function stripPartition(log: string): string {
 
 /** Renders a link to the page of a topic. */
 export function renderTopicLink(name: string): ComponentChild {
-  return html`<a href="#topics/${name}">${name}</a>`;
+  return html`<a href="#topics/${name}" title=${name}>${name}</a>`;
 }
 
 /** Returns the fragment of the page of a partition's log. */

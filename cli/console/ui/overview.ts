@@ -5,12 +5,14 @@
 import { useMemo, useState } from "preact/hooks";
 import type { Cluster } from "./cluster_state.ts";
 import {
+  addUnknownLag,
   type CursorSet,
   mergeCursors,
   renderCursorLogs,
   renderCursorName,
   useCursors,
 } from "./cursor_list.ts";
+import { useGroups } from "./group_list.ts";
 import { LAG_COLUMN, LOSS_COLUMN, TIME_LAG_COLUMN } from "./lag_columns.ts";
 import { summarizeCluster } from "./summary.ts";
 import type { LogOrder } from "./log_rates.ts";
@@ -18,7 +20,7 @@ import { LogTable, useLogs } from "./log_table.ts";
 import type { Queue } from "./messages.ts";
 import { createQueueCursorMatcher } from "./queue_list.ts";
 import { renderTable } from "./table.ts";
-import { html } from "./view.ts";
+import { html, renderFailure } from "./view.ts";
 import { formatCount, pluralize } from "./format.ts";
 
 const ROWS_MAX = 6;
@@ -83,15 +85,31 @@ export function LaggingCursors(
   { queues }: { readonly queues: readonly Queue[] },
 ) {
   const { data: cursors, failure } = useCursors();
+  const groups = useGroups("");
   const sets = useMemo(() => {
     const belongsToQueue = createQueueCursorMatcher(queues);
-    return cursors &&
-      mergeCursors(cursors.filter((cursor) => !belongsToQueue(cursor)));
-  }, [cursors, queues]);
-  if (sets === undefined) {
-    return html`<p class="card empty quiet">${failure || "Loading…"}</p>`;
-  }
-  const items = sets.filter(({ lag }) => lag.records + lag.lostRecords > 0);
+    return cursors && addUnknownLag(
+      mergeCursors(cursors.filter((cursor) => !belongsToQueue(cursor))),
+      groups.failure ? undefined : groups.data,
+    );
+  }, [cursors, queues, groups]);
+  if (failure !== "") return renderFailure(`The lag is unknown. ${failure}`);
+  if (sets === undefined) return html`<p class="card empty quiet">Loading…</p>`;
+  const count = groups.data?.filter((item) => item.uncommittedCount > 0).length;
+  const link = html`<a href="#groups">${pluralize(count ?? 0, "group")}</a>`;
+  const notice = count
+    ? html`
+      <p
+        class="notice">The lag of ${link} is unknown: some partitions have no committed offset.</p>
+    `
+    : undefined;
+  return html`<div class="stack">${notice}${renderLaggingSets(sets)}</div>`;
+}
+
+function renderLaggingSets(sets: readonly CursorSet[]) {
+  const items = sets.filter(({ lag }) =>
+    lag.records + lag.lostRecords > 0 || lag.unknown
+  );
   if (items.length === 0) {
     return html`
       <p class="card empty quiet">${sets.length === 0
@@ -110,7 +128,7 @@ export function LaggingCursors(
     columns: [
       [html`<a href="#cursors">Cursor</a>`, "name", renderName],
       LAG_COLUMN,
-      [TIME_LAG_COLUMN[0], "number", TIME_LAG_COLUMN[2]],
+      [TIME_LAG_COLUMN[0], "number widest", TIME_LAG_COLUMN[2]],
       LOSS_COLUMN,
     ],
     items,

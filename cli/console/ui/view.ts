@@ -50,6 +50,9 @@ export function renderFailure(message: string): ComponentChild {
 export function renderPollStatus(
   { data, failure }: PollState<unknown>,
 ): ComponentChild {
+  if (data !== undefined && failure !== "") {
+    return renderFailure(`The values below are out of date. ${failure}`);
+  }
   return data === undefined && failure === ""
     ? html`<p class="quiet" role="status">Loading…</p>`
     : renderFailure(failure);

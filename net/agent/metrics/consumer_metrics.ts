@@ -37,6 +37,13 @@ export function createConsumerMetrics(
       type: "gauge",
       read: () => [{ value: getReport().omittedCursorCount }],
     },
+    {
+      name: "proglog_consumer_unmeasured_positions",
+      help:
+        "Lagging cursors and uncommitted partitions whose age and time to loss are unknown.",
+      type: "gauge",
+      read: () => toSamples({}, getReport().unmeasuredCount),
+    },
     ...GROUP_METRICS.map((metric) => ({
       ...metric,
       read: () =>
@@ -100,9 +107,24 @@ const CURSOR_METRICS: readonly LagMetric<CursorLag>[] = [
 const GROUP_METRICS: readonly LagMetric<GroupLag>[] = [
   {
     name: "proglog_group_lag_records",
-    help: "Records of a topic that a consumer group has not consumed.",
+    help:
+      "Records of a topic that a consumer group has not consumed, including all those in partitions without a committed offset.",
     type: "gauge",
     read: ({ records }) => records,
+  },
+  {
+    name: "proglog_group_uncommitted_partitions",
+    help:
+      "Partitions that have records but no committed offset of a consumer group.",
+    type: "gauge",
+    read: ({ uncommittedCount }) => uncommittedCount,
+  },
+  {
+    name: "proglog_group_uncommitted_records",
+    help:
+      "Records in the partitions without a committed offset of a consumer group.",
+    type: "gauge",
+    read: ({ uncommittedRecords }) => uncommittedRecords,
   },
   {
     name: "proglog_group_lag_bytes",

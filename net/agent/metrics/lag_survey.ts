@@ -6,6 +6,11 @@
 import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
 import { isInternalCursor } from "../../../core/cluster/dead_letter_log.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
+import type { LogId } from "../../../core/ids.ts";
+import {
+  findCommittedOffset,
+  findUncommittedInput,
+} from "../../service/consumer_groups/uncommitted_lag.ts";
 import {
   computeLag,
   countLag,
@@ -15,6 +20,7 @@ import {
 } from "../../service/consumers/cursor_lag.ts";
 import type { GroupReplica } from "../../service/replica.ts";
 import type { GroupPart } from "../group_part.ts";
+import { scanUncommitted } from "./group_partitions.ts";
 import { LastKnown } from "./last_known.ts";
 import { selectWorst, type Severity } from "./worst_cases.ts";
 
@@ -27,14 +33,17 @@ const CURSORS_PER_KIND_MAX = 200;
 const GROUPS_MAX = 1_000;
 /** The number of lagging cursors whose times a scrape refreshes in rotation. */
 const ROTATION_STEP = 500;
-/** The number of cursors that a survey visits in one turn of the event loop. */
+/** The number of cursors or partitions that a survey visits in one turn of the event loop. */
 const SLICE_SIZE = 2_000;
+/** The cursor name that stands for a missing commit. No real cursor has it. */
+const UNCOMMITTED = "";
 
 const EMPTY_REPORT: LagReport = {
   cursors: [],
   omittedCursorCount: 0,
   groups: [],
   omittedGroupCount: 0,
+  unmeasuredCount: undefined,
 };
 const NO_LAG: LagTimes = { ageMs: 0, timeToLossMs: undefined };
 
@@ -57,7 +66,7 @@ export interface CursorLag extends Lag {
   readonly log: string;
   readonly topic: string;
   readonly nextOffset: number;
-  /** The ID of the consumer group that owns the cursor, if there is one. */
+  /** The ID of the consumer group whose committed offset the cursor holds, if there is one. */
   readonly groupId: string | undefined;
   readonly kind: "reader" | "queue" | "group";
   times: LagTimes | undefined;
@@ -67,6 +76,10 @@ export interface CursorLag extends Lag {
 export interface GroupLag extends Lag {
   readonly group: string;
   readonly topic: string;
+  /** The number of partitions that have records but no committed offset. */
+  readonly uncommittedCount: number;
+  /** The number of records in those partitions. `records` includes them. */
+  readonly uncommittedRecords: number;
 }
 
 /** The lags that have series, and the numbers of those that have none. */
@@ -75,6 +88,8 @@ export interface LagReport {
   readonly omittedCursorCount: number;
   readonly groups: readonly GroupLag[];
   readonly omittedGroupCount: number;
+  /** The number of lagging positions with unknown times; undefined without a survey. */
+  readonly unmeasuredCount: number | undefined;
 }
 
 const SEVERITIES: readonly Severity<Lag>[] = [
@@ -134,18 +149,40 @@ export class LagSurvey {
       all.push(...lags);
       candidates = selectCursors([...candidates, ...lags]);
     });
-    const refreshed = new Set([...candidates, ...this.#rotate(all)]);
+    const uncommitted = yield* this.#countUncommitted(replica);
+    const positions = [...all, ...uncommitted.values()];
+    const refreshed = new Set([...candidates, ...this.#rotate(positions)]);
     for (const lag of refreshed) if (lag.records > 0) this.#refreshTimes(lag);
-    const cursors = selectCursors([...refreshed]);
-    const sums = new Map<string, GroupLag>();
-    yield* forEachSlice(all, (slice) => addToGroups(sums, slice));
+    const cursors = selectCursors(
+      [...refreshed].filter(({ ref }) => ref.name !== UNCOMMITTED),
+    );
+    const sums = yield* sumGroups(replica, all, uncommitted);
     const groups = selectWorst([...sums.values()], GROUPS_MAX, SEVERITIES);
     return {
       cursors,
       omittedCursorCount: all.length - cursors.length,
       groups,
       omittedGroupCount: sums.size - groups.length,
+      unmeasuredCount: positions.filter(({ times }) => !times).length,
     };
+  }
+
+  /** Returns the worst-case lag of each log in which some group has no committed offset. */
+  *#countUncommitted(
+    replica: GroupReplica,
+  ): Generator<void, Map<LogId, CursorLag>> {
+    const lags = new Map<LogId, CursorLag>();
+    yield* forEachSlice(scanUncommitted(replica), (slice) => {
+      for (const item of slice) {
+        if (item === undefined || lags.has(item.logId)) continue;
+        const lag = this.#count(replica, {
+          logId: item.logId,
+          name: UNCOMMITTED,
+        });
+        if (lag !== undefined) lags.set(item.logId, lag);
+      }
+    });
+    return lags;
   }
 
   /** Returns the lag of a cursor with its last known times, if it has metrics. */
@@ -154,7 +191,9 @@ export class LagSurvey {
     if (input === undefined || isInternalCursor(ref)) return undefined;
     const { records, bytes, lostRecords } = countLag(input);
     const group = replica.consumerGroups.findByCursorName(ref.name);
-    const groupId = group?.offsets.has(ref.logId) ? group.id : undefined;
+    const isCommitted = group !== undefined &&
+      findCommittedOffset(replica, group.id, ref.logId) !== undefined;
+    const isOwned = group?.offsets.has(ref.logId);
     return {
       records,
       bytes,
@@ -164,8 +203,8 @@ export class LagSurvey {
       log: input.state.name,
       topic: replica.topics.findByLog(ref.logId)!.topic.name,
       nextOffset: input.cursor.offset,
-      groupId,
-      kind: input.queue ? "queue" : groupId === undefined ? "reader" : "group",
+      groupId: isCommitted ? group.id : undefined,
+      kind: input.queue ? "queue" : isOwned ? "group" : "reader",
     };
   }
 
@@ -190,10 +229,14 @@ export class LagSurvey {
 
   /** Returns the current state of a cursor and its log, if both exist. */
   #findInput(
-    { cursors, queues, logs, retention }: GroupReplica,
+    replica: GroupReplica,
     ref: CursorRef,
   ): LagInput | undefined {
     const { clock, groups: { groupZero } } = this.#sources;
+    if (ref.name === UNCOMMITTED) {
+      return findUncommittedInput(replica, ref.logId, clock.wallMs());
+    }
+    const { cursors, queues, logs, retention } = replica;
     const cursor = cursors.get(ref);
     const state = logs.get(ref.logId);
     const log = groupZero?.log(ref.logId);
@@ -208,15 +251,21 @@ export function toKey({ logId, name }: CursorRef): string {
   return `${logId} ${name}`;
 }
 
-/** Calls `visit` for consecutive slices of a list, and yields between them. */
+/** Calls `visit` for consecutive slices of a sequence, and yields between them. */
 function* forEachSlice<T>(
-  items: readonly T[],
+  items: Iterable<T>,
   visit: (slice: readonly T[]) => void,
 ): Generator<void, void> {
-  for (let start = 0; start < items.length; start += SLICE_SIZE) {
-    if (start > 0) yield;
-    visit(items.slice(start, start + SLICE_SIZE));
+  let slice: T[] = [];
+  for (const item of items) {
+    if (slice.length === SLICE_SIZE) {
+      visit(slice);
+      slice = [];
+      yield;
+    }
+    slice.push(item);
   }
+  visit(slice);
 }
 
 /** Returns the worst cursors of each kind. */
@@ -226,32 +275,60 @@ function selectCursors(lags: readonly CursorLag[]): CursorLag[] {
   ) => selectWorst(sameKind, CURSORS_PER_KIND_MAX, SEVERITIES));
 }
 
-/** Adds the cursors of consumer groups to the sums for their group and topic. */
-function addToGroups(
-  sums: Map<string, GroupLag>,
-  lags: readonly CursorLag[],
-): void {
-  for (const lag of lags) {
-    if (lag.groupId === undefined) continue;
-    const { topic } = lag;
-    const key = `${topic} ${lag.groupId}`;
-    const sum = sums.get(key);
-    sums.set(key, {
-      group: lag.groupId,
-      topic,
-      records: lag.records + (sum?.records ?? 0),
-      bytes: lag.bytes + (sum?.bytes ?? 0),
-      lostRecords: lag.lostRecords + (sum?.lostRecords ?? 0),
-      times: combineTimes(lag.times, sum?.times),
-    });
-  }
+/** Returns the lag of each pair of a group and a topic. It yields between slices. */
+function* sumGroups(
+  replica: GroupReplica,
+  cursors: readonly CursorLag[],
+  uncommitted: ReadonlyMap<LogId, CursorLag>,
+): Generator<void, Map<string, GroupLag>> {
+  const sums = new Map<string, GroupLag>();
+  yield* forEachSlice(cursors, (slice) => {
+    for (const lag of slice) {
+      if (lag.groupId !== undefined) addToGroup(sums, lag.groupId, lag);
+    }
+  });
+  if (uncommitted.size === 0) return sums;
+  yield* forEachSlice(scanUncommitted(replica), (slice) => {
+    for (const item of slice) {
+      const lag = item && uncommitted.get(item.logId);
+      if (item && lag) addToGroup(sums, item.group, lag);
+    }
+  });
+  return sums;
 }
 
-/** Returns the higher age and the shorter time to loss. */
+/** Adds the lag in one partition to the sum for a group and the partition's topic. */
+function addToGroup(
+  sums: Map<string, GroupLag>,
+  group: string,
+  lag: CursorLag,
+): void {
+  const { topic } = lag;
+  const key = `${topic} ${group}`;
+  const sum = sums.get(key);
+  const uncommitted = lag.ref.name === UNCOMMITTED ? lag.records : 0;
+  sums.set(key, {
+    group,
+    topic,
+    records: lag.records + (sum?.records ?? 0),
+    bytes: lag.bytes + (sum?.bytes ?? 0),
+    lostRecords: lag.lostRecords + (sum?.lostRecords ?? 0),
+    uncommittedCount: Number(uncommitted > 0) + (sum?.uncommittedCount ?? 0),
+    uncommittedRecords: uncommitted + (sum?.uncommittedRecords ?? 0),
+    times: sum === undefined ? lag.times : combineTimes(lag.times, sum.times),
+  });
+}
+
+/**
+ * Returns the higher age and the shorter time to loss. A partition without lag does
+ * not make unknown times known.
+ */
 function combineTimes(
   a: LagTimes | undefined,
   b: LagTimes | undefined,
 ): LagTimes | undefined {
+  if (a === NO_LAG) return b;
+  if (b === NO_LAG) return a;
   if (a === undefined || b === undefined) return a ?? b;
   const soonestMs = Math.min(
     a.timeToLossMs ?? Infinity,

@@ -75,7 +75,7 @@ export function createMatcher(
 
 /** Returns the assignments of each member, which are empty unless they are consumers. */
 export function listAssignments(
-  { protocolType, members }: GroupDescription,
+  { protocolType, members }: Pick<GroupDescription, "protocolType" | "members">,
 ): Assignment[][] {
   return members.map(({ assignment }) =>
     protocolType === CONSUMER_PROTOCOL ? decodeAssignment(assignment) : []

@@ -16,6 +16,10 @@ import type { Assignment } from "./consumer_protocol.ts";
 import { groupBarrier, noSuchGroupError, pauseScan } from "./group_access.ts";
 import { ALL_GROUPS, listAssignments, selectGroups } from "./group_filter.ts";
 import { authorizeGroup, findOwner } from "./group_store.ts";
+import {
+  findCommittedOffset,
+  findUncommittedInput,
+} from "./uncommitted_lag.ts";
 
 const PAGE_SIZE_MAX = 1_000;
 /** The number of partitions after which a page ends, which bounds the work of a request. */
@@ -44,6 +48,8 @@ interface TopicProgress {
   readonly topic: Topic;
   /** The positions by partition. A partition without a committed offset has none. */
   readonly positions: Map<number, Position>;
+  /** The worst-case lag of each partition that has records but no position. */
+  readonly uncommittedLags: Map<number, LagStats>;
   /** The ID of the member to which each partition is assigned. */
   readonly memberIds: Map<number, string>;
 }
@@ -78,7 +84,7 @@ export async function listGroupPage(
     const snapshot = takeSnapshot(raftGroup, name);
     if (snapshot === undefined) continue;
     const progress = await readProgress(raftGroup, call, snapshot);
-    groups.push(summarize(raftGroup, snapshot, progress));
+    groups.push(summarize(snapshot, progress));
     size.partitions += Math.max(
       snapshot.logIds.length,
       progress.reduce((sum, { topic }) => sum + topic.logIds.length, 0),
@@ -102,9 +108,9 @@ export async function inspectGroup(
   if (snapshot === undefined) throw noSuchGroupError(name);
   const progress = await readProgress(raftGroup, call, snapshot);
   return {
-    ...summarize(raftGroup, snapshot, progress),
+    ...summarize(snapshot, progress),
     topics: progress.map((item) => ({
-      ...summarizeTopic(raftGroup, item),
+      ...summarizeTopic(item),
       partitions: describePartitions(raftGroup, item),
     })),
     members: snapshot.members.map((member, index) => ({
@@ -167,8 +173,32 @@ async function readProgress(
       for (const partition of partitions) memberIds?.set(partition, id);
     }
   }
-  return [...byName.values()].filter((progress) => progress !== undefined)
-    .sort((a, b) => a.topic.name < b.topic.name ? -1 : 1);
+  const topics = [...byName.values()].filter((item) => item !== undefined);
+  for (const progress of topics) {
+    await readUncommitted(raftGroup, call, progress);
+  }
+  return topics.sort((a, b) => a.topic.name < b.topic.name ? -1 : 1);
+}
+
+/** Fills in the worst-case lags of the partitions that have no position. */
+async function readUncommitted(
+  raftGroup: RaftGroup,
+  call: Call,
+  { topic, positions, uncommittedLags }: TopicProgress,
+): Promise<void> {
+  const { replica, clock } = raftGroup;
+  const context = leaderContext(raftGroup, call);
+  for (const [partition, logId] of topic.logIds.entries()) {
+    if (positions.has(partition) || !replica.logs.get(logId)?.nextOffset) {
+      continue;
+    }
+    await pauseScan(raftGroup, call);
+    const lag = await readWhenWarm<LagStats | undefined>(context, () => {
+      const input = findUncommittedInput(replica, logId, clock.wallMs());
+      return input && computeLag(input);
+    });
+    if (lag && lag.records > 0) uncommittedLags.set(partition, lag);
+  }
 }
 
 function openTopic(
@@ -179,18 +209,27 @@ function openTopic(
   const topic = findLiveTopic(raftGroup, name);
   const access = { log: name, actions: ["consume", "admin"] } as const;
   if (!topic || !isPermitted(raftGroup.guard, peer, access)) return undefined;
-  return { topic, positions: new Map(), memberIds: new Map() };
+  return {
+    topic,
+    positions: new Map(),
+    uncommittedLags: new Map(),
+    memberIds: new Map(),
+  };
 }
 
-/** Returns undefined if the offset is missing or negative, which clients read as missing. */
+/** Returns a group's position in a log, or undefined if it has no committed offset. */
 function readPosition(
   raftGroup: RaftGroup,
   groupId: string,
   logId: LogId,
 ): Position | undefined | Cold {
   const { consumerGroups, cursors, logs, retention } = raftGroup.replica;
-  const committedOffset = consumerGroups.getOffset(groupId, logId)?.offset;
-  if (committedOffset === undefined || committedOffset < 0) return undefined;
+  const committedOffset = findCommittedOffset(
+    raftGroup.replica,
+    groupId,
+    logId,
+  );
+  if (committedOffset === undefined) return undefined;
   const name = consumerGroups.get(groupId)!.cursorName;
   const cursor = cursors.get({ logId, name })!;
   const state = logs.get(logId);
@@ -204,12 +243,11 @@ function readPosition(
 }
 
 function summarize(
-  raftGroup: RaftGroup,
   snapshot: GroupSnapshot,
   progress: readonly TopicProgress[],
 ): Fields<api.GroupInfo> {
   const { name, state, owner, protocolType, activeMs } = snapshot;
-  const topics = progress.map((item) => summarizeTopic(raftGroup, item));
+  const topics = progress.map(summarizeTopic);
   return {
     name,
     state,
@@ -224,28 +262,28 @@ function summarize(
 }
 
 function summarizeTopic(
-  { replica: { logs } }: RaftGroup,
-  { topic, positions }: TopicProgress,
+  { topic, positions, uncommittedLags }: TopicProgress,
 ): Fields<api.GroupTopic> & { readonly lag: LagStats } {
   const lags = positions.values().map(({ lag }) => lag);
-  const uncommitted = topic.logIds.filter((logId, partition) =>
-    !positions.has(partition) && (logs.get(logId)?.nextOffset ?? 0) > 0
-  );
   return {
     topic: topic.name,
     lag: lags.reduce(addLag, NO_LAG),
-    uncommittedCount: uncommitted.length,
+    uncommittedCount: uncommittedLags.size,
+    uncommittedLag: uncommittedLags.size === 0
+      ? undefined
+      : uncommittedLags.values().reduce(addLag),
   };
 }
 
 function describePartitions(
   { replica }: RaftGroup,
-  { topic, positions, memberIds }: TopicProgress,
+  { topic, positions, uncommittedLags, memberIds }: TopicProgress,
 ): Fields<api.GroupPartition>[] {
   return topic.logIds.map((logId, partition) => ({
     partition,
     nextOffset: replica.logById(logId).stableOffset,
     memberId: memberIds.get(partition),
+    uncommittedLag: uncommittedLags.get(partition),
     ...positions.get(partition),
   }));
 }

@@ -46,7 +46,7 @@ export type LagStats = LagCounts & LagTimes;
 
 /** The inputs of `computeLag`. */
 export interface LagInput {
-  readonly cursor: CursorState;
+  readonly cursor: Pick<CursorState, "offset">;
   /** The state of the cursor's work queue, if it is one. */
   readonly queue: QueueState | undefined;
   readonly state: LogState;
@@ -121,7 +121,7 @@ function estimateTimeToLoss(
     ? 0
     : estimateBytesPerMs({ state, log, nowMs });
   if (isCold(rate)) return rate;
-  const untilSizeLimitMs = bytesLeft / rate;
+  const untilSizeLimitMs = bytesLeft === 0 ? 0 : bytesLeft / rate;
   const soonestMs = Math.max(0, Math.min(untilAgeLimitMs, untilSizeLimitMs));
   return Number.isFinite(soonestMs) ? Math.round(soonestMs) : undefined;
 }

@@ -1,6 +1,7 @@
 /** Tests the console's rules for lag: risk, trend, and the merging of cursors. */
 import assert from "node:assert/strict";
 import {
+  addUnknownLag,
   findGroupLink,
   mergeCursors,
 } from "../../../cli/console/ui/cursor_list.ts";
@@ -8,6 +9,7 @@ import { trackGroups } from "../../../cli/console/ui/group_list.ts";
 import {
   describeLoss,
   findTrend,
+  sumGroupLags,
   sumLags,
 } from "../../../cli/console/ui/lag.ts";
 import { DAY_MS, HOUR_MS } from "../../../core/timing/time.ts";
@@ -123,4 +125,36 @@ Deno.test("trackGroups() keeps the newest samples of the lag in the selected top
     atMs: 3_000,
     records: 3,
   }]);
+});
+
+Deno.test("describeLoss() never reports an unknown lag as safe", () => {
+  const describe = (uncommittedLag?: never) =>
+    describeLoss(sumGroupLags([{ uncommittedCount: 1, uncommittedLag }]));
+  const expiring = createLag({
+    ageMs: 16 * MINUTE_MS,
+    timeToLossMs: 14 * MINUTE_MS,
+  });
+  assert.deepEqual(describe(expiring), ["bad", "possibly in 14 min"]);
+  assert.deepEqual(describe(createLag({})), ["warn", "unknown"]);
+  assert.deepEqual(describe(), ["warn", "unknown"], "an older agent");
+  assert.deepEqual(describeLoss(sumGroupLags([])), ["warn", "unknown"]);
+});
+
+Deno.test("addUnknownLag() marks the cursors of groups that may lack a commit", () => {
+  const sets = ["reader", "kafka/a", "kafka/b", "kafka/escaped/_c_20d"].map((
+    name,
+  ) => ({ name, lag: sumLags([]) }));
+  const findUnknown = (counts?: Record<string, number>) => {
+    const groups = counts &&
+      Object.entries(counts).map(([name, uncommittedCount]) => ({
+        group: { name },
+        lag: sumGroupLags([{ uncommittedCount }]),
+      }));
+    return addUnknownLag(sets as never, groups as never).filter(({ lag }) =>
+      lag.unknown
+    ).map(({ name }) => name);
+  };
+  assert.deepEqual(findUnknown({ a: 1, b: 0, "c d": 0 }), ["kafka/a"]);
+  assert.deepEqual(findUnknown({ a: 0, b: 0, "c d": 1 }), [sets[3]!.name]);
+  assert.equal(findUnknown().length, 3);
 });

@@ -4,6 +4,7 @@ import { selectWorst } from "../../../net/agent/metrics/worst_cases.ts";
 import { OFFSET_COMMIT } from "../../../net/protocol/kafka/messages/offsets.ts";
 import { TestCluster } from "../../cli/support/cluster.ts";
 import { KAFKA_LOOPBACK, KafkaClient } from "../../support/kafka_client.ts";
+import { GroupClient } from "../gateway/kafka/support/group_client.ts";
 import { fc } from "../../support/property.ts";
 
 const range = (length: number) => Array.from({ length }, (_, n) => n);
@@ -69,6 +70,34 @@ Deno.test("a scrape", async (t) => {
     },
   );
 
+  await t.step("counts partitions without a committed offset", async () => {
+    await using kafka = await KafkaClient.connect(cluster.kafkaPort);
+    await client.topics.create("sales", { partitionCount: 3, configs });
+    await client.produce(["1", "2"], { log: "sales" });
+    await client.produce(["3", "4", "5"], { log: "sales/1" });
+    const read = async (...names: string[]) => {
+      const series = await scrape();
+      const labels = '{consumer_group="stuck",topic="sales"}';
+      return names.map((name) => series.get(`proglog_group_${name}${labels}`));
+    };
+    const readCounts = () =>
+      read("lag_records", "uncommitted_records", "uncommitted_partitions");
+    const group = new GroupClient(kafka, "stuck");
+    const member = await group.join("sales");
+    assert.deepEqual(await readCounts(), [5, 5, 2]);
+    const [seconds] = await read("time_to_loss_seconds");
+    assert.ok(seconds! > 3_000 && seconds! <= 3_600, `${seconds}`);
+    await group.commit("sales", -1, member);
+    assert.deepEqual(await readCounts(), [5, 5, 2]);
+    await group.commit("sales", 1, member);
+    await group.leave(member);
+    assert.deepEqual(await readCounts(), [4, 3, 1]);
+    await cluster.run(["trim", "--log", "sales/1", "--before", "3", "--yes"]);
+    assert.deepEqual(await readCounts(), [1, 0, 0]);
+    await client.topics.delete("sales");
+    assert.deepEqual(await read("lag_records"), [undefined]);
+  });
+
   await t.step(
     "finds a late cursor with a small lag that is at risk",
     async () => {
@@ -79,9 +108,11 @@ Deno.test("a scrape", async (t) => {
         ),
       );
       await client.cursors.put({ log: "orders", cursor: "late", offset: 1 });
-      await scrape();
+      const unmeasured = "proglog_consumer_unmeasured_positions";
+      assert.ok((await scrape()).get(unmeasured)! > 0);
       await scrape();
       const series = await scrape();
+      assert.equal(series.get(unmeasured), 0);
       const labels = '{log="orders",cursor="late"}';
       assert.ok(series.has(`proglog_consumer_time_to_loss_seconds${labels}`));
       assert.equal(series.get("proglog_consumer_omitted_cursors"), 50 + 601);

@@ -44,6 +44,13 @@ Deno.test("proglog groups manages a group in all partitions", async (t) => {
     );
   });
 
+  await t.step("the lag of a group without commits is unknown", async () => {
+    assert.match((await run("list")).out, /billing +Stable +1 +0\+ +unknown /);
+    const { out } = await run("describe billing");
+    assert.match(out, /lag +unknown: 2 partitions without a commit\n/);
+    assert.match(out, /no commit +up to 6 records unread/);
+  });
+
   await t.step("describe shows members, assignments and lag", async () => {
     assert.equal(await billing.commit("orders", 1, member), 0);
     const { out } = await run("describe billing");

@@ -21,6 +21,10 @@ import {
   saveScreenshot,
   withConsole,
 } from "./support/console_page.ts";
+import {
+  checkUnknownLag,
+  exportAndResend,
+} from "./support/console_topic_steps.ts";
 import { until } from "./support/process.ts";
 
 /**
@@ -34,7 +38,7 @@ const CREATE_CONCURRENCY = 64;
 const STEPS: readonly [string, (session: ConsoleSession) => Promise<void>][] = [
   ["shows the nodes, their load and a health summary", checkClusterView],
   ["previews and rejects the removal of a live node", planRemoval],
-  ["filters logs by name prefix", findLog],
+  ["filters logs by a part of their name", findLog],
   ["finds records by text, JavaScript, offset and time", findRecords],
   ["shows exact JSON numbers and each record's time", checkExactValues],
   ["appends a record and shows it live and as hex", writeRecord],
@@ -42,6 +46,8 @@ const STEPS: readonly [string, (session: ConsoleSession) => Promise<void>][] = [
   ["inspects, retries and discards jobs", repairJobs],
   ["creates, grows, searches and configures a topic", manageTopic],
   ["shows a group in one row and resets it after a preview", resetGroup],
+  ["exports and resends records byte for byte", exportAndResend],
+  ["never shows an unknown lag as safe", checkUnknownLag],
   ["drains a node and returns it to service", drainNode],
   ["trims, limits and deletes a log", changeLogs],
   ["supports keyboard navigation", navigateByKeyboard],
@@ -111,12 +117,12 @@ async function act(page: Page, rowName: string, name: string): Promise<void> {
 
 async function findLog({ page }: ConsoleSession): Promise<void> {
   await openView(page, "Logs");
-  await page.getByRole("row", { name: /^default 50/ }).waitFor();
+  await page.getByRole("row", { name: /^default 1 50/ }).waitFor();
   await checkAccessibility(page, "logs");
-  const search = page.getByLabel("Name prefix");
+  const search = page.getByLabel("Search names");
   await search.fill("x");
-  await page.getByText("No log begins with “x”").waitFor();
-  await search.fill("def");
+  await page.getByText("No name matches “x”").waitFor();
+  await search.fill("FAU");
   await page.getByRole("link", { name: "default" }).click();
 }
 
@@ -302,7 +308,7 @@ async function manageTopic({ page }: ConsoleSession): Promise<void> {
   await page.getByRole("link", { name: "Partition 2" }).click();
   await page.getByText("This page covers only partition 2").waitFor();
   await openView(page, "Logs");
-  await page.getByRole("row", { name: /^sales 3 partitions 3 / }).waitFor();
+  await page.getByRole("row", { name: /^sales 3 3 / }).waitFor();
   assert.equal(await page.getByRole("row", { name: /^sales/ }).count(), 1);
 }
 
@@ -322,6 +328,12 @@ async function resetGroup({ page }: ConsoleSession): Promise<void> {
   await page.getByRole("link", { name }).click();
   await page.getByRole("button", { name: "Reset…" }).click();
   const dialog = page.getByRole("dialog");
+  await dialog.getByText("The group skips 3 records.").waitFor();
+  await dialog.getByRole("combobox").selectOption("relative");
+  await dialog.getByLabel("Partition").fill("2");
+  await dialog.getByText("The group skips 1 record.").waitFor();
+  await saveScreenshot(page, "shift");
+  await dialog.getByLabel("Partition").fill("");
   await dialog.getByText("The group skips 3 records.").waitFor();
   await dialog.getByRole("button", { name: "Reset" }).click();
   await page.getByRole("row", { name: /^sales none/ }).waitFor();
@@ -519,7 +531,7 @@ async function checkManyLogs({ page, workspace, cluster }: ConsoleSession) {
   const listMs = performance.now() - sinceMs;
   await page.getByRole("button", { name: "Show 300" }).click();
   await page.getByText("The first 300 by name").waitFor();
-  const search = page.getByLabel("Name prefix");
+  const search = page.getByLabel("Search names");
   await saveScreenshot(page, "many");
   // Role queries are slow on a large table, so use CSS selectors here.
   await page.locator(".sort", { hasText: "Size" }).click();

@@ -20,6 +20,7 @@ testWith(
         tls: { ca, cert, key },
       });
       await cluster.run("topics", "create", "orders");
+      await cluster.run("produce", "--log", "orders", "before");
       const id = "billing-6f1c2a9e-52d7-4b0e-9a43-7c1d5e8f3b20-1";
       const producer = await TransactionalProducer.start(kafka, id);
       await producer.send({ topic: "orders" }, ["a", "b"]);
@@ -28,6 +29,16 @@ testWith(
       for (const view of ["logs", "topics"]) {
         await page.evaluate(`location.hash = "#${view}/orders"`);
         await page.getByText("withholds 3 records").waitFor();
+        await page.getByRole("combobox", { name: "From" }).selectOption(
+          "beginning",
+        );
+        await page.getByText("1 record, oldest first").waitFor();
+        await page.getByRole("button", { name: "Export…" }).click();
+        const dialog = page.getByRole("dialog");
+        await dialog.getByText("withholds 3 records").waitFor();
+        await dialog.getByText("The file ends before offset 1").waitFor();
+        if (view === "topics") await checkAccessibility(page, "export");
+        await dialog.getByRole("button", { name: "Close" }).click();
         await page.getByRole("link", { name: "open transaction" }).click();
         await page.getByLabel("Open transactions").waitFor();
       }
@@ -39,7 +50,10 @@ testWith(
       await page.getByText("The abort discards 2 records").waitFor();
       await page.getByRole("button", { name: "Abort transaction" }).click();
       await table.waitFor({ state: "detached" });
-      assert.equal(await cluster.run("consume", "--log", "orders"), "after\n");
+      assert.equal(
+        await cluster.run("consume", "--log", "orders"),
+        "before\nafter\n",
+      );
     }, { count: 1, args: () => ["--kafka-addr", `127.0.0.1:${port}`] });
   },
 );

@@ -4,21 +4,13 @@
  * in a field with the suffix "_base64", so every record survives a round trip.
  */
 import { Buffer } from "node:buffer";
-import { concatBytes, EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
+import { concatBytes } from "../../../core/bytes/bytes.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { PROPOSAL_BYTES_MAX } from "../../../core/limits.ts";
-import {
-  EMPTY_KEY_FLAG,
-  hasNullValue,
-  type NewRecord,
-  type RecordHeader,
-  TOMBSTONE_FLAG,
-  ZERO_TIMESTAMP_FLAG,
-} from "../../../core/log/record.ts";
+import { type NewRecord } from "../../../core/log/record.ts";
 import {
   encodeLatin1,
   type Fields,
-  FLAG_FIELDS,
   formatIgnoredField,
   type IgnoredField,
 } from "../../../core/log/record_forms.ts";
@@ -26,66 +18,9 @@ import { toNewRecord } from "../../../core/log/record_input.ts";
 import { quoteName } from "../../../core/names.ts";
 import { findDuplicateKey } from "../../../net/rpc/json_scanner.ts";
 
-/** A record with its offset and append time. */
-export interface ConsumedRecord extends NewRecord {
-  /** The partition of the record, if it was read from a topic. */
-  readonly partition?: number | undefined;
-  readonly offset: number;
-  /**
-   * When the leader appended the record, in Unix milliseconds; 0 if unknown.
-   */
-  readonly appendTimeMs: number;
-}
+export { recordToJson } from "../../text/record_to_json.ts";
 
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
-
-/** Serializes a record as one line of JSON, omitting empty optional fields. */
-export function recordToJson(record: ConsumedRecord): string {
-  const { offset, appendTimeMs, timestampMs, key, headers, value } = record;
-  const { flags = 0, partition } = record;
-  return JSON.stringify({
-    partition,
-    offset,
-    ...(appendTimeMs ? { append_time_ms: appendTimeMs } : {}),
-    ...(timestampMs || flags & ZERO_TIMESTAMP_FLAG
-      ? { timestamp_ms: timestampMs ?? 0 }
-      : {}),
-    ...(headers?.length ? { headers: headers.map(encodeHeader) } : {}),
-    ...(key?.length || flags & EMPTY_KEY_FLAG
-      ? encodeField("key", key ?? EMPTY_BYTES)
-      : {}),
-    ...(flags & TOMBSTONE_FLAG && value.length === 0
-      ? { value: null }
-      : encodeField("value", value)),
-    ...(flags !== 0 && encodeFlags(flags)),
-  });
-}
-
-function encodeHeader(header: RecordHeader): Fields {
-  const { name, value } = header;
-  return hasNullValue(header)
-    ? { name, value: null, is_null: true }
-    : { name, ...encodeField("value", value) };
-}
-
-function encodeFlags(flags: number): Fields {
-  const present = Object.entries(FLAG_FIELDS).filter(([, flag]) =>
-    flags & flag
-  );
-  return Object.fromEntries(present.map(([name]) => [name, true]));
-}
-
-/**
- * Returns `{ NAME: "text" }`, or `{ NAME_base64: "/w==" }` if the bytes are not
- * valid UTF-8.
- */
-function encodeField(name: string, bytes: Uint8Array): Fields {
-  try {
-    return { [name]: strictUtf8.decode(bytes) };
-  } catch {
-    return { [`${name}_base64`]: bytes.toBase64() };
-  }
-}
 
 /** Configures `JsonRecordParser`. */
 export interface JsonRecordParserOptions {

@@ -137,8 +137,7 @@ export async function* streamWithResume(
   for (;;) {
     try {
       for await (const batch of streamBatches(nextRequest, signal)) {
-        const offset = Number(batch.resumeOffset) ||
-          Number(batch.baseOffset) + batch.records.length;
+        const offset = getResumeOffset(batch);
         nextRequest = { ...baseRequest, start: "START_OFFSET", offset };
         yield batch;
       }
@@ -149,6 +148,12 @@ export async function* streamWithResume(
       await sleep(RECONNECT_DELAY_MS);
     }
   }
+}
+
+/** Returns the offset after those that a batch covers. */
+export function getResumeOffset(batch: Batch): number {
+  return Number(batch.resumeOffset) ||
+    Number(batch.baseOffset) + batch.records.length;
 }
 
 /**

@@ -9,6 +9,7 @@ import { call } from "./api.ts";
 import type { AffectedCursor, Plan, VoterSet } from "./messages.ts";
 import { html } from "./view.ts";
 import {
+  capitalize,
   errorMessage,
   formatBytes,
   formatCount,
@@ -271,8 +272,4 @@ function describeCursor(cursor: AffectedCursor) {
   return html`<strong>${name}</strong> of ${log || "default"}: offset ${
     formatCount(Number(fromOffset))
   } → ${formatCount(Number(toOffset))}, ${effect}${consumerNote}`;
-}
-
-function capitalize(text: string): string {
-  return text.charAt(0).toUpperCase() + text.slice(1);
 }

@@ -14,7 +14,7 @@ import {
   separateCursors,
   useCursors,
 } from "./cursor_list.ts";
-import { pluralize } from "./format.ts";
+import { containsText, pluralize } from "./format.ts";
 import { useGroups } from "./group_list.ts";
 import {
   LAG_COLUMN,
@@ -55,7 +55,8 @@ export function CursorsView({ name }: { readonly name: string }) {
       )
       : separateCursors(cursors.filter((cursor) => cursor.name === name));
   }, [allCursors, queues, groups]);
-  const isMatch = ({ name, log }: Cursor) => `${name} ${log}`.includes(search);
+  const isMatch = ({ name, log }: Cursor) =>
+    containsText(`${name} ${log}`, search);
   return html`
     <div class="head">
       ${renderTitle("Cursors", name)}

@@ -95,7 +95,17 @@ export function compareNames(a: string, b: string): number {
   return NAME_COLLATOR.compare(a, b);
 }
 
+/** Reports whether a name contains a search text, ignoring case. */
+export function containsText(name: string, search: string): boolean {
+  return name.toLowerCase().includes(search.toLowerCase());
+}
+
 /** Returns the message of a thrown value. */
 export function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
+}
+
+/** Converts the first letter of a text to upper case. */
+export function capitalize(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1);
 }

@@ -1,6 +1,6 @@
 /** The Groups page. A topic's page uses its table too. */
 import { useState } from "preact/hooks";
-import { formatCount, pluralize } from "./format.ts";
+import { containsText, formatCount, pluralize } from "./format.ts";
 import { describeState, type TrackedGroup, useGroups } from "./group_list.ts";
 import { findTrend } from "./lag.ts";
 import { LAG_COLUMN, LOSS_COLUMN, TIME_LAG_COLUMN } from "./lag_columns.ts";
@@ -34,7 +34,8 @@ interface TableProps {
 export function GroupTable({ topic = "", search = "" }: TableProps) {
   const { data: groups, failure } = useGroups(topic);
   const items = groups?.filter(({ group: { name, topics } }) =>
-    name.includes(search) || topics.some(({ topic }) => topic.includes(search))
+    containsText(name, search) ||
+    topics.some(({ topic }) => containsText(topic, search))
   );
   return html`
     ${renderPollStatus({ data: groups, failure })}

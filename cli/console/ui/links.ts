@@ -41,3 +41,24 @@ export function renderTopicLink(name: string): ComponentChild {
 export function formatPartitionLink(topic: string, partition: number): string {
   return partition === 0 ? `#logs/${topic}` : `#logs/${topic}/${partition}`;
 }
+
+const TOPIC_TABS = ["Records", "Partitions", "Groups", "Settings"];
+
+/** Renders the tabs of a topic. The records of a single partition are on its log's page. */
+export function renderTopicTabs(
+  { name, partitionCount }: {
+    readonly name: string;
+    readonly partitionCount: number;
+  },
+  currentTab: string,
+): ComponentChild {
+  const links = TOPIC_TABS.map((title) => {
+    const tab = title.toLowerCase();
+    const link = tab === "records" && partitionCount === 1
+      ? `#logs/${name}`
+      : `#topics/${name}:${tab}`;
+    const current = tab === currentTab ? "page" : undefined;
+    return html`<a href=${link} aria-current=${current}>${title}</a>`;
+  });
+  return html`<nav class="sections" aria-label="Topic">${links}</nav>`;
+}

@@ -14,6 +14,7 @@ import { type PollState, usePolling } from "./polling.ts";
 import { Sparkline } from "./sparkline.ts";
 import { html } from "./view.ts";
 import {
+  containsText,
   formatAge,
   formatBytes,
   formatCount,
@@ -36,7 +37,8 @@ const SERVER_ORDERS: Readonly<Record<LogOrder, string>> = {
 
 /** The filter, limit and order of a list of logs. */
 export interface LogQuery {
-  readonly prefix: string;
+  /** Text that a name must contain, ignoring case. */
+  readonly search: string;
   readonly limit: number;
   readonly order: LogOrder;
 }
@@ -44,32 +46,43 @@ export interface LogQuery {
 /** A list of logs, and whether more logs exist beyond the limit. */
 export interface LogListing extends LogsSnapshot {
   readonly hasMore: boolean;
+  /** Whether the search matched only prefixes, because the agent is older than 0.7.0. */
+  readonly isPrefixSearch: boolean;
 }
 
 /** Polls the logs that match a query. */
 export function useLogs(
-  { prefix, limit, order }: LogQuery,
+  { search, limit, order }: LogQuery,
 ): PollState<LogListing> {
   const snapshot = useRef<LogsSnapshot>(undefined);
   const serverOrder = SERVER_ORDERS[order];
-  const load = async () => {
-    const { logs, nextPage, omittedCount = 0 } = await call<
-      { logs: LogInfo[]; nextPage: string; omittedCount?: number }
-    >(
+  const list = (filter: object) =>
+    call<{ logs: LogInfo[]; nextPage: string; omittedCount?: number }>(
       "proglog.v1.Logs/List",
-      { prefix, limit: limit + 1, order: serverOrder, mergePartitions: true },
+      {
+        ...filter,
+        limit: limit + 1,
+        order: serverOrder,
+        mergePartitions: true,
+      },
     );
+  const load = async () => {
+    const response = await list({ contains: search });
+    const isPrefixSearch = response.logs.some(({ name }) =>
+      !containsText(name, search)
+    );
+    const { logs, nextPage, omittedCount = 0 } = isPrefixSearch
+      ? await list({ prefix: search })
+      : response;
     const pollResult = { logs: logs.slice(0, limit), atMs: Date.now() };
     snapshot.current = createSnapshot(snapshot.current, pollResult);
     const hasMore = logs.length > limit || nextPage !== "" || omittedCount > 0;
-    return { ...snapshot.current, hasMore };
+    return { ...snapshot.current, hasMore, isPrefixSearch };
   };
-  return usePolling(load, POLL_INTERVAL_MS, [prefix, limit, serverOrder]);
+  return usePolling(load, POLL_INTERVAL_MS, [search, limit, serverOrder]);
 }
 
 interface Props {
-  /** Whether a log that has no other partitions is shown as a log or as a topic. */
-  readonly kind: "log" | "topic";
   readonly snapshot: LogsSnapshot;
   readonly order: LogOrder;
   readonly onOrderChange: (order: LogOrder) => void;
@@ -81,7 +94,7 @@ interface Props {
 
 /** Renders the table of logs. Clicking a column header sorts by that column. */
 export function LogTable(
-  { kind, snapshot, order, onOrderChange, rowsMax, defaults, footer }: Props,
+  { snapshot, order, onOrderChange, rowsMax, defaults, footer }: Props,
 ) {
   const renderHeader = (column: LogOrder, name: string, className = "number") =>
     html`
@@ -93,14 +106,13 @@ export function LogTable(
           : "descending"}><button class="sort" onClick=${() =>
           onOrderChange(column)}>${name}</button></th>
     `;
-  const title = kind === "log" ? "Log" : "Topic";
   // Memoize the rows: there can be hundreds, and the page is rendered again on
   // every cluster poll.
   const rows = useMemo(
     () =>
       sortLogs(snapshot, order).slice(0, rowsMax).map((log) =>
         html`
-          <${LogRow} key=${log.name} kind=${kind} log=${log}
+          <${LogRow} key=${log.name} log=${log}
             defaults=${defaults}
             rates=${snapshot.rates.get(log.name) ?? []} />
         `
@@ -108,15 +120,15 @@ export function LogTable(
     [snapshot, order, rowsMax, defaults?.retentionBytes, defaults?.retentionMs],
   );
   return html`
-    <section class="card" aria-label="${title}s">
+    <section class="card" aria-label="Logs and topics">
       <table>
         <thead>
           <tr>
-            ${renderHeader("name", title, "")}
-            ${kind === "topic" && html`<th class="number wide">Partitions</th>`}
+            ${renderHeader("name", "Name", "")}
+            <th class="number wide">Partitions</th>
             <th class="number wide">Records</th>
             ${renderHeader("rate", "Records/s")}
-            <th class="wide"><span class="visually-hidden">Recent rate</span></th>
+            <th class="wide widest"><span class="visually-hidden">Recent rate</span></th>
             ${renderHeader("size", "Size")}
             ${renderHeader("appended", "Last record", "number wide")}
             <th class="wide">Retention</th>
@@ -129,38 +141,36 @@ export function LogTable(
   `;
 }
 
-interface RowProps extends Pick<Props, "kind"> {
+interface RowProps {
   readonly log: LogInfo;
   readonly rates: readonly number[];
   readonly defaults: RetentionDefaults | undefined;
 }
 
-function LogRow({ kind, log, rates, defaults }: RowProps) {
+function LogRow({ log, rates, defaults }: RowProps) {
   const { name, topic, partitionCount = 1 } = log;
   const isMerged = topic === name;
-  const view = isMerged || kind === "topic" && topic === undefined
-    ? "topics"
-    : "logs";
+  const view = isMerged ? "topics" : "logs";
   const note = isMerged
     ? pluralize(partitionCount, "partition")
     : topic && `partition of ${topic}`;
-  const noteClass = isMerged && kind === "topic" ? "phone" : "log-name";
+  const noteClass = isMerged ? "phone" : "log-name";
   const rate = rates.at(-1);
   return html`
     <tr>
-      <td class="name"><a href="#${view}/${name}" title=${name}>${name}</a>
+      <td
+        class="name"><a href="#${view}/${name}" title=${name}>${name}</a>
         ${note && html`<small class=${noteClass}> ${note}</small>`}</td>
-      ${kind === "topic" &&
-        html`<td class="number wide">${
-          topic === undefined || isMerged ? formatCount(partitionCount) : "–"
-        }</td>`}
+      <td class="number wide">${topic === undefined || isMerged
+        ? formatCount(partitionCount)
+        : "–"}</td>
       <td class="number wide">${formatCount(
         Number(log.nextOffset) - Number(log.lowestOffset),
       )}</td>
       <td class="number">${rate === undefined
         ? "–"
         : formatShortCount(rate)}</td>
-      <td class="wide">
+      <td class="wide widest">
         ${rates.some((value) => value > 0) &&
           html`<${Sparkline} values=${rates} />`}
       </td>

@@ -3,7 +3,7 @@ import { useState } from "preact/hooks";
 import { call } from "./api.ts";
 import { type Change, ChangeDialog } from "./change_dialog.ts";
 import { formatRetention, type RetentionDefaults } from "./summary.ts";
-import { renderTopicLink } from "./links.ts";
+import { renderTopicLink, renderTopicTabs } from "./links.ts";
 import { Menu } from "./menu.ts";
 import type { LogInfo } from "./messages.ts";
 import { usePolling } from "./polling.ts";
@@ -68,6 +68,8 @@ export function LogView({ name, defaults }: ViewProps) {
     ${log !== undefined && renderPartitionNotice(log)}
     ${renderWithheldNotice(withheldCount)}
     ${name.endsWith(".dead") && html`<${DeadLetterLinks} log=${name} />`}
+    ${log?.topic === undefined &&
+      renderTopicTabs({ name, partitionCount: 1 }, "records")}
     <${Records} key=${name} kind="log" name=${name} />
     ${dialogKind !== undefined && log !== undefined && html`
       <${LogDialog} kind=${dialogKind} log=${log} onClose=${() =>

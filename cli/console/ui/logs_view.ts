@@ -1,7 +1,6 @@
 /**
- * The Logs page and the Topics page. Every log that is not a partition is also a
- * topic, so they share one listing. It searches by name prefix, because there can
- * be 100,000 logs.
+ * The list of logs and topics. Every log that is not a partition is also a topic, so
+ * they share one page. The agent does the search, because there can be 100,000 logs.
  */
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { LogOrder } from "./log_rates.ts";
@@ -15,7 +14,6 @@ import {
   parseRetention,
   RetentionFields,
 } from "./retention.ts";
-import { usePolling } from "./polling.ts";
 import { CreateTopicDialog } from "./topic_dialogs.ts";
 
 const INITIAL_ROWS = 100;
@@ -30,64 +28,43 @@ const ORDER_LABELS: Readonly<Record<LogOrder, string>> = {
   appended: "with the latest records",
 };
 
-/** The interval at which the Topics page checks whether the agents support it. */
-const SUPPORT_POLL_INTERVAL_MS = 30_000;
-
 interface Props {
   readonly defaults: RetentionDefaults | undefined;
 }
 
-/** Renders the Logs page. */
+/** Renders the list of logs and topics. */
 export function LogsView({ defaults }: Props) {
-  return html`<${Listing} kind="log" defaults=${defaults} />`;
-}
-
-/** Renders the Topics page. An agent before 0.6.0 would list partitions as topics. */
-export function TopicsView({ defaults }: Props) {
-  const { data, failure } = usePolling(
-    () => call("proglog.v1.Topics/List", { limit: 1 }),
-    SUPPORT_POLL_INTERVAL_MS,
-  );
-  return data === undefined
-    ? html`
-      <div class="head">
-        <h2>Topics</h2>
-      </div>${renderPollStatus({ data, failure })}
-    `
-    : html`<${Listing} kind="topic" defaults=${defaults} />`;
-}
-
-function Listing(
-  { kind, defaults }: Props & { readonly kind: "log" | "topic" },
-) {
-  const [prefix, setPrefix] = useState("");
+  const [input, setInput] = useState("");
   const [limit, setLimit] = useState(INITIAL_ROWS);
   const [order, setOrder] = useState<LogOrder>("name");
-  const [isCreating, setCreating] = useState(false);
-  const CreateDialog = kind === "log" ? CreateLogDialog : CreateTopicDialog;
-  const { data: snapshot, failure } = useLogs({ prefix, limit, order });
+  const [newKind, setNewKind] = useState<"log" | "topic">();
+  const CreateDialog = newKind === "log" ? CreateLogDialog : CreateTopicDialog;
+  const search = input.trim();
+  const { data: snapshot, failure } = useLogs({ search, limit, order });
   return html`
-    <div class="head">
-      <h2>${kind === "log" ? "Logs" : "Topics"}</h2>
-      <input type="search" placeholder="Name prefix…" value=${prefix}
-        aria-label="Name prefix" data-find
-        onInput=${(event: Event) => setPrefix(getInputValue(event))} />
+    <div class="head listing">
+      <h2>Logs and topics</h2>
+      <input type="search" placeholder="Name…" value=${input}
+        aria-label="Search names" data-find
+        onInput=${(event: Event) => setInput(getInputValue(event))} />
       ${!isReadOnly() && html`
-        <button class="main" onClick=${() =>
-          setCreating(true)}>New ${kind}</button>
+        <button onClick=${() => setNewKind("log")}>New log</button>
+        <button onClick=${() => setNewKind("topic")}>New topic</button>
       `}
     </div>
     ${renderPollStatus({ data: snapshot, failure })}
+    ${snapshot?.isPrefixSearch &&
+      html`<p class="notice info">Agents before 0.7.0 match only the start of a name.</p>`}
     ${snapshot?.logs.length === 0
       ? html`
         <div class="card empty">
-          <p>${prefix === ""
-            ? `There are no ${kind}s that you may see.`
-            : `No ${kind} begins with “${prefix}”.`}</p>
+          <p>${search === ""
+            ? "There are no logs or topics that you may see."
+            : `No name matches “${search}”.`}</p>
         </div>
       `
       : snapshot !== undefined && html`
-        <${LogTable} kind=${kind} snapshot=${snapshot} order=${order}
+        <${LogTable} snapshot=${snapshot} order=${order}
           onOrderChange=${setOrder}
           rowsMax=${limit} defaults=${defaults} />
       `}
@@ -99,10 +76,10 @@ function Listing(
           ? html`<button onClick=${() => setLimit(ROWS_MAX)}>Show ${
             formatCount(ROWS_MAX)
           }</button>`
-          : "Enter a name prefix to see others."
+          : "Search by name to see others."
       }</p>`}
-    ${isCreating && html`
-      <${CreateDialog} name=${prefix} onClose=${() => setCreating(false)} />
+    ${newKind && html`
+      <${CreateDialog} name=${search} onClose=${() => setNewKind(undefined)} />
     `}
   `;
 }

@@ -14,7 +14,7 @@ import { HistoryView } from "./history_view.ts";
 import { ShortcutsDialog, useShortcuts } from "./shortcuts.ts";
 import { parseRoute, type Route } from "./links.ts";
 import { LogView } from "./log_view.ts";
-import { LogsView, TopicsView } from "./logs_view.ts";
+import { LogsView } from "./logs_view.ts";
 import { QueueView } from "./queue_view.ts";
 import { QueuesView } from "./queues_view.ts";
 import { TopicView } from "./topic_view.ts";
@@ -22,9 +22,8 @@ import { html, isReadOnly } from "./view.ts";
 
 const VIEWS = [
   ["#cluster", "Cluster"],
-  ["#logs", "Logs"],
+  ["#logs", "Logs & topics"],
   ["#cursors", "Cursors"],
-  ["#topics", "Topics"],
   ["#groups", "Groups"],
   ["#queues", "Queues"],
   ["#history", "History"],
@@ -43,6 +42,7 @@ function App() {
     addEventListener("hashchange", handleHashChange);
     return () => removeEventListener("hashchange", handleHashChange);
   }, []);
+  const currentView = route.view === "#topics" ? "#logs" : route.view;
   const { kind, text } = summarizeHealth(cluster, Date.now());
   return html`
     <header>
@@ -51,7 +51,7 @@ function App() {
           html`<small>read-only</small>`}</h1>
       <nav aria-label="Views">${VIEWS.map(([view, name]) =>
         html`<a href=${view} aria-current=${
-          route.view === view ? "page" : undefined
+          currentView === view ? "page" : undefined
         }>${name}</a>`
       )}</nav>
       <p class="health ${kind}" role="status">${text}</p>
@@ -75,7 +75,7 @@ function renderView({ view, path }: Route, cluster: Cluster) {
       return html`<${CursorsView} key=${path} name=${path} />`;
     case "#topics": {
       const [name, tab] = path.split(":");
-      return path === "" ? html`<${TopicsView} defaults=${defaults} />` : html`
+      return path === "" ? html`<${LogsView} defaults=${defaults} />` : html`
         <${TopicView} key=${name} name=${name} tab=${tab}
           defaults=${defaults} />
       `;

@@ -57,7 +57,7 @@ export function ClusterSummary({ cluster }: Props) {
 export function BusyLogs({ cluster }: Props) {
   const [order, setOrder] = useState<LogOrder>("rate");
   const { data: snapshot, failure } = useLogs({
-    prefix: "",
+    search: "",
     limit: LOG_FETCH_LIMIT,
     order,
   });
@@ -67,7 +67,7 @@ export function BusyLogs({ cluster }: Props) {
   const { logs, hasMore } = snapshot;
   const total = `${hasMore ? "more than " : ""}${formatCount(logs.length)}`;
   return html`
-    <${LogTable} kind="log" snapshot=${snapshot} order=${order}
+    <${LogTable} snapshot=${snapshot} order=${order}
       onOrderChange=${setOrder} rowsMax=${ROWS_MAX} defaults=${cluster.leader}
       footer=${logs.length > ROWS_MAX &&
         html`

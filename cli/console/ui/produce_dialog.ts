@@ -1,6 +1,7 @@
 /** The dialog that appends a record to a log or a topic. */
 import { useEffect, useRef, useState } from "preact/hooks";
 import { TOMBSTONE_FLAG } from "../../../core/log/record.ts";
+import { encodeBase64 } from "../../text/record_to_json.ts";
 import { call } from "./api.ts";
 import { errorMessage, formatCount } from "./format.ts";
 import type { TopicAppend } from "./messages.ts";
@@ -27,13 +28,13 @@ export function ProduceDialog(props: Props) {
   const handleSubmit = async (event: Event) => {
     event.preventDefault();
     const record = {
-      key: encodeBase64(key),
+      key: encodeText(key),
       ...(isTombstone
         ? { flags: TOMBSTONE_FLAG }
-        : { value: encodeBase64(value) }),
+        : { value: encodeText(value) }),
     };
     try {
-      const text = await append(props, record);
+      const text = await appendRecord(props, record);
       setStatus({ kind: "good", text });
       setValue("");
     } catch (error) {
@@ -76,10 +77,14 @@ export function ProduceDialog(props: Props) {
   `;
 }
 
-/** Appends a record, and returns a sentence that says where it is stored. */
-async function append(
+/**
+ * Appends a record, and returns a sentence that says where it is stored. Without
+ * `toPartition`, the key selects the partition of a topic.
+ */
+export async function appendRecord(
   { kind, name }: RecordSource,
   record: object,
+  toPartition?: number,
 ): Promise<string> {
   if (kind === "log") {
     const { offset } = await call<{ offset: string }>("log.v1.Log/Produce", {
@@ -90,14 +95,13 @@ async function append(
   }
   const { offsets } = await call<TopicAppend>(
     "proglog.v1.TopicRecords/Produce",
-    { topic: name, records: [record] },
+    { topic: name, records: [record], partition: toPartition },
   );
   const { partition, offset } = offsets[0]!;
   const position = `at offset ${formatCount(Number(offset))}`;
   return `Appended to partition ${partition} ${position}`;
 }
 
-function encodeBase64(text: string): string {
-  const bytes = new TextEncoder().encode(text);
-  return btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
+function encodeText(text: string): string {
+  return encodeBase64(new TextEncoder().encode(text));
 }

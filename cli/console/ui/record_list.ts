@@ -10,6 +10,8 @@ interface Props {
   readonly format: ValueFormat;
   /** Called when the user expands or collapses a record. */
   readonly onToggle: () => void;
+  /** Called when the user asks to resend a record. Without it, there is no button. */
+  readonly onResend?: ((row: Row) => void) | undefined;
 }
 
 /**
@@ -27,7 +29,7 @@ const FOCUS_TARGETS: Readonly<
 /**
  * Renders the list. The arrow keys move the focus, and Enter expands a record.
  */
-export function RecordList({ rows, format, onToggle }: Props) {
+export function RecordList({ rows, format, onToggle, onResend }: Props) {
   const [expandedIds, setExpandedIds] = useState<ReadonlySet<string>>(
     new Set(),
   );
@@ -65,13 +67,13 @@ export function RecordList({ rows, format, onToggle }: Props) {
               isExpanded=${expandedIds.has(
                 row.id,
               )} isTabStop=${row.id === tabStopId}
-              onToggle=${toggle} onFocus=${setFocusedId} />
+              onToggle=${toggle} onFocus=${setFocusedId} onResend=${onResend} />
           `,
       )}</ol>
   `;
 }
 
-interface RowProps {
+interface RowProps extends Pick<Props, "onResend"> {
   readonly row: Row;
   readonly format: ValueFormat;
   readonly isExpanded: boolean;
@@ -101,7 +103,7 @@ function RecordRow(props: RowProps) {
         row.isTombstone && html`<i class="quiet">tombstone </i>`
       }${row.preview(format)}</span>
     </button>
-    ${isExpanded && html`<${RecordDetails} row=${row} format=${format} />`}
+    ${isExpanded && html`<${RecordDetails} ...${props} />`}
   </li>`,
     [row, format, isExpanded, isTabStop],
   );
@@ -109,7 +111,7 @@ function RecordRow(props: RowProps) {
 
 /** Renders the metadata and the complete value of a record. */
 export function RecordDetails(
-  { row, format }: Pick<RowProps, "row" | "format">,
+  { row, format, onResend }: Pick<RowProps, "row" | "format" | "onResend">,
 ) {
   const value = row.fullText(format);
   const fields: [string, string][] = [
@@ -132,10 +134,13 @@ export function RecordDetails(
         `
       )}</dl>
       <pre tabindex="0">${highlightJson(value)}</pre>
-      ${isSecureContext && html`
-        <button onClick=${() => navigator.clipboard.writeText(value)}>
-          Copy</button>
-      `}
+      <p class="bar">
+    ${onResend && html`<button onClick=${() => onResend(row)}>Resend…</button>`}
+          ${isSecureContext && html`
+            <button onClick=${() => navigator.clipboard.writeText(value)}>
+              Copy</button>
+          `}
+      </p>
     </div>
   `;
 }

@@ -156,7 +156,8 @@ async function readForward(
   publish({ kind: "end" });
 }
 
-function toStartFields(start: StartPosition): ReadRange {
+/** Returns the request fields for the start of a forward read. */
+export function toStartFields(start: StartPosition): ReadRange {
   switch (start.kind) {
     case "offset":
       return { start: "START_OFFSET", offset: start.offset };

@@ -4,6 +4,7 @@
  */
 import {
   call,
+  getResumeOffset,
   isTransient,
   type ReadOptions,
   RECONNECT_DELAY_MS,
@@ -32,11 +33,20 @@ export interface ReadRange {
   readonly atEnd?: "AT_END_STOP";
 }
 
+/** The reason why a read omits records. */
+export type Omission = "withheld" | "deleted";
+
+/** The options of a read of rows. */
+export interface RowOptions extends ReadOptions {
+  /** Called with the number of offsets that the read omits. */
+  readonly onOmit?: (reason: Omission, count: number) => void;
+}
+
 /** Yields the records of a source in batches, oldest first. A batch may be empty. */
 export function readRows(
   { kind, name }: RecordSource,
   range: ReadRange,
-  options: ReadOptions,
+  options: RowOptions,
 ): AsyncGenerator<Row[], void, undefined> {
   return (kind === "log" ? readLog : readTopic)(name, range, options);
 }
@@ -44,10 +54,17 @@ export function readRows(
 async function* readLog(
   log: string,
   range: ReadRange,
-  options: ReadOptions,
+  options: RowOptions,
 ): AsyncGenerator<Row[], void, undefined> {
   const request = { log, ...range, batchBytesMax: BATCH_BYTES_MAX };
+  let nextOffset = Infinity;
   for await (const batch of streamWithResume(request, options)) {
+    // JSON has the field of a oneof in place of the oneof.
+    const { withheldCount } = batch as { withheldCount?: string };
+    if (withheldCount) options.onOmit?.("withheld", Number(withheldCount));
+    const deletedCount = Number(batch.baseOffset) - nextOffset;
+    if (deletedCount > 0) options.onOmit?.("deleted", deletedCount);
+    nextOffset = getResumeOffset(batch);
     yield toRows(batch);
   }
 }
@@ -55,7 +72,7 @@ async function* readLog(
 async function* readTopic(
   topic: string,
   range: ReadRange,
-  options: ReadOptions,
+  options: RowOptions,
 ): AsyncGenerator<Row[], void, undefined> {
   const isLive = range.atEnd === undefined;
   const request = { topic, ...range, skipDeleted: true };
@@ -63,6 +80,9 @@ async function* readTopic(
     const waitMs = isLive && position !== "" ? FETCH_WAIT_MS : 0;
     const batch = await fetchBatch({ ...request, position, waitMs }, options);
     position = batch.position;
+    const { withheldCount, deletedCount } = batch;
+    if (withheldCount) options.onOmit?.("withheld", Number(withheldCount));
+    if (deletedCount !== "0") options.onOmit?.("deleted", Number(deletedCount));
     yield batch.records.map(({ record, partition, appendTimeMs }) =>
       new Row(record!, {
         partition,

@@ -4,6 +4,7 @@
  */
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { HOUR_MS } from "../../../core/timing/time.ts";
+import { ExportDialog } from "./export_dialog.ts";
 import {
   type Query,
   type ReadProgress,
@@ -12,8 +13,14 @@ import {
 } from "./record_reader.ts";
 import { RecordList } from "./record_list.ts";
 import type { RecordSource } from "./record_source.ts";
-import { createFilter, type Filter, type ValueFormat } from "./rows.ts";
-import { getInputValue, html } from "./view.ts";
+import { ResendDialog } from "./resend_dialog.ts";
+import {
+  createFilter,
+  type Filter,
+  type Row,
+  type ValueFormat,
+} from "./rows.ts";
+import { getInputValue, html, isReadOnly } from "./view.ts";
 import { formatCount, formatTimeForInput, pluralize } from "./format.ts";
 
 /** The delay between the last edit of the form and running the query. */
@@ -121,6 +128,8 @@ function Results({ source, query, format }: ResultsProps) {
   const [pausedProgress, setPausedProgress] = useState<ReadProgress>();
   useEffect(() => setPausedProgress(undefined), [query]);
   const { rows, state } = pausedProgress ?? progress;
+  const [isExporting, setExporting] = useState(false);
+  const [rowToResend, setRowToResend] = useState<Row>();
   const latestProgress = useRef(progress);
   latestProgress.current = progress;
   const pause = () =>
@@ -139,15 +148,27 @@ function Results({ source, query, format }: ResultsProps) {
         Resume${
           formatNewerCount(progress.scannedCount - pausedProgress.scannedCount)
         }</button>`}
+      <button disabled=${rows.length === 0} onClick=${() =>
+        setExporting(true)}>Export…</button>
     </div>
     ${rows.length === 0 && state.kind !== "reading"
       ? html`<div class="card empty">${
         renderEmptyState(progress, source)
       }</div>`
-      : html`<${RecordList} rows=${rows} format=${format} onToggle=${pause} />`}
+      : html`
+        <${RecordList} rows=${rows} format=${format} onToggle=${pause}
+          onResend=${isReadOnly() ? undefined : setRowToResend} />
+      `}
     ${state.kind === "full" &&
       html`<p class="after"><button onClick=${state.loadMore}>
       Show more</button></p>`}
+    ${isExporting && html`
+      <${ExportDialog} source=${source} query=${query} rows=${rows}
+        onClose=${() => setExporting(false)} />
+    `}
+    ${rowToResend &&
+      html`<${ResendDialog} source=${source} row=${rowToResend} onClose=${() =>
+        setRowToResend(undefined)} />`}
   `;
 }
 

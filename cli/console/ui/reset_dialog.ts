@@ -5,7 +5,7 @@ import { HOUR_MS } from "../../../core/timing/time.ts";
 import { ChangeDialog } from "./change_dialog.ts";
 import type { Cursor, Group, GroupReset } from "./messages.ts";
 import { getInputValue, html } from "./view.ts";
-import { formatTimeForInput, pluralize } from "./format.ts";
+import { capitalize, formatTimeForInput, pluralize } from "./format.ts";
 
 interface Props {
   readonly cursor: Pick<Cursor, "log" | "name" | "nextOffset">;
@@ -18,11 +18,11 @@ interface Props {
  */
 export function ResetDialog({ cursor, onClose }: Props) {
   const { log, name } = cursor;
-  const { position, fields } = usePositionForm(cursor.nextOffset);
+  const { method, position, fields } = usePositionForm(cursor.nextOffset);
   return html`
     <${ChangeDialog} title="Reset the cursor ${name}" confirmLabel="Reset"
       description="Its consumer continues from the new position."
-      method="proglog.v1.Consumers/Reset"
+      method="proglog.v1.Consumers/${method}"
       request=${position && { log, name, ...position }} onClose=${onClose}>
       ${fields}
       </${ChangeDialog}>
@@ -34,25 +34,36 @@ interface GroupProps {
   readonly onClose: () => void;
 }
 
-/** Renders the dialog that moves a group in all partitions of one or all of its topics. */
+/** Renders the dialog that moves a group in one partition, one topic or all its topics. */
 export function ResetGroupDialog({ group, onClose }: GroupProps) {
   const { name } = group;
-  const { position, fields } = usePositionForm("0");
+  const { method, position, fields } = usePositionForm("0");
   const [topic, setTopic] = useState("");
-  const topics = topic === "" ? [] : [topic];
+  const [partition, setPartition] = useState("");
+  const selected = group.topics.length === 1 ? group.topics[0]!.topic : topic;
+  const scope = selected === "" ? {} : {
+    topics: [selected],
+    partitions: partition === "" ? [] : [Number(partition)],
+  };
   const options = group.topics.map(({ topic }) =>
     html`<option>${topic}</option>`
   );
   return html`
     <${ChangeDialog} title="Reset the group ${name}" confirmLabel="Reset"
-      description="Moves its offsets in all partitions. The group must have no members."
-      method="proglog.v1.Groups/Reset" renderResult=${renderGroupReset}
-      request=${position && { name, topics, ...position }} onClose=${onClose}>
+      description="Moves its offset in each selected partition. The group must have no members."
+      method="proglog.v1.Groups/${method}" renderResult=${renderGroupReset}
+      request=${position && { name, ...scope, ...position }} onClose=${onClose}>
       ${options.length > 1 && html`
         <p class="bar"><label>In <select value=${topic}
           onChange=${(event: Event) => setTopic(getInputValue(event))}>
           <option value="">all its topics</option>${options}
         </select></label></p>
+      `}
+      ${selected !== "" && html`
+        <p
+          class="bar"><label>Partition <input type="number" min="0" placeholder="all" value=${partition}
+          onInput=${(event: Event) =>
+            setPartition(getInputValue(event))} /></label></p>
       `}
       ${fields}
       </${ChangeDialog}>
@@ -60,7 +71,7 @@ export function ResetGroupDialog({ group, onClose }: GroupProps) {
 }
 
 function renderGroupReset(
-  { moves, skippedRecords, repeatedRecords }: GroupReset,
+  { plan, moves, skippedRecords, repeatedRecords }: GroupReset,
 ): ComponentChild {
   const newCount =
     moves.filter(({ fromOffset }) => fromOffset === undefined).length;
@@ -74,6 +85,9 @@ function renderGroupReset(
       html`<p>The group reads ${count(repeatedRecords)} again.</p>`}
     ${skippedRecords === "0" && repeatedRecords === "0" &&
       html`<p>No records are skipped or read again.</p>`}
+    ${plan?.remarks.map((text) =>
+      html`<p class="warn">${capitalize(text)}</p>`
+    )}
     ${newCount > 0 && html`
       <p
         class="warn">This does not count the records of ${pluralize(
@@ -85,7 +99,8 @@ function renderGroupReset(
 }
 
 interface PositionForm {
-  /** The `start` and `offset` of a reset request, or undefined if the input is invalid. */
+  readonly method: "Reset" | "Shift";
+  /** The fields of the request that give the position, or undefined if the input is invalid. */
   readonly position: object | undefined;
   readonly fields: ComponentChild;
 }
@@ -96,6 +111,7 @@ function usePositionForm(initialOffset: string): PositionForm {
   const [time, setTime] = useState(() =>
     formatTimeForInput(Date.now() - HOUR_MS)
   );
+  const [distance, setDistance] = useState("1");
   const argument = start === "START_OFFSET"
     ? { offset: offset || "0" }
     : start === "START_TIME"
@@ -111,7 +127,14 @@ function usePositionForm(initialOffset: string): PositionForm {
         <option value="START_EARLIEST">the beginning</option>
         <option value="START_OFFSET">an offset</option>
         <option value="START_TIME">a time</option>
+        <option value="relative">a relative offset</option>
       </select></label>
+      ${start === "relative" && html`
+        <label>By <input type="number" value=${distance}
+          onInput=${(event: Event) =>
+            setDistance(getInputValue(event))} /></label>
+        <span class="quiet">A negative number moves back.</span>
+      `}
       ${start === "START_OFFSET" && html`
         <input type="number" min="0"
           aria-label="Offset" value=${offset}
@@ -126,6 +149,10 @@ function usePositionForm(initialOffset: string): PositionForm {
     ${isTimeInvalid &&
       html`<p class="bad" role="alert">Enter a valid date and time.</p>`}
   `;
+  if (start === "relative") {
+    const position = /^-?\d+$/.test(distance) ? { by: distance } : undefined;
+    return { method: "Shift", position, fields };
+  }
   const position = isTimeInvalid ? undefined : { start, ...argument };
-  return { position, fields };
+  return { method: "Reset", position, fields };
 }

@@ -5,12 +5,13 @@ import {
   TOMBSTONE_FLAG,
   ZERO_TIMESTAMP_FLAG,
 } from "../../../core/log/record.ts";
+import { recordToJson } from "../../text/record_to_json.ts";
 import { formatTime } from "./format.ts";
 import type { Batch, WireRecord } from "./messages.ts";
 
 /**
  * The display format of values. "auto" chooses JSON, text or hex from the
- * content.
+ * content. Only "text" and "hex" show color codes.
  */
 export type ValueFormat = "auto" | "json" | "text" | "hex";
 
@@ -19,6 +20,10 @@ export type Filter = (row: Row) => boolean;
 
 const EMPTY_LABEL = "(empty)";
 const PREVIEW_BYTES_MAX = 400;
+const ESCAPE_BYTE = 0x1b;
+/** Matches the ANSI sequences that set a color or erase the rest of a line. */
+// deno-lint-ignore no-control-regex
+const COLOR_PATTERN = /\x1b\[[\d;:]*[mK]/g;
 const utf8Decoder = new TextDecoder();
 
 /**
@@ -59,7 +64,8 @@ export class Row {
 
   /** The key for display, which distinguishes an empty key from none. */
   get keyLabel(): string {
-    return this.key || (this.#hasFlag(EMPTY_KEY_FLAG) ? EMPTY_LABEL : "");
+    return formatLabel(this.#record.key) ||
+      (this.#hasFlag(EMPTY_KEY_FLAG) ? EMPTY_LABEL : "");
   }
 
   /** Whether the record deletes its key. */
@@ -78,9 +84,9 @@ export class Row {
 
   /** The headers for display, which distinguish null from empty values. */
   get headerLabels(): [string, string][] {
-    return this.headers.map(([name, value], index) => [
+    return this.#record.headers.map(({ name, value, isNull }) => [
       name,
-      value || (this.#record.headers[index]?.isNull ? "(null)" : EMPTY_LABEL),
+      formatLabel(value) || (isNull ? "(null)" : EMPTY_LABEL),
     ]);
   }
 
@@ -105,15 +111,39 @@ export class Row {
   /** Returns a one-line preview of the value. */
   preview(format: ValueFormat): string {
     const chunk = this.#value.subarray(0, PREVIEW_BYTES_MAX);
-    return this.#usesHex(format)
-      ? formatHexLine(chunk.subarray(0, 64))
-      : utf8Decoder.decode(chunk);
+    if (this.#usesHex(format)) return formatHexLine(chunk.subarray(0, 64));
+    const text = utf8Decoder.decode(chunk);
+    return format === "text" ? text : stripColors(text);
   }
 
   /** Returns the value for the expanded view. JSON is indented. */
   fullText(format: ValueFormat): string {
     if (this.#usesHex(format)) return formatHexDump(this.#value);
-    return format === "text" ? this.text : prettyPrint(this.text);
+    return format === "text" ? this.text : prettyPrint(stripColors(this.text));
+  }
+
+  /** Returns the line that `consume --json` prints for the record. */
+  toJsonLine(): string {
+    const { key, headers, flags } = this.#record;
+    const { partition, offset, appendTimeMs, timestampMs } = this;
+    return recordToJson({
+      partition,
+      offset,
+      appendTimeMs,
+      timestampMs,
+      flags,
+      key: decodeBase64(key),
+      value: this.#value,
+      headers: headers.map((header) => ({
+        ...header,
+        value: decodeBase64(header.value),
+      })),
+    });
+  }
+
+  /** Returns the record as it was received, for a produce request. */
+  toWireRecord(): WireRecord {
+    return { ...this.#record, offset: "0" };
   }
 
   #hasFlag(flag: number): boolean {
@@ -161,7 +191,9 @@ export function createFilter(
   );
   return (row) => {
     const { text, key } = row;
-    if (!`${key}\n${text}`.toLowerCase().includes(needle)) return false;
+    if (!`${key}\n${stripColors(text)}`.toLowerCase().includes(needle)) {
+      return false;
+    }
     if (predicate === undefined) return true;
     // If the expression throws, for example on a missing field, the record does
     // not match.
@@ -232,11 +264,15 @@ function tryParseJson(text: string): unknown {
 
 /**
  * Reports whether the start of a value is UTF-8 text without control
- * characters.
+ * characters, other than white space and the start of an ANSI sequence.
  */
 function isText(bytes: Uint8Array): boolean {
   const chunk = bytes.subarray(0, PREVIEW_BYTES_MAX);
-  if (chunk.some((byte) => byte < 9 || byte > 13 && byte < 32)) return false;
+  const isBinary = (byte: number, index: number) =>
+    byte === ESCAPE_BYTE
+      ? !"[](".includes(String.fromCharCode(bytes[index + 1] ?? 0))
+      : byte < 9 || byte > 13 && byte < 32;
+  if (chunk.some(isBinary)) return false;
   try {
     // Streaming mode tolerates a character that is cut off at the end.
     new TextDecoder("utf-8", { fatal: true }).decode(chunk, { stream: true });
@@ -244,6 +280,16 @@ function isText(bytes: Uint8Array): boolean {
   } catch (_) {
     return false;
   }
+}
+
+/** Formats a key or a header value as text, or as hex if it is binary. */
+function formatLabel(base64: string): string {
+  const bytes = decodeBase64(base64);
+  return isText(bytes) ? utf8Decoder.decode(bytes) : formatHexLine(bytes);
+}
+
+function stripColors(text: string): string {
+  return text.replace(COLOR_PATTERN, "");
 }
 
 function decodeBase64(base64: string): Uint8Array {

@@ -3,7 +3,7 @@ import { useState } from "preact/hooks";
 import { call, OLDER_AGENT_MESSAGE } from "./api.ts";
 import { formatAge, formatBytes, formatCount, pluralize } from "./format.ts";
 import { GroupTable } from "./groups_view.ts";
-import { formatPartitionLink } from "./links.ts";
+import { formatPartitionLink, renderTopicTabs } from "./links.ts";
 import { Menu } from "./menu.ts";
 import type { LogInfo, Partition, Topic } from "./messages.ts";
 import { usePolling } from "./polling.ts";
@@ -20,7 +20,6 @@ import { renderWithheldNotice } from "./transaction_table.ts";
 import { html, isReadOnly, renderPollStatus, renderTitle } from "./view.ts";
 
 const POLL_INTERVAL_MS = 3_000;
-const TABS = ["Records", "Partitions", "Groups", "Settings"];
 const DIALOGS = {
   produce: ProduceDialog,
   configure: ConfigureTopicDialog,
@@ -71,7 +70,7 @@ export function TopicView({ name, tab = "records", defaults }: Props) {
     </div>
     ${renderPollStatus({ data: state, failure })}
     ${renderWithheldNotice(Number(state?.topic.withheldCount ?? 0))}
-    ${state && renderTabs({ name, tab })}
+    ${state && renderTopicTabs(state.topic, tab)}
     ${state && renderTab(state, { tab, defaults, open })}
     ${state && dialogKind && html`
       <${DIALOGS[dialogKind]} topic=${state.topic} kind="topic" name=${name}
@@ -111,17 +110,6 @@ function formatTopicRetention(
   defaults: Props["defaults"],
 ): string {
   return formatRetention({ ...log, partitionCount }, defaults);
-}
-
-function renderTabs({ name, tab }: Pick<Props, "name" | "tab">) {
-  const links = TABS.map((title) => {
-    const target = title.toLowerCase();
-    return html`
-      <a href="#topics/${name}:${target}"
-        aria-current=${target === tab ? "page" : undefined}>${title}</a>
-    `;
-  });
-  return html`<nav class="sections" aria-label="Topic">${links}</nav>`;
 }
 
 interface TabOptions extends Pick<Props, "tab" | "defaults"> {

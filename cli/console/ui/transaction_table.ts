@@ -89,6 +89,6 @@ export function renderWithheldNotice(count: number) {
   const records = pluralize(count, "record");
   return html`
     <p
-      class="notice">An <a href="#cluster">open transaction</a> withholds ${records}.</p>
+      class="notice">An <a href="#cluster">open transaction</a> withholds ${records}. Readers and exports stop there until it ends.</p>
   `;
 }

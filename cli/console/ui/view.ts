@@ -1,6 +1,7 @@
 /** Rendering helpers that all components share. */
 import { type ComponentChild, h } from "preact";
 import htm from "htm";
+import { escapeInvisible } from "../../../core/names.ts";
 import { formatCount } from "./format.ts";
 import type { PollState } from "./polling.ts";
 
@@ -11,11 +12,33 @@ type Template = (
 
 /**
  * A template tag that creates Preact elements from HTML-like syntax, without a
- * JSX build step.
+ * JSX build step. It escapes control characters in all text and tooltips.
  */
 export const html: Template = (htm as unknown as {
-  bind(create: typeof h): Template;
-}).bind(h);
+  bind(create: typeof createElement): Template;
+}).bind(createElement);
+
+/** Matches the characters that reorder text, and controls other than white space. */
+const CONTROL_PATTERN = /\p{Bidi_Control}|(?!\s)\p{Cc}/gu;
+
+function createElement(
+  type: string,
+  props: Record<string, unknown> | null,
+  ...children: ComponentChild[]
+): ComponentChild {
+  const title = props?.["title"];
+  const escaped = typeof title === "string"
+    ? { ...props, title: escapeControls(title) }
+    : props;
+  return h<object>(type, escaped, ...children.map(escapeControls));
+}
+
+function escapeControls(child: ComponentChild): ComponentChild {
+  if (Array.isArray(child)) return child.map(escapeControls);
+  return typeof child === "string"
+    ? child.replace(CONTROL_PATTERN, escapeInvisible)
+    : child;
+}
 
 /** Renders text, with the parts between backticks as code. */
 export function renderInlineCode(text: string): ComponentChild[] {

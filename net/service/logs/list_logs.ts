@@ -93,13 +93,18 @@ async function findTopLogs(
 function createEntryMapper(
   group: RaftGroup,
   call: Call,
-  { prefix, mergePartitions }: Plain<ListLogsRequest>,
+  { prefix, contains = "", mergePartitions }: Plain<ListLogsRequest>,
 ): (log: LogState) => LogState | undefined {
-  if (!mergePartitions) return (log) => log;
-  return createPartitionMerger(
+  const text = contains.toLowerCase();
+  const isMatch = (name: string): boolean => name.toLowerCase().includes(text);
+  if (!mergePartitions) return (log) => isMatch(log.name) ? log : undefined;
+  const merge = createPartitionMerger(
     group.replica,
-    (name) => name.startsWith(prefix) && isVisible(group, call, { name }),
+    (name) =>
+      name.startsWith(prefix) && isMatch(name) &&
+      isVisible(group, call, { name }),
   );
+  return (log) => isMatch(log.name) ? merge(log) : undefined;
 }
 
 /** Yields the logs with a prefix whose names sort after `page`, in name order. */

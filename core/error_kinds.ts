@@ -67,6 +67,7 @@ export type ErrorKind =
   | "join_certificate"
   | "join_insecure"
   | "join_route"
+  | "key_changed"
   | "key_lost"
   | "lease_expired"
   | "listen"

@@ -301,3 +301,11 @@ export const ATOMIC_COMMAND_BYTES_MAX = ATOMIC_WRITE_BYTES_MAX + 1024 * 1024;
 export const UNPUBLISHED_BYTES_MAX = 32 * 1024 * 1024;
 /** Maximum size of the stored results of atomic writes. It must never change. */
 export const ATOMIC_RESULT_BYTES_MAX = 8 * 1024 * 1024;
+/** Maximum number of key conditions in an atomic write. */
+export const KEY_CONDITIONS_MAX = 100;
+/** Maximum number of idempotency keys, without the headroom. It must never change. */
+export const IDEMPOTENCY_KEY_COUNT_MAX = 100_000;
+/** The time for which an idempotency key is stored by default. */
+export const IDEMPOTENCY_TTL_DEFAULT_MS = 24 * 3_600_000;
+/** Maximum time for which a request can have its idempotency key stored. */
+export const IDEMPOTENCY_TTL_MAX_MS = 30 * 24 * 3_600_000;

@@ -9,6 +9,7 @@
 import { assert } from "../assert.ts";
 import { ProglogError } from "../errors.ts";
 import { ATOMIC_WRITES } from "./atomic_writes/commands.ts";
+import { IDEMPOTENCY_KEYS } from "./atomic_writes/idempotency_keys.ts";
 import { CONSUMER_GROUPS } from "./consumer_groups.ts";
 import { QUEUE_PAUSES } from "./queue_pauses.ts";
 import { QUEUES } from "./queues.ts";
@@ -104,6 +105,12 @@ export const FEATURES = {
     version: "0.7.0",
     name: "paused queues",
     section: QUEUE_PAUSES,
+  },
+  idempotencyKeys: {
+    level: 11,
+    version: "0.7.0",
+    name: "idempotency keys",
+    section: IDEMPOTENCY_KEYS,
   },
 } as const satisfies Readonly<Record<string, Feature>>;
 

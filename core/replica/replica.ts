@@ -4,7 +4,7 @@
  * them together. A standalone node is a group with one member.
  */
 import type { ArchiveStatus } from "../archive/types.ts";
-import type { AtomicCommand } from "../cluster/atomic_writes/commands.ts";
+import type { AtomicWriter } from "./proposals/atomic_writer.ts";
 import type { Accepted, Proposal } from "../cluster/proposal.ts";
 import type { Range } from "../cluster/transactions/types.ts";
 import type { Command, CommandResult } from "../cluster/replicated_state.ts";
@@ -362,9 +362,9 @@ export class Replica {
     return this.featureGate.execute(command);
   }
 
-  /** Decides an atomic write. See `AtomicWriter.execute`. */
-  executeAtomic(command: AtomicCommand): Promise<Uint8Array> {
-    return this.#parts.requests.proposals.atomicWriter.execute(command);
+  /** The component that proposes atomic writes. */
+  get atomicWriter(): AtomicWriter {
+    return this.#parts.requests.proposals.atomicWriter;
   }
 
   /**

@@ -126,6 +126,7 @@ export type {
 export { Work } from "./work.ts";
 export type { Job, JobDoneOptions, JobRetryOptions } from "./job.ts";
 export type {
+  KeyCondition,
   Transaction,
   TransactionAppend,
   TransactionCommit,

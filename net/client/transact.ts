@@ -2,10 +2,13 @@
 import { EMPTY_BYTES } from "../../core/bytes/bytes.ts";
 import type { Clock } from "../../core/env.ts";
 import {
+  type Bytes,
+  bytes,
   type Check,
   type CheckedOptions,
   type Checks,
   describeType,
+  flag,
   invalidArgumentError,
   listOf,
   omittable,
@@ -19,6 +22,7 @@ import { readOptions, warnOnce } from "../os/options.ts";
 import { Transactions } from "../rpc/gen/proglog/v1/transactions_pb.ts";
 import { methodPath } from "../rpc/protobuf.ts";
 import { TRANSACT_CODEC } from "../rpc/transact_messages.ts";
+import { selectTransactMethod } from "../rpc/types.ts";
 import type { IncompleteReads } from "./incomplete_reads.ts";
 import {
   createRecordTransform,
@@ -33,8 +37,6 @@ import {
 } from "./records.ts";
 import { sendIdempotent, type WriterDependencies } from "./topic_writer.ts";
 
-const TRANSACT_PATH = methodPath(Transactions.method.transact);
-
 /**
  * The changes that `ProglogClient.transact` applies, all or none. A list, a condition,
  * a target or `records` may be omitted, but must not be null.
@@ -46,15 +48,39 @@ export interface Transaction {
   readonly commits?: readonly TransactionCommit[];
   /** The jobs to complete. A worker uses `job.done({ appends })` instead. */
   readonly jobs?: readonly TransactionJob[];
+  /**
+   * An ID of 1 to 255 bytes, such as that of a job. Once a transaction with this key is
+   * applied, later ones change nothing and resolve with `duplicate`, whatever their
+   * client, records and conditions. One that names other logs, commits or jobs fails
+   * with `invalid_argument`. The key belongs to the first log or topic that gets records.
+   */
+  readonly idempotencyKey?: string;
+  /** The minimum time for which the key is stored, up to 30 days. Defaults to 24 hours. */
+  readonly idempotencyTtlMs?: WholeNumber;
 }
 
-/** Records for one log or topic, a condition on a log, or both. */
+/**
+ * A condition on the record that `ProglogClient.get` returns for a key. It has either
+ * `offset` or `absent`.
+ */
+export interface KeyCondition {
+  /** The key, which must not be empty. */
+  readonly key: Bytes;
+  /** The offset that the newest record of the key must have. */
+  readonly offset?: WholeNumber | undefined;
+  /** The partition of that record, as `get` returns it. */
+  readonly partition?: WholeNumber | undefined;
+  /** Whether the key must have no value: it was never written, or was deleted. */
+  readonly absent?: boolean;
+}
+
+/** Records for one log or topic, conditions on it, or both. */
 export interface TransactionAppend extends RecordOptions {
   /** The name of the log. Defaults to "default". */
   readonly log?: string;
   /**
    * The name of a topic, instead of `log`. Each record goes to the partition of its
-   * key. Such an append cannot have conditions.
+   * key. Of the conditions, such an append allows only `expectKeys`.
    */
   readonly topic?: string;
   /** The records to append. Defaults to none. */
@@ -66,6 +92,11 @@ export interface TransactionAppend extends RecordOptions {
   readonly expectNextOffset?: WholeNumber;
   /** The ID that the log must have. Otherwise the error is `not_found`. */
   readonly expectLogId?: WholeNumber;
+  /**
+   * Conditions on keys of a compacted log or topic, up to 100 in a transaction. If one
+   * does not hold, the error is `conflict`. Writes to other keys do not affect them.
+   */
+  readonly expectKeys?: readonly KeyCondition[];
 }
 
 /** The commit of an existing cursor in a transaction. */
@@ -106,6 +137,11 @@ export interface TransactionResult {
    * partition. For an append without records, the offset at which the log ended.
    */
   readonly offsets: readonly number[];
+  /**
+   * Whether an earlier transaction had the same idempotency key. If so, nothing has
+   * changed, and `offsets` is the earlier result. It is present only with such a key.
+   */
+  readonly duplicate?: boolean;
 }
 
 /**
@@ -124,6 +160,13 @@ export type Transact = (
  */
 export type Retry = <T>(send: () => Promise<T>) => Promise<T>;
 
+const KEY_CONDITION_CHECKS = {
+  key: bytes,
+  offset: omittable(wholeNumber),
+  partition: optional(partitionNumber),
+  absent: (value, name) => omittable(flag)(value, name) ?? false,
+} satisfies Checks<KeyCondition>;
+
 const APPEND_CHECKS = {
   log: optional(text),
   topic: optional(text),
@@ -131,6 +174,7 @@ const APPEND_CHECKS = {
   records: optional((value) => value as BatchInput),
   expectNextOffset: omittable(wholeNumber),
   expectLogId: omittable(wholeNumber),
+  expectKeys: omittable(listOf(strictObject(KEY_CONDITION_CHECKS))),
   ...RECORD_OPTION_CHECKS,
 } satisfies Checks<TransactionAppend>;
 
@@ -159,12 +203,21 @@ export const CONDITIONS = Object.keys(APPEND_CHECKS).filter((name) =>
 );
 
 /** The fields without which a transaction does less, or has fewer conditions. */
-const CRITICAL_FIELDS = ["appends", "commits", "jobs", "from", ...CONDITIONS];
+const CRITICAL_FIELDS = [
+  "appends",
+  "commits",
+  "jobs",
+  "idempotencyKey",
+  "from",
+  ...CONDITIONS,
+];
 
 const checkTransaction = strictObject({
   appends: omittable(listOf(checkAppend)),
   commits: omittable(listOf(strictObject(COMMIT_CHECKS))),
   jobs: omittable(listOf(strictObject(JOB_CHECKS))),
+  idempotencyKey: omittable(text),
+  idempotencyTtlMs: omittable(wholeNumber),
 });
 
 /**
@@ -180,27 +233,42 @@ export async function transact(
   const checked = checkTransaction(transaction, "transaction");
   const appends = (checked.appends ?? []).map((append, position) => {
     const { log = "", topic = "" } = append;
-    const { expectNextOffset, expectLogId = 0 } = append;
+    const { expectNextOffset, expectLogId = 0, expectKeys = [] } = append;
     incompleteReads.checkCondition(
       log,
       expectNextOffset,
       `appends[${position}]`,
     );
     const { records } = encodeAppend(append, deps.clock);
-    return { log, topic, records, expectNextOffset, expectLogId };
+    return { log, topic, records, expectNextOffset, expectLogId, expectKeys };
   });
   const commits = (checked.commits ?? []).map(withDefaults);
   const jobs = (checked.jobs ?? []).map(withDefaults);
+  const { idempotencyKey, idempotencyTtlMs } = checked;
+  const request = { appends, commits, jobs, idempotencyKey, idempotencyTtlMs };
   const response = await deps.producerIds.use((sequencer) =>
     sendIdempotent(
       {
         sendRepeatable: (...args) => retry(() => deps.sendRepeatable(...args)),
       },
-      TRANSACT_PATH,
-      TRANSACT_CODEC.encodeRequest({ appends, commits, jobs, ...sequencer }),
+      methodPath(Transactions.method[selectTransactMethod(request)]),
+      TRANSACT_CODEC.encodeRequest({ ...request, ...sequencer }),
     )
   );
-  return TRANSACT_CODEC.decodeResponse(response);
+  const { offsets, duplicate = false } = TRANSACT_CODEC.decodeResponse(
+    response,
+  );
+  return idempotencyKey === undefined ? { offsets } : { offsets, duplicate };
+}
+
+/** Checks that `value` is a whole number that the protocol can carry as a partition. */
+function partitionNumber(value: unknown, name: string): number {
+  const number = wholeNumber(value, name);
+  if (number < 2 ** 32) return number;
+  throw invalidArgumentError(name, {
+    actual: `${number}`,
+    expected: "the number of a partition",
+  });
 }
 
 /**

@@ -198,12 +198,38 @@ export interface TransactRequest {
   /** The ID of the producer, or 0 if the request is not idempotent. */
   readonly producerId: bigint;
   readonly sequence: number;
+  readonly idempotencyKey?: string | undefined;
+  readonly idempotencyTtlMs?: number | undefined;
+}
+
+/**
+ * Returns the name of the method for a transaction. Older agents have only Transact,
+ * and would ignore key conditions and an idempotency key.
+ */
+export function selectTransactMethod(
+  { appends, idempotencyKey }: Pick<
+    TransactRequest,
+    "appends" | "idempotencyKey"
+  >,
+): "transact" | "transactIf" {
+  const hasKeys = idempotencyKey !== undefined ||
+    appends.some(({ expectKeys }) => expectKeys.length > 0);
+  return hasKeys ? "transactIf" : "transact";
+}
+
+/** A condition on the newest record of a key. */
+export interface TransactKeyCondition {
+  readonly key: Uint8Array;
+  readonly offset?: number | undefined;
+  readonly partition?: number | undefined;
+  readonly absent: boolean;
 }
 
 /** An append of a transaction. */
 export interface TransactAppend {
   readonly log: string;
   readonly topic: string;
+  readonly expectKeys: readonly TransactKeyCondition[];
   readonly expectNextOffset?: number | undefined;
   /** The ID that the log must have, or 0. */
   readonly expectLogId: number;
@@ -232,4 +258,5 @@ export interface TransactJob {
 /** The result of a transaction. See TransactResponse in transactions.proto. */
 export interface TransactResponse {
   readonly offsets: readonly number[];
+  readonly duplicate?: boolean;
 }

@@ -4,7 +4,8 @@
  * core/replica/replica.ts implements both.
  */
 import type { AtomicWrites } from "../../core/cluster/atomic_writes/atomic_writes.ts";
-import type { AtomicCommand } from "../../core/cluster/atomic_writes/commands.ts";
+import type { IdempotencyKeys } from "../../core/cluster/atomic_writes/idempotency_keys.ts";
+import type { AtomicWriter } from "../../core/replica/proposals/atomic_writer.ts";
 import type { ConsumerGroups } from "../../core/cluster/consumer_groups.ts";
 import type { Cursors } from "../../core/cluster/cursors.ts";
 import type { FeatureGate } from "../../core/replica/feature_gate.ts";
@@ -184,6 +185,7 @@ export interface GroupReplica {
   readonly consumerGroups: ConsumerGroups;
   readonly transactions: Transactions;
   readonly atomicWrites: AtomicWrites;
+  readonly idempotencyKeys: Pick<IdempotencyKeys, "usage">;
   readonly producers: Pick<ProducerTable, "find">;
   /** The admission control of the tables that all subjects share. */
   readonly tables: TableGate;
@@ -220,11 +222,8 @@ export interface GroupReplica {
    * like `ServedLog.propose`, and like `TableGate.run` if it adds entries to a table.
    */
   execute(command: Command, origin?: Origin): Promise<CommandResult>;
-  /**
-   * Decides an atomic write, and resolves to its encoded result. Rejects like
-   * `ServedLog.propose`. The caller must have checked the feature level.
-   */
-  executeAtomic(command: AtomicCommand): Promise<Uint8Array>;
+  /** The component that proposes atomic writes on the leader. */
+  readonly atomicWriter: Pick<AtomicWriter, "execute" | "flush" | "keyWatches">;
   /**
    * The retention limits of logs that have none of their own. Infinity means no
    * limit.

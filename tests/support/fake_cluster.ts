@@ -96,7 +96,7 @@ export function fakeGroup(): GroupReplica {
     },
     watchCommits: () => () => undefined,
     execute: reject,
-    executeAtomic: reject,
+    atomicWriter: { execute: reject },
     retention: { bytesMax: Infinity, ageMaxMs: Infinity },
   };
 }

@@ -34,6 +34,16 @@ export function parseTransaction(
   const transaction: Fields = {
     ...fields,
     appends: appends.map((append, n) => {
+      if (Array.isArray(append["expectKeys"])) {
+        const expectKeys = append["expectKeys"].map((condition, index) =>
+          readKeyCondition(
+            condition,
+            `appends[${n}].expectKeys[${index}]`,
+            options,
+          )
+        );
+        append = { ...append, expectKeys };
+      }
       if ((append["records"] ?? null) === null) return append;
       const path = `appends[${n}].records`;
       const records = [append["records"]].flat()
@@ -121,6 +131,21 @@ function readRecord(
     if (!isProglogError(cause)) throw cause;
     throw inputError(`${path}: ${toReason(cause)}`, cause);
   }
+}
+
+/** Decodes the key of a condition in the same way as that of a record. */
+function readKeyCondition(
+  value: unknown,
+  path: string,
+  options: JsonRecordParserOptions,
+): Fields {
+  const { key, keyBase64, ...fields } = readObject(value, path, toCamelCase);
+  const record = {
+    key,
+    ...(keyBase64 !== undefined && { key_base64: keyBase64 }),
+    value: "",
+  };
+  return { ...fields, key: readRecord(record, path, options).key };
 }
 
 /** Reports whether valid appends look like those of a request to the JSON API. */

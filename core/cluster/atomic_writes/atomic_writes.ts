@@ -36,6 +36,7 @@ import {
   REQUEST_FIELDS,
   type RequestKey,
 } from "./commands.ts";
+import type { IdempotencyKeys } from "./idempotency_keys.ts";
 
 /** The unpublished records of one write for one log. */
 export interface Part {
@@ -65,6 +66,7 @@ export interface AtomicWriteSections {
   readonly cursors: Cursors;
   readonly queues: Queues;
   readonly producers: ProducerTable;
+  readonly idempotencyKeys: IdempotencyKeys;
 }
 
 /** The layout of the section. It is permanent. */
@@ -190,18 +192,34 @@ export class AtomicWrites implements ReplicatedState {
     this.#isInUse = true;
     const original = this.findResult(command);
     if (original !== undefined) return { ok: true, response: original };
-    const result = encodeAtomicResult(
-      command.kind === "reject"
-        ? { kind: "rejected", error: command.error }
-        : this.findFailure(command) ?? this.#write(command, entry),
-    );
+    const decision = this.#decide(command, entry);
+    const result = encodeAtomicResult(decision);
     const { producerId, sequence, checksum } = command;
     const timeMs = this.#sections.producers.clockMs;
-    if (sequence > 0) {
+    if (sequence > 0 && decision.kind !== "key_table_full") {
       this.#store({ producerId, sequence, checksum, timeMs, result });
     }
     this.#evict(timeMs);
     return { ok: true, response: result };
+  }
+
+  /**
+   * Decides a new request. A duplicate takes precedence over any failure, which the
+   * original write may have caused.
+   */
+  #decide(command: AtomicCommand, entry: CommittedEntry): AtomicResult {
+    const { idempotencyKeys } = this.#sections;
+    const key = command.kind === "reject" ? undefined : command.idempotencyKey;
+    const duplicate = key && idempotencyKeys.findResult(key);
+    if (duplicate !== undefined) return duplicate;
+    if (command.kind !== "write") {
+      return { kind: "rejected", error: command.error };
+    }
+    const appendCount = (command.appends.at(-1)?.position ?? 0) + 1;
+    if (key !== undefined && !idempotencyKeys.hasCapacity(key, appendCount)) {
+      return { kind: "key_table_full" };
+    }
+    return this.findFailure(command) ?? this.#write(command, entry);
   }
 
   /**
@@ -259,6 +277,9 @@ export class AtomicWrites implements ReplicatedState {
     for (const { position, logId, count, records } of write.appends) {
       if (position === offsets.length) offsets.push(this.getEndOffset(logId)!);
       if (count > 0) this.#add(logId, { id: entry.index, count, records });
+    }
+    if (write.idempotencyKey !== undefined) {
+      this.#sections.idempotencyKeys.add(write.idempotencyKey, offsets);
     }
     return { kind: "applied", offsets };
   }

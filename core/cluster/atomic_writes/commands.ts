@@ -11,6 +11,8 @@ import {
   optionalVarint,
   remainingBytes,
   struct,
+  text,
+  trailing,
   u32,
   union,
   type ValueOf,
@@ -36,7 +38,9 @@ export type AtomicCommand = ValueOf<typeof COMMAND>;
 export type AtomicWrite = Extract<AtomicCommand, { kind: "write" }>;
 /** The records and the condition for one log. A write has each log once. */
 export type AtomicAppend = AtomicWrite["appends"][number];
-/** The idempotency key of a request. */
+/** An idempotency key that an application has chosen. */
+export type IdempotencyKey = ValueOf<typeof IDEMPOTENCY_KEY>;
+/** The identity of a producer's request. */
 export type RequestKey = Pick<AtomicCommand, keyof typeof REQUEST_FIELDS>;
 /** The result of a command. */
 export type AtomicResult = ValueOf<typeof RESULT>;
@@ -59,6 +63,20 @@ export const REQUEST_FIELDS = {
   checksum: u32,
 } as const;
 
+/** The fields of an `IdempotencyKey` that are stored with its result. */
+export const IDEMPOTENCY_FIELDS = {
+  /** The log that the key belongs to. */
+  logId: LOG_ID,
+  /** A hash of the log ID and the key. */
+  digest: text,
+  /** A checksum of the logs, cursors and jobs that the request names. */
+  targets: u32,
+  /** A checksum of the subject, for the accounting of the table. */
+  owner: u32,
+} as const;
+
+const IDEMPOTENCY_KEY = struct({ ...IDEMPOTENCY_FIELDS, ttlMs: varint });
+
 const COMMAND = union({
   write: variant(1, {
     ...REQUEST_FIELDS,
@@ -77,9 +95,16 @@ const COMMAND = union({
       offset: varint,
     })),
     jobs: list(struct({ ...CURSOR_FIELDS, epoch: varint, offset: varint })),
+    idempotencyKey: trailing(IDEMPOTENCY_KEY),
   }),
   /** Stores the leader's rejection of a request, so that no copy of it is applied. */
   reject: variant(2, { ...REQUEST_FIELDS, error: remainingBytes }),
+  /** Like `reject`, unless a write with the idempotency key has been applied. */
+  reject_if_new: variant(3, {
+    ...REQUEST_FIELDS,
+    idempotencyKey: IDEMPOTENCY_KEY,
+    error: remainingBytes,
+  }),
 });
 
 /** The position of the failed part in the request's appends, commits or jobs. */
@@ -99,6 +124,12 @@ const RESULT = union({
   job_lost: variant(9, FAILED_PART),
   /** The producer has used the sequence number for a different request. */
   reused: variant(10, {}),
+  /** An earlier write had the same idempotency key. `offsets` is its result. */
+  duplicate: variant(11, { offsets: list(varint) }),
+  /** An earlier write had the same idempotency key, but other targets. */
+  key_reused: variant(12, {}),
+  /** The table of idempotency keys is full. This result is not stored. */
+  key_table_full: variant(13, {}),
 });
 
 /** Encodes a command. */

@@ -8,7 +8,10 @@
  * 2. A log's parts are queued before any later append, also on a new leader.
  * 3. Writes share holds, so they are pipelined. While appends are deferred, new writes
  *    wait, so that the two take turns and neither starves.
+ *
+ * A write with a condition on a key holds all partitions of that key's topic.
  */
+import { EMPTY_BYTES } from "../../bytes/bytes.ts";
 import {
   ATOMIC_WRITES,
   type AtomicCommand,
@@ -25,6 +28,7 @@ import { rejectedError } from "../errors.ts";
 import type { NodeMemory } from "../node_memory.ts";
 import type { PendingEntries } from "../stored/pending_entries.ts";
 import type { Leadership } from "../types.ts";
+import { type KeyWatch, KeyWatches } from "./key_watches.ts";
 import { AtomicEntry, type EntryOwner } from "./local_entry.ts";
 
 /** The dependencies of an `AtomicWriter`. */
@@ -38,6 +42,7 @@ export interface AtomicWriterParts {
 /** The operations of `Proposals` that disregard holds. */
 export interface ProposalQueue extends EntryOwner {
   readonly failedCount: number;
+  hasQueued(logId: LogId): boolean;
   checkAdmission(proposal: Proposal, logId: LogId): ProglogError | undefined;
   enqueue(proposal: Proposal, logId: LogId): Promise<Accepted>;
   enqueueCommand(entry: AtomicEntry): Promise<CommandResult>;
@@ -48,12 +53,15 @@ type Waiter = (error?: ProglogError) => void;
 
 /** The atomic writes in flight on a leader. */
 export class AtomicWriter {
+  readonly keyWatches: KeyWatches;
   readonly #parts: AtomicWriterParts;
   readonly #queue: ProposalQueue;
   /** The writes that are queued or uncommitted, in log order. */
   #undecided: AtomicEntry[] = [];
   /** The number of undecided writes on each held log. */
   readonly #holds = new Map<LogId, number>();
+  /** The number of undecided writes on each held topic. */
+  readonly #topicHolds = new Map<LogId, number>();
   readonly #deferredAppends: Waiter[] = [];
   /** The logs of the deferred appends. They stay held, which keeps appends in order. */
   readonly #deferredLogs = new Set<LogId>();
@@ -66,6 +74,7 @@ export class AtomicWriter {
   constructor(parts: AtomicWriterParts, queue: ProposalQueue) {
     this.#parts = parts;
     this.#queue = queue;
+    this.keyWatches = new KeyWatches(parts.sections.topics);
   }
 
   /** Whether this leader has parts that it could not queue, as on a full disk. */
@@ -90,13 +99,15 @@ export class AtomicWriter {
   /**
    * Proposes a command, and resolves to its encoded result. Rejects like
    * `Replica.propose`. The caller must have checked the feature level.
+   *
+   * If `watch` is invalidated before the command is queued, it rejects with
+   * `overloaded`. Otherwise the watch is closed at that point, and stays valid.
    */
-  async execute(command: AtomicCommand): Promise<Uint8Array> {
+  async execute(command: AtomicCommand, watch?: KeyWatch): Promise<Uint8Array> {
     const { sections } = this.#parts;
     const bytes = encodeAtomicCommand(command);
-    const logIds = command.kind === "write"
-      ? command.appends.map(({ logId }) => logId)
-      : [];
+    const appends = command.kind === "write" ? command.appends : [];
+    const logIds = appends.map(({ logId }) => logId);
     const sizeBytes = bytes.length + logIds.length * REQUEST_OVERHEAD_BYTES;
     const encoded = { section: ATOMIC_WRITES, bytes };
     const error = this.#queue.checkAdmission(
@@ -105,8 +116,13 @@ export class AtomicWriter {
     ) ??
       sections.checkCommand(encoded) ?? this.#checkBacklog(sizeBytes);
     if (error !== undefined) throw error;
-    const start = () =>
-      this.#start(new AtomicEntry(encoded, this.#queue, logIds));
+    const start = (): Promise<CommandResult> => {
+      if (watch?.isInvalidated) return Promise.reject(contendedKeyError());
+      watch?.close();
+      for (const part of appends) this.keyWatches.invalidate(part.logId, part);
+      const holds = { logIds, topicIds: watch?.topicIds ?? [] };
+      return this.#start(new AtomicEntry(encoded, this.#queue, holds));
+    };
     this.#inFlightBytes += sizeBytes;
     try {
       const result = await (this.#deferredAppends.length === 0
@@ -119,6 +135,27 @@ export class AtomicWriter {
     } finally {
       this.#inFlightBytes -= sizeBytes;
     }
+  }
+
+  /**
+   * Resolves when the appends and writes that are now in flight to some logs have been
+   * applied. If there are any, it proposes an empty write as a barrier, like `execute`.
+   */
+  async flush(logIds: readonly LogId[]): Promise<void> {
+    const { pendingEntries, sections: { logs } } = this.#parts;
+    const appends = logIds.filter((logId) =>
+      this.#holds.has(logId) || this.#queue.hasQueued(logId) ||
+      pendingEntries.nextOffset(logId) !== logs.nextOffset(logId)
+    ).map((logId) => ({ position: 0, logId, count: 0, records: EMPTY_BYTES }));
+    if (appends.length === 0) return;
+    const key = { producerId: 0n, sequence: 0, checksum: 0 };
+    await this.execute({
+      kind: "write",
+      ...key,
+      appends,
+      commits: [],
+      jobs: [],
+    });
   }
 
   #checkBacklog(sizeBytes: number): ProglogError | undefined {
@@ -138,17 +175,16 @@ export class AtomicWriter {
     return this.#queue.enqueueCommand(entry);
   }
 
-  #changeHolds({ logIds }: AtomicEntry, delta: 1 | -1): void {
-    for (const logId of logIds) {
-      const count = (this.#holds.get(logId) ?? 0) + delta;
-      if (count === 0) this.#holds.delete(logId);
-      else this.#holds.set(logId, count);
-    }
+  #changeHolds({ logIds, topicIds }: AtomicEntry, delta: 1 | -1): void {
+    changeCounts(this.#holds, logIds, delta);
+    changeCounts(this.#topicHolds, topicIds, delta);
   }
 
   /** Reports whether an append to a log must be deferred. */
   isHeld(logId: LogId): boolean {
-    return this.#holds.has(logId) || this.#deferredLogs.has(logId);
+    return this.#holds.has(logId) || this.#deferredLogs.has(logId) ||
+      (this.#topicHolds.size > 0 &&
+        this.#topicHolds.has(this.keyWatches.getTopicId(logId)));
   }
 
   /** Calls `propose` with an admitted proposal when the holds have ended. */
@@ -255,4 +291,24 @@ export class AtomicWriter {
     for (const resume of this.#deferredAppends.splice(0)) resume(error);
     for (const resume of this.#waitingWrites.splice(0)) resume(error);
   }
+}
+
+function changeCounts(
+  counts: Map<LogId, number>,
+  ids: readonly LogId[],
+  delta: 1 | -1,
+): void {
+  for (const id of ids) {
+    const count = (counts.get(id) ?? 0) + delta;
+    if (count === 0) counts.delete(id);
+    else counts.set(id, count);
+  }
+}
+
+function contendedKeyError(): ProglogError {
+  return new ProglogError(
+    "overloaded",
+    "Cannot check a key condition now: other writes to the key are in flight",
+    { outcome: "not_done" },
+  );
 }

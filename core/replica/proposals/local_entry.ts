@@ -441,9 +441,16 @@ export class AtomicEntry extends CommandEntry {
   override readonly queueKey = -1 as LogId;
   /** The logs that the write appends to or has a condition on. */
   readonly logIds: readonly LogId[];
+  /** The topics in which the write has a condition on a key, as in `KeyWatch`. */
+  readonly topicIds: readonly LogId[];
 
-  constructor(command: Command, owner: EntryOwner, logIds: readonly LogId[]) {
+  constructor(
+    command: Command,
+    owner: EntryOwner,
+    { logIds, topicIds }: Pick<AtomicEntry, "logIds" | "topicIds">,
+  ) {
     super(command, owner);
     this.logIds = logIds;
+    this.topicIds = topicIds;
   }
 }

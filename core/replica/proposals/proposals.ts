@@ -168,6 +168,11 @@ export class Proposals {
       this.#queue.promote(NO_LOG);
   }
 
+  /** Reports whether a log has entries that have not been submitted to Raft. */
+  hasQueued(logId: LogId): boolean {
+    return this.#queue.listByLog(logId).length > 0;
+  }
+
   /** Whether enough records are queued to fill an entry. */
   get hasFullBatch(): boolean {
     return this.#queuedBytes >= BATCH_BYTES_TARGET;
@@ -410,6 +415,10 @@ export class Proposals {
     this.#pendingCount += 1;
     this.#queuedBytes += records.length;
     const result = batch.add(proposal);
+    // The records of an atomic write invalidate watches when its command is queued.
+    if (producer?.id !== PUBLISHER_ID) {
+      this.atomicWriter.keyWatches.invalidate(logId, proposal);
+    }
     if (producer !== undefined) {
       const mark = batch.marks.at(-1)!;
       pendingEntries.producers.add({ entry: batch, mark, result });

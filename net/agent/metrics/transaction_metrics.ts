@@ -59,6 +59,13 @@ const METRICS: readonly GroupMetric[] = [
     type: "gauge",
     read: (replica) => replica.atomicWrites.unpublishedBytes,
   },
+  {
+    name: "proglog_transaction_idempotency_keys",
+    help:
+      "Stored idempotency keys, each counted once per append. The limit is 100,000.",
+    type: "gauge",
+    read: (replica) => replica.idempotencyKeys.usage,
+  },
 ];
 
 /** Returns the metrics of transactions. They have no series until the log is open. */

@@ -64,6 +64,7 @@ const HANDWRITTEN_CODECS = new Map<ApiMethod, Codec<unknown, unknown>>([
   [Log.method.produceStream, PRODUCE_CODEC],
   [TopicRecords.method.produce, TOPIC_PRODUCE_CODEC],
   [Transactions.method.transact, TRANSACT_CODEC],
+  [Transactions.method.transactIf, TRANSACT_CODEC],
   [Consumers.method.subscribe, SUBSCRIBE_CODEC],
   [Queues.method.work, WORK_CODEC],
   [Queues.method.takeJobs, TAKE_JOBS_CODEC],

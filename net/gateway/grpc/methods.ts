@@ -128,14 +128,18 @@ export function apiMethods(service: Service): Methods {
 
 /** Returns the handlers of the service Transactions. */
 function transactionMethods(binder: Binder, service: Service): MethodEntry[] {
-  const { transact: method, listTransactions, abortTransaction } =
-    Transactions.method;
-  const handle = unaryHandler(service, service.atomicWrites.transact, {
-    method,
-    codec: TRANSACT_CODEC,
-  });
+  const { listTransactions, abortTransaction } = Transactions.method;
+  const bindWrite = (name: "transact" | "transactIf"): MethodEntry => {
+    const method = Transactions.method[name];
+    const handle = unaryHandler(service, service.atomicWrites[name], {
+      method,
+      codec: TRANSACT_CODEC,
+    });
+    return [methodPath(method), { kind: "unary", handle }];
+  };
   return [
-    [methodPath(method), { kind: "unary", handle }],
+    bindWrite("transact"),
+    bindWrite("transactIf"),
     binder.unary(listTransactions, service.transactionAdmin.list),
     binder.unary(abortTransaction, service.transactionAdmin.abort),
   ];

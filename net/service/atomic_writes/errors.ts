@@ -1,14 +1,19 @@
 /** The errors of transactions. Each names the part of the request that failed. */
 import type { AtomicResult } from "../../../core/cluster/atomic_writes/commands.ts";
+import { TABLE_LIMIT_KIND } from "../../../core/cluster/tables.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { IDEMPOTENCY_KEY_COUNT_MAX } from "../../../core/limits.ts";
 import { DEFAULT_LOG, quoteName } from "../../../core/names.ts";
 import type { TransactRequest } from "../../rpc/types.ts";
 
 /** The name of a list of parts in a request. */
 type PartList = "appends" | "commits" | "jobs";
 /** The result of a transaction that was not applied. */
-type Failure = Exclude<AtomicResult, { kind: "applied" }>;
+type Failure = Exclude<AtomicResult, { kind: "applied" | "duplicate" }>;
 type ErrorFields = Pick<ProglogError, "code" | "message" | "details">;
+
+/** The delay after which a client should retry a request whose key did not fit. */
+const KEY_TABLE_RETRY_MS = 1_000;
 
 /** Maps one list of a request, and adds the name of the part to an error. */
 export function mapParts<List extends PartList, Result>(
@@ -73,6 +78,8 @@ export function toError(
   request: TransactRequest,
 ): ProglogError {
   const { producerId, sequence } = request;
+  if (failure.kind === "key_table_full") return keyTableFullError();
+  if (failure.kind === "key_reused") return keyReusedError();
   if (failure.kind === "reused") {
     return invalidTransactionError(
       `producer ${producerId} has used sequence ${sequence} for a different request`,
@@ -99,6 +106,27 @@ export function toError(
     details: { ...details, decision: "rejected" },
     outcome: "not_done",
   });
+}
+
+function keyTableFullError(): ProglogError {
+  const details = {
+    kind: TABLE_LIMIT_KIND,
+    table: "idempotency_keys",
+    retry_after_ms: KEY_TABLE_RETRY_MS,
+  } as const;
+  return new ProglogError(
+    "overloaded",
+    `Cannot store a new idempotency key: the cluster has reached its limit of ${IDEMPOTENCY_KEY_COUNT_MAX}. Wait until keys expire, and use a shorter TTL`,
+    { details, outcome: "not_done" },
+  );
+}
+
+function keyReusedError(): ProglogError {
+  return new ProglogError(
+    "invalid_argument",
+    "Invalid transaction: its idempotency key was used by a transaction with other logs, commits or jobs",
+    { details: { decision: "rejected" }, outcome: "not_done" },
+  );
 }
 
 /** Describes a condition that did not hold. */

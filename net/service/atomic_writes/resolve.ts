@@ -10,6 +10,7 @@ import type {
 } from "../../../core/cluster/atomic_writes/commands.ts";
 import { checkConditionReadable } from "../../../core/cluster/log_ends.ts";
 import type { Topic } from "../../../core/cluster/topics.ts";
+import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import {
   ATOMIC_WRITE_BYTES_MAX,
@@ -47,6 +48,7 @@ import {
   jobLostError,
   mapParts,
 } from "./errors.ts";
+import type { KeyEvaluation } from "./key_conditions.ts";
 
 /** The parts of an atomic write. */
 export type WriteParts = Pick<AtomicWrite, "appends" | "commits" | "jobs">;
@@ -55,6 +57,7 @@ export type WriteParts = Pick<AtomicWrite, "appends" | "commits" | "jobs">;
 interface TopicBatches {
   readonly topic: Topic;
   readonly batches: Map<number, Uint8Array>;
+  readonly placements: KeyEvaluation["placements"] | undefined;
 }
 
 /**
@@ -78,6 +81,8 @@ export class Resolver {
   readonly #request: TransactRequest;
   /** The batches of the appends to topics, by position. */
   #topicBatches: (TopicBatches | undefined)[] = [];
+  /** The results of the key conditions, by the position of their append. */
+  #evaluations: ReadonlyMap<number, KeyEvaluation> = new Map();
   /** The logs, cursors and jobs that have been resolved. */
   readonly #targets = new Set<LogId | string>();
 
@@ -87,12 +92,21 @@ export class Resolver {
     this.#request = request;
   }
 
-  /** Assigns the records for topics to their partitions. It must precede `resolve`. */
-  async partition(): Promise<void> {
+  /**
+   * Assigns the records for topics to their partitions. It must precede `resolve`.
+   *
+   * A record whose key has a condition goes to the partitions that hold the key. Only
+   * append times order records across partitions, so elsewhere it might not supersede
+   * the record that the condition has checked.
+   */
+  async partition(
+    evaluations: ReadonlyMap<number, KeyEvaluation>,
+  ): Promise<void> {
+    this.#evaluations = evaluations;
     this.#topicBatches = mapParts(
       this.#request,
       "appends",
-      (append) => this.#distribute(append),
+      (append, position) => this.#distribute(append, evaluations.get(position)),
     );
     for (const topicBatches of this.#topicBatches) {
       if (topicBatches !== undefined) await this.#copyTombstones(topicBatches);
@@ -124,24 +138,32 @@ export class Resolver {
     return { appends, commits, jobs };
   }
 
-  #distribute(append: TransactAppend): TopicBatches | undefined {
+  #distribute(
+    append: TransactAppend,
+    evaluation: KeyEvaluation | undefined,
+  ): TopicBatches | undefined {
     if (append.topic === "" || append.records.length === 0) return undefined;
     const topic = findLiveTopic(this.#group, append.topic);
     if (topic === undefined) throw noSuchTopicError(append.topic);
     const { records } = this.#admit(topic.logIds[0]!, append.records);
+    const placements = evaluation?.placements;
     const { batches } = distribute(records, {
+      placements,
       partition: undefined,
       partitionCount: topic.logIds.length,
       keylessSeed: Math.floor(this.#group.clock.wallMs()),
     });
-    return { topic, batches: new Map(batches) };
+    return { topic, batches: new Map(batches), placements };
   }
 
   /** Adds each tombstone to the other partitions that hold its key. */
-  async #copyTombstones({ topic, batches }: TopicBatches): Promise<void> {
+  async #copyTombstones(
+    { topic, batches, placements }: TopicBatches,
+  ): Promise<void> {
     const copies = await findTombstoneCopies(this.#group, this.#call, {
       topic,
       batches,
+      placedKeys: placements?.keys(),
     });
     if (copies.size === 0) return;
     // Partitions are published in any order, so a copy could be newer than the value.
@@ -168,8 +190,10 @@ export class Resolver {
     const expectedId = partitioned?.topic.logIds[0] ??
       (append.expectLogId || namedId);
     if (namedId !== expectedId) throw wrongLogIdError(access.name, expectedId);
+    const evaluation = this.#evaluations.get(position);
+    if (evaluation !== undefined) this.#checkKeys(append, namedId, evaluation);
     const toAppend = (logId: LogId, encoded: Uint8Array): AtomicAppend => {
-      this.#claim(logId, "log");
+      if (evaluation === undefined) this.#claim(logId, "log");
       const { records, count } = this.#admit(logId, encoded);
       const expectedOffset = append.expectNextOffset;
       if (expectedOffset !== undefined) {
@@ -181,6 +205,32 @@ export class Resolver {
     return [...partitioned.batches].map(([partition, records]) =>
       toAppend(partitioned.topic.logIds[partition]!, records)
     );
+  }
+
+  /** Claims the logs that the key conditions of an append cover, and throws unless they hold. */
+  #checkKeys(
+    append: TransactAppend,
+    namedId: LogId,
+    { logIds, placements, failure }: KeyEvaluation,
+  ): void {
+    const { topic, partition } = this.#group.replica.topics.findByLog(namedId)!;
+    const logCount = partition === 0 ? topic.logIds.length : 1;
+    if (logIds[0] !== namedId || logIds.length !== logCount) {
+      throw new ProglogError(
+        "unavailable",
+        `Cannot check a key condition now: "${topic.name}" has just grown or been replaced`,
+      );
+    }
+    for (const logId of logIds) this.#claim(logId, "log");
+    if (failure !== undefined) throw failure;
+    const isOutsideLog = placements.values().some((positions) =>
+      positions.some((position) => position > 0)
+    );
+    if (isOutsideLog && append.topic === "" && append.records.length > 0) {
+      throw invalidTransactionError(
+        `the key of a condition is in another partition of "${topic.name}"; use "topic" instead of "log"`,
+      );
+    }
   }
 
   /** Throws `conflict` if an expected offset lies after withheld records. */

@@ -3,10 +3,10 @@
  * barrier: it is committed in the term in which its request was checked, which
  * proves that the leader's state was current.
  */
-import { crc32 } from "../../../core/bytes/crc32.ts";
 import {
   type AtomicCommand,
   decodeAtomicResult,
+  type IdempotencyKey,
   type RequestKey,
 } from "../../../core/cluster/atomic_writes/commands.ts";
 import { FEATURES } from "../../../core/cluster/feature_levels.ts";
@@ -20,10 +20,16 @@ import {
   ATOMIC_WRITE_APPENDS_MAX,
   ATOMIC_WRITE_BYTES_MAX,
   ATOMIC_WRITE_PARTS_MAX,
+  KEY_CONDITIONS_MAX,
 } from "../../../core/limits.ts";
 import { toCallerError } from "../../../core/outcomes.ts";
 import { Transactions } from "../../rpc/gen/proglog/v1/transactions_pb.ts";
-import type { TransactRequest, TransactResponse } from "../../rpc/types.ts";
+import {
+  type ApiMethod,
+  selectTransactMethod,
+  type TransactRequest,
+  type TransactResponse,
+} from "../../rpc/types.ts";
 import { leaderBarrier } from "../barriers.ts";
 import { authorizeRead } from "../consumers/open_cursor.ts";
 import type { Dispatcher, UnaryOperation } from "../dispatcher.ts";
@@ -39,6 +45,12 @@ import {
   mapParts,
   toError,
 } from "./errors.ts";
+import {
+  toIdempotencyKey,
+  toRequestKey,
+  validateIdempotencyKey,
+} from "./idempotency.ts";
+import { KeyConditions, validateKeyConditions } from "./key_conditions.ts";
 import { waitForPublication } from "./publication.ts";
 import { countRecordBytes, getAppendAccess, Resolver } from "./resolve.ts";
 
@@ -52,23 +64,48 @@ const REJECTION_CODES: ReadonlySet<ProglogError["code"]> = new Set([
   "too_large",
 ]);
 
+/** Maximum number of evaluations of the key conditions of one request. */
+const EVALUATIONS_MAX = 8;
+
 /** The operations on atomic writes. */
 export interface AtomicWriteOperations {
   /** Applies all parts of a transaction or none, and resolves when its records are readable. */
   readonly transact: UnaryOperation<TransactRequest, TransactResponse>;
+  /** Like `transact`, for a request with key conditions or an idempotency key. */
+  readonly transactIf: UnaryOperation<TransactRequest, TransactResponse>;
 }
 
 /** Returns the operations on atomic writes. */
 export function atomicWriteOperations(
   dispatcher: Dispatcher,
 ): AtomicWriteOperations {
-  return {
-    transact: dispatcher.unary<TransactRequest, TransactResponse>({
-      method: Transactions.method.transact,
+  const bind = (method: ApiMethod): AtomicWriteOperations["transact"] =>
+    dispatcher.unary<TransactRequest, TransactResponse>({
+      method,
       servesRecords: true,
       requestBytes: ({ appends }) => countRecordBytes(appends),
-    }, (call, request) => transact(dispatcher.node, call, request)),
+    }, (call, request) => {
+      checkMethod(method, request);
+      return transact(dispatcher.node, call, request);
+    });
+  return {
+    transact: bind(Transactions.method.transact),
+    transactIf: bind(Transactions.method.transactIf),
   };
+}
+
+/**
+ * Throws unless a request has the right method. An older agent would ignore the keys
+ * in Transact. In TransactIf, a missing key may be a null that JSON has dropped.
+ */
+function checkMethod(method: ApiMethod, request: TransactRequest): void {
+  const name = selectTransactMethod(request);
+  if (method === Transactions.method[name]) return;
+  throw invalidTransactionError(
+    name === "transactIf"
+      ? "expect_keys and idempotency_key require the method TransactIf"
+      : "TransactIf requires expect_keys or idempotency_key",
+  );
 }
 
 function transact(
@@ -80,7 +117,8 @@ function transact(
   const log = authorize(node.guard, call, request);
   const group = node.raftGroup;
   const isRepeatable = request.producerId === 0n ? "no" : "yes";
-  return group.forwarder.unary(Transactions.method.transact, call, {
+  const method = Transactions.method[selectTransactMethod(request)];
+  return group.forwarder.unary(method, call, {
     log,
     request,
     isRepeatable,
@@ -112,6 +150,10 @@ function validate(request: TransactRequest): void {
     count: commits.length,
     limit: ATOMIC_WRITE_PARTS_MAX,
   });
+  checkLimit("key conditions", {
+    count: appends.reduce((sum, { expectKeys }) => sum + expectKeys.length, 0),
+    limit: KEY_CONDITIONS_MAX,
+  });
   checkLimit("jobs", { count: jobs.length, limit: ATOMIC_WRITE_PARTS_MAX });
   checkLimit("bytes of records", {
     count: countRecordBytes(appends),
@@ -123,11 +165,13 @@ function validate(request: TransactRequest): void {
     ({ log, topic, expectLogId, expectNextOffset }) => {
       if (topic && (log || expectLogId || expectNextOffset !== undefined)) {
         throw invalidTransactionError(
-          "an append to a topic cannot have a log or a condition",
+          "an append to a topic cannot have a log, or a condition other than on keys",
         );
       }
     },
   );
+  mapParts(request, "appends", validateKeyConditions);
+  validateIdempotencyKey(request);
   mapParts(request, "commits", ({ from = 0, nextOffset }) => {
     if (from <= nextOffset) return;
     throw invalidTransactionError(
@@ -144,6 +188,9 @@ function authorize(guard: Guard, call: Call, request: TransactRequest): string {
     ...mapParts(request, "appends", (append) => {
       const { name, action } = getAppendAccess(guard, append, call.peer);
       guard.authorize(call.peer, name, action);
+      if (append.expectKeys.length > 0) {
+        guard.authorize(call.peer, name, "consume");
+      }
       return name;
     }),
     ...mapParts(request, "commits", authorizeInput),
@@ -166,21 +213,47 @@ class Attempt {
     this.#key = toRequestKey(request, call.peer.subject);
   }
 
+  /**
+   * Runs the request. If another write to the key of a condition intervenes, the
+   * conditions are evaluated again, because that write may yet fail.
+   */
   async run(): Promise<TransactResponse> {
+    for (let count = 1;; count++) {
+      const conditions = new KeyConditions(
+        this.#group,
+        this.#call,
+        this.#request,
+      );
+      try {
+        return await this.#runOnce(conditions);
+      } catch (error) {
+        const isContended = conditions.watch?.isInvalidated &&
+          isProglogError(error, "overloaded");
+        if (!isContended || count === EVALUATIONS_MAX) throw error;
+      } finally {
+        conditions.watch?.close();
+      }
+    }
+  }
+
+  async #runOnce(conditions: KeyConditions): Promise<TransactResponse> {
     const { replica, leaderTerm, consumers } = this.#group;
     const term = leaderTerm.confirmed ?? await leaderTerm.confirm();
     const original = replica.atomicWrites.findResult(this.#key);
     if (original !== undefined) return await this.#respond(original);
-    const command = await this.#prepare();
+    const command = await this.#prepare(conditions);
     term.throwIfAborted();
     if (this.#call.isClosed) throw cancelledError();
-    if (command.kind === "reject") {
-      return await this.#respond(await replica.executeAtomic(command));
+    if (command.kind !== "write") {
+      return await this.#respond(await replica.atomicWriter.execute(command));
     }
     // The conditions must see the commits that were acknowledged before they were durable.
     if (command.commits.length > 0) consumers.commits.flush();
     try {
-      const result = await replica.executeAtomic(command);
+      const result = await replica.atomicWriter.execute(
+        command,
+        conditions.watch,
+      );
       return await this.#respond(
         result,
         command.appends.map(({ logId }) => logId),
@@ -194,35 +267,51 @@ class Attempt {
   }
 
   /** Returns the command. It raises the feature level last, so that a denied request does not. */
-  async #prepare(): Promise<AtomicCommand> {
+  async #prepare(conditions: KeyConditions): Promise<AtomicCommand> {
     try {
       this.#admitProducer();
-      const command = await this.#createCommand();
-      await this.#group.replica.featureGate.require(FEATURES.atomicWrites);
+      const command = await this.#createCommand(conditions);
+      await this.#group.replica.featureGate.require(
+        this.#request.idempotencyKey === undefined
+          ? FEATURES.atomicWrites
+          : FEATURES.idempotencyKeys,
+      );
       return command;
     } catch (error) {
       throw isProglogError(error) ? withOutcome(error, "not_done") : error;
     }
   }
 
-  async #createCommand(): Promise<AtomicCommand> {
+  async #createCommand(conditions: KeyConditions): Promise<AtomicCommand> {
     const resolver = new Resolver(this.#group, this.#call, this.#request);
     try {
       await this.#prepareTargets();
-      await resolver.partition();
+      await resolver.partition(await conditions.evaluate());
       // The policy may have changed during a wait.
       authorize(this.#group.guard, this.#call, this.#request);
-      return { kind: "write", ...this.#key, ...resolver.resolve() };
+      const parts = resolver.resolve();
+      const idempotencyKey = this.#findIdempotencyKey();
+      return { kind: "write", ...this.#key, ...parts, idempotencyKey };
     } catch (error) {
       if (!isProglogError(error) || !REJECTION_CODES.has(error.code)) {
         throw error;
       }
-      if (this.#key.sequence > 0) {
-        return { kind: "reject", ...this.#key, error: encodeError(error) };
+      const rejection = { ...this.#key, error: encodeError(error) };
+      const idempotencyKey = this.#findIdempotencyKey();
+      if (idempotencyKey !== undefined) {
+        // A permission on a partition was provisional until its log existed.
+        authorize(this.#group.guard, this.#call, this.#request);
+        return { kind: "reject_if_new", ...rejection, idempotencyKey };
       }
+      if (this.#key.sequence > 0) return { kind: "reject", ...rejection };
       await leaderBarrier(this.#group, this.#call);
       throw error;
     }
+  }
+
+  #findIdempotencyKey(): IdempotencyKey | undefined {
+    const { logs } = this.#group.replica;
+    return toIdempotencyKey(logs, this.#request, this.#call.peer.subject);
   }
 
   /** Throws if a new producer would exceed the quota of its subject. */
@@ -245,7 +334,8 @@ class Attempt {
     );
     await Promise.all(appends.map((append) => {
       const name = parseLogName(append.topic || append.log);
-      const mayBeNew = !append.expectLogId && !append.expectNextOffset;
+      const mayBeNew = !append.expectLogId && !append.expectNextOffset &&
+        append.expectKeys.length === 0;
       return producePauses.run(name, async () => {
         if (mayBeNew) await autoCreator?.ensure(name, this.#call.peer);
       });
@@ -266,29 +356,14 @@ class Attempt {
     logIds: readonly LogId[] = this.#group.replica.atomicWrites.listLogs(),
   ): Promise<TransactResponse> {
     const result = decodeAtomicResult(encoded);
+    if (result.kind === "duplicate") {
+      // The original records may be in other partitions.
+      const allLogIds = this.#group.replica.atomicWrites.listLogs();
+      await waitForPublication(this.#group, allLogIds, this.#call);
+      return { offsets: result.offsets, duplicate: true };
+    }
     if (result.kind !== "applied") throw toError(result, this.#request);
     await waitForPublication(this.#group, logIds, this.#call);
     return { offsets: result.offsets };
   }
-}
-
-/**
- * Returns the key under which the result of a request is stored. Leaders of all
- * versions must compute the same key.
- */
-function toRequestKey(request: TransactRequest, subject = ""): RequestKey {
-  const { appends, commits, jobs, producerId, sequence } = request;
-  if (sequence === 0) return { producerId, sequence, checksum: 0 };
-  const fields = JSON.stringify([
-    appends.map((
-      { log, topic, expectNextOffset, expectLogId, records },
-    ) => [log, topic, expectNextOffset, expectLogId, crc32(records)]),
-    commits.map((
-      { log, cursor, from, nextOffset },
-    ) => [log, cursor, from, nextOffset]),
-    jobs.map(({ log, queue, offset }) => [log, queue, offset]),
-  ]);
-  // Two subjects that choose the same ID must not get each other's results.
-  const scope = BigInt(crc32(subject)) << 32n;
-  return { producerId: producerId ^ scope, sequence, checksum: crc32(fields) };
 }

@@ -187,7 +187,8 @@ function missingFromTopicError(
   );
 }
 
-function notCompactedError(log: string): ProglogError {
+/** Returns the error for a lookup in a log that is not compacted. */
+export function notCompactedError(log: string): ProglogError {
   return new ProglogError(
     "invalid_argument",
     `Cannot look up a key in log "${log}": it is not compacted`,

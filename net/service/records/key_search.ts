@@ -28,8 +28,9 @@ export interface KeySearch {
 }
 
 /** The newest record of a key in one partition. */
-interface KeyMatch {
+export interface KeyMatch {
   readonly partition: number;
+  readonly offset: number;
   readonly appendTimeMs: number;
   readonly isTombstone: boolean;
 }
@@ -45,7 +46,7 @@ export async function findKeyPartitions(
   call: SearchCall,
   search: KeySearch,
 ): Promise<number[]> {
-  const matches = await findMatches(group, call, search);
+  const matches = await findKeyMatches(group, call, search);
   return matches.filter(({ isTombstone }) => !isTombstone)
     .map(({ partition }) => partition);
 }
@@ -59,11 +60,18 @@ export async function findNewestPartition(
   call: SearchCall,
   search: KeySearch,
 ): Promise<number | undefined> {
+  return selectNewest(await findKeyMatches(group, call, search))?.partition;
+}
+
+/** Returns the most recently appended of the matches that `findKeyMatches` found. */
+export function selectNewest(
+  matches: readonly KeyMatch[],
+): KeyMatch | undefined {
   let newest: KeyMatch | undefined;
-  for (const match of await findMatches(group, call, search)) {
+  for (const match of matches) {
     if (newest === undefined || supersedes(match, newest)) newest = match;
   }
-  return newest?.partition;
+  return newest;
 }
 
 /**
@@ -77,8 +85,11 @@ function supersedes(match: KeyMatch, other: KeyMatch): boolean {
     : match.appendTimeMs > other.appendTimeMs;
 }
 
-/** Searches one partition at a time, and yields to the event loop between them. */
-async function findMatches(
+/**
+ * Returns the newest record of a key in each compacted partition that has one, in
+ * ascending order. It yields to the event loop between partitions.
+ */
+export async function findKeyMatches(
   group: RaftGroup,
   call: SearchCall,
   { topic, key }: KeySearch,
@@ -94,7 +105,8 @@ async function findMatches(
     if (batch === undefined) continue;
     const record = new RecordCursor(batchRecords(batch));
     const isTombstone = record.next() && record.isTombstone;
-    matches.push({ partition, appendTimeMs: batch.appendTimeMs, isTombstone });
+    const { baseOffset: offset, appendTimeMs } = batch;
+    matches.push({ partition, offset, appendTimeMs, isTombstone });
   }
   return matches;
 }
@@ -107,9 +119,11 @@ async function findMatches(
 export async function findWithheldKeys(
   { timeSlicer }: RaftGroup,
   { signal, deadlineMs }: SearchCall,
-  { log, keys }: {
+  { log, keys, includesTombstones = false }: {
     readonly log: ServedLog;
     readonly keys: ReadonlySetLike<string>;
+    /** Whether a tombstone counts like a value. */
+    readonly includesTombstones?: boolean;
   },
 ): Promise<Set<string>> {
   const found = new Set<string>();
@@ -130,7 +144,8 @@ export async function findWithheldKeys(
     const records = batchRecords(batch);
     for (const cursor = new RecordCursor(records); cursor.next();) {
       const key = toBase64(records.subarray(cursor.keyStart, cursor.keyEnd));
-      if (!cursor.isTombstone && keys.has(key)) found.add(key);
+      if (cursor.isTombstone && !includesTombstones) continue;
+      if (keys.has(key)) found.add(key);
     }
     from = offsetAfter(batch);
   }

@@ -1,6 +1,7 @@
 /** Splits the records of a request into one batch for each partition. */
 import { partitionForKey } from "../../../core/log/partitioner.ts";
 import { RecordCursor } from "../../../core/log/record_walk.ts";
+import { toBase64 } from "../../../core/bytes/base64.ts";
 import { concatBytes } from "../../../core/bytes/bytes.ts";
 
 /** The size of the records without a key after which the next partition gets them. */
@@ -13,6 +14,11 @@ export interface DistributionRule {
   readonly partitionCount: number;
   /** A non-negative integer that selects the first partition of records without a key. */
   readonly keylessSeed: number;
+  /**
+   * The partitions that replace the hash of some keys, by the key in base64. A record
+   * goes to the first, and each other one gets a copy.
+   */
+  readonly placements?: ReadonlyMap<string, readonly number[]> | undefined;
 }
 
 /** The records of a request, by partition. */
@@ -35,7 +41,10 @@ export function distribute(
   for (const cursor = new RecordCursor(records); cursor.next();) {
     const { start, end, keyStart, keyEnd, hasKey } = cursor;
     const keylessRun = Math.floor(keylessBytes / KEYLESS_RUN_BYTES);
-    const partition = rule.partition ??
+    const placement = rule.placements?.get(
+      toBase64(records.subarray(keyStart, keyEnd)),
+    );
+    const partition = rule.partition ?? placement?.[0] ??
       (hasKey
         ? partitionForKey(records.subarray(keyStart, keyEnd), partitionCount)
         : (keylessSeed + keylessRun) % partitionCount);
@@ -44,6 +53,11 @@ export function distribute(
     if (list.length === 0) parts.set(partition, list);
     offsets.push({ partition, offset: list.length });
     list.push(records.subarray(start, end));
+    if (placement === undefined) continue;
+    for (const other of placement.slice(1)) {
+      const copy = records.subarray(start, end);
+      if (!parts.get(other)?.push(copy)) parts.set(other, [copy]);
+    }
   }
   const batches = new Map<number, Uint8Array>();
   for (const [partition, list] of parts) {

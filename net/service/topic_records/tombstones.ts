@@ -33,14 +33,17 @@ interface Tombstone {
 export async function findTombstoneCopies(
   group: RaftGroup,
   call: Call,
-  { topic, batches }: {
+  { topic, batches, placedKeys = [] }: {
     readonly topic: Topic;
     readonly batches: ReadonlyMap<number, Uint8Array>;
+    /** The keys, in base64, whose records are already in all their partitions. */
+    readonly placedKeys?: Iterable<string> | undefined;
   },
 ): Promise<Map<number, Uint8Array>> {
   const isCompacted = topic.logIds.some((id) => isCompactedLog(group, id));
   if (topic.logIds.length === 1 || !isCompacted) return new Map();
   const tombstones = selectTombstones(batches);
+  for (const key of placedKeys) tombstones.delete(key);
   if (tombstones.size === 0) return new Map();
   // Withheld records are searched first. In the other order, both searches would
   // miss the records of a transaction that ends in between.

@@ -362,6 +362,13 @@ Deno.test("decodeRestoreCommand() ignores trailing bytes, as released versions d
 });
 
 const requestKey = { producerId: 1n, sequence: 2, checksum: 3 };
+const idempotencyKey = {
+  logId: id,
+  digest: "d",
+  targets: 4,
+  owner: 5,
+  ttlMs: 6,
+};
 
 testLayout(encodeAtomicCommand, decodeAtomicCommand, [
   [
@@ -379,8 +386,23 @@ testLayout(encodeAtomicCommand, decodeAtomicCommand, [
       }],
       commits: [{ ...cursor, epoch: 6, from: undefined, offset: 7 }],
       jobs: [{ ...cursor, epoch: 6, offset: 8 }],
+      idempotencyKey: undefined,
     },
   ],
+  ["0100000000000000010200000003000000ac020164000000040000000506", {
+    kind: "write",
+    ...requestKey,
+    appends: [],
+    commits: [],
+    jobs: [],
+    idempotencyKey,
+  }],
+  ["0300000000000000010200000003ac02016400000004000000050609", {
+    kind: "reject_if_new",
+    ...requestKey,
+    idempotencyKey,
+    error: Uint8Array.of(9),
+  }],
   ["020000000000000001020000000309", {
     kind: "reject",
     ...requestKey,
@@ -399,6 +421,9 @@ testLayout(encodeAtomicResult, decodeAtomicResult, [
   ["080102", { kind: "cursor_conflict", position: 1, nextOffset: 2 }],
   ["0901", { kind: "job_lost", position: 1 }],
   ["0a", { kind: "reused" }],
+  ["0b0103", { kind: "duplicate", offsets: [3] }],
+  ["0c", { kind: "key_reused" }],
+  ["0d", { kind: "key_table_full" }],
 ]);
 
 /** Declares a test that each value has the bytes in its row, in both directions. */

@@ -76,7 +76,7 @@ Deno.test("readDiscardedEntries() withholds atomic writes that the cluster has k
         records: encodeValues([`${["debit", "credit"][position]} ${n}`]),
       }));
       const request = { producerId: 1n, sequence: n, checksum: 0 };
-      await replica.executeAtomic({
+      await replica.atomicWriter.execute({
         kind: "write",
         ...request,
         appends,

@@ -59,7 +59,7 @@ async function startStalled() {
 /** Decides a write of one value to both logs. */
 function write(replica: Replica, value: string, sequence = 0) {
   const records = encodeValues([value]);
-  return replica.executeAtomic({
+  return replica.atomicWriter.execute({
     kind: "write",
     ...{ producerId: 1n, sequence, checksum: 0, commits: [], jobs: [] },
     appends: LOG_IDS.map((logId, position) => ({

@@ -108,7 +108,7 @@ class History {
       count: 1,
       records,
     }];
-    const result = await this.broker.settled(this.replica.executeAtomic(
+    const result = await this.broker.settled(this.replica.atomicWriter.execute(
       {
         kind: "write",
         producerId: 0n,

@@ -136,7 +136,27 @@ function transactOperations(): Operation[] {
   const [records, topic, missing] = [[record], "orders-topic", "orders-new"];
   const commit = (cursor: string) => [{ log, cursor, from: 0, nextOffset: 0 }];
   const jobs = [{ log, queue: "foreign", worker: "w", offset: 1 }];
+  const keyed = {
+    log: "orders-keys",
+    expectKeys: [{ key: btoa("new"), absent: true }],
+    records: [{ key: btoa("k"), value: btoa("v") }],
+  };
   return [
+    row(
+      rpc(Transactions.method.transactIf, { appends: [keyed] }),
+      allOf(has("produce", keyed.log), has("consume", keyed.log)),
+      "leader",
+      { variant: "with a key condition", setup: withKey },
+    ),
+    row(
+      rpc(Transactions.method.transactIf, {
+        appends: [{ log, records }],
+        idempotencyKey: "id",
+      }),
+      PRODUCE,
+      "leader",
+      { variant: "with an idempotency key" },
+    ),
     transact(
       "with a log and a topic",
       { appends: [{ log, records }, { topic, records }] },

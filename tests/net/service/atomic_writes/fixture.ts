@@ -1,5 +1,9 @@
 /** Helpers for the tests of transactions, on three replicas in virtual time. */
 import type { ProglogClient } from "../../../../net/client/mod.ts";
+import { fromBinary, fromJson, toBinary } from "@bufbuild/protobuf";
+import { asProglogError } from "../../../../net/rpc/error_status.ts";
+import { Transactions } from "../../../../net/rpc/gen/proglog/v1/transactions_pb.ts";
+import { methodPath } from "../../../../net/rpc/protobuf.ts";
 import { TopicFixture } from "../topic_records/topic_fixture.ts";
 
 /** Runs a test on a cluster whose topic has three partitions. */
@@ -23,4 +27,18 @@ export function read(client: ProglogClient, log: string): Promise<string[]> {
     client.records({ log, consistency: "linearizable" }),
     text,
   );
+}
+
+/** Sends the JSON form of a request to a follower. */
+export async function sendJson(
+  { cluster }: TopicFixture,
+  json,
+  { method = Transactions.method.transactIf, subject = "bob" } = {},
+) {
+  const request = toBinary(method.input, fromJson(method.input, json));
+  const response = await cluster.follower.grpcClient(subject)
+    .unary(methodPath(method), request)
+    .catch((error) => Promise.reject(asProglogError(error)));
+  const { offsets, duplicate } = fromBinary(method.output, response);
+  return { offsets: offsets.map(Number), duplicate };
 }

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
-import { fromBinary, fromJson, toBinary } from "@bufbuild/protobuf";
+import { fromJson, toBinary } from "@bufbuild/protobuf";
 import { outcomeOf, type ProglogClient } from "../../../../net/client/mod.ts";
-import { asProglogError } from "../../../../net/rpc/error_status.ts";
 import { Consumers } from "../../../../net/rpc/gen/proglog/v1/consumers_pb.ts";
 import { Transactions } from "../../../../net/rpc/gen/proglog/v1/transactions_pb.ts";
 import { methodPath } from "../../../../net/rpc/protobuf.ts";
@@ -10,16 +9,12 @@ import {
   TOPIC,
   TopicFixture,
 } from "../topic_records/topic_fixture.ts";
-import { read, text, withClient } from "./fixture.ts";
+import { read, sendJson, text, withClient } from "./fixture.ts";
 
 /** Sends the JSON form of a request to a follower, and returns the offsets. */
-async function send({ cluster }: TopicFixture, json, subject = "bob") {
+async function send(fixture: TopicFixture, json, subject = "bob") {
   const method = Transactions.method.transact;
-  const request = toBinary(method.input, fromJson(method.input, json));
-  const response = await cluster.follower.grpcClient(subject)
-    .unary(methodPath(method), request)
-    .catch((error) => Promise.reject(asProglogError(error)));
-  return fromBinary(method.output, response).offsets.map(Number);
+  return (await sendJson(fixture, json, { method, subject })).offsets;
 }
 
 /** Creates the log "in" with three records and the cursor "c", and the empty log "out". */

@@ -11,35 +11,66 @@ import { file_proglog_v1_plan } from "./plan_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
 
 export const file_proglog_v1_transactions: GenFile = /*@__PURE__*/
-  fileDesc("Ch1wcm9nbG9nL3YxL3RyYW5zYWN0aW9ucy5wcm90bxIKcHJvZ2xvZy52MSKhBAoPVHJhbnNhY3RSZXF1ZXN0EjMKB2FwcGVuZHMYASADKAsyIi5wcm9nbG9nLnYxLlRyYW5zYWN0UmVxdWVzdC5BcHBlbmQSMwoHY29tbWl0cxgCIAMoCzIiLnByb2dsb2cudjEuVHJhbnNhY3RSZXF1ZXN0LkNvbW1pdBItCgRqb2JzGAMgAygLMh8ucHJvZ2xvZy52MS5UcmFuc2FjdFJlcXVlc3QuSm9iEhMKC3Byb2R1Y2VyX2lkGAQgASgGEhAKCHNlcXVlbmNlGAUgASgEGpQBCgZBcHBlbmQSCwoDbG9nGAEgASgJEg0KBXRvcGljGAIgASgJEh8KEmV4cGVjdF9uZXh0X29mZnNldBgDIAEoBEgAiAEBEhUKDWV4cGVjdF9sb2dfaWQYBCABKA0SHwoHcmVjb3JkcxgLIAMoCzIOLmxvZy52MS5SZWNvcmRCFQoTX2V4cGVjdF9uZXh0X29mZnNldBplCgZDb21taXQSCwoDbG9nGAEgASgJEg4KBmN1cnNvchgCIAEoCRIRCgRmcm9tGAMgASgESACIAQESEwoLbmV4dF9vZmZzZXQYBCABKAQSDQoFZXBvY2gYBSABKARCBwoFX2Zyb20aUAoDSm9iEgsKA2xvZxgBIAEoCRINCgVxdWV1ZRgCIAEoCRIOCgZ3b3JrZXIYAyABKAkSDgoGb2Zmc2V0GAQgASgEEg0KBWVwb2NoGAUgASgEIiMKEFRyYW5zYWN0UmVzcG9uc2USDwoHb2Zmc2V0cxgBIAMoBCInChdMaXN0VHJhbnNhY3Rpb25zUmVxdWVzdBIMCgRwYWdlGAEgASgJImAKGExpc3RUcmFuc2FjdGlvbnNSZXNwb25zZRIxCgx0cmFuc2FjdGlvbnMYASADKAsyGy5wcm9nbG9nLnYxLk9wZW5UcmFuc2FjdGlvbhIRCgluZXh0X3BhZ2UYAiABKAki1wEKD09wZW5UcmFuc2FjdGlvbhIKCgJpZBgBIAEoCRINCgVvd25lchgCIAEoCRIUCgxvcGVuZWRfaW5kZXgYAyABKAQSDgoGYWdlX21zGAQgASgEEhIKCnRpbWVvdXRfbXMYBSABKAQSDwoHcmVjb3JkcxgGIAEoBBIYChB3aXRoaGVsZF9yZWNvcmRzGAcgASgEEgwKBGxvZ3MYCCADKAkSEQoJbG9nX2NvdW50GAkgASgNEg4KBmdyb3VwcxgKIAMoCRITCgtncm91cF9jb3VudBgLIAEoDSJMChdBYm9ydFRyYW5zYWN0aW9uUmVxdWVzdBIKCgJpZBgBIAEoCRIUCgxvcGVuZWRfaW5kZXgYAiABKAQSDwoHZHJ5X3J1bhgDIAEoCCJsChhBYm9ydFRyYW5zYWN0aW9uUmVzcG9uc2USMAoLdHJhbnNhY3Rpb24YASABKAsyGy5wcm9nbG9nLnYxLk9wZW5UcmFuc2FjdGlvbhIeCgRwbGFuGAIgASgLMhAucHJvZ2xvZy52MS5QbGFuMpMCCgxUcmFuc2FjdGlvbnMSRQoIVHJhbnNhY3QSGy5wcm9nbG9nLnYxLlRyYW5zYWN0UmVxdWVzdBocLnByb2dsb2cudjEuVHJhbnNhY3RSZXNwb25zZRJdChBMaXN0VHJhbnNhY3Rpb25zEiMucHJvZ2xvZy52MS5MaXN0VHJhbnNhY3Rpb25zUmVxdWVzdBokLnByb2dsb2cudjEuTGlzdFRyYW5zYWN0aW9uc1Jlc3BvbnNlEl0KEEFib3J0VHJhbnNhY3Rpb24SIy5wcm9nbG9nLnYxLkFib3J0VHJhbnNhY3Rpb25SZXF1ZXN0GiQucHJvZ2xvZy52MS5BYm9ydFRyYW5zYWN0aW9uUmVzcG9uc2VCHloccHJvZ2xvZy9wcm9nbG9nL3YxO3Byb2dsb2d2MWIGcHJvdG8z", [file_log_v1_log, file_proglog_v1_plan]);
+  fileDesc("Ch1wcm9nbG9nL3YxL3RyYW5zYWN0aW9ucy5wcm90bxIKcHJvZ2xvZy52MSK9BgoPVHJhbnNhY3RSZXF1ZXN0EjMKB2FwcGVuZHMYASADKAsyIi5wcm9nbG9nLnYxLlRyYW5zYWN0UmVxdWVzdC5BcHBlbmQSMwoHY29tbWl0cxgCIAMoCzIiLnByb2dsb2cudjEuVHJhbnNhY3RSZXF1ZXN0LkNvbW1pdBItCgRqb2JzGAMgAygLMh8ucHJvZ2xvZy52MS5UcmFuc2FjdFJlcXVlc3QuSm9iEhMKC3Byb2R1Y2VyX2lkGAQgASgGEhAKCHNlcXVlbmNlGAUgASgEEhwKD2lkZW1wb3RlbmN5X2tleRgGIAEoCUgAiAEBEh8KEmlkZW1wb3RlbmN5X3R0bF9tcxgHIAEoBEgBiAEBGnEKDEtleUNvbmRpdGlvbhILCgNrZXkYASABKAwSEwoGb2Zmc2V0GAIgASgESACIAQESFgoJcGFydGl0aW9uGAMgASgNSAGIAQESDgoGYWJzZW50GAQgASgIQgkKB19vZmZzZXRCDAoKX3BhcnRpdGlvbhrTAQoGQXBwZW5kEgsKA2xvZxgBIAEoCRINCgV0b3BpYxgCIAEoCRIfChJleHBlY3RfbmV4dF9vZmZzZXQYAyABKARIAIgBARIVCg1leHBlY3RfbG9nX2lkGAQgASgNEj0KC2V4cGVjdF9rZXlzGAUgAygLMigucHJvZ2xvZy52MS5UcmFuc2FjdFJlcXVlc3QuS2V5Q29uZGl0aW9uEh8KB3JlY29yZHMYCyADKAsyDi5sb2cudjEuUmVjb3JkQhUKE19leHBlY3RfbmV4dF9vZmZzZXQaZQoGQ29tbWl0EgsKA2xvZxgBIAEoCRIOCgZjdXJzb3IYAiABKAkSEQoEZnJvbRgDIAEoBEgAiAEBEhMKC25leHRfb2Zmc2V0GAQgASgEEg0KBWVwb2NoGAUgASgEQgcKBV9mcm9tGlAKA0pvYhILCgNsb2cYASABKAkSDQoFcXVldWUYAiABKAkSDgoGd29ya2VyGAMgASgJEg4KBm9mZnNldBgEIAEoBBINCgVlcG9jaBgFIAEoBEISChBfaWRlbXBvdGVuY3lfa2V5QhUKE19pZGVtcG90ZW5jeV90dGxfbXMiNgoQVHJhbnNhY3RSZXNwb25zZRIPCgdvZmZzZXRzGAEgAygEEhEKCWR1cGxpY2F0ZRgCIAEoCCInChdMaXN0VHJhbnNhY3Rpb25zUmVxdWVzdBIMCgRwYWdlGAEgASgJImAKGExpc3RUcmFuc2FjdGlvbnNSZXNwb25zZRIxCgx0cmFuc2FjdGlvbnMYASADKAsyGy5wcm9nbG9nLnYxLk9wZW5UcmFuc2FjdGlvbhIRCgluZXh0X3BhZ2UYAiABKAki1wEKD09wZW5UcmFuc2FjdGlvbhIKCgJpZBgBIAEoCRINCgVvd25lchgCIAEoCRIUCgxvcGVuZWRfaW5kZXgYAyABKAQSDgoGYWdlX21zGAQgASgEEhIKCnRpbWVvdXRfbXMYBSABKAQSDwoHcmVjb3JkcxgGIAEoBBIYChB3aXRoaGVsZF9yZWNvcmRzGAcgASgEEgwKBGxvZ3MYCCADKAkSEQoJbG9nX2NvdW50GAkgASgNEg4KBmdyb3VwcxgKIAMoCRITCgtncm91cF9jb3VudBgLIAEoDSJMChdBYm9ydFRyYW5zYWN0aW9uUmVxdWVzdBIKCgJpZBgBIAEoCRIUCgxvcGVuZWRfaW5kZXgYAiABKAQSDwoHZHJ5X3J1bhgDIAEoCCJsChhBYm9ydFRyYW5zYWN0aW9uUmVzcG9uc2USMAoLdHJhbnNhY3Rpb24YASABKAsyGy5wcm9nbG9nLnYxLk9wZW5UcmFuc2FjdGlvbhIeCgRwbGFuGAIgASgLMhAucHJvZ2xvZy52MS5QbGFuMtwCCgxUcmFuc2FjdGlvbnMSRQoIVHJhbnNhY3QSGy5wcm9nbG9nLnYxLlRyYW5zYWN0UmVxdWVzdBocLnByb2dsb2cudjEuVHJhbnNhY3RSZXNwb25zZRJHCgpUcmFuc2FjdElmEhsucHJvZ2xvZy52MS5UcmFuc2FjdFJlcXVlc3QaHC5wcm9nbG9nLnYxLlRyYW5zYWN0UmVzcG9uc2USXQoQTGlzdFRyYW5zYWN0aW9ucxIjLnByb2dsb2cudjEuTGlzdFRyYW5zYWN0aW9uc1JlcXVlc3QaJC5wcm9nbG9nLnYxLkxpc3RUcmFuc2FjdGlvbnNSZXNwb25zZRJdChBBYm9ydFRyYW5zYWN0aW9uEiMucHJvZ2xvZy52MS5BYm9ydFRyYW5zYWN0aW9uUmVxdWVzdBokLnByb2dsb2cudjEuQWJvcnRUcmFuc2FjdGlvblJlc3BvbnNlQh5aHHByb2dsb2cvcHJvZ2xvZy92MTtwcm9nbG9ndjFiBnByb3RvMw", [file_log_v1_log, file_proglog_v1_plan]);
 
 export type TransactRequest = Message<"proglog.v1.TransactRequest"> & {
   appends: TransactRequest_Append[];
   commits: TransactRequest_Commit[];
   jobs: TransactRequest_Job[];
   /**
-   * Idempotency key: a request with the same (producer_id, sequence) is applied once, and
+   * For retries: a request with the same (producer_id, sequence) is applied once, and
    * a retry gets the original result. 0 means none. A producer has one request in flight,
    * and each has a higher sequence than the previous one, even if that one failed. An
    * earlier request fails with FAILED_PRECONDITION (reason FENCED), and a different request
-   * with the same key with INVALID_ARGUMENT. Each subject has its own IDs. The cluster keeps
+   * with the same pair with INVALID_ARGUMENT. Each subject has its own IDs. The cluster keeps
    * the last result of a producer for a week, for up to 100,000 producers. Beyond 8 MiB of
    * results, the retries of the oldest fail with FENCED, and are not applied again.
    */
   producerId: bigint;
   sequence: bigint;
+  /**
+   * For TransactIf: an ID of 1 to 255 bytes, such as that of a job. Once a request with
+   * this key is applied, later ones change nothing and get `duplicate`, whatever their
+   * subject, records and conditions. One that names other logs, commits or jobs fails
+   * with INVALID_ARGUMENT. The key belongs to the first log or topic that gets records.
+   */
+  idempotencyKey?: string | undefined;
+  /**
+   * The minimum time for which the key is stored, up to 30 days. Not set: 24 hours.
+   * Keys are never evicted: at 100,000 keys, a new one fails with reason OVERLOADED.
+   */
+  idempotencyTtlMs?: bigint | undefined;
 };
 
 export const TransactRequestSchema: GenMessage<TransactRequest> = /*@__PURE__*/
   messageDesc(file_proglog_v1_transactions, 0);
 
-/** Records for one log or topic, a condition on a log, or both. */
+/**
+ * A condition on the record that log.v1.Log.Get returns for a key. It has exactly one of
+ * `offset` and `absent`. If it does not hold, the request fails with ABORTED (reason
+ * CONFLICT, metadata["kind"] "key_changed"). If an open Kafka transaction withholds a
+ * record of the key, the kind is "withheld". metadata["condition"] is its position.
+ */
+export type TransactRequest_KeyCondition = Message<"proglog.v1.TransactRequest.KeyCondition"> & {
+  key: Uint8Array;
+  /** The offset of the newest record, which must not be a tombstone. */
+  offset?: bigint | undefined;
+  /** The partition of that record. Not set: 0, or the partition that `log` names. */
+  partition?: number | undefined;
+  /** The key has no record, or its newest record is a tombstone. */
+  absent: boolean;
+};
+
+export const TransactRequest_KeyConditionSchema: GenMessage<TransactRequest_KeyCondition> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_transactions, 0, 0);
+
+/** Records for one log or topic, conditions on it, or both. */
 export type TransactRequest_Append = Message<"proglog.v1.TransactRequest.Append"> & {
   /** Log name; empty means "default". */
   log: string;
   /**
    * Replaces `log`: each record goes to the partition of its key, as in
-   * TopicRecords.Produce. It allows no conditions.
+   * TopicRecords.Produce. Of the conditions, it allows only `expect_keys`.
    */
   topic: string;
   /**
@@ -50,12 +81,18 @@ export type TransactRequest_Append = Message<"proglog.v1.TransactRequest.Append"
   expectNextOffset?: bigint | undefined;
   /** The ID that the log must have; 0 accepts any. */
   expectLogId: number;
+  /**
+   * For TransactIf: conditions on keys of a compacted log or topic, up to 100 in a
+   * request. They need "consume". In a topic, a record with such a key goes to the
+   * partitions that already hold the key, if there are any.
+   */
+  expectKeys: TransactRequest_KeyCondition[];
   /** May be empty, if the append is only a condition. */
   records: Record[];
 };
 
 export const TransactRequest_AppendSchema: GenMessage<TransactRequest_Append> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_transactions, 0, 0);
+  messageDesc(file_proglog_v1_transactions, 0, 1);
 
 /** Advances an existing cursor. */
 export type TransactRequest_Commit = Message<"proglog.v1.TransactRequest.Commit"> & {
@@ -74,7 +111,7 @@ export type TransactRequest_Commit = Message<"proglog.v1.TransactRequest.Commit"
 };
 
 export const TransactRequest_CommitSchema: GenMessage<TransactRequest_Commit> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_transactions, 0, 1);
+  messageDesc(file_proglog_v1_transactions, 0, 2);
 
 /**
  * Completes a job. The request fails with FAILED_PRECONDITION (reason FENCED) if the job
@@ -91,7 +128,7 @@ export type TransactRequest_Job = Message<"proglog.v1.TransactRequest.Job"> & {
 };
 
 export const TransactRequest_JobSchema: GenMessage<TransactRequest_Job> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_transactions, 0, 2);
+  messageDesc(file_proglog_v1_transactions, 0, 3);
 
 export type TransactResponse = Message<"proglog.v1.TransactResponse"> & {
   /**
@@ -99,6 +136,11 @@ export type TransactResponse = Message<"proglog.v1.TransactResponse"> & {
    * For an append without records, the offset at which the log ended.
    */
   offsets: bigint[];
+  /**
+   * Whether an earlier request had the same `idempotency_key`. Nothing has changed, and
+   * `offsets` is the result of that request.
+   */
+  duplicate: boolean;
 };
 
 export const TransactResponseSchema: GenMessage<TransactResponse> = /*@__PURE__*/
@@ -185,6 +227,16 @@ export const Transactions: GenService<{
    * appends to at most 1,000 partitions. It appends to a log, or names a cursor or job, once.
    */
   transact: {
+    methodKind: "unary";
+    input: typeof TransactRequestSchema;
+    output: typeof TransactResponseSchema;
+  },
+  /**
+   * Like Transact, but requires `expect_keys` or `idempotency_key`, which Transact
+   * rejects. It is a separate method so that an older agent fails the request instead
+   * of ignoring those fields.
+   */
+  transactIf: {
     methodKind: "unary";
     input: typeof TransactRequestSchema;
     output: typeof TransactResponseSchema;

@@ -1,0 +1,138 @@
+/**
+ * The section of the replicated state that stores the idempotency keys of applied
+ * atomic writes. A key is never evicted before it expires, because its write could
+ * then be applied twice. A full table rejects new keys instead.
+ */
+import { EMPTY_BYTES } from "../../bytes/bytes.ts";
+import {
+  decode,
+  encode,
+  list,
+  struct,
+  type ValueOf,
+  varint,
+} from "../../bytes/layout.ts";
+import { Heap, type HeapItem } from "../../heap.ts";
+import type { LogId } from "../../ids.ts";
+import { IDEMPOTENCY_KEY_COUNT_MAX } from "../../limits.ts";
+import type { CommandResult, ReplicatedState } from "../replicated_state.ts";
+import { fitsTable } from "../tables.ts";
+import {
+  type AtomicResult,
+  IDEMPOTENCY_FIELDS,
+  type IdempotencyKey,
+} from "./commands.ts";
+
+/** The tag of the section. It is permanent. */
+export const IDEMPOTENCY_KEYS = 12;
+
+/** The layout of a stored key. It is permanent. */
+const STORED_KEY = struct({
+  ...IDEMPOTENCY_FIELDS,
+  /** The time of expiry on the clock of the producer table. */
+  expiresAtMs: varint,
+  offsets: list(varint),
+});
+const STATE = list(STORED_KEY);
+
+type StoredKey = ValueOf<typeof STORED_KEY>;
+
+/** The unexpired idempotency keys of a Raft group. */
+export class IdempotencyKeys implements ReplicatedState {
+  readonly #getClockMs: () => number;
+  /** The keys by digest, in the order of their writes. */
+  readonly #keys = new Map<string, StoredKey & HeapItem>();
+  readonly #byExpiry = new Heap<StoredKey & HeapItem>((a, b) =>
+    a.expiresAtMs < b.expiresAtMs
+  );
+  readonly #usageByOwner = new Map<number, number>();
+  #usage = 0;
+
+  constructor(getClockMs: () => number) {
+    this.#getClockMs = getClockMs;
+  }
+
+  /** The number of keys, each counted once per append of its write. */
+  get usage(): number {
+    return this.#usage;
+  }
+
+  /** Returns the result of a request with a known key, or undefined if the key is new. */
+  findResult({ digest, targets }: IdempotencyKey): AtomicResult | undefined {
+    const stored = this.#keys.get(digest);
+    if (stored === undefined) return undefined;
+    return stored.targets === targets
+      ? { kind: "duplicate", offsets: stored.offsets }
+      : { kind: "key_reused" };
+  }
+
+  /** Reports whether the key of a write with `appendCount` appends fits in the table. */
+  hasCapacity({ owner }: IdempotencyKey, appendCount: number): boolean {
+    return fitsTable({
+      total: this.#usage + appendCount,
+      held: (this.#usageByOwner.get(owner) ?? 0) + appendCount,
+    }, IDEMPOTENCY_KEY_COUNT_MAX);
+  }
+
+  /** Stores a new key with the result of its write. */
+  add({ ttlMs, ...key }: IdempotencyKey, offsets: readonly number[]): void {
+    this.#insert({ ...key, expiresAtMs: this.#getClockMs() + ttlMs, offsets });
+  }
+
+  /** Removes the keys that have expired at the time of an entry. */
+  apply(): void {
+    for (;;) {
+      const key = this.#byExpiry.first;
+      if (key === undefined || key.expiresAtMs >= this.#getClockMs()) return;
+      this.#remove(key);
+    }
+  }
+
+  /** Rejects a command. Only atomic writes change the section. */
+  execute(): CommandResult {
+    const message = "The section of idempotency keys has no commands";
+    return { ok: false, reason: "invalid_argument", message };
+  }
+
+  /** Keeps only the keys of the selected logs. */
+  retainLogs(isKept: (logId: LogId) => boolean): void {
+    for (const key of this.#keys.values()) {
+      if (!isKept(key.logId)) this.#remove(key);
+    }
+  }
+
+  /** Encodes the section. It is empty if there are no keys. */
+  encode(): Uint8Array {
+    if (this.#keys.size === 0) return EMPTY_BYTES;
+    return encode(STATE, [...this.#keys.values()]);
+  }
+
+  /** Replaces the section with the output of `encode`. Throws `corrupt`. */
+  reset(bytes: Uint8Array): void {
+    this.retainLogs(() => false);
+    if (bytes.length === 0) return;
+    for (const key of decode(STATE, bytes, "the idempotency keys")) {
+      this.#insert(key);
+    }
+  }
+
+  #insert(key: StoredKey): void {
+    const item = { heapIndex: 0, ...key };
+    this.#keys.set(key.digest, item);
+    this.#byExpiry.add(item);
+    this.#changeUsage(key.owner, key.offsets.length);
+  }
+
+  #remove(key: StoredKey & HeapItem): void {
+    this.#keys.delete(key.digest);
+    this.#byExpiry.remove(key);
+    this.#changeUsage(key.owner, -key.offsets.length);
+  }
+
+  #changeUsage(owner: number, delta: number): void {
+    const usage = (this.#usageByOwner.get(owner) ?? 0) + delta;
+    if (usage === 0) this.#usageByOwner.delete(owner);
+    else this.#usageByOwner.set(owner, usage);
+    this.#usage += delta;
+  }
+}

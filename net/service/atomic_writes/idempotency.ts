@@ -1,0 +1,111 @@
+/**
+ * Derives the two identities of a transaction: that of a producer's request, which
+ * makes retries safe, and the idempotency key that the application has chosen. Both
+ * are stored, so leaders of all versions must compute the same values.
+ */
+import { createHash } from "node:crypto";
+import { crc32 } from "../../../core/bytes/crc32.ts";
+import type {
+  IdempotencyKey,
+  RequestKey,
+} from "../../../core/cluster/atomic_writes/commands.ts";
+import type { Logs } from "../../../core/cluster/logs.ts";
+import type { LogId } from "../../../core/ids.ts";
+import {
+  IDEMPOTENCY_TTL_DEFAULT_MS,
+  IDEMPOTENCY_TTL_MAX_MS,
+} from "../../../core/limits.ts";
+import type { TransactRequest } from "../../rpc/types.ts";
+import { parseLogName } from "../guard.ts";
+import { invalidTransactionError } from "./errors.ts";
+
+/** Maximum size of an idempotency key in UTF-8. */
+const KEY_BYTES_MAX = 255;
+/** The length of a digest in base64, which is 132 bits. */
+const DIGEST_LENGTH = 22;
+
+/** Throws `invalid_argument` if the idempotency key of a request or its TTL is invalid. */
+export function validateIdempotencyKey(request: TransactRequest): void {
+  const { idempotencyKey: key, idempotencyTtlMs: ttlMs, appends } = request;
+  if (key === undefined) {
+    if (ttlMs === undefined) return;
+    throw invalidTransactionError("it has a TTL but no idempotency key");
+  }
+  const { length } = new TextEncoder().encode(key);
+  if (length === 0 || length > KEY_BYTES_MAX) {
+    throw invalidTransactionError(
+      `the idempotency key must have 1 to ${KEY_BYTES_MAX} bytes, not ${length}`,
+    );
+  }
+  if (ttlMs !== undefined && (ttlMs < 1 || ttlMs > IDEMPOTENCY_TTL_MAX_MS)) {
+    throw invalidTransactionError(
+      `the TTL of an idempotency key must be from 1 ms to 30 days, not ${ttlMs} ms`,
+    );
+  }
+  if (appends.every(({ records }) => records.length === 0)) {
+    throw invalidTransactionError(
+      "an idempotency key requires an append with records",
+    );
+  }
+}
+
+/**
+ * Returns the idempotency key of a valid request, or undefined if it has none or the
+ * key's log does not exist. A key belongs to the first log that gets records, so
+ * exactly the subjects that may append there share it.
+ */
+export function toIdempotencyKey(
+  logs: Logs,
+  request: TransactRequest,
+  subject = "",
+): IdempotencyKey | undefined {
+  const { appends, commits, jobs, idempotencyKey: key } = request;
+  if (key === undefined) return undefined;
+  const findId = (part: { log: string; topic?: string }): LogId | undefined =>
+    logs.findId(parseLogName(part.topic || part.log));
+  const logId = findId(appends.find(({ records }) => records.length > 0)!);
+  if (logId === undefined) return undefined;
+  // Records and conditions are omitted: a restarted program may compute other ones.
+  const targets = JSON.stringify([
+    appends.map(findId),
+    commits.map((commit) => [findId(commit), commit.cursor, commit.nextOffset]),
+    jobs.map((job) => [findId(job), job.queue, job.offset]),
+  ]);
+  const hash = createHash("sha256").update(`${logId} ${key}`);
+  return {
+    logId,
+    digest: hash.digest("base64").slice(0, DIGEST_LENGTH),
+    targets: crc32(targets),
+    owner: crc32(subject),
+    ttlMs: request.idempotencyTtlMs ?? IDEMPOTENCY_TTL_DEFAULT_MS,
+  };
+}
+
+/** Returns the key under which the result of a producer's request is stored. */
+export function toRequestKey(
+  request: TransactRequest,
+  subject = "",
+): RequestKey {
+  const { appends, commits, jobs, producerId, sequence } = request;
+  if (sequence === 0) return { producerId, sequence, checksum: 0 };
+  const fields = JSON.stringify([
+    appends.map((append) => [
+      append.log,
+      append.topic,
+      append.expectNextOffset,
+      append.expectLogId,
+      crc32(append.records),
+      ...append.expectKeys.map((
+        { key, offset, partition },
+      ) => [crc32(key), offset, partition]),
+    ]),
+    commits.map((
+      { log, cursor, from, nextOffset },
+    ) => [log, cursor, from, nextOffset]),
+    jobs.map(({ log, queue, offset }) => [log, queue, offset]),
+    ...(request.idempotencyKey === undefined ? [] : [request.idempotencyKey]),
+  ]);
+  // Two subjects that choose the same ID must not get each other's results.
+  const scope = BigInt(crc32(subject)) << 32n;
+  return { producerId: producerId ^ scope, sequence, checksum: crc32(fields) };
+}

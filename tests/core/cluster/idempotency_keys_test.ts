@@ -1,0 +1,93 @@
+import assert from "node:assert/strict";
+import {
+  ATOMIC_WRITES,
+  decodeAtomicResult,
+  encodeAtomicCommand,
+} from "../../../core/cluster/atomic_writes/commands.ts";
+import { Sections } from "../../../core/cluster/sections.ts";
+import { DEFAULT_LOG_ID as logId } from "../../../core/ids.ts";
+import { IDEMPOTENCY_TTL_DEFAULT_MS as ttlMs } from "../../../core/limits.ts";
+import { committedEntry } from "../../support/committed_entry.ts";
+
+const HOUR_MS = 3_600_000;
+
+/** A replicated state to which a test applies writes with idempotency keys. */
+class State {
+  readonly sections = new Sections({});
+  nowMs = 1;
+  #index = 0;
+
+  /** Applies a write, and returns the kind of its result. */
+  write(digest: string, { owner = 0, sequence = 0 } = {}): string {
+    const bytes = encodeAtomicCommand({
+      kind: "write",
+      producerId: 1n,
+      sequence,
+      checksum: 0,
+      appends: [{ position: 0, logId, count: 0, records: new Uint8Array() }],
+      commits: [],
+      jobs: [],
+      idempotencyKey: { logId, digest, targets: 0, owner, ttlMs },
+    });
+    const command = { section: ATOMIC_WRITES, bytes };
+    const entry = committedEntry(++this.#index, {
+      command,
+      appendTimeMs: this.nowMs,
+    });
+    return decodeAtomicResult(this.sections.apply(entry).response).kind;
+  }
+}
+
+Deno.test("IdempotencyKeys keeps a key for 24 hours while another subject fills the table", () => {
+  const state = new State();
+  const { sections } = state;
+  assert.equal(state.write("job"), "applied");
+  for (let n = 2; n < 100_000; n++) {
+    sections.idempotencyKeys.add({
+      logId,
+      digest: `${n}`,
+      targets: 0,
+      owner: 1,
+      ttlMs,
+    }, [n]);
+  }
+  assert.equal(state.write("last", { owner: 1 }), "applied");
+  sections.reset(sections.encode());
+  const retry = () => state.write("excess", { owner: 1, sequence: 1 });
+  assert.equal(retry(), "key_table_full");
+  assert.equal(state.write("last", { owner: 1 }), "duplicate");
+  assert.equal(state.write("in the headroom"), "applied");
+  for (let hour = 1; hour <= 24; hour++) {
+    state.nowMs += HOUR_MS;
+    assert.equal(state.write("job"), "duplicate");
+  }
+  state.nowMs += 1;
+  assert.equal(state.write("job"), "applied");
+  assert.equal(retry(), "applied");
+  assert.equal(sections.idempotencyKeys.usage, 2);
+});
+
+Deno.test("IdempotencyKeys keeps a key when the clock jumps", () => {
+  const state = new State();
+  state.write("job");
+  state.nowMs += 1_000 * HOUR_MS;
+  assert.equal(state.write("job"), "duplicate");
+});
+
+Deno.test("IdempotencyKeys keeps its layout, and drops the keys of logs that a backup omits", () => {
+  const { idempotencyKeys } = new Sections({});
+  for (const logId of [7, 8]) {
+    idempotencyKeys.add({
+      logId,
+      digest: `${logId}`,
+      targets: 4,
+      owner: 5,
+      ttlMs: 6,
+    }, [9]);
+  }
+  idempotencyKeys.retainLogs((id) => id === 7);
+  assert.equal(
+    idempotencyKeys.encode().toHex(),
+    "010701370000000400000005060109",
+  );
+});

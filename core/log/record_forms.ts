@@ -12,7 +12,7 @@ import {
   invalidArgumentError,
   wholeNumber,
 } from "../text/arguments.ts";
-import { isTypo } from "../text/unknown_options.ts";
+import { isTypo, TRANSACTION_HINTS } from "../text/unknown_options.ts";
 import {
   EMPTY_KEY_FLAG,
   NO_TIMESTAMP_FLAG,
@@ -113,6 +113,7 @@ const HEADER_FORM: Form = {
 
 const APPEND_OPTION = "it is an option of the whole append";
 const MISPLACED_FIELDS: ReadonlyMap<string, string> = new Map([
+  ...TRANSACTION_HINTS,
   ["log", APPEND_OPTION],
   ["topic", APPEND_OPTION],
   ["expectNextOffset", APPEND_OPTION],

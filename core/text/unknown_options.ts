@@ -8,6 +8,16 @@ import { ProglogError } from "../errors.ts";
 import { quoteName } from "../names.ts";
 import { findClosestMatch } from "./closest_match.ts";
 
+const IDEMPOTENCY_HINT =
+  'to append once, call transact() with "idempotencyKey" beside "appends"';
+
+/** Advice for the names that ask for a guarantee that only a transaction gives. */
+export const TRANSACTION_HINTS: ReadonlyMap<string, string> = new Map([
+  ["jobId", IDEMPOTENCY_HINT],
+  ["idempotencyKey", IDEMPOTENCY_HINT],
+  ["expectKeys", "it is a field of an append of transact()"],
+]);
+
 /** The policy for unknown properties in one argument of a function. */
 export interface UnknownOptionPolicy<Option extends string = string> {
   /** The function's name in messages, such as "logs.create()". */
@@ -82,13 +92,13 @@ export function checkUnknownOptions(
     if (extras === "all" && intended === undefined) continue;
     const similar = intended ??
       findClosestMatch(name, knownNames.filter(isAbsent));
+    const advice = TRANSACTION_HINTS.get(name) ??
+      (similar && `did you mean "${similar}"?`);
     if (policy.isStrict) {
-      const remedy = similar === undefined
-        ? `expected ${knownNames.join(", ")}`
-        : `did you mean "${similar}"?`;
+      const remedy = advice ?? `expected ${knownNames.join(", ")}`;
       throw unknownOptionError(name, call, remedy);
     }
-    const hint = similar === undefined ? "" : `; did you mean "${similar}"?`;
+    const hint = advice === undefined ? "" : `; ${advice}`;
     warnings.push(
       `${call} ignores the unknown option ${quoteName(name)}${hint}`,
     );

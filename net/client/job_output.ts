@@ -19,6 +19,7 @@ const PART_SHAPES = [
   ["log", "records"],
   ["topic", "records"],
   ["log", "expectNextOffset"],
+  ["expectKeys"],
   ["cursor", "nextOffset"],
   ["queue", "worker", "offset"],
 ];

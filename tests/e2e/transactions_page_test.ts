@@ -7,7 +7,7 @@ import { until, Workspace } from "./support/process.ts";
 
 const BLOCKS = await readCodeBlocks("docs/transactions.md");
 /** The commands of each shell block, without "proglog" and comments. */
-const [TRANSFER, PROCESSORS] = BLOCKS.filter(({ language }) =>
+const [TRANSFER, ENQUEUE, PROCESSORS] = BLOCKS.filter(({ language }) =>
   language === "sh"
 ).map(({ code }) =>
   code.trim().split("\n").map((line) => line.replace(/^proglog | +# .*/g, ""))
@@ -37,6 +37,31 @@ Deno.test("docs/transactions.md: the increment example adds one", async () => {
   assert.deepEqual(await cluster.values("stock"), ["4", "5"]);
 });
 
+Deno.test("docs/transactions.md: the job is enqueued once", async () => {
+  await using cluster = await TestCluster.start();
+  for (const line of ENQUEUE) {
+    assert.equal((await cluster.run(line.split(" "))).code, 0, line);
+  }
+  assert.deepEqual(await cluster.values("shipments"), ["ship"]);
+});
+
+Deno.test("docs/transactions.md: concurrent runs of the update example lose no increment", async () => {
+  await using cluster = await TestCluster.start();
+  const { client } = cluster;
+  await client.topics.create("stock", {
+    partitionCount: 3,
+    configs: { "cleanup.policy": "compact" },
+  });
+  await client.topic("stock").produce({ key: "sold", value: "4" }, {
+    partition: 2,
+  });
+  const { code } = BLOCKS.find(({ name }) => name === "update")!;
+  const example = new Function("client", `return (async () => {${code}})()`);
+  await Promise.all(Array.from({ length: 8 }, () => example(client)));
+  const { value } = await client.get("sold", { log: "stock" });
+  assert.equal(new TextDecoder().decode(value), "12");
+});
+
 /** Starts a processor, waits for its bills, and stops it with the function that it returns. */
 async function checkBills(
   start: (cluster: TestCluster) => () => Promise<void>,
@@ -58,7 +83,7 @@ function toBill({ value }: LogRecord): string {
 
 for (
   const { name, code } of BLOCKS.filter(({ language, name }) =>
-    language === "ts" && name !== "increment"
+    language === "ts" && name !== "increment" && name !== "update"
   )
 ) {
   Deno.test(`docs/transactions.md: the ${name} example bills each order`, () =>

@@ -40,6 +40,8 @@ import {
   LINE_BYTES_MAX,
   ProduceJob,
 } from "./produce_job.ts";
+import { produceOnce } from "./produce_once.ts";
+import { idempotencyOptions } from "../transactions/idempotency_options.ts";
 import { recordOptions, toCommonFields } from "./produce_options.ts";
 import { Progress } from "../../terminal/progress.ts";
 import { JsonRecordParser } from "./record_json.ts";
@@ -68,6 +70,7 @@ function declareProduceCommand() {
       "proglog produce < access.log",
       "proglog produce --file photo.jpg --key photo --header type=image/jpeg",
       "proglog produce --log users --key anna --tombstone",
+      "proglog produce --log jobs --idempotency-key order-42 ship",
       "proglog produce --follow /var/log/nginx/access.log",
       "proglog produce --topic orders --key-separator : < orders.txt",
       "proglog consume --json | proglog produce --json-input --addr other:8400",
@@ -76,7 +79,11 @@ function declareProduceCommand() {
     "[value...]",
     "record values; if there are none, each line of stdin is a record",
   );
-  return addOptions(addClientOptions(command), recordOptions())
+  const idempotency = idempotencyOptions(["follow", "tombstone", "partition"]);
+  return addOptions(
+    addClientOptions(command),
+    addOptions(recordOptions(), idempotency),
+  )
     .option("--log <name>", "log to append to", "default")
     .addOption(
       topicOption(
@@ -151,6 +158,12 @@ async function produce(
     command.error("--keep-partitions requires --topic and --json-input");
   }
   warnOfUnusedInput(command, values);
+  if (options.idempotencyKey !== undefined) {
+    return await produceWithKey(values, command);
+  }
+  if (options.idempotencyTtl !== undefined) {
+    command.error("--idempotency-ttl requires --idempotency-key");
+  }
   if (options.tombstone) return await produceTombstone(values, command);
   if (options.follow !== undefined) {
     return await follow(options.follow, values, command);
@@ -182,15 +195,42 @@ async function produce(
       if (showsSummary) printLine(job.summary);
       return job.throwIfReportFailed();
     }
-    await job.addValues(function* () {
-      for (const value of values) yield utf8.encode(value);
-      for (const path of files) {
-        yield readBytes(path, { noun: "file", kind: "input" }, LINE_BYTES_MAX);
-      }
-    }());
+    await job.addValues(readValues(values, files));
     await job.finish();
     job.throwIfReportFailed();
   });
+}
+
+/** Yields the arguments, and then the contents of the files. */
+function* readValues(
+  values: readonly string[],
+  files: readonly string[],
+): Generator<Uint8Array> {
+  for (const value of values) yield utf8.encode(value);
+  for (const path of files) {
+    yield readBytes(path, { noun: "file", kind: "input" }, LINE_BYTES_MAX);
+  }
+}
+
+function produceWithKey(
+  values: string[],
+  command: ProduceCommand,
+): Promise<void> {
+  const options = command.opts();
+  const files = options.file ?? [];
+  const source = {
+    values: values.length + files.length === 0
+      ? undefined
+      : readValues(values, files),
+    common: toCommonFields(options),
+    keySeparator: options.keySeparator,
+    delimiter: options.delimiter,
+    json: createJsonParser(options),
+  };
+  return withTargetClient(
+    command,
+    (client) => produceOnce(client, source, options),
+  );
 }
 
 async function produceTombstone(

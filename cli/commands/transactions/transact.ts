@@ -10,7 +10,7 @@ import type {
 } from "../../../net/client/mod.ts";
 import { readBytes } from "../../../net/os/files.ts";
 import { isTerminal, standardInput } from "../../../net/os/terminal.ts";
-import type { AnyCommand } from "../../options/commander.ts";
+import { addOptions, type AnyCommand } from "../../options/commander.ts";
 import {
   addClientOptions,
   defineCommand,
@@ -19,6 +19,11 @@ import {
 import { withTopicWarning } from "../../options/topic_option.ts";
 import { withClient } from "../../shared/connection.ts";
 import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
+import {
+  idempotencyOptions,
+  type IdempotencyValues,
+  transactOnce,
+} from "./idempotency_options.ts";
 import { parseTransaction } from "./transaction_json.ts";
 
 /** Maximum size of the input. It allows for escapes and indentation. */
@@ -32,12 +37,13 @@ export function transactCommand(): AnyCommand {
     examples: [
       "proglog transact transfer.json",
       `echo '{"appends": [{"log": "a", "records": ["x"]}]}' | proglog transact`,
+      `echo '{"appends": [{"log": "users", "expectKeys": [{"key": "anna", "absent": true}], "records": [{"key": "anna", "value": "x"}]}]}' | proglog transact`,
     ],
   }).argument(
     "[file]",
-    'JSON object with the lists "appends" (log or topic, records, expectNextOffset), "commits" (log, cursor, from, nextOffset) and "jobs" (log, queue, worker, offset); default: stdin',
+    'JSON object with the lists "appends" (log or topic, records, expectNextOffset, expectKeys), "commits" (log, cursor, from, nextOffset) and "jobs" (log, queue, worker, offset); default: stdin',
   );
-  return addClientOptions(command)
+  return addOptions(addClientOptions(command), idempotencyOptions())
     .option(
       "--json-base64",
       "decode the values and keys of records from base64, as the JSON API does",
@@ -49,13 +55,13 @@ export function transactCommand(): AnyCommand {
         isBase64: jsonBase64,
         warn: printNotice,
       });
-      const { offsets } = await withClient(
+      const result = await withClient(
         options,
-        (client) => transact(client, transaction),
+        (client) => transact(client, transaction, cmd.opts()),
       );
-      if (options.json) return printJson({ offsets });
+      if (options.json) return printJson({ ...result });
       transaction.appends?.forEach(({ log, topic }, n) =>
-        printEscaped(`${log || topic || DEFAULT_LOG} ${offsets[n]}`)
+        printEscaped(`${log || topic || DEFAULT_LOG} ${result.offsets[n]}`)
       );
     });
 }
@@ -64,8 +70,9 @@ export function transactCommand(): AnyCommand {
 async function transact(
   client: ProglogClient,
   transaction: Transaction,
+  options: IdempotencyValues,
 ): Promise<TransactionResult> {
-  const result = await client.transact(transaction);
+  const result = await transactOnce(client, transaction, options);
   // Only an append without a condition could name the topic instead.
   const appends = (transaction.appends ?? []).filter(({ expectNextOffset }) =>
     expectNextOffset === undefined

@@ -97,6 +97,7 @@ Deno.test("idempotencyKey is validated, and raises the feature level only when i
         [{ idempotencyKey: "" }, /1 to 255 bytes, not 0/],
         [{ idempotencyKey: "é".repeat(128) }, /1 to 255 bytes, not 256/],
         [{ idempotencyKey: null }, /expected a string/],
+        [{ jobId: "1" }, /call transact\(\) with "idempotencyKey"/],
         [{ idempotencyKey: 7 }, /expected a string/],
         [{ idempotencyTtlMs: 0 }, /from 1 ms to 30 days/],
         [{ idempotencyTtlMs: 30 * 86_400_000 + 1 }, /from 1 ms to 30 days/],

@@ -169,6 +169,16 @@ Deno.test("expectKeys holds if the intervening transaction fails", () =>
     assert.deepEqual(await fixture.readPartition(0), ["k=a"]);
   }));
 
+Deno.test("expectKeys holds if a key that must be absent is deleted again", () =>
+  withTopic(1, async (client, fixture) => {
+    const remove = () =>
+      client.produce({ key: "k", tombstone: true }, { log: TOPIC });
+    await remove();
+    afterNextLookup(fixture, remove);
+    await put(client, { key: "k", absent: true }, "a");
+    assert.deepEqual(await fixture.readPartition(0), ["k", "k", "k=a"]);
+  }));
+
 Deno.test("expectKeys defers appends to every partition until its write is decided", () =>
   withTopic(2, async (client, fixture) => {
     const { world, leader: { replica } } = fixture.cluster;

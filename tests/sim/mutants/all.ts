@@ -14,6 +14,7 @@ import { GAP_MUTANTS } from "./gap_mutants.ts";
 import { IDENTITY_MUTANTS } from "./identity_mutants.ts";
 import { FETCH_MUTANTS } from "./fetch_mutants.ts";
 import { KAFKA_PRESSURE_MUTANTS } from "./kafka_pressure_mutants.ts";
+import { KEY_CONDITION_MUTANTS } from "./key_condition_mutants.ts";
 import { KEY_MUTANTS } from "./key_mutants.ts";
 import { ATOMIC_WRITE_MUTANTS } from "./atomic_write_mutants.ts";
 import { TOPIC_RECORD_MUTANTS } from "./topic_record_mutants.ts";
@@ -75,6 +76,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...DELETION_MUTANTS,
   ...RESTORE_MUTANTS,
   ...RESTORED_DATA_MUTANTS,
+  ...KEY_CONDITION_MUTANTS,
   ...KEY_MUTANTS,
   ...ATOMIC_WRITE_MUTANTS,
   ...TOPIC_RECORD_MUTANTS,

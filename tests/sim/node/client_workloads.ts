@@ -8,6 +8,7 @@ import { SeededRandom } from "../world/random.ts";
 import { ClientMachine } from "./client_machine.ts";
 import { ClusterModel } from "./model/cluster_model.ts";
 import { CounterModel } from "./model/counter_model.ts";
+import { EnqueueModel } from "./model/enqueue_model.ts";
 import { Register } from "./model/register.ts";
 import type { NodeWorld } from "./node_world.ts";
 import type { NodeSimOptions, WorkloadName } from "./options.ts";
@@ -51,6 +52,10 @@ import {
   CounterClient,
   CounterProducer,
 } from "./workloads/transactions/counter.ts";
+import {
+  KeyConditionClient,
+  KEYED_TOPIC,
+} from "./workloads/transactions/key_conditions.ts";
 import { KafkaProcessor } from "./workloads/transactions/kafka_processor.ts";
 import {
   LedgerProcessor,
@@ -173,6 +178,18 @@ export class ClientWorkloads {
         this.#startPair(CounterClient, counter);
         const context = { machine: first, model: this.model };
         this.#runner.start(first, new CounterProducer(context, counter));
+      },
+      key_conditions: () => {
+        const counter = new CounterModel();
+        this.#startPair(KeyConditionClient, {
+          counter,
+          jobs: new EnqueueModel(),
+        });
+        const context = { machine: first, model: this.model };
+        this.#runner.start(
+          first,
+          new CounterProducer(context, counter, KEYED_TOPIC),
+        );
       },
       backup: () => this.backupOperator = this.#startOne(BackupOperator),
     };

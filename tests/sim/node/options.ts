@@ -57,6 +57,7 @@ export const TRANSACTION_WORKLOADS = {
 /** The name of a workload. */
 export type WorkloadName =
   | typeof WORKLOADS[number]
+  | "key_conditions"
   | keyof typeof TRANSACTION_WORKLOADS;
 
 /**
@@ -283,7 +284,10 @@ function mixInTransactions(
     .filter(([, chance]) => random.chance(chance))
     .map(([name]) => name as WorkloadName);
   if (!added.includes("kafka_transactions")) added.push("native_transactions");
-  return [...workloads.filter(() => random.chance(0.3)), ...new Set(added)];
+  const kept = workloads.filter(() => random.chance(0.3));
+  // It is drawn last, so that it does not affect the selection of the others.
+  if (random.chance(0.3)) added.push("key_conditions");
+  return [...kept, ...new Set(added)];
 }
 
 /**

@@ -17,7 +17,8 @@ import type { Workload, WorkloadContext } from "../workload.ts";
 import { PROCESSOR_TIMEOUT_MS } from "./kafka_producer.ts";
 
 const log = "counter";
-const KEY = "count";
+/** The key of the counter. */
+export const KEY = "count";
 /** Maximum delay between a read and its write, in which a transaction may end. */
 const MODIFY_MAX_MS = 300;
 /** Maximum time for which the producer leaves a transaction open. */
@@ -122,13 +123,16 @@ export class CounterClient implements Workload {
 
 /** A Kafka producer whose transactions reset the counter or write another key. */
 export class CounterProducer implements Workload {
-  readonly name = "the Kafka producer of the counter";
+  readonly name: string;
   readonly pauseMaxMs = 1_000;
   readonly #context: WorkloadContext;
   readonly #model: CounterModel;
   readonly #session: KafkaSession;
+  readonly #topic: string;
 
-  constructor(context: WorkloadContext, model: CounterModel) {
+  constructor(context: WorkloadContext, model: CounterModel, topic = log) {
+    this.name = `the Kafka producer of the ${topic}`;
+    this.#topic = topic;
     this.#context = context;
     this.#model = model;
     this.#session = new KafkaSession(
@@ -151,7 +155,7 @@ export class CounterProducer implements Workload {
   /** Runs one transaction in a new epoch, and abandons it at the first error. */
   async #transact(): Promise<boolean> {
     const { machine } = this.#context;
-    const transactionalId = log;
+    const transactionalId = this.#topic;
     const identity = await this.#session.request(INIT_PRODUCER_ID, 1, {
       transactionalId,
       transactionTimeoutMs: TRANSACTION_TIMEOUT_MS,
@@ -184,7 +188,7 @@ export class CounterProducer implements Workload {
   ): Promise<number | undefined> {
     const added = await this.#session.request(ADD_PARTITIONS_TO_TXN, 3, {
       ...claim,
-      topics: [{ name: log, partitions: [0] }],
+      topics: [{ name: this.#topic, partitions: [0] }],
     });
     if (added?.topics[0].partitions[0].errorCode !== 0) return undefined;
     const { transactionalId, producerId: id, producerEpoch: epoch } = claim;
@@ -198,7 +202,7 @@ export class CounterProducer implements Workload {
       transactionalId,
       acks: -1,
       timeoutMs: PROCESSOR_TIMEOUT_MS,
-      topics: [{ name: log, partitions: [{ records }] }],
+      topics: [{ name: this.#topic, partitions: [{ records }] }],
     });
     const result = response?.topics[0].partitions[0];
     return result?.errorCode === 0 ? result.baseOffset : undefined;

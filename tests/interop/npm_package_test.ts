@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { basename, join } from "node:path";
 import { packClient } from "../../scripts/release/pack.ts";
 import { program, Workspace } from "../e2e/support/process.ts";
+import { listCalls } from "../net/client/public_calls.mjs";
 import { testWith } from "../support/requirements.ts";
 import { INTEROP_DIRECTORY, oldestNode } from "./programs.ts";
 
@@ -185,7 +186,6 @@ void [records, views, wrong, Log, Raft, store];
 
 const LOG = `
 import { createDisk, createRandom, Log } from "@proglog/client/log";
-import { listCalls } from "../net/client/public_calls.mjs";
 const options = { disk: createDisk(), directory: "log", random: createRandom() };
 const { log } = await Log.open(options);
 await Log.open(options).catch((error) => console.log(error.code));

@@ -16,6 +16,7 @@ import {
 } from "../../../core/log/record_forms.ts";
 import { toNewRecord } from "../../../core/log/record_input.ts";
 import { quoteName } from "../../../core/names.ts";
+import { findJsonMistake } from "../../text/json_mistakes.ts";
 import { findDuplicateKey } from "../../../net/rpc/json_scanner.ts";
 
 export { recordToJson } from "../../text/record_to_json.ts";
@@ -314,6 +315,8 @@ const UNIX_SECONDS_RANGE = { from: 1e9, end: 1e10 } as const;
 /** Returns the likely reason why a line is not valid JSON. */
 function explainSyntaxError(text: string): string {
   if (text.startsWith("[")) return ARRAY_MESSAGE;
+  const found = findJsonMistake(text);
+  if (found !== undefined) return `it is not JSON: it ${found.mistake}`;
   return text.startsWith("{") && !text.endsWith("}")
     ? INCOMPLETE_OBJECT_MESSAGE
     : "it is not JSON";

@@ -17,6 +17,7 @@ import {
   readJsonRecord,
   toReason,
 } from "../records/record_json.ts";
+import { findJsonMistake } from "../../text/json_mistakes.ts";
 
 type Fields = Record<string, unknown>;
 
@@ -83,34 +84,12 @@ function parseJson(input: Uint8Array): unknown {
   throw inputError(`an object has the field ${quoteName(duplicate)} twice`);
 }
 
-/** Common mistakes in JSON, each with a pattern that matches it outside of strings. */
-const SYNTAX_MISTAKES: readonly (readonly [RegExp, string])[] = [
-  [/['‘’“”]/, "has a quotation mark other than the plain double quote"],
-  [/\/[/*]|#/, "has a comment, which JSON does not allow"],
-  [/,\s*[\]}]/, "has a trailing comma, which JSON does not allow"],
-  [/```/, "has a Markdown fence; remove it"],
-  [
-    /\b(NaN|Infinity|None|undefined)\b/,
-    "has NaN, Infinity, None or undefined, which JSON does not allow",
-  ],
-  [/\u00a0/, "has a no-break space; replace it with a space"],
-];
-
 function explainSyntaxError(text: string, { message }: SyntaxError): string {
-  const structure = text.replaceAll(/\\./g, "").replaceAll(/"[^"\n]*"?/g, '""');
-  const [first] = SYNTAX_MISTAKES
-    .map(([pattern, mistake]) => ({
-      index: structure.search(pattern),
-      mistake,
-    }))
-    .filter(({ index }) => index >= 0)
-    .sort((a, b) => a.index - b.index);
+  const first = findJsonMistake(text);
   if (first === undefined) {
     return `it is not one JSON object: ${message.replaceAll(/\s+/g, " ")}`;
   }
-  return `line ${
-    structure.slice(0, first.index).split("\n").length
-  } ${first.mistake}`;
+  return `line ${first.line} ${first.mistake}`;
 }
 
 function readRecord(

@@ -5,6 +5,7 @@
  * it from earlier answers with that ID.
  */
 import {
+  abortSignal,
   invalidArgumentError,
   milliseconds,
   optional,
@@ -23,6 +24,7 @@ import type {
   ResumableStatus,
 } from "./types.ts";
 import { randomToken, toBytes, Writer } from "./writer.ts";
+import { readOptions, warnOnce } from "../../os/options.ts";
 
 /** The settings and the environment of an `AnswerStore`. */
 export interface AnswerStoreOptions {
@@ -76,7 +78,17 @@ export class AnswerStore implements LeasedResumableStore {
   ): Promise<ResumableAcquisition> {
     const id = checkId(rawId);
     const { scheduler, writerTimeoutMs } = this.#options;
-    const ttlMs = parseTtl(options?.ttlMs) ?? this.#options.ttlMs;
+    const isIgnored = options !== undefined && typeof options !== "object";
+    if (isIgnored) {
+      warnOnce(
+        "acquire() ignores its second argument; expected an object with ttlMs",
+      );
+    }
+    const { ttlMs = this.#options.ttlMs } = readOptions(
+      isIgnored ? {} : options,
+      { ttlMs: parseTtl },
+      { call: "acquire()" },
+    );
     const generation = randomToken();
     const { status, rejection } = await this.#sender.send({
       method: "PUT",
@@ -118,6 +130,13 @@ export class AnswerStore implements LeasedResumableStore {
     lease?: ResumableLease,
   ): Promise<boolean> {
     const id = checkId(rawId);
+    if (status !== "done" && status !== "error") {
+      warnOnce(
+        `finalize() treats the status ${
+          quoteName(String(status))
+        } as "done"; expected "done" or "error"`,
+      );
+    }
     const writer = this.#findWriter(id, lease) ??
       await this.#createTemporaryWriter(id, lease);
     try {
@@ -136,6 +155,7 @@ export class AnswerStore implements LeasedResumableStore {
   ): AsyncGenerator<ResumableEntry> {
     const id = checkId(rawId);
     let query = parseCursor(cursor);
+    abortSignal(signal, "signal");
     while (!signal.aborted) {
       let response: AnswerResponse;
       try {

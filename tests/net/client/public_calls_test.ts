@@ -10,6 +10,7 @@ import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import { setWarningHandler } from "../../../net/os/options.ts";
 import { createRandom } from "../../../net/os/random.ts";
 import { invoke, listCalls, TARGETS } from "./public_calls.mjs";
+import { createResumableStore } from "../../../net/client/resumable.ts";
 
 const CALLS = listCalls();
 const SOURCE = new URL("../../../net/client/", import.meta.url);
@@ -227,6 +228,24 @@ Deno.test("the client recognizes the options of other calls", async () => {
     ]
   ) {
     const { outcome, message } = await attempt(({ client }) => call(client));
+    assert.match(`${outcome}: ${message}`, expected);
+  }
+});
+
+Deno.test("the resumable store reports the arguments that it cannot use", async () => {
+  const fetch = () => Promise.resolve(new Response("denied", { status: 403 }));
+  const store = createResumableStore({ url: "http://127.0.0.1:1", fetch });
+  const send = (request) => assert.rejects(request, { code: "rejected" });
+  for (
+    const [call, expected] of [
+      [() => createResumableStore({ url: "http://" }), /^refused.*url/],
+      [() => send(store.acquire("a", 5_000)), /^warned.*ttlMs/],
+      [() => send(store.acquire("a", { ttl_ms: 5_000 })), /^warned.*ttlMs/],
+      [() => send(store.finalize("a", "failed")), /^warned.*"failed"/],
+      [() => store.read("a", "").next(), /^refused.*signal/],
+    ]
+  ) {
+    const { outcome, message } = await attempt(call);
     assert.match(`${outcome}: ${message}`, expected);
   }
 });

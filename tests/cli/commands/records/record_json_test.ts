@@ -61,6 +61,9 @@ Deno.test("JsonRecordParser reports the reason and line number of invalid input"
       ['{"value":', /is an incomplete object: .*`jq -c \. FILE`/],
       ["[", /starts an array, .*`jq -c '\.\[\]' FILE`/],
       ['[{"value":"x"}]', /starts an array/],
+      ['{"value":"x",}', /has a trailing comma/],
+      ['{"value":"x"}\r{"value":"y"}', /carriage return/],
+      ["// note", /has a comment/],
       ["5", /not a JSON object/],
       ["{}", /invalid value/],
       ['{"valeu":"x"}', /"valeu" .* did you mean "value"/],
@@ -126,6 +129,14 @@ Deno.test("JsonRecordParser keeps a timestamp that looks like seconds and warns 
   ]);
   assert.equal(warnings.length, 1);
   assert.match(warnings.join(), /line 1 .* seconds/);
+});
+
+Deno.test("JsonRecordParser uses the last of two equal fields and warns once", () => {
+  const { values, warnings } = readAll('{"value":"a","value":"b"}\n'.repeat(2));
+  assert.deepEqual(values, ["b", "b"]);
+  assert.deepEqual(warnings, [
+    'line 1 has the field "value" twice; only the last one is used',
+  ]);
 });
 
 Deno.test("JsonRecordParser treats null fields, as jq prints missing ones, as absent", () => {

@@ -44,7 +44,10 @@ export async function checkQueues(
   if (leader === undefined) return [];
   const timeoutMs = Math.min(options.timeoutMs, LIST_TIMEOUT_MS);
   try {
-    const queues = await withClient({ ...options, timeoutMs }, listQueues);
+    const queues = await withClient(
+      { ...options, timeoutMs },
+      (client) => listQueues(client),
+    );
     return queues.flatMap(findQueueProblems);
   } catch (error) {
     if (!isProglogError(error)) throw error;

@@ -92,13 +92,13 @@ export function checkUnknownOptions(
     if (extras === "all" && intended === undefined) continue;
     const similar = intended ??
       findClosestMatch(name, knownNames.filter(isAbsent));
-    const advice = TRANSACTION_HINTS.get(name) ??
+    const suggestion = TRANSACTION_HINTS.get(name) ??
       (similar && `did you mean "${similar}"?`);
     if (policy.isStrict) {
-      const remedy = advice ?? `expected ${knownNames.join(", ")}`;
+      const remedy = suggestion ?? `expected ${knownNames.join(", ")}`;
       throw unknownOptionError(name, call, remedy);
     }
-    const hint = advice === undefined ? "" : `; ${advice}`;
+    const hint = suggestion === undefined ? "" : `; ${suggestion}`;
     warnings.push(
       `${call} ignores the unknown option ${quoteName(name)}${hint}`,
     );

@@ -260,6 +260,11 @@ async function repairJobs({ page }: ConsoleSession): Promise<void> {
   await confirm("Discard job 2", "Discard", "Discarded job 2.");
   await page.getByRole("link", { name: "1 Failed" }).click();
   await confirm("Discard all", "Discard", "Discarded 1 job.");
+  const pauseNotice = page.getByText("This queue is paused");
+  await act(page, name.queue, "Pause");
+  await pauseNotice.waitFor();
+  await act(page, name.queue, "Resume");
+  await pauseNotice.waitFor({ state: "hidden" });
 
   await openView(page, "Queues");
   await page.getByRole("row", { name: /^mail\/eu shop\/jobs 1 1 0 0 0 2 #3/ })

@@ -23,6 +23,7 @@ import {
   resolveCursorCreator,
 } from "../consumer_groups/native_access.ts";
 import { toCursorName } from "../consumer_groups/cursor_names.ts";
+import { authorizeGroup } from "../consumer_groups/group_store.ts";
 import { ensureGroupOffset } from "../consumer_groups/native_reader.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { parseName } from "../guard.ts";
@@ -133,6 +134,7 @@ async function ensureCursor(
       "Cannot subscribe: name a cursor or a consumer group, not both",
     );
   }
+  if (groupId) authorizeGroup(group, call.peer, groupId);
   const ref = cursorRef(log, groupId ? toCursorName(groupId) : open.cursor);
   checkNotQueue(group, ref);
   authorizeCursor(group, call.peer, { cursor: ref, access: "use" });

@@ -58,6 +58,11 @@ export const LOG_END_MUTANTS: readonly Mutant[] = [
     find: " && !await target.hasLastOffset()",
     replace: "",
   }),
+  killedBy("a reset", "group_reader_ignores_pending_offsets", {
+    file: "net/service/consumers/subscribe.ts",
+    find: "if (groupId) checkNoPendingOffset(group, ref);",
+    replace: "",
+  }),
   killedBy("a reset", "reset_ignores_pending_offsets", {
     file: "net/service/consumer_groups/reset_group.ts",
     find: "plan.rejection === HAS_PENDING_OFFSETS",

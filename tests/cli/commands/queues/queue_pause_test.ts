@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import {
   call,
+  fillQueue,
   MAIL,
   produce,
   TestWorker,
@@ -134,4 +135,19 @@ Deno.test("queues pause needs feature level 11, and a resume without effect does
   await assert.rejects(queues.pause({ queue: "q" }), /pinned at level 10/);
   assert.equal((await queues.resume({ queue: "q" })).changed, 0);
   await assert.rejects(queues.resume({ queue: "x" }), { code: "not_found" });
+});
+
+Deno.test("jobs that are retried during a pause run after it, and delays continue", async () => {
+  await using cluster = await TestCluster.start();
+  const { client } = cluster;
+  await client.logs.create(MAIL.log);
+  const { worker } = await fillQueue(client);
+  await client.queues.pause(MAIL);
+  await client.queues.retryJobs({ ...MAIL, offsets: [1, 2, 3] });
+  await client.produce("soon", { log: MAIL.log, delayMs: 20 });
+  const request = { options: MAIL, worker: "w2", waitMs: 100 };
+  assert.deepEqual((await call(client, "takeJobs", request)).jobs, []);
+  await client.queues.resume(MAIL);
+  const offsets = (await worker.take(5)).map(({ offset }) => Number(offset));
+  assert.deepEqual(offsets.sort(), [2, 3, 5, 6, 7]);
 });

@@ -43,6 +43,12 @@ Deno.test("consume --group resumes at and commits the offsets of a consumer grou
     }
   });
 
+  await t.step("a new group adopts the cursor with its name", async () => {
+    await client.cursors.put({ log: "t", cursor: "kafka/old", offset: 1 });
+    assert.equal(await output("old", "--log t -o 3 -n 1"), "b");
+    assert.equal(await new GroupClient(kafka, "old").fetch("t"), 2);
+  });
+
   await t.step("--to commits the offsets with the output", async () => {
     await cluster.create("out");
     await output("copy", "-t t -n 2 --exec cat --to out");

@@ -20,6 +20,7 @@ Deno.test("consume --translate prints the output of a command as the value", asy
     { key: "y", value: "b" },
     { key: "x", value: "", tombstone: true },
     { key: "z", value: Uint8Array.of(0, 255) },
+    { key: "empty", value: "" },
   ]);
 
   await t.step("in every format, except for a tombstone", async () => {
@@ -31,7 +32,17 @@ Deno.test("consume --translate prints the output of a command as the value", asy
       key: "x",
       value: "A",
     });
-    assert.equal(await output("-o 3", "od -An -tx1 | tr -d ' \n'"), "00ff\n");
+    assert.equal(
+      await output("-o 3 -n 1", "od -An -tx1 | tr -d ' \n'"),
+      "00ff\n",
+    );
+  });
+
+  await t.step("for an empty value, with the record's variables", async () => {
+    assert.equal(
+      await output("-o 4 --raw", "echo $PROGLOG_RECORD_KEY"),
+      "empty\n",
+    );
   });
 
   await t.step("only for the selected records", async () => {

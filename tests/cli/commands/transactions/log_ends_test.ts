@@ -278,7 +278,7 @@ testWithAgent(
 );
 
 testWithAgent(
-  "a reset is rejected while a transaction has pending offsets",
+  "a reset or a group reader is rejected while a transaction has pending offsets",
   async ({ client, producer, run }) => {
     await client.produce(["a", "b"], { log });
     await run("groups reset g --topic orders --to 1");
@@ -287,6 +287,10 @@ testWithAgent(
     const reset = "groups reset g --to earliest";
     assert.match(await run(`${reset} --dry-run`, 1), /open transaction/);
     assert.match(await run(reset, 1), /open transaction/);
+    assert.match(
+      await run("consume --topic orders --group g --count 1", 1),
+      /open transaction/,
+    );
     assert.equal((await client.cursors.get({ log, cursor })).nextOffset, 1);
     assert.match(
       await run(`cursors reset ${cursor} --log orders --to 0`, 1),

@@ -579,6 +579,13 @@ function groupOperations(
   return [
     row(rpc(method.list), mayUse, "leader", { lists: name }),
     row(rpc(method.describe, { name }), mayUse, "leader"),
+    row(
+      rpc(Consumers.method.subscribe, {
+        open: { log, group: name, clientId: "c" },
+      }),
+      resets,
+      "leader",
+    ),
     row(rpc(method.reset, reset), resets, "leader"),
     row(rpc(method.shift, { name, topics: [log], by: 1 }), resets, "leader"),
     row(

@@ -1,6 +1,5 @@
 /**
- * Parses a YAML or JSON config file into option names and values. This is the
- * only file that imports the yaml package.
+ * Parses a YAML or JSON config file into option names and values.
  */
 import { readText } from "../os/files.ts";
 import { parseDocument, visit } from "yaml";

@@ -95,6 +95,7 @@ const PAGES: readonly Page[] = [
   },
   {
     page: "docs/recipes.md",
+    coveredElsewhere: [0],
     before: [
       ...START,
       "cp contexts.yaml ~/.proglog/config.yaml",

@@ -21,6 +21,7 @@ const RUN_BY: Readonly<Record<string, readonly string[]>> = {
   "CONTRIBUTING.md": ["e2e/pages_test.ts"],
   "README.md": ["e2e/readme_test.ts"],
   "docs/recipes.md": [
+    "interop/recipes_page_test.ts",
     "e2e/pages_test.ts",
     "net/client/resumable/store_test.ts",
   ],

@@ -65,6 +65,7 @@ const OPERATIONS = {
   "cursors.list": [{ log: LOG }],
   "cursors.commit": [CURSOR],
   "cursors.reset": [CURSOR],
+  "cursors.shift": [CURSOR],
   "cursors.delete": [CURSOR],
   get "cursors.subscribe"() {
     return [streamOf({ open: { log: LOG } }), SINK];

@@ -197,7 +197,6 @@ export async function* consumeBatches(
     const responses = streamResponses({ ...options, retry }, {
       kind,
       mayBeIdle: options.follow,
-      onLeaderless: () => retry.reportMissingLeader(),
       open: (client) =>
         client.serverStream(CONSUME_STREAM_PATH, request, callOptions),
     });

@@ -175,19 +175,17 @@ export interface OutagePolicyOptions extends RetryEnvironment, StartupOptions {
  */
 export class OutagePolicy {
   readonly #options: OutagePolicyOptions;
-  #warn: WarningListener;
   #retry: RetryState;
   #hasResponse = false;
   #isCancelled = false;
   #isClosing = false;
-  /** The time of the first failure of the current outage. */
-  #outageStartMs: number | undefined;
+  /** The current outage, if there is one. */
+  #outage: { readonly startMs: number; readonly warn: WarningListener } | undefined;
   #interrupt: (() => void) | undefined;
 
   constructor(options: OutagePolicyOptions) {
     const mayWaitAtStartup = options.reconnectTimeoutMs === Infinity;
     this.#options = { mayWaitAtStartup, ...options };
-    this.#warn = throttleWarnings(options.clock, options.onWarning);
     this.#retry = new RetryState(options, options.timeoutMs);
   }
 
@@ -215,27 +213,9 @@ export class OutagePolicy {
     return this.#retry.errorToReport(failure);
   }
 
-  /** Warns that a reader is connected, but gets no records because there is no leader. */
-  reportMissingLeader(): void {
-    const details = { kind: "no_leader" } as const;
-    this.#warn(
-      outageWarning(
-        new ProglogError("unavailable", "No agent knows of a leader", {
-          details,
-        }),
-      ),
-    );
-  }
-
   /** Records a response, which ends the current outage. */
   recordSuccess(): void {
-    if (this.#outageStartMs !== undefined) {
-      this.#outageStartMs = undefined;
-      this.#warn = throttleWarnings(
-        this.#options.clock,
-        this.#options.onWarning,
-      );
-    }
+this.#outage = undefined;
     if (this.#hasResponse) return this.#retry.recordSuccess();
     this.#hasResponse = true;
     const { timeoutMs, reconnectTimeoutMs } = this.#options;
@@ -283,12 +263,12 @@ export class OutagePolicy {
   }
 
   #reportWait(failure: ProglogError, delayMs: number): void {
-    const { clock, onWait } = this.#options;
+    const { clock, onWait, onWarning } = this.#options;
     onWait?.(failure, delayMs);
     const nowMs = clock.monotonicMs();
-    const startMs = this.#outageStartMs ??= nowMs;
+    const { startMs, warn } = this.#outage ??= { startMs: nowMs, warn: throttleWarnings(clock, onWarning) };
     if (nowMs + delayMs - startMs >= WARNING_THRESHOLD_MS) {
-      this.#warn(outageWarning(failure));
+      warn(outageWarning(failure));
     }
   }
 

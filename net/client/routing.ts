@@ -84,9 +84,6 @@ export class ConnectionPool {
   readonly #picker = new ServerPicker();
   readonly #leaderListeners = new Set<(leader: string) => void>();
   readonly #partitionListeners = new Set<PartitionListener>();
-  readonly #leaderlessListeners = new Set<() => void>();
-  /** Whether the previous periodic refresh found no leader. */
-  #wasLeaderless = false;
   #endpoints: Endpoints;
   /** Whether the server list must be fetched before the next call is routed. */
   #isStale = true;
@@ -190,15 +187,6 @@ export class ConnectionPool {
     return () => this.#partitionListeners.delete(listener);
   }
 
-  /**
-   * Registers a listener that is called periodically while no server knows of a
-   * leader. Returns a function that removes it.
-   */
-  onLeaderless(listener: () => void): () => void {
-    this.#leaderlessListeners.add(listener);
-    return () => this.#leaderlessListeners.delete(listener);
-  }
-
   /** Closes all connections and stops refreshing. */
   close(): void {
     this.#isClosed = true;
@@ -276,12 +264,6 @@ export class ConnectionPool {
     const partitioned = await this.#findPartitioned();
     for (const { address } of partitioned) this.#connections.avoid(address);
     await this.#fetchServers();
-    const isLeaderless = this.#endpoints.leader === undefined &&
-      partitioned.some(({ symptom }) => symptom === "leaderless");
-    if (isLeaderless && this.#wasLeaderless) {
-      for (const listener of [...this.#leaderlessListeners]) listener();
-    }
-    this.#wasLeaderless = isLeaderless;
     if (this.#endpoints.leader === undefined) return;
     for (const { address, symptom } of partitioned) {
       this.#markPartitioned(address, symptom);
@@ -349,9 +331,8 @@ export const SUSPICION_THRESHOLD_MS = 400;
  * noticed its failure yet.
  */
 export const HEALTH_CHECK_INTERVAL_MS = 150;
-/** The number of checks that cover an election. Later ones use the longer interval. */
-const FREQUENT_HEALTH_CHECK_COUNT = 30;
-const SLOW_HEALTH_CHECK_INTERVAL_MS = 500;
+/** Interval between checks while no leader is known, which already explains the delay. */
+const LEADERLESS_CHECK_INTERVAL_MS = 500;
 
 interface HealthCheckOptions {
   readonly pool: ConnectionPool;
@@ -370,12 +351,9 @@ export async function awaitWithHealthChecks<T>(
   response: Promise<T>,
   { pool, scheduler, address, kind }: HealthCheckOptions,
 ): Promise<T> {
-  let checkCount = 0;
   const check = () => {
     pool.checkHealth(address, kind);
-    const delayMs = ++checkCount < FREQUENT_HEALTH_CHECK_COUNT
-      ? HEALTH_CHECK_INTERVAL_MS
-      : SLOW_HEALTH_CHECK_INTERVAL_MS;
+    const delayMs = pool.endpoints.leader === undefined ? LEADERLESS_CHECK_INTERVAL_MS : HEALTH_CHECK_INTERVAL_MS;
     cancel = scheduler.after(delayMs, check);
   };
   let cancel = scheduler.after(SUSPICION_THRESHOLD_MS, check);
@@ -393,8 +371,6 @@ export interface StreamCall {
   readonly open: (client: GrpcClient) => AsyncIterableIterator<Uint8Array>;
   /** Whether the stream may be idle indefinitely after its first response. */
   readonly mayBeIdle: boolean;
-  /** Called periodically while the call is open and the cluster has no leader. */
-  readonly onLeaderless?: () => void;
   /** Runs before the call is closed, unless the call has failed. */
   readonly beforeEnd?: () => Promise<void>;
 }
@@ -410,7 +386,7 @@ export async function* streamResponses(
     readonly scheduler: Scheduler;
     readonly retry: Pick<RetryState, "withDeadline">;
   },
-  { kind, open, mayBeIdle, onLeaderless, beforeEnd }: StreamCall,
+  { kind, open, mayBeIdle, beforeEnd }: StreamCall,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const route = await retry.withDeadline(pool.route(kind));
   const { address, client } = route;
@@ -422,7 +398,6 @@ export async function* streamResponses(
     isPartitioned = true;
     responses.return?.();
   });
-  const stopWatchingLeader = onLeaderless && pool.onLeaderless(onLeaderless);
   try {
     for (let isFirst = true;; isFirst = false) {
       const nextResponse = responses.next();
@@ -445,7 +420,6 @@ export async function* streamResponses(
     throw error;
   } finally {
     stopListening();
-    stopWatchingLeader?.();
     if (!hasFailed) await beforeEnd?.();
     responses.return?.();
   }

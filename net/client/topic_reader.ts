@@ -38,6 +38,11 @@ const FETCH_PATH = methodPath(TopicRecords.method.fetch);
 const FETCH_RECORDS_MAX = 10_000;
 /** How long a request waits for new records at the end of the topic. */
 const WAIT_MS = 10_000;
+/**
+ * How long a retry waits while no leader is known. An agent without a leader rejects
+ * only a request that waits, so an immediate response would hide the outage.
+ */
+const LEADERLESS_WAIT_MS = 1_000;
 
 /** A record that was read from a topic. Its append time is exact. */
 export interface TopicRecord extends LogRecord {
@@ -259,7 +264,9 @@ class Fetcher {
         const mayBeOlderFollower = this.#kind === "read" &&
           failure.details["kind"] === "older_agent";
         this.#kind = "write";
-        request = { ...request, waitMs: 0 };
+        const { pool, timeoutMs } = this.#deps;
+        const waitMs = fields.waitMs && pool.endpoints.leader === undefined ? Math.min(LEADERLESS_WAIT_MS, Math.floor(timeoutMs / 2)) : 0;
+        request = { ...request, waitMs };
         if (!mayBeOlderFollower) await reconnect.backOff(failure);
       }
     }
@@ -276,7 +283,6 @@ class Fetcher {
     const responses = streamResponses({ ...this.#deps, retry }, {
       kind: this.#kind,
       mayBeIdle: false,
-      onLeaderless: () => this.#reconnect.reportMissingLeader(),
       open: (client) => client.serverStream(FETCH_PATH, message, options),
     });
     let response: Uint8Array | undefined;

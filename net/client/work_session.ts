@@ -161,6 +161,7 @@ export class WorkSession implements JobSource {
   /** The time at which the previous call failed. */
   #lastFailureMs = -Infinity;
   #hasReportedOutage = false;
+  #isLeaseExpired = false;
 
   constructor(deps: WorkDependencies, options: WorkSessionOptions) {
     this.#deps = deps;
@@ -267,9 +268,9 @@ export class WorkSession implements JobSource {
     this.#isClosing = true;
     this.#retry.beginShutdown();
     // The leader reassigns the jobs of an expired lease, so a release need not reach it.
-    for (const { offset, isAborted, result } of this.#heldJobs.values()) {
+    for (const { offset, result } of this.#heldJobs.values()) {
       if (
-        this.#hasReportedOutage && isAborted &&
+        this.#isLeaseExpired &&
         result?.outcome === Outcome.RELEASED
       ) {
         this.#markJobLost(offset, jobLostError(offset));
@@ -480,6 +481,7 @@ export class WorkSession implements JobSource {
     const { scheduler, clock } = this.#deps;
     const sentMs = this.#heartbeatSendTimesMs.shift();
     if (sentMs === undefined) return;
+this.#isLeaseExpired = false;
     this.#cancelLeaseTimer();
     const remainingMs = Math.max(
       0,
@@ -492,6 +494,7 @@ export class WorkSession implements JobSource {
   }
 
   #handleLeaseExpiry(): void {
+this.#isLeaseExpired = true;
     const message =
       `The worker's lease of ${this.#leaseMs} ms has expired, so its jobs may be reassigned. The leader was unreachable, or a handler blocked the event loop`;
     const reason = new ProglogError("fenced", message, {

@@ -15,6 +15,7 @@ import {
 } from "../../core/text/arguments.ts";
 import { readOptions } from "../os/options.ts";
 import type { CertificateFiles } from "../auth/certificate_files.ts";
+import type { Clock } from "../../core/env.ts";
 import type { Trace } from "../../core/trace.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { dialGrpc } from "../protocol/grpc/dial.ts";
@@ -29,11 +30,10 @@ import { ProglogClient } from "./client.ts";
 import {
   type CaOnlyTls,
   type CertificatePems,
-  type CheckedTls,
   checkTls,
-  type Credentials,
-  loadCredentials,
+  type CredentialOptions,
 } from "./credentials.ts";
+import { CredentialSource } from "./credential_source.ts";
 import type { ClientDial } from "./connections.ts";
 import type { Locate } from "./routing.ts";
 
@@ -58,7 +58,7 @@ export interface ClientOptions {
   /**
    * The TLS certificates, as paths or as PEM data. A client with a `token`
    * needs only the CA. If `addrs` is set and `tls` is not, the client connects
-   * without TLS.
+   * without TLS. New connections read the files again.
    */
   readonly tls?: CertificateFiles | CertificatePems | CaOnlyTls | undefined;
   /**
@@ -67,6 +67,11 @@ export interface ClientOptions {
    * certificate.
    */
   readonly token?: string | undefined;
+  /**
+   * The path of a file that contains the token, instead of `token`. A running client
+   * uses a replaced file within a second.
+   */
+  readonly tokenFile?: string | undefined;
   /**
    * Time limit of each call in milliseconds, including retries. Defaults to
    * 10,000. If set, it is also the default `reconnectTimeoutMs` of consumers
@@ -109,6 +114,7 @@ const CLIENT_OPTION_CHECKS = {
   // The token is validated only when it is used, because version 0.1.0 ignored
   // a property of this name.
   token: optional((value) => value as string),
+  tokenFile: optional(text),
   timeoutMs: optional(milliseconds),
   messageBytesMax: optional(limit),
   clusterId: optional(text),
@@ -166,9 +172,9 @@ export function createClient(clientOptions: ClientOptions = {}): ProglogClient {
   const { timeoutMs = TIMEOUT_DEFAULT_MS } = options;
   const clock = createClock();
   const isExplicit = addrs.length > 0 || options.tls !== undefined;
-  let credentials = loadCredentials(isExplicit ? options : {}, clock.wallMs());
+  let credentials = new CredentialSource(isExplicit ? options : {}, clock);
   const locate: Locate = async () => {
-    const discovered = await discover(options, clock.wallMs());
+    const discovered = await discover(options, clock);
     credentials = discovered.credentials ?? credentials;
     return discovered;
   };
@@ -198,10 +204,10 @@ export function createClient(clientOptions: ClientOptions = {}): ProglogClient {
  * set.
  */
 async function discover(
-  { tls, token }: { tls: CheckedTls | undefined; token: string | undefined },
-  nowMs: number,
-): Promise<Awaited<ReturnType<Locate>> & { credentials?: Credentials }> {
-  const needs = token === undefined ? "certificate" : "ca";
+  { tls, token, tokenFile }: CredentialOptions,
+  clock: Clock,
+): Promise<Awaited<ReturnType<Locate>> & { credentials?: CredentialSource }> {
+  const needs = (token ?? tokenFile) === undefined ? "certificate" : "ca";
   try {
     const discovered = await discoverCluster({ needs: tls ? "none" : needs });
     const cluster = {
@@ -209,7 +215,11 @@ async function discover(
       clusterId: discovered.clusterId,
     };
     if (tls !== undefined) return cluster;
-    const credentials = loadCredentials({ tls: discovered.tls, token }, nowMs);
+    const credentials = new CredentialSource({
+      tls: discovered.tls,
+      token,
+      tokenFile,
+    }, clock);
     return { ...cluster, credentials };
   } catch (cause) {
     if (!isProglogError(cause)) throw cause;
@@ -246,7 +256,7 @@ function createPropagatingTrace(
  * Returns a function that opens a gRPC connection with the current credentials.
  */
 function createDial(options: {
-  getCredentials: () => Credentials;
+  getCredentials: () => CredentialSource;
   timeoutMs: number;
   messageBytesMax: number;
   onUnreachable: ConnectOptions["onUnreachable"];
@@ -256,19 +266,23 @@ function createDial(options: {
   return async (address, timeoutFactor = 1) => {
     options.onDial?.();
     try {
-      return await dialGrpc({
-        ...requireEndpoint(address),
-        ...options.getCredentials(),
-        clock: createClock(),
-        scheduler: createScheduler(),
-        connectTimeoutMs: Math.min(
-          options.timeoutMs,
-          CONNECT_TIMEOUT_MS * timeoutFactor,
-        ),
-        messageSizeMaxBytes: options.messageBytesMax,
-        pumpLimits: PUMP_LIMITS,
-        trace: options.trace,
-      });
+      const credentials = options.getCredentials();
+      return await credentials.connect((tls) =>
+        dialGrpc({
+          ...requireEndpoint(address),
+          tls,
+          getToken: () => credentials.getToken(),
+          clock: createClock(),
+          scheduler: createScheduler(),
+          connectTimeoutMs: Math.min(
+            options.timeoutMs,
+            CONNECT_TIMEOUT_MS * timeoutFactor,
+          ),
+          messageSizeMaxBytes: options.messageBytesMax,
+          pumpLimits: PUMP_LIMITS,
+          trace: options.trace,
+        })
+      );
     } catch (error) {
       if (isProglogError(error)) options.onUnreachable?.(error);
       throw error;

@@ -266,6 +266,19 @@ export function isUnresponsiveError(error: unknown): error is ProglogError {
     error.details["kind"] === "silent";
 }
 
+/**
+ * Returns a retryable error if a stream failed because of its `token`, which has since
+ * been replaced. Otherwise it returns `error`.
+ */
+export function toRetriableIfTokenChanged(
+  error: ProglogError,
+  { client, token }: { client: GrpcClient; token: string | undefined },
+): ProglogError {
+  return error.code === "unauthenticated" && client.refreshToken() !== token
+    ? new ProglogError("unavailable", error.message, { cause: error })
+    : error;
+}
+
 /** Returns the error for a call on a closed client. */
 export function closedError(): ProglogError {
   return new ProglogError("unavailable", "The client is closed", {

@@ -16,6 +16,7 @@ import {
 } from "../auth/certificate_files.ts";
 import { formatCertificates, parseCertificates } from "../../certs/pem.ts";
 import { readPem } from "../auth/pem_file.ts";
+import { readText } from "../os/files.ts";
 import { readOptions, warnOnce } from "../os/options.ts";
 import type { DialMaterial } from "../transport/connector.ts";
 
@@ -41,6 +42,13 @@ export type CheckedTls =
   | CertificateTexts
   | Pick<CertificateFiles, "caFile">
   | Pick<CertificateTexts, "ca">;
+
+/** The options of a client that select its credentials. */
+export interface CredentialOptions {
+  readonly tls?: CheckedTls | undefined;
+  readonly token?: unknown;
+  readonly tokenFile?: string | undefined;
+}
 
 /** The TLS material and the bearer token of a connection. */
 export interface Credentials {
@@ -86,10 +94,7 @@ function checkPem(value: unknown, name: string): string {
  * if a certificate identifies the caller.
  */
 export function loadCredentials(
-  { tls, token }: {
-    readonly tls?: CheckedTls | undefined;
-    readonly token?: unknown;
-  },
+  { tls, token, tokenFile }: CredentialOptions,
   nowMs: number,
 ): Credentials {
   if (tls !== undefined && !("cert" in tls || "certFile" in tls)) {
@@ -98,10 +103,10 @@ export function loadCredentials(
       : readPem(tls.caFile, { noun: "certificate file", kind: "certificate" });
     return {
       tls: { ca: formatCertificates(parseCertificates(caPem)) },
-      token: token === undefined ? undefined : checkToken(token),
+      token: loadToken({ token, tokenFile }),
     };
   }
-  if (token !== undefined) {
+  if ((token ?? tokenFile) !== undefined) {
     const reason = tls === undefined
       ? "it is sent only over TLS; set tls: { caFile }"
       : "the client certificate identifies the caller; set only the CA in tls";
@@ -115,14 +120,28 @@ export function loadCredentials(
   };
 }
 
+function loadToken(
+  { token, tokenFile }: CredentialOptions,
+): string | undefined {
+  if (tokenFile === undefined) {
+    return token === undefined ? undefined : checkToken(token, "token");
+  }
+  if (token !== undefined) {
+    warnOnce("createClient() ignores tokenFile, because token is set");
+    return checkToken(token, "token");
+  }
+  const content = readText(tokenFile, { noun: "token file", kind: "tokens" });
+  return checkToken(content, `token in ${tokenFile}`);
+}
+
 /**
  * Validates a token and trims surrounding whitespace, such as the final newline
  * of a file. Error messages never include the token.
  */
-function checkToken(value: unknown): string {
+function checkToken(value: unknown, name: string): string {
   const token = typeof value === "string" ? value.trim() : undefined;
   if (token !== undefined && /^[\x21-\x7e]+$/.test(token)) return token;
-  throw invalidArgumentError("token", {
+  throw invalidArgumentError(name, {
     actual: token === undefined ? describeType(value) : "the string",
     expected:
       "one word of printable ASCII, as `proglog tokens issue` prints it",

@@ -180,7 +180,9 @@ export class OutagePolicy {
   #isCancelled = false;
   #isClosing = false;
   /** The current outage, if there is one. */
-  #outage: { readonly startMs: number; readonly warn: WarningListener } | undefined;
+  #outage:
+    | { readonly startMs: number; readonly warn: WarningListener }
+    | undefined;
   #interrupt: (() => void) | undefined;
 
   constructor(options: OutagePolicyOptions) {
@@ -215,7 +217,7 @@ export class OutagePolicy {
 
   /** Records a response, which ends the current outage. */
   recordSuccess(): void {
-this.#outage = undefined;
+    this.#outage = undefined;
     if (this.#hasResponse) return this.#retry.recordSuccess();
     this.#hasResponse = true;
     const { timeoutMs, reconnectTimeoutMs } = this.#options;
@@ -266,7 +268,10 @@ this.#outage = undefined;
     const { clock, onWait, onWarning } = this.#options;
     onWait?.(failure, delayMs);
     const nowMs = clock.monotonicMs();
-    const { startMs, warn } = this.#outage ??= { startMs: nowMs, warn: throttleWarnings(clock, onWarning) };
+    const { startMs, warn } = this.#outage ??= {
+      startMs: nowMs,
+      warn: throttleWarnings(clock, onWarning),
+    };
     if (nowMs + delayMs - startMs >= WARNING_THRESHOLD_MS) {
       warn(outageWarning(failure));
     }

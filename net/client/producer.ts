@@ -37,6 +37,7 @@ import { readSendOptions, type RecordOptions } from "./record_options.ts";
 import { type BatchInput, encodeBatch } from "./records.ts";
 import { asProglogError } from "../rpc/error_status.ts";
 import { type RetryEnvironment, RetryState } from "./retry.ts";
+import { toRetriableIfTokenChanged } from "./connections.ts";
 
 /** A stable producer identity, which lets a new instance fence the old one. */
 export interface ProducerIdentity {
@@ -367,6 +368,7 @@ export class Producer {
     // a new call.
     if (this.#isFinished()) return;
     const call = route.client.bidi(PRODUCE_STREAM_PATH);
+    const { token } = route.client;
     this.#call = call;
     this.#address = route.address;
     this.#scheduleHealthCheck(SUSPICION_THRESHOLD_MS);
@@ -383,7 +385,10 @@ export class Producer {
     } catch (error) {
       pool.reportFailure(route, asProglogError(error));
       this.#markPossiblyAppended(error);
-      throw error;
+      throw toRetriableIfTokenChanged(asProglogError(error), {
+        ...route,
+        token,
+      });
     } finally {
       stopWatchingLeader();
       stopWatchingPartitions();

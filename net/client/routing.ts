@@ -27,6 +27,7 @@ import {
   HEDGE_DELAY_MS,
   isUnresponsiveError,
   type Route,
+  toRetriableIfTokenChanged,
   tryWithHedging,
 } from "./connections.ts";
 import {
@@ -353,7 +354,9 @@ export async function awaitWithHealthChecks<T>(
 ): Promise<T> {
   const check = () => {
     pool.checkHealth(address, kind);
-    const delayMs = pool.endpoints.leader === undefined ? LEADERLESS_CHECK_INTERVAL_MS : HEALTH_CHECK_INTERVAL_MS;
+    const delayMs = pool.endpoints.leader === undefined
+      ? LEADERLESS_CHECK_INTERVAL_MS
+      : HEALTH_CHECK_INTERVAL_MS;
     cancel = scheduler.after(delayMs, check);
   };
   let cancel = scheduler.after(SUSPICION_THRESHOLD_MS, check);
@@ -391,6 +394,7 @@ export async function* streamResponses(
   const route = await retry.withDeadline(pool.route(kind));
   const { address, client } = route;
   const responses = open(client);
+  const { token } = client;
   let isPartitioned = false;
   let hasFailed = false;
   const stopListening = pool.onPartitioned((partitionedAddress) => {
@@ -417,7 +421,7 @@ export async function* streamResponses(
   } catch (error) {
     hasFailed = true;
     pool.reportFailure(route, asProglogError(error));
-    throw error;
+    throw toRetriableIfTokenChanged(asProglogError(error), { client, token });
   } finally {
     stopListening();
     if (!hasFailed) await beforeEnd?.();

@@ -265,7 +265,9 @@ class Fetcher {
           failure.details["kind"] === "older_agent";
         this.#kind = "write";
         const { pool, timeoutMs } = this.#deps;
-        const waitMs = fields.waitMs && pool.endpoints.leader === undefined ? Math.min(LEADERLESS_WAIT_MS, Math.floor(timeoutMs / 2)) : 0;
+        const waitMs = fields.waitMs && pool.endpoints.leader === undefined
+          ? Math.min(LEADERLESS_WAIT_MS, Math.floor(timeoutMs / 2))
+          : 0;
         request = { ...request, waitMs };
         if (!mayBeOlderFollower) await reconnect.backOff(failure);
       }

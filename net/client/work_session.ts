@@ -481,7 +481,7 @@ export class WorkSession implements JobSource {
     const { scheduler, clock } = this.#deps;
     const sentMs = this.#heartbeatSendTimesMs.shift();
     if (sentMs === undefined) return;
-this.#isLeaseExpired = false;
+    this.#isLeaseExpired = false;
     this.#cancelLeaseTimer();
     const remainingMs = Math.max(
       0,
@@ -494,7 +494,7 @@ this.#isLeaseExpired = false;
   }
 
   #handleLeaseExpiry(): void {
-this.#isLeaseExpired = true;
+    this.#isLeaseExpired = true;
     const message =
       `The worker's lease of ${this.#leaseMs} ms has expired, so its jobs may be reassigned. The leader was unreachable, or a handler blocked the event loop`;
     const reason = new ProglogError("fenced", message, {

@@ -17,7 +17,8 @@ const NOTICES_PER_OUTAGE_MAX = 10;
 /** A function that starts a failure of the cluster, and returns the function that ends it. */
 type Fault = (cell: Cell) => () => void;
 
-const fillDisk: Fault = ({ nodes: [{ agent, disk }] }) => {
+/** Fills the disk of the first node. */
+export const fillDisk: Fault = ({ nodes: [{ agent, disk }] }) => {
   disk.setFreeBytes(2 ** 30);
   agent!.disk.freeBytesMin = 2 ** 31;
   // A large write makes the monitor check the disk at once.
@@ -35,7 +36,8 @@ const exhaustQuota: Fault = ({ nodes: [{ agent }] }) => {
   return () => limits.rules = [];
 };
 
-const separateNodes: Fault = ({ world: { network } }) => {
+/** Partitions three nodes from each other. */
+export const separateNodes: Fault = ({ world: { network } }) => {
   network.split({ from: ["a"], to: ["b", "c"], ways: "both" });
   network.split({ from: ["b"], to: ["c"], ways: "both" });
   return () => network.heal();

@@ -36,8 +36,8 @@ export interface DialOptions {
   readonly port: number;
   /** The TLS credentials, or undefined for a plaintext connection. */
   readonly tls: DialMaterial | undefined;
-  /** A bearer token to send with every request. */
-  readonly token?: string | undefined;
+  /** Returns the bearer token for a new request. */
+  readonly getToken?: () => string | undefined;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   /**
@@ -112,7 +112,7 @@ export class GrpcLink {
       authority: formatEndpoint(options),
       scheme: options.tls === undefined ? "http" : "https",
       trace: options.trace,
-      token: options.token,
+      getToken: options.getToken,
     });
     this.#pump = new SocketPump({
       socket,

@@ -67,7 +67,8 @@ export class GrpcClient {
   readonly #scheme: "http" | "https";
   readonly #trace: Trace | undefined;
   readonly #headerCache = new Map<string, HeaderList>();
-  readonly #credentials: HeaderList;
+  readonly #getToken: (() => string | undefined) | undefined;
+  #token: string | undefined;
   /** The metadata that is sent with every request. */
   #commonFields: HeaderList = [];
 
@@ -78,12 +79,10 @@ export class GrpcClient {
     scheme: "http" | "https";
     /** The parent span of all calls. */
     trace?: Trace | undefined;
-    /** A bearer token to send with every request. */
-    token?: string | undefined;
+    /** Returns the bearer token for a new request. */
+    getToken?: (() => string | undefined) | undefined;
   }) {
-    this.#credentials = options.token === undefined
-      ? []
-      : [["authorization", `Bearer ${options.token}`]];
+    this.#getToken = options.getToken;
     this.#connection = options.connection;
     this.#clock = options.clock;
     this.#authority = options.authority;
@@ -95,6 +94,18 @@ export class GrpcClient {
   setCommonMetadata(metadata: Metadata): void {
     this.#commonFields = metadata.fields();
     this.#headerCache.clear();
+  }
+
+  /** The bearer token of the latest request. */
+  get token(): string | undefined {
+    return this.#token;
+  }
+
+  /** Updates and returns the bearer token for new requests. */
+  refreshToken(): string | undefined {
+    const token = this.#getToken?.();
+    if (token !== this.#token) this.#headerCache.clear();
+    return this.#token = token;
   }
 
   /** The state of the connection. */
@@ -165,6 +176,7 @@ export class GrpcClient {
     reader: UnaryResponseReader | StreamingResponseReader,
     options: CallOptions,
   ): ClientStream {
+    this.refreshToken();
     const deadlineMs = this.#resolveDeadline(options);
     const trace = this.#trace?.begin(path.slice(1), {
       kind: "client",
@@ -264,7 +276,9 @@ export class GrpcClient {
       ["te", "trailers"],
       ["grpc-accept-encoding", ACCEPT_ENCODING],
       ["user-agent", "proglog"],
-      ...this.#credentials,
+      ...(this.#token === undefined
+        ? []
+        : [["authorization", `Bearer ${this.#token}`] as const]),
       ...this.#commonFields,
     ];
     return this.#cacheHeaders(path, head);

@@ -1,9 +1,11 @@
 // Tests how `createClient` authenticates, and when it uses the environment.
 
 import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
 import process from "node:process";
+import { setTimeout } from "node:timers/promises";
 import { initSecurityFiles } from "../../../net/auth/pki.ts";
-import { issueToken } from "../../../net/auth/tokens.ts";
+import { issueToken, revokeTokens } from "../../../net/auth/tokens.ts";
 import { createClient } from "../../../net/client/mod.ts";
 import {
   agentOptions,
@@ -37,7 +39,7 @@ Deno.test("createClient()", async (t) => {
   initSecurityFiles({ directory });
   const tokensFile = `${directory}/tokens`;
   await Deno.writeTextFile(tokensFile, "");
-  const [root, nobody] = ["root", "nobody"].map((subject) =>
+  const [root, previous, nobody] = ["root", "root", "nobody"].map((subject) =>
     issueToken(tokensFile, { subject, untilMs: Date.now() + 3_600_000 })
   );
   const caFile = `${directory}/ca.pem`;
@@ -71,6 +73,41 @@ Deno.test("createClient()", async (t) => {
         });
       }
     });
+
+    await t.step(
+      "continues its streams with a replaced token file",
+      async () => {
+        const tokenFile = `${directory}/token`;
+        await Deno.writeTextFile(tokenFile, `${previous}\n`);
+        await using client = createClient({
+          addrs,
+          tls: { caFile },
+          tokenFile,
+        });
+        await using producer = client.producer();
+        const { offset } = await producer.send("before");
+        const records = client.records({ offset, follow: true });
+        await records.next();
+        const next = records.next();
+        await using stale = createClient({
+          addrs,
+          tls: { caFile },
+          token: previous,
+        });
+        await Deno.writeTextFile(tokenFile, root);
+        await setTimeout(1_000);
+        revokeTokens(
+          tokensFile,
+          createHash("sha256").update(previous).digest("hex"),
+        );
+        await assert.rejects(Array.fromAsync(stale.records({ follow: true })), {
+          code: "unauthenticated",
+        });
+        await producer.send("after");
+        assert.equal((await next).value.offset, offset + 1);
+        await records.return();
+      },
+    );
 
     await t.step("warns about a token that it does not send", async () => {
       const warnings = await captureWarnings(async () => {

@@ -56,6 +56,24 @@ export const ATOMIC_WRITE_MUTANTS: readonly Mutant[] = [
     find: "if (!isOpen)",
     replace: "if (false)",
   }),
+  mutant(
+    "skip_a_batch_that_was_too_large",
+    "tests/net/client/transform_limits_test.ts",
+    {
+      file: "net/client/transform.ts",
+      find: "if (!await this.#processBatch(batch)) continue;",
+      replace: "await this.#processBatch(batch);",
+    },
+  ),
+  mutant(
+    "count_an_outage_as_an_attempt",
+    "tests/loops/client_outages_test.ts",
+    {
+      file: "net/client/job.ts",
+      find: "isClusterFailure(this.#transactionError)",
+      replace: "false",
+    },
+  ),
   mutant("complete_a_job_without_its_output", CLIENT_TEST, {
     file: "net/client/work.ts",
     find: "if (job.hasUncommittedAppends)",

@@ -1,0 +1,126 @@
+/** Keeps a client's credentials up to date with their files. */
+import { X509Certificate } from "node:crypto";
+import { statSync } from "node:fs";
+import type { Clock } from "../../core/env.ts";
+import { isProglogError, ProglogError } from "../../core/errors.ts";
+import {
+  type CredentialOptions,
+  type Credentials,
+  loadCredentials,
+} from "./credentials.ts";
+
+/** The minimum time between two reads of the files. */
+const RELOAD_INTERVAL_MS = 1_000;
+/** The time after a change during which the files may still be incomplete. */
+const ROTATION_GRACE_MS = 5_000;
+
+/**
+ * The current credentials of a client. While the files are unusable, as they are in
+ * the middle of a rotation, the previous credentials remain in use.
+ */
+export class CredentialSource {
+  readonly #options: CredentialOptions;
+  readonly #clock: Clock;
+  #credentials: Credentials;
+  /** The error of the last read, if it failed. */
+  #reloadError: ProglogError | undefined;
+  #nextReloadMs: number;
+  /** The time at which a read last had a different result than the one before. */
+  #changedMs = -Infinity;
+
+  /** Reads the credentials. Throws a `ProglogError` if they are unusable. */
+  constructor(options: CredentialOptions, clock: Clock) {
+    this.#options = options;
+    this.#clock = clock;
+    this.#credentials = loadCredentials(options, clock.wallMs());
+    this.#nextReloadMs = isReloadable(options)
+      ? clock.monotonicMs() + RELOAD_INTERVAL_MS
+      : Infinity;
+  }
+
+  /** Returns the bearer token for a new request, if there is one. */
+  getToken(): string | undefined {
+    if (this.#options.tokenFile !== undefined) this.#reload();
+    return this.#credentials.token;
+  }
+
+  /**
+   * Opens a connection with the current TLS material.
+   *
+   * @throws {ProglogError} `unauthenticated` if the certificate has expired or the
+   *   handshake is rejected. Shortly after the files have changed, the code is
+   *   `unavailable` instead, so that the caller retries.
+   */
+  async connect<T>(dial: (tls: Credentials["tls"]) => Promise<T>): Promise<T> {
+    this.#reload();
+    try {
+      this.#checkExpiry();
+      return await dial(this.#credentials.tls);
+    } catch (cause) {
+      if (!isProglogError(cause, "unauthenticated")) throw cause;
+      if (this.#clock.monotonicMs() >= this.#changedMs + ROTATION_GRACE_MS) {
+        throw cause;
+      }
+      const { message, details } = cause;
+      throw new ProglogError("unavailable", message, {
+        details,
+        outcome: "not_done",
+        cause,
+      });
+    }
+  }
+
+  #reload(): void {
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs < this.#nextReloadMs) return;
+    this.#nextReloadMs = nowMs + RELOAD_INTERVAL_MS;
+    const previousState = this.#state;
+    try {
+      this.#credentials = loadCredentials(this.#options, this.#clock.wallMs());
+      this.#reloadError = undefined;
+    } catch (error) {
+      if (!isProglogError(error)) throw error;
+      this.#reloadError = error;
+    }
+    if (this.#state !== previousState) this.#changedMs = nowMs;
+  }
+
+  /** A string that differs whenever the result of reading the TLS files does. */
+  get #state(): string {
+    const { tls } = this.#credentials;
+    return this.#reloadError?.message ?? `${tls?.cert}${tls?.ca}`;
+  }
+
+  /** Throws if the certificate has expired, which an agent would not explain. */
+  #checkExpiry(): void {
+    const cause = this.#reloadError;
+    const cert = this.#credentials.tls?.cert;
+    if (cert === undefined) return;
+    const expiresMs = Date.parse(new X509Certificate(cert).validTo);
+    if (this.#clock.wallMs() < expiresMs) return;
+    const expiry = new Date(expiresMs).toISOString();
+    const reason = cause === undefined
+      ? ""
+      : `, and has no usable replacement: ${cause.message}`;
+    throw new ProglogError(
+      "unauthenticated",
+      `The client certificate expired on ${expiry}${reason}`,
+      {
+        details: { kind: "own_certificate" },
+        cause,
+      },
+    );
+  }
+}
+
+/** Reports whether the credentials come from regular files. A pipe can be read only once. */
+function isReloadable({ tls, token, tokenFile }: CredentialOptions): boolean {
+  if (tls === undefined) return false;
+  const paths = "certFile" in tls ? [tls.certFile, tls.keyFile] : [];
+  if ("caFile" in tls) paths.push(tls.caFile);
+  if (token === undefined && tokenFile !== undefined) paths.push(tokenFile);
+  return paths.length > 0 &&
+    paths.every((path) =>
+      statSync(path, { throwIfNoEntry: false })?.isFile() !== false
+    );
+}

@@ -1,0 +1,69 @@
+/** Tests the client's time limits and job attempts during outages, in virtual time. */
+import assert from "node:assert/strict";
+import { fillDisk, separateNodes } from "./conditions.ts";
+import { LOOPS } from "./rows/client.ts";
+import { Cell } from "./support/cell.ts";
+import { FORMS } from "./support/types.ts";
+
+function findLoop(name: string) {
+  return LOOPS.find((loop) => loop.name === name)!;
+}
+
+for (const form of FORMS) {
+  for (
+    const [name, fault, nodeCount] of [["records()", separateNodes, 3], [
+      "transform()",
+      fillDisk,
+      1,
+    ]] as const
+  ) {
+    Deno.test(`${name} of a ${form} fails once an outage exceeds an explicit timeout`, () =>
+      Cell.use({ loop: findLoop(name), form, nodeCount }, async (cell) => {
+        cell.timeoutMs = 4_000;
+        await cell.start();
+        await cell.runFor(1_000);
+        await cell.feed(4);
+        fault(cell);
+        await cell.runFor(3_000);
+        cell.assertRunning();
+        await cell.waitForEnd(12_000);
+        assert.ok(cell.result instanceof Error);
+      }));
+  }
+}
+
+const HANDLERS = {
+  "produces its output itself": (job, client) =>
+    client.produce(job.value, { log: "out" }),
+  "wraps the error of job.done()": (job) =>
+    job.done({ appends: [{ log: "out", records: job.value }] }).catch(() =>
+      job.dead("failed")
+    ),
+};
+
+for (const [name, handler] of Object.entries(HANDLERS)) {
+  const run = async (cell: Cell): Promise<void> => {
+    await using client = cell.connect();
+    await client.work({
+      log: "in",
+      queue: "c",
+      attemptsMax: 1,
+      signal: cell.signal,
+      onWarning: ({ code }) => cell.notices.push(code),
+    }).run((job) => handler(job, client));
+  };
+  const loop = { ...findLoop("work() with appends"), run };
+  Deno.test(`a full disk uses no attempt of a handler that ${name}`, () =>
+    Cell.use({ loop, form: "log" }, async (cell) => {
+      await cell.feed(2);
+      const endFault = fillDisk(cell);
+      await cell.start();
+      await cell.runFor(25_000);
+      assert.ok(cell.notices.includes("disk_full"));
+      await cell.interrupt(12_000);
+      endFault();
+      await cell.start();
+      await cell.catchUp();
+      await cell.assertOutput();
+    }));
+}

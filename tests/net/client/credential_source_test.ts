@@ -1,0 +1,80 @@
+import assert from "node:assert/strict";
+import { ProglogError } from "../../../core/errors.ts";
+import { DAY_MS } from "../../../core/timing/time.ts";
+import { initSecurityFiles } from "../../../net/auth/pki.ts";
+import { CredentialSource } from "../../../net/client/credential_source.ts";
+import { certificateFiles } from "../../support/agent_in_process.ts";
+
+/** Creates a source with a certificate for 10 days, and renewed files for 100 days. */
+function setUp() {
+  const root = Deno.makeTempDirSync({ prefix: "proglog_credentials_" });
+  const [tls, renewed] = [10, 100].map((validityDays) => {
+    const directory = `${root}/${validityDays}`;
+    initSecurityFiles({ directory, validityDays });
+    return certificateFiles(directory, "root-client");
+  });
+  let nowMs = Date.now();
+  const source = new CredentialSource({ tls }, {
+    wallMs: () => nowMs,
+    monotonicMs: () => nowMs,
+  });
+  return {
+    /** Replaces a file with the first `length` characters of its renewed version. */
+    renew: (name: string, length = Infinity) =>
+      Deno.writeTextFileSync(
+        tls[name],
+        Deno.readTextFileSync(renewed[name]).slice(0, length),
+      ),
+    connectAfter(delayMs: number, dial = (tls) => Promise.resolve(tls)) {
+      nowMs += delayMs;
+      return source.connect(dial);
+    },
+    [Symbol.dispose]: () => Deno.removeSync(root, { recursive: true }),
+  };
+}
+
+Deno.test("CredentialSource keeps the previous certificate until a rotation is complete", async () => {
+  using files = setUp();
+  const previous = await files.connectAfter(0);
+  for (
+    const [name, length] of [["certFile", 0], ["certFile", 200], ["certFile"], [
+      "caFile",
+    ], ["keyFile", 50]]
+  ) {
+    files.renew(name, length);
+    assert.deepEqual(await files.connectAfter(1_000), previous);
+  }
+  files.renew("keyFile");
+  const current = await files.connectAfter(20 * DAY_MS);
+  for (const name of ["cert", "key", "ca"]) {
+    assert.notEqual(current[name], previous[name]);
+  }
+});
+
+Deno.test("CredentialSource reports an expired certificate, and recovers after its renewal", async () => {
+  using files = setUp();
+  const message = /certificate expired on .*root-client.pem/;
+  await assert.rejects(files.connectAfter(11 * DAY_MS), { message });
+  await assert.rejects(files.connectAfter(5_000), {
+    code: "unauthenticated",
+    message,
+  });
+  for (const name of ["certFile", "keyFile"]) files.renew(name);
+  await files.connectAfter(1_000);
+});
+
+Deno.test("CredentialSource makes a rejected handshake retryable only just after a change", async () => {
+  using files = setUp();
+  const reject = () =>
+    Promise.reject(new ProglogError("unauthenticated", "unknown CA"));
+  await assert.rejects(files.connectAfter(1_000, reject), {
+    code: "unauthenticated",
+  });
+  files.renew("caFile");
+  await assert.rejects(files.connectAfter(1_000, reject), {
+    code: "unavailable",
+  });
+  await assert.rejects(files.connectAfter(5_000, reject), {
+    code: "unauthenticated",
+  });
+});

@@ -205,7 +205,8 @@ export async function* consumeBatches(
       for await (const response of responses) {
         const batch = filterByKey(decodeConsumeBatch(response), options.key);
         checkOrder(batch, progress);
-        retry.recordSuccess();
+        if (options.follow && batch.count === 0) retry.recordEmptyResponse();
+        else retry.recordSuccess();
         if (!progress.hasStarted) options.onStart?.(batch.baseOffset);
         progress.hasStarted = true;
         if (options.follow) {

@@ -25,6 +25,8 @@ import {
 const WARNING_THRESHOLD_MS = 3_000;
 /** The minimum time between two warnings with the same cause. */
 const WARNING_INTERVAL_MS = 60_000;
+/** The time without a failure after which an idle reader has recovered. */
+const RECOVERY_MS = 2_000;
 
 /** A callback that receives the warnings of a long-running operation. */
 export type WarningListener = (warning: ProglogError) => void;
@@ -183,6 +185,8 @@ export class OutagePolicy {
   #outage:
     | { readonly startMs: number; readonly warn: WarningListener }
     | undefined;
+  /** The time of the first empty response since the last failure. */
+  #reconnectedMs: number | undefined;
   #interrupt: (() => void) | undefined;
 
   constructor(options: OutagePolicyOptions) {
@@ -213,6 +217,15 @@ export class OutagePolicy {
   /** Returns the error to report for `failure`. See `RetryState.errorToReport`. */
   errorToReport(failure: ProglogError): ProglogError {
     return this.#retry.errorToReport(failure);
+  }
+
+  /**
+   * Records a response without records, which ends the outage only if no failure follows
+   * soon. An agent without a leader accepts a reader, and rejects it once it waits.
+   */
+  recordEmptyResponse(): void {
+    if (this.#outage === undefined) this.recordSuccess();
+    else this.#reconnectedMs ??= this.#options.clock.monotonicMs();
   }
 
   /** Records a response, which ends the current outage. */
@@ -248,6 +261,9 @@ export class OutagePolicy {
   async backOff(failure: ProglogError): Promise<void> {
     if (failure.details["kind"] === "client_closed") throw failure;
     if (this.isCancelled) return;
+    const recoveredMs = (this.#reconnectedMs ?? Infinity) + RECOVERY_MS;
+    if (this.#options.clock.monotonicMs() >= recoveredMs) this.recordSuccess();
+    this.#reconnectedMs = undefined;
     if (!this.#hasResponse && waitsAtStartup(failure, this.#options)) {
       this.recordSuccess();
     }

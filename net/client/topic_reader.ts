@@ -38,11 +38,6 @@ const FETCH_PATH = methodPath(TopicRecords.method.fetch);
 const FETCH_RECORDS_MAX = 10_000;
 /** How long a request waits for new records at the end of the topic. */
 const WAIT_MS = 10_000;
-/**
- * How long a retry waits while no leader is known. An agent without a leader rejects
- * only a request that waits, so an immediate response would hide the outage.
- */
-const LEADERLESS_WAIT_MS = 1_000;
 
 /** A record that was read from a topic. Its append time is exact. */
 export interface TopicRecord extends LogRecord {
@@ -255,7 +250,9 @@ class Fetcher {
         : new RetryState(this.#deps, this.#deps.timeoutMs + request.waitMs);
       try {
         const page = await this.#attempt(request, retry);
-        reconnect.recordSuccess();
+        if (fields.waitMs && page.batches.length === 0) {
+          reconnect.recordEmptyResponse();
+        } else reconnect.recordSuccess();
         this.#hasResponse = true;
         return page;
       } catch (error) {
@@ -264,11 +261,7 @@ class Fetcher {
         const mayBeOlderFollower = this.#kind === "read" &&
           failure.details["kind"] === "older_agent";
         this.#kind = "write";
-        const { pool, timeoutMs } = this.#deps;
-        const waitMs = fields.waitMs && pool.endpoints.leader === undefined
-          ? Math.min(LEADERLESS_WAIT_MS, Math.floor(timeoutMs / 2))
-          : 0;
-        request = { ...request, waitMs };
+        request = { ...request, waitMs: 0 };
         if (!mayBeOlderFollower) await reconnect.backOff(failure);
       }
     }

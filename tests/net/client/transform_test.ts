@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { createPolicy } from "../service/access/permissions.ts";
 import { read, text, withClient } from "../service/atomic_writes/fixture.ts";
 import { TOPIC } from "../service/topic_records/topic_fixture.ts";
 
@@ -165,4 +166,24 @@ Deno.test("Job.done() appends only for the holder of an open job", () =>
       break;
     }
     assert.deepEqual(await read(client, "out"), ["job"]);
+  }));
+
+Deno.test("Work.run() ends without using an attempt if the output is not permitted", () =>
+  withClient(async (client, { cluster }) => {
+    await client.produce("job", { log: "in" });
+    const options = { log: "in", queue: "q", attemptsMax: 1 };
+    const { authorizer } = await createPolicy(["consume", "produce"], ["in*"]);
+    // Apply the grants of "alice" to the subject of the fixture's client.
+    const authorize = authorizer.authorize.bind(authorizer);
+    authorizer.authorize = (request) =>
+      authorize({ ...request, subject: "alice" });
+    cluster.setPolicy({ name: "input only", grants: [], authorizer });
+    const running = client.work(options).run(async (job) => {
+      await job.done({ appends: copy([job]) });
+    });
+    await assert.rejects(running, { code: "permission_denied" });
+    for await (const job of client.work(options)) {
+      assert.deepEqual([job.offset, job.attempt], [0, 1]);
+      break;
+    }
   }));

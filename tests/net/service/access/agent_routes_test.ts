@@ -165,7 +165,7 @@ async function checkGrpcMethods(
     host: "127.0.0.1",
     port: agent.rpcPort,
     tls,
-    token,
+    getToken: () => token,
     clock: createClock(),
     scheduler: createScheduler(),
   });

@@ -188,7 +188,14 @@ export class LedgerProcessor implements Workload {
     const { log, name: cursor } = this.#consumer;
     const { signal } = this.#abort;
     await client.transform(
-      { log: log.name, cursor, clientId, leaseMs: LEASE_MS, signal },
+      {
+        log: log.name,
+        cursor,
+        clientId,
+        leaseMs: LEASE_MS,
+        signal,
+        onWarning: () => world.countEvent("transform_warning"),
+      },
       async (records) => {
         world.countEvent("transform_handled");
         return (await this.#process(records)).writes.map(toAppend);

@@ -8,7 +8,7 @@
  */
 import { formatEndpoint } from "../../core/address.ts";
 import { parseAgentAddress } from "../../net/settings/connection.ts";
-import { selectContext, toVariableName } from "../../net/settings/sources.ts";
+import { toVariableName } from "../../net/settings/sources.ts";
 import { type AnyCommand, type Option, optionSource } from "./commander.ts";
 import { environmentVariableName, type UnusedVariable } from "./environment.ts";
 import { findIneffectiveOptions, isDestructive } from "./option_effects.ts";
@@ -18,7 +18,7 @@ import {
   isCommandLineOnly,
   isRepeatable,
 } from "./options.ts";
-import { loadConfigFile } from "./settings.ts";
+import { getLoadedConfig } from "./settings.ts";
 import { findMisreadSubcommand } from "./subcommands.ts";
 
 /** A part of the input that is ignored or probably misread. */
@@ -89,7 +89,8 @@ export class InputCheck {
       ...this.#findConsumedFlags(),
       ...findEmptyValues(command, this.#occurrences),
       ...findVariableProblems(command, variables),
-      ...findOverriddenContext(command, variables),
+      ...findEmptyAddress(command, variables),
+      ...findOverriddenContext(command),
     ];
     const unsafe = problems.find(({ affectsTarget }) => affectsTarget);
     if (unsafe !== undefined && isDestructive(command)) {
@@ -185,9 +186,7 @@ function readTexts(
   ) => text ?? []);
   if (texts.length === 0) return undefined;
   if (!isRepeatable(option)) return texts.slice(-1);
-  return TARGET_OPTIONS.has(option.name())
-    ? texts.join(",").split(",").map((text) => text.trim())
-    : texts;
+  return TARGET_OPTIONS.has(option.name()) ? splitList(texts) : texts;
 }
 
 /** Finds the occurrences that a later one replaces with a different value. */
@@ -247,22 +246,44 @@ function isImplicitTarget(command: AnyCommand, name: string): boolean {
   });
 }
 
-/** Finds a PROGLOG_ADDR that sends a command to an address outside its --context. */
-function findOverriddenContext(
+/** Finds an empty address in PROGLOG_ADDR or the config file, which means localhost. */
+function findEmptyAddress(
   command: AnyCommand,
-  { values }: Variables,
+  variables: Variables,
 ): Problem[] {
+  if (!isClientCommand(command)) return [];
+  const check = (origin: string, value: unknown): Problem[] =>
+    splitList(value).includes("")
+      ? [{ message: `${origin} has an empty address`, affectsTarget: true }]
+      : [];
+  const source = optionSource(command, "addr");
+  if (source === "env") {
+    return check("PROGLOG_ADDR", variables.values["PROGLOG_ADDR"]);
+  }
+  if (source !== "config") return [];
+  const config = getLoadedConfig(command);
+  return check(
+    "the config file",
+    config?.context.get("addr") ?? config?.topLevel.get("addr"),
+  );
+}
+
+/** Returns the items of one or more comma-separated lists. */
+function splitList(value: unknown): string[] {
+  return [value].flat().join(",").split(",").map((text) => text.trim());
+}
+
+/** Finds a PROGLOG_ADDR that sends a command to an address outside its --context. */
+function findOverriddenContext(command: AnyCommand): Problem[] {
   if (
     !isClientCommand(command) || optionSource(command, "context") !== "cli" ||
     optionSource(command, "addr") !== "env"
   ) return [];
   const { addr, context, clusterId } = command.opts();
-  const env = (name: string): string | undefined => values[name];
-  const configured = selectContext(loadConfigFile(command, env), context, env)
-    .get("addr");
+  const configured = getLoadedConfig(command)?.context.get("addr");
   if (configured === undefined) return [];
-  const addresses = [configured].flat().join(",").split(",")
-    .flatMap((text) => parseAgentAddress(text.trim()) ?? [])
+  const addresses = splitList(configured)
+    .flatMap((text) => parseAgentAddress(text) ?? [])
     .map(formatEndpoint);
   if (addr.every((one) => addresses.includes(formatEndpoint(one)))) return [];
   return [{

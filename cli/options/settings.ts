@@ -88,10 +88,28 @@ export function applySettings(
   if (file) rejectUnknownKeys(command, { file, knownKeys: sources.knownKeys });
   const context = readContext(command, { file, env });
   if (file === undefined) return;
+  const loaded: LoadedConfig = { topLevel: file.values, context };
+  Object.assign(command, { loadedConfig: loaded });
   for (const option of options) {
     const setting = readFromFile(option.name(), file, context);
     applySetting(command, { option, setting, env });
   }
+}
+
+/** The unparsed values of a config file and of its selected context. */
+interface LoadedConfig {
+  readonly topLevel: ConfigValues;
+  readonly context: ConfigValues;
+}
+
+/**
+ * Returns the config that {@link applySettings} has loaded for a command, if any. The
+ * file may be a pipe, which cannot be read again.
+ */
+export function getLoadedConfig(
+  command: AnyCommand & { readonly loadedConfig?: LoadedConfig },
+): LoadedConfig | undefined {
+  return command.loadedConfig;
 }
 
 /**

@@ -377,3 +377,23 @@ Deno.test("the tables of option effects name existing commands and options", () 
     }
   }
 });
+
+Deno.test("trim refuses an empty address in a variable or in the config file", async () => {
+  const file = Deno.makeTempFileSync({ suffix: ".yaml" });
+  try {
+    Deno.writeTextFileSync(file, 'addr: ""');
+    for (const PROGLOG_ADDR of ["", "127.0.0.1:1,"]) {
+      const { outcome, text } = await parse([
+        "trim",
+        "--before",
+        "1",
+        "--config-file",
+        file,
+      ], { PROGLOG_ADDR });
+      assert.equal(outcome, "refused");
+      assert.match(text, /has an empty address/);
+    }
+  } finally {
+    Deno.removeSync(file);
+  }
+});

@@ -61,7 +61,7 @@ Deno.test("InputCheck warns about other misread input, which keeps its meaning",
     ["produce -- --log", /^$/],
     ['produce {"value":"f"} --json-input --header a=1', /--header replaces/],
     ["produce x -v", /produce did not run/],
-    ["trim --before 1 --log '' --dry-run", /--log is empty/],
+    ["trim --before 1 --dry-run", /PROGLOG_LOG is empty/, { PROGLOG_LOG: "" }],
     ["logs create a --compact --no-compact", /--compact is ignored/],
     [
       "logs set a --label k=1 --label j=1 --label k=2",
@@ -73,8 +73,8 @@ Deno.test("InputCheck warns about other misread input, which keeps its meaning",
     ["topics orders", /^$/],
     ["storage set --archive-keep 0 --yes", /^$/],
   ];
-  for (const [line, message] of rows) {
-    const { code, err } = await cluster.run(toArgs(line));
+  for (const [line, message, env] of rows) {
+    const { code, err } = await cluster.run(toArgs(line), env);
     assert.equal(code, 0, `${line}: ${err}`);
     assert.match(err, message, line);
   }

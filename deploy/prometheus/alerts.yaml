@@ -239,7 +239,9 @@ groups:
           description: "The leader has not read their oldest records, so the other lag alerts may not fire. `proglog health` reports damaged records and slow disks."
 
       - alert: ProglogQueueBehind
-        expr: max by (job, log, queue) (proglog_queue_oldest_job_seconds) > 900
+        expr: |
+          max by (job, log, queue) (proglog_queue_oldest_job_seconds) > 900
+            unless on (job, log, queue) proglog_queue_paused == 1
         for: 10m
         labels:
           severity: warning
@@ -258,7 +260,9 @@ groups:
           description: "`proglog queues failures {{ $labels.log }} --queue {{ $labels.queue }}` lists the jobs and the reasons. Run them again with `proglog queues retry {{ $labels.log }} --queue {{ $labels.queue }} --all dead`."
 
       - alert: ProglogQueueAtLimit
-        expr: max by (job, log, queue) (proglog_queue_at_limit) == 1
+        expr: |
+          max by (job, log, queue) (proglog_queue_at_limit) == 1
+            unless on (job, log, queue) proglog_queue_paused == 1
         for: 5m
         labels:
           severity: warning
@@ -280,12 +284,24 @@ groups:
         expr: |
           max by (job, log, queue) (proglog_queue_retention_held_seconds) > 0
             and max by (job, log, queue) (proglog_queue_workers) == 0
+            unless on (job, log, queue) proglog_queue_paused == 1
         for: 1h
         labels:
           severity: warning
         annotations:
           summary: "Queue {{ $labels.queue }} of log {{ $labels.log }} has no workers and holds back retention"
           description: "The age limit keeps its open jobs and all later records. Start a worker, or delete the queue with `proglog cursors delete {{ $labels.queue }} --log {{ $labels.log }}`."
+
+      - alert: ProglogPausedQueueHoldsRetention
+        expr: |
+          max by (job, log, queue) (proglog_queue_retention_held_seconds) > 0
+            and max by (job, log, queue) (proglog_queue_paused) == 1
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "Queue {{ $labels.queue }} of log {{ $labels.log }} is paused and holds back retention"
+          description: "Retention keeps only 1 GiB of expired jobs. Resume the queue, or raise the age limit."
 
       - alert: ProglogDeadLettersUnwritten
         expr: max by (job, log, queue) (proglog_queue_unwritten_letters) > 0

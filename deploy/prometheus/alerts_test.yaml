@@ -744,3 +744,23 @@ tests:
               description: "It delays readers and packing. `proglog transactions` shows its ID and its owner."
       - alertname: ProglogTransactionOpen
         eval_time: 8m
+
+  - name: a paused queue alerts only when it holds back retention
+    interval: 1m
+    input_series:
+      - series: 'proglog_queue_paused{job="proglog", log="jobs", queue="mail"}'
+        values: "1x70"
+      - series: 'proglog_queue_oldest_job_seconds{job="proglog", log="jobs", queue="mail"}'
+        values: "1200x70"
+      - series: 'proglog_queue_at_limit{job="proglog", log="jobs", queue="mail"}'
+        values: "1x70"
+      - series: 'proglog_queue_workers{job="proglog", log="jobs", queue="mail"}'
+        values: "0x70"
+      - series: 'proglog_queue_retention_held_seconds{job="proglog", log="jobs", queue="mail"}'
+        values: "60x70"
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{queue="mail", alertstate="firing"})
+        eval_time: 65m
+        exp_samples:
+          - labels: '{alertname="ProglogPausedQueueHoldsRetention"}'
+            value: 1

@@ -379,7 +379,7 @@ export class Queues {
   ): Promise<QueuePauseResult> {
     const { log = "", topic = "", queue } = readOptions(target, TARGET_CHECKS, {
       call: `queues.${action}()`,
-      critical: ["log", "topic"],
+      selectors: ["log", "topic"],
     });
     const { queues, changed, running } = await this.#callLeader(
       QueueService.method[`${action}Queue`],

@@ -6,9 +6,14 @@
 import { type Cold, isCold, whenWarm } from "../../../core/cold_read.ts";
 import { isProglogError } from "../../../core/errors.ts";
 
+/** The number of scrapes that report the last known value while one read is in flight. */
+const STALE_SCRAPES_MAX = 10;
+
 interface Entry<T> {
   value: T | undefined;
   isRefreshing: boolean;
+  /** The number of scrapes that have found the current read still in flight. */
+  staleCount: number;
 }
 
 /** The last known values of a set of series, by key. */
@@ -31,22 +36,23 @@ export class LastKnown<T> {
 
   /**
    * Returns the result of `read`, or the last known one if it is cold. Returns
-   * undefined if none is known or the records are unreadable, which `proglog
-   * status` reports. `read` may be called again later.
+   * undefined if none is known, the read hangs, or the records are unreadable.
+   * `read` may be called again later.
    */
   get(key: string, read: () => T | undefined | Cold): T | undefined {
     const entry = this.#previous.get(key) ??
-      { value: undefined, isRefreshing: false };
+      { value: undefined, isRefreshing: false, staleCount: 0 };
     this.#current.set(key, entry);
     const result = tryRead(read);
     if (!isCold(result)) entry.value = result;
     else if (!entry.isRefreshing) {
       entry.isRefreshing = true;
+      entry.staleCount = 0;
       result.cold.then(async () => {
         entry.value = await whenWarm(() => tryRead(read));
         entry.isRefreshing = false;
       });
-    }
+    } else if (++entry.staleCount >= STALE_SCRAPES_MAX) entry.value = undefined;
     return entry.value;
   }
 }

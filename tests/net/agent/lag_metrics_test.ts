@@ -1,5 +1,7 @@
 /** Tests the metrics of logs, cursors, queues and consumer groups beyond their limits. */
 import assert from "node:assert/strict";
+import { LastKnown } from "../../../net/agent/metrics/last_known.ts";
+import { computeLag } from "../../../net/service/consumers/cursor_lag.ts";
 import { selectWorst } from "../../../net/agent/metrics/worst_cases.ts";
 import { OFFSET_COMMIT } from "../../../net/protocol/kafka/messages/offsets.ts";
 import { TestCluster } from "../../cli/support/cluster.ts";
@@ -20,6 +22,38 @@ Deno.test("selectWorst() keeps an equal share of the worst items of each severit
       assert.deepEqual(findWorst(selected), findWorst(items));
     }
   }));
+});
+
+Deno.test("LastKnown stops reporting a value while its read hangs", () => {
+  const known = new LastKnown<number>();
+  const cold = { cold: new Promise<void>(() => {}) };
+  const values = [7, ...Array(11).fill(cold), 8].map((result) => {
+    known.beginScrape();
+    return known.get("key", () => result);
+  });
+  assert.deepEqual(values, [...Array(11).fill(7), undefined, 8]);
+});
+
+Deno.test("computeLag() reports a risk for a backlog at the size limit of an idle log", () => {
+  const lag = computeLag({
+    cursor: { offset: 0 },
+    state: {
+      startOffset: 0,
+      nextOffset: 10,
+      sizeBytes: 1_000,
+      labels: new Map(),
+    },
+    log: {
+      lowestOffset: 0,
+      stableOffset: 10,
+      packedOffset: 10,
+      estimatePackedTimeMs: () => 0,
+      offsetAtTime: () => 10,
+    },
+    retention: { bytesMax: 1_000, ageMaxMs: Infinity },
+    nowMs: 3_600_000,
+  } as never);
+  assert.equal(lag.timeToLossMs, 0);
 });
 
 Deno.test("a scrape", async (t) => {

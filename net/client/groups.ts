@@ -80,7 +80,7 @@ export interface GroupTopic {
   readonly uncommittedCount: number;
   /**
    * The worst-case lag in those partitions: all their retained records. It is
-   * undefined if there are none, or if the agent is older than 0.7.0.
+   * undefined if there are none, if they are unreadable, or before agent 0.7.0.
    */
   readonly uncommittedLag?: GroupLag | undefined;
   /** All partitions in order. It is empty in the results of {@link Groups.list}. */

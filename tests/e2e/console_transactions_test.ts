@@ -32,7 +32,8 @@ testWith(
         await page.getByRole("combobox", { name: "From" }).selectOption(
           "beginning",
         );
-        await page.getByText("1 record, oldest first").waitFor();
+        await page.getByText("oldest first, up to an open transaction")
+          .waitFor();
         await page.getByRole("button", { name: "Export…" }).click();
         const dialog = page.getByRole("dialog");
         await dialog.getByText("withholds 3 records").waitFor();

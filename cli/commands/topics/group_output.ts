@@ -31,7 +31,9 @@ export function formatGroupTable(
       group.name || '""',
       group.state,
       `${group.memberCount}`,
-      `${formatLag(group.lag)}${countUncommitted(group) > 0 ? "+" : ""}`,
+      hasNoVisibleTopic(group)
+        ? "unknown"
+        : `${formatLag(group.lag)}${countUncommitted(group) > 0 ? "+" : ""}`,
       group.lag.records === 0 && countUncommitted(group) > 0
         ? "unknown"
         : formatLagAge(group.lag),
@@ -43,6 +45,11 @@ export function formatGroupTable(
   return groups.some((group) => countUncommitted(group) > 0)
     ? [...table, "+ not counting partitions without a commit"]
     : table;
+}
+
+/** Reports whether a group has members, but no assignment or offset that the caller may see. */
+function hasNoVisibleTopic({ memberCount, topics }: GroupInfo): boolean {
+  return memberCount > 0 && topics.length === 0;
 }
 
 function countUncommitted({ topics }: GroupInfo): number {
@@ -71,10 +78,13 @@ export function formatGroupDetails(group: GroupInfo, view: View): string[] {
   ];
 }
 
-/** Returns a row with the worst case in the partitions without a commit, if there are any. */
+/** Returns a row with the worst case in the partitions without a commit, if it is known. */
 function formatUncommitted({ topics }: GroupInfo): string[][] {
   const lags = topics.flatMap(({ uncommittedLag }) => uncommittedLag ?? []);
-  if (lags.length === 0) return [];
+  const hasBound = topics.every((topic) =>
+    topic.uncommittedCount === 0 || topic.uncommittedLag
+  );
+  if (lags.length === 0 || !hasBound) return [];
   const records = lags.reduce((sum, lag) => sum + lag.records, 0);
   const lossMs = Math.min(...lags.map((lag) => lag.timeToLossMs ?? Infinity));
   const loss = lossMs === Infinity
@@ -85,6 +95,7 @@ function formatUncommitted({ topics }: GroupInfo): string[][] {
 
 function formatTotalLag(group: GroupInfo): string {
   const { lag } = group;
+  if (hasNoVisibleTopic(group)) return "unknown: no topic is visible";
   const unknownCount = countUncommitted(group);
   if (unknownCount > 0 && lag.records + lag.lostRecords === 0) {
     return `unknown: ${formatPartitionCount(unknownCount)} without a commit`;

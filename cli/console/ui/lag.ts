@@ -25,7 +25,10 @@ export interface LagTotals {
   readonly timeToLossMs: number;
   /** The number of records that were deleted before they were read. */
   readonly lostRecords: number;
-  /** The worst case of the lag that the other fields omit. Set only if some lag is unknown. */
+  /**
+   * The worst case of the lag that the other fields omit, if some lag is unknown. Its
+   * `records` is 0 if there is no upper bound.
+   */
   readonly unknown?: LagTotals | undefined;
 }
 
@@ -43,10 +46,11 @@ export function sumGroupLags(items: readonly GroupProgress[]): LagTotals {
   const isUnknown = items.length === 0 ||
     items.some(({ uncommittedCount }) => uncommittedCount > 0);
   if (!isUnknown) return known;
-  return {
-    ...known,
-    unknown: sumLags(items.map((item) => item.uncommittedLag)),
-  };
+  const worst = sumLags(items.map(({ uncommittedLag }) => uncommittedLag));
+  const hasBound = items.every((item) =>
+    !item.uncommittedCount || item.uncommittedLag
+  );
+  return { ...known, unknown: hasBound ? worst : { ...worst, records: 0 } };
 }
 
 /**

@@ -42,6 +42,8 @@ export interface ReadProgress {
   readonly scannedCount: number;
   readonly state:
     | { readonly kind: "reading" | "live" | "end" | "reconnecting" }
+    /** The read has ended at an open transaction. */
+    | { readonly kind: "withheld" }
     /** The page is full. Calling `loadMore` continues the read. */
     | { readonly kind: "full"; readonly loadMore: () => void }
     | { readonly kind: "failed"; readonly message: string };
@@ -127,6 +129,7 @@ async function readForward(
   let scannedCount = 0;
   let rowLimit = PAGE_ROWS;
   let lastPublishMs = 0;
+  let isWithheld = false;
   const publish = (state: ReadProgress["state"]) => {
     lastPublishMs = performance.now();
     onProgress({ rows: rows.slice(0, rowLimit), scannedCount, state });
@@ -136,7 +139,11 @@ async function readForward(
   const batches = readRows(
     source,
     { ...toStartFields(start), atEnd: "AT_END_STOP" },
-    { signal, onReconnect: () => publish({ kind: "reconnecting" }) },
+    {
+      signal,
+      onReconnect: () => publish({ kind: "reconnecting" }),
+      onOmit: (reason) => isWithheld ||= reason === "withheld",
+    },
   );
   for await (const batchRows of batches) {
     scannedCount += batchRows.length;
@@ -153,7 +160,7 @@ async function readForward(
       publish({ kind: "reading" });
     }
   }
-  publish({ kind: "end" });
+  publish({ kind: isWithheld ? "withheld" : "end" });
 }
 
 /** Returns the request fields for the start of a forward read. */

@@ -196,6 +196,8 @@ function describeProgress(
       return `The first ${pluralize(rows.length, "record")}, oldest first`;
     case "end":
       return `${counts}, oldest first, up to the end`;
+    case "withheld":
+      return `${counts}, oldest first, up to an open transaction`;
     case "failed":
       return state.message;
   }

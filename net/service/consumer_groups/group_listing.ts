@@ -1,6 +1,7 @@
 /** Lists and describes consumer groups on the leader, with their members and lag. */
 import type { Topic } from "../../../core/cluster/topics.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
+import { isProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import type { GroupDescription } from "../../../core/kafka/types.ts";
 import type * as api from "../../rpc/gen/proglog/v1/groups_pb.ts";
@@ -48,8 +49,8 @@ interface TopicProgress {
   readonly topic: Topic;
   /** The positions by partition. A partition without a committed offset has none. */
   readonly positions: Map<number, Position>;
-  /** The worst-case lag of each partition that has records but no position. */
-  readonly uncommittedLags: Map<number, LagStats>;
+  /** The worst-case lag of each partition that has records but no position, if it is readable. */
+  readonly uncommittedLags: Map<number, LagStats | undefined>;
   /** The ID of the member to which each partition is assigned. */
   readonly memberIds: Map<number, string>;
 }
@@ -195,9 +196,15 @@ async function readUncommitted(
     await pauseScan(raftGroup, call);
     const lag = await readWhenWarm<LagStats | undefined>(context, () => {
       const input = findUncommittedInput(replica, logId, clock.wallMs());
-      return input && computeLag(input);
+      try {
+        return input ? computeLag(input) : NO_LAG;
+      } catch (error) {
+        // Damaged records that the group may never read must not fail the listing.
+        if (isProglogError(error)) return undefined;
+        throw error;
+      }
     });
-    if (lag && lag.records > 0) uncommittedLags.set(partition, lag);
+    if (lag?.records !== 0) uncommittedLags.set(partition, lag);
   }
 }
 
@@ -264,14 +271,15 @@ function summarize(
 function summarizeTopic(
   { topic, positions, uncommittedLags }: TopicProgress,
 ): Fields<api.GroupTopic> & { readonly lag: LagStats } {
+  const worst = [...uncommittedLags.values()];
   const lags = positions.values().map(({ lag }) => lag);
   return {
     topic: topic.name,
     lag: lags.reduce(addLag, NO_LAG),
     uncommittedCount: uncommittedLags.size,
-    uncommittedLag: uncommittedLags.size === 0
-      ? undefined
-      : uncommittedLags.values().reduce(addLag),
+    uncommittedLag: worst.length > 0 && worst.every((lag) => lag !== undefined)
+      ? worst.reduce(addLag)
+      : undefined,
   };
 }
 

@@ -38,6 +38,7 @@ import { REPAIR_MUTANTS } from "./repair_mutants.ts";
 import { REPLICA_MUTANTS } from "./replica_mutants.ts";
 import { RESTORE_MUTANTS } from "./restore_mutants.ts";
 import { RESTORED_DATA_MUTANTS } from "./restored_data_mutants.ts";
+import { LAG_MUTANTS } from "./lag_mutants.ts";
 import { SHIFT_MUTANTS } from "./shift_mutants.ts";
 import { SCOPE_MUTANTS } from "./scope_mutants.ts";
 import { TRANSACTION_TOOL_MUTANTS } from "./transaction_tool_mutants.ts";
@@ -101,6 +102,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...STORE_MUTANTS,
   ...SCOPE_MUTANTS,
   ...SHIFT_MUTANTS,
+  ...LAG_MUTANTS,
   ...SECOND_ITEM_MUTANTS,
   ...TRANSACTION_TOOL_MUTANTS,
   ...RECOVERY_FENCE_MUTANTS,

@@ -45,6 +45,8 @@ function findCommands(text: string): string[][] {
       .matchAll(/`proglog\s+([^`]*)`/g),
   ].map(([, args]) => args);
   return [...blocks, ...inline].filter((args) => args !== undefined)
+    // A quoted argument may be another program's command line.
+    .map((args) => args.replace(/ '[^']*'/g, " QUOTED"))
     .map((args) => args.replace(/ #.*| [|<>&;].*/s, "").trim().split(/\s+/));
 }
 

@@ -65,7 +65,7 @@ export const LOG_END_MUTANTS: readonly Mutant[] = [
   }),
   killedBy("a reset", "reset_ignores_pending_offsets", {
     file: "net/service/consumer_groups/reset_group.ts",
-    find: "plan.rejection === HAS_PENDING_OFFSETS",
-    replace: "false",
+    find: "if (plan.rejection === HAS_PENDING_OFFSETS)",
+    replace: "if (false)",
   }),
 ];

@@ -53,7 +53,8 @@ export const SECOND_ITEM_MUTANTS: readonly Mutant[] = [
     "tests/net/service/topic_records/trim_test.ts",
     {
       file: "net/service/topic_records/trim.ts",
-      find: "offsets[partition] = await readWhenWarm",
+      find:
+        "offsets[partition] = beforeLatest ? log.stableOffset : await readWhenWarm",
       replace:
         "[offsets[offsets.length]] = await ((...args) => readWhenWarm(...args).then((it) => [it]))",
     },

@@ -5,7 +5,7 @@ import type { Condition, Loop } from "./support/types.ts";
 import { SUBJECT } from "./support/virtual_process.ts";
 
 /** The duration of an outage. It exceeds the default timeouts and leases. */
-const OUTAGE_MS = 45_000;
+const OUTAGE_MS = 35_000;
 /** The time within which a loop stops on a healthy cluster. */
 const STOP_MAX_MS = 2_000;
 /** The time within which a loop stops during an outage: one request may time out. */
@@ -36,11 +36,14 @@ const exhaustQuota: Fault = ({ nodes: [{ agent }] }) => {
   return () => limits.rules = [];
 };
 
-/** Partitions three nodes from each other. */
-export const separateNodes: Fault = ({ world: { network } }) => {
+/** Partitions up to three nodes from each other. */
+export const separateNodes: Fault = ({ nodes, world: { network } }) => {
   network.split({ from: ["a"], to: ["b", "c"], ways: "both" });
   network.split({ from: ["b"], to: ["c"], ways: "both" });
-  return () => network.heal();
+  return () => {
+    assert.ok(nodes.every(({ replica }) => !replica!.isLeader), "A node still leads");
+    network.heal();
+  };
 };
 
 const isolateLoop: Fault = (cell) => {
@@ -61,7 +64,7 @@ export const CONDITIONS: readonly Condition[] = [
   { name: "quota at startup", run: (cell) => testStartup(cell, exhaustQuota) },
   {
     name: "no leader at startup",
-    nodeCount: 3,
+    nodeCount: 2,
     run: (cell) => testStartup(cell, separateNodes),
   },
   // A loop without a lease loses only its connections.

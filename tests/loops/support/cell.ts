@@ -324,7 +324,7 @@ export class Cell {
       node.address = node.address.replace(/^10/, "127");
       host.start();
     }
-    await this.runFor(nodes.length === 1 ? 1_000 : 10_000);
+    await this.runFor(nodes.length === 1 ? 1_000 : 5_000);
     const partitionCount = PARTITION_COUNTS[this.form];
     for (const name of ["in", "out"]) {
       await this.complete(admin.topics.create(name, { partitionCount }));

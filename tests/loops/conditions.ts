@@ -41,7 +41,10 @@ export const separateNodes: Fault = ({ nodes, world: { network } }) => {
   network.split({ from: ["a"], to: ["b", "c"], ways: "both" });
   network.split({ from: ["b"], to: ["c"], ways: "both" });
   return () => {
-    assert.ok(nodes.every(({ replica }) => !replica!.isLeader), "A node still leads");
+    assert.ok(
+      nodes.every(({ replica }) => !replica!.isLeader),
+      "A node still leads",
+    );
     network.heal();
   };
 };

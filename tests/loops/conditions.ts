@@ -125,8 +125,7 @@ async function testOutage(cell: Cell, fault: Fault): Promise<void> {
   endFault();
   await cell.runFor(5_000);
   await finish(cell, repeatable);
-  // The queue cannot tell an isolated worker from one that its job has crashed.
-  cell.assertAttempts(fault === isolateLoop ? 2 : 1);
+  cell.assertAttempts(1);
 }
 
 async function testStartup(cell: Cell, fault: Fault): Promise<void> {
@@ -235,7 +234,7 @@ async function testStopInOutage(cell: Cell, fault: Fault): Promise<void> {
   endFault();
   await cell.runFor(5_000);
   await resume(cell, repeatable);
-  cell.assertAttempts(fault === isolateLoop ? 2 : 1);
+  cell.assertAttempts(1);
 }
 
 /** Starts the loop, and lets it deliver and acknowledge a few records. */

@@ -92,7 +92,7 @@ export function checkUnknownOptions(
     if (extras === "all" && intended === undefined) continue;
     const similar = intended ??
       findClosestMatch(name, knownNames.filter(isAbsent));
-    const suggestion = TRANSACTION_HINTS.get(name) ??
+    const suggestion = advice ??
       (similar && `did you mean "${similar}"?`);
     if (policy.isStrict) {
       const remedy = suggestion ?? `expected ${knownNames.join(", ")}`;
@@ -122,6 +122,7 @@ function findAdvice(
   absentNames: readonly string[],
   call: string,
 ): string | undefined {
+  if (TRANSACTION_HINTS.has(name)) return TRANSACTION_HINTS.get(name);
   const synonym = SYNONYMS.get(name);
   if (synonym !== undefined && absentNames.includes(synonym)) {
     return `did you mean "${synonym}"?`;

@@ -79,7 +79,12 @@ function declareProduceCommand() {
     "[value...]",
     "record values; if there are none, each line of stdin is a record",
   );
-  const idempotency = idempotencyOptions(["follow", "tombstone", "partition"]);
+  const idempotency = idempotencyOptions([
+    "follow",
+    "tombstone",
+    "partition",
+    "keepPartitions",
+  ]);
   return addOptions(
     addClientOptions(command),
     addOptions(recordOptions(), idempotency),
@@ -333,7 +338,7 @@ function selectReporter(
 
 function createJsonParser(
   options: ProduceValues,
-  producer: JobProducer,
+  producer?: JobProducer,
 ): JsonRecordParser | undefined {
   if (!options.jsonInput && !options.jsonBase64) return undefined;
   // --partition overrides the field explicitly.

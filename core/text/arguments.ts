@@ -293,9 +293,12 @@ function checkBlankOption(
 
 /** Reports whether a value is a built-in object whose content is not in its properties. */
 function isOpaque(value: unknown): boolean {
-  return /^\[object (Promise|Map|Set|Date|RegExp|URL|AbortSignal)\]$/.test(
-    Object.prototype.toString.call(value),
+  const tag = Object.prototype.toString.call(value).slice(
+    "[object ".length,
+    -1,
   );
+  return ["Promise", "Map", "Set", "Date", "RegExp", "URL", "AbortSignal"]
+    .includes(tag);
 }
 
 function requireObject(

@@ -133,6 +133,21 @@ Deno.test("expectKeys detects writes that are uncommitted, undecided or unpublis
     }
   }));
 
+Deno.test("expectKeys waits for a decided write that the leader cannot publish yet", () =>
+  withTopic(1, async (client, fixture) => {
+    const { atomicWriter, sections } = fixture.cluster.leader.replica;
+    const create = (value: string) =>
+      put(client, { key: "k", absent: true }, value);
+    // A full disk stalls the publication in the same way.
+    atomicWriter.publish = () => false;
+    const first = create("first");
+    while (sections.atomicWrites.partCount === 0) await fixture.sleep(1);
+    const second = assert.rejects(create("second"), CHANGED);
+    await fixture.sleep(50);
+    delete atomicWriter.publish;
+    await Promise.all([first, second]);
+  }));
+
 Deno.test("expectKeys detects a write that arrives after the lookup", () =>
   withTopic(1, async (client, fixture) => {
     const writes = {

@@ -1,5 +1,6 @@
 /** Validates and sends transactions. Each is one idempotent request. */
 import { EMPTY_BYTES } from "../../core/bytes/bytes.ts";
+import { selectTransactMethod } from "../../core/cluster/atomic_writes/methods.ts";
 import type { Clock } from "../../core/env.ts";
 import {
   type Bytes,
@@ -22,7 +23,6 @@ import { readOptions, warnOnce } from "../os/options.ts";
 import { Transactions } from "../rpc/gen/proglog/v1/transactions_pb.ts";
 import { methodPath } from "../rpc/protobuf.ts";
 import { TRANSACT_CODEC } from "../rpc/transact_messages.ts";
-import { selectTransactMethod } from "../rpc/types.ts";
 import type { IncompleteReads } from "./incomplete_reads.ts";
 import {
   createRecordTransform,

@@ -202,21 +202,6 @@ export interface TransactRequest {
   readonly idempotencyTtlMs?: number | undefined;
 }
 
-/**
- * Returns the name of the method for a transaction. Older agents have only Transact,
- * and would ignore key conditions and an idempotency key.
- */
-export function selectTransactMethod(
-  { appends, idempotencyKey }: Pick<
-    TransactRequest,
-    "appends" | "idempotencyKey"
-  >,
-): "transact" | "transactIf" {
-  const hasKeys = idempotencyKey !== undefined ||
-    appends.some(({ expectKeys }) => expectKeys.length > 0);
-  return hasKeys ? "transactIf" : "transact";
-}
-
 /** A condition on the newest record of a key. */
 export interface TransactKeyCondition {
   readonly key: Uint8Array;

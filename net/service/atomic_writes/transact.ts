@@ -9,6 +9,7 @@ import {
   type IdempotencyKey,
   type RequestKey,
 } from "../../../core/cluster/atomic_writes/commands.ts";
+import { selectTransactMethod } from "../../../core/cluster/atomic_writes/methods.ts";
 import { FEATURES } from "../../../core/cluster/feature_levels.ts";
 import {
   isProglogError,
@@ -24,11 +25,10 @@ import {
 } from "../../../core/limits.ts";
 import { toCallerError } from "../../../core/outcomes.ts";
 import { Transactions } from "../../rpc/gen/proglog/v1/transactions_pb.ts";
-import {
-  type ApiMethod,
-  selectTransactMethod,
-  type TransactRequest,
-  type TransactResponse,
+import type {
+  ApiMethod,
+  TransactRequest,
+  TransactResponse,
 } from "../../rpc/types.ts";
 import { leaderBarrier } from "../barriers.ts";
 import { authorizeRead } from "../consumers/open_cursor.ts";

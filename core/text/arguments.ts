@@ -254,15 +254,14 @@ export function parseOptions<C extends OptionChecks>(
   for (const warning of checkUnknownOptions(options, knownNames, policy)) {
     warn(warning);
   }
-  for (const key of knownNames) {
-    const warning = key in options
-      ? checkBlankOption(key, options[key], policy)
-      : undefined;
-    if (warning !== undefined) warn(warning);
-  }
-  return Object.fromEntries(
+  const blankWarnings = knownNames.filter((key) => key in options)
+    .flatMap((key) => checkBlankOption(key, options[key], policy) ?? []);
+  const checked = Object.fromEntries(
     knownNames.map((key) => [key, checks[key]?.(options[key], prefix + key)]),
-  ) as CheckedOptions<C>;
+  );
+  // An option gets its default only if its check accepts the blank value.
+  for (const warning of blankWarnings) warn(warning);
+  return checked as CheckedOptions<C>;
 }
 
 /** The options that name a target or a condition. */

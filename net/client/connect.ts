@@ -10,6 +10,7 @@ import {
   limit,
   listOf,
   milliseconds,
+  nonEmptyText,
   optional,
   text,
 } from "../../core/text/arguments.ts";
@@ -117,7 +118,7 @@ const CLIENT_OPTION_CHECKS = {
   tokenFile: optional(text),
   timeoutMs: optional(milliseconds),
   messageBytesMax: optional(limit),
-  clusterId: optional(text),
+  clusterId: optional(nonEmptyText),
   onUnreachable: optional(callback<(error: ProglogError) => void>()),
   traceparent: optional(callback<() => string | undefined>()),
   onDial: optional(callback<() => void>()),

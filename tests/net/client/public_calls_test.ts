@@ -204,6 +204,7 @@ Deno.test("the client recognizes the options of other calls", async () => {
         (client) => client.produce("x", { expectNextOffset: null }),
         /^warned.*which is null/,
       ],
+      [() => api.createClient({ clusterId: "" }), /^refused.*clusterId/],
       [(client) => client.topic("").trim({ before }), /^refused.*topic/],
       [
         (client) => client.topic("t").trim({ before, partition: 1 }),

@@ -5,6 +5,7 @@
 import type { Clock } from "../../core/env.ts";
 import {
   isProglogError,
+  outcomeOf,
   ProglogError,
   withOutcome,
 } from "../../core/errors.ts";
@@ -53,6 +54,8 @@ export class TopicProducer {
   /** The unacknowledged batches in order. The first ones may be in flight. */
   #pending: PendingBatch[] = [];
   #pendingBytes = 0;
+  /** The size up to which batches are combined. It shrinks if an agent has a lower limit. */
+  #requestBytesMax = REQUEST_BYTES_MAX;
   /** Resolves when the request in flight has completed. Undefined while idle. */
   #inFlight: Promise<void> | undefined;
   #failure: { readonly error: unknown } | undefined;
@@ -141,7 +144,10 @@ export class TopicProducer {
         result.resolve({ offsets: offsets.slice(start, start += count) });
       }
     } catch (error) {
-      this.#fail(error, batches.length);
+      const canSplit = batches.length > 1 && records.length > 0 &&
+        isProglogError(error, "too_large") && outcomeOf(error) === "not_done";
+      if (canSplit) this.#requestBytesMax = records.length / 2;
+      else this.#fail(error, batches.length);
     }
     this.#inFlight = this.#pending.length > 0 ? this.#sendRequest() : undefined;
   }
@@ -154,7 +160,8 @@ export class TopicProducer {
       sizeBytes += records.length;
       recordCount += count;
       return index > 0 &&
-        (sizeBytes > REQUEST_BYTES_MAX || recordCount > REQUEST_RECORDS_MAX);
+        (sizeBytes > this.#requestBytesMax ||
+          recordCount > REQUEST_RECORDS_MAX);
     });
     return this.#pending.slice(0, end === -1 ? undefined : end);
   }

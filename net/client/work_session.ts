@@ -45,7 +45,7 @@ const WORK_PATH = methodPath(Queues.method.work);
 const LEGACY_LEASE_MAX_MS = 300_000;
 /**
  * Maximum number of results per request. Including their reasons, they fit in
- * the 64 KiB that every agent accepts.
+ * the 64 KiB that an agent accepts by default.
  */
 const RESULTS_PER_REQUEST = 64;
 
@@ -162,6 +162,7 @@ export class WorkSession implements JobSource {
   #lastFailureMs = -Infinity;
   #hasReportedOutage = false;
   #isLeaseExpired = false;
+  #resultsPerRequest = RESULTS_PER_REQUEST;
 
   constructor(deps: WorkDependencies, options: WorkSessionOptions) {
     this.#deps = deps;
@@ -190,6 +191,7 @@ export class WorkSession implements JobSource {
       for (;;) {
         const failure = await this.#runCall();
         if (this.#isFinished) return;
+        if (this.#shrinkRequests(failure)) continue;
         await this.#retry.backOff(
           this.#wasDisplacedByOwnCall(failure)
             ? displacedError(failure)
@@ -321,6 +323,14 @@ export class WorkSession implements JobSource {
     }
   }
 
+  /** Halves the results per request if `failure` calls for it, and reports whether it did. */
+  #shrinkRequests({ code }: ProglogError): boolean {
+    const canShrink = code === "too_large" && this.#hasEverJoined &&
+      this.#resultsPerRequest > 1;
+    if (canShrink) this.#resultsPerRequest /= 2;
+    return canShrink;
+  }
+
   /** Warns once about each outage. */
   #reportOutage(failure: ProglogError): void {
     if (this.#hasReportedOutage) return;
@@ -427,8 +437,12 @@ export class WorkSession implements JobSource {
     );
     this.#jobsWithUnsentResults = [];
     if (!this.#isJoined) return;
-    for (let start = 0; start < unsent.length; start += RESULTS_PER_REQUEST) {
-      const jobs = unsent.slice(start, start + RESULTS_PER_REQUEST);
+    for (
+      let start = 0;
+      start < unsent.length;
+      start += this.#resultsPerRequest
+    ) {
+      const jobs = unsent.slice(start, start + this.#resultsPerRequest);
       this.#send({
         results: jobs.map(toWireResult),
       });

@@ -5,6 +5,8 @@ import { LOOPS } from "./rows/client.ts";
 import { Cell } from "./support/cell.ts";
 import { FORMS } from "./support/types.ts";
 
+const SMALL_REQUESTS = { messageBytesMax: 16_384, recordBytesMax: 8_192 };
+
 function findLoop(name: string) {
   return LOOPS.find((loop) => loop.name === name)!;
 }
@@ -67,3 +69,47 @@ for (const [name, handler] of Object.entries(HANDLERS)) {
       await cell.assertOutput();
     }));
 }
+
+Deno.test("TopicProducer splits combined batches that exceed the agent's request limit", () => {
+  const loop = findLoop("transform()");
+  return Cell.use(
+    { loop, form: "topic", agentOptions: SMALL_REQUESTS },
+    async (cell) => {
+      const producer = cell.admin.topic("out").producer();
+      await cell.complete(Promise.all(
+        cell.expect(40).map((value) => producer.send(value.padEnd(3_000))),
+      ));
+      await cell.assertOutput();
+    },
+  );
+});
+
+Deno.test("a worker splits results that exceed the agent's request limit", () => {
+  const loop = findLoop("work()");
+  return Cell.use(
+    { loop, form: "log", agentOptions: SMALL_REQUESTS },
+    async (cell) => {
+      await cell.feed(64);
+      await cell.complete((async () => {
+        const jobs = [];
+        for await (
+          const job of cell.admin.work({
+            log: "in",
+            queue: "c",
+            concurrency: 64,
+          })
+        ) {
+          if (jobs.push(job) < 64) continue;
+          await Promise.all(jobs.map((job) => job.dead("x".repeat(255))));
+          break;
+        }
+      })());
+      // The leader appends dead letters in the background.
+      await cell.runFor(5_000);
+      const { nextOffset } = await cell.complete(
+        cell.admin.logs.describe("in.dead"),
+      );
+      assert.equal(nextOffset, 64);
+    },
+  );
+});

@@ -394,7 +394,8 @@ export function kafkaJs() {
   };
 }
 
-function cacheDirectory(name: string): string {
+/** Returns the directory in which a downloaded program is kept between runs. */
+export function cacheDirectory(name: string): string {
   const cache = Deno.env.get("PROGLOG_INTEROP_CACHE") ??
     join(Deno.env.get("HOME") ?? ".", ".cache", "proglog-interop");
   return join(cache, name);

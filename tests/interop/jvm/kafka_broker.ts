@@ -1,0 +1,113 @@
+/** Runs one broker of Apache Kafka on loopback. Tests must require `kafkaJars()`. */
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { until } from "../../e2e/support/process.ts";
+import { freePort } from "../../support/free_port.ts";
+import { javaArguments, kafkaJars } from "./maven.ts";
+
+const CLUSTER_ID = "cHJvZ2xvZy1pbnRlcm9wMQ";
+const START_TIMEOUT_MS = 240_000;
+
+/** The settings that a single broker needs. All others keep Kafka's defaults. */
+const SINGLE_NODE = {
+  "process.roles": "broker,controller",
+  "node.id": 1,
+  "controller.listener.names": "CONTROLLER",
+  "log.cleaner.dedupe.buffer.size": 8 << 20,
+  "offsets.topic.replication.factor": 1,
+  "offsets.topic.num.partitions": 1,
+  "transaction.state.log.replication.factor": 1,
+  "transaction.state.log.min.isr": 1,
+  "transaction.state.log.num.partitions": 1,
+};
+
+/** A running broker. Disposing of it kills it and deletes its data. */
+export interface KafkaBroker extends AsyncDisposable {
+  readonly port: number;
+  readonly address: string;
+  readonly pid: number;
+}
+
+/** Options for `startKafkaBroker()`. */
+export interface KafkaBrokerOptions {
+  readonly port?: number;
+  /** Additional broker properties. */
+  readonly settings?: Readonly<Record<string, string | number | boolean>>;
+}
+
+/** Starts a broker with an empty data directory, and waits until it listens. */
+export async function startKafkaBroker(
+  options: KafkaBrokerOptions = {},
+): Promise<KafkaBroker> {
+  const port = options.port ?? await freePort();
+  const address = `127.0.0.1:${port}`;
+  const controller = `127.0.0.1:${await freePort()}`;
+  await using stack = new AsyncDisposableStack();
+  const directory = stack.adopt(
+    await Deno.makeTempDir({ prefix: "proglog-kafka-" }),
+    (path) => Deno.remove(path, { recursive: true }),
+  );
+  const properties = join(directory, "server.properties");
+  const settings = Object.entries({
+    ...SINGLE_NODE,
+    "listeners": `PLAINTEXT://${address},CONTROLLER://${controller}`,
+    "controller.quorum.voters": `1@${controller}`,
+    "log.dirs": join(directory, "data"),
+    ...options.settings,
+  });
+  await Deno.writeTextFile(
+    properties,
+    settings.map(([key, value]) => `${key}=${value}\n`).join(""),
+  );
+  const java = javaArguments(kafkaJars().classPath);
+  const formatted = await new Deno.Command("java", {
+    args: [
+      ...java,
+      "kafka.tools.StorageTool",
+      "format",
+      "-t",
+      CLUSTER_ID,
+      "-c",
+      properties,
+    ],
+  }).output();
+  assert.ok(formatted.success, new TextDecoder().decode(formatted.stderr));
+
+  const log = join(directory, "broker.log");
+  const child = new Deno.Command("java", {
+    args: [
+      `-Dorg.slf4j.simpleLogger.logFile=${log}`,
+      ...java,
+      "kafka.Kafka",
+      properties,
+    ],
+    stdout: "null",
+  }).spawn();
+  let hasExited = false;
+  const exited = child.status.then(() => void (hasExited = true));
+  stack.defer(() => {
+    if (!hasExited) child.kill("SIGKILL");
+    return exited;
+  });
+  await until("Kafka listens", () => {
+    if (hasExited) assert.fail(`Kafka exited: ${Deno.readTextFileSync(log)}`);
+    return isListening(port);
+  }, START_TIMEOUT_MS);
+  const resources = stack.move();
+  return {
+    port,
+    address,
+    pid: child.pid,
+    [Symbol.asyncDispose]: () => resources.disposeAsync(),
+  };
+}
+
+async function isListening(port: number): Promise<boolean> {
+  try {
+    (await Deno.connect({ hostname: "127.0.0.1", port })).close();
+    return true;
+  } catch (error) {
+    if (error instanceof Deno.errors.ConnectionRefused) return false;
+    throw error;
+  }
+}

@@ -89,6 +89,11 @@ export interface AgentOptions {
    * Defaults to 1.
    */
   readonly kafkaPartitions?: number | undefined;
+  /**
+   * Whether the Kafka port creates topics on first use, and serves open
+   * transactions to `read_uncommitted` consumers.
+   */
+  readonly kafkaDefaults?: boolean | undefined;
   /** The rack whose Kafka consumers this node serves even as a follower. */
   readonly kafkaRack?: string | undefined;
   /** The longest timeout that a Kafka transaction may have. Defaults to one hour. */

@@ -193,7 +193,7 @@ export class KafkaPart implements Part {
       scheduler,
       random,
       partitionsDefault: options.kafkaPartitions ?? 1,
-      createsTopics: options.autoCreate ?? false,
+      createsTopics: Boolean(options.autoCreate || options.kafkaDefaults),
       recordBytesMax: options.recordBytesMax,
       onBytes: this.#options.onBytes,
       viewCluster: (signal) => brokers.view(signal),

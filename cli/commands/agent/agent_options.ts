@@ -169,6 +169,12 @@ function kafkaOptions() {
       ),
     )
     .addOption(
+      new Option(
+        "--kafka-defaults",
+        "behave like Kafka on the Kafka port: create topics on first use, and serve open transactions to read_uncommitted consumers",
+      ).default(false),
+    )
+    .addOption(
       valueOption(
         "--kafka-partitions <n>",
         "partitions of a new topic if the Kafka client does not choose a number",
@@ -503,6 +509,7 @@ export function readAgentOptions(command: AgentCommand): AgentOptions {
     httpAddress: readHttpAddress(command),
     kafkaAddress,
     advertiseKafkaAddress: values.advertiseKafkaAddr,
+    kafkaDefaults: values.kafkaDefaults,
     kafkaPartitions: values.kafkaPartitions,
     transactionTimeoutMaxMs: values.transactionTimeoutMax,
     kafkaRack: values.kafkaRack || undefined,

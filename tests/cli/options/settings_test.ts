@@ -196,6 +196,7 @@ Deno.test("applySettings() reads every agent option from the environment and fro
     "http-addr": "127.0.0.1:1",
     "kafka-addr": "127.0.0.1:1",
     "advertise-kafka-addr": "127.0.0.1:1",
+    "kafka-defaults": "true",
     "kafka-partitions": "3",
     "kafka-rack": "zone-a",
     "transaction-timeout-max": "15m",

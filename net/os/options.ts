@@ -69,9 +69,11 @@ interface WarningOptions {
 
 /**
  * Sends all later warnings to `handler`, including repetitions of earlier ones. The
- * CLI prints them in its own format.
+ * CLI prints them in its own format. Undefined restores process warnings.
  */
-export function setWarningHandler(handler: (message: string) => void): void {
+export function setWarningHandler(
+  handler: ((message: string) => void) | undefined,
+): void {
   warningHandler = handler;
   emittedKeys.clear();
 }

@@ -1,11 +1,12 @@
 /**
- * Defines the three tiers of tests, and the steps and seeds of the tasks that
+ * Defines the tiers of tests, and the steps and seeds of the tasks that
  * run them.
  *
  * - "test" needs only Deno and npm packages. Its budget is 5 minutes on two
  *   cores.
  * - "ci" needs other programs, root and the git history. With the installation
- *   and the first tier, its budget is 20 minutes.
+ *   and the first tier, its budget is 30 minutes.
+ * - "ecosystem" runs third-party Kafka applications and test suites.
  * - "soak" has no budget. Its task also repeats the other tiers, with other
  *   seeds, all releases and tests of full size.
  */
@@ -18,7 +19,7 @@ import type { Phase, Step } from "./steps.ts";
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 
 /** The tiers, from the fastest to the slowest. */
-export const TIERS = ["test", "ci", "soak"] as const;
+export const TIERS = ["test", "ci", "ecosystem", "soak"] as const;
 
 /** The name of a tier. */
 export type Tier = typeof TIERS[number];
@@ -87,6 +88,7 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
     pattern:
       "tests/attacks/{identities,planted_cache,raft_frames,smuggled_requests,tls_resumption,weak_tls}_test.ts",
   },
+  { tier: "ecosystem", pattern: "tests/ecosystem/*_test.ts" },
   // Floods, fuzzers and fault campaigns. Each needs the whole machine.
   { tier: "soak", pattern: "tests/{attacks,campaign}/**/*_test.ts" },
 ];
@@ -145,7 +147,13 @@ const COMPILE: Step = {
 export const JOBS: number = Math.min(2 * navigator.hardwareConcurrency, 16);
 
 /** The tasks of deno.json that run tests. "ok" is a part of the tier "test". */
-export const TASKS = ["ok", "test", "test:ci", "soak"] as const;
+export const TASKS = [
+  "ok",
+  "test",
+  "test:ci",
+  "test:ecosystem",
+  "soak",
+] as const;
 
 /** The name of a task that runs tests. */
 export type Task = typeof TASKS[number];
@@ -201,6 +209,10 @@ function listSteps(task: Task, seed: number): TaskSteps {
       };
       return { concurrent: addVariables(createProcessSteps("ci"), env) };
     }
+    case "test:ecosystem": {
+      const env = { PROGLOG_BIN: EXECUTABLE };
+      return { concurrent: addVariables(createProcessSteps("ecosystem"), env) };
+    }
     case "soak":
       return listSoakSteps(seed);
   }
@@ -226,7 +238,7 @@ function listSoakSteps(seed: number): TaskSteps {
       ...createTierSteps("ci"),
       ...createTierSteps("test"),
     ],
-    exclusive: createTierSteps("soak"),
+    exclusive: [...createTierSteps("ecosystem"), ...createTierSteps("soak")],
   };
 }
 

@@ -1,11 +1,12 @@
 /** Runs agent processes with Kafka listeners, and configures their clients. */
 import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
 import { Cluster, type ClusterOptions } from "../../e2e/support/cluster.ts";
 import { program, type Workspace } from "../../e2e/support/process.ts";
 import { freePort } from "../../support/free_port.ts";
 import { KafkaClient } from "../../support/kafka_client.ts";
 
-/** Configuration properties of librdkafka. */
+/** Configuration properties of librdkafka or the Java client. */
 export type ClientSettings = Readonly<Record<string, string>>;
 
 /** The permissions of the subject `alice`, who has a token. */
@@ -82,6 +83,23 @@ export class KafkaCluster {
       "security.protocol": "ssl",
       "ssl.certificate.location": this.#pemFile(`${subject}-client`),
       "ssl.key.location": this.#pemFile(`${subject}-client-key`),
+    };
+  }
+
+  /** Writes a subject's keystore, and returns the settings of a Java client. */
+  withKeystore(subject = "root"): ClientSettings {
+    const { key, cert } = this.nodes.workspace.readCredentials(subject);
+    const keystore = this.#pemFile(`${subject}-keystore`);
+    if (!existsSync(keystore)) {
+      Deno.writeTextFileSync(keystore, key + cert, { mode: 0o600 });
+    }
+    return {
+      "bootstrap.servers": this.brokers.join(),
+      "security.protocol": "SSL",
+      "ssl.truststore.type": "PEM",
+      "ssl.truststore.location": this.#pemFile("ca"),
+      "ssl.keystore.type": "PEM",
+      "ssl.keystore.location": keystore,
     };
   }
 

@@ -1,0 +1,56 @@
+/** Kills and restarts the nodes of a cluster while an application uses it. */
+import assert from "node:assert/strict";
+import type { Cluster } from "../../e2e/support/cluster.ts";
+import { until } from "../../e2e/support/process.ts";
+
+/** Waits until the application has made progress after the described event. */
+export type ProgressWait = (event: string) => Promise<unknown>;
+
+/** Kills the leader, restarts it, and then restarts every node gracefully. */
+export async function killLeaderThenRestartAll(
+  nodes: Cluster,
+  untilProgress: ProgressWait,
+): Promise<void> {
+  await killLeader(nodes, untilProgress);
+  await restartAll(nodes, untilProgress);
+}
+
+/** Sends SIGKILL to the leader, and restarts it once the application has resumed. */
+export async function killLeader(
+  nodes: Cluster,
+  untilProgress: ProgressWait,
+): Promise<void> {
+  const leader = await nodes.leader();
+  await nodes.agent(leader).stop("SIGKILL");
+  await untilProgress(`the kill of ${leader}`);
+  await rejoin(nodes, leader);
+}
+
+/**
+ * Restarts each node with SIGTERM. The leader goes first unless it has already
+ * been restarted, which causes the most changes of leader.
+ */
+export async function restartAll(
+  nodes: Cluster,
+  untilProgress: ProgressWait,
+): Promise<void> {
+  const remaining = new Set(nodes.names);
+  while (remaining.size > 0) {
+    const leader = await nodes.leader();
+    const name = remaining.has(leader) ? leader : [...remaining][0]!;
+    remaining.delete(name);
+    assert.equal(await nodes.agent(name).stop("SIGTERM"), 0);
+    await rejoin(nodes, name);
+    await untilProgress(`the restart of ${name}`);
+  }
+}
+
+/** Starts a stopped node, and waits until it knows a leader and is a voter. */
+async function rejoin(nodes: Cluster, name: string): Promise<void> {
+  await nodes.launch(name);
+  await until(
+    `${name} knows a leader`,
+    async () => Boolean((await nodes.logStatus(name))?.raft?.leader_name),
+  );
+  await nodes.untilVoters(nodes.names);
+}

@@ -3,7 +3,7 @@
  * whose syntax Go's Serf also uses. Expressions come from peers, so their cost
  * is limited. This module is loaded when the first tag filter arrives.
  */
-import { RE2JS, RE2JSException } from "re2js";
+import { RE2JS, RE2JSException } from "../re2.ts";
 import type { Clock } from "../../core/env.ts";
 import type { TagMatch, TagMatcher } from "../../core/swim/serf/context.ts";
 

@@ -136,7 +136,7 @@ const ALLOWED_IMPORTERS: Readonly<Record<string, string>> = {
   "node-forge": "certs/x509.ts",
   "pino": "net/telemetry/logger.ts",
   "preact": "cli/console/ui/",
-  "re2js": "net/gossip/tag_matcher.ts",
+  "re2js": "net/re2.ts",
   "string-width": "cli/text/load_string_width.cjs",
   "tar": "scripts/release/tarball.ts",
   "wabt": "scripts/gen/wasm.ts",

@@ -136,6 +136,7 @@ export type ErrorKind =
   | "unknown_log"
   | "unknown_partition"
   | "unknown_topic"
+  | "unknown_topic_id"
   | "unpublished"
   | "unsaved_entries"
   | "upgrade"

@@ -26,7 +26,7 @@ import type { ListenerLimits, Rejection } from "../transport/types.ts";
 import type { AgentOptions } from "./agent_config.ts";
 import type { NodeParts } from "./assemble_node.ts";
 import type { Host } from "./host.ts";
-import { BrokerDirectory } from "./kafka_brokers.ts";
+import { BrokerDirectory, toClusterView } from "./kafka_brokers.ts";
 import { RackDirectory, type RackSources } from "./kafka_racks.ts";
 import type { Part } from "./parts.ts";
 import type { OpenPort, Sockets } from "./platform.ts";
@@ -105,7 +105,7 @@ export class KafkaPart implements Part {
       read: () => this.#readCluster(kafkaAddress),
     });
     const server = await this.#createServer(
-      this.#createContext(brokers, racks),
+      this.#createContext(brokers, racks, kafkaAddress),
     );
     const listener = await this.#listen(kafkaAddress, server, brokers);
     this.#listener = listener;
@@ -184,7 +184,11 @@ export class KafkaPart implements Part {
     });
   }
 
-  #createContext(brokers: BrokerDirectory, racks: RackDirectory): KafkaContext {
+  #createContext(
+    brokers: BrokerDirectory,
+    racks: RackDirectory,
+    bound: Endpoint,
+  ): KafkaContext {
     const { options, host: { clock, scheduler, random } } = this.#options;
     const service = this.#options.service();
     return {
@@ -197,6 +201,13 @@ export class KafkaPart implements Part {
       recordBytesMax: options.recordBytesMax,
       onBytes: this.#options.onBytes,
       viewCluster: (signal) => brokers.view(signal),
+      getClusterId: () => this.#options.node.identity.clusterId,
+      findRemoteLeader: () => {
+        const sources = this.#readCluster(bound);
+        const isRemote = sources.isLeaderReachable &&
+          sources.leaderId !== sources.nodeId;
+        return isRemote ? toClusterView(sources).leader : undefined;
+      },
       viewRack: (rack) => racks.view(rack),
     };
   }

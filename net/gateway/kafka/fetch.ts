@@ -14,11 +14,13 @@ import {
 } from "../../protocol/kafka/records/encode_compressed.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
 import type { QuotaDelay } from "../../service/limits/subject_limits.ts";
-import type { Fetched } from "../../service/partitions/fetch_partitions.ts";
+import type {
+  Fetched,
+  PartitionRead,
+} from "../../service/partitions/fetch_partitions.ts";
 import type { RecordEncoder } from "../../service/partitions/read_pass.ts";
 import type { ErrorTable } from "./errors.ts";
 import {
-  flattenPartitions,
   nestOutcomes,
   type ResponseFormat,
   settle,
@@ -30,7 +32,12 @@ import {
   type Route,
   route,
 } from "./route.ts";
+import { TopicIds } from "./topic_ids.ts";
 
+/** The first version that names topics by ID. */
+const TOPIC_ID_VERSION_MIN = 13;
+/** The first version whose errors name the leader (KIP-951). */
+const LEADER_HINT_VERSION_MIN = 16;
 /** Maximum time for which the response to a throttled fetch is delayed. */
 const THROTTLE_DELAY_MAX_MS = 1_000;
 /**
@@ -78,20 +85,31 @@ const FORMAT: ResponseFormat<
     preferredReadReplica: followerId,
     records: parts.map((batches) => setLeaderEpoch(batches, epoch)),
   }),
-  failed: ({ errorCode }, { partitionIndex }) => ({
+  failed: ({ errorCode }, { partitionIndex }, { details }) => ({
     partitionIndex,
-    errorCode,
+    errorCode: details["kind"] === "unknown_topic_id"
+      ? KAFKA_ERROR.UNKNOWN_TOPIC_ID
+      : errorCode,
   }),
 };
 
 /** Returns the route of Fetch. */
 export function fetchRoutes(context: KafkaContext): readonly Route[] {
   const delays: ReadDelays = new WeakMap();
+  let ids = new TopicIds("");
   return [
     route(FETCH, async (call, request) => {
       const throttleTimeMs = await waitForQuota(context, call, delays);
       if (throttleTimeMs > 0) return { throttleTimeMs };
-      return await fetchRecords(context, call, request);
+      if (call.apiVersion < TOPIC_ID_VERSION_MIN) {
+        return await fetchRecords(context, call, request);
+      }
+      const clusterId = context.getClusterId();
+      if (clusterId !== ids.clusterId) ids = new TopicIds(clusterId);
+      const response = await fetchRecords(context, call, request, ids);
+      return call.apiVersion < LEADER_HINT_VERSION_MIN
+        ? response
+        : addLeaderHints(context, response, ids);
     }),
   ];
 }
@@ -120,6 +138,7 @@ async function fetchRecords(
   context: KafkaContext,
   call: KafkaCall,
   request: RequestOf<typeof FETCH>,
+  ids?: TopicIds,
 ): Promise<FetchResponse> {
   // An incremental fetch omits partitions that only its session would know.
   if (request.sessionId !== 0 && request.sessionEpoch > 0) {
@@ -129,13 +148,7 @@ async function fetchRecords(
   const byteRate = context.service.partitions.quota.getByteRate(call.peer);
   const outcomes = await settle(context.service.partitions.fetch(call, {
     connection: call.connection,
-    reads: flattenPartitions(topics, (topic, entry) => ({
-      topic,
-      partition: entry.partitionIndex,
-      epoch: entry.currentLeaderEpoch,
-      offset: entry.fetchOffset,
-      bytesMax: entry.partitionMaxBytes,
-    })),
+    reads: toReads(request, ids),
     bytesMin: request.minBytes,
     bytesMax: Math.min(
       request.maxBytes,
@@ -152,7 +165,64 @@ async function fetchRecords(
     ? READ_ERROR_CODES
     : NODE_ERROR_CODES;
   const format = { ...FORMAT, errorCodes };
-  return { topics: nestOutcomes(call, { topics, outcomes }, format) };
+  return {
+    topics: nestOutcomes(call, { topics, outcomes }, format).map((
+      { name, partitions },
+      index,
+    ) => ({ name, topicId: topics[index]!.topicId, partitions })),
+  };
+}
+
+/** Returns the reads of a request. `ids` is set if the request names topics by ID. */
+function toReads(
+  { topics }: RequestOf<typeof FETCH>,
+  ids: TopicIds | undefined,
+): PartitionRead[] {
+  const reads: PartitionRead[] = [];
+  for (const topic of topics) {
+    const topicId = ids?.toLogId(topic.topicId);
+    for (const entry of topic.partitions) {
+      reads.push({
+        topic: topic.name,
+        topicId,
+        partition: entry.partitionIndex,
+        epoch: entry.currentLeaderEpoch,
+        offset: entry.fetchOffset,
+        bytesMax: entry.partitionMaxBytes,
+      });
+    }
+  }
+  return reads;
+}
+
+/** Adds the leader and its address to the partitions that this node does not lead. */
+function addLeaderHints(
+  context: KafkaContext,
+  response: FetchResponse,
+  ids: TopicIds,
+): FetchResponse {
+  const { topics = [] } = response;
+  const needsHint = ({ errorCode }: PartitionResponse): boolean =>
+    errorCode === KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER;
+  if (!topics.some(({ partitions }) => partitions?.some(needsHint))) {
+    return response;
+  }
+  const leader = context.findRemoteLeader();
+  if (leader === undefined) return response;
+  return {
+    ...response,
+    nodeEndpoints: [{ ...leader, nodeId: leader.id }],
+    topics: topics.map((topic) => {
+      const id = ids.toLogId(topic.topicId!);
+      if (id === 0) return topic;
+      const leaderEpoch = context.service.topics.getEpoch({ id });
+      const currentLeader = { leaderId: leader.id, leaderEpoch };
+      const partitions = topic.partitions?.map((partition) =>
+        needsHint(partition) ? { ...partition, currentLeader } : partition
+      );
+      return { ...topic, partitions };
+    }),
+  };
 }
 
 function createEncoder({ apiVersion, connection }: KafkaCall): RecordEncoder {

@@ -76,6 +76,10 @@ export interface KafkaContext {
    * because clients keep asking a broker that responds.
    */
   viewCluster(signal: AbortSignal): Promise<ClusterView>;
+  /** Returns the ID of the cluster, which is empty until the node has joined one. */
+  getClusterId(): string;
+  /** Returns the leader if it is another node and is reachable, without waiting. */
+  findRemoteLeader(): Broker | undefined;
   /** Returns the replicas that serve the consumers of a rack. */
   viewRack(rack: string): RackReplicas;
 }

@@ -10,9 +10,11 @@ const TOPIC_ID_BYTES = 16;
 
 /** The topic IDs of one cluster. */
 export class TopicIds {
+  readonly clusterId: string;
   readonly #prefix: Uint8Array;
 
   constructor(clusterId: string) {
+    this.clusterId = clusterId;
     const hash = createHash("sha256").update(clusterId).digest();
     this.#prefix = hash.subarray(0, PREFIX_BYTES);
     // Kafka's tools would read an ID whose Base64 form starts with "-" as an option.

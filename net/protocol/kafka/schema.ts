@@ -1,10 +1,10 @@
 /**
  * The vocabulary of the message tables in `messages/`. A table is a value that
  * reads and writes every version of its message, and from which the message's
- * TypeScript types are derived. Tagged fields are skipped and never written.
+ * TypeScript types are derived. Unknown tagged fields are skipped.
  */
-import type { MessageReader } from "./message_reader.ts";
-import type { MessageWriter } from "./message_writer.ts";
+import { MessageReader } from "./message_reader.ts";
+import { MessageWriter } from "./message_writer.ts";
 
 /** The encoding of a field that is read as `Value` and written from `Input`. */
 export interface Type<Value, Input = Value> {
@@ -16,6 +16,8 @@ export interface Type<Value, Input = Value> {
   readonly versionMin?: number;
   /** The last version that has the field. By default there is none. */
   readonly versionMax?: number;
+  /** The tag, if the field is a tagged field. */
+  readonly tag?: number;
 }
 
 type AnyType = Type<unknown, never>;
@@ -161,14 +163,16 @@ export function array<Value, Input>(
 export function struct<F extends Fields>(
   fields: F,
 ): Type<StructValue<F>, StructInput<F>> {
-  const rows = Object.entries(fields).map(([name, type]) => ({
+  const allRows = Object.entries(fields).map(([name, type]): Row => ({
     name,
     type: type as Type<unknown>,
     versionMin: type.versionMin ?? 0,
     versionMax: type.versionMax ?? Infinity,
   }));
+  const rows = allRows.filter(({ type }) => type.tag === undefined);
+  const taggedRows = allRows.filter(({ type }) => type.tag !== undefined);
   const defaults = Object.fromEntries(
-    rows.map(({ name, type }) => [name, type.defaultValue]),
+    allRows.map(({ name, type }) => [name, type.defaultValue]),
   );
   return {
     read(reader) {
@@ -178,7 +182,8 @@ export function struct<F extends Fields>(
         if (version < versionMin || version > versionMax) continue;
         value[name] = type.read(reader);
       }
-      reader.skipTaggedFields();
+      if (taggedRows.length === 0) reader.skipTaggedFields();
+      else readTaggedFields(reader, taggedRows, value);
       return value as StructValue<F>;
     },
     write(writer, value) {
@@ -188,10 +193,68 @@ export function struct<F extends Fields>(
         const field = value[name];
         type.write(writer, field === undefined ? type.defaultValue : field);
       }
-      writer.endStruct();
+      if (taggedRows.length === 0) writer.endStruct();
+      else writeTaggedFields(writer, taggedRows, value);
     },
     defaultValue: defaults as StructValue<F>,
   };
+}
+
+/** A field of a structure. */
+interface Row {
+  readonly name: string;
+  readonly type: Type<unknown>;
+  readonly versionMin: number;
+  readonly versionMax: number;
+}
+
+function isInVersion(row: Row, version: number): boolean {
+  return version >= row.versionMin && version <= row.versionMax;
+}
+
+function readTaggedFields(
+  reader: MessageReader,
+  rows: readonly Row[],
+  value: Record<string, unknown>,
+): void {
+  if (!reader.isFlexible) return;
+  const count = reader.varint();
+  reader.countElements(count);
+  for (let n = 0; n < count; n++) {
+    const tag = reader.varint();
+    const field = reader.raw(reader.varint());
+    const row = rows.find(({ type }) => type.tag === tag);
+    if (row === undefined || !isInVersion(row, reader.version)) continue;
+    value[row.name] = row.type.read(new MessageReader(field, reader));
+  }
+}
+
+function writeTaggedFields(
+  writer: MessageWriter,
+  rows: readonly Row[],
+  value: Readonly<Record<string, unknown>>,
+): void {
+  if (!writer.isFlexible) return;
+  const present = rows.filter((row) =>
+    value[row.name] !== undefined && isInVersion(row, writer.version)
+  );
+  writer.varint(present.length);
+  for (const { name, type } of present) {
+    const field = new MessageWriter(writer);
+    type.write(field, value[name]);
+    const chunks = field.finish();
+    writer.varint(type.tag!);
+    writer.varint(chunks.reduce((sum, chunk) => sum + chunk.length, 0));
+    for (const chunk of chunks) writer.raw(chunk);
+  }
+}
+
+/**
+ * Returns a tagged field, which is written only if it is set. A structure must list
+ * its tagged fields in ascending order.
+ */
+export function tagged<T extends AnyType>(tag: number, type: T): T {
+  return { ...type, tag };
 }
 
 /** Returns the type of an array of structures. */

@@ -3,6 +3,7 @@ import { onAbort } from "../../../core/abort_listeners.ts";
 import type { BufferSource } from "../../../core/bytes/buffer_pool.ts";
 import { isCold } from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
 import { offsetAfter } from "../../../core/log/batch_offsets.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { isOtherEpoch, replacedTopicError } from "../topics/topic_epochs.ts";
@@ -104,6 +105,8 @@ export class PartitionFetch {
   readonly #task: FetchTask;
   readonly #startMs: number;
   readonly #deadlineMs: number;
+  /** The reads of the current step, with the names of their topics. */
+  #reads: readonly PartitionRead[] = [];
   #isStateConfirmed = false;
   /** Whether the current step serves the fetch as a follower. */
   #isFollower = false;
@@ -139,6 +142,7 @@ export class PartitionFetch {
         reservation?.release();
       }
       if (Array.isArray(step)) {
+        this.#forgetFailedNames(step);
         if (isFollower) return deferErrorsToLeader(step);
         this.#updateStaleOffsets(step);
         return step;
@@ -147,12 +151,23 @@ export class PartitionFetch {
     }
   }
 
+  #forgetFailedNames(outcomes: readonly Outcome<Fetched>[]): void {
+    const { topicNames } = this.#task.history;
+    this.#reads.forEach((read, index) => {
+      if (outcomes[index] instanceof ProglogError) topicNames.forget(read);
+    });
+  }
+
   /** Remembers the reads of missing partitions until the client gets another result. */
   #updateStaleOffsets(outcomes: readonly Outcome<Fetched>[]): void {
-    const { group, request, history: { staleOffsets } } = this.#task;
-    request.reads.forEach((read, index) => {
+    const { group, history: { staleOffsets } } = this.#task;
+    this.#reads.forEach((read, index) => {
       if (isProglogError(outcomes[index], "not_found")) {
-        staleOffsets.remember(read, group.replica.logs.nextId);
+        // The successor of a topic that is requested by ID may already exist.
+        const nextLogId = read.topicId === undefined
+          ? group.replica.logs.nextId
+          : read.topicId + 1 as LogId;
+        staleOffsets.remember(read, nextLogId);
       } else staleOffsets.forget(read);
     });
   }
@@ -188,7 +203,10 @@ export class PartitionFetch {
     const cursors: PartitionCursor[] = [];
     let rangeError: ProglogError | undefined;
     let epochError: ProglogError | undefined;
-    const outcomes = request.reads.map((read) => {
+    this.#reads = request.reads.map((read) =>
+      history.topicNames.resolve(read, group.replica)
+    );
+    const outcomes = this.#reads.map((read) => {
       const partition = lookup.find(read);
       if (partition instanceof ProglogError) return partition;
       if (isOtherEpoch(partition, read.epoch)) {

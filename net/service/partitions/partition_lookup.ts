@@ -16,6 +16,8 @@ import type { Call } from "../types.ts";
 /** A partition as a request names it. */
 export interface PartitionName {
   readonly topic: string;
+  /** The ID of the topic's first log. If set, no other topic of the name matches. */
+  readonly topicId?: number | undefined;
   readonly partition: number;
 }
 
@@ -48,6 +50,7 @@ export class PartitionLookup {
   #name: string | undefined;
   #topic: Outcome<Topic> | undefined;
   #notFoundError: ProglogError | undefined;
+  #unknownIdError: ProglogError | undefined;
 
   constructor(group: RaftGroup, call: Call, action: Action) {
     this.#group = group;
@@ -57,17 +60,20 @@ export class PartitionLookup {
 
   /** Whether a lookup has failed with `not_found`, which needs `confirmState`. */
   get hasMissed(): boolean {
-    return this.#notFoundError !== undefined;
+    return (this.#notFoundError ?? this.#unknownIdError) !== undefined;
   }
 
   /** Returns a partition, or the reason why the caller cannot access it. */
-  find({ topic: name, partition }: PartitionName): Outcome<Partition> {
+  find({ topic: name, topicId, partition }: PartitionName): Outcome<Partition> {
     if (name !== this.#name) {
       this.#name = name;
       this.#topic = this.#findTopic(name);
     }
     const topic = this.#topic;
     if (topic instanceof ProglogError) return topic;
+    if (topicId !== undefined && topic?.logIds[0] !== topicId) {
+      return this.#missId(name);
+    }
     const logId = topic?.logIds[partition];
     if (topic === undefined || logId === undefined) return this.#miss(name);
     const log = this.#group.replica.logById(logId);
@@ -83,6 +89,15 @@ export class PartitionLookup {
       return toFailure(error);
     }
     return findLiveTopic(this.#group, name);
+  }
+
+  #missId(name: string): ProglogError {
+    if (this.#group.replica.isSkippingCommands) return this.#miss(name);
+    return this.#unknownIdError ??= new ProglogError(
+      "not_found",
+      "There is no topic with this ID",
+      { details: { kind: "unknown_topic_id" } },
+    );
   }
 
   /** Returns one error for all misses, because a request may have very many. */

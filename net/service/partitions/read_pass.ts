@@ -17,6 +17,7 @@ import { type CompressedBatch, splitKeptBatches } from "./kept_batches.ts";
 import { type Outcome, type Partition, toFailure } from "./partition_lookup.ts";
 import { Redirects } from "./read_replicas.ts";
 import { StaleOffsets } from "./stale_offsets.ts";
+import { TopicNames } from "./topic_names.ts";
 import type { WorkMeter } from "./work_meter.ts";
 
 /** The time after which a partition whose reads stay cold reports an error. */
@@ -72,6 +73,7 @@ export class FetchHistory {
   expansion = 1;
   readonly redirects = new Redirects();
   readonly staleOffsets = new StaleOffsets();
+  readonly topicNames = new TopicNames();
 }
 
 /** The dependencies and the limit of a `ReadPass`. */

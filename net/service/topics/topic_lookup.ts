@@ -90,7 +90,7 @@ export class TopicLookup {
   }
 
   /** Returns the epoch of a topic. */
-  getEpoch({ id }: TopicInfo): number {
+  getEpoch({ id }: Pick<TopicInfo, "id">): number {
     return getTopicEpoch(this.#node.raftGroup.replica, id as LogId);
   }
 

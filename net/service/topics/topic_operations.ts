@@ -54,7 +54,7 @@ export interface TopicOperations {
   /** Returns the size of each partition of a topic that `find` or `list` returned. */
   getPartitionSizes(topic: TopicInfo): readonly number[];
   /** Returns the epoch of such a topic. */
-  getEpoch(topic: TopicInfo): number;
+  getEpoch(topic: Pick<TopicInfo, "id">): number;
   /** Returns the caller's permissions on a topic, or on the cluster for `ANY_LOG`. */
   permittedActions(call: Call, name: string): readonly Action[];
   /** Returns the retention limits of the topics that have none of their own. */

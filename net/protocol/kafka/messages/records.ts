@@ -15,13 +15,16 @@ import {
   since,
   string,
   struct,
+  tagged,
   until,
+  uuid,
   withDefault,
 } from "../schema.ts";
 
 /**
  * Appends record batches. Versions below 3 are listed because librdkafka
- * otherwise stops compressing.
+ * otherwise stops compressing. From version 12 on, a transactional batch adds its
+ * partition to the transaction, which is version 2 of the transaction protocol.
  */
 export const PRODUCE = {
   key: 0,
@@ -69,10 +72,10 @@ export const FETCH = {
   key: 1,
   name: "Fetch",
   versionMin: 4,
-  versionMax: 12,
+  versionMax: 18,
   flexibleVersionMin: 12,
   request: struct({
-    replicaId: optionalInt32,
+    replicaId: until(14, optionalInt32),
     maxWaitMs: int32,
     minBytes: int32,
     maxBytes: int32,
@@ -80,7 +83,8 @@ export const FETCH = {
     sessionId: since(7, int32),
     sessionEpoch: since(7, optionalInt32),
     topics: arrayOf({
-      name: string,
+      name: until(12, string),
+      topicId: since(13, uuid),
       partitions: arrayOf({
         partitionIndex: int32,
         currentLeaderEpoch: since(9, optionalInt32),
@@ -93,7 +97,8 @@ export const FETCH = {
     forgottenTopics: since(
       7,
       arrayOf({
-        name: string,
+        name: until(12, string),
+        topicId: since(13, uuid),
         partitions: array(int32),
       }),
     ),
@@ -104,7 +109,8 @@ export const FETCH = {
     errorCode: since(7, int16),
     sessionId: since(7, int32),
     topics: arrayOf({
-      name: string,
+      name: until(12, string),
+      topicId: since(13, uuid),
       partitions: arrayOf({
         partitionIndex: int32,
         errorCode: int16,
@@ -117,8 +123,24 @@ export const FETCH = {
         }),
         preferredReadReplica: since(11, optionalInt32),
         records: bytes,
+        currentLeader: tagged(
+          1,
+          struct({ leaderId: optionalInt32, leaderEpoch: optionalInt32 }),
+        ),
       }),
     }),
+    nodeEndpoints: since(
+      16,
+      tagged(
+        0,
+        arrayOf({
+          nodeId: int32,
+          host: string,
+          port: int32,
+          rack: nullableString,
+        }),
+      ),
+    ),
   }),
 } as const satisfies Api;
 

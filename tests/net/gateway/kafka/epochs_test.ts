@@ -13,6 +13,7 @@ import {
 } from "../../../../net/protocol/kafka/messages/records.ts";
 import { GroupClient } from "./support/group_client.ts";
 import { testAgent } from "./support/kafka_agent.ts";
+import { getNamingVersion } from "../../../support/kafka_versions.ts";
 
 const NAME = "orders";
 
@@ -25,7 +26,7 @@ async function ask(kafka, api, fields = {}, common = {}) {
   }];
   const { topics } = await kafka.request(
     api,
-    api === OFFSET_FETCH ? 7 : api.versionMax,
+    api === OFFSET_FETCH ? 7 : getNamingVersion(api),
     {
       groupId: "billing",
       maxBytes: 1_000,

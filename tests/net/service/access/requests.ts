@@ -20,6 +20,7 @@ import type { Api } from "../../../../net/protocol/kafka/schema.ts";
 import { methodPath } from "../../../../net/rpc/protobuf.ts";
 import { encodeRequest } from "../../../support/kafka_client.ts";
 import { type AccessNode, type Subject, toPeer } from "./cluster.ts";
+import { getNamingVersion } from "../../../support/kafka_versions.ts";
 
 /** The result of a request. */
 export interface Result {
@@ -232,7 +233,7 @@ export async function sendHttp(
 export function kafka(
   api: Api,
   fields: unknown,
-  { versionMin = api.versionMin, versionMax = api.versionMax } = {},
+  { versionMin = api.versionMin, versionMax = getNamingVersion(api) } = {},
 ): Request {
   const forms = [...new Set([versionMax, versionMin])].map((version): Form => ({
     name: `version ${version}`,

@@ -34,6 +34,7 @@ import {
   type WorldOptions,
 } from "../../../../core/replica/support/replica_world.ts";
 import { SeededRandom } from "../../../../sim/world/random.ts";
+import { getNamingVersion } from "../../../../support/kafka_versions.ts";
 import { withColdReads } from "../../../../support/cold_reads.ts";
 import {
   createTestCall,
@@ -147,6 +148,9 @@ export class TestBroker {
       ...timers,
       service: this.service,
       random: new SeededRandom(1),
+      getClusterId: () => "test",
+      findRemoteLeader: () =>
+        replica.isLeader ? undefined : { id: 7, host: "leader", port: 9092 },
       viewRack: () => this.rack,
       recordBytesMax: MIB,
     } as never;
@@ -198,7 +202,7 @@ export class TestBroker {
   }
 
   /** Starts a request without advancing the time. */
-  async start(api, fields, apiVersion = api.versionMax) {
+  async start(api, fields, apiVersion = getNamingVersion(api)) {
     const version = toMessageVersion(api, apiVersion);
     const transmit = (type, value) => {
       const writer = new MessageWriter(version);

@@ -1,0 +1,8 @@
+/** Chooses the versions of the Kafka requests that tests send. */
+import { FETCH } from "../../net/protocol/kafka/messages/records.ts";
+import type { Api } from "../../net/protocol/kafka/schema.ts";
+
+/** Returns the newest version of an API that identifies topics by name. */
+export function getNamingVersion(api: Api): number {
+  return api === FETCH ? 12 : api.versionMax;
+}

@@ -9,14 +9,19 @@ export const ACTIONS = ["produce", "consume", "admin", "create"] as const;
 /** An operation that requires permission. */
 export type Action = (typeof ACTIONS)[number];
 
-/** The identity of a cursor, queue, consumer group or partition in a policy. */
+/** The identity of a cursor, queue, consumer group, transactional ID or partition in a policy. */
 export interface ResourceName {
-  readonly kind: "cursor" | "queue" | "group" | "partition";
+  readonly kind: "cursor" | "queue" | "group" | "transaction" | "partition";
   readonly name: string;
   /** The log in which the resource is accessed, if the access concerns one log. */
   readonly log?: string | undefined;
   /** The topic to which the log or the partition belongs. */
   readonly topic?: string | undefined;
+}
+
+/** Returns the action that permits the use of an existing resource of a kind. */
+export function getUseAction(kind: string): Action {
+  return kind === "transaction" ? "produce" : "consume";
 }
 
 /** The rules of a policy that concern resources other than logs. */

@@ -1,11 +1,12 @@
 /**
- * Parses and evaluates the policy rules for consumer groups, cursors and queues.
- * They bypass the Casbin model, in which the log pattern "*" would match them and
- * give every reader of all logs the cursors of all other subjects.
+ * Parses and evaluates the policy rules for consumer groups, transactional IDs, cursors
+ * and queues. They bypass the Casbin model, in which the log pattern "*" would match
+ * them and give every reader of all logs the cursors of all other subjects.
  */
 import {
   type Action,
   ACTIONS,
+  getUseAction,
   type ResourceName,
   type ResourcePolicy,
 } from "../../core/actions.ts";
@@ -35,13 +36,15 @@ export interface LogPolicy {
 type ResourceRule = PolicyRule & ResourcePattern;
 
 /** Ignores case, because spreadsheets capitalize the first letter of a cell. */
-const RESOURCE_OBJECT = /^(group|cursor|queue):(.*)$/i;
+const RESOURCE_OBJECT = /^(group|transaction|cursor|queue):(.*)$/i;
+/** The kinds of resources that belong to no log, and whose names may contain colons. */
+const KAFKA_KINDS: readonly string[] = ["group", "transaction"];
 /** Matches a pattern that can select partitions but not their topic. */
 const PARTITION_OBJECT = /^(.+)\/(?:\d+\*?|\*)$/;
 
 /**
- * Parses "group:NAME", "cursor:[LOG:]NAME" or "queue:[LOG:]NAME". Returns undefined
- * for any other object.
+ * Parses "group:NAME", "transaction:NAME", "cursor:[LOG:]NAME" or "queue:[LOG:]NAME".
+ * Returns undefined for any other object.
  */
 export function parseResourcePattern(
   object: string,
@@ -49,8 +52,7 @@ export function parseResourcePattern(
   const [, prefix, rest = ""] = RESOURCE_OBJECT.exec(object) ?? [];
   if (prefix === undefined) return undefined;
   const kind = prefix.toLowerCase();
-  // A group ID may contain colons.
-  const colon = kind === "group" ? -1 : rest.indexOf(":");
+  const colon = KAFKA_KINDS.includes(kind) ? -1 : rest.indexOf(":");
   const log = colon < 0 ? "*" : rest.slice(0, colon);
   return { kind, log, name: rest.slice(colon + 1) };
 }
@@ -62,14 +64,17 @@ export function explainIneffectiveRule(
   const pattern = parseResourcePattern(object);
   if (pattern === undefined) {
     return /^[\w-]+:/.test(object)
-      ? 'a log name cannot contain ":", and the known prefixes are group:, cursor: and queue:'
+      ? 'a log name cannot contain ":", and the known prefixes are group:, transaction:, cursor: and queue:'
       : undefined;
   }
   const { kind, log, name } = pattern;
-  if (action === "produce") {
-    return `the actions on a ${kind} are consume, admin and create`;
+  const useAction = getUseAction(kind);
+  if (["produce", "consume"].includes(action) && action !== useAction) {
+    return `the actions on a ${kind} are ${useAction}, admin and create`;
   }
-  if (kind === "group") return name === "" ? "expected group:NAME" : undefined;
+  if (KAFKA_KINDS.includes(kind)) {
+    return name === "" ? `expected ${kind}:NAME` : undefined;
+  }
   return [log, name].every((part) => /^(?:[\w./-]+\*?|\*)$/.test(part))
     ? undefined
     : `expected ${kind}:NAME or ${kind}:LOG:NAME`;
@@ -107,9 +112,9 @@ export class ResourceRules implements ResourcePolicy {
     );
   }
 
-  /** Reports whether any rule grants a subject a consumer group. */
-  grantsAnyGroup(subject: string): boolean {
-    return this.#hasRule(subject, ({ kind }) => kind === "group");
+  /** Reports whether any rule grants a subject a consumer group or a transactional ID. */
+  grantsAnyKafkaResource(subject: string): boolean {
+    return this.#hasRule(subject, ({ kind }) => KAFKA_KINDS.includes(kind));
   }
 
   isReserved(resource: ResourceName): boolean {

@@ -3,7 +3,11 @@
  * or transactional ID, for every operation and protocol. The operation checks the
  * caller's permission on the log or topic itself before it asks.
  */
-import type { Action, ResourceName } from "../../core/actions.ts";
+import {
+  type Action,
+  getUseAction,
+  type ResourceName,
+} from "../../core/actions.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { quoteName } from "../../core/names.ts";
 import { ANY_LOG, type Guard } from "./guard.ts";
@@ -62,7 +66,7 @@ export function createAccessPredicate(
     }
     if (isGranted("admin")) return true;
     const isUse = access === "use" && resource.createdBy !== undefined;
-    if (isUse && isGranted("consume")) return true;
+    if (isUse && isGranted(getUseAction(resource.kind))) return true;
     const override = getOverride(resource);
     const hasOverride = overrides.get(override.log) ??
       isPermitted(guard, caller, override);
@@ -72,20 +76,19 @@ export function createAccessPredicate(
 }
 
 /**
- * Returns the predicate that decides whether a caller may use a transactional ID. It
- * caches a permission, so it must not be kept across an `await`.
+ * Returns the predicate that decides whether a caller may use a transactional ID. The
+ * owner of a new ID is undefined. The predicate caches a permission,
+ * so it must not be kept across an `await`.
  */
 export function createTransactionPredicate(
   guard: Guard,
   caller: Caller,
-): (transaction: { readonly owner: string }) => boolean {
-  let isAdmin: boolean | undefined;
-  return ({ owner }) =>
-    owner === "" || owner === caller.subject ||
-    (isAdmin ??= isPermitted(guard, caller, {
-      log: ANY_LOG,
-      actions: ["admin"],
-    }));
+): (
+  transaction: { readonly id: string; readonly owner: string | undefined },
+) => boolean {
+  const mayAccess = createAccessPredicate(guard, caller);
+  return ({ id, owner }) =>
+    mayAccess({ kind: "transaction", name: id, createdBy: owner }, "use");
 }
 
 /** Reports whether a subject needs no grant for a resource whose name is not reserved. */

@@ -101,11 +101,12 @@ of a client certificate is its subject in policy.csv.
 
 Keep ca-key.pem away from the agents: its holder can act as anyone.
 
-A line of policy.csv grants an action on logs, groups, cursors or queues. Here
-alice has the role shop, whose subjects share some groups and a cursor:
+A line of policy.csv grants an action on logs, groups, cursors, queues or
+transactional IDs. Here alice has the role shop, whose subjects share some:
 
   p, shop, orders, consume
   p, shop, group:shop-*, *
+  p, shop, transaction:shop-*, *
   p, shop, cursor:orders:billing, consume
   g, alice, shop`,
   }],

@@ -32,7 +32,7 @@ const REJECTIONS: Readonly<Record<Rejection, readonly [ErrorCode, string]>> = {
   invalid_state: ["conflict", "it has no open transaction"],
   not_owner: [
     "permission_denied",
-    'it belongs to another subject, and others need the permission admin on "*"',
+    'it belongs to another subject or the policy reserves it, and others need the permission admin on "*" or a grant on "transaction:ID"',
   ],
   invalid_id: [
     "invalid_argument",

@@ -101,19 +101,23 @@ export async function initProducer(
       transactionError("history_lost", { id }),
     );
   }
-  const owner = replica.transactions.get(id)?.owner ?? call.peer.subject ?? "";
-  if (!createTransactionPredicate(raftGroup.guard, call.peer)({ owner })) {
+  const owner = replica.transactions.get(id)?.owner;
+  if (!createTransactionPredicate(raftGroup.guard, call.peer)({ id, owner })) {
     throw transactionError("not_owner", { id });
   }
   const newProducerId = recoveryFence.issueProducerId();
   const result = await raftGroup.transactions.execute({
     kind: "init",
     id,
-    owner,
+    owner: owner ?? call.peer.subject ?? "",
     timeoutMs,
     newProducerId,
     current,
   });
+  if (result.status === "not_owner" && owner === undefined) {
+    // Another subject has just created the ID, and the caller may have a grant.
+    return await initProducer(raftGroup, call, { id, timeoutMs, current });
+  }
   if (result.status !== "done") throw transactionError(result.status, { id });
   const producer = result.producer!;
   // A request with an epoch may be a retry, whose result an earlier leader issued.

@@ -78,6 +78,8 @@ Deno.test("Authorizer.ineffectiveRules explains each mistyped rule", async () =>
   const cases = [
     ["groups:a, consume", /the known prefixes are/],
     ["group:a, produce", /the actions on a group are/],
+    ["transaction:a, consume", /the actions on a transaction are produce,/],
+    ["transaction:, produce", /expected transaction:NAME/],
     ["group:, consume", /expected group:NAME/],
     ["cursor:a:b:c, consume", /expected cursor:NAME or cursor:LOG:NAME/],
     ["queue::b, consume", /expected queue:NAME/],

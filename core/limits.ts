@@ -197,8 +197,10 @@ export const TRANSACTIONAL_ID_BYTES_MAX = 255;
  * ID beyond that evicts the one that has been idle longest.
  */
 export const TRANSACTIONAL_ID_COUNT_MAX = 200_000;
-/** Time after which the leader evicts a transactional ID without an open transaction. */
-export const TRANSACTIONAL_ID_IDLE_MAX_MS = 7 * 24 * 3_600_000;
+/** The default time after which a transactional ID without an open transaction is deleted. */
+export const TRANSACTIONAL_ID_EXPIRY_DEFAULT_MS = 7 * DAY_MS;
+/** The default time after which a consumer group without members and commits is deleted. */
+export const GROUP_EXPIRY_DEFAULT_MS = 7 * DAY_MS;
 /** The default limit on the timeout of a transaction. It admits Flink's default. */
 export const TRANSACTION_TIMEOUT_MAX_DEFAULT_MS = 3_600_000;
 /** Maximum number of open Kafka transactions. */

@@ -98,6 +98,10 @@ export interface AgentOptions {
   readonly kafkaRack?: string | undefined;
   /** The longest timeout that a Kafka transaction may have. Defaults to one hour. */
   readonly transactionTimeoutMaxMs?: number | undefined;
+  /** The idle time after which a transactional ID is deleted, or Infinity. */
+  readonly transactionalIdExpiryMs?: number | undefined;
+  /** The idle time after which a consumer group is deleted, or Infinity. */
+  readonly groupExpiryMs?: number | undefined;
   /** The seeds to join, each as "host:port", "dns:name:port" or "srv:name". */
   readonly joinSeeds: readonly string[];
   /**

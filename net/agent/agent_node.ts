@@ -93,6 +93,10 @@ export interface AgentNodeOptions extends NodeParts {
   readonly createsLogs?: boolean | undefined;
   /** The longest timeout that a transactional producer may request. */
   readonly transactionTimeoutMaxMs?: number | undefined;
+  /** The idle time after which a transactional ID is deleted, or Infinity. */
+  readonly transactionalIdExpiryMs?: number | undefined;
+  /** The idle time after which a consumer group is deleted, or Infinity. */
+  readonly groupExpiryMs?: number | undefined;
   /**
    * Called to shut the agent down after an operator has made it leave its
    * cluster.
@@ -141,6 +145,8 @@ export class AgentNode implements Node, LeaderFinder {
       messageBytesMax: options.messageBytesMax,
       createsLogs: options.createsLogs,
       transactionTimeoutMaxMs: options.transactionTimeoutMaxMs,
+      transactionalIdExpiryMs: options.transactionalIdExpiryMs,
+      groupExpiryMs: options.groupExpiryMs,
       warn: (message, fields) => host.logger.warn(message, fields),
       onLetterError: (failure) =>
         host.logger.warn("cannot write a dead letter", failure),

@@ -2,9 +2,11 @@
 import type { Clock, Random, Scheduler } from "../../core/env.ts";
 import type { LogId } from "../../core/ids.ts";
 import {
+  GROUP_EXPIRY_DEFAULT_MS,
   RECORD_BYTES_DEFAULT,
   RECORD_FRAMING_BYTES,
   TRANSACTION_TIMEOUT_MAX_DEFAULT_MS,
+  TRANSACTIONAL_ID_EXPIRY_DEFAULT_MS,
 } from "../../core/limits.ts";
 import { TimeSlicer } from "../../core/timing/time_slicer.ts";
 import { AccessWatcher } from "./access_watcher.ts";
@@ -48,6 +50,10 @@ export interface RaftGroupOptions {
   readonly createsLogs?: boolean | undefined;
   /** The longest timeout that a transactional producer may request. */
   readonly transactionTimeoutMaxMs?: number | undefined;
+  /** The idle time after which a transactional ID is deleted, or Infinity. */
+  readonly transactionalIdExpiryMs?: number | undefined;
+  /** The idle time after which a consumer group is deleted, or Infinity. */
+  readonly groupExpiryMs?: number | undefined;
 }
 
 /**
@@ -86,6 +92,10 @@ export class RaftGroup {
   readonly transactions: TransactionCoordinator;
   /** The longest timeout that a transactional producer may request. */
   readonly transactionTimeoutMaxMs: number;
+  /** The idle time after which a transactional ID is deleted, or Infinity. */
+  readonly transactionalIdExpiryMs: number;
+  /** The idle time after which a consumer group is deleted, or Infinity. */
+  readonly groupExpiryMs: number;
 
   constructor(options: RaftGroupOptions) {
     this.replica = options.replica;
@@ -119,6 +129,9 @@ export class RaftGroup {
     this.transactions = new TransactionCoordinator(this);
     this.transactionTimeoutMaxMs = options.transactionTimeoutMaxMs ??
       TRANSACTION_TIMEOUT_MAX_DEFAULT_MS;
+    this.transactionalIdExpiryMs = options.transactionalIdExpiryMs ??
+      TRANSACTIONAL_ID_EXPIRY_DEFAULT_MS;
+    this.groupExpiryMs = options.groupExpiryMs ?? GROUP_EXPIRY_DEFAULT_MS;
   }
 
   /**

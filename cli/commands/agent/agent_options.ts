@@ -190,6 +190,20 @@ function kafkaOptions() {
     )
     .addOption(
       valueOption(
+        "--transactional-id-expiry <duration>",
+        'idle time after which a Kafka transactional ID is deleted, or "never" (default: 7d)',
+        parseDelayMs,
+      ),
+    )
+    .addOption(
+      valueOption(
+        "--group-expiry <duration>",
+        'time without members and commits after which a consumer group and its offsets are deleted, or "never" (default: 7d)',
+        parseDelayMs,
+      ),
+    )
+    .addOption(
+      valueOption(
         "--kafka-rack <name>",
         "rack or zone of this node; Kafka consumers with the same client.rack fetch from it",
         parseRack,
@@ -512,6 +526,8 @@ export function readAgentOptions(command: AgentCommand): AgentOptions {
     kafkaDefaults: values.kafkaDefaults,
     kafkaPartitions: values.kafkaPartitions,
     transactionTimeoutMaxMs: values.transactionTimeoutMax,
+    transactionalIdExpiryMs: values.transactionalIdExpiry,
+    groupExpiryMs: values.groupExpiry,
     kafkaRack: values.kafkaRack || undefined,
     featureLevelPin: values.featureLevelPin,
     joinSeeds: [...values.join, ...values.startJoinAddrs],

@@ -6,7 +6,6 @@ import {
 } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { quoteName } from "../../../core/names.ts";
-import { DAY_MS } from "../../../core/timing/time.ts";
 import type * as api from "../../rpc/gen/proglog/v1/groups_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
 import type { RaftGroup } from "../raft_group.ts";
@@ -30,8 +29,6 @@ import {
 } from "./group_filter.ts";
 import { authorizeGroup, changeGroups, findOwner } from "./group_store.ts";
 
-/** The time after which a group without members and commits is deleted. */
-export const GROUP_RETENTION_MS = 7 * DAY_MS;
 /** The number of groups that fit in one "expire" command. */
 const EXPIRED_GROUPS_PER_COMMAND = 256;
 /** The number of logs that fit in one "delete_offsets" command. */
@@ -189,18 +186,18 @@ export async function deleteOffsets(
 }
 
 /**
- * Deletes the groups that have been idle for `GROUP_RETENTION_MS`, and returns
+ * Deletes the groups that have been idle for `groupExpiryMs`, and returns
  * their IDs. It does nothing on a follower. Rejects like `GroupReplica.execute`.
  */
 export async function expireGroups(
   raftGroup: RaftGroup,
 ): Promise<readonly string[]> {
-  const { replica, timeSlicer } = raftGroup;
+  const { replica, timeSlicer, groupExpiryMs } = raftGroup;
   const { consumerGroups, expiryClock } = replica;
   if (consumerGroups.size === 0 || !replica.isLeader) return [];
   const leaderTerm = await raftGroup.leaderTerm.confirm();
-  const nowMs = Math.floor(expiryClock.nowMs(GROUP_RETENTION_MS));
-  const idleBeforeMs = Math.max(1, nowMs - GROUP_RETENTION_MS);
+  const nowMs = Math.floor(expiryClock.nowMs(groupExpiryMs));
+  const idleBeforeMs = Math.max(1, nowMs - groupExpiryMs);
   const expiredIds: string[] = [];
   const all = [...consumerGroups.values()];
   for (const chunk of toChunks(all, EXPIRED_GROUPS_PER_COMMAND)) {

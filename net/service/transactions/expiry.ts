@@ -6,7 +6,6 @@
  */
 import type { Transaction } from "../../../core/cluster/transactions/types.ts";
 import { isProglogError } from "../../../core/errors.ts";
-import { TRANSACTIONAL_ID_IDLE_MAX_MS } from "../../../core/limits.ts";
 import { checkStateComplete } from "../replica.ts";
 import type { RaftGroup } from "../raft_group.ts";
 
@@ -89,11 +88,12 @@ export class TransactionExpiry {
   }
 
   async #evictIdleIds(): Promise<void> {
-    const { replica, transactions } = this.#raftGroup;
+    const { replica, transactions, transactionalIdExpiryMs: expiryMs } =
+      this.#raftGroup;
     const nowMs = Math.floor(
-      replica.expiryClock.nowMs(TRANSACTIONAL_ID_IDLE_MAX_MS),
+      replica.expiryClock.nowMs(expiryMs),
     );
-    const idleBeforeMs = Math.max(1, nowMs - TRANSACTIONAL_ID_IDLE_MAX_MS);
+    const idleBeforeMs = Math.max(1, nowMs - expiryMs);
     if (!replica.transactions.hasIdleIds(idleBeforeMs)) return;
     await transactions.execute({ kind: "evict", idleBeforeMs });
   }

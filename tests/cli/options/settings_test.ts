@@ -200,6 +200,8 @@ Deno.test("applySettings() reads every agent option from the environment and fro
     "kafka-partitions": "3",
     "kafka-rack": "zone-a",
     "transaction-timeout-max": "15m",
+    "transactional-id-expiry": "30d",
+    "group-expiry": "60d",
     "left-grace": "1h",
     "join-timeout": "1s",
     "bootstrap-expect": "3",

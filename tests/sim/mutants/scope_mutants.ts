@@ -90,7 +90,7 @@ export const SCOPE_MUTANTS: readonly Mutant[] = [
     "tests/net/service/consumer_groups/offsets_test.ts",
     {
       file: "net/service/consumer_groups/deletions.ts",
-      find: "expiryClock.nowMs(GROUP_RETENTION_MS)",
+      find: "expiryClock.nowMs(groupExpiryMs)",
       replace: "group.clock.wallMs()",
     },
   ),

@@ -1,6 +1,6 @@
 /** Tests Kafka transactions on real replicas, on virtual time. */
 import assert from "node:assert/strict";
-import { TRANSACTIONAL_ID_IDLE_MAX_MS } from "../../../../core/limits.ts";
+import { TRANSACTIONAL_ID_EXPIRY_DEFAULT_MS } from "../../../../core/limits.ts";
 import { encodeRecords } from "../../../../core/log/record.ts";
 import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
 import { JOIN_GROUP } from "../../../../net/protocol/kafka/messages/groups.ts";
@@ -578,7 +578,7 @@ testBroker(
     await time.run(2_000);
     assert.equal(replica.transactions.size, 1);
     replica.expiryClock = {
-      nowMs: () => time.wallMs() + TRANSACTIONAL_ID_IDLE_MAX_MS,
+      nowMs: () => time.wallMs() + TRANSACTIONAL_ID_EXPIRY_DEFAULT_MS,
     };
     await time.until(() => replica.transactions.size === 0);
     assert.deepEqual(await producer.add("a"), [

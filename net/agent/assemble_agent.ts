@@ -79,6 +79,7 @@ export function assembleAgent(
         checks: () => readiness.checks,
         onLeftCluster,
         archives,
+        kafkaStatus: () => kafka.status,
         rates: () => rates.samples,
       }),
   });
@@ -101,7 +102,7 @@ export function assembleAgent(
   });
   const wiring = { ...shared, options, host, node, updateTags };
   const readiness: Readiness = createReadiness(wiring);
-  const kafka = new KafkaPart({
+  const kafka: KafkaPart = new KafkaPart({
     ...wiring,
     service: () => rpc.service!,
     advertise: (tags) => updateTags({ kafka: tags }),

@@ -19,6 +19,7 @@ import type { KafkaServer } from "../gateway/kafka/server.ts";
 import type { ClientName } from "../gateway/kafka/session.ts";
 import { getOpenFileLimit } from "../os/file_limit.ts";
 import { getStatusName } from "../rpc/error_status.ts";
+import type { NodeStatus } from "../service/admin/agent_process.ts";
 import type { SubjectLimits } from "../service/limits/subject_limits.ts";
 import type { Service } from "../service/service.ts";
 import { listenerLimits } from "../transport/listener.ts";
@@ -28,6 +29,7 @@ import type { NodeParts } from "./assemble_node.ts";
 import type { Host } from "./host.ts";
 import { BrokerDirectory, toClusterView } from "./kafka_brokers.ts";
 import { RackDirectory, type RackSources } from "./kafka_racks.ts";
+import { WaitTracker } from "./kafka_waits.ts";
 import type { Part } from "./parts.ts";
 import type { OpenPort, Sockets } from "./platform.ts";
 import { findHostMismatch, type Security } from "./security_part.ts";
@@ -39,6 +41,8 @@ const PROTOCOL_KAFKA = "kafka";
 const DRAIN_TIMEOUT_MS = 3_000;
 /** Some clients connect to every broker long before their first request. */
 const FIRST_BYTE_TIMEOUT_MS = 10 * MINUTE_MS;
+/** Maximum number of waits that the status lists. */
+const LISTED_WAITS_MAX = 10;
 
 /** The dependencies of a `KafkaPart`. */
 export interface KafkaPartOptions {
@@ -64,11 +68,20 @@ export class KafkaPart implements Part {
   readonly stats: RequestStats;
   readonly #options: KafkaPartOptions;
   readonly #throttledLogger: ThrottledLogger;
+  /** The logger of waits. It is separate, so that they do not suppress other lines. */
+  readonly #waitLogger: ThrottledLogger;
+  readonly #waits: WaitTracker;
   #listener: OpenPort | undefined;
 
   constructor(options: KafkaPartOptions) {
     this.#options = options;
     this.#throttledLogger = new ThrottledLogger(options.host);
+    this.#waitLogger = new ThrottledLogger(options.host);
+    this.#waits = new WaitTracker({
+      clock: options.host.clock,
+      logger: this.#waitLogger,
+      replica: () => options.node.groups.group,
+    });
     this.stats = new RequestStats(options.host.clock);
   }
 
@@ -85,6 +98,17 @@ export class KafkaPart implements Part {
   /** The connections of clients, or undefined if the port is not open. */
   get connections(): TableCounts | undefined {
     return this.#listener?.clients;
+  }
+
+  /** The status of the port, or undefined if it is not open. */
+  get status(): NodeStatus["kafka"] {
+    if (this.#listener === undefined) return undefined;
+    const waits = this.#waits.list();
+    return {
+      hasDefaults: this.#options.options.kafkaDefaults ?? false,
+      waits: waits.slice(0, LISTED_WAITS_MAX),
+      waitCount: waits.length,
+    };
   }
 
   async start(): Promise<void> {
@@ -123,6 +147,7 @@ export class KafkaPart implements Part {
   async stop(): Promise<void> {
     await this.#listener?.close({ drainMs: DRAIN_TIMEOUT_MS });
     this.#throttledLogger.stop();
+    this.#waitLogger.stop();
   }
 
   /**
@@ -198,6 +223,8 @@ export class KafkaPart implements Part {
       random,
       partitionsDefault: options.kafkaPartitions ?? 1,
       createsTopics: Boolean(options.autoCreate || options.kafkaDefaults),
+      servesUncommitted: options.kafkaDefaults ?? false,
+      waits: this.#waits,
       recordBytesMax: options.recordBytesMax,
       onBytes: this.#options.onBytes,
       viewCluster: (signal) => brokers.view(signal),

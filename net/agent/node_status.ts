@@ -27,6 +27,7 @@ export interface StatusSources {
   readonly groups: GroupPart;
   readonly checks: readonly Check[];
   readonly tables: readonly TableReport[];
+  readonly kafka: NodeStatus["kafka"];
   /**
    * The earliest expiry time of the node's certificates, or undefined without
    * TLS.
@@ -58,6 +59,7 @@ export async function getNodeStatus(
     ),
     certificateEndsMs: sources.certificateExpiryMs ?? 0,
     tables: sources.tables,
+    kafka: sources.kafka,
     evictionBounds: groups.groupZero?.sections.evictionBounds ?? [],
     storage: groups.groupZero && getStorageStatus(groups.groupZero),
     logs: replicas.map((replica, index) => ({

@@ -107,6 +107,6 @@ export class ThrottledLogger {
 }
 
 /** Removes the port from an address: "10.0.0.1:50412" becomes "10.0.0.1". */
-function stripPort(source: string): string {
+export function stripPort(source: string): string {
   return source.replace(/:\d+$/, "");
 }

@@ -431,3 +431,16 @@ testWith(
     );
   },
 );
+
+testWith(
+  helmProgram(),
+  "the chart sets --kafka-defaults only on request",
+  async () => {
+    for (const defaults of [undefined, true]) {
+      const objects = await render({ kafka: { enabled: true, defaults } });
+      const { spec } = objects.find(({ kind }) => kind === "StatefulSet")!;
+      const { args } = spec.template.spec.containers[0];
+      assert.equal(args.includes("--kafka-defaults"), defaults === true);
+    }
+  },
+);

@@ -39,6 +39,8 @@ interface DevOptions {
   readonly basePort: number;
   /** The Kafka port of each agent. The system chooses a missing one, or 0. */
   readonly kafkaPorts: readonly number[];
+  /** Whether the agents run with --kafka-defaults. */
+  readonly kafkaDefaults: boolean;
   /**
    * The level at which the agents' logs are shown. If undefined, they are shown
    * only when an agent fails.
@@ -71,13 +73,24 @@ export function devCommand(): AnyCommand {
       )
         .choices(["debug", "info", "warn", "error"]),
     )
+    .option(
+      "--kafka-defaults",
+      "serve open transactions to read_uncommitted Kafka consumers, as Kafka does",
+      false,
+    )
     .action(async (_, cmd) => {
-      const { dir: directory, basePort, logLevel } = cmd.opts();
+      const { dir: directory, basePort, kafkaDefaults, logLevel } = cmd.opts();
       // A cluster on other ports leaves the usual Kafka ports to the default one.
       const kafkaPorts = basePort === BASE_PORT_DEFAULT
         ? await chooseKafkaPorts(NODE_COUNT)
         : [];
-      await runDev({ directory, basePort, kafkaPorts, logLevel });
+      await runDev({
+        directory,
+        basePort,
+        kafkaPorts,
+        kafkaDefaults,
+        logLevel,
+      });
     });
 }
 
@@ -140,7 +153,7 @@ function checkDirectoryOwnership(directory: string): void {
  * from 1.
  */
 function buildAgentSpec(
-  { directory, basePort, kafkaPorts, logLevel }: DevOptions,
+  { directory, basePort, kafkaPorts, kafkaDefaults, logLevel }: DevOptions,
   nodeNumber: number,
 ): AgentProcessSpec {
   const port = basePort + 2 * (nodeNumber - 1);
@@ -161,6 +174,7 @@ function buildAgentSpec(
       "--kafka-addr",
       `127.0.0.1:${kafkaPorts[nodeNumber - 1] ?? 0}`,
       "--auto-create",
+      ...(kafkaDefaults ? ["--kafka-defaults"] : []),
       "--bootstrap-expect",
       `${NODE_COUNT}`,
       ...joinArguments(basePort, nodeNumber),

@@ -19,6 +19,7 @@ import {
   takeClusterSnapshot,
 } from "./cluster_snapshot.ts";
 import { listClockNotices } from "./clock_notices.ts";
+import { listKafkaNotices } from "../../shared/kafka_notices.ts";
 import { useLocalAgent } from "../../shared/local_agent.ts";
 import {
   addClientOptions,
@@ -228,7 +229,9 @@ function formatHealth(
   { status, summary, findings, queues = [], snapshot }: Health,
   { json }: { readonly json: boolean },
 ): Line[] {
-  const notices = snapshot === undefined ? [] : listClockNotices(snapshot);
+  const notices = snapshot === undefined
+    ? []
+    : [...listClockNotices(snapshot), ...listKafkaNotices(snapshot.nodes)];
   if (json) {
     return [{
       text: toSafeJson({

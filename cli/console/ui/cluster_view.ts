@@ -1,5 +1,6 @@
 /** The Cluster page: current problems, load charts and the table of nodes. */
 import { useState } from "preact/hooks";
+import { listKafkaNotices } from "../../shared/kafka_notices.ts";
 import { call } from "./api.ts";
 import { Chart } from "./chart.ts";
 import type { Cluster, Node } from "./cluster_state.ts";
@@ -55,6 +56,7 @@ export function ClusterView({ cluster }: { readonly cluster: Cluster }) {
         queueFailure && `The state of the queues is unknown. ${queueFailure}`,
       )}
       <${QueueNotices} queues=${queues} excludedKind="deleted_jobs" />
+      ${renderKafkaNotices(cluster)}
     </div>
     <section class="charts" aria-label="Past hour">
       <${Chart} title="Appended" times=${times} formatValue=${formatShortCount}
@@ -123,6 +125,12 @@ export function RestrictedClusterView(
     </div>
     <${OpenTransactions} />
   `;
+}
+
+function renderKafkaNotices({ nodes }: Cluster) {
+  const lines = listKafkaNotices(nodes)
+    .map((notice) => html`<p>${renderInlineCode(notice)}</p>`);
+  return lines.length > 0 && html`<div class="notice info">${lines}</div>`;
 }
 
 function renderFinding({ severity, node, problem, remedy }: Finding) {

@@ -67,6 +67,9 @@ service:
 kafka:
   enabled: false
   port: 9092
+  # Sets --kafka-defaults: topics are created on first use, and read_uncommitted
+  # consumers receive the records of open transactions.
+  defaults: false
   # The "host:port" at which clients reach one pod. It may contain $(POD_NAME) and
   # $(POD_IP). If empty, it is the pod's DNS name, which works inside Kubernetes.
   advertiseAddress: ""

@@ -3,6 +3,7 @@ import type {
   ApiStats,
   RequestStats,
 } from "../../gateway/kafka/request_stats.ts";
+import type { NodeStatus } from "../../service/admin/agent_process.ts";
 import type { Metric, Sample } from "../../telemetry/metrics.ts";
 
 /** The state of the Kafka listener. */
@@ -10,6 +11,7 @@ export interface KafkaSources {
   readonly stats: RequestStats;
   /** The number of open connections, or undefined if the listener is off. */
   readonly connectionCount: number | undefined;
+  readonly status: NodeStatus["kafka"];
 }
 
 /** Returns the metrics of Kafka connections and requests. */
@@ -25,6 +27,15 @@ export function createKafkaMetrics(kafka: KafkaSources): readonly Metric[] {
     type: "gauge",
     read: () => {
       const value = kafka.connectionCount;
+      return value === undefined ? [] : [{ value }];
+    },
+  }, {
+    name: "proglog_kafka_client_waits",
+    help:
+      "Kafka clients that wait for a missing topic or a long transaction, counted per topic.",
+    type: "gauge",
+    read: () => {
+      const value = kafka.status?.waitCount;
       return value === undefined ? [] : [{ value }];
     },
   }, {

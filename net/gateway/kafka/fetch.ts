@@ -46,6 +46,9 @@ const THROTTLE_DELAY_MAX_MS = 1_000;
  */
 const THROTTLED_BYTES_MIN = 64 * 1024;
 
+/** The isolation level whose reads end at the high watermark. */
+export const READ_UNCOMMITTED = 0;
+
 /** The codes for reads. Consumers treat most other codes as fatal. */
 export const READ_ERROR_CODES: ErrorTable = {
   cancelled: KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER,
@@ -145,6 +148,7 @@ async function fetchRecords(
     return { errorCode: KAFKA_ERROR.FETCH_SESSION_ID_NOT_FOUND };
   }
   const { topics } = request;
+  const isUncommitted = request.isolationLevel === READ_UNCOMMITTED;
   const byteRate = context.service.partitions.quota.getByteRate(call.peer);
   const outcomes = await settle(context.service.partitions.fetch(call, {
     connection: call.connection,
@@ -155,6 +159,13 @@ async function fetchRecords(
       Math.max(byteRate, THROTTLED_BYTES_MIN),
     ),
     waitMaxMs: request.maxWaitMs,
+    includesOpen: isUncommitted && context.servesUncommitted,
+    onWithheld: (logId, inFlightMs) =>
+      context.waits?.recordWithheldRead(call, {
+        logId,
+        inFlightMs,
+        needsDefaults: isUncommitted,
+      }),
     rack: request.rackId ? context.viewRack(request.rackId) : undefined,
     encoder: createEncoder(call),
   }));

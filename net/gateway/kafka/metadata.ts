@@ -53,6 +53,12 @@ const TOPIC_OPERATIONS: Readonly<Record<Action, number>> = {
 
 /** The maximum number of topics that one request creates. Clients retry for the rest. */
 const CREATIONS_MAX = 64;
+/** Kafka's internal topics. A lookup must not create an empty topic in their place. */
+const INTERNAL_TOPICS: readonly string[] = [
+  "__consumer_offsets",
+  "__share_group_state",
+  "__transaction_state",
+];
 
 /** Returns the route of Metadata. */
 export function metadataRoutes(context: KafkaContext): readonly Route[] {
@@ -146,13 +152,21 @@ async function findTopics(
     isById(topic) ? ids.toLogId(topic.topicId) : topic.name ?? ""
   );
   const results = await topics.find(call, refs);
+  const missing = [...refs.entries()].filter(([index, ref]) =>
+    typeof ref === "string" && isProglogError(results[index], "not_found") &&
+    !INTERNAL_TOPICS.includes(ref)
+  ).slice(0, CREATIONS_MAX);
   if (context.createsTopics && request.allowAutoTopicCreation) {
-    const missing = [...refs.entries()].filter(([index, ref]) =>
-      typeof ref === "string" && isProglogError(results[index], "not_found")
-    );
-    await mapItems(missing.slice(0, CREATIONS_MAX), async ([index, name]) => {
+    await mapItems(missing, async ([index, name]) => {
       results[index] = await createOnFirstUse(context, call, `${name}`);
     });
+  } else {
+    for (const [, name] of missing) {
+      context.waits?.recordMissingTopic(call, {
+        topic: `${name}`,
+        needsDefaults: request.allowAutoTopicCreation,
+      });
+    }
   }
   return results.map((result, index) =>
     isProglogError(result)

@@ -10,7 +10,11 @@ import type {
   OffsetQuery,
 } from "../../service/partitions/partition_offsets.ts";
 import { isOtherEpoch } from "../../service/topics/topic_epochs.ts";
-import { NODE_ERROR_CODES, READ_ERROR_CODES } from "./fetch.ts";
+import {
+  NODE_ERROR_CODES,
+  READ_ERROR_CODES,
+  READ_UNCOMMITTED,
+} from "./fetch.ts";
 import { flattenPartitions, nestOutcomes, settle } from "./partition_lists.ts";
 import {
   type KafkaCall,
@@ -26,8 +30,6 @@ const SPECIAL_TARGETS: ReadonlyMap<number, OffsetQuery["target"]> = new Map([
   [-3, "max"],
 ]);
 
-/** The isolation level at which the latest offset is the high watermark. */
-const READ_UNCOMMITTED = 0;
 /** The offset of DeleteRecords that denotes the end of the partition. */
 const HIGH_WATERMARK = -1;
 /**

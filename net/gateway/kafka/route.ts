@@ -1,5 +1,6 @@
 /** The interface between a Kafka connection and the handlers of its requests. */
 import type { Clock, Random, Scheduler } from "../../../core/env.ts";
+import type { LogId } from "../../../core/ids.ts";
 import type {
   Api,
   RequestOf,
@@ -55,6 +56,30 @@ export interface ClusterView {
   readonly leader: Broker | undefined;
 }
 
+/** A topic that a client has requested and that does not exist. */
+export interface MissingTopic {
+  readonly topic: string;
+  /** Whether --kafka-defaults would have created the topic. */
+  readonly needsDefaults: boolean;
+}
+
+/** A read of a partition that an open transaction blocks. */
+export interface WithheldRead {
+  readonly logId: LogId;
+  /** The time for which the fetch may still wait. */
+  readonly inFlightMs: number;
+  /** Whether --kafka-defaults would have served the read. */
+  readonly needsDefaults: boolean;
+}
+
+/** An observer of the requests that clients retry without reporting an error. */
+export interface WaitObserver {
+  /** Records a request for the metadata of a missing topic. */
+  recordMissingTopic(call: KafkaCall, missing: MissingTopic): void;
+  /** Records a fetch that cannot advance in a partition. */
+  recordWithheldRead(call: KafkaCall, read: WithheldRead): void;
+}
+
 /** The dependencies and settings that all handlers share. */
 export interface KafkaContext {
   readonly service: Service;
@@ -65,6 +90,9 @@ export interface KafkaContext {
   readonly partitionsDefault: number;
   /** Whether a Metadata request may create a topic. */
   readonly createsTopics: boolean;
+  /** Whether a `read_uncommitted` fetch returns the records of open transactions. */
+  readonly servesUncommitted: boolean;
+  readonly waits?: WaitObserver;
   /** Maximum size of a stored record, including its tag and length. */
   readonly recordBytesMax: number;
   /** Called with the size of temporary buffers, so that they are collected early. */

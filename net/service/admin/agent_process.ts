@@ -29,6 +29,7 @@ import type {
 import type { Fields } from "../../rpc/types.ts";
 import type {
   EvictionBound,
+  KafkaStatus,
   TableUsage,
 } from "../../rpc/gen/proglog/v1/admin_pb.ts";
 
@@ -114,6 +115,7 @@ export interface NodeStatus {
   readonly storage?: Fields<StorageStatus> | undefined;
   readonly tables?: readonly Fields<TableUsage>[];
   readonly evictionBounds?: readonly Fields<EvictionBound>[];
+  readonly kafka?: Fields<KafkaStatus> | undefined;
 }
 
 /** The status of a named log on one node. */

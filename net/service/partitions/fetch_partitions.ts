@@ -63,6 +63,10 @@ export interface FetchPartitionsRequest {
   readonly bytesMax: number;
   readonly waitMaxMs: number;
   readonly encoder: RecordEncoder;
+  /** Whether to return the records of open transactions. Aborted ones are never returned. */
+  readonly includesOpen?: boolean;
+  /** Called if an open transaction blocks a read, with the time until the fetch times out. */
+  readonly onWithheld?: (logId: LogId, remainingMs: number) => void;
   /** The replicas in the rack of the consumer, if it names one. */
   readonly rack?: RackReplicas | undefined;
 }
@@ -72,7 +76,7 @@ export interface Fetched {
   readonly parts: readonly Uint8Array[];
   readonly epoch: number;
   readonly lowestOffset: number;
-  /** The stable offset, at which reads stop. */
+  /** The stable offset, at which reads stop unless they include open records. */
   readonly stableOffset: number;
   /** The high watermark, which includes the records of open transactions. */
   readonly endOffset: number;
@@ -230,6 +234,7 @@ export class PartitionFetch {
         partition,
         offset,
         bytesMax,
+        includesOpen: request.includesOpen ?? false,
         // A batch that exceeds a limit is decoded, so that it can be split.
         keepsBatch: (batch: Uint8Array) =>
           batch.length <= Math.min(bytesMax, responseBytesMax) &&
@@ -294,6 +299,16 @@ export class PartitionFetch {
     return cursors.filter(({ followerId }) => followerId === undefined);
   }
 
+  /** Reports the partitions whose unread records are all withheld. */
+  #reportWithheld(cursors: readonly PartitionCursor[]): void {
+    for (const cursor of cursors) {
+      const { log, logId } = cursor.partition;
+      if (cursor.offset >= log.endOffset || hasRecords(cursor)) continue;
+      const remainingMs = Math.max(0, this.#deadlineMs - this.#nowMs);
+      this.#task.request.onWithheld?.(logId, remainingMs);
+    }
+  }
+
   /** Reads the partitions. Waits instead of responding if there is too little. */
   #attempt(
     opened: Opened,
@@ -301,6 +316,7 @@ export class PartitionFetch {
   ): Outcome<Fetched>[] | Promise<void> {
     const { outcomes } = opened;
     const cursors = this.#route(opened);
+    this.#reportWithheld(cursors);
     const { encoder, bytesMin } = this.#task.request;
     const pass = new ReadPass({ ...this.#task, encoder, bytesMax });
     pass.run(cursors);

@@ -6,7 +6,7 @@ import type { BufferSource } from "../../../core/bytes/buffer_pool.ts";
 import type { TopicSettings } from "../../../core/cluster/topic_settings.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { type LogId, offset } from "../../../core/ids.ts";
+import { type LogId, type Offset, offset } from "../../../core/ids.ts";
 import { CONSUME_BATCH_BYTES_MAX } from "../../../core/limits.ts";
 import { offsetAfter } from "../../../core/log/batch_offsets.ts";
 import { LARGE_ENTRY_BYTES } from "../../../core/log/large_entry.ts";
@@ -52,6 +52,8 @@ export interface PartitionCursor {
   readonly bytesMax: number;
   /** Selects the compressed batches that are sent without being decoded. */
   readonly keepsBatch: (batch: Uint8Array) => boolean;
+  /** Whether the fetch reads past the stable offset. */
+  readonly includesOpen: boolean;
   /** The next offset to read. */
   offset: number;
   /** The encoded records. */
@@ -272,8 +274,15 @@ export class ReadPass {
 }
 
 /** Reports whether a partition has offsets that the fetch has not read. */
-export function hasRecords({ partition, offset }: PartitionCursor): boolean {
-  return offset < partition.log.stableOffset;
+export function hasRecords(cursor: PartitionCursor): boolean {
+  return cursor.offset < getReadableEnd(cursor);
+}
+
+/** Returns the offset at which the reads of a partition stop. */
+function getReadableEnd(
+  { partition: { log }, includesOpen }: PartitionCursor,
+): Offset {
+  return includesOpen ? log.endOffset : log.stableOffset;
 }
 
 /**
@@ -281,13 +290,15 @@ export function hasRecords({ partition, offset }: PartitionCursor): boolean {
  * empty if the offset is in a gap, and then starts at the end of that gap.
  */
 function readRecords(
-  { partition: { log }, offset: from, keepsBatch }: PartitionCursor,
+  cursor: PartitionCursor,
   bytesMax: number,
   buffers?: BufferSource,
 ): RecordBatch | Cold {
+  const { partition: { log }, offset: from, keepsBatch, includesOpen } = cursor;
   const batch = log.read({
     offset: offset(from),
-    endOffset: log.stableOffset,
+    endOffset: getReadableEnd(cursor),
+    includesOpen,
     bytesMax: Math.max(
       1,
       Math.min(Math.floor(bytesMax), CONSUME_BATCH_BYTES_MAX),

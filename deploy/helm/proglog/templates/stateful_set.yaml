@@ -76,6 +76,9 @@ spec:
             {{- with include "proglog.kafkaPort" . }}
             - --kafka-addr=[::]:{{ . }}
             - --advertise-kafka-addr={{ $.Values.kafka.advertiseAddress | default (printf "$(POD_NAME).%s:%s" $domain .) }}
+            {{- if $.Values.kafka.defaults }}
+            - --kafka-defaults
+            {{- end }}
             {{- end }}
             {{- with .Values.extraArgs }}
             {{- toYaml . | nindent 12 }}

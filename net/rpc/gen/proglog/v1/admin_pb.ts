@@ -13,7 +13,7 @@ import { file_proglog_v1_transactions } from "./transactions_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
 
 export const file_proglog_v1_admin: GenFile = /*@__PURE__*/
-  fileDesc("ChZwcm9nbG9nL3YxL2FkbWluLnByb3RvEgpwcm9nbG9nLnYxIhIKEEdldFN0YXR1c1JlcXVlc3Qi3QUKEUdldFN0YXR1c1Jlc3BvbnNlEhEKCW5vZGVfbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgJEhEKCXVwdGltZV9tcxgDIAEoBBINCgVmc3luYxgEIAEoCRIjCgRsb2dzGAUgAygLMhUucHJvZ2xvZy52MS5Mb2dTdGF0dXMSCwoDdGxzGAYgASgIEhQKDG1lbW9yeV9ieXRlcxgHIAEoBBIWCg5kYXRhX2RpcmVjdG9yeRgIIAEoCRIXCg9kaXNrX2ZyZWVfYnl0ZXMYCSABKAQSDwoHbm9kZV9pZBgKIAEoCRISCgpjbHVzdGVyX2lkGAsgASgJEi4KDWZhaWxlZF9jaGVja3MYDCADKAsyFy5wcm9nbG9nLnYxLkZhaWxlZENoZWNrEhsKE2NlcnRpZmljYXRlX2VuZHNfbXMYDSABKAQSHAoPcmV0ZW50aW9uX2J5dGVzGA4gASgESACIAQESGQoMcmV0ZW50aW9uX21zGA8gASgESAGIAQESLwoNZmVhdHVyZV9sZXZlbBgQIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsEioKB3N0b3JhZ2UYESABKAsyGS5wcm9nbG9nLnYxLlN0b3JhZ2VTdGF0dXMSJgoGdGFibGVzGBIgAygLMhYucHJvZ2xvZy52MS5UYWJsZVVzYWdlEjcKEm9sZGVzdF90cmFuc2FjdGlvbhgTIAEoCzIbLnByb2dsb2cudjEuT3BlblRyYW5zYWN0aW9uEjIKD2V2aWN0aW9uX2JvdW5kcxgUIAMoCzIZLnByb2dsb2cudjEuRXZpY3Rpb25Cb3VuZBITCgtwYXVzZWRfbG9ncxgVIAMoCRIYChBwYXVzZWRfbG9nX2NvdW50GBYgASgNEhgKEHJlY29yZF9ieXRlc19tYXgYFyABKA1CEgoQX3JldGVudGlvbl9ieXRlc0IPCg1fcmV0ZW50aW9uX21zIk0KDUV2aWN0aW9uQm91bmQSDAoEbmFtZRgBIAEoCRIMCgR1c2VkGAIgASgNEg0KBWxpbWl0GAMgASgNEhEKCWV2aWN0aW9ucxgEIAEoBCKIAQoKVGFibGVVc2FnZRIMCgRuYW1lGAEgASgJEgwKBHBvcnQYAiABKAkSDAoEdXNlZBgDIAEoDRINCgVsaW1pdBgEIAEoDRIoCgdob2xkZXJzGAUgAygLMhcucHJvZ2xvZy52MS5UYWJsZUhvbGRlchIXCg9vbWl0dGVkX2hvbGRlcnMYBiABKA0iOwoLVGFibGVIb2xkZXISDwoHc3ViamVjdBgBIAEoCRIMCgR1c2VkGAIgASgNEg0KBXF1b3RhGAMgASgNInQKDEZlYXR1cmVMZXZlbBINCgVsZXZlbBgBIAEoDRITCgttaW5fdmVyc2lvbhgCIAEoCRIUCgxwaW5uZWRfbGV2ZWwYAyABKA0SFwoPc3VwcG9ydGVkX2xldmVsGAQgASgNEhEKCXBpbm5lZF9ieRgFIAMoCSIsCgtGYWlsZWRDaGVjaxIMCgRuYW1lGAEgASgJEg8KB3Byb2JsZW0YAiABKAkinAMKCUxvZ1N0YXR1cxIMCgRuYW1lGAEgASgJEhUKDWxvd2VzdF9vZmZzZXQYAiABKAQSEwoLbmV4dF9vZmZzZXQYAyABKAQSEgoKbGFzdF9pbmRleBgEIAEoBBIRCglsYXN0X3Rlcm0YBSABKAQSFQoNc2VnbWVudF9jb3VudBgGIAEoBBISCgpzaXplX2J5dGVzGAcgASgEEhYKDmFwcGVuZF9ibG9ja2VkGAggASgJEiQKBHJhZnQYCSABKAsyFi5wcm9nbG9nLnYxLlJhZnRTdGF0dXMSKgoGZGFtYWdlGAogAygLMhoucHJvZ2xvZy52MS5EYW1hZ2VkRW50cmllcxIPCgdhdF9yaXNrGAsgASgJEhgKEG9sZGVzdF9yZWNvcmRfbXMYDCABKAQSEgoKbGVkX2Zvcl9tcxgNIAEoBBIpCghtZWFzdXJlcxgOIAEoCzIXLnByb2dsb2cudjEuTG9nTWVhc3VyZXMSLwoJZGlzY2FyZGVkGA8gASgLMhwucHJvZ2xvZy52MS5EaXNjYXJkZWRFbnRyaWVzIj0KEERpc2NhcmRlZEVudHJpZXMSEwoLZW50cnlfY291bnQYASABKAQSFAoMcmVjb3JkX2NvdW50GAIgASgEIqABCgtMb2dNZWFzdXJlcxIYChBwcm9wb3NlZF9yZWNvcmRzGAEgASgEEhUKDXdyaXR0ZW5fYnl0ZXMYAiABKAQSEgoKcmVhZF9ieXRlcxgDIAEoBBImCgdjb21taXRzGAQgASgLMhUucHJvZ2xvZy52MS5EdXJhdGlvbnMSJAoFc3luY3MYBSABKAsyFS5wcm9nbG9nLnYxLkR1cmF0aW9ucyIuCglEdXJhdGlvbnMSEQoJYm91bmRzX21zGAEgAygBEg4KBmNvdW50cxgCIAMoBCJpCg5EYW1hZ2VkRW50cmllcxIMCgRmaWxlGAEgASgJEhAKCHBvc2l0aW9uGAIgASgEEhMKC2ZpcnN0X2luZGV4GAMgASgEEhIKCmxhc3RfaW5kZXgYBCABKAQSDgoGcmVhc29uGAUgASgJIoUDCgpSYWZ0U3RhdHVzEgwKBHJvbGUYASABKAkSDAoEdGVybRgCIAEoBBIRCglsZWFkZXJfaWQYAyABKAkSEwoLbGVhZGVyX25hbWUYBCABKAkSFgoObGVhZGVyX2FkZHJlc3MYBSABKAkSFAoMY29tbWl0X2luZGV4GAYgASgEEhUKDWFwcGxpZWRfaW5kZXgYByABKAQSKwoIcmVwbGljYXMYCCADKAsyGS5wcm9nbG9nLnYxLlJlcGxpY2FTdGF0dXMSEQoJaXNfbGVhZGVyGAkgASgIEhwKFGZhdWx0X3RvbGVyYW5jZV9sZWZ0GAogASgREhMKC2lzX2RvdWJ0ZnVsGAsgASgIEjUKEGJsb2NrZWRfZWxlY3Rpb24YDCABKAsyGy5wcm9nbG9nLnYxLkJsb2NrZWRFbGVjdGlvbhIvCg1wb3NzaWJsZV9sb3NzGA0gASgLMhgucHJvZ2xvZy52MS5Qb3NzaWJsZUxvc3MSEwoLZm9yY2VkX3Rlcm0YDiABKAQiRwoPQmxvY2tlZEVsZWN0aW9uEg4KBmFic2VudBgBIAMoCRIQCghkb3VidGZ1bBgCIAMoCRISCgpsYXN0X2luZGV4GAMgASgEIlUKDFBvc3NpYmxlTG9zcxIMCgR0ZXJtGAEgASgEEg8KB3RpbWVfbXMYAiABKAQSFgoOZWxlY3Rpb25fY291bnQYAyABKA0SDgoGYWJzZW50GAQgAygJIvEBCg1SZXBsaWNhU3RhdHVzEgoKAmlkGAEgASgJEgwKBG5hbWUYAiABKAkSDwoHYWRkcmVzcxgDIAEoCRIMCgRyb2xlGAQgASgJEhEKCWlzX2xlYWRlchgFIAEoCBINCgVzdGF0ZRgGIAEoCRITCgttYXRjaF9pbmRleBgHIAEoBBITCgtsYWdfcmVjb3JkcxgIIAEoBBIOCgZsYWdfbXMYCSABKAQSEQoJc2lsZW50X21zGAogASgEEhIKCmJsb2NrZWRfYnkYCyABKAkSEAoIaXNfaGVhcmQYDCABKAgSEgoKbG9zdF9pbmRleBgNIAEoBCJyCgtUcmltUmVxdWVzdBILCgNsb2cYASABKAkSFQoNYmVmb3JlX29mZnNldBgCIAEoBBIPCgdkcnlfcnVuGAMgASgIEhsKDmJlZm9yZV90aW1lX21zGAQgASgESACIAQFCEQoPX2JlZm9yZV90aW1lX21zIlwKDFRyaW1SZXNwb25zZRIVCg1sb3dlc3Rfb2Zmc2V0GAEgASgEEhUKDXJlbW92ZWRfYnl0ZXMYAiABKAQSHgoEcGxhbhgDIAEoCzIQLnByb2dsb2cudjEuUGxhbiIQCg5NZW1iZXJzUmVxdWVzdCI2Cg9NZW1iZXJzUmVzcG9uc2USIwoHbWVtYmVycxgBIAMoCzISLnByb2dsb2cudjEuTWVtYmVyIqIBCgZNZW1iZXISDAoEbmFtZRgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEg4KBnN0YXR1cxgDIAEoCRIqCgR0YWdzGAQgAygLMhwucHJvZ2xvZy52MS5NZW1iZXIuVGFnc0VudHJ5EhAKCHNpbmNlX21zGAUgASgEGisKCVRhZ3NFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIjAKFVRyYW5zZmVyTGVhZGVyUmVxdWVzdBILCgNsb2cYASABKAkSCgoCdG8YAiABKAkiQAoWVHJhbnNmZXJMZWFkZXJSZXNwb25zZRIRCglsZWFkZXJfaWQYASABKAkSEwoLbGVhZGVyX25hbWUYAiABKAkiQQoRUmVtb3ZlTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCRIPCgdkcnlfcnVuGAIgASgIEg0KBWZvcmNlGAMgASgIIlgKElJlbW92ZU5vZGVSZXNwb25zZRIPCgdub2RlX2lkGAEgASgJEhEKCW5vZGVfbmFtZRgCIAEoCRIeCgRwbGFuGAMgASgLMhAucHJvZ2xvZy52MS5QbGFuIicKFEZvcmNlRWxlY3Rpb25SZXF1ZXN0Eg8KB2RyeV9ydW4YASABKAgiNwoVRm9yY2VFbGVjdGlvblJlc3BvbnNlEh4KBHBsYW4YASABKAsyEC5wcm9nbG9nLnYxLlBsYW4iJQoSRGlzbWlzc0xvc3NSZXF1ZXN0Eg8KB2RyeV9ydW4YASABKAgiNQoTRGlzbWlzc0xvc3NSZXNwb25zZRIeCgRwbGFuGAEgASgLMhAucHJvZ2xvZy52MS5QbGFuIjAKDExlYXZlUmVxdWVzdBIPCgdub2RlX2lkGAEgASgJEg8KB2RyeV9ydW4YAiABKAgiLwoNTGVhdmVSZXNwb25zZRIeCgRwbGFuGAEgASgLMhAucHJvZ2xvZy52MS5QbGFuIiwKDERyYWluUmVxdWVzdBILCgNlbmQYASABKAgSDwoHZHJ5X3J1bhgCIAEoCCJXCg1EcmFpblJlc3BvbnNlEhEKCW5vZGVfbmFtZRgBIAEoCRITCgtsZWFkc19zdGlsbBgCIAEoCBIeCgRwbGFuGAMgASgLMhAucHJvZ2xvZy52MS5QbGFuIkwKEEdvc3NpcEtleVJlcXVlc3QSKwoJb3BlcmF0aW9uGAEgASgOMhgucHJvZ2xvZy52MS5LZXlPcGVyYXRpb24SCwoDa2V5GAIgASgJInMKEUdvc3NpcEtleVJlc3BvbnNlEiAKBGtleXMYASADKAsyEi5wcm9nbG9nLnYxLktleVVzZRIoCghmYWlsdXJlcxgCIAMoCzIWLnByb2dsb2cudjEuS2V5RmFpbHVyZRISCgpub2RlX2NvdW50GAMgASgNIkUKBktleVVzZRILCgNrZXkYASABKAkSFwoPaW5zdGFsbGVkX2NvdW50GAIgASgNEhUKDXByaW1hcnlfY291bnQYAyABKA0iKwoKS2V5RmFpbHVyZRIMCgRub2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAkiEgoQR2V0RXZlbnRzUmVxdWVzdCJGChFHZXRFdmVudHNSZXNwb25zZRIOCgZub3dfbXMYASABKAQSIQoGZXZlbnRzGAIgAygLMhEucHJvZ2xvZy52MS5FdmVudCI5CgVFdmVudBIPCgd0aW1lX21zGAEgASgEEg8KB21lc3NhZ2UYAiABKAkSDgoGZmllbGRzGAMgASgJIhEKD0dldFJhdGVzUmVxdWVzdCI7ChBHZXRSYXRlc1Jlc3BvbnNlEicKB3NhbXBsZXMYASADKAsyFi5wcm9nbG9nLnYxLlJhdGVTYW1wbGUizwEKClJhdGVTYW1wbGUSDwoHdGltZV9tcxgBIAEoBBITCgtpbnRlcnZhbF9tcxgCIAEoDRIYChBwcm9wb3NlZF9yZWNvcmRzGAMgASgEEhUKDXdyaXR0ZW5fYnl0ZXMYBCABKAQSEgoKcmVhZF9ieXRlcxgFIAEoBBIVCg1jb21taXRfcDUwX21zGAYgASgBEhUKDWNvbW1pdF9wOTlfbXMYByABKAESEwoLc3luY19wNTBfbXMYCCABKAESEwoLc3luY19wOTlfbXMYCSABKAEiIwoSU2V0TG9nTGV2ZWxSZXF1ZXN0Eg0KBWxldmVsGAEgASgJIiQKE1NldExvZ0xldmVsUmVzcG9uc2USDQoFbGV2ZWwYASABKAkiNgoWUGluRmVhdHVyZUxldmVsUmVxdWVzdBISCgVsZXZlbBgBIAEoDUgAiAEBQggKBl9sZXZlbCJKChdQaW5GZWF0dXJlTGV2ZWxSZXNwb25zZRIvCg1mZWF0dXJlX2xldmVsGAEgASgLMhgucHJvZ2xvZy52MS5GZWF0dXJlTGV2ZWwiGgoYVW5waW5GZWF0dXJlTGV2ZWxSZXF1ZXN0IkwKGVVucGluRmVhdHVyZUxldmVsUmVzcG9uc2USLwoNZmVhdHVyZV9sZXZlbBgBIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsIkkKGFJhaXNlRmVhdHVyZUxldmVsUmVxdWVzdBISCgVsZXZlbBgBIAEoDUgAiAEBEg8KB2RyeV9ydW4YAiABKAhCCAoGX2xldmVsImQKGVJhaXNlRmVhdHVyZUxldmVsUmVzcG9uc2USLwoNZmVhdHVyZV9sZXZlbBgBIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsEhYKDnByZXZpb3VzX2xldmVsGAIgASgNKnIKDEtleU9wZXJhdGlvbhIWChJLRVlfT1BFUkFUSU9OX0xJU1QQABIZChVLRVlfT1BFUkFUSU9OX0lOU1RBTEwQARIVChFLRVlfT1BFUkFUSU9OX1VTRRACEhgKFEtFWV9PUEVSQVRJT05fUkVNT1ZFEAMy4wkKBUFkbWluEkgKCUdldFN0YXR1cxIcLnByb2dsb2cudjEuR2V0U3RhdHVzUmVxdWVzdBodLnByb2dsb2cudjEuR2V0U3RhdHVzUmVzcG9uc2USOQoEVHJpbRIXLnByb2dsb2cudjEuVHJpbVJlcXVlc3QaGC5wcm9nbG9nLnYxLlRyaW1SZXNwb25zZRJCCgdNZW1iZXJzEhoucHJvZ2xvZy52MS5NZW1iZXJzUmVxdWVzdBobLnByb2dsb2cudjEuTWVtYmVyc1Jlc3BvbnNlElcKDlRyYW5zZmVyTGVhZGVyEiEucHJvZ2xvZy52MS5UcmFuc2ZlckxlYWRlclJlcXVlc3QaIi5wcm9nbG9nLnYxLlRyYW5zZmVyTGVhZGVyUmVzcG9uc2USVAoNRm9yY2VFbGVjdGlvbhIgLnByb2dsb2cudjEuRm9yY2VFbGVjdGlvblJlcXVlc3QaIS5wcm9nbG9nLnYxLkZvcmNlRWxlY3Rpb25SZXNwb25zZRJOCgtEaXNtaXNzTG9zcxIeLnByb2dsb2cudjEuRGlzbWlzc0xvc3NSZXF1ZXN0Gh8ucHJvZ2xvZy52MS5EaXNtaXNzTG9zc1Jlc3BvbnNlEksKClJlbW92ZU5vZGUSHS5wcm9nbG9nLnYxLlJlbW92ZU5vZGVSZXF1ZXN0Gh4ucHJvZ2xvZy52MS5SZW1vdmVOb2RlUmVzcG9uc2USPAoFTGVhdmUSGC5wcm9nbG9nLnYxLkxlYXZlUmVxdWVzdBoZLnByb2dsb2cudjEuTGVhdmVSZXNwb25zZRI8CgVEcmFpbhIYLnByb2dsb2cudjEuRHJhaW5SZXF1ZXN0GhkucHJvZ2xvZy52MS5EcmFpblJlc3BvbnNlEkgKCUdvc3NpcEtleRIcLnByb2dsb2cudjEuR29zc2lwS2V5UmVxdWVzdBodLnByb2dsb2cudjEuR29zc2lwS2V5UmVzcG9uc2USSAoJR2V0RXZlbnRzEhwucHJvZ2xvZy52MS5HZXRFdmVudHNSZXF1ZXN0Gh0ucHJvZ2xvZy52MS5HZXRFdmVudHNSZXNwb25zZRJFCghHZXRSYXRlcxIbLnByb2dsb2cudjEuR2V0UmF0ZXNSZXF1ZXN0GhwucHJvZ2xvZy52MS5HZXRSYXRlc1Jlc3BvbnNlEk4KC1NldExvZ0xldmVsEh4ucHJvZ2xvZy52MS5TZXRMb2dMZXZlbFJlcXVlc3QaHy5wcm9nbG9nLnYxLlNldExvZ0xldmVsUmVzcG9uc2USWgoPUGluRmVhdHVyZUxldmVsEiIucHJvZ2xvZy52MS5QaW5GZWF0dXJlTGV2ZWxSZXF1ZXN0GiMucHJvZ2xvZy52MS5QaW5GZWF0dXJlTGV2ZWxSZXNwb25zZRJgChFVbnBpbkZlYXR1cmVMZXZlbBIkLnByb2dsb2cudjEuVW5waW5GZWF0dXJlTGV2ZWxSZXF1ZXN0GiUucHJvZ2xvZy52MS5VbnBpbkZlYXR1cmVMZXZlbFJlc3BvbnNlEmAKEVJhaXNlRmVhdHVyZUxldmVsEiQucHJvZ2xvZy52MS5SYWlzZUZlYXR1cmVMZXZlbFJlcXVlc3QaJS5wcm9nbG9nLnYxLlJhaXNlRmVhdHVyZUxldmVsUmVzcG9uc2VCHloccHJvZ2xvZy9wcm9nbG9nL3YxO3Byb2dsb2d2MWIGcHJvdG8z", [file_proglog_v1_plan, file_proglog_v1_storage, file_proglog_v1_transactions]);
+  fileDesc("ChZwcm9nbG9nL3YxL2FkbWluLnByb3RvEgpwcm9nbG9nLnYxIhIKEEdldFN0YXR1c1JlcXVlc3QihQYKEUdldFN0YXR1c1Jlc3BvbnNlEhEKCW5vZGVfbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgJEhEKCXVwdGltZV9tcxgDIAEoBBINCgVmc3luYxgEIAEoCRIjCgRsb2dzGAUgAygLMhUucHJvZ2xvZy52MS5Mb2dTdGF0dXMSCwoDdGxzGAYgASgIEhQKDG1lbW9yeV9ieXRlcxgHIAEoBBIWCg5kYXRhX2RpcmVjdG9yeRgIIAEoCRIXCg9kaXNrX2ZyZWVfYnl0ZXMYCSABKAQSDwoHbm9kZV9pZBgKIAEoCRISCgpjbHVzdGVyX2lkGAsgASgJEi4KDWZhaWxlZF9jaGVja3MYDCADKAsyFy5wcm9nbG9nLnYxLkZhaWxlZENoZWNrEhsKE2NlcnRpZmljYXRlX2VuZHNfbXMYDSABKAQSHAoPcmV0ZW50aW9uX2J5dGVzGA4gASgESACIAQESGQoMcmV0ZW50aW9uX21zGA8gASgESAGIAQESLwoNZmVhdHVyZV9sZXZlbBgQIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsEioKB3N0b3JhZ2UYESABKAsyGS5wcm9nbG9nLnYxLlN0b3JhZ2VTdGF0dXMSJgoGdGFibGVzGBIgAygLMhYucHJvZ2xvZy52MS5UYWJsZVVzYWdlEjcKEm9sZGVzdF90cmFuc2FjdGlvbhgTIAEoCzIbLnByb2dsb2cudjEuT3BlblRyYW5zYWN0aW9uEjIKD2V2aWN0aW9uX2JvdW5kcxgUIAMoCzIZLnByb2dsb2cudjEuRXZpY3Rpb25Cb3VuZBITCgtwYXVzZWRfbG9ncxgVIAMoCRIYChBwYXVzZWRfbG9nX2NvdW50GBYgASgNEhgKEHJlY29yZF9ieXRlc19tYXgYFyABKA0SJgoFa2Fma2EYGCABKAsyFy5wcm9nbG9nLnYxLkthZmthU3RhdHVzQhIKEF9yZXRlbnRpb25fYnl0ZXNCDwoNX3JldGVudGlvbl9tcyJdCgtLYWZrYVN0YXR1cxIUCgxoYXNfZGVmYXVsdHMYASABKAgSJAoFd2FpdHMYAiADKAsyFS5wcm9nbG9nLnYxLkthZmthV2FpdBISCgp3YWl0X2NvdW50GAMgASgNIn4KCUthZmthV2FpdBIRCgljbGllbnRfaWQYASABKAkSDwoHc3ViamVjdBgCIAEoCRIMCgRob3N0GAMgASgJEg0KBXRvcGljGAQgASgJEhgKEHRyYW5zYWN0aW9uYWxfaWQYBSABKAkSFgoObmVlZHNfZGVmYXVsdHMYBiABKAgiTQoNRXZpY3Rpb25Cb3VuZBIMCgRuYW1lGAEgASgJEgwKBHVzZWQYAiABKA0SDQoFbGltaXQYAyABKA0SEQoJZXZpY3Rpb25zGAQgASgEIogBCgpUYWJsZVVzYWdlEgwKBG5hbWUYASABKAkSDAoEcG9ydBgCIAEoCRIMCgR1c2VkGAMgASgNEg0KBWxpbWl0GAQgASgNEigKB2hvbGRlcnMYBSADKAsyFy5wcm9nbG9nLnYxLlRhYmxlSG9sZGVyEhcKD29taXR0ZWRfaG9sZGVycxgGIAEoDSI7CgtUYWJsZUhvbGRlchIPCgdzdWJqZWN0GAEgASgJEgwKBHVzZWQYAiABKA0SDQoFcXVvdGEYAyABKA0idAoMRmVhdHVyZUxldmVsEg0KBWxldmVsGAEgASgNEhMKC21pbl92ZXJzaW9uGAIgASgJEhQKDHBpbm5lZF9sZXZlbBgDIAEoDRIXCg9zdXBwb3J0ZWRfbGV2ZWwYBCABKA0SEQoJcGlubmVkX2J5GAUgAygJIiwKC0ZhaWxlZENoZWNrEgwKBG5hbWUYASABKAkSDwoHcHJvYmxlbRgCIAEoCSKcAwoJTG9nU3RhdHVzEgwKBG5hbWUYASABKAkSFQoNbG93ZXN0X29mZnNldBgCIAEoBBITCgtuZXh0X29mZnNldBgDIAEoBBISCgpsYXN0X2luZGV4GAQgASgEEhEKCWxhc3RfdGVybRgFIAEoBBIVCg1zZWdtZW50X2NvdW50GAYgASgEEhIKCnNpemVfYnl0ZXMYByABKAQSFgoOYXBwZW5kX2Jsb2NrZWQYCCABKAkSJAoEcmFmdBgJIAEoCzIWLnByb2dsb2cudjEuUmFmdFN0YXR1cxIqCgZkYW1hZ2UYCiADKAsyGi5wcm9nbG9nLnYxLkRhbWFnZWRFbnRyaWVzEg8KB2F0X3Jpc2sYCyABKAkSGAoQb2xkZXN0X3JlY29yZF9tcxgMIAEoBBISCgpsZWRfZm9yX21zGA0gASgEEikKCG1lYXN1cmVzGA4gASgLMhcucHJvZ2xvZy52MS5Mb2dNZWFzdXJlcxIvCglkaXNjYXJkZWQYDyABKAsyHC5wcm9nbG9nLnYxLkRpc2NhcmRlZEVudHJpZXMiPQoQRGlzY2FyZGVkRW50cmllcxITCgtlbnRyeV9jb3VudBgBIAEoBBIUCgxyZWNvcmRfY291bnQYAiABKAQioAEKC0xvZ01lYXN1cmVzEhgKEHByb3Bvc2VkX3JlY29yZHMYASABKAQSFQoNd3JpdHRlbl9ieXRlcxgCIAEoBBISCgpyZWFkX2J5dGVzGAMgASgEEiYKB2NvbW1pdHMYBCABKAsyFS5wcm9nbG9nLnYxLkR1cmF0aW9ucxIkCgVzeW5jcxgFIAEoCzIVLnByb2dsb2cudjEuRHVyYXRpb25zIi4KCUR1cmF0aW9ucxIRCglib3VuZHNfbXMYASADKAESDgoGY291bnRzGAIgAygEImkKDkRhbWFnZWRFbnRyaWVzEgwKBGZpbGUYASABKAkSEAoIcG9zaXRpb24YAiABKAQSEwoLZmlyc3RfaW5kZXgYAyABKAQSEgoKbGFzdF9pbmRleBgEIAEoBBIOCgZyZWFzb24YBSABKAkihQMKClJhZnRTdGF0dXMSDAoEcm9sZRgBIAEoCRIMCgR0ZXJtGAIgASgEEhEKCWxlYWRlcl9pZBgDIAEoCRITCgtsZWFkZXJfbmFtZRgEIAEoCRIWCg5sZWFkZXJfYWRkcmVzcxgFIAEoCRIUCgxjb21taXRfaW5kZXgYBiABKAQSFQoNYXBwbGllZF9pbmRleBgHIAEoBBIrCghyZXBsaWNhcxgIIAMoCzIZLnByb2dsb2cudjEuUmVwbGljYVN0YXR1cxIRCglpc19sZWFkZXIYCSABKAgSHAoUZmF1bHRfdG9sZXJhbmNlX2xlZnQYCiABKBESEwoLaXNfZG91YnRmdWwYCyABKAgSNQoQYmxvY2tlZF9lbGVjdGlvbhgMIAEoCzIbLnByb2dsb2cudjEuQmxvY2tlZEVsZWN0aW9uEi8KDXBvc3NpYmxlX2xvc3MYDSABKAsyGC5wcm9nbG9nLnYxLlBvc3NpYmxlTG9zcxITCgtmb3JjZWRfdGVybRgOIAEoBCJHCg9CbG9ja2VkRWxlY3Rpb24SDgoGYWJzZW50GAEgAygJEhAKCGRvdWJ0ZnVsGAIgAygJEhIKCmxhc3RfaW5kZXgYAyABKAQiVQoMUG9zc2libGVMb3NzEgwKBHRlcm0YASABKAQSDwoHdGltZV9tcxgCIAEoBBIWCg5lbGVjdGlvbl9jb3VudBgDIAEoDRIOCgZhYnNlbnQYBCADKAki8QEKDVJlcGxpY2FTdGF0dXMSCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRIPCgdhZGRyZXNzGAMgASgJEgwKBHJvbGUYBCABKAkSEQoJaXNfbGVhZGVyGAUgASgIEg0KBXN0YXRlGAYgASgJEhMKC21hdGNoX2luZGV4GAcgASgEEhMKC2xhZ19yZWNvcmRzGAggASgEEg4KBmxhZ19tcxgJIAEoBBIRCglzaWxlbnRfbXMYCiABKAQSEgoKYmxvY2tlZF9ieRgLIAEoCRIQCghpc19oZWFyZBgMIAEoCBISCgpsb3N0X2luZGV4GA0gASgEInIKC1RyaW1SZXF1ZXN0EgsKA2xvZxgBIAEoCRIVCg1iZWZvcmVfb2Zmc2V0GAIgASgEEg8KB2RyeV9ydW4YAyABKAgSGwoOYmVmb3JlX3RpbWVfbXMYBCABKARIAIgBAUIRCg9fYmVmb3JlX3RpbWVfbXMiXAoMVHJpbVJlc3BvbnNlEhUKDWxvd2VzdF9vZmZzZXQYASABKAQSFQoNcmVtb3ZlZF9ieXRlcxgCIAEoBBIeCgRwbGFuGAMgASgLMhAucHJvZ2xvZy52MS5QbGFuIhAKDk1lbWJlcnNSZXF1ZXN0IjYKD01lbWJlcnNSZXNwb25zZRIjCgdtZW1iZXJzGAEgAygLMhIucHJvZ2xvZy52MS5NZW1iZXIiogEKBk1lbWJlchIMCgRuYW1lGAEgASgJEg8KB2FkZHJlc3MYAiABKAkSDgoGc3RhdHVzGAMgASgJEioKBHRhZ3MYBCADKAsyHC5wcm9nbG9nLnYxLk1lbWJlci5UYWdzRW50cnkSEAoIc2luY2VfbXMYBSABKAQaKwoJVGFnc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiMAoVVHJhbnNmZXJMZWFkZXJSZXF1ZXN0EgsKA2xvZxgBIAEoCRIKCgJ0bxgCIAEoCSJAChZUcmFuc2ZlckxlYWRlclJlc3BvbnNlEhEKCWxlYWRlcl9pZBgBIAEoCRITCgtsZWFkZXJfbmFtZRgCIAEoCSJBChFSZW1vdmVOb2RlUmVxdWVzdBIMCgRub2RlGAEgASgJEg8KB2RyeV9ydW4YAiABKAgSDQoFZm9yY2UYAyABKAgiWAoSUmVtb3ZlTm9kZVJlc3BvbnNlEg8KB25vZGVfaWQYASABKAkSEQoJbm9kZV9uYW1lGAIgASgJEh4KBHBsYW4YAyABKAsyEC5wcm9nbG9nLnYxLlBsYW4iJwoURm9yY2VFbGVjdGlvblJlcXVlc3QSDwoHZHJ5X3J1bhgBIAEoCCI3ChVGb3JjZUVsZWN0aW9uUmVzcG9uc2USHgoEcGxhbhgBIAEoCzIQLnByb2dsb2cudjEuUGxhbiIlChJEaXNtaXNzTG9zc1JlcXVlc3QSDwoHZHJ5X3J1bhgBIAEoCCI1ChNEaXNtaXNzTG9zc1Jlc3BvbnNlEh4KBHBsYW4YASABKAsyEC5wcm9nbG9nLnYxLlBsYW4iMAoMTGVhdmVSZXF1ZXN0Eg8KB25vZGVfaWQYASABKAkSDwoHZHJ5X3J1bhgCIAEoCCIvCg1MZWF2ZVJlc3BvbnNlEh4KBHBsYW4YASABKAsyEC5wcm9nbG9nLnYxLlBsYW4iLAoMRHJhaW5SZXF1ZXN0EgsKA2VuZBgBIAEoCBIPCgdkcnlfcnVuGAIgASgIIlcKDURyYWluUmVzcG9uc2USEQoJbm9kZV9uYW1lGAEgASgJEhMKC2xlYWRzX3N0aWxsGAIgASgIEh4KBHBsYW4YAyABKAsyEC5wcm9nbG9nLnYxLlBsYW4iTAoQR29zc2lwS2V5UmVxdWVzdBIrCglvcGVyYXRpb24YASABKA4yGC5wcm9nbG9nLnYxLktleU9wZXJhdGlvbhILCgNrZXkYAiABKAkicwoRR29zc2lwS2V5UmVzcG9uc2USIAoEa2V5cxgBIAMoCzISLnByb2dsb2cudjEuS2V5VXNlEigKCGZhaWx1cmVzGAIgAygLMhYucHJvZ2xvZy52MS5LZXlGYWlsdXJlEhIKCm5vZGVfY291bnQYAyABKA0iRQoGS2V5VXNlEgsKA2tleRgBIAEoCRIXCg9pbnN0YWxsZWRfY291bnQYAiABKA0SFQoNcHJpbWFyeV9jb3VudBgDIAEoDSIrCgpLZXlGYWlsdXJlEgwKBG5vZGUYASABKAkSDwoHbWVzc2FnZRgCIAEoCSISChBHZXRFdmVudHNSZXF1ZXN0IkYKEUdldEV2ZW50c1Jlc3BvbnNlEg4KBm5vd19tcxgBIAEoBBIhCgZldmVudHMYAiADKAsyES5wcm9nbG9nLnYxLkV2ZW50IjkKBUV2ZW50Eg8KB3RpbWVfbXMYASABKAQSDwoHbWVzc2FnZRgCIAEoCRIOCgZmaWVsZHMYAyABKAkiEQoPR2V0UmF0ZXNSZXF1ZXN0IjsKEEdldFJhdGVzUmVzcG9uc2USJwoHc2FtcGxlcxgBIAMoCzIWLnByb2dsb2cudjEuUmF0ZVNhbXBsZSLPAQoKUmF0ZVNhbXBsZRIPCgd0aW1lX21zGAEgASgEEhMKC2ludGVydmFsX21zGAIgASgNEhgKEHByb3Bvc2VkX3JlY29yZHMYAyABKAQSFQoNd3JpdHRlbl9ieXRlcxgEIAEoBBISCgpyZWFkX2J5dGVzGAUgASgEEhUKDWNvbW1pdF9wNTBfbXMYBiABKAESFQoNY29tbWl0X3A5OV9tcxgHIAEoARITCgtzeW5jX3A1MF9tcxgIIAEoARITCgtzeW5jX3A5OV9tcxgJIAEoASIjChJTZXRMb2dMZXZlbFJlcXVlc3QSDQoFbGV2ZWwYASABKAkiJAoTU2V0TG9nTGV2ZWxSZXNwb25zZRINCgVsZXZlbBgBIAEoCSI2ChZQaW5GZWF0dXJlTGV2ZWxSZXF1ZXN0EhIKBWxldmVsGAEgASgNSACIAQFCCAoGX2xldmVsIkoKF1BpbkZlYXR1cmVMZXZlbFJlc3BvbnNlEi8KDWZlYXR1cmVfbGV2ZWwYASABKAsyGC5wcm9nbG9nLnYxLkZlYXR1cmVMZXZlbCIaChhVbnBpbkZlYXR1cmVMZXZlbFJlcXVlc3QiTAoZVW5waW5GZWF0dXJlTGV2ZWxSZXNwb25zZRIvCg1mZWF0dXJlX2xldmVsGAEgASgLMhgucHJvZ2xvZy52MS5GZWF0dXJlTGV2ZWwiSQoYUmFpc2VGZWF0dXJlTGV2ZWxSZXF1ZXN0EhIKBWxldmVsGAEgASgNSACIAQESDwoHZHJ5X3J1bhgCIAEoCEIICgZfbGV2ZWwiZAoZUmFpc2VGZWF0dXJlTGV2ZWxSZXNwb25zZRIvCg1mZWF0dXJlX2xldmVsGAEgASgLMhgucHJvZ2xvZy52MS5GZWF0dXJlTGV2ZWwSFgoOcHJldmlvdXNfbGV2ZWwYAiABKA0qcgoMS2V5T3BlcmF0aW9uEhYKEktFWV9PUEVSQVRJT05fTElTVBAAEhkKFUtFWV9PUEVSQVRJT05fSU5TVEFMTBABEhUKEUtFWV9PUEVSQVRJT05fVVNFEAISGAoUS0VZX09QRVJBVElPTl9SRU1PVkUQAzLjCQoFQWRtaW4SSAoJR2V0U3RhdHVzEhwucHJvZ2xvZy52MS5HZXRTdGF0dXNSZXF1ZXN0Gh0ucHJvZ2xvZy52MS5HZXRTdGF0dXNSZXNwb25zZRI5CgRUcmltEhcucHJvZ2xvZy52MS5UcmltUmVxdWVzdBoYLnByb2dsb2cudjEuVHJpbVJlc3BvbnNlEkIKB01lbWJlcnMSGi5wcm9nbG9nLnYxLk1lbWJlcnNSZXF1ZXN0GhsucHJvZ2xvZy52MS5NZW1iZXJzUmVzcG9uc2USVwoOVHJhbnNmZXJMZWFkZXISIS5wcm9nbG9nLnYxLlRyYW5zZmVyTGVhZGVyUmVxdWVzdBoiLnByb2dsb2cudjEuVHJhbnNmZXJMZWFkZXJSZXNwb25zZRJUCg1Gb3JjZUVsZWN0aW9uEiAucHJvZ2xvZy52MS5Gb3JjZUVsZWN0aW9uUmVxdWVzdBohLnByb2dsb2cudjEuRm9yY2VFbGVjdGlvblJlc3BvbnNlEk4KC0Rpc21pc3NMb3NzEh4ucHJvZ2xvZy52MS5EaXNtaXNzTG9zc1JlcXVlc3QaHy5wcm9nbG9nLnYxLkRpc21pc3NMb3NzUmVzcG9uc2USSwoKUmVtb3ZlTm9kZRIdLnByb2dsb2cudjEuUmVtb3ZlTm9kZVJlcXVlc3QaHi5wcm9nbG9nLnYxLlJlbW92ZU5vZGVSZXNwb25zZRI8CgVMZWF2ZRIYLnByb2dsb2cudjEuTGVhdmVSZXF1ZXN0GhkucHJvZ2xvZy52MS5MZWF2ZVJlc3BvbnNlEjwKBURyYWluEhgucHJvZ2xvZy52MS5EcmFpblJlcXVlc3QaGS5wcm9nbG9nLnYxLkRyYWluUmVzcG9uc2USSAoJR29zc2lwS2V5EhwucHJvZ2xvZy52MS5Hb3NzaXBLZXlSZXF1ZXN0Gh0ucHJvZ2xvZy52MS5Hb3NzaXBLZXlSZXNwb25zZRJICglHZXRFdmVudHMSHC5wcm9nbG9nLnYxLkdldEV2ZW50c1JlcXVlc3QaHS5wcm9nbG9nLnYxLkdldEV2ZW50c1Jlc3BvbnNlEkUKCEdldFJhdGVzEhsucHJvZ2xvZy52MS5HZXRSYXRlc1JlcXVlc3QaHC5wcm9nbG9nLnYxLkdldFJhdGVzUmVzcG9uc2USTgoLU2V0TG9nTGV2ZWwSHi5wcm9nbG9nLnYxLlNldExvZ0xldmVsUmVxdWVzdBofLnByb2dsb2cudjEuU2V0TG9nTGV2ZWxSZXNwb25zZRJaCg9QaW5GZWF0dXJlTGV2ZWwSIi5wcm9nbG9nLnYxLlBpbkZlYXR1cmVMZXZlbFJlcXVlc3QaIy5wcm9nbG9nLnYxLlBpbkZlYXR1cmVMZXZlbFJlc3BvbnNlEmAKEVVucGluRmVhdHVyZUxldmVsEiQucHJvZ2xvZy52MS5VbnBpbkZlYXR1cmVMZXZlbFJlcXVlc3QaJS5wcm9nbG9nLnYxLlVucGluRmVhdHVyZUxldmVsUmVzcG9uc2USYAoRUmFpc2VGZWF0dXJlTGV2ZWwSJC5wcm9nbG9nLnYxLlJhaXNlRmVhdHVyZUxldmVsUmVxdWVzdBolLnByb2dsb2cudjEuUmFpc2VGZWF0dXJlTGV2ZWxSZXNwb25zZUIeWhxwcm9nbG9nL3Byb2dsb2cvdjE7cHJvZ2xvZ3YxYgZwcm90bzM", [file_proglog_v1_plan, file_proglog_v1_storage, file_proglog_v1_transactions]);
 
 export type GetStatusRequest = Message<"proglog.v1.GetStatusRequest"> & {
 };
@@ -61,10 +61,41 @@ export type GetStatusResponse = Message<"proglog.v1.GetStatusResponse"> & {
   pausedLogCount: number;
   /** The node's --record-bytes-max; 0 before version 0.7.0. */
   recordBytesMax: number;
+  /** Absent without a Kafka port, and before version 0.7.0. */
+  kafka?: KafkaStatus | undefined;
 };
 
 export const GetStatusResponseSchema: GenMessage<GetStatusResponse> = /*@__PURE__*/
   messageDesc(file_proglog_v1_admin, 1);
+
+/** The status of a node's Kafka port. */
+export type KafkaStatus = Message<"proglog.v1.KafkaStatus"> & {
+  /** Whether the node runs with --kafka-defaults. */
+  hasDefaults: boolean;
+  /** The 10 longest waits, and the number of all that the node tracks. */
+  waits: KafkaWait[];
+  waitCount: number;
+};
+
+export const KafkaStatusSchema: GenMessage<KafkaStatus> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_admin, 2);
+
+/** The wait of a Kafka client for a missing topic or a long transaction. */
+export type KafkaWait = Message<"proglog.v1.KafkaWait"> & {
+  clientId: string;
+  /** Empty for an anonymous client. */
+  subject: string;
+  /** The IP address of the client. */
+  host: string;
+  topic: string;
+  /** The ID of the open transaction; empty if the topic is missing. */
+  transactionalId: string;
+  /** Whether --kafka-defaults would end the wait. */
+  needsDefaults: boolean;
+};
+
+export const KafkaWaitSchema: GenMessage<KafkaWait> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_admin, 3);
 
 /** The usage of a limit that evicts old entries instead of rejecting new ones. */
 export type EvictionBound = Message<"proglog.v1.EvictionBound"> & {
@@ -80,7 +111,7 @@ export type EvictionBound = Message<"proglog.v1.EvictionBound"> & {
 };
 
 export const EvictionBoundSchema: GenMessage<EvictionBound> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 2);
+  messageDesc(file_proglog_v1_admin, 4);
 
 /** The usage of a table that all subjects share. */
 export type TableUsage = Message<"proglog.v1.TableUsage"> & {
@@ -101,7 +132,7 @@ export type TableUsage = Message<"proglog.v1.TableUsage"> & {
 };
 
 export const TableUsageSchema: GenMessage<TableUsage> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 3);
+  messageDesc(file_proglog_v1_admin, 5);
 
 /** The entries of one subject in a shared table. */
 export type TableHolder = Message<"proglog.v1.TableHolder"> & {
@@ -113,7 +144,7 @@ export type TableHolder = Message<"proglog.v1.TableHolder"> & {
 };
 
 export const TableHolderSchema: GenMessage<TableHolder> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 4);
+  messageDesc(file_proglog_v1_admin, 6);
 
 /** The feature level of the cluster, as the responding node has applied it. */
 export type FeatureLevel = Message<"proglog.v1.FeatureLevel"> & {
@@ -136,7 +167,7 @@ export type FeatureLevel = Message<"proglog.v1.FeatureLevel"> & {
 };
 
 export const FeatureLevelSchema: GenMessage<FeatureLevel> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 5);
+  messageDesc(file_proglog_v1_admin, 7);
 
 /** A check of /readyz that fails. */
 export type FailedCheck = Message<"proglog.v1.FailedCheck"> & {
@@ -145,7 +176,7 @@ export type FailedCheck = Message<"proglog.v1.FailedCheck"> & {
 };
 
 export const FailedCheckSchema: GenMessage<FailedCheck> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 6);
+  messageDesc(file_proglog_v1_admin, 8);
 
 /** One log of the responding node. */
 export type LogStatus = Message<"proglog.v1.LogStatus"> & {
@@ -176,7 +207,7 @@ export type LogStatus = Message<"proglog.v1.LogStatus"> & {
 };
 
 export const LogStatusSchema: GenMessage<LogStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 7);
+  messageDesc(file_proglog_v1_admin, 9);
 
 /**
  * Entries that may have been acknowledged, but that the cluster lost in an election without
@@ -188,7 +219,7 @@ export type DiscardedEntries = Message<"proglog.v1.DiscardedEntries"> & {
 };
 
 export const DiscardedEntriesSchema: GenMessage<DiscardedEntries> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 8);
+  messageDesc(file_proglog_v1_admin, 10);
 
 /** Counters since the start of the node: sample twice to compute rates. */
 export type LogMeasures = Message<"proglog.v1.LogMeasures"> & {
@@ -204,7 +235,7 @@ export type LogMeasures = Message<"proglog.v1.LogMeasures"> & {
 };
 
 export const LogMeasuresSchema: GenMessage<LogMeasures> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 9);
+  messageDesc(file_proglog_v1_admin, 11);
 
 /** A histogram of durations. */
 export type Durations = Message<"proglog.v1.Durations"> & {
@@ -215,7 +246,7 @@ export type Durations = Message<"proglog.v1.Durations"> & {
 };
 
 export const DurationsSchema: GenMessage<Durations> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 10);
+  messageDesc(file_proglog_v1_admin, 12);
 
 /** Entries that cannot be read. */
 export type DamagedEntries = Message<"proglog.v1.DamagedEntries"> & {
@@ -228,7 +259,7 @@ export type DamagedEntries = Message<"proglog.v1.DamagedEntries"> & {
 };
 
 export const DamagedEntriesSchema: GenMessage<DamagedEntries> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 11);
+  messageDesc(file_proglog_v1_admin, 13);
 
 /** The Raft group of a log, as the responding node sees it. */
 export type RaftStatus = Message<"proglog.v1.RaftStatus"> & {
@@ -261,7 +292,7 @@ export type RaftStatus = Message<"proglog.v1.RaftStatus"> & {
 };
 
 export const RaftStatusSchema: GenMessage<RaftStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 12);
+  messageDesc(file_proglog_v1_admin, 14);
 
 /**
  * An election that a connected majority cannot decide, because it includes voters that may
@@ -277,7 +308,7 @@ export type BlockedElection = Message<"proglog.v1.BlockedElection"> & {
 };
 
 export const BlockedElectionSchema: GenMessage<BlockedElection> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 13);
+  messageDesc(file_proglog_v1_admin, 15);
 
 /** The forced elections that no operator has dismissed. */
 export type PossibleLoss = Message<"proglog.v1.PossibleLoss"> & {
@@ -295,7 +326,7 @@ export type PossibleLoss = Message<"proglog.v1.PossibleLoss"> & {
 };
 
 export const PossibleLossSchema: GenMessage<PossibleLoss> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 14);
+  messageDesc(file_proglog_v1_admin, 16);
 
 /** A member of a Raft group. */
 export type ReplicaStatus = Message<"proglog.v1.ReplicaStatus"> & {
@@ -326,7 +357,7 @@ export type ReplicaStatus = Message<"proglog.v1.ReplicaStatus"> & {
 };
 
 export const ReplicaStatusSchema: GenMessage<ReplicaStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 15);
+  messageDesc(file_proglog_v1_admin, 17);
 
 export type TrimRequest = Message<"proglog.v1.TrimRequest"> & {
   log: string;
@@ -345,7 +376,7 @@ export type TrimRequest = Message<"proglog.v1.TrimRequest"> & {
 };
 
 export const TrimRequestSchema: GenMessage<TrimRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 16);
+  messageDesc(file_proglog_v1_admin, 18);
 
 /** The log after the call. */
 export type TrimResponse = Message<"proglog.v1.TrimResponse"> & {
@@ -356,13 +387,13 @@ export type TrimResponse = Message<"proglog.v1.TrimResponse"> & {
 };
 
 export const TrimResponseSchema: GenMessage<TrimResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 17);
+  messageDesc(file_proglog_v1_admin, 19);
 
 export type MembersRequest = Message<"proglog.v1.MembersRequest"> & {
 };
 
 export const MembersRequestSchema: GenMessage<MembersRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 18);
+  messageDesc(file_proglog_v1_admin, 20);
 
 /** All nodes known by gossip. */
 export type MembersResponse = Message<"proglog.v1.MembersResponse"> & {
@@ -370,7 +401,7 @@ export type MembersResponse = Message<"proglog.v1.MembersResponse"> & {
 };
 
 export const MembersResponseSchema: GenMessage<MembersResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 19);
+  messageDesc(file_proglog_v1_admin, 21);
 
 /** A node known by gossip. */
 export type Member = Message<"proglog.v1.Member"> & {
@@ -385,7 +416,7 @@ export type Member = Message<"proglog.v1.Member"> & {
 };
 
 export const MemberSchema: GenMessage<Member> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 20);
+  messageDesc(file_proglog_v1_admin, 22);
 
 export type TransferLeaderRequest = Message<"proglog.v1.TransferLeaderRequest"> & {
   log: string;
@@ -394,7 +425,7 @@ export type TransferLeaderRequest = Message<"proglog.v1.TransferLeaderRequest"> 
 };
 
 export const TransferLeaderRequestSchema: GenMessage<TransferLeaderRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 21);
+  messageDesc(file_proglog_v1_admin, 23);
 
 /** The new leader. */
 export type TransferLeaderResponse = Message<"proglog.v1.TransferLeaderResponse"> & {
@@ -403,7 +434,7 @@ export type TransferLeaderResponse = Message<"proglog.v1.TransferLeaderResponse"
 };
 
 export const TransferLeaderResponseSchema: GenMessage<TransferLeaderResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 22);
+  messageDesc(file_proglog_v1_admin, 24);
 
 export type RemoveNodeRequest = Message<"proglog.v1.RemoveNodeRequest"> & {
   /** Name or id. */
@@ -415,7 +446,7 @@ export type RemoveNodeRequest = Message<"proglog.v1.RemoveNodeRequest"> & {
 };
 
 export const RemoveNodeRequestSchema: GenMessage<RemoveNodeRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 23);
+  messageDesc(file_proglog_v1_admin, 25);
 
 /** The removed node. */
 export type RemoveNodeResponse = Message<"proglog.v1.RemoveNodeResponse"> & {
@@ -425,7 +456,7 @@ export type RemoveNodeResponse = Message<"proglog.v1.RemoveNodeResponse"> & {
 };
 
 export const RemoveNodeResponseSchema: GenMessage<RemoveNodeResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 24);
+  messageDesc(file_proglog_v1_admin, 26);
 
 export type ForceElectionRequest = Message<"proglog.v1.ForceElectionRequest"> & {
   /** Returns the plan and changes nothing. */
@@ -433,14 +464,14 @@ export type ForceElectionRequest = Message<"proglog.v1.ForceElectionRequest"> & 
 };
 
 export const ForceElectionRequestSchema: GenMessage<ForceElectionRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 25);
+  messageDesc(file_proglog_v1_admin, 27);
 
 export type ForceElectionResponse = Message<"proglog.v1.ForceElectionResponse"> & {
   plan?: Plan | undefined;
 };
 
 export const ForceElectionResponseSchema: GenMessage<ForceElectionResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 26);
+  messageDesc(file_proglog_v1_admin, 28);
 
 export type DismissLossRequest = Message<"proglog.v1.DismissLossRequest"> & {
   /** Returns the plan and changes nothing. */
@@ -448,14 +479,14 @@ export type DismissLossRequest = Message<"proglog.v1.DismissLossRequest"> & {
 };
 
 export const DismissLossRequestSchema: GenMessage<DismissLossRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 27);
+  messageDesc(file_proglog_v1_admin, 29);
 
 export type DismissLossResponse = Message<"proglog.v1.DismissLossResponse"> & {
   plan?: Plan | undefined;
 };
 
 export const DismissLossResponseSchema: GenMessage<DismissLossResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 28);
+  messageDesc(file_proglog_v1_admin, 30);
 
 export type LeaveRequest = Message<"proglog.v1.LeaveRequest"> & {
   /** ID of the receiving agent: another agent rejects the call. */
@@ -465,14 +496,14 @@ export type LeaveRequest = Message<"proglog.v1.LeaveRequest"> & {
 };
 
 export const LeaveRequestSchema: GenMessage<LeaveRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 29);
+  messageDesc(file_proglog_v1_admin, 31);
 
 export type LeaveResponse = Message<"proglog.v1.LeaveResponse"> & {
   plan?: Plan | undefined;
 };
 
 export const LeaveResponseSchema: GenMessage<LeaveResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 30);
+  messageDesc(file_proglog_v1_admin, 32);
 
 export type DrainRequest = Message<"proglog.v1.DrainRequest"> & {
   /** Ends the drain. */
@@ -482,7 +513,7 @@ export type DrainRequest = Message<"proglog.v1.DrainRequest"> & {
 };
 
 export const DrainRequestSchema: GenMessage<DrainRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 31);
+  messageDesc(file_proglog_v1_admin, 33);
 
 export type DrainResponse = Message<"proglog.v1.DrainResponse"> & {
   nodeName: string;
@@ -493,7 +524,7 @@ export type DrainResponse = Message<"proglog.v1.DrainResponse"> & {
 };
 
 export const DrainResponseSchema: GenMessage<DrainResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 32);
+  messageDesc(file_proglog_v1_admin, 34);
 
 export type GossipKeyRequest = Message<"proglog.v1.GossipKeyRequest"> & {
   operation: KeyOperation;
@@ -502,7 +533,7 @@ export type GossipKeyRequest = Message<"proglog.v1.GossipKeyRequest"> & {
 };
 
 export const GossipKeyRequestSchema: GenMessage<GossipKeyRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 33);
+  messageDesc(file_proglog_v1_admin, 35);
 
 /** The responses of the nodes. */
 export type GossipKeyResponse = Message<"proglog.v1.GossipKeyResponse"> & {
@@ -514,7 +545,7 @@ export type GossipKeyResponse = Message<"proglog.v1.GossipKeyResponse"> & {
 };
 
 export const GossipKeyResponseSchema: GenMessage<GossipKeyResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 34);
+  messageDesc(file_proglog_v1_admin, 36);
 
 /** A key, and how many nodes have it. */
 export type KeyUse = Message<"proglog.v1.KeyUse"> & {
@@ -525,7 +556,7 @@ export type KeyUse = Message<"proglog.v1.KeyUse"> & {
 };
 
 export const KeyUseSchema: GenMessage<KeyUse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 35);
+  messageDesc(file_proglog_v1_admin, 37);
 
 /** A node that failed. */
 export type KeyFailure = Message<"proglog.v1.KeyFailure"> & {
@@ -534,13 +565,13 @@ export type KeyFailure = Message<"proglog.v1.KeyFailure"> & {
 };
 
 export const KeyFailureSchema: GenMessage<KeyFailure> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 36);
+  messageDesc(file_proglog_v1_admin, 38);
 
 export type GetEventsRequest = Message<"proglog.v1.GetEventsRequest"> & {
 };
 
 export const GetEventsRequestSchema: GenMessage<GetEventsRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 37);
+  messageDesc(file_proglog_v1_admin, 39);
 
 /** The recent log lines of level "info" or higher, oldest first. */
 export type GetEventsResponse = Message<"proglog.v1.GetEventsResponse"> & {
@@ -550,7 +581,7 @@ export type GetEventsResponse = Message<"proglog.v1.GetEventsResponse"> & {
 };
 
 export const GetEventsResponseSchema: GenMessage<GetEventsResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 38);
+  messageDesc(file_proglog_v1_admin, 40);
 
 /** A log line. */
 export type Event = Message<"proglog.v1.Event"> & {
@@ -561,13 +592,13 @@ export type Event = Message<"proglog.v1.Event"> & {
 };
 
 export const EventSchema: GenMessage<Event> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 39);
+  messageDesc(file_proglog_v1_admin, 41);
 
 export type GetRatesRequest = Message<"proglog.v1.GetRatesRequest"> & {
 };
 
 export const GetRatesRequestSchema: GenMessage<GetRatesRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 40);
+  messageDesc(file_proglog_v1_admin, 42);
 
 /** One sample per ten seconds, oldest first. */
 export type GetRatesResponse = Message<"proglog.v1.GetRatesResponse"> & {
@@ -575,7 +606,7 @@ export type GetRatesResponse = Message<"proglog.v1.GetRatesResponse"> & {
 };
 
 export const GetRatesResponseSchema: GenMessage<GetRatesResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 41);
+  messageDesc(file_proglog_v1_admin, 43);
 
 /** The activity of a node in an interval. */
 export type RateSample = Message<"proglog.v1.RateSample"> & {
@@ -595,7 +626,7 @@ export type RateSample = Message<"proglog.v1.RateSample"> & {
 };
 
 export const RateSampleSchema: GenMessage<RateSample> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 42);
+  messageDesc(file_proglog_v1_admin, 44);
 
 export type SetLogLevelRequest = Message<"proglog.v1.SetLogLevelRequest"> & {
   /** "debug", "info", "warn", "error" or "silent"; empty changes nothing. */
@@ -603,7 +634,7 @@ export type SetLogLevelRequest = Message<"proglog.v1.SetLogLevelRequest"> & {
 };
 
 export const SetLogLevelRequestSchema: GenMessage<SetLogLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 43);
+  messageDesc(file_proglog_v1_admin, 45);
 
 /** The level in effect. */
 export type SetLogLevelResponse = Message<"proglog.v1.SetLogLevelResponse"> & {
@@ -611,7 +642,7 @@ export type SetLogLevelResponse = Message<"proglog.v1.SetLogLevelResponse"> & {
 };
 
 export const SetLogLevelResponseSchema: GenMessage<SetLogLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 44);
+  messageDesc(file_proglog_v1_admin, 46);
 
 export type PinFeatureLevelRequest = Message<"proglog.v1.PinFeatureLevelRequest"> & {
   /**
@@ -622,27 +653,27 @@ export type PinFeatureLevelRequest = Message<"proglog.v1.PinFeatureLevelRequest"
 };
 
 export const PinFeatureLevelRequestSchema: GenMessage<PinFeatureLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 45);
+  messageDesc(file_proglog_v1_admin, 47);
 
 export type PinFeatureLevelResponse = Message<"proglog.v1.PinFeatureLevelResponse"> & {
   featureLevel?: FeatureLevel | undefined;
 };
 
 export const PinFeatureLevelResponseSchema: GenMessage<PinFeatureLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 46);
+  messageDesc(file_proglog_v1_admin, 48);
 
 export type UnpinFeatureLevelRequest = Message<"proglog.v1.UnpinFeatureLevelRequest"> & {
 };
 
 export const UnpinFeatureLevelRequestSchema: GenMessage<UnpinFeatureLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 47);
+  messageDesc(file_proglog_v1_admin, 49);
 
 export type UnpinFeatureLevelResponse = Message<"proglog.v1.UnpinFeatureLevelResponse"> & {
   featureLevel?: FeatureLevel | undefined;
 };
 
 export const UnpinFeatureLevelResponseSchema: GenMessage<UnpinFeatureLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 48);
+  messageDesc(file_proglog_v1_admin, 50);
 
 export type RaiseFeatureLevelRequest = Message<"proglog.v1.RaiseFeatureLevelRequest"> & {
   /**
@@ -654,7 +685,7 @@ export type RaiseFeatureLevelRequest = Message<"proglog.v1.RaiseFeatureLevelRequ
 };
 
 export const RaiseFeatureLevelRequestSchema: GenMessage<RaiseFeatureLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 49);
+  messageDesc(file_proglog_v1_admin, 51);
 
 /** The feature level after the call. */
 export type RaiseFeatureLevelResponse = Message<"proglog.v1.RaiseFeatureLevelResponse"> & {
@@ -664,7 +695,7 @@ export type RaiseFeatureLevelResponse = Message<"proglog.v1.RaiseFeatureLevelRes
 };
 
 export const RaiseFeatureLevelResponseSchema: GenMessage<RaiseFeatureLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 50);
+  messageDesc(file_proglog_v1_admin, 52);
 
 /** An operation on a gossip key, on all nodes. */
 export enum KeyOperation {

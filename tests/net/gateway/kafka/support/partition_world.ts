@@ -107,6 +107,8 @@ export class TestBroker {
   readonly limits: SubjectLimits;
   readonly group;
   readonly service;
+  /** The context of the handlers. A test may change its settings. */
+  readonly context;
   #connection = this.#createConnection();
   readonly #routes;
   readonly #server: KafkaServer;
@@ -154,6 +156,7 @@ export class TestBroker {
       viewRack: () => this.rack,
       recordBytesMax: MIB,
     } as never;
+    this.context = context;
     this.#routes = [
       produceRoutes,
       fetchRoutes,

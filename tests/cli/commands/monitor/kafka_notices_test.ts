@@ -1,0 +1,84 @@
+/** Tests --kafka-defaults in an agent, and the notices of `health` about it. */
+import assert from "node:assert/strict";
+import { listKafkaNotices } from "../../../../cli/shared/kafka_notices.ts";
+import { METADATA } from "../../../../net/protocol/kafka/messages/cluster.ts";
+import { FETCH } from "../../../../net/protocol/kafka/messages/records.ts";
+import { toRecords } from "../../../net/gateway/kafka/support/transaction_helpers.ts";
+import { KAFKA_LOOPBACK, KafkaClient } from "../../../support/kafka_client.ts";
+import { TransactionalProducer } from "../../../support/transactional_producer.ts";
+import { TestCluster } from "../../support/cluster.ts";
+
+const UNKNOWN_TOPIC = 3;
+
+/** Requests the metadata of a topic, and returns its error code. */
+async function lookUp(
+  kafka,
+  name: string,
+  { allowAutoTopicCreation = true, version = 9 } = {},
+) {
+  const request = { topics: [{ name }], allowAutoTopicCreation };
+  return (await kafka.request(METADATA, version, request)).topics[0].errorCode;
+}
+
+async function fetchUncommitted(kafka, name: string): Promise<string[]> {
+  const { topics } = await kafka.request(FETCH, 12, {
+    topics: [{ name, partitions: [{ partitionMaxBytes: 1e6 }] }],
+    maxBytes: 1e6,
+  });
+  return toRecords(topics[0].partitions[0].records);
+}
+
+Deno.test("--kafka-defaults affects only the Kafka port", async () => {
+  await using cluster = await TestCluster.start({
+    kafkaAddress: KAFKA_LOOPBACK,
+    kafkaDefaults: true,
+  });
+  await using kafka = await KafkaClient.connect(cluster.kafkaPort);
+  const { client } = cluster;
+  const log = "orders";
+  await assert.rejects(client.produce("x", { log }), { code: "not_found" });
+  assert.equal(
+    await lookUp(kafka, log, { allowAutoTopicCreation: false }),
+    UNKNOWN_TOPIC,
+  );
+  assert.equal(await lookUp(kafka, "__consumer_offsets"), UNKNOWN_TOPIC);
+  assert.equal(await lookUp(kafka, "old", { version: 3 }), 0);
+  assert.equal(await lookUp(kafka, log), 0);
+  const producer = await TransactionalProducer.start(kafka, "billing");
+  await producer.send({ topic: log }, ["open"]);
+  assert.deepEqual(await fetchUncommitted(kafka, log), ["0 open"]);
+  assert.deepEqual(await Array.fromAsync(client.records({ log })), []);
+});
+
+Deno.test("listKafkaNotices() names nodes that disagree, and merges their waits", () => {
+  const wait = {
+    clientId: "c",
+    subject: "app",
+    host: "::1",
+    topic: "t",
+    transactionalId: "",
+    needsDefaults: true,
+  };
+  const node = (nodeName, fields = {}) => ({
+    status: {
+      nodeName,
+      kafka: { hasDefaults: false, waits: [], waitCount: 0, ...fields },
+    },
+  });
+  const others = [node("a", { hasDefaults: true }), { status: undefined }, {
+    status: { nodeName: "d" },
+  }];
+  assert.deepEqual(listKafkaNotices(others), []);
+  const notices = listKafkaNotices([
+    ...others,
+    node("b", { waits: [wait], waitCount: 1 }),
+    node("c", { waits: [wait], waitCount: 5 }),
+  ]);
+  assert.equal(notices.length, 3);
+  assert.match(notices[0], /is set on a but not on b, c,/);
+  assert.match(
+    notices[1],
+    /"c" \("app" at ::1\) waits for the missing topic "t"/,
+  );
+  assert.match(notices[2], /^c: .* 1 of 5 /);
+});

@@ -13,6 +13,7 @@ import { DISK_MUTANTS } from "./disk_mutants.ts";
 import { GAP_MUTANTS } from "./gap_mutants.ts";
 import { IDENTITY_MUTANTS } from "./identity_mutants.ts";
 import { FETCH_MUTANTS } from "./fetch_mutants.ts";
+import { KAFKA_DEFAULTS_MUTANTS } from "./kafka_defaults_mutants.ts";
 import { KAFKA_PRESSURE_MUTANTS } from "./kafka_pressure_mutants.ts";
 import { KEY_CONDITION_MUTANTS } from "./key_condition_mutants.ts";
 import { KEY_MUTANTS } from "./key_mutants.ts";
@@ -105,6 +106,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LAG_MUTANTS,
   ...SECOND_ITEM_MUTANTS,
   ...TRANSACTION_TOOL_MUTANTS,
+  ...KAFKA_DEFAULTS_MUTANTS,
   ...RECOVERY_FENCE_MUTANTS,
   ...FEATURE_LEVEL_MUTANTS,
   ...SEED_MUTANTS,

@@ -128,6 +128,7 @@ export const TRANSACTION_EVENTS: readonly string[] = [
   "backup_checked",
   "counter_incremented",
   "counter_withheld",
+  "kafka_open_record_read",
   "key_condition_failed",
   "key_condition_held",
   "the HTTP ledger reader skipped a gap",

@@ -124,6 +124,11 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
     }
   }
 
+  /** Whether any node may run with --kafka-defaults. */
+  get hasKafkaDefaults(): boolean {
+    return ["some", "all"].includes(this.#options.kafkaDefaults);
+  }
+
   /** Adds a machine that is not yet started. */
   add(name: string): SimNode {
     const random = this.random.fork();
@@ -143,6 +148,9 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
         : undefined,
       storage: this.#options.storage,
       limits: this.#options.limits,
+      kafkaDefaults: this.#options.kafkaDefaults === "some"
+        ? name.charCodeAt(0) % 2 === 1
+        : this.hasKafkaDefaults,
       archive: this.archive,
       policy: this.policy,
       wire: this.#wire,

@@ -82,6 +82,8 @@ export interface NodeSimOptions {
   readonly workloads: readonly WorkloadName[];
   /** The rate limits of the agents. */
   readonly limits: readonly LimitRule[];
+  /** The nodes that run with --kafka-defaults. */
+  readonly kafkaDefaults: "none" | "some" | "all";
   /** The nodes whose faults end with the safety phase. */
   readonly healing: "all" | "majority";
   /** The time at which the operator begins a restore from the archive. */
@@ -204,6 +206,9 @@ export function drawOptions(seed: number, mode?: StorageMode): NodeSimOptions {
       ),
     ),
     limits: random.chance(0.2) ? [KAFKA_QUOTA] : [],
+    kafkaDefaults: new SeededRandom(seed ^ 0xdefa).pick(
+      ["none", "none", "some", "all"] as const,
+    ),
     healing: "all",
     restoreAtMs: Infinity,
     // Seven is the maximum number of voters.

@@ -128,6 +128,15 @@ export class LogModel {
     this.history.recordRead(record, reader);
   }
 
+  /** Like `recordRead`, for a record whose transaction may still be open. */
+  recordUncommittedRead(
+    record: { offset: number; value: string },
+    reader: string,
+  ): void {
+    this.#checkSent(record.value, reader);
+    this.history.recordRead(record, reader);
+  }
+
   /** Records a value that `reader` has received, so its transaction has committed. */
   recordValue(value: string, reader: string): void {
     this.#checkSent(value, reader);

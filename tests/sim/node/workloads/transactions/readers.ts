@@ -1,6 +1,7 @@
 /**
  * The readers of the transactions' logs, in every protocol. None may receive an open
- * or aborted record, or pass a committed one.
+ * or aborted record, or pass a committed one. The exception is a `read_uncommitted`
+ * consumer under --kafka-defaults, which may receive open records.
  */
 import { isProglogError } from "../../../../../core/errors.ts";
 import { KAFKA_ERROR } from "../../../../../net/protocol/kafka/error_codes.ts";
@@ -80,6 +81,19 @@ abstract class SequentialReader implements Workload {
     this.advance(log, record.offset + 1, [record.value]);
   }
 
+  /** Like `receive`, for a record that does not prove the commit of its transaction. */
+  protected receiveUncommitted(
+    log: LogModel,
+    record: { offset: number; value: string },
+  ): void {
+    log.recordUncommittedRead(record, this.name);
+    this.advance(log, record.offset, []);
+    this.#positions.set(log, record.offset + 1);
+    if (log.findWrite(record.value)?.transaction?.outcome === "open") {
+      this.context.machine.world.countEvent("kafka_open_record_read");
+    }
+  }
+
   /** Moves the position to `end`, having received only `values` on the way. */
   protected advance(log: LogModel, end: number, values: string[]): void {
     const { machine, model: { transactions } } = this.context;
@@ -128,8 +142,12 @@ export class KafkaLedgerReader extends SequentialReader {
     if (result?.errorCode !== KAFKA_ERROR.NONE) {
       return this.#session.forgetLeader();
     }
+    const includesOpen = world.hasKafkaDefaults && request.isolationLevel === 0;
     for (const record of decodeKafkaBatches(result.records)) {
-      this.receive(log, record);
+      // A record below the reported stable offset must be committed in either mode.
+      if (includesOpen && record.offset >= result.lastStableOffset) {
+        this.receiveUncommitted(log, record);
+      } else this.receive(log, record);
     }
     this.advance(log, getEndOffset(result.records) ?? from, []);
   }

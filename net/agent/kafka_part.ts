@@ -27,7 +27,7 @@ import type { ListenerLimits, Rejection } from "../transport/types.ts";
 import type { AgentOptions } from "./agent_config.ts";
 import type { NodeParts } from "./assemble_node.ts";
 import type { Host } from "./host.ts";
-import { BrokerDirectory, toClusterView } from "./kafka_brokers.ts";
+import { BrokerDirectory, toBrokerId, toClusterView } from "./kafka_brokers.ts";
 import { RackDirectory, type RackSources } from "./kafka_racks.ts";
 import { WaitTracker } from "./kafka_waits.ts";
 import type { Part } from "./parts.ts";
@@ -235,6 +235,15 @@ export class KafkaPart implements Part {
           sources.leaderId !== sources.nodeId;
         return isRemote ? toClusterView(sources).leader : undefined;
       },
+      listenerName: this.#options.security.tls ? "SSL" : "PLAINTEXT",
+      toBrokerId,
+      warn: ({ peer: { address }, clientId }, message, reason) =>
+        this.#throttledLogger.log({
+          level: "warn",
+          message,
+          source: address,
+          fields: { ...toLogFields({ address, clientId }), reason },
+        }),
       viewRack: (rack) => racks.view(rack),
     };
   }
@@ -320,7 +329,7 @@ export class KafkaPart implements Part {
   }
 
   #logClientError({ address, clientId }: ClientName, error: unknown): void {
-    const client = { address, client_id: quoteName(clientId).slice(1, -1) };
+    const client = toLogFields({ address, clientId });
     this.#throttledLogger.log({
       source: address,
       ...(isProglogError(error)
@@ -336,6 +345,12 @@ export class KafkaPart implements Part {
         }),
     });
   }
+}
+
+function toLogFields(
+  { address, clientId }: ClientName,
+): Record<string, string> {
+  return { address, client_id: quoteName(clientId).slice(1, -1) };
 }
 
 /** Returns limits that leave half of the file descriptors to the RPC port. */

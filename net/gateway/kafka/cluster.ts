@@ -21,6 +21,7 @@ import {
 
 const KEY_TYPE_GROUP = 0;
 const KEY_TYPE_TRANSACTION = 1;
+const ENDPOINT_TYPE = { broker: 1, controller: 2 } as const;
 
 /** The location of a coordinator, or the reason why there is none. */
 type Coordinator =
@@ -74,10 +75,28 @@ async function describeCluster(
   request: RequestOf<typeof DESCRIBE_CLUSTER>,
 ): Promise<ResponseOf<typeof DESCRIBE_CLUSTER>> {
   const view = await context.viewCluster(call.signal);
+  if (request.endpointType !== ENDPOINT_TYPE.broker) {
+    return {
+      errorCode: request.endpointType === ENDPOINT_TYPE.controller
+        ? KAFKA_ERROR.MISMATCHED_ENDPOINT_TYPE
+        : KAFKA_ERROR.UNSUPPORTED_ENDPOINT_TYPE,
+      errorMessage:
+        `Unsupported endpoint type ${request.endpointType}: every node is a broker, so use bootstrap.servers`,
+    };
+  }
+  const running = view.brokers.map(({ id, ...rest }) => ({
+    brokerId: id,
+    ...rest,
+  }));
+  // A voter that is down advertises no address.
+  const fenced = view.voterIds.filter((id) =>
+    !view.brokers.some((broker) => broker.id === id)
+  )
+    .map((brokerId) => ({ brokerId, port: -1, isFenced: true }));
   return {
     clusterId: view.clusterId,
     controllerId: view.leader?.id,
-    brokers: view.brokers.map(({ id, ...rest }) => ({ brokerId: id, ...rest })),
+    brokers: request.includeFencedBrokers ? [...running, ...fenced] : running,
     clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
       ? clusterOperations(context, call)
       : undefined,

@@ -1,10 +1,11 @@
 /**
- * Serves DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. The settings of
- * a broker come from the agent's options, and are read-only.
+ * Serves ListConfigResources, DescribeConfigs, AlterConfigs and
+ * IncrementalAlterConfigs. Only the settings of topics can be changed.
  */
 import { isProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
 import { KAFKA_ERROR } from "../../protocol/kafka/error_codes.ts";
+import { LIST_CONFIG_RESOURCES } from "../../protocol/kafka/messages/admin.ts";
 import {
   ALTER_CONFIGS,
   DESCRIBE_CONFIGS,
@@ -20,20 +21,31 @@ import { formatLimit } from "../../service/topics/config_mapping.ts";
 import type { TopicInfo } from "../../service/topics/topic_changes.ts";
 import {
   invalidRequest,
+  mapItems,
   reportAdminError,
   runDistinct,
 } from "./admin_results.ts";
 import type { ErrorFields } from "./errors.ts";
 import {
-  type ClusterView,
   type KafkaCall,
   type KafkaContext,
   type Route,
   route,
 } from "./route.ts";
+import {
+  readOnlyError,
+  readStaticConfigs,
+  RESOURCE,
+  type Resource,
+  type StaticConfig,
+} from "./static_configs.ts";
 
-const RESOURCE = { topic: 2, broker: 4 } as const;
-const SOURCE = { topic: 1, staticBroker: 4, default: 5 } as const;
+const SOURCE = { topic: 1, staticBroker: 4, default: 5, logger: 6 } as const;
+/** The source of the read-only settings of a resource type, unless they are defaults. */
+const STATIC_SOURCES: Readonly<Record<number, number>> = {
+  [RESOURCE.broker]: SOURCE.staticBroker,
+  [RESOURCE.brokerLogger]: SOURCE.logger,
+};
 /** The operations of IncrementalAlterConfigs. topics.proto uses the same numbers. */
 const OPERATION = { set: 0, delete: 1, append: 2, subtract: 3 } as const;
 const TYPES: Readonly<Record<ConfigKey["type"], number>> = {
@@ -72,15 +84,17 @@ interface ConfigEntry {
 }
 
 /** The changes to one resource. */
-interface Alteration {
-  readonly resourceType: number;
-  readonly resourceName: string;
+interface Alteration extends Resource {
   readonly configs: readonly ConfigEntry[];
 }
 
 /** Returns the routes that describe and change settings. */
 export function configRoutes(context: KafkaContext): readonly Route[] {
   return [
+    route(
+      LIST_CONFIG_RESOURCES,
+      (call, request) => listResources(context, call, request),
+    ),
     route(
       DESCRIBE_CONFIGS,
       (call, request) => describe(context, call, request),
@@ -114,16 +128,32 @@ async function describe(
     const overrides = { unavailable: KAFKA_ERROR.LEADER_NOT_AVAILABLE };
     return reportAdminError(call, topic, overrides);
   };
-  const results = distinct.map(({ configurationKeys, ...resource }) => {
-    const all = resource.resourceType === RESOURCE.topic
-      ? describeNextTopic()
-      : describeBroker(context, view, resource);
-    if ("errorCode" in all) return { ...resource, ...all };
-    const keys = new Set(configurationKeys);
-    const configs = all.filter(({ name }) => keys.size === 0 || keys.has(name))
-      .map((config) => includeSynonyms ? config : { ...config, synonyms: [] });
-    return { ...resource, configs };
-  });
+  const describeStatic = async (resource: Resource) => {
+    const configs = await readStaticConfigs(context, call, {
+      ...resource,
+      view,
+    });
+    return "errorCode" in configs
+      ? configs
+      : configs.map((config) => describeStaticConfig(resource, config));
+  };
+  const results = await mapItems(
+    distinct,
+    async ({ configurationKeys, ...resource }) => {
+      const all = resource.resourceType === RESOURCE.topic
+        ? describeNextTopic()
+        : await describeStatic(resource);
+      if ("errorCode" in all) return { ...resource, ...all };
+      const keys = new Set(configurationKeys);
+      const configs = all.filter(({ name }) =>
+        keys.size === 0 || keys.has(name)
+      )
+        .map((config) =>
+          includeSynonyms ? config : { ...config, synonyms: [] }
+        );
+      return { ...resource, configs };
+    },
+  );
   return { results };
 }
 
@@ -157,47 +187,55 @@ export function describeTopicConfigs(
   });
 }
 
-/** Describes a broker. The empty name selects the cluster's dynamic settings. */
-function describeBroker(
-  context: KafkaContext,
-  { brokers, voterIds }: ClusterView,
-  { resourceType, resourceName }: Omit<Alteration, "configs">,
-): ConfigDescription[] | ErrorFields {
-  if (resourceType !== RESOURCE.broker) return unsupportedType(resourceType);
-  if (resourceName === "") return [];
-  if (!brokers.some(({ id }) => `${id}` === resourceName)) {
-    return invalidRequest(`There is no broker ${quoteName(resourceName)}`);
-  }
-  const { bytesMax, ageMaxMs } = context.service.topics.defaultRetention();
-  const rows: [string, ConfigKey["type"], string | number | boolean][] = [
-    ["auto.create.topics.enable", "boolean", context.createsTopics],
-    ["broker.id", "int", resourceName],
-    ["compression.type", "string", "producer"],
-    ["default.replication.factor", "int", voterIds.length],
-    ["delete.topic.enable", "boolean", true],
-    ["log.cleanup.policy", "list", "delete"],
-    ["log.message.timestamp.type", "string", "CreateTime"],
-    ["log.retention.bytes", "long", formatLimit(bytesMax)],
-    ["log.retention.ms", "long", formatLimit(ageMaxMs)],
-    ["message.max.bytes", "int", context.recordBytesMax],
-    ["min.insync.replicas", "int", Math.floor(voterIds.length / 2) + 1],
-    ["node.id", "int", resourceName],
-    ["num.partitions", "int", context.partitionsDefault],
-    ["unclean.leader.election.enable", "boolean", false],
-  ];
-  return rows.map(([name, type, value]) => ({
+function describeStaticConfig(
+  { resourceType }: Resource,
+  [name, type, value]: StaticConfig,
+): ConfigDescription {
+  const source = STATIC_SOURCES[resourceType] ?? SOURCE.default;
+  return {
     name,
     value: `${value}`,
     readOnly: true,
-    isDefault: false,
-    configSource: SOURCE.staticBroker,
+    isDefault: source === SOURCE.default,
+    configSource: source,
     configType: TYPES[type],
-    synonyms: [{ name, value: `${value}`, source: SOURCE.staticBroker }],
-  }));
+    synonyms: [{ name, value: `${value}`, source }],
+  };
+}
+
+/** Lists topics and brokers. No group or metrics subscription has settings of its own. */
+async function listResources(
+  context: KafkaContext,
+  call: KafkaCall,
+  { resourceTypes }: RequestOf<typeof LIST_CONFIG_RESOURCES>,
+): Promise<ResponseOf<typeof LIST_CONFIG_RESOURCES>> {
+  if (call.apiVersion === 0) return { resources: [] };
+  const known = new Set<number>(Object.values(RESOURCE));
+  const types = resourceTypes.length === 0 ? known : new Set(resourceTypes);
+  if (!types.isSubsetOf(known)) {
+    return { errorCode: KAFKA_ERROR.UNSUPPORTED_VERSION };
+  }
+  const { brokers } = await context.viewCluster(call.signal);
+  const topics = types.has(RESOURCE.topic)
+    ? await context.service.topics.list(call)
+    : [];
+  const resources = [
+    ...[RESOURCE.brokerLogger, RESOURCE.broker].filter((type) =>
+      types.has(type)
+    )
+      .flatMap((resourceType) =>
+        brokers.map(({ id }) => ({ resourceType, resourceName: `${id}` }))
+      ),
+    ...topics.map(({ name }) => ({
+      resourceType: RESOURCE.topic,
+      resourceName: name,
+    })),
+  ];
+  return { resources };
 }
 
 async function alter(
-  { service }: KafkaContext,
+  { service, warn }: KafkaContext,
   call: KafkaCall,
   { resources, validateOnly: dryRun, replace }: {
     readonly resources: readonly Alteration[];
@@ -206,13 +244,18 @@ async function alter(
   },
 ): Promise<ResponseOf<typeof ALTER_CONFIGS>> {
   const run = async (resource: Alteration): Promise<Partial<ErrorFields>> => {
+    if (resource.resourceType !== RESOURCE.topic) {
+      const error = readOnlyError(resource);
+      warn(call, "rejected a change of Kafka settings", error.errorMessage);
+      return error;
+    }
     // In AlterConfigs, a null value selects the default.
     const entries = resource.configs.map((entry) =>
       replace && entry.value === null
         ? { ...entry, configOperation: OPERATION.delete }
         : entry
     );
-    const problem = checkAlterable(resource) ?? checkConfigEntries(entries);
+    const problem = checkConfigEntries(entries);
     if (problem !== undefined) return problem;
     const changes = entries.map(({ name, value, configOperation }) => (
       { key: name, value: value ?? "", operation: configOperation ?? 0 }
@@ -262,14 +305,6 @@ export async function changeWithLagCheck(
   return await change({ dryRun });
 }
 
-function checkAlterable({ resourceType }: Alteration): ErrorFields | undefined {
-  if (resourceType === RESOURCE.topic) return undefined;
-  if (resourceType !== RESOURCE.broker) return unsupportedType(resourceType);
-  return invalidRequest(
-    "Cannot change the settings of a broker: restart the agent with other options",
-  );
-}
-
 /** Checks a list of settings for repeated keys, null values and unknown operations. */
 export function checkConfigEntries(
   entries: readonly ConfigEntry[],
@@ -293,12 +328,6 @@ export function checkConfigEntries(
   return undefined;
 }
 
-function resourceKey(resource: Omit<Alteration, "configs">): string {
+function resourceKey(resource: Resource): string {
   return `${resource.resourceType} ${resource.resourceName}`;
-}
-
-function unsupportedType(resourceType: number): ErrorFields {
-  return invalidRequest(
-    `Unsupported resource type ${resourceType}: only topics and brokers have settings`,
-  );
 }

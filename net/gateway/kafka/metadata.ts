@@ -76,6 +76,18 @@ export function clusterOperations(
     (actions.includes("admin") ? ALTER : 0);
 }
 
+/** Returns the bit set of the operations that the caller may perform on a topic. */
+export function topicOperations(
+  { service }: KafkaContext,
+  call: KafkaCall,
+  name: string,
+): number {
+  return service.topics.permittedActions(call, name).reduce(
+    (bits, action) => bits | TOPIC_OPERATIONS[action],
+    0,
+  );
+}
+
 async function describe(
   context: KafkaContext,
   call: KafkaCall,
@@ -100,8 +112,7 @@ async function describe(
       (_, partitionIndex) => ({ partitionIndex, leaderEpoch, ...placement }),
     ),
     topicAuthorizedOperations: request.includeTopicAuthorizedOperations
-      ? context.service.topics.permittedActions(call, name)
-        .reduce((bits, action) => bits | TOPIC_OPERATIONS[action], 0)
+      ? topicOperations(context, call, name)
       : undefined,
   });
   return {
@@ -120,7 +131,7 @@ async function describe(
 }
 
 /** Returns the fields that all partitions have in common. */
-function describePlacement(
+export function describePlacement(
   { leader, brokers, voterIds }: ClusterView,
 ): NonNullable<TopicResponse["partitions"]>[number] {
   const isUp = (id: number) => brokers.some((broker) => broker.id === id);
@@ -200,7 +211,8 @@ async function createOnFirstUse(
   }
 }
 
-function describeFailure(
+/** Reports the error of a lookup, and returns it as a topic of the response. */
+export function describeFailure(
   call: KafkaCall,
   topic: RequestedTopic,
   error: ProglogError,

@@ -23,11 +23,20 @@ import {
   route,
 } from "./route.ts";
 
+/**
+ * The timestamps of ListOffsets for the last tiered offset and the first that awaits
+ * its upload. Kafka clients see every topic as local, so neither offset exists.
+ */
+const TIERED_TIMESTAMPS: readonly number[] = [-5, -6];
 /** The timestamps of ListOffsets that do not denote a time. */
 const SPECIAL_TARGETS: ReadonlyMap<number, OffsetQuery["target"]> = new Map([
   [-1, "latest"],
   [-2, "earliest"],
   [-3, "max"],
+  // The earliest local offset.
+  [-4, "earliest"],
+  // These queries only check the partition and the permission.
+  ...TIERED_TIMESTAMPS.map((timestamp) => [timestamp, "earliest"] as const),
 ]);
 
 /** The offset of DeleteRecords that denotes the end of the partition. */
@@ -70,13 +79,17 @@ async function listOffsets(
   return {
     topics: nestOutcomes(call, { topics, outcomes }, {
       errorCodes: Array.isArray(outcomes) ? READ_ERROR_CODES : NODE_ERROR_CODES,
-      succeeded: (found, { partitionIndex, maxNumOffsets }): object => ({
-        partitionIndex,
-        offset: found?.offset,
-        timestamp: found?.timeMs,
-        leaderEpoch: found?.epoch,
-        oldStyleOffsets: found && maxNumOffsets > 0 ? [found.offset] : [],
-      }),
+      succeeded: (
+        found,
+        { partitionIndex, maxNumOffsets, timestamp },
+      ): object =>
+        TIERED_TIMESTAMPS.includes(timestamp) ? { partitionIndex } : ({
+          partitionIndex,
+          offset: found?.offset,
+          timestamp: found?.timeMs,
+          leaderEpoch: found?.epoch,
+          oldStyleOffsets: found && maxNumOffsets > 0 ? [found.offset] : [],
+        }),
       failed: ({ errorCode }, { partitionIndex }) => ({
         partitionIndex,
         errorCode,

@@ -108,6 +108,12 @@ export interface KafkaContext {
   getClusterId(): string;
   /** Returns the leader if it is another node and is reachable, without waiting. */
   findRemoteLeader(): Broker | undefined;
+  /** The name of the listener, which is that of its security protocol. */
+  readonly listenerName: "PLAINTEXT" | "SSL";
+  /** Returns the broker ID of a node. */
+  toBrokerId(nodeId: string): number;
+  /** Logs a warning that names the client. Repetitions of a message are throttled. */
+  warn(call: KafkaCall, message: string, reason: string): void;
   /** Returns the replicas that serve the consumers of a rack. */
   viewRack(rack: string): RackReplicas;
 }
@@ -125,6 +131,8 @@ export type Handler<A extends Api> = (
 /** An API and its handler, whose types `route` has checked against each other. */
 export interface Route {
   readonly api: Api;
+  /** Reports whether ApiVersions lists the API. By default it does. */
+  readonly isAdvertised?: () => boolean;
   readonly handle: (call: KafkaCall, request: unknown) => unknown;
 }
 

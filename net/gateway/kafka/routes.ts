@@ -4,6 +4,7 @@ import { clusterRoutes } from "./cluster.ts";
 import { configRoutes } from "./configs.ts";
 import { logDirRoutes } from "./log_dirs.ts";
 import { metadataRoutes } from "./metadata.ts";
+import { topicPartitionRoutes } from "./topic_partitions.ts";
 import { topicRoutes } from "./topics.ts";
 import { membershipRoutes } from "./membership.ts";
 import { fetchRoutes } from "./fetch.ts";
@@ -14,15 +15,22 @@ import { produceRoutes } from "./produce.ts";
 import type { KafkaContext, Route } from "./route.ts";
 import { transactionListingRoutes } from "./transaction_listing.ts";
 import { transactionRoutes } from "./transactions.ts";
+import { replicaRoutes } from "./replicas.ts";
+import { unsupportedRoutes } from "./unsupported.ts";
+import { userRoutes } from "./users.ts";
 
 /** The functions that return the routes of each group of APIs. */
 const ROUTE_GROUPS: readonly ((context: KafkaContext) => readonly Route[])[] = [
   clusterRoutes,
   metadataRoutes,
+  topicPartitionRoutes,
   topicRoutes,
   configRoutes,
   logDirRoutes,
   aclRoutes,
+  replicaRoutes,
+  userRoutes,
+  unsupportedRoutes,
   produceRoutes,
   fetchRoutes,
   partitionOffsetRoutes,

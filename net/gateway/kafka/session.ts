@@ -53,6 +53,14 @@ const SETUP_APIS: readonly Api[] = [
   SASL_HANDSHAKE,
   SASL_AUTHENTICATE,
 ];
+/**
+ * The Kafka features that are at level 1 if an API is advertised. At level 2 of
+ * `transaction.version`, producers would stop sending AddPartitionsToTxn.
+ */
+const FEATURES_BY_API: Readonly<Record<string, string>> = {
+  ConsumerGroupHeartbeat: "group.version",
+  EndTxn: "transaction.version",
+};
 const NO_METADATA: Call["metadata"] = {
   get: () => undefined,
   getAll: () => [],
@@ -257,13 +265,22 @@ export class Session implements RequestHandler, KafkaConnection {
   }
 
   #listApis(): ResponseOf<typeof API_VERSIONS> {
-    const routed = [...this.#host.routes.values()].map(({ api }) => api);
+    const routed = [...this.#host.routes.values()].filter((route) =>
+      route.isAdvertised?.() ?? true
+    ).map(({ api }) => api);
     const apiKeys = [...routed, ...SETUP_APIS].map((api) => ({
       apiKey: api.key,
       minVersion: api.versionMin,
       maxVersion: api.versionMax,
     }));
-    return { apiKeys: apiKeys.sort((a, b) => a.apiKey - b.apiKey) };
+    const features = routed.flatMap(({ name }) => FEATURES_BY_API[name] ?? [])
+      .map((name) => ({ name, minVersion: 1, maxVersion: 1 }));
+    return {
+      apiKeys: apiKeys.sort((a, b) => a.apiKey - b.apiKey),
+      supportedFeatures: features,
+      finalizedFeaturesEpoch: 0,
+      finalizedFeatures: features,
+    };
   }
 
   /** Lets the service check a token. It checks it again for every request. */

@@ -76,6 +76,11 @@ export const int16: Type<number> = {
   defaultValue: 0,
 };
 
+export const uint16: Type<number> = {
+  ...int16,
+  read: (reader) => reader.int16() & 0xffff,
+};
+
 export const int32: Type<number> = {
   read: (reader) => reader.int32(),
   write: (writer, value) => writer.int32(value),
@@ -94,6 +99,14 @@ export const id64: Type<bigint> = {
   read: (reader) => reader.bigInt64(),
   write: (writer, value) => writer.bigInt64(value),
   defaultValue: -1n,
+};
+
+export const float64: Type<number> = {
+  read: (reader) =>
+    new Float64Array(BigInt64Array.of(reader.bigInt64()).buffer)[0]!,
+  write: (writer, value) =>
+    writer.bigInt64(new BigInt64Array(Float64Array.of(value).buffer)[0]!),
+  defaultValue: 0,
 };
 
 /** A 16-byte ID. All zeros mean that there is none. */
@@ -255,6 +268,21 @@ function writeTaggedFields(
  */
 export function tagged<T extends AnyType>(tag: number, type: T): T {
   return { ...type, tag };
+}
+
+/** Returns the type of a structure that may be null. Its default is null. */
+export function nullableStruct<F extends Fields>(
+  fields: F,
+): Type<StructValue<F> | null, StructInput<F> | null> {
+  const { read, write } = struct(fields);
+  return {
+    read: (reader) => reader.int8() < 0 ? null : read(reader),
+    write(writer, value) {
+      writer.int8(value === null ? -1 : 1);
+      if (value !== null) write(writer, value);
+    },
+    defaultValue: null,
+  };
 }
 
 /** Returns the type of an array of structures. */

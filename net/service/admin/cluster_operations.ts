@@ -1,6 +1,7 @@
 /** The operations on the membership, leadership and gossip keys of a cluster. */
 import { formatEndpoint } from "../../../core/address.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { DEFAULT_LOG } from "../../../core/names.ts";
 import type { KeyOperation } from "../../../core/swim/wire/serf_keys.ts";
 import * as api from "../../rpc/gen/proglog/v1/admin_pb.ts";
 import { type GetServersResponse, Log } from "../../rpc/gen/log/v1/log_pb.ts";
@@ -11,13 +12,16 @@ import {
   type Dispatcher,
   type LeaderSpec,
   runOnLeader,
+  type UnaryOperation,
   unlessDryRun,
 } from "../dispatcher.ts";
 import { parseLogName, parseName } from "../guard.ts";
+import type { LimitRule } from "../limits/limit_rules.ts";
 import type { Node } from "../node.ts";
 import { planReport } from "../plan_report.ts";
 import type { Call } from "../types.ts";
 import { adminOperation, authorizeAdmin } from "./admin_access.ts";
+import { raftReport } from "./status_report.ts";
 
 const KEY_OPERATIONS: Readonly<Record<number, KeyOperation>> = {
   [api.KeyOperation.LIST]: "list",
@@ -33,6 +37,10 @@ export interface ClusterOperations {
    */
   readonly servers: ApiOperation<unknown, GetServersResponse>;
   readonly members: ApiOperation<unknown, api.MembersResponse>;
+  /** Returns the Raft status of the leader, which knows the progress of all members. */
+  readonly quorum: UnaryOperation<void, Fields<api.RaftStatus>>;
+  /** Returns the limits on subjects that the receiving node applies. */
+  readonly limitRules: UnaryOperation<void, readonly LimitRule[]>;
   readonly transferLeader: ApiOperation<
     api.TransferLeaderRequest,
     api.TransferLeaderResponse
@@ -68,6 +76,12 @@ export function clusterOperations(dispatcher: Dispatcher): ClusterOperations {
       dispatcher,
       { method: method.members },
       () => listMembers(node),
+    ),
+    quorum: quorumOperation(dispatcher),
+    limitRules: adminOperation(
+      dispatcher,
+      { method: method.getStatus },
+      () => dispatcher.quota.rules,
     ),
     transferLeader: dispatcher.onLeader(transferSpec(node)),
     removeNode: dispatcher.onLeader(removalSpec(node)),
@@ -117,6 +131,30 @@ function listMembers(node: Node): Fields<api.MembersResponse> {
       address: formatEndpoint(member),
       sinceMs: Math.max(0, nowMs - member.sinceMs),
     })),
+  };
+}
+
+/** Returns the operation `quorum`. A follower forwards it as a GetStatus request. */
+function quorumOperation(dispatcher: Dispatcher): ClusterOperations["quorum"] {
+  const { node } = dispatcher;
+  const getStatus = dispatcher.onLeader<object, Fields<api.GetStatusResponse>>({
+    method: api.Admin.method.getStatus,
+    isUnlimited: true,
+    isRepeatable: "yes",
+    authorize: (call) => authorizeAdmin(node, call),
+    execute: () => {
+      const status = node.raftStatus(DEFAULT_LOG);
+      return { logs: [{ raft: status && raftReport(status) }] };
+    },
+  });
+  return async (call) => {
+    const status = (await getStatus(call, {})).logs?.[0]?.raft;
+    if (status?.isLeader) return status;
+    throw new ProglogError(
+      "not_leader",
+      "Cannot describe the quorum: the leader has changed",
+      { outcome: "not_done" },
+    );
   };
 }
 

@@ -57,6 +57,8 @@ export interface LimitCounts {
  * holds no memory while it waits, so it is never rejected for its rate.
  */
 export interface PrepaidQuota {
+  /** The rules that are in effect. */
+  readonly rules: readonly LimitRule[];
   /**
    * Charges a request that writes `bytes`, or no records if that is undefined.
    * Returns the delay before it may be read, if any.
@@ -128,6 +130,10 @@ export class SubjectLimits implements PrepaidQuota {
   set rules(rules: readonly LimitRule[]) {
     this.#rules = rules;
     this.#accounts.clear();
+  }
+
+  get rules(): readonly LimitRule[] {
+    return this.#rules;
   }
 
   /** Registers a connection. Returns the function to call when it closes. */

@@ -112,6 +112,7 @@ Deno.test("a Kafka client discovers the broker", (t) =>
         );
         const address = { host: "broker.test", port: agent.kafkaPort };
         assert.deepEqual(brokers, [{
+          isFenced: false,
           brokerId: controllerId,
           ...address,
           rack: null,

@@ -24,7 +24,7 @@ export const METADATA = {
   key: 3,
   name: "Metadata",
   versionMin: 0,
-  versionMax: 12,
+  versionMax: 13,
   flexibleVersionMin: 9,
   request: struct({
     /** Null selects all topics. In version 0, so does an empty array. */
@@ -64,6 +64,7 @@ export const METADATA = {
       topicAuthorizedOperations: since(8, operations),
     }),
     clusterAuthorizedOperations: since(8, until(10, operations)),
+    errorCode: since(13, int16),
   }),
 } as const satisfies Api;
 
@@ -72,7 +73,7 @@ export const FIND_COORDINATOR = {
   key: 10,
   name: "FindCoordinator",
   versionMin: 0,
-  versionMax: 4,
+  versionMax: 6,
   flexibleVersionMin: 3,
   request: struct({
     key: until(3, string),
@@ -105,15 +106,18 @@ export const DESCRIBE_CLUSTER = {
   key: 60,
   name: "DescribeCluster",
   versionMin: 0,
-  versionMax: 0,
+  versionMax: 2,
   flexibleVersionMin: 0,
   request: struct({
     includeClusterAuthorizedOperations: boolean,
+    endpointType: since(1, withDefault(int8, 1)),
+    includeFencedBrokers: since(2, boolean),
   }),
   response: struct({
     throttleTimeMs: int32,
     errorCode: int16,
     errorMessage: nullableString,
+    endpointType: since(1, withDefault(int8, 1)),
     clusterId: string,
     controllerId: optionalInt32,
     brokers: arrayOf({
@@ -121,6 +125,7 @@ export const DESCRIBE_CLUSTER = {
       host: string,
       port: int32,
       rack: nullableString,
+      isFenced: since(2, boolean),
     }),
     clusterAuthorizedOperations: operations,
   }),

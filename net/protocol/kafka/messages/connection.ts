@@ -8,9 +8,11 @@ import {
   int32,
   int64,
   nullableString,
+  optionalInt64,
   since,
   string,
   struct,
+  tagged,
 } from "../schema.ts";
 
 /** Lists the APIs and versions that the broker serves. */
@@ -32,6 +34,15 @@ export const API_VERSIONS = {
       maxVersion: int16,
     }),
     throttleTimeMs: since(1, int32),
+    supportedFeatures: tagged(
+      0,
+      arrayOf({ name: string, minVersion: int16, maxVersion: int16 }),
+    ),
+    finalizedFeaturesEpoch: tagged(1, optionalInt64),
+    finalizedFeatures: tagged(
+      2,
+      arrayOf({ name: string, maxVersion: int16, minVersion: int16 }),
+    ),
   }),
 } as const satisfies Api;
 

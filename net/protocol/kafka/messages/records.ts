@@ -149,7 +149,7 @@ export const LIST_OFFSETS = {
   key: 2,
   name: "ListOffsets",
   versionMin: 0,
-  versionMax: 7,
+  versionMax: 11,
   flexibleVersionMin: 6,
   request: struct({
     replicaId: optionalInt32,
@@ -163,6 +163,7 @@ export const LIST_OFFSETS = {
         maxNumOffsets: until(0, withDefault(int32, 1)),
       }),
     }),
+    timeoutMs: since(10, int32),
   }),
   response: struct({
     throttleTimeMs: since(2, int32),

@@ -134,7 +134,7 @@ export const DELETE_TOPICS = {
   }),
 } as const satisfies Api;
 
-/** Lists the settings of topics (resource type 2) and brokers (4). */
+/** Lists the settings of topics, brokers and other resources. */
 export const DESCRIBE_CONFIGS = {
   key: 32,
   name: "DescribeConfigs",
@@ -227,7 +227,7 @@ export const DESCRIBE_LOG_DIRS = {
   key: 35,
   name: "DescribeLogDirs",
   versionMin: 0,
-  versionMax: 4,
+  versionMax: 5,
   flexibleVersionMin: 2,
   request: struct({
     topics: nullableArray(
@@ -251,6 +251,7 @@ export const DESCRIBE_LOG_DIRS = {
       }),
       totalBytes: since(4, optionalInt64),
       usableBytes: since(4, optionalInt64),
+      isCordoned: since(5, boolean),
     }),
   }),
 } as const satisfies Api;

@@ -11,6 +11,7 @@ import {
   decodeRequestHeader,
 } from "../../../../net/protocol/kafka/header.ts";
 import * as acls from "../../../../net/protocol/kafka/messages/acls.ts";
+import * as admin from "../../../../net/protocol/kafka/messages/admin.ts";
 import * as cluster from "../../../../net/protocol/kafka/messages/cluster.ts";
 import * as connection from "../../../../net/protocol/kafka/messages/connection.ts";
 import * as groups from "../../../../net/protocol/kafka/messages/groups.ts";
@@ -27,6 +28,7 @@ import { REPLAY_HINT, SEED } from "../../../support/seed.ts";
 
 const APIS: readonly Api[] = [
   acls,
+  admin,
   cluster,
   connection,
   groups,

@@ -1,5 +1,6 @@
 /** The Kafka APIs. The permissions are those of docs/security.md. */
 import * as acls from "../../../../net/protocol/kafka/messages/acls.ts";
+import * as admin from "../../../../net/protocol/kafka/messages/admin.ts";
 import * as cluster from "../../../../net/protocol/kafka/messages/cluster.ts";
 import * as groups from "../../../../net/protocol/kafka/messages/groups.ts";
 import * as offsets from "../../../../net/protocol/kafka/messages/offsets.ts";
@@ -7,6 +8,7 @@ import * as records from "../../../../net/protocol/kafka/messages/records.ts";
 import * as topics from "../../../../net/protocol/kafka/messages/topics.ts";
 import * as transactions from "../../../../net/protocol/kafka/messages/transactions.ts";
 import { batchOf } from "../../gateway/kafka/support/partition_world.ts";
+import { UNSUPPORTED_REQUESTS } from "../../gateway/kafka/support/unsupported_requests.ts";
 import {
   type Operation,
   PRODUCER_IDS,
@@ -86,6 +88,41 @@ function clusterOperations(): Operation[] {
         "any node",
         { status: "SECURITY_DISABLED" },
       )
+    ),
+  ];
+}
+
+function adminOperations(): Operation[] {
+  const quorum = { topics: [{ name: "__cluster_metadata", partitions: [{}] }] };
+  return [
+    row(kafka(admin.DESCRIBE_QUORUM, quorum), CLUSTER_ADMIN, "leader"),
+    row(kafka(admin.DESCRIBE_CLIENT_QUOTAS, {}), CLUSTER_ADMIN, "any node"),
+    ...[
+      admin.LIST_PARTITION_REASSIGNMENTS,
+      admin.DESCRIBE_USER_SCRAM_CREDENTIALS,
+    ].map((api) => row(kafka(api, {}), AUTHENTICATED, "any node")),
+    row(
+      kafka(admin.ELECT_LEADERS, partition(0)),
+      canSee("orders"),
+      "any node",
+      { status: "ELECTION_NOT_NEEDED" },
+    ),
+    row(
+      kafka(admin.DESCRIBE_TOPIC_PARTITIONS, partition(0)),
+      canSee("orders"),
+      "any node",
+    ),
+    ...[
+      kafka(admin.DESCRIBE_TOPIC_PARTITIONS, {}),
+      kafka(admin.LIST_CONFIG_RESOURCES, {}, { versionMin: 1 }),
+    ].map((request) =>
+      row(request, canSee("orders"), "any node", {
+        variant: "of all topics",
+        lists: "orders",
+      })
+    ),
+    ...UNSUPPORTED_REQUESTS.map(({ api, fields, status }) =>
+      row(kafka(api, fields), AUTHENTICATED, "any node", { status })
     ),
   ];
 }
@@ -372,6 +409,7 @@ function transactionOperations(
 
 export const KAFKA_OPERATIONS: readonly Operation[] = [
   ...clusterOperations(),
+  ...adminOperations(),
   ...recordOperations(),
   ...topicOperations(),
   row(

@@ -1,0 +1,133 @@
+/**
+ * Describes the settings of every resource except a topic. They come from the agent's
+ * options or are constants, so Kafka clients cannot change them.
+ */
+import { formatEndpoint } from "../../../core/address.ts";
+import {
+  INITIAL_DELAY_MS,
+  MEMBERS_MAX,
+  SESSION_TIMEOUT_MAX_MS,
+  SESSION_TIMEOUT_MIN_MS,
+} from "../../../core/kafka/limits.ts";
+import { quoteName } from "../../../core/names.ts";
+import type { ConfigKey } from "../../service/topics/config_keys.ts";
+import { formatLimit } from "../../service/topics/config_mapping.ts";
+import { CLUSTER_ERROR_CODES, invalidRequest } from "./admin_results.ts";
+import { type ErrorFields, reportError } from "./errors.ts";
+import type { Broker, ClusterView, KafkaCall, KafkaContext } from "./route.ts";
+
+/** The types of the resources that have settings. */
+export const RESOURCE = {
+  topic: 2,
+  broker: 4,
+  brokerLogger: 8,
+  clientMetrics: 16,
+  group: 32,
+} as const;
+
+/** A resource that has settings. */
+export interface Resource {
+  readonly resourceType: number;
+  readonly resourceName: string;
+}
+
+/** A read-only setting. */
+export type StaticConfig = readonly [
+  name: string,
+  type: ConfigKey["type"],
+  value: string | number | boolean,
+];
+
+const READ_ONLY_REASONS: Readonly<Record<number, string>> = {
+  [RESOURCE.broker]:
+    "Cannot change the settings of a broker: restart the agent with other options",
+  [RESOURCE.brokerLogger]:
+    "Cannot change the loggers of a broker: use `proglog log-level`",
+  [RESOURCE.clientMetrics]:
+    "Cannot subscribe to client metrics: client telemetry is not supported",
+  [RESOURCE.group]:
+    "Cannot change the settings of a group: they are the same for all groups",
+};
+
+const GROUP_CONFIGS: readonly StaticConfig[] = [];
+
+/** Returns the error for a change to a resource that is not a topic. */
+export function readOnlyError({ resourceType }: Resource): ErrorFields {
+  const reason = READ_ONLY_REASONS[resourceType];
+  return reason ? invalidRequest(reason) : unknownTypeError(resourceType);
+}
+
+/** Returns the settings of a resource that is not a topic. */
+export async function readStaticConfigs(
+  context: KafkaContext,
+  call: KafkaCall,
+  { view, resourceType, resourceName }: Resource & {
+    readonly view: ClusterView;
+  },
+): Promise<readonly StaticConfig[] | ErrorFields> {
+  if (!(resourceType in READ_ONLY_REASONS)) {
+    return unknownTypeError(resourceType);
+  }
+  if (resourceName === "") {
+    // For brokers, the empty name selects the cluster's dynamic settings.
+    return resourceType === RESOURCE.broker
+      ? []
+      : invalidRequest("The name of the resource is empty");
+  }
+  if (resourceType === RESOURCE.group) return GROUP_CONFIGS;
+  if (resourceType === RESOURCE.clientMetrics) return [];
+  const broker = view.brokers.find(({ id }) => `${id}` === resourceName);
+  if (broker === undefined) {
+    return invalidRequest(`There is no broker ${quoteName(resourceName)}`);
+  }
+  if (resourceType === RESOURCE.broker) {
+    return readBroker(context, view, broker);
+  }
+  try {
+    // An empty level leaves the level unchanged.
+    const { level = "" } = await context.service.admin.setLogLevel(call, {
+      level: "",
+    });
+    return [["root", "string", level.toUpperCase()]];
+  } catch (error) {
+    return reportError(call, error, CLUSTER_ERROR_CODES);
+  }
+}
+
+function readBroker(
+  context: KafkaContext,
+  { voterIds }: ClusterView,
+  broker: Broker,
+): StaticConfig[] {
+  const { bytesMax, ageMaxMs } = context.service.topics.defaultRetention();
+  const listener = `${context.listenerName}://${formatEndpoint(broker)}`;
+  return [
+    ["advertised.listeners", "list", listener],
+    ["auto.create.topics.enable", "boolean", context.createsTopics],
+    ["broker.id", "int", broker.id],
+    ...broker.rack ? [["broker.rack", "string", broker.rack] as const] : [],
+    ["compression.type", "string", "producer"],
+    ["default.replication.factor", "int", voterIds.length],
+    ["delete.topic.enable", "boolean", true],
+    ...GROUP_CONFIGS.map(([name, ...rest]) =>
+      [`group.${name}`, ...rest] as const
+    ),
+    ["group.initial.rebalance.delay.ms", "int", INITIAL_DELAY_MS],
+    ["group.max.session.timeout.ms", "int", SESSION_TIMEOUT_MAX_MS],
+    ["group.max.size", "int", MEMBERS_MAX],
+    ["group.min.session.timeout.ms", "int", SESSION_TIMEOUT_MIN_MS],
+    ["log.cleanup.policy", "list", "delete"],
+    ["log.message.timestamp.type", "string", "CreateTime"],
+    ["log.retention.bytes", "long", formatLimit(bytesMax)],
+    ["log.retention.ms", "long", formatLimit(ageMaxMs)],
+    ["message.max.bytes", "int", context.recordBytesMax],
+    ["min.insync.replicas", "int", Math.floor(voterIds.length / 2) + 1],
+    ["node.id", "int", broker.id],
+    ["num.partitions", "int", context.partitionsDefault],
+    ["unclean.leader.election.enable", "boolean", false],
+  ];
+}
+
+function unknownTypeError(resourceType: number): ErrorFields {
+  return invalidRequest(`Unknown resource type ${resourceType}`);
+}

@@ -1,0 +1,43 @@
+/** A request of each API that always fails, and the name of its error code. */
+import * as messages from "../../../../../net/protocol/kafka/messages/unsupported.ts";
+import type { Api } from "../../../../../net/protocol/kafka/schema.ts";
+
+const { APIS_BY_FEATURE: APIS } = messages;
+const topics = [{ name: "some-topic", partitions: [0] }];
+/** The fields of all requests. Each API encodes those that it has. */
+const FIELDS = {
+  markers: [{ topics }],
+  dirs: [{ topics }],
+  topics: [{ name: "some-topic", partitions: [{ replicas: [1] }] }],
+  entries: [{ changes: [{ key: "producer_byte_rate", value: 1.5 }] }],
+  deletions: [{ name: "some-user" }],
+  groupIds: ["some-group"],
+  groups: [{ groupId: "some-group" }],
+};
+const APIS_BY_STATUS: Record<string, readonly Api[]> = {
+  DELEGATION_TOKEN_AUTH_DISABLED: APIS.delegationTokens,
+  GROUP_ID_NOT_FOUND: [
+    messages.SHARE_GROUP_DESCRIBE,
+    messages.STREAMS_GROUP_DESCRIBE,
+    messages.DESCRIBE_SHARE_GROUP_OFFSETS,
+  ],
+  INVALID_REQUEST: APIS.telemetry,
+  INVALID_UPDATE_VERSION: APIS.featureUpdates,
+  POLICY_VIOLATION: [
+    ...APIS.membership,
+    messages.WRITE_TXN_MARKERS,
+    messages.ALTER_REPLICA_LOG_DIRS,
+    messages.ALTER_PARTITION_REASSIGNMENTS,
+    messages.ALTER_CLIENT_QUOTAS,
+  ],
+  UNSUPPORTED_SASL_MECHANISM: [messages.ALTER_USER_SCRAM_CREDENTIALS],
+  UNSUPPORTED_VERSION: [
+    ...APIS.shareGroups,
+    ...APIS.streamsGroups,
+    ...messages.SHARE_STATE_APIS,
+  ],
+};
+
+export const UNSUPPORTED_REQUESTS = Object.entries(APIS_BY_STATUS).flatMap((
+  [status, apis],
+) => apis.map((api) => ({ api, fields: FIELDS, status })));

@@ -1,0 +1,277 @@
+/**
+ * Sends the same requests to Apache Kafka and to proglog, and compares the responses.
+ * `TEST_KAFKA_PORT` selects a broker that already runs on loopback, and
+ * `TEST_KAFKA_APIS` a comma-separated list of APIs.
+ */
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { agentOptions, withAgent } from "../../support/agent_in_process.ts";
+import { KAFKA_LOOPBACK } from "../../support/kafka_client.ts";
+import { testWith } from "../../support/requirements.ts";
+import { REPLAY_HINT } from "../../support/seed.ts";
+import { startKafkaBroker } from "../jvm/kafka_broker.ts";
+import { KAFKA_VERSION, kafkaJars } from "../jvm/maven.ts";
+import {
+  getApiName,
+  includesVersion,
+  loadSchemas,
+  type Message,
+  type Schemas,
+} from "./codec.ts";
+import {
+  compare,
+  type Difference,
+  formatDifferences,
+  listClaims,
+  matchRow,
+} from "./compare.ts";
+import { Connection } from "./connection.ts";
+import { DIFFERENCES } from "./differences.ts";
+import { CLUSTER_SCENARIOS } from "./scenarios/cluster.ts";
+import { CONSUMER_SCENARIOS } from "./scenarios/consumer_groups.ts";
+import { GROUP_SCENARIOS } from "./scenarios/groups.ts";
+import { RECORD_SCENARIOS } from "./scenarios/records.ts";
+import { TOPIC_SCENARIOS } from "./scenarios/topics.ts";
+import { TRANSACTION_SCENARIOS } from "./scenarios/transactions.ts";
+import {
+  type Observation,
+  type Scenario,
+  Session,
+  type Target,
+} from "./session.ts";
+
+const SCENARIOS = [
+  ...CONSUMER_SCENARIOS,
+  ...GROUP_SCENARIOS,
+  ...TRANSACTION_SCENARIOS,
+  ...RECORD_SCENARIOS,
+  ...TOPIC_SCENARIOS,
+  ...CLUSTER_SCENARIOS,
+];
+const JARS = kafkaJars();
+const RUNNING_PORT = Deno.env.get("TEST_KAFKA_PORT");
+const SELECTED_APIS = Deno.env.get("TEST_KAFKA_APIS")?.split(",");
+const CONCURRENT_RUNS = 8;
+
+/** A request that both brokers have answered. */
+interface Comparison {
+  readonly api: string;
+  readonly version: number;
+  readonly differences: readonly Difference[];
+}
+
+testWith(
+  JARS,
+  "the Kafka port responds like Apache Kafka, except for the intended differences",
+  async () => {
+    const schemas = await loadSchemas(
+      join(JARS.directory, `kafka-clients-${KAFKA_VERSION}.jar`),
+    );
+    await using broker = RUNNING_PORT ? undefined : await startKafkaBroker({
+      settings: { "group.initial.rebalance.delay.ms": 0 },
+    });
+    const kafkaPort = broker?.port ?? Number(RUNNING_PORT);
+    await withKafkaPort(
+      {},
+      (port) =>
+        withKafkaPort({ kafkaDefaults: true }, async (defaultsPort) => {
+          const versions = await listVersions(schemas, port);
+          for (const api of SELECTED_APIS ?? []) {
+            assert(versions.has(api), `${api} is not advertised`);
+          }
+          const { comparisons, failures } = await runScenarios([
+            { kind: "kafka", port: kafkaPort, schemas, versions },
+            { kind: "proglog", port, schemas, versions },
+            {
+              kind: "proglog --kafka-defaults",
+              port: defaultsPort,
+              schemas,
+              versions,
+            },
+          ]);
+          console.log(summarize(comparisons));
+          const problems = [
+            ...failures,
+            ...checkCoverage(versions, comparisons),
+            ...checkTable(
+              comparisons.flatMap(({ differences }) => differences),
+            ),
+          ];
+          assert(
+            problems.length === 0,
+            ["Values are Kafka / proglog.", ...problems, REPLAY_HINT].join(
+              "\n",
+            ),
+          );
+        }),
+    );
+  },
+);
+
+async function withKafkaPort(
+  overrides: object,
+  run: (port: number) => Promise<void>,
+): Promise<void> {
+  const directory = await Deno.makeTempDir({ prefix: "proglog-differential-" });
+  const options = {
+    ...agentOptions(directory, { kind: "insecure" }),
+    kafkaAddress: KAFKA_LOOPBACK,
+    ...overrides,
+  };
+  try {
+    await withAgent(options, ({ agent }) => run(agent.kafkaPort!));
+  } finally {
+    await Deno.remove(directory, { recursive: true });
+  }
+}
+
+/**
+ * Returns the versions that proglog advertises, without those that Kafka has
+ * removed. The comparison of ApiVersions requires a row for those.
+ */
+async function listVersions(
+  schemas: Schemas,
+  port: number,
+): Promise<Target["versions"]> {
+  using connection = new Connection(schemas, port);
+  const { apiKeys } = await connection.send("ApiVersions", 0, {});
+  return new Map(apiKeys.map(({ apiKey, minVersion, maxVersion }: Message) => {
+    const api = getApiName(schemas, apiKey);
+    const { validVersions } = schemas.get(`${api}Request`)!;
+    const versions = Array.from(
+      { length: maxVersion - minVersion + 1 },
+      (_, index) => maxVersion - index,
+    );
+    return [
+      api,
+      versions.filter((version) => includesVersion(validVersions, version)),
+    ];
+  }));
+}
+
+function isSelected(api: string): boolean {
+  return SELECTED_APIS?.includes(api) ?? true;
+}
+
+/** Runs all rounds of the selected scenarios. The first target is Kafka. */
+async function runScenarios(
+  targets: readonly Target[],
+): Promise<{ comparisons: Comparison[]; failures: string[] }> {
+  const queue = SCENARIOS.flatMap((scenario) => {
+    const counts = scenario.apis.filter(isSelected).map((api) =>
+      targets[0]!.versions.get(api)?.length ?? 0
+    );
+    return Array.from(
+      { length: Math.max(0, ...counts) },
+      (_, round) => ({ scenario, round }),
+    );
+  }).values();
+  const comparisons: Comparison[] = [];
+  const failures = new Map<Scenario, string>();
+  await Promise.all(Array.from({ length: CONCURRENT_RUNS }, async () => {
+    for (const { scenario, round } of queue) {
+      if (failures.has(scenario)) continue;
+      try {
+        const expected = await observe(scenario, round, targets[0]!);
+        for (
+          const target of targets.slice(1, scenario.dependsOnDefaults ? 3 : 2)
+        ) {
+          comparisons.push(
+            ...compareRuns(
+              expected,
+              await observe(scenario, round, target),
+              target,
+            ),
+          );
+        }
+      } catch (error) {
+        failures.set(
+          scenario,
+          `Round ${round} of "${scenario.name}" failed: ${Deno.inspect(error)}`,
+        );
+      }
+    }
+  }));
+  return {
+    comparisons: comparisons.filter(({ api }) => isSelected(api)),
+    failures: [...failures.values()],
+  };
+}
+
+async function observe(
+  scenario: Scenario,
+  round: number,
+  target: Target,
+): Promise<Map<string, Observation>> {
+  await using session = new Session(target, round);
+  await session.start();
+  await scenario.run(session);
+  return session.observations;
+}
+
+function compareRuns(
+  expected: Map<string, Observation>,
+  actual: Map<string, Observation>,
+  target: Target,
+): Comparison[] {
+  const hasKafkaDefaults = target.kind === "proglog --kafka-defaults";
+  return [...new Map([...expected, ...actual])].map((
+    [key, { api, version, name }],
+  ) => ({
+    api,
+    version,
+    differences: compare(expected.get(key)?.response, actual.get(key)?.response)
+      .map((field) => ({ ...field, api, version, name, hasKafkaDefaults })),
+  }));
+}
+
+function summarize(comparisons: readonly Comparison[]): string {
+  const apis = new Set(comparisons.map(({ api }) => api));
+  const differing = comparisons.filter(({ differences }) =>
+    differences.length > 0
+  );
+  const inCode = differing.filter(({ differences }) =>
+    differences.some(({ path }) => /[eE]rrorCode$/.test(path))
+  );
+  return `${comparisons.length} requests of ${apis.size} APIs: ${differing.length} responses differ, ${inCode.length} in an error code. The table has ${DIFFERENCES.length} rows.`;
+}
+
+/** Lists the advertised versions that no case has used. */
+function checkCoverage(
+  versions: Target["versions"],
+  comparisons: readonly Comparison[],
+): string[] {
+  const covered = new Set(
+    comparisons.map(({ api, version }) => `${api} ${version}`),
+  );
+  return [...versions].filter(([api]) => isSelected(api)).flatMap(
+    ([api, all]) => {
+      const missing = all.filter((version) =>
+        !covered.has(`${api} ${version}`)
+      );
+      return missing.length > 0 ? [`No case for ${api} v${missing}`] : [];
+    },
+  );
+}
+
+/** Lists the differences without a row, and the parts of rows without a difference. */
+function checkTable(differences: readonly Difference[]): string[] {
+  const unexplained = new Set(differences);
+  const staleRows = DIFFERENCES.flatMap((row) => {
+    const stale = new Set(listClaims(row));
+    for (const difference of differences) {
+      for (const claim of matchRow(row, difference)) {
+        stale.delete(claim);
+        unexplained.delete(difference);
+      }
+    }
+    return stale.size > 0 && row.apis.every(isSelected)
+      ? [
+        `Stale in the row "${row.reason.slice(0, 50)}": ${
+          [...stale].join("; ")
+        }`,
+      ]
+      : [];
+  });
+  return [...formatDifferences([...unexplained]), ...staleRows];
+}

@@ -193,10 +193,13 @@ export const CONSUMER_GROUP_BYTES_MAX = 32 * 1024 * 1024;
 /** Maximum size of a Kafka transactional ID in UTF-8. */
 export const TRANSACTIONAL_ID_BYTES_MAX = 255;
 /**
- * Maximum number of transactional IDs. One authenticated client can use half. A new
- * ID beyond that evicts the one that has been idle longest.
+ * Maximum number of transactional IDs that are not compacted. Further IDs wait for
+ * the compaction. Below its feature level, they evict the ID that has been idle
+ * longest, and one authenticated client can use half.
  */
 export const TRANSACTIONAL_ID_COUNT_MAX = 200_000;
+/** Maximum size of the compacted transactional IDs. One authenticated client can use half. */
+export const COMPACT_ID_BYTES_MAX = 32 * 1024 * 1024;
 /** The default time after which a transactional ID without an open transaction is deleted. */
 export const TRANSACTIONAL_ID_EXPIRY_DEFAULT_MS = 7 * DAY_MS;
 /** The default time after which a consumer group without members and commits is deleted. */

@@ -6,6 +6,7 @@ import {
   type EvictionBound,
   TABLE_NAMES,
   TABLE_REMEDIES,
+  TRANSACTIONAL_ID_TABLE,
   USAGE_WARNING_RATIO,
 } from "../../core/cluster/tables.ts";
 import type { TableUsage } from "../../net/rpc/gen/proglog/v1/admin_pb.ts";
@@ -85,6 +86,9 @@ export function formatSubject(subject: string): string {
 
 /** Returns the advice for a table that is nearly full. */
 export function getTableRemedy(name: string | undefined): string {
+  if (name === TRANSACTIONAL_ID_TABLE.name) {
+    return TRANSACTIONAL_ID_TABLE.remedy;
+  }
   const known = TABLE_NAMES.find((candidate) => candidate === name);
   const advice =
     "`proglog usage` shows who holds what, and --limit sets quotas";

@@ -11,12 +11,16 @@ import { ProglogError } from "../errors.ts";
 import { ATOMIC_WRITES } from "./atomic_writes/commands.ts";
 import { IDEMPOTENCY_KEYS } from "./atomic_writes/idempotency_keys.ts";
 import { CONSUMER_GROUPS } from "./consumer_groups.ts";
+import { FINISHED_PRODUCERS } from "./finished_producers.ts";
 import { QUEUE_PAUSES } from "./queue_pauses.ts";
 import { QUEUES } from "./queues.ts";
 import type { SectionTag } from "./replicated_state.ts";
 import { STORAGE } from "./storage_state.ts";
 import { TOPICS } from "./topic_commands.ts";
-import { TRANSACTIONS } from "./transactions/commands.ts";
+import {
+  IDLE_TRANSACTIONAL_IDS,
+  TRANSACTIONS,
+} from "./transactions/commands.ts";
 
 /** A feature level and the first version that supports it. */
 export interface LevelVersion {
@@ -105,6 +109,18 @@ export const FEATURES = {
     version: "0.7.0",
     name: "paused queues",
     section: QUEUE_PAUSES,
+  },
+  idleTransactionalIds: {
+    level: 11,
+    version: "0.7.0",
+    name: "compacted transactional IDs",
+    section: IDLE_TRANSACTIONAL_IDS,
+  },
+  finishedProducers: {
+    level: 11,
+    version: "0.7.0",
+    name: "the histories of finished producers",
+    section: FINISHED_PRODUCERS,
   },
   idempotencyKeys: {
     level: 11,

@@ -66,6 +66,12 @@ export const TABLE_REMEDIES: Readonly<Record<TableName, string>> = {
   connections: "Reuse or close connections",
 };
 
+/** The table of compacted transactional IDs. It counts bytes, and `--limit` does not apply. */
+export const TRANSACTIONAL_ID_TABLE = {
+  name: "transactional_id_bytes",
+  remedy: "Reuse transactional IDs, or shorten --transactional-id-expiry",
+} as const;
+
 /**
  * The fraction of a limit at which operators are warned. The Prometheus alerts use
  * the same threshold.

@@ -1,9 +1,13 @@
 /** Reports the usage of the shared tables, for the node's status and its metrics. */
-import { REPLICATED_TABLES } from "../../core/cluster/tables.ts";
+import {
+  REPLICATED_TABLES,
+  TRANSACTIONAL_ID_TABLE,
+} from "../../core/cluster/tables.ts";
 import type { TableCounts } from "../../core/cluster/subject_counts.ts";
 import type { TableUsage } from "../rpc/gen/proglog/v1/admin_pb.ts";
 import type { Plain } from "../rpc/types.ts";
 import { findLimit } from "../service/limits/limit_rules.ts";
+import { countIdBytes } from "../service/transactions/id_limits.ts";
 import type { GroupPart } from "./group_part.ts";
 import { selectWorst } from "./metrics/worst_cases.ts";
 
@@ -28,10 +32,14 @@ export function reportTables(
   nowMs: number,
 ): TableReport[] {
   if (groups.groupZero === undefined) return [];
-  const { group: { tables }, limitRules } = groups;
+  const { group: { tables, transactions }, limitRules } = groups;
   const reports: TableReport[] = REPLICATED_TABLES.map((name) => (
     { name, port: "", ...summarize(tables.count(name, nowMs)) }
   ));
+  if (transactions.isInUse && transactions.compactsIds) {
+    const { name } = TRANSACTIONAL_ID_TABLE;
+    reports.push({ name, port: "", ...summarize(countIdBytes(transactions)) });
+  }
   for (const [port, { connections }] of Object.entries(ports)) {
     if (connections === undefined) continue;
     const name = "connections";

@@ -9,7 +9,7 @@ import { PUBLISHER_ID } from "../atomic_writes/commands.ts";
 import type { CommittedEntry } from "../replicated_state.ts";
 import type { Sections } from "../sections.ts";
 import { tryDecodeTransactionCommand } from "../transactions/commands.ts";
-import type { Transaction } from "../transactions/types.ts";
+import type { IdleId } from "../transactions/types.ts";
 
 /** A change that restores an effect of lost entries. */
 export interface Correction {
@@ -34,6 +34,8 @@ export class Evidence {
   readonly #published: Uint8Array;
   readonly #owners = new Map<string, string>();
   readonly #ids = new Map<bigint, string>();
+  /** The producer IDs of all batches. */
+  readonly #writers = new Set<bigint>();
   #lastPublishedIndex = 0;
 
   /** Creates an empty instance for the entries from `from` to `to`. */
@@ -50,6 +52,7 @@ export class Evidence {
   /** Adds the next intact entry. */
   add({ marks, command }: CommittedEntry): void {
     for (const { producerId, sequence } of marks) {
+      this.#writers.add(producerId);
       const bit = sequence - this.#firstIndex;
       if (producerId !== PUBLISHER_ID || bit < 0) continue;
       this.#published[bit >>> 3]! |= 1 << (bit & 7);
@@ -62,9 +65,14 @@ export class Evidence {
   }
 
   /** Adds a transactional ID that the node had applied before the entries were damaged. */
-  addApplied({ id, owner, producerId }: Transaction): void {
+  addApplied({ id, owner, producerId }: IdleId): void {
     this.#ids.set(producerId, id);
     this.#owners.set(id, owner);
+  }
+
+  /** Like `addApplied`, for a compacted ID. It is kept only if an entry has a batch of it. */
+  addCompacted(stored: IdleId): void {
+    if (this.#writers.has(stored.producerId)) this.addApplied(stored);
   }
 
   /** Returns the applied transactional ID that has a producer ID, if any. */

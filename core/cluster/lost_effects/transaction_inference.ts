@@ -11,7 +11,7 @@ import {
   type TransactionCommand,
   tryDecodeTransactionCommand,
 } from "../transactions/commands.ts";
-import { isSameEpoch } from "../transactions/transactions.ts";
+import { isExpiredEpoch, isSameEpoch } from "../transactions/transactions.ts";
 import type { ProducerEpoch } from "../transactions/types.ts";
 import type { Correction, Evidence, LostRange } from "./evidence.ts";
 
@@ -53,6 +53,7 @@ export class TransactionInference {
       if (id === undefined || this.#confirmed.has(id)) continue;
       yield* this.#inferProducerId(sections, id, mark.producerId);
       yield* inferEpoch(sections, id, mark);
+      yield* this.#inferAbort(sections, id, mark);
       yield* this.#inferOpen(sections, { ...mark, id, logId }, entry);
     }
   }
@@ -77,6 +78,9 @@ export class TransactionInference {
     } else {
       yield* this.#inferProducerId(sections, id, command.producerId);
       yield* inferEpoch(sections, id, command);
+      if (command.kind !== "end") {
+        yield* this.#inferAbort(sections, id, command);
+      }
       if (command.kind === "offsets") {
         yield* this.#inferOpen(sections, command, entry);
       }
@@ -90,7 +94,7 @@ export class TransactionInference {
     id: string,
     producerId: bigint,
   ): Generator<Correction> {
-    if (transactions.findByProducer(producerId) !== undefined) return;
+    if (transactions.findByProducer(producerId, id) !== undefined) return;
     const owner = this.#evidence.findOwner(id) ?? transactions.get(id)?.owner ??
       "";
     yield {
@@ -102,6 +106,23 @@ export class TransactionInference {
           applyAtStart: ({ transactions }) =>
             transactions.overwrite(id, undefined),
         }),
+    };
+  }
+
+  /** Infers the `end` that made the epoch of an expired transaction valid again. */
+  *#inferAbort(
+    { transactions }: Sections,
+    id: string,
+    { producerId, epoch }: ProducerEpoch,
+  ): Generator<Correction> {
+    const known = transactions.get(id);
+    if (known === undefined || this.#superseded.has(id)) return;
+    if (!isExpiredEpoch(known, { producerId, epoch })) return;
+    const { owner } = known;
+    yield {
+      subject: describe(id),
+      apply: ({ transactions }) =>
+        transactions.overwrite(id, { owner, producerId, epoch }),
     };
   }
 

@@ -22,6 +22,8 @@ import type { ProducerEpoch } from "./types.ts";
 
 /** The tag of the transactions section. It is permanent. */
 export const TRANSACTIONS = 10;
+/** The tag of the section of idle transactional IDs. It is permanent. */
+export const IDLE_TRANSACTIONAL_IDS = 20;
 
 /** The layout of a `ProducerEpoch`. */
 export const PRODUCER_EPOCH: Layout<ProducerEpoch> = struct({
@@ -69,8 +71,14 @@ const COMMAND = union({
   }),
   /** Removes a bounded number of the IDs that have been idle since before a time. */
   evict: variant(7, { idleBeforeMs: varint }),
-  /** Aborts all open transactions of a restored cluster, and fences their epochs. */
+  /** Aborts all open transactions after a recovery, and fences their epochs and all compacted IDs. */
   abort_all: variant(8, {}),
+  /** Compacts those of the IDs that are idle and still have the given epoch. */
+  compact: variant(9, {
+    ids: listToEnd(struct({ id: STRING, epoch: varint })),
+  }),
+  /** Removes a bounded number of the compacted IDs that have been idle since before a time. */
+  evict_compacted: variant(10, { idleBeforeMs: varint }),
 });
 
 /** A command for the transactions section. */

@@ -1,14 +1,15 @@
 /**
  * The table of transactional IDs, with its indexes and its order of eviction. An ID
- * is idle if it has no open transaction, and only idle IDs are evicted.
+ * is idle if it has no open transaction, and only idle IDs are evicted or compacted.
+ * The indexes cover the recent IDs, which are those that are not compacted.
  */
 import type { LogId } from "../../ids.ts";
 import { TRANSACTIONAL_ID_COUNT_MAX } from "../../limits.ts";
 import { OWNER_SHARE } from "../consumer_group_quota.ts";
 import { SubjectCounts } from "../subject_counts.ts";
 import type { EvictionBound } from "../tables.ts";
-import type { SectionContents } from "./state_codec.ts";
-import type { Range, Transaction } from "./types.ts";
+import { CompactIds } from "./compact_ids.ts";
+import type { IdleId, Range, Transaction } from "./types.ts";
 
 type Mutable<T> = { -readonly [Name in keyof T]: T[Name] };
 
@@ -25,6 +26,7 @@ export const NOT_OPEN: Pick<
 
 /** The transactional IDs of a Raft group. */
 export class IdTable {
+  compacted: CompactIds = new CompactIds();
   readonly #byId = new Map<string, MutableTransaction>();
   readonly #byProducer = new Map<bigint, MutableTransaction>();
   readonly #open = new Set<MutableTransaction>();
@@ -64,7 +66,7 @@ export class IdTable {
   }
 
   /** Adds an ID as the most recently used one, and returns its entry. */
-  add(stored: SectionContents["idle"][number]): MutableTransaction {
+  add(stored: IdleId): MutableTransaction {
     const transaction: MutableTransaction = {
       id: stored.id,
       owner: stored.owner,
@@ -72,6 +74,7 @@ export class IdTable {
       epoch: stored.epoch,
       previous: stored.previous,
       retiredProducerId: stored.retiredProducerId,
+      isExpired: stored.isExpired ?? false,
       timeoutMs: stored.timeoutMs,
       state: stored.state,
       updatedMs: stored.updatedMs,
@@ -85,6 +88,42 @@ export class IdTable {
     this.#counts.add(owner, 1);
     this.#link(transaction);
     return transaction;
+  }
+
+  /**
+   * Returns the entry of an ID, and makes a compacted ID recent again. Returns undefined
+   * if the ID is unknown, or if a recent ID has since been given the same producer ID.
+   */
+  load(id: string, nowMs: number): MutableTransaction | undefined {
+    const recent = this.#byId.get(id);
+    const stored = recent ? undefined : this.compacted.get(id);
+    if (stored === undefined) return recent;
+    const { producerId, retiredProducerId = producerId } = stored;
+    if (
+      this.#byProducer.has(producerId) ||
+      this.#byProducer.has(retiredProducerId)
+    ) return undefined;
+    this.compacted.delete(id);
+    return this.add({ ...stored, updatedMs: nowMs });
+  }
+
+  /** Compacts those of the IDs that are idle and still have the given epoch. */
+  compact(
+    ids: readonly Pick<Transaction, "id" | "epoch">[],
+    nowMs: number,
+  ): void {
+    const rows: IdleId[] = [];
+    for (const { id, epoch } of ids) {
+      const transaction = this.#byId.get(id);
+      // A new epoch may have overtaken a batch, which only the index can recognize.
+      if (transaction?.epoch !== epoch || transaction.state === "open") {
+        continue;
+      }
+      this.delete(transaction);
+      transaction.updatedMs ||= nowMs;
+      rows.push(transaction);
+    }
+    this.compacted.add(rows);
   }
 
   /** Removes an idle ID. */
@@ -119,6 +158,7 @@ export class IdTable {
   ): void {
     this.#unlink(transaction);
     transaction.state = state;
+    transaction.isExpired = false;
     transaction.updatedMs = timeMs;
     this.#link(transaction);
   }

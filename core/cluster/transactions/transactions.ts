@@ -19,12 +19,14 @@ import {
 import { COMPACTION_LABELS } from "../compaction_settings.ts";
 import { type GroupCommit, utf8Bytes } from "../consumer_group_codec.ts";
 import type { ConsumerGroups } from "../consumer_groups.ts";
+import { FEATURES } from "../feature_levels.ts";
 import {
   applyLogChange,
   checkLabelChange,
   countLabelChars,
 } from "../log_settings.ts";
 import type { Logs } from "../logs.ts";
+import { producerKey, type ProducerTable } from "../producer_table.ts";
 import type {
   CommandResult,
   CommittedEntry,
@@ -37,11 +39,14 @@ import {
   TRANSACTIONS,
   tryDecodeTransactionCommand,
 } from "./commands.ts";
+import type { CompactIds } from "./compact_ids.ts";
+import { IdleIdSection } from "./idle_id_section.ts";
 import { IdTable, type MutableTransaction, NOT_OPEN } from "./id_table.ts";
 import { LogRanges, type TransactionalLog } from "./log_ranges.ts";
 import { PendingOffsets } from "./pending_offsets.ts";
 import { decodeSection, encodeSection } from "./state_codec.ts";
 import {
+  EPOCH_MAX,
   type ProducerEpoch,
   type Range,
   type Transaction,
@@ -49,11 +54,6 @@ import {
   type TransactionOutcome,
 } from "./types.ts";
 
-/**
- * The highest epoch that a producer is given. Kafka's epochs are signed 16-bit
- * integers, and the last one is reserved for fencing. The value is permanent.
- */
-export const EPOCH_MAX = 32_766;
 /** Maximum number of IDs that one `evict` command handles. The value is permanent. */
 const EVICTIONS_MAX = 10_000;
 
@@ -72,11 +72,15 @@ interface Opening {
 /** The sections that the transactions depend on. */
 export interface TransactionsParts {
   readonly logs: Logs;
+  readonly features: { readonly level: number };
+  readonly producers: Pick<ProducerTable, "finish" | "finished">;
   readonly consumerGroups: Pick<ConsumerGroups, "checkCommits" | "commitAll">;
 }
 
 /** The Kafka transactions of a Raft group. */
 export class Transactions implements ReplicatedState {
+  /** The section that stores the compacted IDs. */
+  readonly idleSection: ReplicatedState = new IdleIdSection(() => this.#ids);
   readonly #parts: TransactionsParts;
   #ids = new IdTable();
   #ranges = new LogRanges();
@@ -97,7 +101,30 @@ export class Transactions implements ReplicatedState {
 
   /** The number of transactional IDs. */
   get size(): number {
+    return this.recentCount + this.compacted.size;
+  }
+
+  /** The number of IDs that are not compacted. */
+  get recentCount(): number {
     return this.#ids.byId.size;
+  }
+
+  /** Whether the feature level allows compacted IDs. Below it, a new ID may evict another. */
+  get compactsIds(): boolean {
+    return this.#parts.features.level >= FEATURES.idleTransactionalIds.level;
+  }
+
+  /** The compacted IDs. */
+  get compacted(): Pick<
+    CompactIds,
+    "size" | "holdings" | "get" | "values" | "hasIdleIds"
+  > {
+    return this.#ids.compacted;
+  }
+
+  /** The idle IDs that are not compacted, least recently used first. */
+  get idle(): ReadonlySet<Transaction> {
+    return this.#ids.idle;
   }
 
   /** The usage of the limit on transactional IDs. */
@@ -105,8 +132,8 @@ export class Transactions implements ReplicatedState {
     return this.#ids.bound;
   }
 
-  /** All transactional IDs, in no particular order. */
-  get all(): IteratorObject<Transaction> {
+  /** The IDs that are not compacted, in no particular order. */
+  get recent(): IteratorObject<Transaction> {
     return this.#ids.byId.values();
   }
 
@@ -153,12 +180,28 @@ export class Transactions implements ReplicatedState {
 
   /** Returns the state of a transactional ID, or undefined if it is unknown. */
   get(id: string): Transaction | undefined {
-    return this.#ids.byId.get(id);
+    const recent = this.#ids.byId.get(id);
+    const stored = recent ? undefined : this.compacted.get(id);
+    return stored ? { ...stored, ...NOT_OPEN } : recent;
   }
 
-  /** Returns the transactional ID whose current or retired producer ID this is, if any. */
-  findByProducer(producerId: bigint): Transaction | undefined {
-    return this.#isInUse ? this.#ids.byProducer.get(producerId) : undefined;
+  /** Reports whether a producer's sequence may have been evicted between its transactions. */
+  mayLackSequence(producerId: bigint): boolean {
+    return this.#parts.producers.finished.mayHaveEvicted(producerId);
+  }
+
+  /**
+   * Returns the transactional ID whose current or retired producer ID this is, if any.
+   * A compacted ID is found only if `id` names it.
+   */
+  findByProducer(producerId: bigint, id?: string): Transaction | undefined {
+    if (!this.#isInUse) return undefined;
+    const recent = this.#ids.byProducer.get(producerId);
+    if (recent !== undefined || id === undefined) return recent;
+    const named = this.get(id);
+    return [named?.producerId, named?.retiredProducerId].includes(producerId)
+      ? named
+      : undefined;
   }
 
   /** Reports whether a log has been part of a transaction. */
@@ -288,6 +331,13 @@ export class Transactions implements ReplicatedState {
         return DONE;
       case "abort_all":
         this.abortOpen();
+        this.#ids.compacted.fence();
+        return DONE;
+      case "compact":
+        this.#ids.compact(command.ids, entry.appendTimeMs);
+        return DONE;
+      case "evict_compacted":
+        this.#ids.compacted.evict({ ...command, nowMs: entry.appendTimeMs });
         return DONE;
     }
   }
@@ -297,8 +347,17 @@ export class Transactions implements ReplicatedState {
     command: CommandOf<"add" | "offsets" | "end">,
     entry: CommittedEntry,
   ): TransactionResult {
+    this.#ids.load(command.id, entry.appendTimeMs);
     const transaction = this.#ids.byProducer.get(command.producerId);
     if (transaction?.id !== command.id) return { status: "unknown_producer" };
+    const isAbort = command.kind === "end" && command.outcome === "aborted";
+    if (isAbort && isExpiredEpoch(transaction, command)) {
+      // The producer now knows that its transaction is over. The response cannot
+      // carry a new epoch, so its own becomes valid again.
+      transaction.epoch = command.epoch;
+      transaction.previous = undefined;
+      this.#ids.setState(transaction, "aborted", entry.appendTimeMs);
+    }
     if (!isSameEpoch(transaction, command) || command.epoch > EPOCH_MAX) {
       return { status: "fenced" };
     }
@@ -318,7 +377,7 @@ export class Transactions implements ReplicatedState {
     { appendTimeMs }: CommittedEntry,
   ): TransactionResult {
     const { current, newProducerId } = command;
-    const transaction = this.#ids.byId.get(command.id);
+    const transaction = this.#ids.load(command.id, appendTimeMs);
     if (transaction === undefined) return this.#create(command, appendTimeMs);
     if (transaction.owner !== command.owner) return { status: "not_owner" };
     if (current !== undefined && !isSameEpoch(transaction, current)) {
@@ -327,6 +386,9 @@ export class Transactions implements ReplicatedState {
         return { status: "fenced" };
       }
       // The request is a retry, or the producer's transaction has expired.
+      if (transaction.isExpired) {
+        this.#ids.setState(transaction, "empty", appendTimeMs);
+      }
       if (transaction.epoch <= EPOCH_MAX) return toInitResult(transaction);
     }
     const isExhausted = transaction.epoch >= EPOCH_MAX;
@@ -353,7 +415,8 @@ export class Transactions implements ReplicatedState {
       return { status: "producer_id_taken" };
     }
     this.#isInUse = true;
-    this.#ids.makeRoom(owner);
+    if (this.compactsIds) this.#ids.compacted.delete(id);
+    else this.#ids.makeRoom(owner);
     return toInitResult(this.#ids.add({
       id,
       owner,
@@ -445,7 +508,7 @@ export class Transactions implements ReplicatedState {
     return DONE;
   }
 
-  /** Aborts a transaction without its producer, which must then call `init` again. */
+  /** Aborts a transaction without its producer, which must then abort it too or call `init`. */
   #abortAndFence(
     transaction: MutableTransaction,
     outcome: TransactionOutcome,
@@ -455,6 +518,7 @@ export class Transactions implements ReplicatedState {
     this.#finish(transaction, outcome, timeMs);
     transaction.previous = { producerId, epoch };
     transaction.epoch = epoch + 1;
+    transaction.isExpired = this.compactsIds && outcome !== "restore";
   }
 
   /** Ends an open transaction. */
@@ -467,6 +531,13 @@ export class Transactions implements ReplicatedState {
     if (state === "aborted") {
       for (const [logId, ranges] of transaction.ranges) {
         this.#ranges.addAborted(logId, ranges);
+      }
+    }
+    if (this.#parts.features.level >= FEATURES.finishedProducers.level) {
+      for (const logId of transaction.ranges.keys()) {
+        this.#parts.producers.finish(
+          producerKey(logId, transaction.producerId),
+        );
       }
     }
     for (const logId of this.#ranges.release(transaction)) {
@@ -501,6 +572,7 @@ export class Transactions implements ReplicatedState {
     const existing = this.#ids.byId.get(id);
     if (existing?.state === "open") this.#finish(existing, "fenced", 0);
     if (existing !== undefined) this.#ids.delete(existing);
+    this.#ids.compacted.delete(id);
     if (fields === undefined) return;
     const { owner, producerId, epoch } = fields;
     this.#isInUse = true;
@@ -517,7 +589,7 @@ export class Transactions implements ReplicatedState {
 
   /** Opens a transaction and adds logs to it, in place of a lost command. */
   reopen(id: string, logIds: readonly LogId[], opening: Opening): void {
-    const transaction = this.#ids.byId.get(id);
+    const transaction = this.#ids.load(id, opening.appendTimeMs);
     if (transaction === undefined) return;
     this.#add(transaction, { logIds }, opening);
     if (transaction.state === "open") transaction.openedIndex = opening.index;
@@ -554,7 +626,11 @@ export class Transactions implements ReplicatedState {
       if (!isKept(logId)) this.#ranges.deleteLog(logId);
     }
     this.#ranges.clearForgottenOffsets();
-    for (const transaction of this.#ids.idle) transaction.updatedMs = 0;
+    for (const transaction of this.#ids.idle) {
+      transaction.updatedMs = 0;
+      transaction.isExpired = false;
+    }
+    this.#ids.compacted.restartIdleTimes();
   }
 
   /** Encodes the section, which is empty until it is first used. */
@@ -594,6 +670,15 @@ export class Transactions implements ReplicatedState {
 /** Reports whether two values have the same producer ID and epoch. */
 export function isSameEpoch(a: ProducerEpoch, b: ProducerEpoch): boolean {
   return a.epoch === b.epoch && a.producerId === b.producerId;
+}
+
+/** Reports whether a producer's epoch becomes valid again if it aborts its transaction. */
+export function isExpiredEpoch(
+  { isExpired, previous }: Transaction,
+  producer: ProducerEpoch,
+): boolean {
+  return isExpired === true && previous !== undefined &&
+    isSameEpoch(previous, producer);
 }
 
 function toInitResult({ producerId, epoch }: Transaction): TransactionResult {

@@ -1,6 +1,12 @@
 /** The replicated state of Kafka transactions. */
 import type { LogId } from "../../ids.ts";
 
+/**
+ * The highest epoch that a producer is given. Kafka's epochs are signed 16-bit
+ * integers, and the last one is reserved for fencing. The value is permanent.
+ */
+export const EPOCH_MAX = 32_766;
+
 /** The offsets from `from` up to, but not including, `end`. */
 export interface Range {
   readonly from: number;
@@ -52,6 +58,11 @@ export interface Transaction extends ProducerEpoch {
   readonly previous?: ProducerEpoch | undefined;
   /** The last producer ID whose epochs were exhausted, if any. */
   readonly retiredProducerId?: bigint | undefined;
+  /**
+   * Whether the server has aborted the transaction of the epoch `previous`, and no
+   * producer has been given the current epoch. It needs `FEATURES.idleTransactionalIds`.
+   */
+  readonly isExpired?: boolean | undefined;
   readonly timeoutMs: number;
   readonly state: TransactionState;
   /** The time of the last change of state, or 0 if there was none since a restore. */
@@ -65,3 +76,9 @@ export interface Transaction extends ProducerEpoch {
   /** The logs of the open transaction, each with its records in offset order. */
   readonly ranges: ReadonlyMap<LogId, readonly Range[]>;
 }
+
+/** A transactional ID that has no open transaction. */
+export type IdleId = Omit<
+  Transaction,
+  "openedIndex" | "openedMs" | "firstIndex" | "ranges"
+>;

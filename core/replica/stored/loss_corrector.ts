@@ -28,6 +28,7 @@ import { ProglogError } from "../../errors.ts";
 import { type LogIndex, logIndex } from "../../ids.ts";
 import type { DamagedRange } from "../../log/damage.ts";
 import type { Log } from "../../log/log.ts";
+import { sleep } from "../../timing/time.ts";
 import { toPendingEntry } from "./entries.ts";
 import type { PendingEntries } from "./pending_entries.ts";
 import { Replay, type ReplayObserver, scanEntries } from "./replay.ts";
@@ -39,6 +40,8 @@ import { Replay, type ReplayObserver, scanEntries } from "./replay.ts";
 const PASSES_MAX = 6;
 /** Maximum number of subjects that a message names. */
 const NAMED_SUBJECTS_MAX = 20;
+/** The number of compacted transactional IDs that are read in one turn. */
+const IDS_PER_YIELD = 10_000;
 
 /** The dependencies of a `LossCorrector`. */
 export interface LossCorrectorParts {
@@ -71,11 +74,17 @@ export class LossCorrector implements ReplayObserver {
     from: LogIndex,
   ): Promise<LossCorrector> {
     const corrector = new LossCorrector(parts, from);
+    const compacted = parts.sections.transactions.compacted.values();
     await scanEntries(
       parts,
       corrector.#range,
       (entry) => corrector.#evidence.add(toPendingEntry(entry)),
     );
+    let count = 0;
+    for (const stored of compacted) {
+      corrector.#evidence.addCompacted(stored);
+      if (++count % IDS_PER_YIELD === 0) await sleep(parts.scheduler, 0);
+    }
     return corrector;
   }
 
@@ -88,7 +97,9 @@ export class LossCorrector implements ReplayObserver {
       ? []
       : [...sections.cursors.values()];
     if (sections.isSuspended) return;
-    for (const id of sections.transactions.all) this.#evidence.addApplied(id);
+    for (const id of sections.transactions.recent) {
+      this.#evidence.addApplied(id);
+    }
   }
 
   /** Whether the loss may affect a Kafka transaction. It is final after `correct`. */

@@ -82,6 +82,7 @@ async function produce(
       connection: call.connection,
       isAcknowledged,
       writes,
+      transactionalId: request.transactionalId ?? undefined,
       decode: createDecoder(context),
       isRetriable,
     }));

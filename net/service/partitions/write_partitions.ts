@@ -69,6 +69,8 @@ export interface WriteRequest {
     readonly isDisconnected: boolean;
   };
   readonly writes: readonly PartitionWrite[];
+  /** The transactional ID that the request names, if any. */
+  readonly transactionalId?: string | undefined;
   /** Whether the caller waits for the result. If not, it may disconnect at once. */
   readonly isAcknowledged: boolean;
   /**
@@ -288,7 +290,7 @@ function propose(
   // Until a new leader is confirmed, the batches of its last term may still fail.
   const error = lane.checkBlocked(write) ?? group.leaderTerm.checkConfirmed();
   if (error !== undefined) return Promise.resolve(fail(error));
-  const producer = toProducerRequest(write, lane);
+  const producer = toProducerRequest(task, write, decoded);
   let isQueued = false;
   const onQueued = (): void => void (isQueued = true);
   const proposal = {
@@ -307,6 +309,7 @@ function propose(
       producerId: write.producer.id,
       epoch: write.producer.epoch,
       connection: task.request.connection,
+      transactionalId: task.request.transactionalId,
       arrival: task.arrival,
       logId,
     }, append)
@@ -327,14 +330,17 @@ function propose(
 }
 
 function toProducerRequest(
+  { group, lane }: WriteTask,
   write: PartitionWrite,
-  lane: WriteLane,
+  { isTransactional }: DecodedWrite,
 ): ProducerRequest | undefined {
   if (write.producer === undefined) return undefined;
   const { id, epoch, baseSequence } = write.producer;
   // A batch that follows a rejected one must not become the producer's first.
   const issuedAtMs = lane.followsRejection(write)
     ? Infinity
+    : isTransactional && group.replica.transactions.mayLackSequence(id)
+    ? -Infinity
     : getIssueTimeMs(id);
   const sequence = baseSequence + 1;
   return { id, epoch, sequence, countsRecords: { issuedAtMs } };

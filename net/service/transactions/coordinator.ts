@@ -10,7 +10,10 @@ import {
   type TransactionCommand,
   type TransactionResult,
 } from "../../../core/cluster/transactions/commands.ts";
-import { isSameEpoch } from "../../../core/cluster/transactions/transactions.ts";
+import {
+  isExpiredEpoch,
+  isSameEpoch,
+} from "../../../core/cluster/transactions/transactions.ts";
 import type {
   ProducerEpoch,
   Transaction,
@@ -31,6 +34,10 @@ import { type FencedGroup, RecoveryFence } from "./recovery_fence.ts";
 
 /** The number by which sessions may exceed transactional IDs before they are pruned. */
 const EXCESS_SESSIONS_MAX = 10_000;
+/** The number of IDs in one `compact` command. */
+export const COMPACTED_IDS_MAX = 128;
+/** The minimum interval between the warnings about one kind of rejection. */
+const WARNING_INTERVAL_MS = 10_000;
 
 /** The identity with which a producer makes a request. */
 export interface ProducerClaim extends ProducerEpoch {
@@ -43,6 +50,8 @@ export interface ProducerClaim extends ProducerEpoch {
 /** A batch of a transaction. */
 export interface TransactionalBatch extends ProducerClaim {
   readonly logId: LogId;
+  /** The transactional ID of its request, which serves only to find a compacted ID. */
+  readonly transactionalId?: string | undefined;
   /** The result of `nextArrival` when its request was received. */
   readonly arrival: number;
 }
@@ -68,6 +77,10 @@ export class TransactionCoordinator {
   readonly #sessions = new Map<string, ProducerSession>();
   /** The completion of the `offsets` commands in flight, by consumer group. */
   readonly #offsetWrites = new Map<string, Promise<void>>();
+  /** The superseded sessions that have batches in flight, with their transactional IDs. */
+  readonly #drainingSessions = new Map<ProducerSession, string>();
+  /** The monotonic time of the last warning about each kind of rejection. */
+  readonly #warnedMs = new Map<string | undefined, number>();
   #lastArrival = 0;
   /** The arrival number at which this node became the leader, if it is the leader. */
   #termArrival: number | undefined;
@@ -104,11 +117,13 @@ export class TransactionCoordinator {
   /**
    * Checks the leadership and a producer's identity, epoch and connection. The result
    * is valid until the next wait. An error must be passed to `confirmRejection`.
+   * The epoch of an expired transaction is admitted only with the outcome "aborted".
    */
   admit(
     call: Call,
-    claim: ProducerClaim,
+    claim: ProducerClaim & Pick<TransactionalBatch, "transactionalId">,
     channel: Channel,
+    outcome?: "committed" | "aborted",
   ): AdmittedProducer | ProglogError {
     const { replica, guard, leaderTerm } = this.#raftGroup;
     const leadershipError = leaderTerm.checkConfirmed();
@@ -117,7 +132,10 @@ export class TransactionCoordinator {
     if (this.recoveryFence.covers(claim.producerId)) {
       return transactionError("history_lost", { id });
     }
-    const transaction = replica.transactions.findByProducer(claim.producerId);
+    const transaction = replica.transactions.findByProducer(
+      claim.producerId,
+      id ?? claim.transactionalId,
+    );
     if (
       transaction === undefined || (id ?? transaction.id) !== transaction.id
     ) {
@@ -126,7 +144,9 @@ export class TransactionCoordinator {
     if (!createTransactionPredicate(guard, call.peer)(transaction)) {
       return transactionError("not_owner", { id });
     }
-    if (!isSameEpoch(transaction, claim)) {
+    const isResuming = outcome === "aborted" &&
+      isExpiredEpoch(transaction, claim);
+    if (!isSameEpoch(transaction, claim) && !isResuming) {
       return staleEpochError(transaction, claim);
     }
     // The producer may have abandoned an older connection for another leader.
@@ -202,6 +222,41 @@ export class TransactionCoordinator {
     return result.status === "done";
   }
 
+  /** Compacts some of the IDs that have been idle longest, and resolves to their number. */
+  async compactIds(): Promise<number> {
+    const { replica: { transactions }, leaderTerm } = this.#raftGroup;
+    if (
+      !transactions.compactsIds || this.recoveryFence.isDue ||
+      leaderTerm.confirmed === undefined
+    ) return 0;
+    // A batch that followed the compaction of its ID would be visible.
+    const draining = new Set(this.#drainingSessions.values());
+    const hasBatches = (id: string): boolean =>
+      draining.has(id) || this.#sessions.get(id)?.batches.drained !== undefined;
+    const ids = transactions.idle.values().filter(({ id }) => !hasBatches(id))
+      .take(COMPACTED_IDS_MAX).toArray();
+    if (ids.length > 0) await this.execute({ kind: "compact", ids });
+    return ids.length;
+  }
+
+  /** Logs a rejection whose reason the response cannot carry, and returns its error. */
+  logRejection({ peer }: Call, error: ProglogError): ProglogError {
+    const rejection = getRejection(error);
+    const nowMs = this.#raftGroup.clock.monotonicMs();
+    if (
+      nowMs - (this.#warnedMs.get(rejection) ?? -Infinity) >=
+        WARNING_INTERVAL_MS
+    ) {
+      this.#warnedMs.set(rejection, nowMs);
+      this.#raftGroup.warn?.("rejected a request for a transactional ID", {
+        address: peer.address,
+        subject: peer.subject ?? "",
+        reason: error.message,
+      });
+    }
+    return error;
+  }
+
   /** Returns a promise for the completion of a group's offsets in flight, if it has any. */
   waitForOffsets(groupId: string): Promise<void> | undefined {
     return this.#offsetWrites.get(groupId);
@@ -226,18 +281,28 @@ export class TransactionCoordinator {
   ): ProducerSession {
     const existing = this.#sessions.get(id);
     if (existing && isSameEpoch(existing, producer)) return existing;
+    if (existing?.batches.drained !== undefined) {
+      this.#drainingSessions.set(existing, id);
+      existing.batches.drained.then(() =>
+        this.#drainingSessions.delete(existing)
+      );
+    }
     this.#pruneSessions();
     const session = new ProducerSession(producer, arrivalMin);
     this.#sessions.set(id, session);
     return session;
   }
 
-  /** Removes the sessions of evicted IDs if there are many. */
+  /** Removes the sessions of evicted and compacted IDs if there are many. */
   #pruneSessions(): void {
     const { transactions } = this.#raftGroup.replica;
-    if (this.#sessions.size < transactions.size + EXCESS_SESSIONS_MAX) return;
-    for (const id of this.#sessions.keys()) {
-      if (transactions.get(id) === undefined) this.#sessions.delete(id);
+    if (this.#sessions.size < transactions.recentCount + EXCESS_SESSIONS_MAX) {
+      return;
+    }
+    for (const [id, { producerId }] of this.#sessions) {
+      if (transactions.findByProducer(producerId) === undefined) {
+        this.#sessions.delete(id);
+      }
     }
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Aborts the transactions that exceed their timeouts, and evicts idle transactional
+ * Aborts the transactions that exceed their timeouts, and evicts and compacts idle
  * IDs. Timeouts run on the leader's monotonic clock and restart with each term, so
  * neither an election nor a step of the wall clock aborts a transaction. It also starts
  * a recovery fence that is due.
@@ -8,11 +8,14 @@ import type { Transaction } from "../../../core/cluster/transactions/types.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { checkStateComplete } from "../replica.ts";
 import type { RaftGroup } from "../raft_group.ts";
+import { COMPACTED_IDS_MAX } from "./coordinator.ts";
 
 /** The interval between checks. A transaction is aborted up to two intervals late. */
 const CHECK_INTERVAL_MS = 1_000;
 /** Maximum number of transactions that one check aborts. */
 const ABORTS_MAX = 1_000;
+/** The number of idle IDs that are not compacted. */
+const RECENT_IDS_TARGET = 10_000;
 
 /** The periodic check for expired transactions and IDs. It runs until it is stopped. */
 export class TransactionExpiry {
@@ -47,7 +50,8 @@ export class TransactionExpiry {
   }
 
   async #check(): Promise<void> {
-    const { leaderTerm, transactions } = this.#raftGroup;
+    const { leaderTerm, transactions, clock } = this.#raftGroup;
+    const startMs = clock.monotonicMs();
     this.#isChecking = true;
     try {
       const term = await leaderTerm.confirm();
@@ -61,7 +65,11 @@ export class TransactionExpiry {
           transactions.abort(transaction, "timeout")
         ),
       );
-      await this.#evictIdleIds();
+      // The next check must not be skipped, because it aborts transactions.
+      const deadlineMs = startMs + 0.8 * CHECK_INTERVAL_MS;
+      while (await this.#evictIdleIds() || await this.#compactIdleIds()) {
+        if (clock.monotonicMs() >= deadlineMs) break;
+      }
     } catch (error) {
       // The next check, or the next leader, repeats the work.
       if (!isProglogError(error)) throw error;
@@ -87,14 +95,27 @@ export class TransactionExpiry {
     return expired;
   }
 
-  async #evictIdleIds(): Promise<void> {
+  /** Proposes one compaction if it is due, and reports whether it did. */
+  async #compactIdleIds(): Promise<boolean> {
+    const { replica, transactions } = this.#raftGroup;
+    const excess = replica.transactions.idle.size - RECENT_IDS_TARGET;
+    return excess >= COMPACTED_IDS_MAX && await transactions.compactIds() > 0;
+  }
+
+  /** Proposes one eviction if it is due, and reports whether it did. */
+  async #evictIdleIds(): Promise<boolean> {
     const { replica, transactions, transactionalIdExpiryMs: expiryMs } =
       this.#raftGroup;
     const nowMs = Math.floor(
       replica.expiryClock.nowMs(expiryMs),
     );
     const idleBeforeMs = Math.max(1, nowMs - expiryMs);
-    if (!replica.transactions.hasIdleIds(idleBeforeMs)) return;
-    await transactions.execute({ kind: "evict", idleBeforeMs });
+    if (replica.transactions.hasIdleIds(idleBeforeMs)) {
+      await transactions.execute({ kind: "evict", idleBeforeMs });
+      return true;
+    }
+    if (!replica.transactions.compacted.hasIdleIds(idleBeforeMs)) return false;
+    await transactions.execute({ kind: "evict_compacted", idleBeforeMs });
+    return true;
   }
 }

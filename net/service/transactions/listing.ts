@@ -1,5 +1,7 @@
 /** Lists and describes transactional IDs and the transactional producers of partitions. */
+import { TABLE_LIMIT_KIND } from "../../../core/cluster/tables.ts";
 import type {
+  IdleId,
   ProducerEpoch,
   Transaction,
   TransactionState,
@@ -20,6 +22,10 @@ import { authorizeProducer } from "./producer_requests.ts";
 
 /** The number of IDs that a listing examines before it may yield to the event loop. */
 const SCAN_STEP = 1_000;
+/** Maximum number of IDs in a listing, which Kafka's protocol cannot divide into pages. */
+const LISTED_IDS_MAX = 200_000;
+
+type ListedId = IdleId & Partial<Pick<Transaction, "openedMs">>;
 
 /** The conditions of a listing. An undefined condition matches every ID. */
 export interface TransactionFilter {
@@ -59,24 +65,41 @@ export async function listTransactions(
   if (!raftGroup.replica.isLeader) return [];
   await groupBarrier(raftGroup, call);
   const nowMs = raftGroup.clock.wallMs();
-  const all = [...raftGroup.replica.transactions.all];
+  const { transactions } = raftGroup.replica;
+  const { states, ageMinMs } = filter;
+  const isOpenOnly = ageMinMs !== undefined ||
+    states?.values().every((state) => state === "open");
+  const sources: Iterable<ListedId>[] = isOpenOnly
+    ? [[...transactions.open]]
+    : [[...transactions.recent], transactions.compacted.values()];
   const summaries: TransactionSummary[] = [];
-  for (let start = 0; start < all.length; start += SCAN_STEP) {
-    await pauseScan(raftGroup, call);
-    const mayUse = createTransactionPredicate(raftGroup.guard, call.peer);
-    for (const transaction of all.slice(start, start + SCAN_STEP)) {
-      if (!matches(transaction, filter, nowMs) || !mayUse(transaction)) {
-        continue;
-      }
-      const { id, producerId, state } = transaction;
-      summaries.push({ id, producerId, state });
+  let mayUse = createTransactionPredicate(raftGroup.guard, call.peer);
+  let scanned = 0;
+  for (const transaction of sources.values().flatMap((source) => source)) {
+    if (++scanned % SCAN_STEP === 0) {
+      await pauseScan(raftGroup, call);
+      mayUse = createTransactionPredicate(raftGroup.guard, call.peer);
     }
+    if (!matches(transaction, filter, nowMs) || !mayUse(transaction)) continue;
+    if (summaries.length === LISTED_IDS_MAX) {
+      throw raftGroup.transactions.logRejection(call, tooManyIdsError());
+    }
+    const { id, producerId, state } = transaction;
+    summaries.push({ id, producerId, state });
   }
   return summaries;
 }
 
+function tooManyIdsError(): ProglogError {
+  return new ProglogError(
+    "too_large",
+    `Cannot list more than ${LISTED_IDS_MAX} transactional IDs: narrow the listing with a filter`,
+    { details: { kind: TABLE_LIMIT_KIND } },
+  );
+}
+
 function matches(
-  { state, producerId, openedMs }: Transaction,
+  { state, producerId, openedMs = 0 }: ListedId,
   { states, producerIds, ageMinMs }: TransactionFilter,
   nowMs: number,
 ): boolean {

@@ -39,7 +39,13 @@ import {
 import type { RaftGroup } from "../raft_group.ts";
 import type { Call } from "../types.ts";
 import type { AdmittedProducer, ProducerClaim } from "./coordinator.ts";
-import { type Rejection, staleEpochError, transactionError } from "./errors.ts";
+import {
+  getRejection,
+  type Rejection,
+  staleEpochError,
+  transactionError,
+} from "./errors.ts";
+import { checkNewId } from "./id_limits.ts";
 import type { Channel } from "./producer_session.ts";
 
 /** Maximum size of the logs or offsets of a command, which also names the producer. */
@@ -85,12 +91,18 @@ export async function initProducer(
   authorizeProducer(raftGroup, call, id);
   const term = await raftGroup.leaderTerm.confirm();
   if (id === "" || utf8Bytes(id) > TRANSACTIONAL_ID_BYTES_MAX) {
-    throw transactionError("invalid_id", { id });
+    throw raftGroup.transactions.logRejection(
+      call,
+      transactionError("invalid_id", { id }),
+    );
   }
   if (timeoutMs <= 0 || timeoutMs > timeoutMaxMs) {
     const explanation =
       `the transaction timeout is ${timeoutMs} ms, and --transaction-timeout-max allows 1 to ${timeoutMaxMs} ms`;
-    throw transactionError("invalid_timeout", { id, explanation });
+    throw raftGroup.transactions.logRejection(
+      call,
+      transactionError("invalid_timeout", { id, explanation }),
+    );
   }
   checkStateComplete(raftGroup);
   await requireFeature(replica, FEATURES.transactions);
@@ -105,11 +117,15 @@ export async function initProducer(
   if (!createTransactionPredicate(raftGroup.guard, call.peer)({ id, owner })) {
     throw transactionError("not_owner", { id });
   }
+  const { subject = "" } = call.peer;
+  const limitError = owner === undefined &&
+    checkNewId(replica.transactions, { id, subject });
+  if (limitError) throw raftGroup.transactions.logRejection(call, limitError);
   const newProducerId = recoveryFence.issueProducerId();
   const result = await raftGroup.transactions.execute({
     kind: "init",
     id,
-    owner: owner ?? call.peer.subject ?? "",
+    owner: owner ?? subject,
     timeoutMs,
     newProducerId,
     current,
@@ -150,6 +166,7 @@ export async function addPartitions(
         : { status: "not_attempted", logId: undefined } as const;
       if (result.status === "done") return names.map(() => undefined);
       const error = toError(raftGroup.replica, result.status, producer);
+      if (getRejection(error) === "expired") throw error;
       const skipped = result.logId === undefined
         ? error
         : transactionError("not_attempted", producer);
@@ -158,7 +175,15 @@ export async function addPartitions(
         return partition.logId === result.logId ? error : skipped;
       });
     },
-  );
+  ).catch((error) => {
+    if (
+      logIds.length < names.length ||
+      !isAbortedByServer(raftGroup, producer, error)
+    ) throw error;
+    // This error would be fatal to a Java producer. Nothing is added, so its batch
+    // gets the error instead, after which it can abort and continue.
+    return names.map(() => undefined);
+  });
 }
 
 /** Adds logs in as many commands as they need, and returns the first failure, if any. */
@@ -274,7 +299,7 @@ export function endTransaction(
   call: Call,
   request: EndRequest,
 ): Promise<void> {
-  const source = { producer: request.producer, channel: "control" } as const;
+  const source = { ...request, channel: "control" } as const;
   // The request is admitted again, because a retry may supersede it while it waits.
   const propose = (): Promise<void> =>
     runAdmitted(
@@ -288,7 +313,24 @@ export function endTransaction(
     call,
     source,
     ({ session }) => session.end(raftGroup.transactions.nextArrival(), propose),
-  );
+  ).catch((error) => {
+    // Below the feature level that makes its epoch valid again, the abort succeeds
+    // without a command, and the producer must request a new epoch.
+    const { producer, outcome } = request;
+    if (
+      outcome !== "aborted" || !isAbortedByServer(raftGroup, producer, error)
+    ) throw error;
+  });
+}
+
+/** Reports whether a request failed only because the server had aborted its transaction. */
+function isAbortedByServer(
+  { replica }: RaftGroup,
+  { id }: Required<ProducerClaim>,
+  error: unknown,
+): boolean {
+  return getRejection(error) === "expired" &&
+    replica.transactions.get(id)?.state === "aborted";
 }
 
 /** Proposes `end`, while the groups and cursors that it will create are reserved. */
@@ -336,14 +378,16 @@ async function proposeEnd(
 async function runAdmitted<T>(
   raftGroup: RaftGroup,
   call: Call,
-  { producer, channel }: TransactionRequest & { readonly channel: Channel },
+  { producer, channel, outcome }: TransactionRequest & Partial<EndRequest> & {
+    readonly channel: Channel;
+  },
   run: (admitted: AdmittedProducer) => Promise<T>,
 ): Promise<T> {
   const { leaderTerm, transactions } = raftGroup;
   if (leaderTerm.confirmed === undefined) await leaderTerm.confirm();
   authorizeProducer(raftGroup, call, producer.id);
   checkStateComplete(raftGroup);
-  const admitted = transactions.admit(call, producer, channel);
+  const admitted = transactions.admit(call, producer, channel, outcome);
   return admitted instanceof ProglogError
     ? await transactions.confirmRejection(admitted)
     : await run(admitted);

@@ -5,6 +5,7 @@
  * A higher epoch would not suffice, because the lost history may have issued it
  * already. The leader therefore evicts all IDs, and creates them again with new
  * producer IDs. It uses only commands that every version with transactions applies.
+ * Compacted IDs stay in place: `abort_all` exhausts their epochs.
  */
 import {
   decodeTransactionResult,
@@ -119,10 +120,11 @@ export class RecoveryFence {
       replica,
       createFenceCompletion({ forcedTerm, issuedBeforeMs }),
     );
-    if (evicted.length === 0) return;
+    const ids = evicted.length + replica.transactions.compacted.size;
+    if (ids === 0) return;
     this.#raftGroup.warn?.(
       "fenced all transactional IDs, because acknowledged writes may have been lost; restart their producers",
-      { cause, ids: evicted.length },
+      { cause, ids },
     );
   }
 
@@ -164,10 +166,10 @@ export class RecoveryFence {
     );
   }
 
-  /** Evicts all IDs, and returns them. No transaction may be open. */
+  /** Evicts the IDs that are not compacted, and returns them. No transaction may be open. */
   async #evictAll(term: AbortSignal): Promise<Transaction[]> {
     const { transactions } = this.#raftGroup.replica;
-    const evicted = [...transactions.all];
+    const evicted = [...transactions.recent];
     while (transactions.hasIdleIds(Infinity)) {
       const idleBeforeMs = Number.MAX_SAFE_INTEGER;
       await this.#execute(term, { kind: "evict", idleBeforeMs });

@@ -12,11 +12,13 @@ import { committedEntry } from "../../../support/committed_entry.ts";
 
 /** A replicated state with the logs 1 to 3. Entry N has the time N seconds. */
 export class StateMachine {
-  readonly sections = new Sections({});
-  readonly transactions = this.sections.transactions;
+  readonly sections: Sections;
+  readonly transactions: Sections["transactions"];
   index = 0;
 
-  constructor(level = 9) {
+  constructor(level = 9, options = {}) {
+    this.sections = new Sections(options);
+    this.transactions = this.sections.transactions;
     this.sections.features.raiseTo(getLevelVersion(level));
     for (const name of ["two", "three"]) {
       this.changeLog({ kind: "create", name, createdBy: "", change: {} });
@@ -78,6 +80,7 @@ export class StateMachine {
         count: 1,
       })),
     });
+    if (this.transactions.compactsIds) this.sections.producers.apply(entry);
     this.sections.logs.apply(entry);
     this.transactions.apply(entry);
   }

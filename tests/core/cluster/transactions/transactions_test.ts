@@ -91,6 +91,8 @@ Deno.test("encodeTransactionCommand() keeps the layout of every command", () => 
       "06 01 04": { kind: "forget", ends: [{ logId: 1, offset: 4 }] },
       "07 06": { kind: "evict", idleBeforeMs: 6 },
       "08": { kind: "abort_all" },
+      "09017402": { kind: "compact", ids: [{ id: "t", epoch: 2 }] },
+      "0a05": { kind: "evict_compacted", idleBeforeMs: 5 },
     })
   ) {
     const encoded = encodeTransactionCommand(command);
@@ -304,7 +306,7 @@ Deno.test("evict removes only idle IDs, and first starts the idle time of restor
   const { state, transactions } = begin();
   const evict = () => {
     state.run({ kind: "evict", idleBeforeMs: 1_000 * state.index });
-    return [...transactions.all].map(({ id }) => id);
+    return [...transactions.recent].map(({ id }) => id);
   };
   state.init("old");
   state.init("new");

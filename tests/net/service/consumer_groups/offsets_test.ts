@@ -178,6 +178,16 @@ Deno.test("expireGroups() deletes only groups that were empty and idle for 7 day
   assert.deepEqual(names, ["kafka/repeating"]);
 });
 
+Deno.test("expireGroups() follows the configured expiry", async () => {
+  const leader = new Leader();
+  await leader.commit("monthly", 1);
+  leader.nowMs += 59 * DAY_MS;
+  for (const [days, expired] of [[Infinity, []], [60, []], [58, ["monthly"]]]) {
+    leader.group.groupExpiryMs = days * DAY_MS;
+    assert.deepEqual(await expireGroups(leader.group), expired);
+  }
+});
+
 Deno.test("A restored backup has the groups and offsets of its logs, without members", async () => {
   const source = new Leader();
   const create = {

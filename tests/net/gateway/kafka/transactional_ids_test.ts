@@ -1,0 +1,229 @@
+/** Tests transactional IDs after a timeout, after their compaction and at their limits. */
+import assert from "node:assert/strict";
+import { FEATURES } from "../../../../core/cluster/feature_levels.ts";
+import { producerKey } from "../../../../core/cluster/producer_table.ts";
+import { createFenceRequest } from "../../../../core/cluster/transactions/fence_label.ts";
+import { COMPACT_ID_BYTES_MAX } from "../../../../core/limits.ts";
+import { DAY_MS } from "../../../../core/timing/time.ts";
+import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
+import { LIST_TRANSACTIONS } from "../../../../net/protocol/kafka/messages/transactions.ts";
+import { PRODUCE } from "../../../../net/protocol/kafka/messages/records.ts";
+import { TransactionExpiry } from "../../../../net/service/transactions/expiry.ts";
+import { type TestBroker, testBroker } from "./support/partition_world.ts";
+import {
+  delayBatches,
+  fetchOffset,
+  read,
+  request,
+} from "./support/transaction_helpers.ts";
+import { TransactionalProducer } from "./support/transactional_producer.ts";
+
+const { open } = TransactionalProducer;
+const STALE_EPOCH = KAFKA_ERROR.INVALID_PRODUCER_EPOCH;
+
+/** Defines a test at the feature level of compacted IDs. */
+function testIds(
+  name: string,
+  test: (broker: TestBroker) => Promise<void>,
+): void {
+  testBroker(name, async (broker) => {
+    for (
+      const { replica } of [
+        broker.node,
+        ...broker.world.getFollowers(broker.node),
+      ]
+    ) {
+      replica.sections.features.raiseTo(FEATURES.idleTransactionalIds);
+    }
+    await test(broker);
+  });
+}
+
+async function expire(broker: TestBroker): Promise<void> {
+  const { replica, transactions } = broker.group;
+  assert(
+    await broker.settled(
+      transactions.abort(replica.transactions.get("t"), "timeout"),
+    ),
+  );
+}
+
+function compact(broker: TestBroker): Promise<number> {
+  return broker.settled(broker.group.transactions.compactIds());
+}
+
+async function commitNext(producer: TransactionalProducer): Promise<void> {
+  assert.deepEqual(await producer.add("a"), [0]);
+  assert.equal(await producer.produce("a", "next"), 0);
+  assert.equal(await producer.end("commit"), 0);
+}
+
+for (const storage of ["recent", "compacted"]) {
+  testIds(
+    `EndTxn lets the producer of a ${storage} ID abort after a timeout, and keep its epoch`,
+    async (broker) => {
+      const producer = await open(broker);
+      await producer.addGroup();
+      await producer.commitOffset(1);
+      await expire(broker);
+      if (storage === "compacted") assert.equal(await compact(broker), 1);
+      const { sections } = broker.node.replica;
+      sections.reset(sections.encode());
+      assert.deepEqual(await producer.add("b"), [0]);
+      assert.equal(await producer.produce("b", "second half"), STALE_EPOCH);
+      assert.equal(await producer.end("commit"), STALE_EPOCH);
+      assert.deepEqual([
+        await producer.end("abort"),
+        await producer.end("abort"),
+      ], [0, 0]);
+      assert.equal(await producer.end("commit"), KAFKA_ERROR.INVALID_TXN_STATE);
+      await commitNext(producer);
+      assert.deepEqual([await read(broker), await read(broker, "b")], [[
+        "1 next",
+      ], []]);
+      assert.deepEqual(await fetchOffset(broker), [0, -1]);
+    },
+  );
+}
+
+testBroker(
+  "EndTxn accepts the abort of an expired transaction below feature level 11",
+  async (broker) => {
+    const producer = await open(broker);
+    await expire(broker);
+    assert.deepEqual([await producer.end("abort"), await producer.init()], [
+      0,
+      0,
+    ]);
+    await commitNext(producer);
+    assert.equal(await compact(broker), 0);
+    assert.equal(broker.node.replica.sections.features.level, 9);
+  },
+);
+
+testIds(
+  "EndTxn does not restore an expired epoch after a later one was issued",
+  async (broker) => {
+    const producer = await open(broker);
+    const delayed = new TransactionalProducer(broker);
+    Object.assign(delayed.identity, producer.identity);
+    await expire(broker);
+    await producer.init();
+    assert.equal(await delayed.end("abort"), KAFKA_ERROR.PRODUCER_FENCED);
+    await commitNext(producer);
+    await producer.add("a");
+    await expire(broker);
+    await new TransactionalProducer(broker).init();
+    await producer.assertFenced();
+  },
+);
+
+for (const cause of ["a timeout", "another producer"]) {
+  testIds(
+    `compactIds() skips an ID whose batch was overtaken by ${cause}`,
+    async (broker) => {
+      const producer = await open(broker);
+      delayBatches(broker);
+      const topics = [{
+        name: "a",
+        partitions: [{ records: producer.nextBatch("a", "late") }],
+      }];
+      const response = producer.connection.request(PRODUCE, {
+        ...producer.identity,
+        acks: -1,
+        topics,
+      });
+      await broker.world.time.run(5);
+      await (cause === "a timeout"
+        ? expire(broker)
+        : new TransactionalProducer(broker).init());
+      assert.equal(await compact(broker), 0);
+      await broker.settled(response);
+      assert.deepEqual([await read(broker), await compact(broker)], [[], 1]);
+    },
+  );
+}
+
+testIds(
+  "Produce continues after other transactions have evicted the producer's sequence",
+  async (broker) => {
+    const producer = await open(broker);
+    await producer.end("commit");
+    await compact(broker);
+    const { finished } = broker.node.replica.sections.producers;
+    for (let id = 1n; id <= 20_000n; id++) {
+      finished.add(producerKey(1, id), { epoch: 0, recentRequests: [] });
+    }
+    await commitNext(producer);
+  },
+);
+
+testIds("RecoveryFence fences compacted IDs", async (broker) => {
+  const producer = await open(broker);
+  await producer.end("commit");
+  await compact(broker);
+  await broker.settled(broker.node.replica.execute(createFenceRequest()));
+  const successor = new TransactionalProducer(broker);
+  await successor.init();
+  assert.notEqual(successor.identity.producerId, producer.identity.producerId);
+  await producer.assertFenced();
+  await commitNext(successor);
+});
+
+testIds(
+  "TransactionExpiry deletes a compacted ID after the configured time",
+  async (broker) => {
+    const { group, world: { time } } = broker;
+    await (await open(broker)).end("commit");
+    await compact(broker);
+    group.transactionalIdExpiryMs = 30 * DAY_MS;
+    const expiry = new TransactionExpiry(group, assert.ifError);
+    for (const [days, expected] of [[29, ["CompleteCommit"]], [31, []]]) {
+      group.replica.expiryClock = {
+        nowMs: () => time.wallMs() + days * DAY_MS,
+      };
+      await time.run(2_000);
+      const { transactionStates } = await request(
+        broker,
+        LIST_TRANSACTIONS,
+        {},
+      );
+      assert.deepEqual(
+        transactionStates.map((it) => it.transactionState),
+        expected,
+      );
+    }
+    expiry.stop();
+  },
+);
+
+testIds(
+  "InitProducerId rejects only the new IDs of a subject at its limit, and logs why",
+  async (broker) => {
+    const reasons: string[] = [];
+    broker.group.warn = (_message, { reason }) => reasons.push(reason);
+    const init = (subject: string, id: string) => {
+      const producer = new TransactionalProducer(broker, id);
+      producer.connection = broker.connect(subject);
+      return producer.init();
+    };
+    await init("flink", "old");
+    await compact(broker);
+    const { holdings } = broker.group.replica.transactions.compacted;
+    for (const subject of ["flink", "other"]) {
+      holdings.add(subject, COMPACT_ID_BYTES_MAX / 2);
+    }
+    assert.equal(await init("flink", "new"), KAFKA_ERROR.POLICY_VIOLATION);
+    assert.equal(await init("other", "new"), KAFKA_ERROR.POLICY_VIOLATION);
+    assert.deepEqual([await init("shop", "new"), await init("flink", "old")], [
+      0,
+      0,
+    ]);
+    assert.equal(
+      await init("shop", "x".repeat(300)),
+      KAFKA_ERROR.INVALID_REQUEST,
+    );
+    assert.equal(reasons.length, 2);
+    assert.match(reasons.join(), /quota of 16777216 bytes.*1 to 255 bytes/);
+  },
+);

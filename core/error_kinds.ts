@@ -18,6 +18,8 @@ export type ErrorKind =
   | "backup"
   | "backup_log"
   | "backup_lost"
+  | "batch_blocked"
+  | "batch_dropped"
   | "batch_retried"
   | "bench"
   | "certificate"

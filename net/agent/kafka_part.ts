@@ -335,7 +335,9 @@ export class KafkaPart implements Part {
       ...(isProglogError(error)
         ? {
           level: "warn",
-          message: "closed a Kafka connection",
+          message: error.details["kind"] === "batch_dropped"
+            ? "dropped a Kafka batch with acks=0"
+            : "closed a Kafka connection",
           fields: { ...client, reason: error.message },
         }
         : {

@@ -1,5 +1,6 @@
 /** Serves Produce and InitProducerId. */
 import { ProglogError } from "../../../core/errors.ts";
+import { quoteName } from "../../../core/names.ts";
 import {
   KAFKA_ERROR,
   type KafkaErrorCode,
@@ -11,6 +12,10 @@ import {
 import { peekProducer } from "../../protocol/kafka/records/batch_producer.ts";
 import { decodeBatches } from "../../protocol/kafka/records/decode_batch.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
+import {
+  type FailureScope,
+  getOriginalFailure,
+} from "../../service/partitions/partition_blocks.ts";
 import {
   getInvalidIndexes,
   type PartitionWrite,
@@ -39,14 +44,14 @@ const VALID_ACKS: readonly number[] = [0, 1, -1];
 const ERROR_CODES: ErrorTable = {
   invalid_argument: KAFKA_ERROR.INVALID_RECORD,
 };
-/** The codes after which producers send a batch again. */
-const RETRIABLE_CODES: ReadonlySet<number> = new Set([
-  KAFKA_ERROR.CORRUPT_MESSAGE,
-  KAFKA_ERROR.KAFKA_STORAGE_ERROR,
-  KAFKA_ERROR.NOT_ENOUGH_REPLICAS,
-  KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER,
-  KAFKA_ERROR.REQUEST_TIMED_OUT,
-  KAFKA_ERROR.UNKNOWN_TOPIC_OR_PARTITION,
+/** The codes after which producers send a batch again, and what they affect. */
+const FAILURE_SCOPES: ReadonlyMap<number, FailureScope> = new Map([
+  [KAFKA_ERROR.CORRUPT_MESSAGE, "partition"],
+  [KAFKA_ERROR.UNKNOWN_TOPIC_OR_PARTITION, "partition"],
+  [KAFKA_ERROR.KAFKA_STORAGE_ERROR, "node"],
+  [KAFKA_ERROR.NOT_ENOUGH_REPLICAS, "node"],
+  [KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER, "node"],
+  [KAFKA_ERROR.REQUEST_TIMED_OUT, "node"],
 ]);
 
 type ProduceRequest = RequestOf<typeof PRODUCE>;
@@ -84,30 +89,44 @@ async function produce(
       writes,
       transactionalId: request.transactionalId ?? undefined,
       decode: createDecoder(context),
-      isRetriable,
+      getScope,
     }));
   const topics = toTopics(call, request, outcomes);
-  if (!isAcknowledged) return void closeOnFailure(call, outcomes);
+  if (!isAcknowledged) return void reportUnacknowledged(call, writes, outcomes);
   finishOnRetriableFailure(call, writes, outcomes);
   const throttleTimeMs = partitions.quota.getThrottleMs(call.peer, "bytes");
   return { topics, throttleTimeMs };
 }
 
 /**
- * Closes the connection if a request with acks=0 has failed, which is the only way
- * to make its producer refresh its metadata.
+ * Logs the first failure of a request with acks=0. If the node has failed, it closes
+ * the connection, which is the only way to make the producer look for the leader.
  */
-function closeOnFailure(call: KafkaCall, outcomes: Outcomes<Written>): void {
-  const failure = outcomes instanceof ProglogError
-    ? outcomes
-    : outcomes.find((outcome) => outcome instanceof ProglogError);
-  if (failure === undefined) return;
-  call.connection.close(`a produce with acks=0 failed: ${failure.message}`);
+function reportUnacknowledged(
+  { connection }: KafkaCall,
+  writes: readonly PartitionWrite[],
+  outcomes: Outcomes<Written>,
+): void {
+  let dropped: string | undefined;
+  for (let index = 0; index < writes.length; index++) {
+    const outcome = outcomes instanceof ProglogError
+      ? outcomes
+      : outcomes[index];
+    if (!(outcome instanceof ProglogError)) continue;
+    if (getScope(outcome) === "node") {
+      return connection.close(
+        `a produce with acks=0 failed: ${outcome.message}`,
+      );
+    }
+    dropped ??= `topic ${quoteName(writes[index]!.topic)}: ${outcome.message}`;
+  }
+  if (dropped !== undefined) connection.reportDropped(dropped);
 }
 
 /**
- * Ends the connection if the service will accept no retry of a batch on it: the
- * producer is not idempotent, or is transactional and the connection is stale.
+ * Ends the connection if the service will accept no retry of a batch on it: the node
+ * has failed and the producer is not idempotent, or a transactional producer's
+ * connection is stale.
  */
 function finishOnRetriableFailure(
   call: KafkaCall,
@@ -122,7 +141,7 @@ function finishOnRetriableFailure(
     if (getRejection(outcome) === "stale_connection") {
       return call.connection.finish(outcome.message);
     }
-    if (writes[index]!.producer !== undefined || !isRetriable(outcome)) {
+    if (writes[index]!.producer !== undefined || getScope(outcome) !== "node") {
       continue;
     }
     return call.connection.finish(
@@ -131,8 +150,8 @@ function finishOnRetriableFailure(
   }
 }
 
-function isRetriable(error: ProglogError): boolean {
-  return RETRIABLE_CODES.has(toProduceCode(error));
+function getScope(error: ProglogError): FailureScope | undefined {
+  return FAILURE_SCOPES.get(toProduceCode(getOriginalFailure(error)));
 }
 
 function toProduceCode(error: ProglogError): number {

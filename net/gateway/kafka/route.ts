@@ -29,12 +29,16 @@ export interface KafkaConnection {
   readonly arrival: number;
   /** Whether the socket has closed. Produce requests outlive it. */
   readonly isDisconnected: boolean;
+  /** Whether bytes have arrived of a request that has not started. */
+  readonly hasBufferedInput: boolean;
   /** The name of the client library, or empty if the client has not reported it. */
   readonly softwareName: string;
   /** Closes the connection, and logs the reason with the name of the client. */
   close(reason: string): void;
   /** Like `close`, but first responds to the requests that have started. */
   finish(reason: string): void;
+  /** Logs why a batch with acks=0 was not stored. The connection stays open. */
+  reportDropped(reason: string): void;
 }
 
 /** A node as Kafka clients address it. */

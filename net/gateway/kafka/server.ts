@@ -84,6 +84,7 @@ export class KafkaServer {
       peer,
       requiresToken: identity?.ok === false,
       isDisconnected: () => connection.isDisconnected,
+      hasBufferedInput: () => connection.hasBufferedInput,
       finish: () => connection.finish(),
       fail: (error) => connection.fail(error),
     });

@@ -78,7 +78,7 @@ export interface SessionHost {
   readonly reserveResponse: NonNullable<Call["reserveResponse"]>;
   /** Returns the name of the gRPC status of an error, for traces. */
   readonly getStatusName: (error: ProglogError) => string;
-  /** Reports the error because of which a connection closes. */
+  /** Reports the error because of which a connection closes or a batch is dropped. */
   readonly onClientError: (client: ClientName, error: unknown) => void;
 }
 
@@ -97,6 +97,8 @@ export interface SessionOptions {
   readonly requiresToken: boolean;
   /** Reports whether the socket has closed. */
   readonly isDisconnected: () => boolean;
+  /** Implements `KafkaConnection.hasBufferedInput`. */
+  readonly hasBufferedInput: () => boolean;
   /** Closes the connection after the responses to the running requests. */
   readonly finish: () => void;
   /** Closes the connection immediately, and reports the error. */
@@ -138,6 +140,10 @@ export class Session implements RequestHandler, KafkaConnection {
 
   get isDisconnected(): boolean {
     return this.#options.isDisconnected();
+  }
+
+  get hasBufferedInput(): boolean {
+    return this.#options.hasBufferedInput();
   }
 
   get softwareName(): string {
@@ -203,6 +209,11 @@ export class Session implements RequestHandler, KafkaConnection {
   onError(error: unknown): void {
     const { address } = this.#options.peer;
     this.#host.onClientError({ address, clientId: this.#clientId }, error);
+  }
+
+  reportDropped(reason: string): void {
+    const details = { kind: "batch_dropped" } as const;
+    this.onError(new ProglogError("invalid_argument", reason, { details }));
   }
 
   close(reason: string): void {

@@ -169,6 +169,11 @@ export class ServerConnection implements WireProtocol, OutputState {
     return this.#disconnected.signal.aborted;
   }
 
+  /** Whether bytes have arrived of a request that has not started. */
+  get hasBufferedInput(): boolean {
+    return this.#frames.bufferedBytes > 0;
+  }
+
   receive(chunk: Uint8Array, nowMs: number): void {
     if (!this.#acceptsRequests) return;
     this.#lastActiveMs = nowMs;

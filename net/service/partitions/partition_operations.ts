@@ -116,8 +116,9 @@ function writeOperation(
   return async (call, request) => {
     const group = dispatcher.node.raftGroup;
     const arrival = group.transactions.nextArrival();
-    const lane = lanes.get(request.connection) ?? new WriteLane();
+    const lane = lanes.get(request.connection) ?? new WriteLane(group.clock);
     lanes.set(request.connection, lane);
+    lane.blocks.beginRequest(arrival);
     const turn = lane.lock();
     if (turn !== undefined) await turn;
     const task = {
@@ -137,13 +138,16 @@ function writeOperation(
     } catch (cause) {
       const error = withOutcome(toFailure(cause), "not_done");
       for (const write of request.writes) recordFailure(task, write, error);
+      lane.blocks.endRequest(arrival, request.connection);
       throw error;
     } finally {
       lane.unlock();
     }
     // The batches have been copied, so the request need not wait for the commit.
     for (const { encoded } of request.writes) releaseBytes(encoded);
-    return await outcomes;
+    const written = await outcomes;
+    lane.blocks.endRequest(arrival, request.connection);
+    return written;
   };
 }
 

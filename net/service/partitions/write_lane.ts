@@ -1,12 +1,11 @@
 /**
  * Keeps the writes of one connection in order. A producer retries a failed batch,
  * so storing a later one first would reorder them. Sequence numbers prevent that
- * for an idempotent producer. For any other, a retriable failure blocks the
- * partition for the rest of the connection, because a retry cannot be told from a
- * batch that was already in flight.
+ * for an idempotent producer, and partition_blocks.ts for any other.
  */
-import { ProglogError } from "../../../core/errors.ts";
+import type { Clock } from "../../../core/env.ts";
 import { isLogName } from "../../../core/names.ts";
+import { PartitionBlocks } from "./partition_blocks.ts";
 import type { PartitionName } from "./partition_lookup.ts";
 
 /** Maximum number of rejected batches that a connection remembers. */
@@ -35,15 +34,15 @@ export class WriteLane {
   #isLocked = false;
   /** The first rejected sequence number, by producer, epoch and partition. */
   readonly #rejections = new Map<string, number>();
-  /**
-   * The first retriable failure of each blocked partition, by topic. The connection
-   * closes after such a failure, which bounds their number.
-   */
-  readonly #blocked = new Map<string, Map<number, ProglogError>>();
+  readonly blocks: PartitionBlocks;
   /** The requests that are proposed and not yet complete. */
   readonly #inFlight = new Set<Promise<unknown>>();
   /** The value of `Logs.nameChangeCount` for the requests in flight. */
   #nameChangeCount = 0;
+
+  constructor(clock: Clock) {
+    this.blocks = new PartitionBlocks(clock);
+  }
 
   /** Takes the lock. Returns a promise to await if it is not free. */
   lock(): Promise<void> | undefined {
@@ -85,26 +84,6 @@ export class WriteLane {
     if (nameChangeCount === this.#nameChangeCount) return undefined;
     this.#nameChangeCount = nameChangeCount;
     return Promise.allSettled(this.#inFlight);
-  }
-
-  /** Blocks the partition of a batch that its producer will retry. */
-  block(batch: AddressedBatch, cause: ProglogError): void {
-    if (batch.producer !== undefined) return;
-    const { topic, partition } = batch;
-    const causes = this.#blocked.get(topic) ?? new Map<number, ProglogError>();
-    this.#blocked.set(topic, causes);
-    if (!causes.has(partition)) causes.set(partition, cause);
-  }
-
-  /** Returns the error for a batch whose partition is blocked, if it is. */
-  checkBlocked(batch: AddressedBatch): ProglogError | undefined {
-    if (this.#blocked.size === 0) return undefined;
-    const cause = this.#blocked.get(batch.topic)?.get(batch.partition);
-    return cause && new ProglogError(
-      "unavailable",
-      `Cannot append after an earlier batch of this connection has failed: ${cause.message}`,
-      { outcome: "not_done", cause },
-    );
   }
 
   /** Records that a batch of an idempotent producer was not appended. */

@@ -17,6 +17,7 @@ import type { ServedLog } from "../replica.ts";
 import type { ProducerClaim } from "../transactions/coordinator.ts";
 import type { Call } from "../types.ts";
 import type { CompressionGate } from "./compression_gate.ts";
+import type { FailureScope } from "./partition_blocks.ts";
 import {
   findPartitions,
   type Outcome,
@@ -63,10 +64,11 @@ export interface DecodedWrite extends ValidatedRecords {
 export interface WriteRequest {
   /**
    * The connection. Its requests are appended in the order of the calls. It must
-   * be closed after a retriable failure of a batch that has no producer.
+   * be closed if a batch that has no producer fails with the scope "node".
    */
   readonly connection: ProducerClaim["connection"] & {
     readonly isDisconnected: boolean;
+    readonly hasBufferedInput: boolean;
   };
   readonly writes: readonly PartitionWrite[];
   /** The transactional ID that the request names, if any. */
@@ -82,8 +84,8 @@ export interface WriteRequest {
     rules: RecordRules,
     budget: { remainingBytes: number },
   ) => Outcome<DecodedWrite>;
-  /** Reports whether producers send a batch again after an error. */
-  readonly isRetriable: (error: ProglogError) => boolean;
+  /** Returns the scope of an error, or undefined if producers do not retry after it. */
+  readonly getScope: (error: ProglogError) => FailureScope | undefined;
 }
 
 /** The position of an appended batch. */
@@ -145,12 +147,16 @@ export async function proposeWrites(task: WriteTask): Promise<PendingWrite[]> {
 
 /** Records a failed batch, so that no later one of its connection overtakes it. */
 export function recordFailure(
-  { lane, request }: WriteTask,
+  { lane, request, arrival }: WriteTask,
   write: PartitionWrite,
   error: ProglogError,
 ): void {
   lane.markRejected(write);
-  if (request.isRetriable(error)) lane.block(write, error);
+  const scope = request.getScope(error);
+  if (write.producer !== undefined || scope === undefined) return;
+  // A producer that gets no response does not retry.
+  if (scope === "partition" && !request.isAcknowledged) return;
+  lane.blocks.add(write, { cause: error, scope, arrival });
 }
 
 /** Returns the error of a batch that has become obsolete while it waited, if any. */
@@ -288,7 +294,8 @@ function propose(
     return error;
   };
   // Until a new leader is confirmed, the batches of its last term may still fail.
-  const error = lane.checkBlocked(write) ?? group.leaderTerm.checkConfirmed();
+  const error = lane.blocks.check(write, task.arrival) ??
+    group.leaderTerm.checkConfirmed();
   if (error !== undefined) return Promise.resolve(fail(error));
   const producer = toProducerRequest(task, write, decoded);
   let isQueued = false;

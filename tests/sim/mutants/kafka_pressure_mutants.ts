@@ -2,6 +2,8 @@
 import type { Edit, Mutant } from "./mutant.ts";
 
 const WRITES = "net/service/partitions/write_partitions.ts";
+const BLOCKS = "net/service/partitions/partition_blocks.ts";
+const PRODUCE = "net/gateway/kafka/produce.ts";
 const CONNECTION = "net/protocol/kafka/connection.ts";
 const ORDER_TEST = "tests/net/gateway/kafka/produce_order_test.ts";
 const LIMITS = "net/service/limits/subject_limits.ts";
@@ -25,9 +27,42 @@ export const KAFKA_PRESSURE_MUTANTS: readonly Mutant[] = [
   }),
   killedBy(ORDER_TEST, "append_a_kafka_batch_after_a_failed_one", {
     file: WRITES,
-    find: "lane.checkBlocked(write) ?? ",
-    replace: "",
+    find: "lane.blocks.check(write, task.arrival)",
+    replace: "undefined",
   }),
+  killedBy(ORDER_TEST, "unblock_a_partition_before_its_response", {
+    file: BLOCKS,
+    find: "const [oldest = Infinity] = this.#pending;",
+    replace: "const oldest = Infinity;",
+  }),
+  killedBy(ORDER_TEST, "unblock_a_partition_with_buffered_requests", {
+    file: BLOCKS,
+    find: "!connection.hasBufferedInput",
+    replace: "true",
+  }),
+  killedBy(ORDER_TEST, "close_for_any_unacknowledged_failure", {
+    file: PRODUCE,
+    find: 'getScope(outcome) === "node"',
+    replace: "true",
+  }),
+  {
+    name: "close_the_connection_for_a_missing_topic",
+    edits: [{
+      file: PRODUCE,
+      find: 'UNKNOWN_TOPIC_OR_PARTITION, "partition"',
+      replace: 'UNKNOWN_TOPIC_OR_PARTITION, "node"',
+    }],
+    killers: [{ kind: "seeds", simulator: "node", seedsMax: 10 }],
+  },
+  killedBy(
+    "tests/net/gateway/kafka/fetch_by_id_test.ts",
+    "fetch_the_successor_of_a_topic_id",
+    {
+      file: "net/service/partitions/partition_lookup.ts",
+      find: "topic?.logIds[0] !== topicId",
+      replace: "topic === undefined",
+    },
+  ),
   killedBy(ORDER_TEST, "pipeline_kafka_batches_across_a_deletion", {
     file: WRITES,
     find: "  if (drained !== undefined) await drained;\n",

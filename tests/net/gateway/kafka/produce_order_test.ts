@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
 import { PENDING_BYTES_MAX } from "../../../../core/limits.ts";
 import { NodeMemory } from "../../../../core/replica/node_memory.ts";
+import { BLOCK_MAX_MS } from "../../../../net/service/partitions/partition_blocks.ts";
 import { WRITE_WINDOW_BYTES } from "../../../../net/service/partitions/write_window.ts";
 import { ReplicaWorld } from "../../../core/replica/support/replica_world.ts";
 import { compressBatch } from "../../../support/kafka_compression.ts";
@@ -239,14 +240,69 @@ testSingle("no batch overtakes a corrupt one", async (broker) => {
   connection.produce("a", [batchOf(["1"]).with(-1, 7)]);
   connection.produce("a", [batchOf(["2"])]);
   connection.produce("b", [batchOf(["3"])]);
-  await broker.world.time.until(() => connection.isClosed);
+  await broker.world.time.until(() => connection.responses.length === 3);
   assert.deepEqual(connection.errorCodes, [2, NOT_LEADER, 0]);
-  assert.deepEqual(await readValues(broker, "a"), []);
+  for (const value of ["1", "2"]) connection.produce("a", [batchOf([value])]);
+  await broker.world.time.run(100);
+  assert.deepEqual(await readValues(broker, "a"), ["1", "2"]);
 });
+
+testSingle(
+  "a partition stays blocked until its failure is reported",
+  async (broker) => {
+    const { time } = broker.world;
+    const resume = stallDisk(broker);
+    const connection = broker.connect();
+    connection.produce("b", [batchOf(["slow"])]);
+    connection.produce("a", [batchOf(["1"]).with(-1, 7)]);
+    await time.run(2 * BLOCK_MAX_MS);
+    connection.produce("a", [batchOf(["2"])]);
+    resume();
+    await time.run(100);
+    assert.deepEqual(connection.errorCodes, [0, 2, NOT_LEADER]);
+  },
+);
+
+testSingle(
+  "a block covers buffered requests for a limited time",
+  async (broker) => {
+    broker.limits.rules = [{ subject: "*", resource: "requests", max: 1 }];
+    const connection = broker.connect();
+    connection.produce("a", [batchOf(["1"]).with(-1, 7)]);
+    for (let n = 0; n < 10; n++) connection.produce("a", [batchOf(["x"])]);
+    await broker.world.time.run(20_000);
+    assert.match(connection.errorCodes.join(""), /^26{4,}0+$/);
+  },
+);
+
+for (const acks of [0, 1]) {
+  testSingle(
+    `failed batches with acks=${acks} affect no other partition`,
+    async (broker) => {
+      const connection = broker.connect();
+      broker.forbidden.add("secret");
+      const failures = [
+        ["missing", batchOf(["x"])],
+        ["secret", batchOf(["x"])],
+        ["a", batchOf(["x"]).with(-1, 7)],
+        ["a", batchOf(["x".repeat(MIB)])],
+        ["a", new Uint8Array(3)],
+      ] as const;
+      for (const [n, [topic, batch]] of failures.entries()) {
+        connection.produce(topic, [batch], { acks });
+        connection.produce("b", [batchOf([`${n}`])], { acks });
+        await broker.world.time.run(100);
+      }
+      assert.equal(connection.isClosed, false);
+      assert.deepEqual(await readValues(broker, "a"), []);
+      assert.deepEqual(await readValues(broker, "b"), countTo(5).map(String));
+    },
+  );
+}
 
 testSingle("a batch that is not retried blocks no other", async (broker) => {
   const connection = broker.connect();
-  connection.produce("a", [compressedBatch(MIB)]);
+  connection.produce("a", [batchOf(["x".repeat(MIB)])]);
   connection.produce("a", [batchOf(["x"])]);
   await broker.world.time.run(2_000);
   assert.deepEqual([connection.errorCodes, connection.isClosed], [
@@ -280,7 +336,7 @@ testSingle("no batch overtakes one for a deleted topic", async (broker) => {
   await time.settled(logs.delete(createTestCall(), { name: "a" }));
   await broker.create("a");
   connection.produce("a", [batchOf(["2"])]);
-  await time.until(() => connection.isClosed);
+  await time.until(() => connection.responses.length === 2);
   assert.deepEqual(connection.errorCodes, [3, NOT_LEADER]);
   assert.deepEqual(await readValues(broker, "a"), []);
 });

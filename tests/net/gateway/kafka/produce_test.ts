@@ -93,17 +93,25 @@ testBroker("Produce identifies the records without a key", async (broker) => {
   assert.deepEqual(await findInvalid(Array(101).fill("")), []);
 });
 
-testBroker("acks=0 has no response, and an error closes", async (broker) => {
-  const batch = batchOf(["x"]);
-  assert.deepEqual(await broker.produce("a", batch, { acks: 0 }), undefined);
-  assert.deepEqual(broker.closeReasons, []);
-  assert.deepEqual(
-    await broker.produce("unknown", batch, { acks: 0 }),
-    undefined,
-  );
-  assert.deepEqual(broker.closeReasons.length, 1);
-  assert.deepEqual(await broker.produce("a", batch), [0, 1]);
-});
+testBroker(
+  "acks=0 has no response, and closes only if the node fails",
+  async (broker) => {
+    const batch = batchOf(["x"]);
+    assert.deepEqual(await broker.produce("a", batch, { acks: 0 }), undefined);
+    assert.deepEqual(broker.closeReasons, []);
+    assert.deepEqual(
+      await broker.produce("unknown", batch, { acks: 0 }),
+      undefined,
+    );
+    assert.deepEqual(broker.closeReasons, []);
+    assert.match(broker.dropReasons.join(), /"unknown".*does not exist/);
+    assert.deepEqual(await broker.produce("a", batch), [0, 1]);
+    const [follower] = broker.world.getFollowers(broker.node);
+    await broker.settled(broker.node.replica.transferLeadership(follower.id));
+    await broker.produce("a", batch, { acks: 0 });
+    assert.equal(broker.closeReasons.length, 1);
+  },
+);
 
 testBroker("no wait reorders the produces of a connection", async (broker) => {
   broker.group.producePauses.pause("a");

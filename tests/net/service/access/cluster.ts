@@ -268,6 +268,7 @@ export class AccessNode {
     }, {
       peer: toPeer(subject),
       requiresToken: subject === undefined,
+      hasBufferedInput: () => false,
       isDisconnected: () => false,
       finish: () => undefined,
       fail: () => undefined,

@@ -69,6 +69,7 @@ export function toProduceRequest(
 /**
  * A producer without idempotence, which never repeats a batch. Some requests have
  * `acks=0`. The batches of one connection must be stored in order and without a gap.
+ * Some steps first write to a missing topic, which must leave the connection usable.
  */
 export class PlainKafkaProducer implements Workload {
   readonly name = "the plain Kafka producer";
@@ -78,6 +79,8 @@ export class PlainKafkaProducer implements Workload {
   #connection: KafkaClient | undefined;
   /** The last batch that `#connection` has sent to each log. */
   readonly #lastWrites = new Map<LogModel, Write>();
+  /** The `acks` of the write to a missing topic. Steps repeat it until one succeeds. */
+  #missingTopicAcks: number | undefined;
 
   constructor(context: WorkloadContext) {
     this.#context = context;
@@ -91,6 +94,9 @@ export class PlainKafkaProducer implements Workload {
     if (connection === undefined) return false;
     if (connection !== this.#connection) this.#lastWrites.clear();
     this.#connection = connection;
+    if (random.chance(0.2)) this.#missingTopicAcks ??= random.pick([0, 1]);
+    await this.#writeToMissingTopic(connection);
+    if (connection.isClosed) return false;
     const log = model.pickLog(random);
     const results: Promise<boolean>[] = [];
     for (let left = 1 + random.below(IN_FLIGHT_MAX); left > 0; left--) {
@@ -104,6 +110,7 @@ export class PlainKafkaProducer implements Workload {
       if (random.chance(0.5)) await machine.pause(GAP_MAX_MS);
     }
     const isDone = (await Promise.all(results)).every(Boolean);
+    if (isDone) this.#missingTopicAcks = undefined;
     // Some libraries keep the connection if the leader turns out to be the same.
     if (!isDone && random.chance(0.5)) this.#session.forgetLeader();
     return isDone;
@@ -111,6 +118,19 @@ export class PlainKafkaProducer implements Workload {
 
   close(): void {
     this.#session.close();
+  }
+
+  async #writeToMissingTopic(connection: KafkaClient): Promise<void> {
+    const acks = this.#missingTopicAcks;
+    if (acks === undefined) return;
+    const { machine } = this.#context;
+    const partitions = [{ records: encodeKafkaBatch(["lost"]) }];
+    const request = { acks, topics: [{ name: "never-created", partitions }] };
+    machine.world.countEvent("kafka_missing_topic");
+    if (acks === 0) {
+      connection.send(PRODUCE, 9, request);
+      await machine.pause(GAP_MAX_MS);
+    } else await this.#session.send(connection, PRODUCE, 9, request);
   }
 
   async #send(connection: KafkaClient, write: Write): Promise<boolean> {

@@ -103,6 +103,7 @@ export class TestBroker {
     chooseFollower: (): number | undefined => 7,
   };
   readonly closeReasons: string[] = [];
+  readonly dropReasons: string[] = [];
   readonly audited: unknown[] = [];
   readonly limits: SubjectLimits;
   readonly group;
@@ -191,6 +192,7 @@ export class TestBroker {
       softwareName: "librdkafka",
       close,
       finish: reconnect,
+      reportDropped: (reason: string) => void this.dropReasons.push(reason),
     };
   }
 

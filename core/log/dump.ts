@@ -56,7 +56,7 @@ function* toDumpLines(finding: LogFinding): Generator<DumpLine, void> {
           })),
         }
         : {}),
-      ...(timestampMs > 0 ? { timestampMs } : {}),
+      ...(timestampMs !== 0 ? { timestampMs } : {}),
       ...(tombstone && { tombstone }),
       ...(flags > TOMBSTONE_FLAG && { flags }),
     };

@@ -14,6 +14,10 @@
  *   headers         11  length     5a   { name = 1 (0a), value = 2 (12), is_null = 3 (18) }
  *   timestamp_ms    12  varint     60
  *   flags           13  varint     68
+ *   pre_epoch_ms    14  varint     70
+ *
+ * A time before 1970 is stored as its magnitude in pre_epoch_ms, with
+ * NO_TIMESTAMP_FLAG. Versions before 0.7.0 therefore read no time instead of a wrong one.
  *
  * Validation and decoding are in record_walk.ts.
  */
@@ -27,6 +31,7 @@ export const KEY_TAG = 0x52;
 export const HEADER_TAG = 0x5a;
 export const TIMESTAMP_TAG = 0x60;
 export const FLAGS_TAG = 0x68;
+export const PRE_EPOCH_TAG = 0x70;
 export const HEADER_NAME_TAG = 0x0a;
 export const HEADER_VALUE_TAG = 0x12;
 export const HEADER_NULL_TAG = 0x18;
@@ -42,6 +47,8 @@ export const ZERO_TIMESTAMP_FLAG = 4;
  * which the append time is not substituted.
  */
 export const NO_TIMESTAMP_FLAG = 8;
+/** The earliest timestamp. Its distance from any time up to 2^52 is a safe integer. */
+export const TIMESTAMP_MIN_MS: number = 1 - 2 ** 52;
 
 /** A name-value pair attached to a record. Names may repeat. */
 export interface RecordHeader {
@@ -66,7 +73,7 @@ export interface NewRecord {
   readonly headers?: readonly RecordHeader[];
   /**
    * A timestamp set by the producer, in milliseconds since the epoch; 0 means
-   * none.
+   * none. It is negative before 1970.
    */
   readonly timestampMs?: number;
   /**
@@ -107,8 +114,11 @@ function measureRecord(record: NewRecord) {
   );
   let bodyLength = fieldLength(record.value) + fieldLength(record.key);
   if (record.type) bodyLength += 1 + varintLength(record.type);
-  if (record.timestampMs) bodyLength += 1 + varintLength(record.timestampMs);
-  if (record.flags) bodyLength += 1 + varintLength(record.flags);
+  if (record.timestampMs) {
+    bodyLength += 1 + varintLength(Math.abs(record.timestampMs));
+  }
+  const flags = getStoredFlags(record);
+  if (flags) bodyLength += 1 + varintLength(flags);
   (record.headers ?? []).forEach((header, i) => {
     const length = headerLength(header, headerNames[i]);
     bodyLength += 1 + varintLength(length) + length;
@@ -140,15 +150,63 @@ function writeBody(
       bytes[at++] = 1;
     }
   });
-  if (record.timestampMs) {
+  const { timestampMs = 0 } = record;
+  if (timestampMs > 0) {
     bytes[at] = TIMESTAMP_TAG;
-    at = writeVarint(bytes, at + 1, record.timestampMs);
+    at = writeVarint(bytes, at + 1, timestampMs);
   }
-  if (record.flags) {
+  const flags = getStoredFlags(record);
+  if (flags) {
     bytes[at] = FLAGS_TAG;
-    at = writeVarint(bytes, at + 1, record.flags);
+    at = writeVarint(bytes, at + 1, flags);
+  }
+  if (timestampMs < 0) {
+    bytes[at] = PRE_EPOCH_TAG;
+    at = writeVarint(bytes, at + 1, -timestampMs);
   }
   return at;
+}
+
+function getStoredFlags(
+  { timestampMs = 0, flags = 0 }: Partial<RecordTime>,
+): number {
+  return timestampMs < 0 ? (flags | NO_TIMESTAMP_FLAG) >>> 0 : flags;
+}
+
+/** The signed timestamp of a record, and its flags. */
+export interface RecordTime {
+  readonly timestampMs: number;
+  readonly flags: number;
+}
+
+/** Returns the unsigned fields of `log.v1.Record` that represent a time. */
+export function toTimeFields(
+  record: Partial<RecordTime>,
+): RecordTime & { readonly preEpochMs: number } {
+  const { timestampMs = 0 } = record;
+  return {
+    timestampMs: Math.max(0, timestampMs),
+    flags: getStoredFlags(record),
+    preEpochMs: Math.max(0, -timestampMs),
+  };
+}
+
+/** Returns the time that the fields of a `log.v1.Record` represent. */
+export function fromTimeFields(fields: {
+  readonly timestampMs?: number | bigint | string;
+  readonly flags?: number;
+  readonly preEpochMs?: number | bigint | string;
+}): RecordTime {
+  const { flags = 0 } = fields;
+  const timestampMs = Number(fields.timestampMs ?? 0);
+  const preEpochMs = Number(fields.preEpochMs ?? 0);
+  if (preEpochMs === 0 || timestampMs !== 0 || !(flags & NO_TIMESTAMP_FLAG)) {
+    return { timestampMs, flags };
+  }
+  return {
+    timestampMs: Math.max(-preEpochMs, TIMESTAMP_MIN_MS),
+    flags: (flags & ~NO_TIMESTAMP_FLAG) >>> 0,
+  };
 }
 
 /** Reports whether the value of a header is null, as opposed to empty. */

@@ -16,6 +16,7 @@ import { isTypo, TRANSACTION_HINTS } from "../text/unknown_options.ts";
 import {
   EMPTY_KEY_FLAG,
   NO_TIMESTAMP_FLAG,
+  TIMESTAMP_MIN_MS,
   TOMBSTONE_FLAG,
   ZERO_TIMESTAMP_FLAG,
 } from "./record.ts";
@@ -85,7 +86,7 @@ const RECORD_FORM: Form = {
   translations: inBothCases([
     ["value_base64", storeAs("value", decodeBase64)],
     ["key_base64", storeAs("key", decodeBase64)],
-    ["timestamp_ms", storeAs("timestampMs", wholeNumber)],
+    ["timestamp_ms", storeAs("timestampMs", toTimestamp)],
     ...Object.entries(FLAG_FIELDS).map(([name, bit]) =>
       [name, storeFlag(bit)] as const
     ),
@@ -234,6 +235,22 @@ function findIgnoredField(fields: Fields): IgnoredField | undefined {
     };
   }
   return undefined;
+}
+
+/** Converts a timestamp, which is negative before 1970. Throws `invalid_argument`. */
+export function toTimestamp(value: unknown, name: string): number {
+  const isNumeric = typeof value === "number" || typeof value === "bigint" ||
+    (typeof value === "string" && /^-\d+$/.test(value));
+  const timeMs = isNumeric ? Number(value) : NaN;
+  if (!(timeMs < 0)) return wholeNumber(value, name);
+  // Kafka clients would read -1 as the absence of a timestamp.
+  if (Number.isInteger(timeMs) && timeMs >= TIMESTAMP_MIN_MS && timeMs !== -1) {
+    return timeMs;
+  }
+  throw invalidArgumentError(name, {
+    actual: `${value}`,
+    expected: `a whole number of at least ${TIMESTAMP_MIN_MS}, other than -1`,
+  });
 }
 
 /** Reports whether a value is an unsigned 32-bit integer. */

@@ -25,6 +25,7 @@ import {
   isBitSet,
   isPresent,
   type RecordReadOptions,
+  toTimestamp,
   translateHeader,
   translateRecord,
 } from "./record_forms.ts";
@@ -52,7 +53,7 @@ export interface RecordFields {
   readonly headers?: readonly HeaderFields[];
   /**
    * A timestamp set by the producer, in milliseconds since the epoch; 0 means
-   * none.
+   * none. It is negative before 1970, and cannot be -1.
    */
   readonly timestampMs?: WholeNumber;
   /**
@@ -141,7 +142,7 @@ export function toNewRecord(
       : { headers: toHeaders(headers, `${prefix}headers`, options) }),
     ...(timestampMs === undefined
       ? {}
-      : { timestampMs: wholeNumber(timestampMs, `${prefix}timestampMs`) }),
+      : { timestampMs: toTimestamp(timestampMs, `${prefix}timestampMs`) }),
     ...(type === undefined ? {} : { type: wholeNumber(type, `${prefix}type`) }),
     ...(flags === 0 ? {} : { flags }),
   };

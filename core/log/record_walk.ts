@@ -6,6 +6,7 @@ import { assert } from "../assert.ts";
 import {
   EMPTY_KEY_FLAG,
   FLAGS_TAG,
+  fromTimeFields,
   HEADER_NAME_TAG,
   HEADER_NULL_TAG,
   HEADER_TAG,
@@ -13,6 +14,7 @@ import {
   KEY_TAG,
   type NewRecord,
   NO_TIMESTAMP_FLAG,
+  PRE_EPOCH_TAG,
   RECORD_TAG,
   type RecordHeader,
   TIMESTAMP_TAG,
@@ -58,8 +60,8 @@ const TERM_FIELD = 3;
 const VARINT_BYTES_MAX = 10;
 /**
  * The wire type of each known field, indexed by field number; -1 for unused
- * numbers. Field 13 (`flags`) is not listed: versions before 0.4.0 accepted it
- * with any wire type, so it is ignored unless it is a varint.
+ * numbers. Fields 13 and 14 are not listed: earlier versions accepted them
+ * with any wire type, so they are ignored unless they are varints.
  */
 const WIRE_TYPES = [-1, 2, 0, 0, 0, -1, -1, -1, -1, -1, 2, 2, 0];
 
@@ -131,6 +133,7 @@ export class RecordCursor {
   keyStart = 0;
   keyEnd = 0;
   type = 0;
+  /** The timestamp, which is negative before 1970. */
   timestampMs = 0;
   /** The low 32 bits of the `flags` field, including unknown bits. */
   flags = 0;
@@ -144,6 +147,8 @@ export class RecordCursor {
    * was truncated.
    */
   #at = 0;
+  /** The field `pre_epoch_ms`, until it is applied to `timestampMs`. */
+  #preEpochMs = 0;
 
   constructor(
     bytes: Uint8Array,
@@ -243,7 +248,20 @@ export class RecordCursor {
         return this.#fail("truncated", fieldAt);
       }
     }
+    if (this.#preEpochMs !== 0) this.#applyPreEpoch();
     return true;
+  }
+
+  #applyPreEpoch(): void {
+    const { timestampMs, flags } = this;
+    const time = fromTimeFields({
+      timestampMs,
+      flags,
+      preEpochMs: this.#preEpochMs,
+    });
+    this.timestampMs = time.timestampMs;
+    this.flags = time.flags;
+    this.#preEpochMs = 0;
   }
 
   /**
@@ -268,6 +286,9 @@ export class RecordCursor {
       case HEADER_TAG:
         this.headerCount += 1;
         return this.#isValidHeader(skipVarint(this.bytes, from), end);
+      case PRE_EPOCH_TAG:
+        this.#preEpochMs = this.#readVarint(from, end);
+        return true;
       default:
         return true;
     }
@@ -389,8 +410,16 @@ function toDecodedRecord(cursor: RecordCursor): DecodedRecord {
   };
 }
 
+/** Returns the timestamp and the flags of a `DecodedRecord`, given a `log.v1.Record`. */
+export function timeAndFlagProperties(
+  fields: Parameters<typeof fromTimeFields>[0],
+): Pick<DecodedRecord, "timestampMs" | "flags" | "tombstone"> {
+  const { timestampMs, flags } = fromTimeFields(fields);
+  return { timestampMs, ...flagProperties(flags) };
+}
+
 /** Returns the properties of a `DecodedRecord` that represent `flags`. */
-export function flagProperties(
+function flagProperties(
   flags: number,
 ): Pick<DecodedRecord, "flags" | "tombstone"> | undefined {
   if (flags === 0) return undefined;

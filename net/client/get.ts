@@ -8,7 +8,7 @@ import {
 } from "../../core/text/arguments.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { normalizeHeader } from "../../core/log/record.ts";
-import { flagProperties } from "../../core/log/record_walk.ts";
+import { timeAndFlagProperties } from "../../core/log/record_walk.ts";
 import type { GetResponse } from "../rpc/gen/log/v1/log_pb.ts";
 import { CONSISTENCIES } from "../rpc/log_messages.ts";
 import type { Consistency, Withheld } from "../service/types.ts";
@@ -80,9 +80,8 @@ function toFoundRecord(
     value: record.value,
     key: record.key,
     headers: record.headers.map(normalizeHeader),
-    timestampMs: Number(record.timestampMs),
+    ...timeAndFlagProperties(record),
     type: record.type,
-    ...flagProperties(record.flags),
     offset: Number(record.offset),
     appendTimeMs: Number(appendTimeMs),
     ...(location.case === "partition" && { partition: location.value }),

@@ -2,7 +2,7 @@
  * The `Job` that a worker hands to the application, and the worker's internal
  * state of that job.
  */
-import { flagProperties } from "../../core/log/record_walk.ts";
+import { timeAndFlagProperties } from "../../core/log/record_walk.ts";
 import {
   type Checks,
   milliseconds,
@@ -359,9 +359,8 @@ function createJobView(
     value: record?.value ?? new Uint8Array(0),
     key: record?.key ?? new Uint8Array(0),
     headers: record?.headers ?? [],
-    timestampMs: Number(record?.timestampMs ?? 0),
+    ...timeAndFlagProperties(record ?? {}),
     type: record?.type ?? 0,
-    ...flagProperties(record?.flags ?? 0),
     ...(job.partition !== undefined && { partition: job.partition }),
     offset: job.offset,
     appendTimeMs: Number(appendTimeMs),

@@ -18,7 +18,7 @@ import {
 import { normalizeHeader } from "../../core/log/record.ts";
 import {
   type DecodedRecord,
-  flagProperties,
+  timeAndFlagProperties,
 } from "../../core/log/record_walk.ts";
 import {
   type JobInfo as WireJob,
@@ -252,9 +252,8 @@ export function decodeJobInfo(job: WireJob): JobInfo {
       value: record.value,
       key: record.key,
       headers: record.headers.map(normalizeHeader),
-      timestampMs: Number(record.timestampMs),
+      ...timeAndFlagProperties(record),
       type: record.type,
-      ...flagProperties(record.flags),
     },
   };
 }

@@ -137,10 +137,11 @@ export class JsonCodec {
       // response.
       alwaysEmitImplicit: true,
     });
-    // A record without flags or null headers keeps the form that it had before
-    // these fields existed. Quotes are escaped within strings, so the patterns
+    // A record that does not use these fields keeps the form that it had before
+    // they existed. Quotes are escaped within strings, so the patterns
     // match only the fields themselves.
-    return json.replaceAll(',"flags":0', "").replaceAll(',"isNull":false', "");
+    return json.replaceAll(',"flags":0', "").replaceAll(',"isNull":false', "")
+      .replaceAll(',"preEpochMs":"0"', "");
   }
 
   /** Returns the details of a serialized `google.rpc.Status`. */

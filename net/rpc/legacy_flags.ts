@@ -1,8 +1,7 @@
 /**
- * Hides `Record.flags` and `Header.is_null` from the generated decoder if they
- * are not varints, because it does not check wire types. Before they took their
- * numbers, in 0.4.0 and 0.5.0, those were unknown fields that producers could
- * store with any wire type.
+ * Hides `Record.flags`, `Record.pre_epoch_ms` and `Header.is_null` from the generated
+ * decoder if they are not varints, because it does not check wire types. In earlier
+ * versions, those were unknown fields that producers could store with any wire type.
  */
 import { HEADER_TAG } from "../../core/log/record.ts";
 import {
@@ -14,15 +13,15 @@ import {
 
 /** The location of such fields in a message and in the messages that it contains. */
 interface Layout {
-  /** The number of the field that must be a varint. */
-  readonly varintField?: number;
+  /** The numbers of the fields that must be varints. */
+  readonly varintFields?: readonly number[];
   /** The layouts of the nested messages, by tag. */
   readonly nested?: Readonly<Record<number, Layout>>;
 }
 
 const RECORD: Layout = {
-  varintField: 13,
-  nested: { [HEADER_TAG]: { varintField: 3 } },
+  varintFields: [13, 14],
+  nested: { [HEADER_TAG]: { varintFields: [3] } },
 };
 /** The layouts of the responses that carry stored records, by type name. */
 const RESPONSES: Readonly<Record<string, Layout>> = {
@@ -47,7 +46,7 @@ export function hideLegacyFlags(
   if (response === undefined) return message;
   let result = message;
   const reader = { bytes: message, position: 0 };
-  const visit = ({ varintField, nested }: Layout, end: number): void => {
+  const visit = ({ varintFields, nested }: Layout, end: number): void => {
     while (reader.position < end) {
       const tagAt = reader.position;
       const tag = readVarint(reader);
@@ -57,9 +56,10 @@ export function hideLegacyFlags(
         continue;
       }
       skipField(reader, tag);
-      if (tag >>> 3 !== varintField || (tag & 7) === WIRE_VARINT) continue;
+      const field = tag >>> 3;
+      if ((tag & 7) === WIRE_VARINT || !varintFields?.includes(field)) continue;
       if (result === message) result = new Uint8Array(message);
-      result[tagAt]! += (UNUSED_FIELD - varintField) * 8;
+      result[tagAt]! += (UNUSED_FIELD - field) * 8;
     }
   };
   visit(response, message.length);

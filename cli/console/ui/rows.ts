@@ -1,6 +1,7 @@
 /** Decodes, formats and filters records for display. */
 import {
   EMPTY_KEY_FLAG,
+  fromTimeFields,
   NO_TIMESTAMP_FLAG,
   TOMBSTONE_FLAG,
   ZERO_TIMESTAMP_FLAG,
@@ -77,7 +78,7 @@ export class Row {
   get timestampLabel(): string {
     const { timestampMs } = this;
     if (timestampMs >= Date.UTC(10_000)) return this.#record.timestampMs;
-    if (timestampMs > 0) return formatTime(timestampMs);
+    if (timestampMs !== 0) return formatTime(timestampMs);
     if (this.#hasFlag(NO_TIMESTAMP_FLAG)) return "-1 (none)";
     return this.#hasFlag(ZERO_TIMESTAMP_FLAG) ? "0 (the Unix epoch)" : "";
   }
@@ -91,7 +92,7 @@ export class Row {
   }
 
   get timestampMs(): number {
-    return Number(this.#record.timestampMs);
+    return fromTimeFields(this.#record).timestampMs;
   }
 
   get headers(): [string, string][] {
@@ -124,14 +125,13 @@ export class Row {
 
   /** Returns the line that `consume --json` prints for the record. */
   toJsonLine(): string {
-    const { key, headers, flags } = this.#record;
-    const { partition, offset, appendTimeMs, timestampMs } = this;
+    const { key, headers } = this.#record;
+    const { partition, offset, appendTimeMs } = this;
     return recordToJson({
       partition,
       offset,
       appendTimeMs,
-      timestampMs,
-      flags,
+      ...fromTimeFields(this.#record),
       key: decodeBase64(key),
       value: this.#value,
       headers: headers.map((header) => ({

@@ -14,7 +14,9 @@ import {
   HEADER_VALUE_TAG,
   KEY_TAG,
   NO_TIMESTAMP_FLAG,
+  PRE_EPOCH_TAG,
   RECORD_TAG,
+  TIMESTAMP_MIN_MS,
   TIMESTAMP_TAG,
   TOMBSTONE_FLAG,
   VALUE_TAG,
@@ -60,7 +62,10 @@ export interface RecordSummary {
   /** The latest timestamp, or 0 if timestamps are not stored. */
   readonly timeMaxMs: number;
   readonly hasKeylessRecords: boolean;
-  /** Whether no varint is longer than Kafka clients accept. */
+  /**
+   * Whether Kafka clients and earlier versions can read the batch as it is: no varint
+   * is too long, the offset deltas are consecutive, and no time precedes 1970.
+   */
   readonly isPortable: boolean;
 }
 
@@ -165,7 +170,7 @@ class RecordDecoder implements RecordSummary {
       (keyLength === 0 ? EMPTY_KEY_FLAG : 0) | this.#getTimeFlag(timeMs);
     const bodyBytes = fieldBytes(valueLength) + fieldBytes(keyLength) +
       headersBytes +
-      (timeMs > 0 ? 1 + varintBytes(timeMs) : 0) +
+      timeFieldBytes(timeMs) +
       (flags === 0 ? 0 : SMALL_FIELD_BYTES);
     this.#addSize(bodyBytes);
     if (timeMs > this.timeMaxMs) this.timeMaxMs = timeMs;
@@ -180,6 +185,7 @@ class RecordDecoder implements RecordSummary {
     for (let i = 0; i < headerCount; i++) this.#transcodeHeader();
     if (timeMs > 0) this.#writeNumber(TIMESTAMP_TAG, timeMs);
     if (flags !== 0) this.#writeNumber(FLAGS_TAG, flags);
+    if (timeMs < NO_TIMESTAMP) this.#writeNumber(PRE_EPOCH_TAG, -timeMs);
   }
 
   /**
@@ -201,7 +207,10 @@ class RecordDecoder implements RecordSummary {
     if (workspace.readAt - deltaAt >= VARINT_BYTES_MAX.long) {
       this.isPortable = false;
     }
-    if (this.#readInt() !== index || !Number.isFinite(deltaMs)) {
+    const offsetDelta = this.#readInt();
+    // Stored records have consecutive offsets, whatever their deltas.
+    if (offsetDelta !== index) this.isPortable = false;
+    if (!Number.isFinite(offsetDelta) || !Number.isFinite(deltaMs)) {
       throw this.#invalidError("has an invalid offset or timestamp delta");
     }
     return this.#options.keepsTimestamps ? this.#baseTimeMs + deltaMs : 0;
@@ -212,15 +221,17 @@ class RecordDecoder implements RecordSummary {
     const { keepsTimestamps, timestampRange: range } = this.#options;
     if (!keepsTimestamps) return 0;
     if (timeMs === NO_TIMESTAMP) return NO_TIMESTAMP_FLAG;
-    if (!(timeMs >= 0 && timeMs <= Number.MAX_SAFE_INTEGER)) {
-      throw this.#timestampError("is not between -1 and 2^53 - 1");
+    if (!(timeMs >= TIMESTAMP_MIN_MS && timeMs <= Number.MAX_SAFE_INTEGER)) {
+      throw this.#timestampError("is not between 1 - 2^52 and 2^53 - 1");
     }
     if (range !== undefined && (timeMs < range.minMs || timeMs > range.maxMs)) {
       throw this.#timestampError(
         `is ${timeMs}, and the topic's message.timestamp settings allow ${range.minMs} to ${range.maxMs}`,
       );
     }
-    return timeMs === 0 ? ZERO_TIMESTAMP_FLAG : 0;
+    if (timeMs >= 0) return timeMs === 0 ? ZERO_TIMESTAMP_FLAG : 0;
+    this.isPortable = false;
+    return NO_TIMESTAMP_FLAG;
   }
 
   #timestampError(problem: string): BatchError {
@@ -321,6 +332,12 @@ class RecordDecoder implements RecordSummary {
   #invalidError(problem: string): BatchError {
     return invalidBatchError(`record ${this.#index} ${problem}`);
   }
+}
+
+/** Returns the stored size of a timestamp. Flags represent 0 and -1. */
+function timeFieldBytes(timeMs: number): number {
+  if (timeMs > 0) return 1 + varintBytes(timeMs);
+  return timeMs < NO_TIMESTAMP ? 1 + varintBytes(-timeMs) : 0;
 }
 
 /** Returns the stored size of a length-delimited field. */

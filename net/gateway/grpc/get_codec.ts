@@ -1,4 +1,5 @@
 /** Converts the messages of Log.Get to and from the types of the service. */
+import { toTimeFields } from "../../../core/log/record.ts";
 import type { GetRequest, GetResponse } from "../../service/types.ts";
 import { decodeRequest } from "../../rpc/codec.ts";
 import {
@@ -23,13 +24,15 @@ export function decodeGetRequest(message: Uint8Array): GetRequest {
 export function encodeGetResponse(
   { record, offset, appendTimeMs, partition, withheld }: GetResponse,
 ): Uint8Array {
+  const time = toTimeFields(record);
   return encode(GetResponseSchema, {
     // A producer may have stored varints that exceed the range of their fields.
     record: {
       ...record,
+      ...time,
       offset,
       type: record.type >>> 0,
-      timestampMs: Math.min(record.timestampMs, Number.MAX_SAFE_INTEGER),
+      timestampMs: Math.min(time.timestampMs, Number.MAX_SAFE_INTEGER),
     },
     appendTimeMs,
     withheld,

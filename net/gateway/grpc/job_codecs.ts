@@ -7,6 +7,7 @@
  * leader understands.
  */
 import { ProglogError } from "../../../core/errors.ts";
+import { toTimeFields } from "../../../core/log/record.ts";
 import { decodeRecord } from "../../../core/log/record_walk.ts";
 import type {
   AssignedJob,
@@ -146,10 +147,9 @@ function encodeUpdate(
 }
 
 function toJobMessage(job: AssignedJob): api.Job {
-  const { value, key, headers, timestampMs, type, flags = 0 } = decodeRecord(
-    job.record,
-    0,
-  );
+  const decoded = decodeRecord(job.record, 0);
+  const { value, key, headers, type } = decoded;
+  const { timestampMs, flags, preEpochMs } = toTimeFields(decoded);
   // Assigning fields is much faster than passing them to `create`.
   const record = create(RecordSchema);
   record.value = value;
@@ -161,6 +161,7 @@ function toJobMessage(job: AssignedJob): api.Job {
   record.flags = flags;
   record.offset = BigInt(job.offset);
   record.timestampMs = BigInt(timestampMs);
+  if (preEpochMs > 0) record.preEpochMs = BigInt(preEpochMs);
   const message = create(api.JobSchema);
   message.offset = record.offset;
   message.attempt = job.attempt;

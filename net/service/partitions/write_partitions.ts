@@ -264,7 +264,7 @@ function getRecordRules(
     recordBytesMax: group.getRecordBytesMax(logId),
     keepsTimestamps: settings.timestampType === "CreateTime",
     timestampRange: {
-      minMs: Math.max(0, nowMs - settings.timestampBeforeMaxMs),
+      minMs: nowMs - settings.timestampBeforeMaxMs,
       maxMs: nowMs + settings.timestampAfterMaxMs,
     },
     // A batch that lacks a required key is transcoded, and `admitAppend` rejects it.

@@ -1,7 +1,7 @@
 /** The operations with which an operator inspects and repairs jobs. */
 import { isCold } from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import type { NewRecord } from "../../../core/log/record.ts";
+import { type NewRecord, toTimeFields } from "../../../core/log/record.ts";
 import { quoteName } from "../../../core/names.ts";
 import type { Call } from "../types.ts";
 import { authorizeRead } from "../consumers/open_cursor.ts";
@@ -116,7 +116,8 @@ async function getJob(
   const job = request.isLetter
     ? await inspector.getJobByLetter(request.offset)
     : await inspector.getJob(request.offset);
-  return { ...job, valueBytes: job.record?.value.length };
+  const record = job.record && { ...job.record, ...toTimeFields(job.record) };
+  return { ...job, record, valueBytes: record?.value.length };
 }
 
 async function listJobs(

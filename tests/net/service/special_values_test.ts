@@ -1,4 +1,4 @@
-/** Tests that null, empty and zero values of records survive every native path. */
+/** Tests that null, empty, zero and negative values of records survive every native path. */
 import assert from "node:assert/strict";
 import { Row } from "../../../cli/console/ui/rows.ts";
 import { proglog } from "../../cli/support/proglog.ts";
@@ -21,6 +21,7 @@ const RECORDS = [
   createRecord("timestamp 0", { timestampMs: 0, flags: 4 }),
   createRecord("timestamp -1", { timestampMs: 0, flags: 8 }),
   createRecord("headers", {
+    timestampMs: -14_182_940_000,
     headers: [
       { name: "h", value: utf8(""), isNull: true },
       { name: "h", value: utf8("") },
@@ -176,6 +177,8 @@ Deno.test("Row labels null and empty values", async () => {
   assert.equal(rows[2].keyLabel, "(empty)");
   assert.equal(rows[4].timestampLabel, "0 (the Unix epoch)");
   assert.equal(rows[5].timestampLabel, "-1 (none)");
+  assert.match(rows[6].timestampLabel, /^1969-07-2/);
+  assert.match(rows[6].toJsonLine(), /"timestamp_ms":-14182940000,.*"v"}$/);
   assert.deepEqual(
     rows[6].headerLabels.map(([, value]) => value),
     ["(null)", "(empty)", "x", "(null)"],

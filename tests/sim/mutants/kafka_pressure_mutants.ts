@@ -63,6 +63,15 @@ export const KAFKA_PRESSURE_MUTANTS: readonly Mutant[] = [
       replace: "topic === undefined",
     },
   ),
+  killedBy(
+    "tests/net/protocol/kafka/records/batch_test.ts",
+    "keep_a_batch_before_1970_compressed",
+    {
+      file: "core/log/kafka/record_decoder.ts",
+      find: "this.isPortable = false;\n    return NO_TIMESTAMP_FLAG;",
+      replace: "return NO_TIMESTAMP_FLAG;",
+    },
+  ),
   killedBy(ORDER_TEST, "pipeline_kafka_batches_across_a_deletion", {
     file: WRITES,
     find: "  if (drained !== undefined) await drained;\n",

@@ -84,6 +84,7 @@ interface BatchHeader {
   count: number;
 }
 
+const BASE_TIME_MAX_MS = 2 ** 52;
 const OFFSET_DELTA_MAX = 0x7fff_ffff;
 /** An upper bound on the bytes by which a record grows in Kafka's encoding. */
 const RECORD_GROWTH_BYTES_MAX = 32;
@@ -252,7 +253,10 @@ class RecordEncoder {
       start: this.#workspace.writeAt,
       attributes,
       baseOffset,
-      baseTimeMs,
+      // With a base in this range, the delta of every timestamp is exact.
+      baseTimeMs: baseTimeMs < NO_TIMESTAMP || baseTimeMs > BASE_TIME_MAX_MS
+        ? 0
+        : baseTimeMs,
       maxTimeMs: baseTimeMs,
       lastOffsetDelta: 0,
       count: 0,

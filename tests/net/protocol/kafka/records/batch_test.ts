@@ -14,6 +14,7 @@ import {
   type EncodeOptions,
   type StoredBatch,
 } from "../../../../../net/protocol/kafka/records/encode_batch.ts";
+import { compressBatch } from "../../../../support/kafka_compression.ts";
 import { fc } from "../../../../support/property.ts";
 import {
   buildBatch,
@@ -169,7 +170,6 @@ Deno.test("decodeBatches() rejects an invalid batch with Kafka's error code", ()
     "control batch": [patch(21, "0020"), 87],
     "unknown codec": [patch(21, "0005"), 76],
     "wrong last offset delta": [patch(23, "00000001"), 87],
-    "repeated offset delta": [buildBatch([RECORD, RECORD]), 87],
     "producer without a sequence": [patch(43, "00000000000000010000"), 87],
     "key length -2": [patch(65, "03"), 87],
     "value beyond the record": [patch(66, "06"), 87],
@@ -179,7 +179,7 @@ Deno.test("decodeBatches() rejects an invalid batch with Kafka's error code", ()
       withRecord({ headers: [["61c3", "a9"]] }),
       87,
     ],
-    "timestamp -2": [withRecord({ timeMs: -2 }), 32],
+    "timestamp -2^52": [withRecord({ timeMs: -(2 ** 52) }), 32],
     "timestamp 2^53": [withRecord({ timeMs: 2 ** 53 }), 32],
   };
   for (const [name, [batch, code]] of Object.entries(rows)) {
@@ -200,6 +200,35 @@ Deno.test("decodeBatches() shares the budget among compressed batches only", () 
   const codes = [BATCHES.none, BATCHES.lz4, BATCHES.lz4, BATCHES.none]
     .map((batch) => getErrorCode(batch, { budget }));
   assert.deepEqual(codes, [0, 0, 10, 0]);
+});
+
+Deno.test("decodeBatches() transcodes a compressed batch that earlier versions cannot decode", () => {
+  const value = "61".repeat(1_000);
+  const rows = [[{}, true], [{ offset: 0 }, false], [
+    { timeMs: -2 },
+    false,
+  ]] as const;
+  for (const [fields, staysCompressed] of rows) {
+    const second = { ...RECORD, value, offset: 1, ...fields };
+    const { expansionBytes, records } = decodeValid(
+      compressBatch(buildBatch([RECORD, second])),
+      { mayStayCompressed: () => true },
+    );
+    assert.equal(expansionBytes !== undefined, staysCompressed);
+    if (staysCompressed) continue;
+    assert.deepEqual(readRecords(encode(records)), [RECORD, {
+      ...second,
+      offset: 1,
+    }]);
+  }
+});
+
+Deno.test("encodeBatch() keeps extreme timestamps exact in any order", () => {
+  const times = [1 - 2 ** 52, -2, 5, 2 ** 52, 2 ** 53 - 1];
+  for (const first of times) {
+    const records = readRecords(encode(recordsAt(first, ...times)));
+    assert.deepEqual(records.map(({ timeMs }) => timeMs), [first, ...times]);
+  }
 });
 
 Deno.test("decodeBatches() stores no timestamps for LogAppendTime", () => {

@@ -7,7 +7,7 @@ import { decompress } from "../../../../../core/log/kafka/decompress.ts";
 import { encodeBatch } from "../../../../../net/protocol/kafka/records/encode_batch.ts";
 import { SeededRandom } from "../../../../sim/world/random.ts";
 import { REPLAY_HINT, SEED } from "../../../../support/seed.ts";
-import { parseBatches, parseSnappy, seal } from "./reference.ts";
+import { parseBatches, parseRecords, parseSnappy, seal } from "./reference.ts";
 import { BATCHES } from "./vectors.ts";
 
 const RUNS = 2000;
@@ -69,7 +69,7 @@ Deno.test("decodeBatches() rejects a mutated batch or preserves its records", ()
     );
     assert.deepEqual(
       parseBatches(encoded)[0]?.records,
-      parseBatches(batch)[0]?.records,
+      parseRecords(batch).map((record, offset) => ({ ...record, offset })),
     );
   });
   assert.ok(acceptedCount > 0 && acceptedCount < RUNS);

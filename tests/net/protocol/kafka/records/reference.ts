@@ -72,7 +72,7 @@ export function parseBatches(bytes: Uint8Array): KafkaBatch[] {
   return batches;
 }
 
-function parseRecords(batch: Buffer): KafkaRecord[] {
+export function parseRecords(batch: Buffer): KafkaRecord[] {
   let at = 61;
   function readNumber(): bigint {
     let value = 0n;

@@ -9,7 +9,6 @@ import type {
   FoundOffset,
   OffsetQuery,
 } from "../../service/partitions/partition_offsets.ts";
-import { isOtherEpoch } from "../../service/topics/topic_epochs.ts";
 import {
   NODE_ERROR_CODES,
   READ_ERROR_CODES,
@@ -41,11 +40,6 @@ const SPECIAL_TARGETS: ReadonlyMap<number, OffsetQuery["target"]> = new Map([
 
 /** The offset of DeleteRecords that denotes the end of the partition. */
 const HIGH_WATERMARK = -1;
-/**
- * The end offset of an epoch that has not ended. The end of the partition would move
- * a consumer that is beyond it there, although it must apply `auto.offset.reset`.
- */
-const OPEN_END = Number.MAX_SAFE_INTEGER;
 
 /** Returns the routes of the requests about the offsets of partitions. */
 export function partitionOffsetRoutes(context: KafkaContext): readonly Route[] {
@@ -98,10 +92,6 @@ async function listOffsets(
   };
 }
 
-/**
- * Reports that the epoch of an earlier topic ended at the start of the partition.
- * Consumers treat that as a truncation, and continue there.
- */
 async function findEpochEnds(
   { service }: KafkaContext,
   call: KafkaCall,
@@ -110,7 +100,7 @@ async function findEpochEnds(
   const queries = flattenPartitions(topics, (topic, entry) => ({
     topic,
     partition: entry.partitionIndex,
-    target: "earliest" as const,
+    target: { endOfEpoch: entry.leaderEpoch },
   }));
   const outcomes = await settle<FoundOffset | undefined>(
     service.partitions.findOffsets(call, queries),
@@ -118,14 +108,11 @@ async function findEpochEnds(
   return {
     topics: nestOutcomes(call, { topics, outcomes }, {
       errorCodes: NODE_ERROR_CODES,
-      succeeded: (start, { partitionIndex, leaderEpoch }): object =>
-        start && isOtherEpoch(start, leaderEpoch)
-          ? {
-            partitionIndex,
-            leaderEpoch: start.epoch,
-            endOffset: start.offset,
-          }
-          : { partitionIndex, leaderEpoch, endOffset: OPEN_END },
+      succeeded: (end, { partitionIndex }): object => ({
+        partitionIndex,
+        leaderEpoch: end?.epoch,
+        endOffset: end?.offset,
+      }),
       failed: ({ errorCode }, { partitionIndex }) => ({
         partitionIndex,
         errorCode,

@@ -66,7 +66,8 @@ export function topicRoutes(context: KafkaContext): readonly Route[] {
     route(CREATE_TOPICS, async (call, request) => {
       const scope = await begin(call, request);
       const run = (topic: NewTopic) => create(scope, topic);
-      return { topics: await runDistinct(request.topics, { ...BY_NAME, run }) };
+      const results = await runDistinct(request.topics, { ...BY_NAME, run });
+      return { topics: results.map((result) => ({ configs: [], ...result })) };
     }),
     route(CREATE_PARTITIONS, async (call, request) => {
       const scope = await begin(call, request);
@@ -209,6 +210,10 @@ async function remove(
       invalid_argument: KAFKA_ERROR.POLICY_VIOLATION,
       ...(isById && { not_found: KAFKA_ERROR.UNKNOWN_TOPIC_ID }),
     });
+    // Kafka does not validate the name of a topic to delete.
+    if (fields.errorCode === KAFKA_ERROR.INVALID_TOPIC) {
+      return { ...fields, errorCode: KAFKA_ERROR.UNKNOWN_TOPIC_OR_PARTITION };
+    }
     // The message of a denial would reveal the name behind the ID.
     const isHidden = isById && isProglogError(error, "permission_denied");
     return isHidden ? { errorCode: fields.errorCode } : fields;

@@ -26,7 +26,7 @@ export interface FetchedOffset extends PartitionRef {
   readonly committed?:
     | { readonly offset: number; readonly metadata: string }
     | undefined;
-  /** The epoch of the topic. Absent if there is no offset. */
+  /** The epoch of the topic. Absent if there is no offset, or it is beyond the end. */
   readonly epoch?: number;
   /** Set if the caller may not consume the topic. */
   readonly denial?: ProglogError;
@@ -82,6 +82,10 @@ function readOffsets(
       logId,
     );
     if (committed === undefined) return ref;
+    // With an epoch, the consumer would move to the end and ignore `auto.offset.reset`.
+    if (committed.offset > raftGroup.replica.logById(logId).endOffset) {
+      return { ...ref, committed };
+    }
     return {
       ...ref,
       committed,

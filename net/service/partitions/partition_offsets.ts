@@ -4,6 +4,7 @@ import { offset } from "../../../core/ids.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { findByRecordTime } from "../records/record_time_search.ts";
 import { hasDeletePolicy } from "../topics/config_mapping.ts";
+import { isOtherEpoch, NO_EPOCH } from "../topics/topic_epochs.ts";
 import type { Call } from "../types.ts";
 import {
   confirmState,
@@ -19,10 +20,15 @@ import {
 /** A request for an offset of a partition. */
 export interface OffsetQuery extends PartitionName {
   /**
-   * The start or the end of the partition, the record with the highest time, or
-   * the first record whose own time is at least `timeMs`.
+   * The start or the end of the partition, the record with the highest time, the
+   * first record whose own time is at least `timeMs`, or the end of a leader epoch.
    */
-  readonly target: "earliest" | "latest" | "max" | { readonly timeMs: number };
+  readonly target:
+    | "earliest"
+    | "latest"
+    | "max"
+    | { readonly timeMs: number }
+    | { readonly endOfEpoch: number };
   /**
    * Whether the query covers withheld records. It applies to every target: a client
    * whose search finds nothing starts at "latest", and would skip the difference.
@@ -67,6 +73,8 @@ export async function findOffsets(
           : partition.log.stableOffset,
         epoch: partition.epoch,
       });
+    } else if (target !== "max" && "endOfEpoch" in target) {
+      outcomes.push(findEpochEnd(group, partition, target.endOfEpoch));
     } else {
       await group.timeSlicer.yieldIfDue();
       const found = await findByRecordTime(
@@ -83,6 +91,27 @@ export async function findOffsets(
     }
   }
   return outcomes;
+}
+
+/**
+ * Returns the offset at which a leader epoch ends. A consumer that is beyond this
+ * offset assumes a truncation, and continues there.
+ */
+function findEpochEnd(
+  { transactions }: RaftGroup,
+  partition: Partition,
+  epoch: number,
+): FoundOffset | undefined {
+  if (epoch === NO_EPOCH) return undefined;
+  const { lowestOffset, endOffset } = partition.log;
+  if (isOtherEpoch(partition, epoch)) {
+    return { offset: lowestOffset, epoch: partition.epoch };
+  }
+  // A position from another cluster or from lost history says nothing about the
+  // records before the end. Its consumer must apply `auto.offset.reset` instead.
+  const isSameHistory = epoch === partition.epoch &&
+    !transactions.recoveryFence.mayHaveLostHistory;
+  return { offset: isSameHistory ? endOffset : Number.MAX_SAFE_INTEGER, epoch };
 }
 
 /** A request to delete the oldest records of a partition. */

@@ -72,6 +72,11 @@ export class RecoveryFence {
     return fence === "requested" || fence.forcedTerm < forcedElectionTerm;
   }
 
+  /** Whether the cluster may ever have lost acknowledged writes. */
+  get mayHaveLostHistory(): boolean {
+    return this.isDue || this.#issuedBeforeMs > 0;
+  }
+
   /**
    * Reports whether a producer ID is fenced. Its issue time distinguishes an ID of
    * the lost history from one that was evicted, whose producer may continue.

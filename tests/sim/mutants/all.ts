@@ -15,6 +15,7 @@ import { IDENTITY_MUTANTS } from "./identity_mutants.ts";
 import { FETCH_MUTANTS } from "./fetch_mutants.ts";
 import { KAFKA_DEFAULTS_MUTANTS } from "./kafka_defaults_mutants.ts";
 import { KAFKA_PRESSURE_MUTANTS } from "./kafka_pressure_mutants.ts";
+import { LEADER_EPOCH_MUTANTS } from "./leader_epoch_mutants.ts";
 import { KEY_CONDITION_MUTANTS } from "./key_condition_mutants.ts";
 import { KEY_MUTANTS } from "./key_mutants.ts";
 import { ATOMIC_WRITE_MUTANTS } from "./atomic_write_mutants.ts";
@@ -74,6 +75,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CONSUMER_GROUP_MUTANTS,
   ...FETCH_MUTANTS,
   ...KAFKA_PRESSURE_MUTANTS,
+  ...LEADER_EPOCH_MUTANTS,
   ...MANY_LOGS_MUTANTS,
   ...DELETION_MUTANTS,
   ...RESTORE_MUTANTS,

@@ -1,5 +1,7 @@
 /** Tests that leader epochs tell a topic from earlier topics of the same name. */
 import assert from "node:assert/strict";
+import { FEATURES } from "../../../../core/cluster/feature_levels.ts";
+import { createFenceRequest } from "../../../../core/cluster/transactions/fence_label.ts";
 import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
 import { METADATA } from "../../../../net/protocol/kafka/messages/cluster.ts";
 import {
@@ -13,6 +15,8 @@ import {
 } from "../../../../net/protocol/kafka/messages/records.ts";
 import { GroupClient } from "./support/group_client.ts";
 import { testAgent } from "./support/kafka_agent.ts";
+import { testBroker } from "./support/partition_world.ts";
+import { TransactionalProducer } from "./support/transactional_producer.ts";
 import { getNamingVersion } from "../../../support/kafka_versions.ts";
 
 const NAME = "orders";
@@ -90,7 +94,7 @@ testAgent(
 );
 
 testAgent(
-  "OffsetForLeaderEpoch ends only the epoch of another topic",
+  "OffsetForLeaderEpoch ends the epoch of another topic at the start",
   async (kafka, client) => {
     const [oldEpoch, epoch] = await recreate(kafka, client);
     const findEnd = (leaderEpoch) =>
@@ -99,9 +103,44 @@ testAgent(
       endOffset: 0,
       leaderEpoch: epoch,
     });
-    for (const open of [epoch, 17]) {
-      assert.ok(
-        (await findEnd(open)).endOffset > 2 ** 52,
+    assert.equal((await findEnd(epoch)).endOffset, 3);
+    assert.equal((await findEnd(-1)).endOffset, -1);
+    assert.equal((await findEnd(17)).endOffset, Number.MAX_SAFE_INTEGER);
+  },
+);
+
+testBroker(
+  "OffsetForLeaderEpoch reports no end after history may have been lost",
+  async (broker) => {
+    await broker.settled(
+      broker.node.replica.featureGate.require(FEATURES.topicEpochs),
+    );
+    const request = async (api, partition) => {
+      const topics = [{ name: "a", partitions: [partition] }];
+      return (await broker.settled(broker.start(api, { topics }))).topics[0]
+        .partitions[0];
+    };
+    const { leaderEpoch } = await request(LIST_OFFSETS, { timestamp: -1 });
+    const findEnd = async () =>
+      (await request(OFFSET_FOR_LEADER_EPOCH, { leaderEpoch })).endOffset;
+    assert.equal(await findEnd(), 0);
+    await broker.settled(broker.node.replica.execute(createFenceRequest()));
+    assert.equal(await findEnd(), Number.MAX_SAFE_INTEGER);
+    // The first transactional producer completes the fence.
+    await TransactionalProducer.open(broker, { id: "first" });
+    assert.equal(await findEnd(), Number.MAX_SAFE_INTEGER);
+  },
+);
+
+testAgent(
+  "OffsetFetch reports no epoch for an offset beyond the end",
+  async (kafka, client) => {
+    const epoch = await create(kafka, client);
+    for (const [committedOffset, expected] of [[3, epoch], [4, -1]]) {
+      await ask(kafka, OFFSET_COMMIT, { committedOffset });
+      assert.equal(
+        (await ask(kafka, OFFSET_FETCH)).committedLeaderEpoch,
+        expected,
       );
     }
   },

@@ -124,7 +124,7 @@ export class RecreatedTopic implements Workload {
       leaderEpoch: this.#epoch,
     });
     if (end === undefined) return epoch;
-    if (end.endOffset < this.#offset) {
+    if (end.endOffset >= 0 && end.endOffset < this.#offset) {
       this.#context.machine.world.countEvent("kafka_position_truncated");
       this.#offset = end.endOffset;
     }

@@ -7,6 +7,7 @@
 import { dirname, join, normalize, relative } from "node:path";
 import { Marked, type Token, type Tokens } from "marked";
 import { generateCallsPage } from "./calls_page.ts";
+import { generateKafkaPage } from "./kafka_page.ts";
 import { generateMetricsPage, scrapeNewAgent } from "./metrics_page.ts";
 import { generateOptionsPage } from "./options_page.ts";
 
@@ -80,6 +81,7 @@ export async function renderSitePages(scrape: string): Promise<SitePage[]> {
     options: await generateOptionsPage(),
     calls: generateCallsPage(),
     metrics: generateMetricsPage(scrape),
+    kafka: await generateKafkaPage(),
   }).map(([name, text]) => [`docs/reference/${name}.md`, text] as const);
   const pages = new Map<string, string>(references);
   for (const path of listPages()) {

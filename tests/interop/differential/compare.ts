@@ -1,6 +1,6 @@
 /** Compares normalized responses, and matches their differences against the table. */
 import { includesVersion, type Message } from "./codec.ts";
-import type { IntendedDifference } from "./differences.ts";
+import type { IntendedDifference } from "../../../scripts/gen/kafka_differences.ts";
 
 /** A field that has different values in the responses of the two brokers. */
 export interface FieldDifference {
@@ -77,7 +77,7 @@ export function matchRow(
   if (row.unlessKafkaDefaults && difference.hasKafkaDefaults) return [];
   const name = row.cases.find((pattern) => matches(pattern, difference.name));
   const field = Object.entries(row.fields).find(([path, [kafka, proglog]]) =>
-    matches(`*.${path}`, `.${difference.path}`) &&
+    matches(`*.(${path})`, `.${difference.path}`) &&
     matches(String(kafka), difference.kafka) &&
     matches(String(proglog), difference.proglog)
   );
@@ -110,10 +110,8 @@ export function formatDifferences(
 }
 
 function matches(pattern: string, text: string): boolean {
-  return new RegExp(
-    `^${pattern.split("*").map((part) => RegExp.escape(part)).join(".*")}$`,
-    "s",
-  ).test(text);
+  const source = pattern.replace(/[$^.+?[\]\\]/g, "\\$&").replaceAll("*", ".*");
+  return new RegExp(`^(${source})$`, "s").test(text);
 }
 
 function listChildren(value: Message): Map<string, Message> {

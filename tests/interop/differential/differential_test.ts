@@ -26,7 +26,7 @@ import {
   matchRow,
 } from "./compare.ts";
 import { Connection } from "./connection.ts";
-import { DIFFERENCES } from "./differences.ts";
+import { DIFFERENCES } from "../../../scripts/gen/kafka_differences.ts";
 import { CLUSTER_SCENARIOS } from "./scenarios/cluster.ts";
 import { CONSUMER_SCENARIOS } from "./scenarios/consumer_groups.ts";
 import { GROUP_SCENARIOS } from "./scenarios/groups.ts";

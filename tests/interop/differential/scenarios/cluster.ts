@@ -1,5 +1,6 @@
 /** Scenarios for connections and the administration of the cluster. None changes the cluster. */
 import { getApiName, type Message } from "../codec.ts";
+import { mapLeaves } from "../normalize.ts";
 import { onlyOwn, type Scenario } from "../session.ts";
 
 const ANY_ACL = {
@@ -112,6 +113,9 @@ const CASES: Readonly<Record<string, Readonly<Record<string, Message>>>> = {
     "unknown user": { deletions: { name: "$u", mechanism: 1 } },
   },
   DescribeQuorum: {
+    "metadata log": {
+      topics: { topicName: "__cluster_metadata", partitions: {} },
+    },
     "unknown topic": { topics: { topicName: "$no", partitions: {} } },
   },
   UpdateFeatures: {
@@ -133,6 +137,28 @@ const CASES: Readonly<Record<string, Readonly<Record<string, Message>>>> = {
     "unknown topic": {
       markers: { topics: { name: "$no", partitionIndexes: 0 } },
     },
+  },
+  ...Object.fromEntries(
+    [
+      "ShareGroupHeartbeat",
+      "ShareFetch",
+      "ShareAcknowledge",
+      "AlterShareGroupOffsets",
+      "DeleteShareGroupOffsets",
+      "InitializeShareGroupState",
+      "ReadShareGroupState",
+      "WriteShareGroupState",
+      "DeleteShareGroupState",
+      "ReadShareGroupStateSummary",
+      "StreamsGroupHeartbeat",
+      "StreamsGroupTopologyDescriptionUpdate",
+    ]
+      .map((api) => [api, { "empty request": {} }]),
+  ),
+  ShareGroupDescribe: { "unknown group": { groupIds: "$no" } },
+  StreamsGroupDescribe: { "unknown group": { groupIds: "$no" } },
+  DescribeShareGroupOffsets: {
+    "unknown group": { groups: { groupId: "$no" } },
   },
   DescribeTopicPartitions: {
     "known and unknown": {
@@ -160,7 +186,12 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
         await session.createTopic("$t", 2);
       }
       for (const [name, body] of Object.entries(cases)) {
-        await session.check(api, name, body);
+        await session.check(
+          api,
+          name,
+          body,
+          api === "DescribeQuorum" ? { adjust: hideLogPositions } : {},
+        );
       }
     },
   })),
@@ -194,3 +225,15 @@ export const CLUSTER_SCENARIOS: readonly Scenario[] = [
     },
   },
 ];
+
+/** Hides the values of DescribeQuorum that depend on the history and the addresses of a cluster. */
+function hideLogPositions(response: Message): void {
+  const fields = ["leaderEpoch", "highWatermark", "logEndOffset", "port"];
+  Object.assign(
+    response,
+    mapLeaves(
+      response,
+      (value, field) => fields.includes(field) && value > 0 ? "<set>" : value,
+    ),
+  );
+}

@@ -1,4 +1,5 @@
 /** Scenarios for committed offsets and for groups of the classic protocol. */
+import { encodeBatch } from "../batches.ts";
 import type { Message } from "../codec.ts";
 import {
   onlyOwn,
@@ -11,6 +12,7 @@ import {
   describeFields,
   INT64_MAX,
   offsetFetchRequest,
+  produceRequest,
 } from "./requests.ts";
 
 const GROUP_APIS = [
@@ -115,6 +117,10 @@ function commit(
 
 async function offsets(session: Session): Promise<void> {
   const leaderEpoch = await session.createTopic("$t", 2);
+  await session.send(
+    "Produce",
+    produceRequest("$t", { records: encodeBatch() }),
+  );
   const cases = {
     "null metadata": { committedMetadata: null },
     "UTF-8 metadata": { committedMetadata: "é" },
@@ -146,6 +152,7 @@ async function offsets(session: Session): Promise<void> {
       offsetFetchRequest(groupId),
     );
   }
+  await session.check("OffsetDelete", "empty group ID", {});
   await session.check(
     "OffsetCommit",
     "unknown topic",
@@ -197,7 +204,8 @@ async function joinValidation(session: Session): Promise<void> {
     sessionTimeoutMs: 5000,
     memberId: "unknown",
   });
-  for (const api of ["Heartbeat", "SyncGroup", "LeaveGroup", "OffsetDelete"]) {
+  await sync(session, "empty group ID", { groupId: "" });
+  for (const api of ["Heartbeat", "LeaveGroup"]) {
     await session.check(api, "empty group ID", {});
   }
 }

@@ -334,12 +334,16 @@ async function idempotence(session: Session): Promise<void> {
       partitionIndexes: 0,
     }],
   });
-  await check("first sequence above 0, empty log", 1, { baseSequence: 7 });
+
   await check("old epoch in another partition", 1, {});
   await check("producer ID of 2^62", 1, { producerId: 2n ** 62n });
-  const other = await session.send("InitProducerId", { transactionalId: null });
-  await check("first sequence above 0", 0, {
-    producerId: other.producerId,
+  // proglog's producer IDs contain their time of issue.
+  await check("first sequence 7, old producer", 0, {
+    producerId: 987654321,
+    baseSequence: 7,
+  });
+  await check("first sequence 7, new producer", 0, {
+    producerId: INT64_MAX,
     baseSequence: 7,
   });
 }

@@ -6,7 +6,10 @@
 
 type Value = string | number | boolean | null;
 
-/** A row of the table. In cases, paths and values, "*" matches any text. */
+/**
+ * A row of the table. In cases, paths and values, "*" matches any text, and "(a|b)"
+ * either alternative.
+ */
 export interface IntendedDifference {
   readonly apis: readonly string[];
   /** The versions that differ, such as "3-5" or "3+". The default is all. */

@@ -1,5 +1,5 @@
 /**
- * Runs a temporary PostgreSQL server that listens only on a Unix socket in its
+ * Runs a temporary PostgreSQL server that listens on a Unix socket in its
  * own directory. PostgreSQL cannot run as root, so root starts it as the
  * `postgres` user.
  */
@@ -33,21 +33,29 @@ export function postgresql() {
   };
 }
 
+/** The options of a `PostgresServer`. */
+export interface PostgresOptions {
+  /** The loopback port for logical replication. By default, TCP is disabled. */
+  readonly logicalReplicationPort?: number;
+}
+
 /**
  * A temporary PostgreSQL server. Disposing it stops the server and deletes its
  * data.
  */
 export class PostgresServer {
   readonly #directory: string;
+  readonly #port: number | undefined;
 
-  private constructor(directory: string) {
+  private constructor(directory: string, options: PostgresOptions) {
+    this.#port = options.logicalReplicationPort;
     this.#directory = directory;
   }
 
   /** Initializes a new database and starts the server. */
-  static async start(): Promise<PostgresServer> {
+  static async start(options: PostgresOptions = {}): Promise<PostgresServer> {
     const directory = await Deno.makeTempDir({ prefix: "proglog_postgres_" });
-    const server = new PostgresServer(directory);
+    const server = new PostgresServer(directory, options);
     if (Deno.uid() === 0) await run("chown", [USER, directory]);
     const login = ["--auth=trust", `--username=${USER}`];
     await server.#runAsPostgres("initdb", [
@@ -62,7 +70,12 @@ export class PostgresServer {
 
   /** The environment variables that point `psql` at this server. */
   get env(): Record<string, string> {
-    return { PGHOST: this.#directory, PGUSER: USER, PGDATABASE: USER };
+    return {
+      PGHOST: this.#directory,
+      PGUSER: USER,
+      PGDATABASE: USER,
+      ...(this.#port && { PGPORT: `${this.#port}` }),
+    };
   }
 
   get #data(): string {
@@ -71,7 +84,10 @@ export class PostgresServer {
 
   /** Starts the server and waits until it accepts connections. */
   async launch(): Promise<void> {
-    const options = `-c listen_addresses= -k ${this.#directory}`;
+    const network = this.#port === undefined
+      ? "-c listen_addresses="
+      : `-h 127.0.0.1 -p ${this.#port} -c wal_level=logical`;
+    const options = `${network} -k ${this.#directory}`;
     const log = join(this.#directory, "log");
     await this.#runAsPostgres("pg_ctl", [
       "start",

@@ -26,6 +26,7 @@ import type {
   StoredGroup,
   StoredMember,
 } from "./consumer_group_types.ts";
+import type { GenerationChange } from "./generation_changes.ts";
 import { LOG_ID } from "./log_commands.ts";
 
 /** The offsets that one group commits. */
@@ -35,9 +36,8 @@ export interface GroupCommit {
 }
 
 /** A group and its new generation. */
-export interface GroupGeneration {
+export interface GroupGeneration extends GenerationChange {
   readonly group: GroupIdentity;
-  readonly generation: Generation;
 }
 
 /** A slice of an encoded `GroupGeneration`. */
@@ -63,7 +63,7 @@ const utf8Encoder = new TextEncoder();
 const utf8Decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /** A signed big-endian 32-bit integer. */
-const INT32: Layout<number> = convert(u32, {
+export const INT32: Layout<number> = convert(u32, {
   toStored: (value) => value,
   fromStored: (stored) => stored | 0,
 });
@@ -153,6 +153,8 @@ const GENERATION: Layout<Generation> = struct({
 const GROUP_GENERATION: Layout<GroupGeneration> = struct({
   group: struct(IDENTITY_FIELDS),
   generation: GENERATION,
+  /** Present in a patch, which needs feature level 11. */
+  removedIds: trailing(list(STRING)),
 });
 
 /** The fields of a `GenerationPart`. */

@@ -105,6 +105,24 @@ export function generationBytes(generation: Generation | undefined): number {
   return bytes;
 }
 
+/** Returns the difference in size between two generations, without measuring shared members. */
+export function generationGrowth(
+  previous: Generation | undefined,
+  next: Generation | undefined,
+): number {
+  const shared = new Set(previous?.members).intersection(
+    new Set(next?.members),
+  );
+  const measure = (generation: Generation | undefined) =>
+    generationBytes(
+      generation && {
+        ...generation,
+        members: generation.members.filter((member) => !shared.has(member)),
+      },
+    );
+  return measure(next) - measure(previous);
+}
+
 /** Returns the size of an offset, or 0 if there is none. */
 export function offsetBytes(
   details: Pick<OffsetDetails, "metadata"> | undefined,

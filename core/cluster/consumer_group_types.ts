@@ -21,7 +21,10 @@ export interface Generation {
   readonly id: number;
   readonly protocolType: string;
   readonly protocolName: string;
-  /** The ID of the member that computed the assignments. Empty if there are none yet. */
+  /**
+   * The ID of the member that computed the assignments, or `COORDINATOR_LEADER_ID`
+   * in a group of the consumer protocol. Empty if there are none yet.
+   */
   readonly leaderId: string;
   readonly members: readonly StoredMember[];
 }

@@ -25,7 +25,7 @@ import {
   type GroupGeneration,
 } from "./consumer_group_codec.ts";
 import {
-  generationBytes,
+  generationGrowth,
   groupBytes,
   GroupQuota,
   offsetBytes,
@@ -40,6 +40,7 @@ import type {
 } from "./consumer_group_types.ts";
 import type { CursorRef } from "./cursor_commands.ts";
 import type { CursorObserver, Cursors } from "./cursors.ts";
+import { applyGenerationChange } from "./generation_changes.ts";
 import type { Logs } from "./logs.ts";
 import type { Queues } from "./queues.ts";
 import type {
@@ -341,9 +342,9 @@ export class ConsumerGroups implements ReplicatedState, CursorObserver {
     return this.#save(decodeGeneration(bytes), entry);
   }
 
-  /** Replaces the generation of a group. An existing group keeps its owner. */
+  /** Replaces or patches the generation of a group. An existing group keeps its owner. */
   #save(
-    { group: identity, generation }: GroupGeneration,
+    { group: identity, ...change }: GroupGeneration,
     { appendTimeMs }: CommittedEntry,
   ): CommandResult {
     const action = `Cannot store consumer group ${quoteName(identity.id)}`;
@@ -351,8 +352,8 @@ export class ConsumerGroups implements ReplicatedState, CursorObserver {
     if (!existing && this.#groupsByCursorName.has(identity.cursorName)) {
       return reject("conflict", `${action}: another group has its cursor name`);
     }
-    const bytes = generationBytes(generation) -
-      generationBytes(existing?.generation) +
+    const generation = applyGenerationChange(existing?.generation, change);
+    const bytes = generationGrowth(existing?.generation, generation) +
       (existing ? 0 : groupBytes(identity));
     const growth = { groups: existing ? 0 : 1, bytes };
     const problem = this.#quota.check((existing ?? identity).owner, growth);
@@ -469,8 +470,7 @@ export class ConsumerGroups implements ReplicatedState, CursorObserver {
     group: MutableGroup,
     generation: Generation | undefined,
   ): void {
-    const bytes = generationBytes(generation) -
-      generationBytes(group.generation);
+    const bytes = generationGrowth(group.generation, generation);
     this.#quota.add(group.owner, { groups: 0, bytes });
     group.generation = generation;
   }

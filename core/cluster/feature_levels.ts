@@ -7,6 +7,7 @@
  * enforces the rules on the leader.
  */
 import { assert } from "../assert.ts";
+import type { ErrorKind } from "../error_kinds.ts";
 import { ProglogError } from "../errors.ts";
 import { ATOMIC_WRITES } from "./atomic_writes/commands.ts";
 import { IDEMPOTENCY_KEYS } from "./atomic_writes/idempotency_keys.ts";
@@ -104,6 +105,11 @@ export const FEATURES = {
     name: "the fences of evicted producers",
   },
   relativeResets: { level: 11, version: "0.7.0", name: "relative resets" },
+  consumerProtocol: {
+    level: 11,
+    version: "0.7.0",
+    name: "group.protocol=consumer",
+  },
   queuePauses: {
     level: 11,
     version: "0.7.0",
@@ -134,6 +140,13 @@ export const FEATURES = {
 export const SUPPORTED_LEVEL: number = Math.max(
   ...Object.values(FEATURES).map(({ level }) => level),
 );
+
+/** The values of `details.kind` with which `checkLevelIncrease` refuses a level. */
+export const LEVEL_ERROR_KINDS: readonly unknown[] = [
+  "feature_pinned",
+  "feature_unconfirmed",
+  "feature_unsupported",
+] satisfies ErrorKind[];
 
 /** Parses a level in a label or a gossip tag. Returns undefined if it is invalid. */
 export function parseLevel(text: string | undefined): number | undefined {

@@ -168,6 +168,19 @@ export class GroupMachine {
     return earliest;
   }
 
+  /** The state from which a group of the consumer protocol can continue. */
+  get membership(): {
+    readonly generationId: number;
+    readonly protocolType: string;
+    readonly members: Iterable<Readonly<Member>>;
+  } {
+    return {
+      generationId: this.#generationId,
+      protocolType: this.#protocolType,
+      members: this.#members,
+    };
+  }
+
   /** Returns the work that has accumulated since the last call. */
   takeOutput(): GroupOutput {
     const output = this.#output;
@@ -278,10 +291,10 @@ export class GroupMachine {
     this.#advance(nowMs);
   }
 
-  /** Ends all waiting requests with `not_coordinator`. The machine is then unusable. */
-  close(): void {
+  /** Ends all waiting requests with an error. The machine is then unusable. */
+  close(error: GroupError = "not_coordinator"): void {
     for (const member of this.#members) {
-      this.#rejectWaiting(member, "not_coordinator");
+      this.#rejectWaiting(member, error);
     }
   }
 

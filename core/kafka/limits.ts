@@ -10,7 +10,7 @@ export const SESSION_TIMEOUT_MAX_MS = 30 * 60_000;
  */
 export const INITIAL_DELAY_MS = 200;
 
-/** The delay before a failed store of an empty group is repeated. */
+/** The delay before a failed store is repeated. */
 export const STORE_RETRY_MS = 1_000;
 
 /** Maximum number of members of a group. */
@@ -33,3 +33,18 @@ export const ACTIVE_GROUPS_MAX = 20_000;
 
 /** The size that is charged for the bookkeeping of a member or a pending ID. */
 export const MEMBER_OVERHEAD_BYTES = 512;
+
+/** The default timing of the members that use the consumer protocol. */
+export const CONSUMER_TIMING = {
+  sessionTimeoutMs: 45_000,
+  heartbeatIntervalMs: 5_000,
+} as const;
+
+/**
+ * The heartbeat interval of a member that has not reached its target. It bounds the
+ * time for which a revoked partition has no consumer.
+ */
+export const RECONCILING_INTERVAL_MS = 500;
+
+/** Maximum number of requests that wait for the next store of a group. */
+export const WAITING_REQUESTS_MAX = 4 * MEMBERS_MAX;

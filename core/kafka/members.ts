@@ -79,13 +79,9 @@ export class Members implements Iterable<Member> {
 
   /** Returns the member that a request claims to be, or the reason why it is not. */
   identify(
-    { memberId, instanceId }: MemberIdentity,
+    identity: MemberIdentity,
   ): Member | "unknown_member" | "fenced_instance_id" {
-    const member = instanceId === undefined
-      ? this.get(memberId)
-      : this.getStatic(instanceId);
-    if (member === undefined) return "unknown_member";
-    return member.id === memberId ? member : "fenced_instance_id";
+    return identifyMember<Member>(this, identity);
   }
 
   /** Adds a member that has no assignment and no session yet. */
@@ -163,8 +159,23 @@ export class Members implements Iterable<Member> {
   }
 }
 
+/** Returns the member of either protocol that has an identity, or the reason why none has. */
+export function identifyMember<T extends { readonly id: string }>(
+  members: Record<"get" | "getStatic", (id: string) => T | undefined>,
+  { memberId, instanceId }: MemberIdentity,
+): T | "unknown_member" | "fenced_instance_id" {
+  const member = instanceId === undefined
+    ? members.get(memberId)
+    : members.getStatic(instanceId);
+  if (member === undefined) return "unknown_member";
+  return member.id === memberId ? member : "fenced_instance_id";
+}
+
 /** Returns a new member ID: the client's name, followed by 128 random bits. */
-export function createMemberId(request: JoinRequest, random: Random): string {
+export function createMemberId(
+  request: Pick<JoinRequest, "instanceId" | "clientId">,
+  random: Random,
+): string {
   const name = (request.instanceId ?? request.clientId)
     .slice(0, ID_PREFIX_CHARS_MAX)
     .replace(/[^ -~]/g, "_");

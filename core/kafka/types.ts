@@ -1,26 +1,37 @@
 /** The requests, responses and states of Kafka's classic consumer group protocol. */
 import type { StoredMember } from "../cluster/consumer_group_types.ts";
 import type { ProglogError } from "../errors.ts";
+import type { ConsumerGroupDetails } from "./consumer/description.ts";
 
 /** The state of a group, by its Kafka name. */
 export type GroupState =
   | "Empty"
   | "PreparingRebalance"
   | "CompletingRebalance"
+  | "Assigning" // consumer protocol: the targets are out of date
+  | "Reconciling" // consumer protocol: a member has not reached its target
   | "Stable";
 
 /** The reason why a group rejects a request. */
 export type GroupError =
+  | "coordinator_loading" // the client must retry on the same connection
   | "coordinator_not_available" // a store failed, or the coordinator is full
   | "fenced_instance_id" // another member has taken over the instance ID
+  | "fenced_member_epoch" // the member must give up its partitions and join again
+  | "group_not_found" // the group does not exist, or uses the other protocol
   | "group_too_large" // too many members, or too much metadata
   | "illegal_generation"
   | "inconsistent_protocol" // no protocol is common to all members
+  | "invalid_regex"
   | "invalid_session_timeout"
   | "member_id_required" // the client must join again with the returned ID
   | "not_coordinator"
   | "rebalance_in_progress"
-  | "unknown_member";
+  | "stale_member_epoch"
+  | "topic_denied" // the caller may not consume a topic that it names
+  | "unknown_member"
+  | "unreleased_instance_id" // a running member has the instance ID
+  | "unsupported_version";
 
 /** The identity that a request claims. */
 export interface MemberIdentity {
@@ -32,8 +43,18 @@ export interface MemberIdentity {
 
 /** A member's claim to belong to a generation. */
 export interface MemberClaim extends MemberIdentity {
-  /** The ID of the generation, or -1 for a client that is not a member. */
+  /** The generation ID or member epoch, or -1 for a client that is not a member. */
   readonly generationId: number;
+}
+
+/** The properties of a commit that a group of the consumer protocol checks. */
+export interface CommitScope {
+  readonly offsets?: readonly {
+    readonly topic: string;
+    readonly partition: number;
+  }[];
+  /** Whether the version of the request has member epochs. Undefined unless it is an OffsetCommit. */
+  readonly hasMemberEpoch?: boolean | undefined;
 }
 
 /** An assignment strategy that a member supports, and its input from that member. */
@@ -56,6 +77,10 @@ export interface JoinRequest extends MemberIdentity {
   readonly requiresMemberId: boolean;
   /** Whether the client can lead without computing assignments (JoinGroup 9). */
   readonly canSkipAssignment: boolean;
+  /** The authenticated subject of the client, if any. */
+  readonly subject?: string;
+  /** Reports whether the coordinator may assign a topic to the client. By default it may. */
+  readonly mayConsume?: (topic: string) => boolean;
 }
 
 /** A member as the group's leader sees it. */
@@ -81,6 +106,8 @@ export interface Rejected {
   readonly error: GroupError;
   /** The issued ID, if the error is `member_id_required`. */
   readonly memberId?: string;
+  /** An explanation for the client, if the error alone does not name the cause. */
+  readonly message?: string;
   /** The error of the store, if its failure caused the rejection. */
   readonly cause?: ProglogError;
 }
@@ -115,4 +142,6 @@ export interface GroupDescription {
   readonly protocolType: string;
   readonly protocolName: string;
   readonly members: readonly StoredMember[];
+  /** The epochs and targets of a group of the consumer protocol. Absent for a classic group. */
+  readonly consumer?: ConsumerGroupDetails;
 }

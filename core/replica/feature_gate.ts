@@ -91,6 +91,16 @@ export class FeatureGate {
     };
   }
 
+  /**
+   * Reports whether the pin and the known versions of the members allow a feature.
+   * Any node can tell, but `require` may still fail while a member is down.
+   */
+  allows({ level }: Feature): boolean {
+    if (level <= this.#parts.sections.features.level) return true;
+    const { pin = Infinity, members } = this.#limits;
+    return level <= Math.min(pin, findCommonLevel(members));
+  }
+
   /** The level, or the level that a new cluster would take if it were used now. */
   get #effectiveLevel(): number {
     const { level, initialLevel, supportedLevel } =

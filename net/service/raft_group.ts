@@ -12,6 +12,8 @@ import { TimeSlicer } from "../../core/timing/time_slicer.ts";
 import { AccessWatcher } from "./access_watcher.ts";
 import { Coordinator } from "./consumer_groups/coordinator.ts";
 import { generationStore } from "./consumer_groups/group_store.ts";
+import { PatternMatches } from "./consumer_groups/pattern_matches.ts";
+import { isLogExpired } from "./logs/live_logs.ts";
 import { OffsetWriter } from "./consumer_groups/offset_writer.ts";
 import { ConsumerState } from "./consumers/consumer_state.ts";
 import { Forwarder, type LeaderFinder } from "./forward.ts";
@@ -88,6 +90,7 @@ export class RaftGroup {
   readonly recordTimes: RecordTimeIndexes = new RecordTimeIndexes();
   readonly leaderTerm: LeaderTerm;
   readonly coordinator: Coordinator;
+  readonly patternMatches: PatternMatches = new PatternMatches(this);
   readonly offsetWriter: OffsetWriter;
   readonly transactions: TransactionCoordinator;
   /** The longest timeout that a transactional producer may request. */
@@ -125,6 +128,13 @@ export class RaftGroup {
       ...options,
       leaderTerm: this.leaderTerm,
       store: generationStore(options.replica),
+      findTopic: (name) => {
+        const logIds = this.replica.topics.find(name)?.logIds;
+        if (logIds === undefined || isLogExpired(this.replica, logIds[0]!)) {
+          return undefined;
+        }
+        return { id: logIds[0]!, partitionCount: logIds.length };
+      },
     });
     this.transactions = new TransactionCoordinator(this);
     this.transactionTimeoutMaxMs = options.transactionTimeoutMaxMs ??

@@ -204,7 +204,7 @@ export interface GroupReplica {
    */
   readonly featureGate: Pick<
     FeatureGate,
-    "status" | "require" | "raise" | "pin" | "unpin"
+    "status" | "allows" | "require" | "raise" | "pin" | "unpin"
   >;
   /** The clock for every decision that something has expired. */
   readonly expiryClock: GuardedClock;

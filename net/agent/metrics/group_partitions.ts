@@ -5,7 +5,7 @@ import type { LogId } from "../../../core/ids.ts";
 import {
   CONSUMER_PROTOCOL,
   findSubscribedTopics,
-} from "../../service/consumer_groups/consumer_protocol.ts";
+} from "../../../core/kafka/consumer_protocol.ts";
 import { listAssignments } from "../../service/consumer_groups/group_filter.ts";
 import { findCommittedOffset } from "../../service/consumer_groups/uncommitted_lag.ts";
 import type { GroupReplica } from "../../service/replica.ts";

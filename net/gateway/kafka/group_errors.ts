@@ -1,4 +1,5 @@
 /** Maps the errors of the operations on consumer groups to Kafka's error codes. */
+import { LEVEL_ERROR_KINDS } from "../../../core/cluster/feature_levels.ts";
 import { isProglogError, type ProglogError } from "../../../core/errors.ts";
 import type { ErrorKind } from "../../../core/error_kinds.ts";
 import {
@@ -33,11 +34,9 @@ const OFFSET_CODES: ErrorTable = {
 
 /** The kinds of `unavailable` for which this node remains the coordinator. */
 const NOT_READY_KINDS: readonly unknown[] = [
-  "feature_pinned",
-  "feature_unconfirmed",
-  "feature_unsupported",
-  "groups_incomplete",
-] satisfies ErrorKind[];
+  ...LEVEL_ERROR_KINDS,
+  "groups_incomplete" satisfies ErrorKind,
+];
 
 /** Reports an error that concerns a whole group, and returns its code. */
 export function reportGroupError(

@@ -1,6 +1,13 @@
-/** Serves DescribeGroups, ListGroups and DeleteGroups. */
+/** Serves DescribeGroups, ConsumerGroupDescribe, ListGroups and DeleteGroups. */
 import { ProglogError } from "../../../core/errors.ts";
-import { KAFKA_ERROR } from "../../protocol/kafka/error_codes.ts";
+import type { NamedPartitions } from "../../../core/kafka/consumer/types.ts";
+import type { GroupDescription } from "../../../core/kafka/types.ts";
+import { quoteName } from "../../../core/names.ts";
+import {
+  KAFKA_ERROR,
+  type KafkaErrorCode,
+} from "../../protocol/kafka/error_codes.ts";
+import { CONSUMER_GROUP_DESCRIBE } from "../../protocol/kafka/messages/consumer_groups.ts";
 import {
   DELETE_GROUPS,
   DESCRIBE_GROUPS,
@@ -18,21 +25,40 @@ import {
   type Route,
   route,
 } from "./route.ts";
+import { TopicIds } from "./topic_ids.ts";
 
 /** The bits of READ and DESCRIBE, which every user of a group has. */
 const USE_OPERATIONS = (1 << 3) | (1 << 8);
 const DELETE_OPERATION = 1 << 6;
-/** The type of a group that uses JoinGroup and SyncGroup. */
-const GROUP_TYPE = "classic";
+/** The first version of DescribeGroups in which a missing group is an error. */
+const NOT_FOUND_VERSION = 6;
+
+/** One group in the response to a describe request. */
+type GroupOf<
+  A extends typeof DESCRIBE_GROUPS | typeof CONSUMER_GROUP_DESCRIBE,
+> = NonNullable<ResponseOf<A>["groups"]>[number];
+
+/** The result of looking up a group. One that does not exist has neither error nor description. */
+interface FoundGroup {
+  readonly groupId: string;
+  readonly errorCode?: KafkaErrorCode;
+  readonly description?: GroupDescription | undefined;
+  readonly authorizedOperations?: number | undefined;
+}
 
 /** Returns the routes of the APIs that administer consumer groups. */
-export function groupRoutes({ service }: KafkaContext): readonly Route[] {
-  const operations = service.consumerGroups;
+export function groupRoutes(context: KafkaContext): readonly Route[] {
+  const operations = context.service.consumerGroups;
   return [
-    route(
-      DESCRIBE_GROUPS,
-      (call, request) => describe(operations, call, request),
-    ),
+    route(DESCRIBE_GROUPS, async (call, request) => {
+      const found = await findGroups(operations, call, request);
+      return { groups: found.map((group) => toClassicGroup(group, call)) };
+    }),
+    route(CONSUMER_GROUP_DESCRIBE, async (call, request) => {
+      const found = await findGroups(operations, call, request);
+      const ids = new TopicIds(context.getClusterId());
+      return { groups: found.map((group) => toConsumerGroup(group, ids)) };
+    }),
     route(LIST_GROUPS, (call, request) => list(operations, call, request)),
     route(
       DELETE_GROUPS,
@@ -41,11 +67,12 @@ export function groupRoutes({ service }: KafkaContext): readonly Route[] {
   ];
 }
 
-async function describe(
+/** Looks up the groups of either kind of describe request. */
+async function findGroups(
   operations: ConsumerGroupOperations,
   call: KafkaCall,
   request: RequestOf<typeof DESCRIBE_GROUPS>,
-): Promise<ResponseOf<typeof DESCRIBE_GROUPS>> {
+): Promise<FoundGroup[]> {
   // Repeating the ID of a large group must not multiply the response.
   const groupIds = [...new Set(request.groupIds)];
   let results: readonly DescribedGroup[];
@@ -53,30 +80,89 @@ async function describe(
     results = await operations.describe(call, groupIds);
   } catch (error) {
     const errorCode = reportGroupError(call, error);
-    return { groups: groupIds.map((groupId) => ({ groupId, errorCode })) };
+    return groupIds.map((groupId) => ({ groupId, errorCode }));
   }
-  const groups = groupIds.map((groupId, index) => {
-    const result = results[index];
-    if (result instanceof ProglogError) {
-      return { groupId, errorCode: reportGroupError(call, result) };
+  return groupIds.map((groupId, index) => {
+    const description = results[index];
+    if (description instanceof ProglogError) {
+      return { groupId, errorCode: reportGroupError(call, description) };
     }
-    return {
-      groupId,
-      groupState: result?.state ?? "Dead",
-      protocolType: result?.protocolType,
-      protocolName: result?.protocolName,
-      members: result?.members.map((member) => ({
-        ...member,
-        memberId: member.id,
-        groupInstanceId: member.instanceId,
-      })),
-      authorizedOperations: request.includeAuthorizedOperations
-        ? USE_OPERATIONS |
-          (operations.mayDelete(call, groupId) ? DELETE_OPERATION : 0)
-        : undefined,
-    };
+    const authorizedOperations = request.includeAuthorizedOperations
+      ? USE_OPERATIONS |
+        (operations.mayDelete(call, groupId) ? DELETE_OPERATION : 0)
+      : undefined;
+    return { groupId, description, authorizedOperations };
   });
-  return { groups };
+}
+
+function toClassicGroup(
+  found: FoundGroup,
+  { apiVersion }: KafkaCall,
+): GroupOf<typeof DESCRIBE_GROUPS> {
+  const { description, ...fields } = found;
+  if (fields.errorCode !== undefined) return fields;
+  if (description === undefined || description.consumer !== undefined) {
+    return {
+      ...(apiVersion >= NOT_FOUND_VERSION ? toNotFound(found) : fields),
+      groupState: "Dead",
+    };
+  }
+  return {
+    ...fields,
+    groupState: description.state,
+    protocolType: description.protocolType,
+    protocolName: description.protocolName,
+    members: description.members.map((member) => ({
+      ...member,
+      memberId: member.id,
+      groupInstanceId: member.instanceId,
+    })),
+  };
+}
+
+function toConsumerGroup(
+  found: FoundGroup,
+  ids: TopicIds,
+): GroupOf<typeof CONSUMER_GROUP_DESCRIBE> {
+  const { description, ...fields } = found;
+  if (fields.errorCode !== undefined) return fields;
+  if (fields.groupId === "") return { errorCode: KAFKA_ERROR.INVALID_GROUP_ID };
+  if (description?.consumer === undefined) return toNotFound(found);
+  const toAssignment = (topics: readonly NamedPartitions[]) => ({
+    topicPartitions: topics.map(({ topicId, topic, partitions }) => ({
+      topicId: ids.fromLogId(topicId),
+      topicName: topic,
+      partitions,
+    })),
+  });
+  return {
+    ...fields,
+    ...description.consumer,
+    groupState: description.state,
+    assignorName: description.protocolName,
+    members: description.consumer.members.map((member) => ({
+      ...member,
+      subscribedTopicNames: member.topicNames,
+      subscribedTopicRegex: member.topicRegex,
+      assignment: toAssignment(member.assignment),
+      targetAssignment: toAssignment(member.target),
+      memberType: member.isClassic ? 0 : 1,
+    })),
+  };
+}
+
+/** Returns the error after which clients try the describe request of the other protocol. */
+function toNotFound(
+  { groupId, description }: FoundGroup,
+): FoundGroup & { errorMessage: string } {
+  const reason = description === undefined
+    ? "does not exist"
+    : `uses the ${description.consumer ? "consumer" : "classic"} protocol`;
+  return {
+    groupId,
+    errorCode: KAFKA_ERROR.GROUP_ID_NOT_FOUND,
+    errorMessage: `Group ${quoteName(groupId)} ${reason}`,
+  };
 }
 
 async function list(
@@ -86,13 +172,15 @@ async function list(
 ): Promise<ResponseOf<typeof LIST_GROUPS>> {
   try {
     const summaries = await operations.list(call, undefined);
-    if (!compileFilter(typesFilter)(GROUP_TYPE)) return {};
+    const matchesType = compileFilter(typesFilter);
     const matchesState = compileFilter(statesFilter);
-    const groups = summaries.filter(({ state }) => matchesState(state))
+    const groups = summaries.filter(({ state, type }) =>
+      matchesState(state) && matchesType(type)
+    )
       .map((group) => ({
         ...group,
         groupState: group.state,
-        groupType: GROUP_TYPE,
+        groupType: group.type,
       }));
     return { groups };
   } catch (error) {

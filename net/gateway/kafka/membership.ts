@@ -21,16 +21,24 @@ import {
 } from "./route.ts";
 
 const GROUP_ERROR_CODES: Readonly<Record<GroupError, KafkaErrorCode>> = {
+  coordinator_loading: KAFKA_ERROR.COORDINATOR_LOAD_IN_PROGRESS,
   coordinator_not_available: KAFKA_ERROR.COORDINATOR_NOT_AVAILABLE,
   fenced_instance_id: KAFKA_ERROR.FENCED_INSTANCE_ID,
+  fenced_member_epoch: KAFKA_ERROR.FENCED_MEMBER_EPOCH,
+  group_not_found: KAFKA_ERROR.GROUP_ID_NOT_FOUND,
   group_too_large: KAFKA_ERROR.GROUP_MAX_SIZE_REACHED,
   illegal_generation: KAFKA_ERROR.ILLEGAL_GENERATION,
   inconsistent_protocol: KAFKA_ERROR.INCONSISTENT_GROUP_PROTOCOL,
+  invalid_regex: KAFKA_ERROR.INVALID_REGULAR_EXPRESSION,
   invalid_session_timeout: KAFKA_ERROR.INVALID_SESSION_TIMEOUT,
   member_id_required: KAFKA_ERROR.MEMBER_ID_REQUIRED,
   not_coordinator: KAFKA_ERROR.NOT_COORDINATOR,
   rebalance_in_progress: KAFKA_ERROR.REBALANCE_IN_PROGRESS,
+  stale_member_epoch: KAFKA_ERROR.STALE_MEMBER_EPOCH,
+  topic_denied: KAFKA_ERROR.TOPIC_AUTHORIZATION_FAILED,
   unknown_member: KAFKA_ERROR.UNKNOWN_MEMBER_ID,
+  unreleased_instance_id: KAFKA_ERROR.UNRELEASED_INSTANCE_ID,
+  unsupported_version: KAFKA_ERROR.UNSUPPORTED_VERSION,
 };
 
 /** Returns the routes of the group protocol. */
@@ -157,7 +165,7 @@ async function leaveGroup(
 }
 
 /** Returns the code of a rejection, and reports the failure that caused it, if any. */
-function reportRejection(
+export function reportRejection(
   call: KafkaCall,
   { error, cause }: Rejected,
 ): KafkaErrorCode {

@@ -1,4 +1,5 @@
 /** Serves OffsetCommit, OffsetFetch and OffsetDelete. */
+import { Buffer } from "node:buffer";
 import { ProglogError } from "../../../core/errors.ts";
 import {
   KAFKA_ERROR,
@@ -20,6 +21,7 @@ import type {
   FetchedOffsets,
   OffsetsQuery,
 } from "../../service/consumer_groups/fetch_offsets.ts";
+import type { PartitionRef } from "../../service/consumer_groups/group_access.ts";
 import type { ConsumerGroupOperations } from "../../service/consumer_groups/group_operations.ts";
 import {
   createOffsetErrorReporter,
@@ -33,11 +35,22 @@ import {
   type Route,
   route,
 } from "./route.ts";
+import { TopicIds } from "./topic_ids.ts";
 
 /** The first version of OffsetFetch with an error code for the whole group. */
 const GROUP_ERROR_VERSION = 2;
 /** The first version of OffsetFetch that reads several groups. */
 const MULTIPLE_GROUPS_VERSION = 8;
+/** The first version of OffsetCommit that members of the consumer protocol may use. */
+const MEMBER_EPOCH_VERSION = 9;
+/** The first version of OffsetCommit and OffsetFetch that has topic IDs. */
+const TOPIC_ID_VERSION = 10;
+
+/** A topic in a request, which has either a name or an ID. */
+interface RequestedTopic {
+  readonly name: string;
+  readonly topicId?: Uint8Array;
+}
 
 type RequestedTopics = RequestOf<typeof OFFSET_DELETE>["topics"];
 type RequestedGroup = RequestOf<typeof OFFSET_FETCH>["groups"][number];
@@ -45,17 +58,26 @@ type TopicErrors = ResponseOf<typeof OFFSET_DELETE>["topics"];
 type FetchedTopics = ResponseOf<typeof OFFSET_FETCH>["topics"];
 
 /** Returns the routes of the APIs for committed offsets. */
-export function offsetRoutes({ service }: KafkaContext): readonly Route[] {
-  const operations = service.consumerGroups;
+export function offsetRoutes(context: KafkaContext): readonly Route[] {
+  const operations = context.service.consumerGroups;
+  const getIds = ({ apiVersion }: KafkaCall): TopicIds | undefined =>
+    apiVersion >= TOPIC_ID_VERSION
+      ? new TopicIds(context.getClusterId())
+      : undefined;
   return [
     route(OFFSET_COMMIT, (call, request) =>
       serveCommit(call, request, {
-        commit: (offsets) => operations.commitOffsets(call, offsets),
+        commit: (offsets) =>
+          operations.commitOffsets(call, {
+            ...offsets,
+            hasMemberEpoch: call.apiVersion >= MEMBER_EPOCH_VERSION,
+          }),
+        ids: getIds(call),
         reportError: reportCommitError,
       })),
     route(
       OFFSET_FETCH,
-      (call, request) => fetchOffsets(operations, call, request),
+      (call, request) => fetchOffsets(operations, call, request, getIds(call)),
     ),
     route(
       OFFSET_DELETE,
@@ -68,7 +90,9 @@ export function offsetRoutes({ service }: KafkaContext): readonly Route[] {
 export async function serveCommit(
   call: KafkaCall,
   request: RequestOf<typeof OFFSET_COMMIT | typeof TXN_OFFSET_COMMIT>,
-  { commit, reportError }: {
+  { commit, reportError, ids }: {
+    /** Set if the request has topic IDs. */
+    readonly ids?: TopicIds | undefined;
     readonly commit: (
       request: CommitOffsetsRequest,
     ) => Promise<readonly CommitFailure[]>;
@@ -78,9 +102,9 @@ export async function serveCommit(
 ): Promise<ResponseOf<typeof OFFSET_COMMIT>> {
   const { groupId, generationId, memberId, groupInstanceId, topics } = request;
   const instanceId = groupInstanceId ?? undefined;
-  const offsets = topics.flatMap(({ name, partitions }) =>
-    partitions.map((entry) => ({
-      topic: name,
+  const offsets = topics.flatMap((topic) =>
+    topic.partitions.map((entry) => ({
+      ...toTopicRef(topic, ids),
       partition: entry.partitionIndex,
       offset: entry.committedOffset,
       metadata: entry.metadata ?? "",
@@ -95,6 +119,7 @@ export async function serveCommit(
       failures.map((failure) => {
         if (failure === undefined) return KAFKA_ERROR.NONE;
         if (failure instanceof ProglogError) return report(failure);
+        if (failure === "unknown_topic_id") return KAFKA_ERROR.UNKNOWN_TOPIC_ID;
         return failure === "metadata_too_large"
           ? KAFKA_ERROR.OFFSET_METADATA_TOO_LARGE
           : toKafkaCode(failure);
@@ -105,13 +130,29 @@ export async function serveCommit(
   return { topics: toTopicErrors(topics, codes) };
 }
 
+/** Returns the reference to a topic. A topic ID has its hexadecimal form as its label. */
+function toTopicRef(
+  { name, topicId }: RequestedTopic,
+  ids: TopicIds | undefined,
+): Omit<PartitionRef, "partition"> {
+  if (ids === undefined || topicId === undefined) return { topic: name };
+  return {
+    topic: Buffer.from(topicId).toString("hex"),
+    topicId: ids.toLogId(topicId),
+  };
+}
+
 async function fetchOffsets(
   operations: ConsumerGroupOperations,
   call: KafkaCall,
   request: RequestOf<typeof OFFSET_FETCH>,
+  ids: TopicIds | undefined,
 ): Promise<ResponseOf<typeof OFFSET_FETCH>> {
   const isBatch = call.apiVersion >= MULTIPLE_GROUPS_VERSION;
-  const queries = toQueries(isBatch ? request.groups : [request]).map((
+  const requested = isBatch
+    ? request.groups
+    : [{ ...request, memberId: null, memberEpoch: -1 }];
+  const queries = toQueries(requested, ids).map((
     query,
   ) => ({ ...query, requiresStable: request.requireStable }));
   let results: readonly FetchedOffsets[];
@@ -123,7 +164,7 @@ async function fetchOffsets(
   }
   const groups = queries.map((query, index) => ({
     groupId: query.groupId,
-    ...toFetchedGroup(call, query, results[index] ?? []),
+    ...toFetchedGroup(call, query, results[index] ?? [], ids),
   }));
   return isBatch ? { groups } : { ...groups[0] };
 }
@@ -132,23 +173,43 @@ async function fetchOffsets(
  * Returns one query per group, with each partition once, so that repetitions in a
  * request cannot multiply the metadata in its response.
  */
-function toQueries(groups: readonly RequestedGroup[]): OffsetsQuery[] {
+function toQueries(
+  groups: readonly RequestedGroup[],
+  ids: TopicIds | undefined,
+): OffsetsQuery[] {
   const byGroup = Map.groupBy(groups, ({ groupId }) => groupId);
   return [...byGroup].map(([groupId, requests]) => ({
     groupId,
+    claim: toClaim(requests[0]!),
     partitions: requests.some(({ topics }) => topics === null)
       ? undefined
-      : toDistinctPartitions(requests.flatMap(({ topics }) => topics ?? [])),
+      : toDistinctPartitions(
+        requests.flatMap(({ topics }) => topics ?? []),
+        ids,
+      ),
   }));
+}
+
+function toClaim(
+  { memberId, memberEpoch }: RequestedGroup,
+): OffsetsQuery["claim"] {
+  if (memberId === null && memberEpoch < 0) return undefined;
+  return {
+    memberId: memberId ?? "",
+    instanceId: undefined,
+    generationId: memberEpoch,
+  };
 }
 
 function toDistinctPartitions(
   topics: NonNullable<RequestedGroup["topics"]>,
+  ids: TopicIds | undefined,
 ): OffsetsQuery["partitions"] {
-  const byName = Map.groupBy(topics, ({ name }) => name);
-  return [...byName].flatMap(([topic, requests]) => {
+  const byName = Map.groupBy(topics, (item) => toTopicRef(item, ids).topic);
+  return [...byName.values()].flatMap((requests) => {
+    const ref = toTopicRef(requests[0]!, ids);
     const indexes = new Set(requests.flatMap((item) => item.partitionIndexes));
-    return [...indexes].map((partition) => ({ topic, partition }));
+    return [...indexes].map((partition) => ({ ...ref, partition }));
   });
 }
 
@@ -156,28 +217,39 @@ function toFetchedGroup(
   call: KafkaCall,
   { partitions = [] }: OffsetsQuery,
   result: FetchedOffsets,
+  ids: TopicIds | undefined,
 ): { readonly errorCode: KafkaErrorCode; readonly topics: FetchedTopics } {
+  if (typeof result === "string") {
+    return { errorCode: toKafkaCode(result), topics: [] };
+  }
   if (result instanceof ProglogError) {
     const errorCode = reportGroupError(call, result);
     // Older versions can report the error only for each partition.
     const failed = call.apiVersion < GROUP_ERROR_VERSION ? partitions : [];
-    return { errorCode, topics: toFetchedTopics(failed, () => errorCode) };
+    return { errorCode, topics: toFetchedTopics(failed, ids, () => errorCode) };
   }
   const report = createOffsetErrorReporter(call);
-  const topics = toFetchedTopics(result, ({ denial, isUnstable }) => {
-    if (denial) return report(denial);
-    return isUnstable ? KAFKA_ERROR.UNSTABLE_OFFSET_COMMIT : KAFKA_ERROR.NONE;
-  });
+  const topics = toFetchedTopics(
+    result,
+    ids,
+    ({ denial, isUnstable, hasUnknownId }) => {
+      if (hasUnknownId) return KAFKA_ERROR.UNKNOWN_TOPIC_ID;
+      if (denial) return report(denial);
+      return isUnstable ? KAFKA_ERROR.UNSTABLE_OFFSET_COMMIT : KAFKA_ERROR.NONE;
+    },
+  );
   return { errorCode: KAFKA_ERROR.NONE, topics };
 }
 
 function toFetchedTopics(
   offsets: readonly FetchedOffset[],
+  ids: TopicIds | undefined,
   getCode: (offset: FetchedOffset) => KafkaErrorCode,
 ): FetchedTopics {
   const byTopic = Map.groupBy(offsets, ({ topic }) => topic);
   return [...byTopic].map(([name, partitions]) => ({
     name,
+    topicId: ids && toTopicId(partitions[0]!, ids),
     partitions: partitions.map((fetched) => ({
       partitionIndex: fetched.partition,
       committedOffset: fetched.committed?.offset,
@@ -186,6 +258,14 @@ function toFetchedTopics(
       errorCode: getCode(fetched),
     })),
   }));
+}
+
+/** Returns the ID of a topic. Only the label preserves an ID of another cluster. */
+function toTopicId(
+  { topic, topicId }: PartitionRef,
+  ids: TopicIds,
+): Uint8Array {
+  return topicId ? ids.fromLogId(topicId) : Buffer.from(topic, "hex");
 }
 
 async function deleteOffsets(
@@ -220,8 +300,8 @@ function toTopicErrors(
   codes: readonly KafkaErrorCode[],
 ): TopicErrors {
   let position = 0;
-  return topics.map(({ name, partitions }) => ({
-    name,
+  return topics.map(({ partitions, ...topic }) => ({
+    ...topic,
     partitions: partitions.map(({ partitionIndex }) => ({
       partitionIndex,
       errorCode: codes[position++],

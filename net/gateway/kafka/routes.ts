@@ -2,6 +2,7 @@
 import { aclRoutes } from "./acls.ts";
 import { clusterRoutes } from "./cluster.ts";
 import { configRoutes } from "./configs.ts";
+import { consumerHeartbeatRoutes } from "./consumer_heartbeat.ts";
 import { logDirRoutes } from "./log_dirs.ts";
 import { metadataRoutes } from "./metadata.ts";
 import { topicPartitionRoutes } from "./topic_partitions.ts";
@@ -37,6 +38,7 @@ const ROUTE_GROUPS: readonly ((context: KafkaContext) => readonly Route[])[] = [
   offsetRoutes,
   groupRoutes,
   membershipRoutes,
+  consumerHeartbeatRoutes,
   transactionRoutes,
   transactionListingRoutes,
 ];

@@ -52,6 +52,8 @@ export interface PartitionOffset extends PartitionRef {
 export interface CommitOffsetsRequest {
   readonly groupId: string;
   readonly claim: MemberClaim;
+  /** See `CommitScope`. */
+  readonly hasMemberEpoch?: boolean;
   readonly offsets: readonly PartitionOffset[];
 }
 
@@ -60,13 +62,14 @@ export type CommitFailure =
   | ProglogError
   | GroupError
   | "metadata_too_large"
+  | "unknown_topic_id"
   | undefined;
 
 /** Commits offsets, and returns the outcome of each in the order of the request. */
 export async function commitOffsets(
   raftGroup: RaftGroup,
   call: Call,
-  { groupId, claim, offsets }: CommitOffsetsRequest,
+  { groupId, claim, offsets, hasMemberEpoch }: CommitOffsetsRequest,
 ): Promise<readonly CommitFailure[]> {
   const leaderTerm = raftGroup.leaderTerm.confirmed ??
     await raftGroup.leaderTerm.confirm();
@@ -77,7 +80,14 @@ export async function commitOffsets(
   const checked = offsets.map((offset) =>
     checkOffset(raftGroup, resolver, offset)
   );
-  const rejection = raftGroup.coordinator.checkCommit(groupId, claim);
+  const rejection = raftGroup.coordinator.checkCommit(groupId, claim, {
+    hasMemberEpoch,
+    offsets: offsets.filter((_, index) => "logId" in checked[index]!)
+      .map((ref) => ({
+        topic: resolver.findName(ref)!,
+        partition: ref.partition,
+      })),
+  });
   if (rejection !== undefined) {
     return checked.map((item) => "failure" in item ? item.failure : rejection);
   }
@@ -102,6 +112,9 @@ export function checkOffset(
   request: PartitionOffset,
 ): CommittedOffset | { readonly failure: CommitFailure } {
   const { offset, metadata } = request;
+  if (resolver.findName(request) === undefined) {
+    return { failure: "unknown_topic_id" };
+  }
   const logId = resolver.resolve(request);
   if (logId instanceof ProglogError) return { failure: logId };
   // The next consumer would skip the first records of the new topic.

@@ -2,11 +2,32 @@
  * Runs the state machines of the consumer groups on the leader. It gives them
  * requests and timers, stores their generations, and bounds their total memory.
  * The machines exist for one term; the next leader loads the stored generations.
+ * A group changes its machine when its first member of the consumer protocol joins,
+ * and when only classic members remain.
  */
 import type {
   Generation,
   StoredGroup,
 } from "../../../core/cluster/consumer_group_types.ts";
+import {
+  type GenerationChange,
+  isConsumerGeneration,
+} from "../../../core/cluster/generation_changes.ts";
+import type { InitialGroup } from "../../../core/kafka/consumer/group.ts";
+import {
+  ConsumerMachine,
+  type ConsumerOutput,
+  loadGroup,
+} from "../../../core/kafka/consumer/machine.ts";
+import type { ConsumerSettings } from "../../../core/kafka/consumer/member_record.ts";
+import { upgradeGroup } from "../../../core/kafka/consumer/migration.ts";
+import {
+  type ConsumerTiming,
+  type HeartbeatRequest,
+  type HeartbeatResponse,
+  JOIN_EPOCH,
+  type TopicFinder,
+} from "../../../core/kafka/consumer/types.ts";
 import { timerSlackMs } from "../../../core/timing/coalescing_scheduler.ts";
 import type { Clock, Random, Scheduler } from "../../../core/env.ts";
 import { isProglogError, type ProglogError } from "../../../core/errors.ts";
@@ -14,14 +35,19 @@ import {
   GroupMachine,
   type RequestContext,
 } from "../../../core/kafka/group_machine.ts";
-import { SESSION_TIMEOUT_MAX_MS } from "../../../core/kafka/limits.ts";
+import {
+  CONSUMER_TIMING,
+  SESSION_TIMEOUT_MAX_MS,
+} from "../../../core/kafka/limits.ts";
 import type {
+  CommitScope,
   GroupDescription,
   GroupError,
   JoinRequest,
   JoinResponse,
   MemberClaim,
   MemberIdentity,
+  Rejected,
   SyncRequest,
   SyncResponse,
 } from "../../../core/kafka/types.ts";
@@ -39,7 +65,7 @@ export interface GenerationStore {
   get(groupId: string): OwnedGeneration | undefined;
   /** Resolves when `get` returns the generation. Rejects with a `ProglogError`. */
   save(
-    change: { groupId: string; owner: string; generation: Generation },
+    change: GenerationChange & { groupId: string; owner: string },
   ): Promise<void>;
 }
 
@@ -51,13 +77,20 @@ export interface CoordinatorOptions {
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly scheduler: Scheduler;
   readonly random: Random;
+  readonly findTopic: TopicFinder;
+  /** Returns the timing of a group of the consumer protocol. The default is `CONSUMER_TIMING`. */
+  readonly consumerTiming?: (groupId: string) => ConsumerTiming;
 }
+
+type Machine = GroupMachine | ConsumerMachine;
 
 /** A group that has members, pending member IDs or a generation to store. */
 interface ActiveGroup {
   readonly id: string;
   readonly owner: string;
-  readonly machine: GroupMachine;
+  machine: Machine;
+  /** Resolves when the machine has received the result of its latest store. */
+  storeEnded?: Promise<void>;
   /** The size that is charged to the budget. */
   sizeBytes: number;
   cancelTimer: (() => void) | undefined;
@@ -76,6 +109,10 @@ export class Coordinator {
   readonly #budget = new CoordinatorBudget();
   readonly #joins = new Map<number, (response: JoinResponse) => void>();
   readonly #syncs = new Map<number, (response: SyncResponse) => void>();
+  readonly #heartbeats = new Map<
+    number,
+    (response: HeartbeatResponse) => void
+  >();
   /** The term in which the groups were loaded. */
   #leaderTerm: AbortSignal | undefined;
   #nextTicket = 0;
@@ -114,18 +151,71 @@ export class Coordinator {
     groupId: string,
     request: JoinRequest & { readonly subject: string },
   ): Promise<JoinResponse> {
-    if (!this.#load()) return reject("not_coordinator");
-    const owner = this.#options.store.get(groupId)?.owner ?? request.subject;
-    if (!this.#groups.has(groupId) && !this.#budget.allowsGroup(owner)) {
-      return reject("coordinator_not_available");
+    const group = this.#findForJoin(groupId, request.subject);
+    if (typeof group === "string") return reject(group);
+    if (group.machine instanceof ConsumerMachine && group.machine.isIdle) {
+      const stored = this.#options.store.get(groupId)?.generation;
+      group.machine = this.#createClassic(
+        stored && { ...stored, protocolName: "", leaderId: "" },
+      );
     }
-    const group = this.#groups.get(groupId) ?? this.#activate(groupId, owner);
     const context = this.#createContext(group);
     return new Promise((resolve) => {
       this.#joins.set(context.ticket, resolve);
       group.machine.join(request, context);
       this.#flush(group);
     });
+  }
+
+  /** Handles ConsumerGroupHeartbeat. A join creates the group, or converts a classic one. */
+  async consumerHeartbeat(
+    groupId: string,
+    request: HeartbeatRequest,
+  ): Promise<HeartbeatResponse> {
+    const isJoin = request.memberEpoch === JOIN_EPOCH;
+    const active = this.#groups.get(groupId);
+    if (
+      isJoin && active?.machine instanceof GroupMachine &&
+      active.machine.isStoring
+    ) {
+      await active.storeEnded;
+      // The caller was authorized for the group of this owner.
+      const owner = this.ownerOf(groupId) ??
+        this.#options.store.get(groupId)?.owner;
+      if (owner !== active.owner) return reject("coordinator_loading");
+    }
+    if (!isJoin && this.#load() && !this.#usesConsumerProtocol(groupId)) {
+      return reject("group_not_found");
+    }
+    const group = isJoin
+      ? this.#findForJoin(groupId, request.subject)
+      : this.#findForMember(groupId);
+    if (typeof group === "string") return reject(group);
+    const context = this.#createContext(group);
+    const { machine: previous } = group;
+    const machine = previous instanceof GroupMachine
+      ? this.#upgrade(groupId, previous)
+      : previous;
+    if ("error" in machine) return machine;
+    return new Promise((resolve) => {
+      this.#heartbeats.set(context.ticket, resolve);
+      if (!machine.consumerHeartbeat(request, context)) {
+        this.#respond({ machine });
+      } else if (previous instanceof GroupMachine) {
+        previous.close("rebalance_in_progress");
+        this.#respond(group);
+        group.machine = machine;
+      }
+      this.#flush(group);
+    });
+  }
+
+  /** Returns the settings of a member of a group of the consumer protocol. */
+  getSettings(groupId: string, memberId: string): ConsumerSettings | undefined {
+    const machine = this.#load() && this.#groups.get(groupId)?.machine;
+    return machine instanceof ConsumerMachine
+      ? machine.getSettings(memberId)
+      : undefined;
   }
 
   /** Returns a member's assignment, once its generation is stored. */
@@ -144,7 +234,9 @@ export class Coordinator {
   heartbeat(groupId: string, claim: MemberClaim): GroupError | undefined {
     const group = this.#findForMember(groupId);
     if (typeof group === "string") return group;
-    return group.machine.heartbeat(claim, this.#nowMs);
+    const error = group.machine.heartbeat(claim, this.#nowMs);
+    if (group.machine instanceof ConsumerMachine) this.#flush(group);
+    return error;
   }
 
   /** Removes members, and returns the error of each. */
@@ -160,16 +252,29 @@ export class Coordinator {
   }
 
   /** Returns the reason why a client may not commit offsets to a group, if any. */
-  checkCommit(groupId: string, claim: MemberClaim): GroupError | undefined {
+  checkCommit(
+    groupId: string,
+    claim: MemberClaim,
+    scope: CommitScope = {},
+  ): GroupError | undefined {
     if (!this.#load()) return "not_coordinator";
     const group = this.#groups.get(groupId);
     if (group !== undefined) {
-      return group.machine.checkCommit(claim, this.#nowMs);
+      return group.machine instanceof ConsumerMachine
+        ? group.machine.checkCommit(claim, scope)
+        : group.machine.checkCommit(claim, this.#nowMs);
     }
     if (claim.generationId < 0) return undefined;
-    return this.#options.store.get(groupId) === undefined
-      ? "illegal_generation"
-      : "unknown_member";
+    if (this.#options.store.get(groupId) !== undefined) return "unknown_member";
+    return scope.hasMemberEpoch ? "group_not_found" : "illegal_generation";
+  }
+
+  /** Returns the reason why a member may not fetch offsets. A classic group has none. */
+  checkFetch(groupId: string, claim: MemberClaim): GroupError | undefined {
+    if (!this.#load()) return "not_coordinator";
+    const machine = this.#groups.get(groupId)?.machine;
+    if (machine instanceof ConsumerMachine) return machine.checkFetch(claim);
+    return this.#usesConsumerProtocol(groupId) ? "unknown_member" : undefined;
   }
 
   /** Describes a group. Returns undefined if it is neither active nor stored. */
@@ -179,6 +284,9 @@ export class Coordinator {
     if (group !== undefined) return group.machine.describe();
     const stored = this.#options.store.get(groupId);
     if (stored === undefined) return undefined;
+    if (isConsumerGeneration(stored.generation)) {
+      return this.#loadMachine(groupId).describe();
+    }
     const protocolType = stored.generation?.protocolType ?? "";
     return { state: "Empty", protocolType, protocolName: "", members: [] };
   }
@@ -196,7 +304,9 @@ export class Coordinator {
   /** Drops a deleted group, unless a member has joined it in the meantime. */
   forget(groupId: string): void {
     const group = this.#groups.get(groupId);
-    if (group?.machine.isEmpty && !group.machine.isStoring) this.#drop(group);
+    if (group?.machine.isEmpty && !group.machine.isStoring) {
+      this.#closeGroup(group);
+    }
   }
 
   get #nowMs(): number {
@@ -229,11 +339,30 @@ export class Coordinator {
   }
 
   #unload(): void {
-    for (const group of this.#groups.values()) {
-      group.machine.close();
-      this.#respond(group);
-      this.#drop(group);
+    for (const group of this.#groups.values()) this.#closeGroup(group);
+  }
+
+  #closeGroup(group: ActiveGroup): void {
+    group.machine.close();
+    this.#respond(group);
+    this.#drop(group);
+  }
+
+  #usesConsumerProtocol(groupId: string): boolean {
+    const group = this.#groups.get(groupId);
+    return group === undefined
+      ? isConsumerGeneration(this.#options.store.get(groupId)?.generation)
+      : group.machine instanceof ConsumerMachine;
+  }
+
+  /** Returns a group, and activates it if necessary. `subject` owns a new group. */
+  #findForJoin(groupId: string, subject: string): ActiveGroup | GroupError {
+    if (!this.#load()) return "not_coordinator";
+    const owner = this.#options.store.get(groupId)?.owner ?? subject;
+    if (!this.#groups.has(groupId) && !this.#budget.allowsGroup(owner)) {
+      return "coordinator_not_available";
     }
+    return this.#groups.get(groupId) ?? this.#activate(groupId, owner);
   }
 
   #findForMember(groupId: string): ActiveGroup | GroupError {
@@ -242,16 +371,47 @@ export class Coordinator {
   }
 
   #activate(id: string, owner: string): ActiveGroup {
-    const { store, random } = this.#options;
-    const machine = new GroupMachine({
-      stored: store.get(id)?.generation,
-      nowMs: this.#nowMs,
-      random,
-    });
+    const machine = this.#loadMachine(id);
     const group = { id, owner, machine, sizeBytes: 0, cancelTimer: undefined };
     this.#groups.set(id, group);
     this.#budget.add(owner, { groups: 1, bytes: 0 });
     return group;
+  }
+
+  #loadMachine(groupId: string): Machine {
+    const stored = this.#options.store.get(groupId)?.generation;
+    return stored !== undefined && isConsumerGeneration(stored)
+      ? this.#createConsumer(groupId, loadGroup(stored))
+      : this.#createClassic(stored);
+  }
+
+  #createClassic(stored: Generation | undefined): GroupMachine {
+    return new GroupMachine({
+      stored,
+      nowMs: this.#nowMs,
+      random: this.#options.random,
+    });
+  }
+
+  #createConsumer(groupId: string, initial: InitialGroup): ConsumerMachine {
+    const { random, findTopic, consumerTiming } = this.#options;
+    const getTiming = () => consumerTiming?.(groupId) ?? CONSUMER_TIMING;
+    return new ConsumerMachine({
+      initial,
+      nowMs: this.#nowMs,
+      random,
+      findTopic,
+      getTiming,
+    });
+  }
+
+  /** Returns a machine that can replace a classic one, or the reason why there is none. */
+  #upgrade(groupId: string, classic: GroupMachine): ConsumerMachine | Rejected {
+    if (classic.isStoring) return { ok: false, error: "coordinator_loading" };
+    const initial = upgradeGroup(classic.membership, this.#options.findTopic);
+    return "error" in initial
+      ? initial
+      : this.#createConsumer(groupId, initial);
   }
 
   #drop(group: ActiveGroup): void {
@@ -270,8 +430,11 @@ export class Coordinator {
 
   /** Performs the output of a machine, and schedules its next tick. */
   #flush(group: ActiveGroup, storeError?: ProglogError): void {
+    const change = this.#respond(group, storeError);
+    const classic = group.machine instanceof ConsumerMachine &&
+      group.machine.toClassic();
+    if (classic) group.machine = this.#createClassic(classic);
     const { machine } = group;
-    const generation = this.#respond(group, storeError);
     if (machine.isIdle) return this.#drop(group);
     const bytes = group.id.length + machine.sizeBytes - group.sizeBytes;
     this.#budget.add(group.owner, { groups: 0, bytes });
@@ -290,42 +453,50 @@ export class Coordinator {
         this.#flush(group);
       },
     );
-    if (generation !== undefined) this.#save(group, generation);
+    if (change !== undefined) this.#save(group, change);
   }
 
-  /** Delivers the responses of a machine, and returns its generation to store. */
+  /** Delivers the responses of a machine, and returns its change to store. */
   #respond(
-    { machine }: ActiveGroup,
+    { machine }: Pick<ActiveGroup, "machine">,
     cause?: ProglogError,
-  ): Generation | undefined {
-    const withCause = <T extends JoinResponse | SyncResponse>(response: T): T =>
-      response.ok || cause === undefined ? response : { ...response, cause };
-    const { joins, syncs, store } = machine.takeOutput();
-    for (const { ticket, response } of joins) {
-      this.#joins.get(ticket)?.(withCause(response));
-      this.#joins.delete(ticket);
-    }
-    for (const { ticket, response } of syncs) {
-      this.#syncs.get(ticket)?.(withCause(response));
-      this.#syncs.delete(ticket);
-    }
-    return store;
+  ): GenerationChange | undefined {
+    const deliver = <T extends { readonly ok: boolean }>(
+      waiters: Map<number, (response: T) => void>,
+      responses: readonly { ticket: number; response: T }[] = [],
+    ): void => {
+      for (const { ticket, response } of responses) {
+        waiters.get(ticket)?.(
+          response.ok || cause === undefined
+            ? response
+            : { ...response, cause },
+        );
+        waiters.delete(ticket);
+      }
+    };
+    const output: Partial<ConsumerOutput> = machine.takeOutput();
+    deliver(this.#joins, output.joins);
+    deliver(this.#syncs, output.syncs);
+    deliver(this.#heartbeats, output.heartbeats);
+    return output.store &&
+      { generation: output.store, removedIds: output.removedIds };
   }
 
-  #save(group: ActiveGroup, generation: Generation): void {
+  #save(group: ActiveGroup, change: GenerationChange): void {
     const { id: groupId, owner, machine } = group;
     const finish = (error?: ProglogError) => {
       if (this.#groups.get(groupId) !== group) return;
       machine.finishStore(error ? "failed" : "stored", this.#nowMs);
       this.#flush(group, error);
     };
-    this.#options.store.save({ groupId, owner, generation }).then(
-      () => finish(),
-      (error) => {
-        if (!isProglogError(error)) throw error;
-        finish(error);
-      },
-    );
+    group.storeEnded = this.#options.store.save({ groupId, owner, ...change })
+      .then(
+        () => finish(),
+        (error) => {
+          if (!isProglogError(error)) throw error;
+          finish(error);
+        },
+      );
   }
 }
 

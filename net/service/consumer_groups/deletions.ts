@@ -13,7 +13,7 @@ import type { Call } from "../types.ts";
 import {
   CONSUMER_PROTOCOL,
   findSubscribedTopics,
-} from "./consumer_protocol.ts";
+} from "../../../core/kafka/consumer_protocol.ts";
 import {
   currentMembers,
   groupBarrier,

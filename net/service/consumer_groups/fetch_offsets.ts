@@ -1,5 +1,6 @@
 /** Reads the committed offsets of consumer groups on the leader. */
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type { GroupError, MemberClaim } from "../../../core/kafka/types.ts";
 import { isDenial } from "../dispatcher.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { getTopicEpoch } from "../topics/topic_epochs.ts";
@@ -16,6 +17,8 @@ export interface OffsetsQuery {
   readonly groupId: string;
   /** The partitions to read. Undefined selects all that have an offset. */
   readonly partitions: readonly PartitionRef[] | undefined;
+  /** The member that asks. Only a group of the consumer protocol checks it. */
+  readonly claim?: MemberClaim | undefined;
   /** Whether to withhold an offset that an open transaction may replace. */
   readonly requiresStable?: boolean;
 }
@@ -32,10 +35,15 @@ export interface FetchedOffset extends PartitionRef {
   readonly denial?: ProglogError;
   /** Set if the offset is withheld because of `requiresStable`. */
   readonly isUnstable?: true;
+  /** Set if no topic has the requested ID. */
+  readonly hasUnknownId?: true;
 }
 
 /** The offsets of a group, or the reason why the caller cannot read them. */
-export type FetchedOffsets = readonly FetchedOffset[] | ProglogError;
+export type FetchedOffsets =
+  | readonly FetchedOffset[]
+  | ProglogError
+  | GroupError;
 
 /**
  * Returns the result of each query, as of a read barrier. A group or partition that
@@ -55,7 +63,7 @@ export async function fetchOffsets(
 
 function readOffsets(
   raftGroup: RaftGroup,
-  { groupId, partitions, requiresStable }: OffsetsQuery,
+  { groupId, partitions, claim, requiresStable }: OffsetsQuery,
   { caller, resolver }: {
     readonly caller: Caller;
     readonly resolver: PartitionResolver;
@@ -67,8 +75,13 @@ function readOffsets(
     if (isProglogError(error)) return error;
     throw error;
   }
+  const rejection = claim && raftGroup.coordinator.checkFetch(groupId, claim);
+  if (rejection !== undefined) return rejection;
   const identity = identifyGroup(raftGroup, caller, groupId);
   const read = (ref: PartitionRef): FetchedOffset => {
+    if (resolver.findName(ref) === undefined) {
+      return { ...ref, hasUnknownId: true };
+    }
     const logId = resolver.resolve(ref);
     if (logId instanceof ProglogError) {
       return isDenial(logId) ? { ...ref, denial: logId } : ref;
@@ -106,6 +119,8 @@ function listPartitions(
   const logIds = replica.consumerGroups.get(groupId)?.offsets.keys() ?? [];
   return [...logIds].flatMap((logId) => {
     const found = replica.topics.findByLog(logId);
-    return found ? { topic: found.topic.name, partition: found.partition } : [];
+    if (found === undefined) return [];
+    const { topic, partition } = found;
+    return { topic: topic.name, topicId: topic.logIds[0]!, partition };
   });
 }

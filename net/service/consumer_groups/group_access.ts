@@ -14,6 +14,8 @@ import type { Call, Caller } from "../types.ts";
 /** A partition of a topic. */
 export interface PartitionRef {
   readonly topic: string;
+  /** The ID of the topic's first log. If it is set, `topic` is only a label. */
+  readonly topicId?: number;
   readonly partition: number;
 }
 
@@ -87,11 +89,20 @@ export class PartitionResolver {
    * Returns the log of a partition, a denial if the caller may not consume the
    * topic, or `not_found`.
    */
-  resolve({ topic: name, partition }: PartitionRef): LogId | ProglogError {
+  resolve(ref: PartitionRef): LogId | ProglogError {
+    const name = this.findName(ref);
+    if (name === undefined) return this.notFound;
     if (!this.#topics.has(name)) this.#topics.set(name, this.#open(name));
     const topic = this.#topics.get(name);
     if (topic instanceof ProglogError) return topic;
-    return topic?.logIds[partition] ?? this.notFound;
+    return topic?.logIds[ref.partition] ?? this.notFound;
+  }
+
+  /** Returns the name of a partition's topic, or undefined if its ID is unknown. */
+  findName({ topic, topicId }: PartitionRef): string | undefined {
+    if (topicId === undefined) return topic;
+    const found = this.#raftGroup.replica.topics.findByLog(topicId as LogId);
+    return found?.partition === 0 ? found.topic.name : undefined;
   }
 
   /** The error for a partition that does not exist. */

@@ -9,7 +9,7 @@ import {
   type Assignment,
   CONSUMER_PROTOCOL,
   decodeAssignment,
-} from "./consumer_protocol.ts";
+} from "../../../core/kafka/consumer_protocol.ts";
 import { currentMembers, pauseScan } from "./group_access.ts";
 import { findOwner, toGroupResource } from "./group_store.ts";
 

@@ -13,7 +13,7 @@ import { isPermitted } from "../logs/log_access.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { findLiveTopic } from "../topics/topic_changes.ts";
 import type { Call } from "../types.ts";
-import type { Assignment } from "./consumer_protocol.ts";
+import type { Assignment } from "../../../core/kafka/consumer_protocol.ts";
 import { groupBarrier, noSuchGroupError, pauseScan } from "./group_access.ts";
 import { ALL_GROUPS, listAssignments, selectGroups } from "./group_filter.ts";
 import { authorizeGroup, findOwner } from "./group_store.ts";

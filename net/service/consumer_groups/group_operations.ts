@@ -35,6 +35,8 @@ export type DescribedGroup = GroupDescription | ProglogError | undefined;
 export interface GroupSummary
   extends Pick<GroupDescription, "state" | "protocolType"> {
   readonly groupId: string;
+  /** The protocol of the group, by its Kafka name. */
+  readonly type: "classic" | "consumer";
 }
 
 /** The operations on consumer groups, except for those of their members. */
@@ -138,6 +140,12 @@ async function listGroups(
   return listUsableGroups(raftGroup, call.peer).flatMap((groupId) => {
     const found = raftGroup.coordinator.describe(groupId);
     if (found === undefined) return [];
-    return { groupId, state: found.state, protocolType: found.protocolType };
+    const type = found.consumer === undefined ? "classic" : "consumer";
+    return {
+      groupId,
+      type,
+      state: found.state,
+      protocolType: found.protocolType,
+    };
   });
 }

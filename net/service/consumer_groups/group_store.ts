@@ -6,7 +6,6 @@ import {
   utf8Bytes,
 } from "../../../core/cluster/consumer_group_codec.ts";
 import type {
-  Generation,
   GroupIdentity,
 } from "../../../core/cluster/consumer_group_types.ts";
 import { CONSUMER_GROUPS } from "../../../core/cluster/consumer_groups.ts";
@@ -14,6 +13,10 @@ import {
   type Feature,
   FEATURES,
 } from "../../../core/cluster/feature_levels.ts";
+import {
+  type GenerationChange,
+  isConsumerGeneration,
+} from "../../../core/cluster/generation_changes.ts";
 import { crc32 } from "../../../core/bytes/crc32.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import {
@@ -43,10 +46,9 @@ interface Group {
 }
 
 /** A generation to store. `owner` applies only if the group is new. */
-export interface NewGeneration {
+export interface NewGeneration extends GenerationChange {
   readonly groupId: string;
   readonly owner: string;
-  readonly generation: Generation;
 }
 
 /** Returns the coordinator's view of a replica's generations. */
@@ -65,10 +67,10 @@ export function generationStore(replica: GroupReplica): GenerationStore {
  */
 export async function saveGeneration(
   { replica }: Pick<Group, "replica">,
-  { groupId: id, owner, generation }: NewGeneration,
+  { groupId: id, owner, generation, removedIds }: NewGeneration,
 ): Promise<void> {
   const group = { id, cursorName: toCursorName(id), owner };
-  const whole = encodeGeneration({ group, generation });
+  const whole = encodeGeneration({ group, generation, removedIds });
   if (whole.length > GENERATION_BYTES_MAX) {
     throw new ProglogError(
       "too_large",
@@ -77,7 +79,12 @@ export async function saveGeneration(
       }: its members have ${whole.length} bytes of metadata and assignments, and the limit is ${GENERATION_BYTES_MAX}`,
     );
   }
-  await requireGroupFeature(replica);
+  await requireFeature(
+    replica,
+    isConsumerGeneration(generation)
+      ? FEATURES.consumerProtocol
+      : FEATURES.consumerGroups,
+  );
   try {
     const claims = findGroupClaims(replica, group);
     await replica.tables.run(claims, () => writeParts(replica, whole));

@@ -3,13 +3,22 @@
  * on the leader and are not forwarded: clients find the coordinator themselves.
  */
 import { parseEndpoint } from "../../../core/address.ts";
-import { ProglogError } from "../../../core/errors.ts";
+import {
+  FEATURES,
+  LEVEL_ERROR_KINDS,
+} from "../../../core/cluster/feature_levels.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import {
+  type HeartbeatResponse,
+  JOIN_EPOCH,
+} from "../../../core/kafka/consumer/types.ts";
 import type {
   GroupError,
   JoinRequest,
   JoinResponse,
   MemberClaim,
   MemberIdentity,
+  Rejected,
   SyncRequest,
   SyncResponse,
 } from "../../../core/kafka/types.ts";
@@ -19,6 +28,9 @@ import type { Coordinator } from "./coordinator.ts";
 import { checkStateComplete } from "../replica.ts";
 import { authorizeGroup, identifyGroup } from "./group_store.ts";
 import { findGroupClaims } from "../limits/table_claims.ts";
+import type { RaftGroup } from "../raft_group.ts";
+import { mayConsume } from "./pattern_matches.ts";
+import { type ClientHeartbeat, resolveSubscription } from "./subscriptions.ts";
 
 /** An operation on one group. */
 type GroupOperation<Request, Response> = UnaryOperation<
@@ -43,6 +55,13 @@ export interface MembershipOperations {
     { readonly members: readonly MemberIdentity[] },
     (GroupError | undefined)[]
   >;
+  /** Serves a member of the consumer protocol. Resolves when what it grants has been stored. */
+  readonly consumerHeartbeat: UnaryOperation<
+    ClientHeartbeat,
+    HeartbeatResponse
+  >;
+  /** Reports whether the pin and the versions of the nodes allow the consumer protocol. */
+  allowsConsumerProtocol(): boolean;
 }
 
 /** Returns the operations of the group protocol. */
@@ -51,14 +70,13 @@ export function membershipOperations(
 ): MembershipOperations {
   return {
     join: onCoordinator(dispatcher, (coordinator, call, request) => {
-      const { subject = "", address } = call.peer;
-      const clientHost = `/${parseEndpoint(address)?.host ?? address}`;
       const { raftGroup } = dispatcher.node;
-      const identity = identifyGroup(raftGroup, call.peer, request.groupId);
-      raftGroup.replica.tables.check(
-        findGroupClaims(raftGroup.replica, identity),
-      );
-      const joining = { ...request, subject, clientHost };
+      checkGroupLimit(raftGroup, call, request.groupId);
+      const joining = {
+        ...request,
+        ...identifyClient(call),
+        mayConsume: (topic: string) => mayConsume(raftGroup, call.peer, topic),
+      };
       return whileOpen(call, coordinator.join(request.groupId, joining));
     }),
     sync: onCoordinator(
@@ -76,7 +94,79 @@ export function membershipOperations(
       (coordinator, _call, { groupId, members }) =>
         coordinator.leave(groupId, members),
     ),
+    consumerHeartbeat: onCoordinator(
+      dispatcher,
+      (_coordinator, call, request) =>
+        consumerHeartbeat(dispatcher.node.raftGroup, call, request),
+    ),
+    allowsConsumerProtocol: () =>
+      dispatcher.node.raftGroup.replica.featureGate.allows(
+        FEATURES.consumerProtocol,
+      ),
   };
+}
+
+async function consumerHeartbeat(
+  raftGroup: RaftGroup,
+  call: Call,
+  request: ClientHeartbeat,
+): Promise<HeartbeatResponse> {
+  const { groupId } = request;
+  const isJoin = request.memberEpoch === JOIN_EPOCH;
+  const term = raftGroup.leaderTerm.confirmed;
+  const topics = await resolveSubscription(raftGroup, call.peer, request);
+  if ("error" in topics) return topics;
+  const unsupported = isJoin
+    ? await requireConsumerProtocol(raftGroup)
+    : undefined;
+  if (unsupported !== undefined) return unsupported;
+  if (term !== raftGroup.leaderTerm.confirmed) {
+    return { ok: false, error: "not_coordinator" };
+  }
+  // Another subject may have created the group in the meantime.
+  authorizeGroup(raftGroup, call.peer, groupId);
+  if (isJoin) checkGroupLimit(raftGroup, call, groupId);
+  const resolved = { ...request, ...identifyClient(call), topics };
+  return whileOpen(
+    call,
+    raftGroup.coordinator.consumerHeartbeat(groupId, resolved),
+  );
+}
+
+/**
+ * Raises the feature level. If the pin or a node prevents that, it returns the error
+ * after which a client that supports both protocols uses the classic one.
+ */
+async function requireConsumerProtocol(
+  { replica }: RaftGroup,
+): Promise<Rejected | undefined> {
+  try {
+    await replica.featureGate.require(FEATURES.consumerProtocol);
+    return undefined;
+  } catch (cause) {
+    if (
+      !isProglogError(cause) ||
+      !LEVEL_ERROR_KINDS.includes(cause.details["kind"])
+    ) throw cause;
+    return { ok: false, error: "unsupported_version", cause };
+  }
+}
+
+/** Throws if a group does not exist and the caller may not create another one. */
+function checkGroupLimit(
+  raftGroup: RaftGroup,
+  { peer }: Call,
+  groupId: string,
+): void {
+  const identity = identifyGroup(raftGroup, peer, groupId);
+  raftGroup.replica.tables.check(findGroupClaims(raftGroup.replica, identity));
+}
+
+function identifyClient(
+  { peer }: Call,
+): { subject: string; clientHost: string } {
+  const { subject = "", address } = peer;
+  return { subject, clientHost: `/${parseEndpoint(address)?.host ?? address}` };
 }
 
 /** Returns an operation that runs on the confirmed leader, if the caller may use the group. */

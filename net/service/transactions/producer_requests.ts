@@ -266,11 +266,13 @@ export function commitOffsets(
 /** Returns the reason why a member may not add offsets to a transaction, if any. */
 function checkMember(
   { coordinator }: RaftGroup,
-  { groupId, claim }: CommitOffsetsRequest,
+  { groupId, claim, offsets }: CommitOffsetsRequest,
 ): CommitFailure {
   // Producers from before KIP-447 name no member.
   if (claim.generationId < 0 && claim.memberId === "") return undefined;
-  const rejection = coordinator.checkCommit(groupId, claim);
+  const rejection = coordinator.checkCommit(groupId, claim, { offsets });
+  // Producers know only the error of the classic protocol.
+  if (rejection === "stale_member_epoch") return "illegal_generation";
   // The member has the current generation, and Java treats this error as fatal.
   return rejection === "rebalance_in_progress" ? undefined : rejection;
 }

@@ -140,7 +140,7 @@ export const DESCRIBE_GROUPS = {
   key: 15,
   name: "DescribeGroups",
   versionMin: 0,
-  versionMax: 5,
+  versionMax: 6,
   flexibleVersionMin: 5,
   request: struct({
     groupIds: array(string),
@@ -150,6 +150,7 @@ export const DESCRIBE_GROUPS = {
     throttleTimeMs: since(1, int32),
     groups: arrayOf({
       errorCode: int16,
+      errorMessage: since(6, nullableString),
       groupId: string,
       groupState: string,
       protocolType: string,
@@ -195,7 +196,7 @@ export const DELETE_GROUPS = {
   key: 42,
   name: "DeleteGroups",
   versionMin: 0,
-  versionMax: 2,
+  versionMax: 3,
   flexibleVersionMin: 2,
   request: struct({
     groupIds: array(string),
@@ -205,6 +206,7 @@ export const DELETE_GROUPS = {
     results: arrayOf({
       groupId: string,
       errorCode: int16,
+      errorMessage: since(3, nullableString),
     }),
   }),
 } as const satisfies Api;

@@ -15,11 +15,20 @@ import {
   string,
   struct,
   until,
+  uuid,
   withDefault,
 } from "../schema.ts";
 
+/** The first version of OffsetCommit and OffsetFetch that has topic IDs. */
+const OFFSET_TOPIC_ID_VERSION = 10;
+
+const TOPIC_FIELDS = {
+  name: until(OFFSET_TOPIC_ID_VERSION - 1, string),
+  topicId: since(OFFSET_TOPIC_ID_VERSION, uuid),
+};
+
 const PARTITION_ERRORS = arrayOf({
-  name: string,
+  ...TOPIC_FIELDS,
   partitions: arrayOf({
     partitionIndex: int32,
     errorCode: int16,
@@ -28,12 +37,12 @@ const PARTITION_ERRORS = arrayOf({
 
 /** The requested partitions. Null selects all that have an offset. */
 const REQUESTED_OFFSETS = nullableArray(struct({
-  name: string,
+  ...TOPIC_FIELDS,
   partitionIndexes: array(int32),
 }));
 
 const FETCHED_OFFSETS = arrayOf({
-  name: string,
+  ...TOPIC_FIELDS,
   partitions: arrayOf({
     partitionIndex: int32,
     committedOffset: optionalInt64,
@@ -48,7 +57,7 @@ export const OFFSET_COMMIT = {
   key: 8,
   name: "OffsetCommit",
   versionMin: 0,
-  versionMax: 8,
+  versionMax: 10,
   flexibleVersionMin: 8,
   request: struct({
     groupId: string,
@@ -57,7 +66,7 @@ export const OFFSET_COMMIT = {
     groupInstanceId: since(7, nullableString),
     retentionTimeMs: since(2, until(4, optionalInt64)),
     topics: arrayOf({
-      name: string,
+      ...TOPIC_FIELDS,
       partitions: arrayOf({
         partitionIndex: int32,
         committedOffset: int64,
@@ -78,7 +87,7 @@ export const OFFSET_FETCH = {
   key: 9,
   name: "OffsetFetch",
   versionMin: 0,
-  versionMax: 8,
+  versionMax: 10,
   flexibleVersionMin: 6,
   request: struct({
     groupId: until(7, string),
@@ -87,6 +96,8 @@ export const OFFSET_FETCH = {
       8,
       arrayOf({
         groupId: string,
+        memberId: since(9, nullableString),
+        memberEpoch: since(9, optionalInt32),
         topics: REQUESTED_OFFSETS,
       }),
     ),

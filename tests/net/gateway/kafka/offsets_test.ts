@@ -178,6 +178,7 @@ test("OffsetCommit splits a large request, and deleting the topic removes its of
   const fetchAll = async () =>
     (await root.request(OFFSET_FETCH, 7, { groupId, topics: null })).topics;
   assert.deepEqual(await fetchAll(), [{
+    topicId: new Uint8Array(16),
     name: "wide",
     partitions: partitions.map((p) => ({
       ...p,

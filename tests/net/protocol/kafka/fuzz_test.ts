@@ -14,6 +14,7 @@ import * as acls from "../../../../net/protocol/kafka/messages/acls.ts";
 import * as admin from "../../../../net/protocol/kafka/messages/admin.ts";
 import * as cluster from "../../../../net/protocol/kafka/messages/cluster.ts";
 import * as connection from "../../../../net/protocol/kafka/messages/connection.ts";
+import * as consumerGroups from "../../../../net/protocol/kafka/messages/consumer_groups.ts";
 import * as groups from "../../../../net/protocol/kafka/messages/groups.ts";
 import * as offsets from "../../../../net/protocol/kafka/messages/offsets.ts";
 import * as records from "../../../../net/protocol/kafka/messages/records.ts";
@@ -32,6 +33,7 @@ const APIS: readonly Api[] = [
   cluster,
   connection,
   groups,
+  consumerGroups,
   offsets,
   records,
   topics,

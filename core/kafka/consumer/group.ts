@@ -1,0 +1,583 @@
+/**
+ * The members, epochs and assignments of one group of the consumer protocol.
+ * machine.ts decides when they change, and when members learn of it.
+ *
+ * A change of the members, subscriptions or topics increments the group epoch, for
+ * which the assignor computes a target for every member. Each member then reconciles
+ * on its own: it revokes what its target lacks, advances to that epoch, and receives
+ * each partition of its target once no other member holds it.
+ *
+ * Every change belongs to a revision, which is the number of the next store.
+ */
+import { EMPTY_BYTES } from "../../bytes/bytes.ts";
+import type { StoredMember } from "../../cluster/consumer_group_types.ts";
+import {
+  COORDINATOR_LEADER_ID,
+  type GenerationChange,
+} from "../../cluster/generation_changes.ts";
+import {
+  assign,
+  ASSIGNOR_NAMES,
+  type AssignorName,
+} from "../assignors/assign.ts";
+import { CONSUMER_PROTOCOL } from "../consumer_protocol.ts";
+import { MEMBER_OVERHEAD_BYTES } from "../limits.ts";
+import { identifyMember } from "../members.ts";
+import type {
+  GroupDescription,
+  GroupError,
+  GroupState,
+  MemberIdentity,
+} from "../types.ts";
+import {
+  type ConsumerSettings,
+  encodeProgress,
+  encodeSettings,
+  equalNames,
+  isClassic,
+  listHeld,
+  type MemberRecord,
+  NO_PROGRESS,
+  NO_SETTINGS,
+  type Progress,
+  toStoredMember,
+} from "./member_record.ts";
+import {
+  contains,
+  equalPartitions,
+  groupByTopic,
+  NO_PARTITIONS,
+  type OwnershipTest,
+  type Partition,
+  partitionKey,
+  resolvePartitions,
+  subtract,
+  toPartitionSet,
+} from "./partitions.ts";
+import {
+  STATIC_LEAVE_EPOCH,
+  type TopicFinder,
+  type TopicInfo,
+} from "./types.ts";
+
+/** A member with the state that only the current coordinator has. */
+export interface Consumer extends MemberRecord {
+  /** The revisions in which the member was added and last changed. */
+  readonly revisions: {
+    readonly added: number;
+    settings: number;
+    progress: number;
+    /** The last change that came from a request, which the client sends only once. */
+    request: number;
+  };
+  /** The cached encodings of `settings` and `progress`. */
+  metadata: Uint8Array | undefined;
+  assignment: Uint8Array | undefined;
+  /** The result of `settingsBytes`. */
+  settingsBytes: number;
+  /** Whether this coordinator has sent the current epoch. */
+  isEpochSent: boolean;
+  /** Whether this coordinator has sent the current assignment. */
+  isAssignmentSent: boolean;
+  /** The number of requests without a response. Timeouts apply only if it is 0. */
+  waitingCount: number;
+  sessionEndsAtMs: number;
+  /** The time by which the member must revoke partitions, or else join or sync. */
+  rebalanceEndsAtMs: number;
+}
+
+/** The state from which a group continues. */
+export interface InitialGroup {
+  readonly epoch: number;
+  readonly members: readonly MemberRecord[];
+  /** Whether the store holds this state. Otherwise the first store replaces the generation. */
+  readonly isStored: boolean;
+}
+
+/** The epoch of a new group. Epoch 0 identifies a client that is joining. */
+const FIRST_EPOCH = 1;
+/** The size that is charged for each partition of an assignment or a target. */
+const PARTITION_BYTES = 32;
+/** The size that is charged for each string in addition to its characters. */
+const STRING_OVERHEAD_BYTES = 2;
+
+/** The state of a group. It assigns no partition that another member holds. */
+export class ConsumerGroup {
+  readonly #findTopic: TopicFinder;
+  readonly #members = new Map<string, Consumer>();
+  readonly #staticMembers = new Map<string, Consumer>();
+  /** The number of members that hold each partition. Only a classic group leaves several. */
+  readonly #holderCounts = new Map<number, number>();
+  /** The revisions of the removals that are not known to be stored, by member ID. */
+  readonly #removals = new Map<string, number>();
+  /** The subscribed topics as of the last assignment. */
+  #topics: ReadonlyMap<string, TopicInfo>;
+  #epoch: number;
+  #assignmentEpoch: number;
+  /** The revision of the changes that are made now. The initial state has revision 0. */
+  #revision = 0;
+  #changedRevision = 0;
+  #storedRevision: number;
+
+  constructor(
+    { epoch, members, isStored }: InitialGroup,
+    findTopic: TopicFinder,
+  ) {
+    this.#findTopic = findTopic;
+    this.#epoch = this.#assignmentEpoch = Math.max(epoch, FIRST_EPOCH);
+    this.#storedRevision = isStored ? 0 : -1;
+    for (const record of members) this.#insert(record);
+    this.#revision = 1;
+    this.#topics = this.#findTopics();
+    if (!this.#areTargetsComplete()) this.#incrementEpoch();
+  }
+
+  get size(): number {
+    return this.#members.size;
+  }
+
+  get epoch(): number {
+    return this.#epoch;
+  }
+
+  /** The approximate size of the members' settings. */
+  get settingsBytes(): number {
+    return this.values().reduce((sum, member) => sum + member.settingsBytes, 0);
+  }
+
+  /** The approximate memory use. */
+  get sizeBytes(): number {
+    const targetCount = this.values().reduce(
+      (sum, { progress }) => sum + progress.target.size,
+      0,
+    );
+    return this.settingsBytes + this.#removals.size * MEMBER_OVERHEAD_BYTES +
+      (targetCount + this.#holderCounts.size) * PARTITION_BYTES;
+  }
+
+  /** Whether some change is not known to be stored. */
+  get hasChanges(): boolean {
+    return !this.isStored(this.#changedRevision);
+  }
+
+  /** Reports whether the changes of a revision are known to be stored. */
+  isStored(revision: number): boolean {
+    return revision <= this.#storedRevision;
+  }
+
+  values(): MapIterator<Consumer> {
+    return this.#members.values();
+  }
+
+  get(id: string): Consumer | undefined {
+    return this.#members.get(id);
+  }
+
+  getStatic(instanceId: string | undefined): Consumer | undefined {
+    return instanceId === undefined
+      ? undefined
+      : this.#staticMembers.get(instanceId);
+  }
+
+  /** Returns the member that a request claims to be, or the reason why it is not. */
+  identify(identity: MemberIdentity): Consumer | GroupError {
+    return identifyMember<Consumer>(this, identity);
+  }
+
+  /** Adds a member. A static member takes over the partitions of its predecessor. */
+  add({ memberId: id, instanceId }: MemberIdentity): Consumer {
+    const predecessor = this.getStatic(instanceId);
+    if (predecessor !== undefined) this.#delete(predecessor);
+    const { assigned, target } = predecessor?.progress ?? NO_PROGRESS;
+    return this.#insert({
+      id,
+      instanceId,
+      settings: predecessor?.settings ?? NO_SETTINGS,
+      progress: { ...NO_PROGRESS, assigned, target },
+    });
+  }
+
+  /** Removes a member, and releases its partitions. */
+  remove(member: Consumer): void {
+    this.#delete(member);
+    this.#incrementEpoch();
+  }
+
+  /** Records that a static member has stopped. Its successor gets its assignment. */
+  suspend(member: Consumer): void {
+    this.#setProgress(member, {
+      epoch: STATIC_LEAVE_EPOCH,
+      previousEpoch: STATIC_LEAVE_EPOCH,
+      revoking: NO_PARTITIONS,
+    });
+    member.rebalanceEndsAtMs = Infinity;
+  }
+
+  /** Returns the number of bytes by which `configure` would grow the group. */
+  measureGrowth(
+    member: Consumer | undefined,
+    next: Omit<MemberRecord, "progress">,
+  ): number {
+    if (member === undefined) return settingsBytes(next);
+    const { topics } = next.settings;
+    return this.#findPeers(member, next.settings).reduce(
+      (sum, peer) =>
+        sum + stringsBytes(topics) - stringsBytes(peer.settings.topics),
+      settingsBytes(next) - member.settingsBytes,
+    );
+  }
+
+  /** Replaces the settings of a member. */
+  configure(member: Consumer, settings: ConsumerSettings): void {
+    const previous = member.settings;
+    const { topics } = settings;
+    const hasNewTopics = !equalNames(previous.topics, topics);
+    if (!equalRequestedSettings(previous, settings)) {
+      member.revisions.request = this.#revision;
+    } else if (!hasNewTopics) return;
+    for (const peer of this.#findPeers(member, settings)) {
+      this.#setSettings(peer, { ...peer.settings, topics });
+    }
+    const assignor = this.#selectAssignor();
+    this.#setSettings(member, settings);
+    if (
+      hasNewTopics || !equalSubscriptions(previous, settings) ||
+      assignor !== this.#selectAssignor()
+    ) {
+      this.#incrementEpoch();
+    }
+  }
+
+  /** Increments the epoch if one of a member's topics was created, grown or deleted. */
+  checkTopics({ settings }: Consumer): void {
+    if (this.#assignmentEpoch < this.#epoch) return;
+    const hasChanged = settings.topics.some((name) => {
+      const known = this.#topics.get(name);
+      const current = this.#findTopic(name);
+      return known?.id !== current?.id ||
+        known?.partitionCount !== current?.partitionCount;
+    });
+    if (hasChanged) this.#incrementEpoch();
+  }
+
+  /** Runs the assignor, unless the targets belong to the current epoch. */
+  updateTargets(): void {
+    if (this.#assignmentEpoch === this.#epoch) return;
+    this.#assignmentEpoch = this.#epoch;
+    const topics = this.#topics = this.#findTopics();
+    const members = Array.from(
+      this.values(),
+      ({ id, instanceId, settings, progress }) => ({
+        id,
+        instanceId,
+        topics: settings.topics,
+        current: new Map(
+          groupByTopic(progress.target.values()).map((
+            { topic, partitions },
+          ) => [topic, partitions]),
+        ),
+      }),
+    );
+    const counts = new Map(
+      Array.from(topics, ([name, topic]) => [name, topic.partitionCount]),
+    );
+    for (
+      const [id, byTopic] of assign(this.#selectAssignor(), members, counts)
+    ) {
+      const member = this.#members.get(id)!;
+      const target = resolvePartitions(
+        Array.from(byTopic, ([topic, partitions]) => ({ topic, partitions })),
+        (name) => topics.get(name),
+      );
+      if (!equalPartitions(target, member.progress.target)) {
+        this.#setProgress(
+          member,
+          { target },
+        );
+      }
+    }
+  }
+
+  /**
+   * Moves a member as close to its target as is safe. `owns` and `knownEpoch` are
+   * what the member has reported. The targets must be current.
+   */
+  reconcile(member: Consumer, owns: OwnershipTest, knownEpoch: number): void {
+    const { assigned, revoking, target, epoch } = member.progress;
+    if (!this.canAdvance(member) || revoking.values().some(owns)) return;
+    if (revoking.size > 0) {
+      this.#setProgress(member, { revoking: NO_PARTITIONS });
+      member.revisions.request = this.#revision;
+      member.rebalanceEndsAtMs = Infinity;
+    }
+    const kept = [...assigned.values()].filter((each) =>
+      contains(target, each)
+    );
+    const lost = subtract(assigned, target);
+    if (lost.some(owns)) {
+      this.#setProgress(member, {
+        assigned: toPartitionSet(kept),
+        revoking: toPartitionSet(lost),
+      });
+      return;
+    }
+    const gained = this.#listAvailable(member).map((each) => ({
+      ...each,
+      epoch: this.#epoch,
+    }));
+    this.#setProgress(member, {
+      assigned: toPartitionSet([...kept, ...gained]),
+      ...(epoch !== this.#epoch &&
+        { epoch: this.#epoch, previousEpoch: knownEpoch }),
+    });
+  }
+
+  /** Reports whether a member has a step to take that waits for no other member. */
+  canAdvance(member: Consumer): boolean {
+    const { epoch, revoking } = member.progress;
+    return epoch !== this.#epoch || revoking.size > 0 ||
+      this.#listAvailable(member).length > 0;
+  }
+
+  /** Reports whether a member has reached its target of the current epoch. */
+  isReconciled({ progress }: Consumer): boolean {
+    return progress.epoch === this.#epoch && progress.revoking.size === 0 &&
+      progress.assigned.size === progress.target.size;
+  }
+
+  /**
+   * Ends the current revision, and returns everything that is not known to be stored.
+   * The result is therefore correct whether or not a failed store took effect.
+   */
+  takeChange(): GenerationChange {
+    this.#revision += 1;
+    const members = [...this.values()].flatMap((member) => {
+      const { settings, progress } = member.revisions;
+      if (!this.isStored(settings)) return encodeMember(member);
+      return this.isStored(progress)
+        ? []
+        : { ...encodeMember(member), metadata: EMPTY_BYTES };
+    });
+    return {
+      generation: {
+        id: this.#epoch,
+        protocolType: CONSUMER_PROTOCOL,
+        protocolName: this.#selectAssignor(),
+        leaderId: COORDINATOR_LEADER_ID,
+        members,
+      },
+      removedIds: this.isStored(0) ? [...this.#removals.keys()] : undefined,
+    };
+  }
+
+  /** Records that the last result of `takeChange` is stored. */
+  confirmChange(): void {
+    this.#storedRevision = this.#revision - 1;
+    for (const [id, revision] of this.#removals) {
+      if (this.isStored(revision)) this.#removals.delete(id);
+    }
+  }
+
+  describe(): GroupDescription {
+    return {
+      state: this.#state,
+      protocolType: CONSUMER_PROTOCOL,
+      protocolName: this.#selectAssignor(),
+      members: Array.from(this.values(), encodeMember),
+      consumer: {
+        groupEpoch: this.#epoch,
+        assignmentEpoch: this.#assignmentEpoch,
+        members: Array.from(this.values(), (member) => {
+          const { clientId, clientHost, rackId, topicNames, topicRegex } =
+            member.settings;
+          return {
+            memberId: member.id,
+            instanceId: member.instanceId,
+            memberEpoch: member.progress.epoch,
+            clientId,
+            clientHost,
+            rackId,
+            topicNames,
+            topicRegex,
+            isClassic: isClassic(member),
+            assignment: groupByTopic(listHeld(member.progress)),
+            target: groupByTopic(member.progress.target.values()),
+          };
+        }),
+      },
+    };
+  }
+
+  get #state(): GroupState {
+    if (this.size === 0) return "Empty";
+    if (this.#assignmentEpoch < this.#epoch) return "Assigning";
+    return this.values().every((member) => this.isReconciled(member))
+      ? "Stable"
+      : "Reconciling";
+  }
+
+  /** Returns the partitions of a member's target that no member holds. */
+  #listAvailable({ progress }: Consumer): Partition[] {
+    return subtract(progress.target, progress.assigned)
+      .filter((each) => !this.#holderCounts.has(partitionKey(each)));
+  }
+
+  /**
+   * Returns the other members to which a change of a member's topics also applies.
+   * Otherwise the first member to notice a new topic would get all its partitions.
+   */
+  #findPeers(member: Consumer, settings: ConsumerSettings): Consumer[] {
+    if (equalNames(member.settings.topics, settings.topics)) return [];
+    return [...this.values()].filter((other) =>
+      other !== member && other.settings.subject === settings.subject &&
+      equalSubscriptions(other.settings, settings) &&
+      !equalNames(other.settings.topics, settings.topics)
+    );
+  }
+
+  /** Returns the assignor that most members ask for. The default wins a tie. */
+  #selectAssignor(): AssignorName {
+    const voters = Map.groupBy(
+      this.values(),
+      ({ settings }) => settings.assignor,
+    );
+    const countVotes = (name: string) => voters.get(name)?.length ?? 0;
+    return ASSIGNOR_NAMES.reduce((best, next) =>
+      countVotes(next) > countVotes(best) ? next : best
+    );
+  }
+
+  #findTopics(): Map<string, TopicInfo> {
+    const topics = new Map<string, TopicInfo>();
+    for (const { settings } of this.values()) {
+      for (const name of settings.topics) {
+        const topic = topics.has(name) ? undefined : this.#findTopic(name);
+        if (topic !== undefined) topics.set(name, topic);
+      }
+    }
+    return topics;
+  }
+
+  /** Reports whether the targets have each partition of the subscribed topics once. */
+  #areTargetsComplete(): boolean {
+    const all = [...this.values()].flatMap((
+      { progress },
+    ) => [...progress.target.values()]);
+    const count = this.#topics.values().reduce(
+      (sum, topic) => sum + topic.partitionCount,
+      0,
+    );
+    return all.length === count && toPartitionSet(all).size === count &&
+      all.every(({ topic, topicId }) =>
+        this.#topics.get(topic)?.id === topicId
+      );
+  }
+
+  #incrementEpoch(): void {
+    this.#epoch += 1;
+    this.#changedRevision = this.#revision;
+  }
+
+  #insert(record: MemberRecord): Consumer {
+    const added = this.#changedRevision = this.#revision;
+    const member: Consumer = {
+      ...record,
+      revisions: { added, settings: added, progress: added, request: added },
+      metadata: undefined,
+      assignment: undefined,
+      settingsBytes: settingsBytes(record),
+      isEpochSent: false,
+      isAssignmentSent: false,
+      waitingCount: 0,
+      sessionEndsAtMs: Infinity,
+      rebalanceEndsAtMs: Infinity,
+    };
+    this.#members.set(member.id, member);
+    if (member.instanceId !== undefined) {
+      this.#staticMembers.set(member.instanceId, member);
+    }
+    this.#countHolder(member, 1);
+    return member;
+  }
+
+  #delete(member: Consumer): void {
+    this.#members.delete(member.id);
+    if (member.instanceId !== undefined) {
+      this.#staticMembers.delete(member.instanceId);
+    }
+    this.#countHolder(member, -1);
+    this.#removals.set(member.id, this.#revision);
+  }
+
+  #setSettings(member: Consumer, settings: ConsumerSettings): void {
+    member.settings = settings;
+    member.settingsBytes = settingsBytes(member);
+    member.metadata = undefined;
+    member.revisions.settings = this.#changedRevision = this.#revision;
+  }
+
+  #setProgress(member: Consumer, change: Partial<Progress>): void {
+    const { epoch, assigned } = member.progress;
+    this.#countHolder(member, -1);
+    member.progress = { ...member.progress, ...change };
+    this.#countHolder(member, 1);
+    member.isEpochSent &&= epoch === member.progress.epoch;
+    member.isAssignmentSent &&= equalPartitions(
+      assigned,
+      member.progress.assigned,
+    );
+    member.assignment = undefined;
+    member.revisions.progress = this.#changedRevision = this.#revision;
+  }
+
+  #countHolder({ progress }: Consumer, change: 1 | -1): void {
+    for (const key of listHeld(progress).map(partitionKey)) {
+      const count = (this.#holderCounts.get(key) ?? 0) + change;
+      if (count === 0) this.#holderCounts.delete(key);
+      else this.#holderCounts.set(key, count);
+    }
+  }
+}
+
+function encodeMember(member: Consumer): StoredMember {
+  return toStoredMember(member, {
+    metadata: member.metadata ??= encodeSettings(member.settings),
+    assignment: member.assignment ??= encodeProgress(member.progress),
+  });
+}
+
+function equalSubscriptions(a: ConsumerSettings, b: ConsumerSettings): boolean {
+  return a.topicRegex === b.topicRegex &&
+    equalNames(a.topicNames, b.topicNames);
+}
+
+/** Compares all settings except `topics`, which the coordinator derives. */
+function equalRequestedSettings(
+  a: ConsumerSettings,
+  b: ConsumerSettings,
+): boolean {
+  return equalSubscriptions(a, b) && a.subject === b.subject &&
+    a.clientId === b.clientId && a.clientHost === b.clientHost &&
+    a.rackId === b.rackId && a.assignor === b.assignor &&
+    a.sessionTimeoutMs === b.sessionTimeoutMs &&
+    a.rebalanceTimeoutMs === b.rebalanceTimeoutMs &&
+    equalNames(a.protocolNames, b.protocolNames);
+}
+
+/** Returns the approximate size of a member without its partitions. */
+function settingsBytes(
+  { id, instanceId = "", settings }: Omit<MemberRecord, "progress">,
+): number {
+  const { clientId, rackId = "", topicRegex, topicNames, topics } = settings;
+  return MEMBER_OVERHEAD_BYTES +
+    stringsBytes([id, instanceId, clientId, rackId, topicRegex]) +
+    stringsBytes(settings.protocolNames) + stringsBytes(topics) +
+    (equalNames(topicNames, topics) ? 0 : stringsBytes(topicNames));
+}
+
+function stringsBytes(strings: readonly string[]): number {
+  return strings.reduce(
+    (sum, text) => sum + text.length + STRING_OVERHEAD_BYTES,
+    0,
+  );
+}

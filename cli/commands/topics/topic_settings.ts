@@ -2,7 +2,6 @@
 import {
   COMPACTION_DURATIONS,
   LOG_SETTINGS,
-  RETENTION_SETTINGS,
 } from "../../../core/cluster/setting_table.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
@@ -70,19 +69,6 @@ export function toTopicChanges(
     else result.configs.set(key, value);
   }
   return { configs: Object.fromEntries(result.configs), unset: result.unset };
-}
-
-/** Returns a warning for each changed key that the topic's cleanup policy ignores. */
-export function findIgnoredKeys(changed: Configs, configs: Configs): string[] {
-  const policy = configs[POLICY] ?? "delete";
-  const ignored = [
-    ...policy.includes("delete") ? [] : RETENTION_SETTINGS,
-    ...isCompacted(configs) ? [] : COMPACTION_DURATIONS,
-  ];
-  return ignored.filter(({ kafkaKey }) => (changed[kafkaKey] ?? "-1") !== "-1")
-    .map(({ kafkaKey }) =>
-      `${kafkaKey} has no effect while ${POLICY} is ${policy}; to apply it, use --config ${POLICY}=compact,delete`
-    );
 }
 
 /** Reports whether a configuration enables compaction. */

@@ -1,4 +1,5 @@
 /** `proglog topics`: lists, creates, describes, changes, grows and deletes topics. */
+import { findIgnoredConfigs } from "../../../core/cluster/ignored_configs.ts";
 import { PARTITION_COUNT_MAX } from "../../../core/limits.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
@@ -41,7 +42,6 @@ import {
 } from "./topic_output.ts";
 import {
   affectsCompaction,
-  findIgnoredKeys,
   isCompacted,
   topicSettingOptions,
   toTopicChanges,
@@ -123,7 +123,9 @@ function createCommand(): AnyCommand {
       else printEscaped(`topic ${name} already exists`);
       return;
     }
-    findIgnoredKeys(configs, topic.configs).forEach(printNotice);
+    findIgnoredConfigs(Object.keys(configs), topic.configs).forEach(
+      printNotice,
+    );
     const done = !values.dryRun;
     if (options.json) return printJson({ ...definitionToJson(topic), done });
     const partitions = formatPartitionCount(topic.partitionCount);
@@ -189,7 +191,9 @@ function setCommand(): AnyCommand {
         options,
         ({ topics }) => topics.set(name, changes, readMode(cmd)),
       );
-      findIgnoredKeys(changes.configs, topic.configs).forEach(printNotice);
+      findIgnoredConfigs(Object.keys(changes.configs), topic.configs).forEach(
+        printNotice,
+      );
       const extraFields = { topic: definitionToJson(topic) };
       printPlan(plan, { json, extraFields });
       if (!json) formatConfigs(topic).forEach(printEscaped);

@@ -136,8 +136,9 @@ function ConfigFields({ form, onChange }: FieldsProps) {
       <option value="delete">delete the oldest records</option>
       <option value="compact">keep the newest of each key</option>
       <option value="compact,delete">both</option>
+      <option value="">keep all records</option>
     </select></label></p>
-    ${form.policy !== "compact" &&
+    ${form.policy.includes("delete") &&
       html`<${RetentionFields} text=${form.retention} onChange=${setRetention} />`}
     <label class="field">Other Kafka settings
       <textarea rows="2" spellcheck="false" value=${form.other}

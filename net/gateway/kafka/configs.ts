@@ -2,6 +2,7 @@
  * Serves ListConfigResources, DescribeConfigs, AlterConfigs and
  * IncrementalAlterConfigs. Only the settings of topics can be changed.
  */
+import { explainIgnoredConfig } from "../../../core/cluster/ignored_configs.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
 import { KAFKA_ERROR } from "../../protocol/kafka/error_codes.ts";
@@ -68,6 +69,8 @@ export interface ConfigDescription {
   readonly isDefault: boolean;
   readonly configSource: number;
   readonly configType: number;
+  /** The reason why the setting has no effect, if it has none. */
+  readonly documentation?: string | undefined;
   /** The values of the setting from all sources, in order of precedence. */
   readonly synonyms: readonly {
     readonly name: string;
@@ -113,7 +116,9 @@ export function configRoutes(context: KafkaContext): readonly Route[] {
 async function describe(
   context: KafkaContext,
   call: KafkaCall,
-  { resources, includeSynonyms }: RequestOf<typeof DESCRIBE_CONFIGS>,
+  { resources, includeSynonyms, includeDocumentation }: RequestOf<
+    typeof DESCRIBE_CONFIGS
+  >,
 ): Promise<ResponseOf<typeof DESCRIBE_CONFIGS>> {
   const view = await context.viewCluster(call.signal);
   // A repeated resource is described once, which bounds the size of the response.
@@ -148,9 +153,13 @@ async function describe(
       const configs = all.filter(({ name }) =>
         keys.size === 0 || keys.has(name)
       )
-        .map((config) =>
-          includeSynonyms ? config : { ...config, synonyms: [] }
-        );
+        .map((config) => ({
+          ...config,
+          synonyms: includeSynonyms ? config.synonyms : [],
+          documentation: includeDocumentation
+            ? config.documentation
+            : undefined,
+        }));
       return { ...resource, configs };
     },
   );
@@ -163,7 +172,7 @@ export function describeTopicConfigs(
   { configs }: TopicInfo,
 ): ConfigDescription[] {
   const { bytesMax, ageMaxMs } = context.service.topics.defaultRetention();
-  const inherits = !configs["cleanup.policy"]?.includes("compact");
+  const inherits = (configs["cleanup.policy"] ?? "delete") === "delete";
   const defaults: Readonly<Record<string, string>> = {
     "max.message.bytes": `${context.recordBytesMax}`,
     "retention.bytes": formatLimit(inherits ? bytesMax : Infinity),
@@ -183,6 +192,7 @@ export function describeTopicConfigs(
       configSource: synonyms[0]!.source,
       configType: TYPES[type],
       synonyms,
+      documentation: explainIgnoredConfig(name, configs),
     };
   });
 }
@@ -257,7 +267,15 @@ async function alter(
     );
     const problem = checkConfigEntries(entries);
     if (problem !== undefined) return problem;
-    const changes = entries.map(({ name, value, configOperation }) => (
+    // Like Kafka, and unlike the native API, this accepts the deletion of an unknown key.
+    const { applied = [], skipped = [] } = Object.groupBy(
+      entries,
+      ({ name, configOperation }) =>
+        configOperation === OPERATION.delete && !CONFIG_KEYS.has(name)
+          ? "skipped"
+          : "applied",
+    );
+    const changes = applied.map(({ name, value, configOperation }) => (
       { key: name, value: value ?? "", operation: configOperation ?? 0 }
     ));
     try {
@@ -266,6 +284,13 @@ async function alter(
         { entries, dryRun },
         (options) => service.topics.configure(call, { ...request, ...options }),
       );
+      if (skipped[0] && !dryRun) {
+        warn(
+          call,
+          "ignored the deletion of a topic setting",
+          `Unknown topic configuration ${quoteName(skipped[0].name)}`,
+        );
+      }
       return {};
     } catch (error) {
       const overrides = { invalid_argument: KAFKA_ERROR.INVALID_CONFIG };

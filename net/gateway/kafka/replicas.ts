@@ -88,25 +88,27 @@ function toQuorum(
 ): object {
   const nowMs = clock.wallMs();
   const leaderEnd = Math.max(
-    commitIndex,
-    ...replicas.map((it) => it.matchIndex ?? 0),
+    Number(commitIndex),
+    ...replicas.map((it) => Number(it.matchIndex ?? 0)),
   );
   const describe = (role: string): object[] =>
     replicas.filter((replica) => replica.role === role).map((replica) => {
-      const { id = "", isLeader, isHeard, silentMs = 0, lagMs = 0 } = replica;
+      const { id = "", isLeader, isHeard } = replica;
+      const silentMs = Number(replica.silentMs ?? 0);
+      const lagMs = Number(replica.lagMs ?? 0);
       const replicaId = toBrokerId(id);
       if (!isLeader && !isHeard) return { replicaId };
       return {
         replicaId,
-        logEndOffset: isLeader ? leaderEnd : replica.matchIndex,
+        logEndOffset: isLeader ? leaderEnd : Number(replica.matchIndex),
         lastFetchTimestamp: Math.floor(nowMs - silentMs),
         lastCaughtUpTimestamp: Math.floor(nowMs - Math.max(silentMs, lagMs)),
       };
     });
   return {
     leaderId: toBrokerId(leaderId),
-    leaderEpoch: term,
-    highWatermark: commitIndex,
+    leaderEpoch: Number(term),
+    highWatermark: Number(commitIndex),
     voters: describe("voter"),
     observers: describe("learner"),
   };

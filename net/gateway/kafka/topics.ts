@@ -105,6 +105,14 @@ async function create(scope: Scope, topic: NewTopic): Promise<CreationResult> {
       (options) =>
         context.service.topics.create(call, { ...request, ...options }),
     );
+    const factor = assignments[0]?.brokerIds.length ?? topic.replicationFactor;
+    if (!dryRun && factor !== -1 && factor !== view.voterIds.length) {
+      context.warn(
+        call,
+        "ignored a replication factor",
+        `The replication factor ${factor} of "${name}" has no effect: it is the number of voters, ${view.voterIds.length}`,
+      );
+    }
     return {
       topicId: dryRun ? undefined : ids.fromLogId(info.id),
       numPartitions: info.partitionCount,

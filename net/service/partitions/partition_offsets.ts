@@ -3,7 +3,7 @@ import { ProglogError } from "../../../core/errors.ts";
 import { offset } from "../../../core/ids.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { findByRecordTime } from "../records/record_time_search.ts";
-import { hasDeletePolicy } from "../topics/config_mapping.ts";
+import { isOnlyCompacted } from "../topics/config_mapping.ts";
 import { isOtherEpoch, NO_EPOCH } from "../topics/topic_epochs.ts";
 import type { Call } from "../types.ts";
 import {
@@ -174,7 +174,7 @@ export async function trimLog(
   { partition: { log, logId }, log: name, beforeOffset }: LogTrim,
 ): Promise<number> {
   const [found, settings] = [topics.findByLog(logId), logs.settings(logId)];
-  if (found && settings && !hasDeletePolicy(found.topic.configs, settings)) {
+  if (found && settings && isOnlyCompacted(found.topic.configs, settings)) {
     throw new ProglogError(
       "conflict",
       `Cannot delete records of "${name}": its cleanup.policy does not include "delete"`,

@@ -1,7 +1,8 @@
 /**
  * The configuration keys of a Kafka topic, with their types, defaults and valid
  * values. config_mapping.ts applies some of them to logs, and
- * core/cluster/topic_settings.ts parses others. The rest are only stored.
+ * core/cluster/topic_settings.ts parses others. The rest are only stored, and
+ * core/cluster/ignored_configs.ts gives the reasons.
  */
 import { COMPACTION_DURATIONS } from "../../../core/cluster/setting_table.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -35,9 +36,8 @@ const OTHER_KEYS: Readonly<Record<string, ConfigKey>> = {
   "cleanup.policy": {
     type: "list",
     defaultValue: "delete",
-    expected: '"delete", "compact" or both',
+    expected: '"delete", "compact", both or neither',
     isValid: (value) =>
-      value !== "" &&
       splitList(value).every((item) => /^(delete|compact)$/.test(item)),
   },
   "compression.gzip.level": int(-1n, { min: -1n, max: 9n }),
@@ -46,6 +46,7 @@ const OTHER_KEYS: Readonly<Record<string, ConfigKey>> = {
     ["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"],
   ),
   "compression.zstd.level": int(3n, { min: -131_072n, max: 22n }),
+  "errors.deadletterqueue.group.enable": boolean("false"),
   "file.delete.delay.ms": long(60_000n),
   "flush.messages": long(1n, { min: 1n }),
   "flush.ms": long(0n),
@@ -55,6 +56,10 @@ const OTHER_KEYS: Readonly<Record<string, ConfigKey>> = {
   "local.retention.bytes": long(-2n, { min: -2n }),
   "local.retention.ms": long(-2n, { min: -2n }),
   "max.compaction.lag.ms": long(LONG_MAX, { min: 1n }),
+  "max.decompressed.message.bytes": int(INT_MAX - 8n, {
+    min: 1n,
+    max: INT_MAX - 8n,
+  }),
   "max.message.bytes": int(1_048_588n),
   "message.downconversion.enable": boolean("false"),
   "message.format.version": {
@@ -75,6 +80,8 @@ const OTHER_KEYS: Readonly<Record<string, ConfigKey>> = {
   },
   "min.insync.replicas": int(1n, { min: 1n }),
   "preallocate": boolean("false"),
+  "remote.copy.lag.bytes": long(-1n, { min: -1n }),
+  "remote.copy.lag.ms": long(0n, { min: -1n }),
   "remote.log.copy.disable": boolean("false"),
   "remote.log.delete.on.disable": boolean("false"),
   "remote.storage.enable": boolean("false"),

@@ -44,6 +44,9 @@ export function readConfigs(
   const configs = new Map(stored);
   const storedPolicy = parsePolicy(stored);
   const compacts = isCompacted(log);
+  const keepsAll = !compacts &&
+    RETENTION_SETTINGS.every(({ name }) => log[name] === Infinity);
+  if (keepsAll && stored.get(POLICY) === "") return configs;
   const deletes = !compacts ||
     RETENTION_SETTINGS.some(({ name }) => Number.isFinite(log[name])) ||
     (storedPolicy.compacts && storedPolicy.deletes);
@@ -78,7 +81,8 @@ export function toLogChange(
 ): LogChange {
   const { compacts, deletes } = parsePolicy(configs);
   const toLimit = (key: string, defaultLimit: number): RetentionLimit => {
-    if (!deletes) return "default";
+    // With an empty policy, the log must not inherit the agent's limits.
+    if (!deletes) return compacts ? "default" : Infinity;
     const isCopied = compacts && defaultLimit !== Infinity;
     return parseLimit(configs.get(key)) ??
       (isCopied ? defaultLimit : "default");
@@ -127,12 +131,13 @@ export function toPartialLogChange(
   return { ...Object.fromEntries(limits), labels: new Map(labels) };
 }
 
-/** Reports whether the cleanup policy of a partition includes `delete`. */
-export function hasDeletePolicy(
+/** Reports whether the cleanup policy of a partition is `compact` without `delete`. */
+export function isOnlyCompacted(
   stored: TopicConfigs,
   log: LogSettings,
 ): boolean {
-  return parsePolicy(readConfigs(stored, log)).deletes;
+  const { compacts, deletes } = parsePolicy(readConfigs(stored, log));
+  return compacts && !deletes;
 }
 
 /** Returns a configuration with changes applied. Throws `invalid_argument`. */

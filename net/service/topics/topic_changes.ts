@@ -3,6 +3,7 @@
  * of one partition without a configuration needs no feature level.
  */
 import { FEATURES } from "../../../core/cluster/feature_levels.ts";
+import { findIgnoredConfigs } from "../../../core/cluster/ignored_configs.ts";
 import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
 import { LOGS } from "../../../core/cluster/logs.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
@@ -96,7 +97,25 @@ export async function createTopic(
   check(group, command);
   if (dryRun) return preview;
   await executeCommand(group.replica, encodeCreation(command));
+  warnOfIgnoredConfigs(group, { name, configs, keys: configs.keys() });
   return describeTopic(group, requireTopic(group, name));
+}
+
+/** Logs the given keys of a topic's configuration that have no effect. */
+function warnOfIgnoredConfigs(
+  group: RaftGroup,
+  { name, configs, keys }: {
+    readonly name: string;
+    readonly configs: TopicConfigs;
+    readonly keys: Iterable<string>;
+  },
+): void {
+  const warnings = findIgnoredConfigs([...keys], Object.fromEntries(configs));
+  if (warnings.length === 0) return;
+  group.warn?.("stored topic settings that have no effect", {
+    topic: name,
+    reason: warnings.join(". "),
+  });
 }
 
 function encodeCreation(
@@ -209,6 +228,11 @@ export async function configureTopic(
     try {
       if (!dryRun) {
         await executeCommand(group.replica, encodeTopicCommand(command));
+        // Some clients set the same values periodically.
+        const changed = [...keys].filter((key) =>
+          configs.get(key) !== before.get(key)
+        );
+        warnOfIgnoredConfigs(group, { name, configs, keys: changed });
       }
       return {
         ...info,

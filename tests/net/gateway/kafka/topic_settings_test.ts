@@ -6,6 +6,8 @@ import {
   DELETE_RECORDS,
   LIST_OFFSETS,
 } from "../../../../net/protocol/kafka/messages/records.ts";
+import { explainIgnoredConfig } from "../../../../core/cluster/ignored_configs.ts";
+import { toLogChange } from "../../../../net/service/topics/config_mapping.ts";
 import { CONFIG_KEYS } from "../../../../net/service/topics/config_keys.ts";
 import { createTestCall } from "../../../support/test_service.ts";
 import { batchOf } from "./support/partition_world.ts";
@@ -316,4 +318,32 @@ Deno.test("max.compaction.lag.ms holds under continuous writes, and bounds the n
   assert.ok(counts.get("compact")! <= 8, `${[...counts]}`);
   await cluster.time.run(LAG_MAX_MS);
   assert.deepEqual(jobs, counts, "An idle topic caused a job");
+});
+
+Deno.test("explainIgnoredConfig() explains exactly the keys that have no effect", () => {
+  for (const key of CONFIG_KEYS.keys()) {
+    assert.equal(
+      explainIgnoredConfig(key, {}) === undefined,
+      key in EFFECTS,
+      key,
+    );
+  }
+});
+
+Deno.test("an empty cleanup.policy keeps all records until the policy changes", async () => {
+  const configs = { "cleanup.policy": "", "retention.ms": "1000" };
+  const agentLimits = { bytesMax: 1, ageMaxMs: 1 };
+  assert.partialDeepStrictEqual(
+    toLogChange(new Map(Object.entries(configs)), agentLimits),
+    { retentionBytes: Infinity, retentionMs: Infinity },
+  );
+  await using cluster = await TopicWorld.create(configs);
+  await cluster.produce(UPDATES);
+  await cluster.configure("flush.ms", "1");
+  await cluster.time.run(LAG_MAX_MS);
+  assert.deepEqual(await cluster.fetchOffsets(), [0, 1]);
+  await cluster.configure("cleanup.policy", "delete");
+  await cluster.time.run(LAG_MAX_MS);
+  const [{ errorCode }] = await cluster.broker.fetch({ [TOPIC]: 0 });
+  assert.equal(errorCode, KAFKA_ERROR.OFFSET_OUT_OF_RANGE);
 });

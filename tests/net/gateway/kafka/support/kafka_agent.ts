@@ -12,7 +12,11 @@ import {
 /** Defines a test that has a Kafka connection and a native client of a new agent. */
 export function testAgent(
   name: string,
-  run: (kafka: KafkaClient, client: ProglogClient) => Promise<void>,
+  run: (
+    kafka: KafkaClient,
+    client: ProglogClient,
+    logLines: readonly string[],
+  ) => Promise<void>,
   overrides = {},
 ): void {
   Deno.test(name, async () => {
@@ -23,9 +27,9 @@ export function testAgent(
       ...overrides,
     };
     try {
-      await withAgent(options, async ({ agent, client }) => {
+      await withAgent(options, async ({ agent, client, lines }) => {
         await using kafka = await KafkaClient.connect(agent.kafkaPort);
-        await run(kafka, client());
+        await run(kafka, client(), lines);
       });
     } finally {
       Deno.removeSync(directory, { recursive: true });

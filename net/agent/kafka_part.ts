@@ -18,6 +18,7 @@ import type { KafkaContext } from "../gateway/kafka/route.ts";
 import type { KafkaServer } from "../gateway/kafka/server.ts";
 import type { ClientName } from "../gateway/kafka/session.ts";
 import { getOpenFileLimit } from "../os/file_limit.ts";
+import { tryGetStorageSpace } from "../os/storage.ts";
 import { getStatusName } from "../rpc/error_status.ts";
 import type { NodeStatus } from "../service/admin/agent_process.ts";
 import type { SubjectLimits } from "../service/limits/subject_limits.ts";
@@ -236,6 +237,7 @@ export class KafkaPart implements Part {
         return isRemote ? toClusterView(sources).leader : undefined;
       },
       listenerName: this.#options.security.tls ? "SSL" : "PLAINTEXT",
+      getStorageSpace: () => tryGetStorageSpace(options.dataDirectory),
       toBrokerId,
       warn: ({ peer: { address }, clientId }, message, reason) =>
         this.#throttledLogger.log({

@@ -266,7 +266,7 @@ async function alter(
         : entry
     );
     const problem = checkConfigEntries(entries);
-    if (problem !== undefined) return problem;
+    if (problem !== undefined) return invalidRequest(problem.errorMessage);
     // Like Kafka, and unlike the native API, this accepts the deletion of an unknown key.
     const { applied = [], skipped = [] } = Object.groupBy(
       entries,

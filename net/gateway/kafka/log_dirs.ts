@@ -2,6 +2,7 @@
 import { isProglogError } from "../../../core/errors.ts";
 import { DESCRIBE_LOG_DIRS } from "../../protocol/kafka/messages/topics.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
+import { ANY_LOG } from "../../service/node.ts";
 import {
   type KafkaCall,
   type KafkaContext,
@@ -24,7 +25,7 @@ export function logDirRoutes(context: KafkaContext): readonly Route[] {
 
 /** Omits the partitions that do not exist or that the caller may not see. */
 async function describeLogDirs(
-  { service }: KafkaContext,
+  { service, getStorageSpace }: KafkaContext,
   call: KafkaCall,
   request: RequestOf<typeof DESCRIBE_LOG_DIRS>,
 ): Promise<ResponseOf<typeof DESCRIBE_LOG_DIRS>> {
@@ -43,5 +44,17 @@ async function describeLogDirs(
       .map((index) => ({ partitionIndex: index, sizeBytes: sizes[index] }));
     return partitions.length === 0 ? [] : { name, partitions };
   });
-  return { results: [{ logDir: LOG_DIR, topics }] };
+  // Like `proglog status`, the figures of the volume need "admin" on all logs.
+  const isAdmin = service.topics.permittedActions(call, ANY_LOG).includes(
+    "admin",
+  );
+  const space = isAdmin ? getStorageSpace() : undefined;
+  return {
+    results: [{
+      logDir: LOG_DIR,
+      topics,
+      totalBytes: space?.totalBytes,
+      usableBytes: space?.freeBytes,
+    }],
+  };
 }

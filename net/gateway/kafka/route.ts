@@ -114,6 +114,10 @@ export interface KafkaContext {
   findRemoteLeader(): Broker | undefined;
   /** The name of the listener, which is that of its security protocol. */
   readonly listenerName: "PLAINTEXT" | "SSL";
+  /** Returns the size and the free space of the data volume, if they are known. */
+  getStorageSpace():
+    | { readonly totalBytes: number; readonly freeBytes: number }
+    | undefined;
   /** Returns the broker ID of a node. */
   toBrokerId(nodeId: string): number;
   /** Logs a warning that names the client. Repetitions of a message are throttled. */

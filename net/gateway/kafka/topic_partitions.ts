@@ -63,7 +63,10 @@ async function describePage(
     }
     if (isProglogError(topic)) {
       topics.push(
-        describeFailure(call, { name, topicId: uuid.defaultValue }, topic),
+        {
+          ...describeFailure(call, { name, topicId: uuid.defaultValue }, topic),
+          topicAuthorizedOperations: topicOperations(context, call, name),
+        },
       );
       continue;
     }

@@ -79,7 +79,6 @@ function latencyReport({ bounds, counts }: Histogram): Fields<api.Durations> {
  * Converts the status of a Raft group. The field `isDoubtful`, named by
  * admin.proto, means that the node may have lost entries that it acknowledged.
  */
-/** Converts the status of a Raft group to its message. */
 export function raftReport(status: GroupStatus): Fields<api.RaftStatus> {
   const { configuration: { members }, followers, leaderId } = status;
   const leader = members.find(({ id }) => id === leaderId);

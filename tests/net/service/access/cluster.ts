@@ -15,6 +15,7 @@ import { toGroupReplica } from "../../../../net/agent/group_part.ts";
 import { ReplicaStorage } from "../../../../net/agent/node_storage.ts";
 import { connectRouter } from "../../../../net/gateway/connect/connect_router.ts";
 import { RequestStats } from "../../../../net/gateway/kafka/request_stats.ts";
+import { Histogram } from "../../../../core/histogram.ts";
 import { kafkaRoutes } from "../../../../net/gateway/kafka/routes.ts";
 import { Session } from "../../../../net/gateway/kafka/session.ts";
 import { routeKeyLookup } from "../../../../net/gateway/keys/key_router.ts";
@@ -229,6 +230,7 @@ export class AccessNode {
       ...timers,
       service,
       random: new SeededRandom(1),
+      getStorageSpace: () => undefined,
       listenerName: "SSL",
       toBrokerId: () => broker.id,
       warn: () => undefined,
@@ -317,6 +319,7 @@ export class AccessNode {
       }),
       nodeId: "this-node",
       clusterId: "cluster",
+      raftStatus: () => replica.status(),
       members: () => ({ nowMs: 0, members: [] }),
       transferLeader: ({ to }) => transferLeader(replica, to, timers),
       removeNode: (request) =>
@@ -341,13 +344,22 @@ export class AccessNode {
 
   #createProcess() {
     const { effects } = this.#cluster;
+    const empty = Histogram.ofSeconds();
+    const measures = {
+      batchRecords: empty,
+      commitSeconds: empty,
+      syncSeconds: empty,
+    };
     const openForProbe = () => {
       effects.push("open an archive");
       throw new ProglogError("invalid_argument", "The test has no archive");
     };
     return {
       version: "0",
-      status: () => ({ failedChecks: [], logs: [] }),
+      status: () => ({
+        failedChecks: [],
+        logs: [{ name: "default", measures }],
+      }),
       rates: () => [],
       logLines: {
         get level() {

@@ -97,6 +97,8 @@ export interface AgentNodeOptions extends NodeParts {
   readonly transactionalIdExpiryMs?: number | undefined;
   /** The idle time after which a consumer group is deleted, or Infinity. */
   readonly groupExpiryMs?: number | undefined;
+  /** The number of idle transactional IDs that are not compacted, for simulators. */
+  readonly recentIdsTarget?: number | undefined;
   /**
    * Called to shut the agent down after an operator has made it leave its
    * cluster.
@@ -156,6 +158,7 @@ export class AgentNode implements Node, LeaderFinder {
     this.#transactionExpiry = new TransactionExpiry(
       this.raftGroup,
       (cause) => host.fail(cause),
+      options.recentIdsTarget,
     );
     this.leaderChanged();
   }

@@ -35,7 +35,7 @@ import { type FencedGroup, RecoveryFence } from "./recovery_fence.ts";
 /** The number by which sessions may exceed transactional IDs before they are pruned. */
 const EXCESS_SESSIONS_MAX = 10_000;
 /** The number of IDs in one `compact` command. */
-export const COMPACTED_IDS_MAX = 128;
+const COMPACTED_IDS_MAX = 128;
 /** The minimum interval between the warnings about one kind of rejection. */
 const WARNING_INTERVAL_MS = 10_000;
 

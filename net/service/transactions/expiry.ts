@@ -8,19 +8,19 @@ import type { Transaction } from "../../../core/cluster/transactions/types.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { checkStateComplete } from "../replica.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import { COMPACTED_IDS_MAX } from "./coordinator.ts";
 
 /** The interval between checks. A transaction is aborted up to two intervals late. */
 const CHECK_INTERVAL_MS = 1_000;
 /** Maximum number of transactions that one check aborts. */
 const ABORTS_MAX = 1_000;
-/** The number of idle IDs that are not compacted. */
+/** The number of idle IDs above which the oldest are compacted. */
 const RECENT_IDS_TARGET = 10_000;
 
 /** The periodic check for expired transactions and IDs. It runs until it is stopped. */
 export class TransactionExpiry {
   readonly #raftGroup: RaftGroup;
   readonly #fail: (cause: unknown) => void;
+  readonly #recentIdsTarget: number;
   /** The term to which the deadlines belong. */
   #term: AbortSignal | undefined;
   /** The deadline of each open transaction, by the index of its opening entry. */
@@ -29,7 +29,12 @@ export class TransactionExpiry {
   #cancelTimer: () => void;
 
   /** Starts the checks. `fail` receives unexpected errors. */
-  constructor(raftGroup: RaftGroup, fail: (cause: unknown) => void) {
+  constructor(
+    raftGroup: RaftGroup,
+    fail: (cause: unknown) => void,
+    recentIdsTarget: number = RECENT_IDS_TARGET,
+  ) {
+    this.#recentIdsTarget = recentIdsTarget;
     this.#raftGroup = raftGroup;
     this.#fail = fail;
     this.#cancelTimer = this.#schedule();
@@ -98,8 +103,8 @@ export class TransactionExpiry {
   /** Proposes one compaction if it is due, and reports whether it did. */
   async #compactIdleIds(): Promise<boolean> {
     const { replica, transactions } = this.#raftGroup;
-    const excess = replica.transactions.idle.size - RECENT_IDS_TARGET;
-    return excess >= COMPACTED_IDS_MAX && await transactions.compactIds() > 0;
+    return replica.transactions.idle.size > this.#recentIdsTarget &&
+      await transactions.compactIds() > 0;
   }
 
   /** Proposes one eviction if it is due, and reports whether it did. */

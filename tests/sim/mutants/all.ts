@@ -52,6 +52,7 @@ import { STREAM_MUTANTS } from "./stream_mutants.ts";
 import { TASK_MUTANTS } from "./task_mutants.ts";
 import { TABLE_MUTANTS } from "./table_mutants.ts";
 import { TRANSACTION_COORDINATOR_MUTANTS } from "./transaction_coordinator_mutants.ts";
+import { TRANSACTIONAL_ID_MUTANTS } from "./transactional_id_mutants.ts";
 import { TRANSACTION_SEED_MUTANTS } from "./transaction_seed_mutants.ts";
 import { WORKER_MUTANTS } from "./worker_mutants.ts";
 import { TRANSACTION_STATE_MUTANTS } from "./transaction_state_mutants.ts";
@@ -112,5 +113,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...RECOVERY_FENCE_MUTANTS,
   ...FEATURE_LEVEL_MUTANTS,
   ...SEED_MUTANTS,
+  ...TRANSACTIONAL_ID_MUTANTS,
   ...TRANSACTION_SEED_MUTANTS,
 ];

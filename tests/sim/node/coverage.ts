@@ -144,6 +144,7 @@ export const TRANSACTION_EVENTS: readonly string[] = [
   "transaction_commit",
   "transaction_delayed_request",
   "transaction_expired",
+  "transaction_id_compacted",
   "transaction_key_found",
   "transaction_log_trimmed",
   "transaction_new_epoch",

@@ -148,6 +148,7 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
         : undefined,
       storage: this.#options.storage,
       limits: this.#options.limits,
+      recentIdsTarget: this.#options.compactsIds ? 0 : undefined,
       kafkaDefaults: this.#options.kafkaDefaults === "some"
         ? name.charCodeAt(0) % 2 === 1
         : this.hasKafkaDefaults,

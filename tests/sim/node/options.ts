@@ -82,6 +82,8 @@ export interface NodeSimOptions {
   readonly workloads: readonly WorkloadName[];
   /** The rate limits of the agents. */
   readonly limits: readonly LimitRule[];
+  /** Whether leaders compact every idle transactional ID. */
+  readonly compactsIds: boolean;
   /** The nodes that run with --kafka-defaults. */
   readonly kafkaDefaults: "none" | "some" | "all";
   /** The nodes whose faults end with the safety phase. */
@@ -206,6 +208,7 @@ export function drawOptions(seed: number, mode?: StorageMode): NodeSimOptions {
       ),
     ),
     limits: random.chance(0.2) ? [KAFKA_QUOTA] : [],
+    compactsIds: new SeededRandom(seed ^ 0x1d5).chance(0.5),
     kafkaDefaults: new SeededRandom(seed ^ 0xdefa).pick(
       ["none", "none", "some", "all"] as const,
     ),

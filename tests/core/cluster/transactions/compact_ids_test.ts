@@ -193,3 +193,23 @@ Deno.test("ProducerTable keeps other producers while finished transactions excee
     false,
   );
 });
+
+Deno.test("end restores an expired epoch only if it aborts", () => {
+  const state = new StateMachine(11);
+  const producer = state.init("t");
+  state.add(producer);
+  state.run({
+    kind: "expire",
+    id: "t",
+    openedIndex: state.index,
+    cause: "timeout",
+  });
+  assert.deepEqual([state.add(producer), state.end(producer, "committed")], [
+    "fenced",
+    "fenced",
+  ]);
+  assert.deepEqual([state.end(producer, "aborted"), state.add(producer)], [
+    "done",
+    "done",
+  ]);
+});

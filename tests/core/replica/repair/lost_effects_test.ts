@@ -169,10 +169,10 @@ class History {
   }
 }
 
-/** Writes a history. Returns the last entry that may be lost, and a check of the state. */
+/** Writes a history. Returns the range of entries that may be lost, and a check of the state. */
 type Scenario = (
   history: History,
-) => Promise<{ lastIndex: number; check(): unknown }>;
+) => Promise<{ firstIndex?: number; lastIndex: number; check(): unknown }>;
 
 async function writeKafkaHistory(history: History): ReturnType<Scenario> {
   const { transactions } = history.broker.group;
@@ -217,6 +217,39 @@ async function writeKafkaHistory(history: History): ReturnType<Scenario> {
     await producer.assertFenced();
   };
   return { lastIndex, check };
+}
+
+async function writeIdleIdHistory(history: History): ReturnType<Scenario> {
+  const { broker, replica } = history;
+  const { transactions } = broker.group;
+  const producer = new TransactionalProducer(broker);
+  const send = async (value: string) => {
+    await producer.add("a");
+    assert.equal(await producer.produce("a", value), 0);
+    history.record("a", value);
+  };
+  await broker.settled(
+    replica.featureGate.require(FEATURES.idleTransactionalIds),
+  );
+  await producer.init();
+  const firstIndex = history.lastIndex + 1;
+  await send("aborted");
+  await broker.settled(
+    transactions.abort(replica.sections.transactions.get("t"), "timeout"),
+  );
+  assert.equal(await producer.end("abort"), 0);
+  await send("committed");
+  await producer.end("commit");
+  assert.equal(await broker.settled(transactions.compactIds()), 1);
+  await send("aborted");
+  const { lastIndex } = history;
+  for (let n = 0; n < 3; n++) await send("aborted");
+  await producer.end("abort");
+  const check = async () => {
+    producer.connection = history.broker.connect();
+    await producer.assertFenced();
+  };
+  return { firstIndex, lastIndex, check };
 }
 
 async function writeCursorHistory(history: History): ReturnType<Scenario> {
@@ -281,6 +314,7 @@ async function writeQueueHistory(history: History): ReturnType<Scenario> {
 
 const SCENARIOS: Record<string, Scenario> = {
   "Kafka transactions": writeKafkaHistory,
+  "transactions of expired and compacted IDs": writeIdleIdHistory,
   "cursor commits": writeCursorHistory,
   "finished jobs": writeQueueHistory,
 };
@@ -290,9 +324,14 @@ for (const [subject, write] of Object.entries(SCENARIOS)) {
     Deno.test(`LossCorrector keeps later ${subject} after the loss of ${name}`, async () => {
       for (let position = 1, isLast = false; !isLast; position++) {
         const history = await History.create();
-        const firstIndex = history.lastIndex + position;
-        const { lastIndex, check } = await write(history);
-        const lost = Array.from({ length: count }, (_, n) => firstIndex + n);
+        const nextIndex = history.lastIndex + 1;
+        const { firstIndex = nextIndex, lastIndex, check } = await write(
+          history,
+        );
+        const lost = Array.from(
+          { length: count },
+          (_, n) => firstIndex + position - 1 + n,
+        );
         isLast = lost.includes(lastIndex);
         const trimmedIndex = lost.at(-1)! + margin;
         try {

@@ -7,7 +7,10 @@ import { COMPACT_ID_BYTES_MAX } from "../../../../core/limits.ts";
 import { DAY_MS } from "../../../../core/timing/time.ts";
 import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
 import { LIST_TRANSACTIONS } from "../../../../net/protocol/kafka/messages/transactions.ts";
-import { PRODUCE } from "../../../../net/protocol/kafka/messages/records.ts";
+import {
+  INIT_PRODUCER_ID,
+  PRODUCE,
+} from "../../../../net/protocol/kafka/messages/records.ts";
 import { TransactionExpiry } from "../../../../net/service/transactions/expiry.ts";
 import { type TestBroker, testBroker } from "./support/partition_world.ts";
 import {
@@ -108,9 +111,13 @@ testIds(
     const delayed = new TransactionalProducer(broker);
     Object.assign(delayed.identity, producer.identity);
     await expire(broker);
-    await producer.init();
-    assert.equal(await delayed.end("abort"), KAFKA_ERROR.PRODUCER_FENCED);
-    await commitNext(producer);
+    const { producerEpoch } = await producer.request(INIT_PRODUCER_ID, {
+      transactionTimeoutMs: 10_000,
+    }, 4);
+    assert.equal(producer.identity.producerEpoch = producerEpoch, 1);
+    assert.equal(await delayed.end("abort"), STALE_EPOCH);
+    assert.deepEqual(await producer.add("b"), [0]);
+    assert.equal(await producer.end("commit"), 0);
     await producer.add("a");
     await expire(broker);
     await new TransactionalProducer(broker).init();

@@ -2,6 +2,7 @@
  * A Kafka application with a transactional ID. It commits the offsets of two consumer
  * groups together with its output, and it aborts, stalls and restarts at random.
  */
+import { FEATURES } from "../../../../../core/cluster/feature_levels.ts";
 import { KAFKA_ERROR } from "../../../../../net/protocol/kafka/error_codes.ts";
 import { OFFSET_FETCH } from "../../../../../net/protocol/kafka/messages/offsets.ts";
 import { fail } from "../../../world/fail.ts";
@@ -37,6 +38,8 @@ interface OpenTransaction {
   readonly producer: TransactionalProducer;
   readonly transaction: Transaction;
   readonly logs: readonly LogModel[];
+  /** Whether the feature level lets the producer keep its epoch after a timeout. */
+  readonly mayResume: boolean;
 }
 
 /** The workload of one transactional ID. Each step runs one transaction. */
@@ -115,6 +118,17 @@ export class KafkaProcessor implements Workload {
     const { random } = machine;
     const producer = await this.#getProducer();
     const offset = random.chance(0.5) ? await this.#fetchOffset() : undefined;
+    const states = [...machine.world.nodes.values()].flatMap(({ replica }) =>
+      replica?.sections ?? []
+    );
+    const mayResume = states.some(({ features }) =>
+      features.level >= FEATURES.idleTransactionalIds.level
+    );
+    if (
+      states.some((state) => state.transactions.compacted.get(this.#group.name))
+    ) {
+      machine.world.countEvent("transaction_id_compacted");
+    }
     const deliverDelayed = producer.takeDelayed();
     const transaction = this.#lastTransaction = producer.begin();
     // The ledger keeps its records, so it shows whether an input has a result.
@@ -139,12 +153,12 @@ export class KafkaProcessor implements Workload {
     }
     machine.run(async () => void await deliverDelayed());
     await this.#resumeZombie();
-    return isOpen ? { producer, transaction, logs } : undefined;
+    return isOpen ? { producer, transaction, logs, mayResume } : undefined;
   }
 
   /** Ends a transaction, and reports whether the producer can keep its epoch. */
   async #end(open: OpenTransaction): Promise<boolean> {
-    const { producer, transaction, logs } = open;
+    const { producer, transaction, logs, mayResume } = open;
     const { machine } = this.#context;
     const { random, world } = machine;
     await machine.pause(random.pick([50, 800]));
@@ -152,8 +166,9 @@ export class KafkaProcessor implements Workload {
     world.recordEvent(`transaction_${ending}`, transaction.name);
     switch (ending) {
       case "commit":
+        return await producer.end("commit");
       case "abort":
-        return await producer.end(ending);
+        return await producer.end("abort") && mayResume;
       case "pipelined_commit":
         return await producer.produceAndCommit(
           logs.map((log) => this.#beginBatch(transaction, log)),
@@ -167,7 +182,8 @@ export class KafkaProcessor implements Workload {
         await machine.pause(4_000);
         if (await producer.end("commit")) return true;
         world.countEvent("transaction_expired");
-        return false;
+        return transaction.outcome === "aborted" && random.chance(0.7) &&
+          await producer.end("abort") && mayResume;
       case "restart":
         this.#zombie = open;
         this.#producer = undefined;

@@ -25,4 +25,430 @@ export interface IntendedDifference {
 }
 
 /** The table of intended differences. */
-export const DIFFERENCES: readonly IntendedDifference[] = [];
+export const DIFFERENCES: readonly IntendedDifference[] = [
+  // Versions and features
+  {
+    apis: ["ApiVersions"],
+    cases: ["valid"],
+    fields: { "apiKeys[*].minVersion": ["1|2", 0] },
+    reason: "proglog still serves old versions that Kafka 4 has removed.",
+  },
+  {
+    apis: ["ApiVersions"],
+    cases: ["valid"],
+    fields: {
+      "apiKeys[Produce].maxVersion": [13, 11],
+      "apiKeys[InitProducerId].maxVersion": [5, 4],
+      "apiKeys[AddPartitionsToTxn].maxVersion": [5, 3],
+      "apiKeys[AddOffsetsToTxn].maxVersion": [4, 3],
+      "apiKeys[TxnOffsetCommit].maxVersion": [6, 3],
+      "apiKeys[EndTxn].maxVersion": [5, 3],
+      "*Features[transaction.version].*": [2, 1],
+    },
+    reason:
+      "proglog implements version 1 of the transaction protocol. The newer request versions belong to KIP-890.",
+  },
+  {
+    apis: ["ApiVersions"],
+    cases: ["valid"],
+    fields: {
+      "*Features[(metadata|kraft|eligible.leader.replicas|share|streams).version]":
+        ["present", "absent"],
+      finalizedFeaturesEpoch: ["<set>", 0],
+    },
+    reason:
+      "proglog has no KRaft metadata, share groups or streams groups, and its Kafka features cannot be updated.",
+  },
+  {
+    apis: [
+      "ShareGroupHeartbeat",
+      "ShareFetch",
+      "ShareAcknowledge",
+      "AlterShareGroupOffsets",
+      "DeleteShareGroupOffsets",
+      "StreamsGroupHeartbeat",
+    ],
+    cases: ["empty request"],
+    fields: { errorCode: ["24|42", 35] },
+    reason: "Share groups and the streams protocol are not supported.",
+  },
+
+  // Administration
+  {
+    apis: [
+      "AddRaftVoter",
+      "RemoveRaftVoter",
+      "UnregisterBroker",
+      "UnregisterController",
+    ],
+    cases: ["another cluster", "unknown broker", "unknown controller"],
+    fields: { errorCode: ["102|104|136", 44] },
+    reason: "Kafka requests cannot change the members of the cluster.",
+  },
+  {
+    apis: ["AlterPartitionReassignments", "AlterReplicaLogDirs"],
+    cases: ["unknown broker", "unknown directory"],
+    fields: { errorCode: ["39|57", 44] },
+    reason:
+      "Replicas cannot move, because every node stores every partition in one directory.",
+  },
+  {
+    apis: ["AlterClientQuotas"],
+    cases: ["one user"],
+    fields: { errorCode: [0, 44] },
+    reason: "Quotas are options of the agents.",
+  },
+  {
+    apis: ["AlterUserScramCredentials"],
+    cases: ["unknown user"],
+    fields: { errorCode: [91, 33] },
+    reason: "SCRAM is not supported.",
+  },
+  {
+    apis: ["SaslHandshake"],
+    cases: ["without TLS"],
+    fields: { errorCode: [34, 0] },
+    reason:
+      "One port accepts clients with and without SASL. Kafka needs a listener for each.",
+  },
+  {
+    apis: ["DescribeQuorum"],
+    cases: ["metadata log"],
+    fields: {
+      "listeners[CONTROLLER]": ["present", "absent"],
+      "listeners[PLAINTEXT]": ["absent", "present"],
+    },
+    reason:
+      "There are no separate controllers, so the voters report their client listeners.",
+  },
+
+  // Topics and settings
+  {
+    apis: ["Metadata"],
+    unlessKafkaDefaults: true,
+    cases: ["after first use"],
+    fields: { errorCode: [0, 3] },
+    reason: "A topic is not created on first use.",
+  },
+  {
+    apis: ["Metadata"],
+    cases: ["first use"],
+    fields: { errorCode: [3, 0] },
+    reason:
+      "A topic that is created on first use is ready in the same response. Kafka creates it in the background.",
+  },
+  {
+    apis: ["CreateTopics"],
+    cases: ["5 replicas"],
+    fields: { errorCode: [38, 0] },
+    reason:
+      "Every node stores every partition, so any positive replication factor is accepted.",
+  },
+  {
+    apis: ["CreateTopics"],
+    cases: ["name $a_b"],
+    fields: { errorCode: [17, 0] },
+    reason:
+      "Two names may differ only in `.` and `_`. Kafka forbids that because its metric names would collide.",
+  },
+  {
+    apis: ["CreateTopics"],
+    versions: "7",
+    cases: ["name *", "* partitions", "-1 replicas", "assignment", "*=*"],
+    fields: { topicId: ["<set>", "00000000000000000000000000000000"] },
+    reason:
+      "A request that only validates returns no topic ID. Kafka returns a random one that it never uses.",
+  },
+  {
+    apis: ["CreateTopics"],
+    cases: ["cleanup.policy=*", "preallocate=True", "retention.ms= 1000 "],
+    fields: {
+      "configs[cleanup.policy].value": [
+        "compact, delete|delete,delete",
+        "compact,delete|delete",
+      ],
+      "configs[preallocate].value": ["True", "true"],
+      "configs[retention.ms].value": [" 1000 ", 1000],
+    },
+    reason:
+      "The response has the settings in their stored form. Kafka repeats the text of the request.",
+  },
+  {
+    apis: ["AlterConfigs", "IncrementalAlterConfigs"],
+    cases: ["broker"],
+    fields: { errorCode: [0, 42] },
+    reason:
+      "Broker settings are options of the agents, and requests cannot change them.",
+  },
+  {
+    apis: ["DescribeConfigs"],
+    cases: ["broker"],
+    fields: {
+      readOnly: [false, true],
+      "configs[log.retention.ms].value": [null, -1],
+    },
+    reason:
+      "Broker settings are read-only, and retention is unlimited by default.",
+  },
+  {
+    apis: ["DescribeConfigs"],
+    unlessKafkaDefaults: true,
+    cases: ["broker"],
+    fields: { "configs[auto.create.topics.enable].value": [true, false] },
+    reason: "Topics are not created on first use.",
+  },
+  {
+    apis: ["DescribeConfigs"],
+    cases: ["topic*"],
+    fields: {
+      "configs[flush.messages].value": ["9223372036854775807", 1],
+      "configs[flush.ms].value": ["9223372036854775807", 0],
+    },
+    reason: "By default, every write is synced before it is acknowledged.",
+  },
+  {
+    apis: ["DescribeConfigs"],
+    cases: ["topic*"],
+    fields: {
+      "configs[message.(downconversion.enable|format.version|timestamp.difference.max.ms)]":
+        ["absent", "present"],
+    },
+    reason: "Topics still have the settings that Kafka 4 has removed.",
+  },
+  {
+    apis: ["DescribeConfigs"],
+    cases: ["topic*"],
+    fields: { "configs[min.insync.replicas].configSource": [3, 5] },
+    reason:
+      "There are no dynamic cluster defaults. Kafka creates one for this setting.",
+  },
+  {
+    apis: ["DescribeConfigs", "Produce"],
+    cases: ["topic*", "time in 2200"],
+    fields: {
+      "configs[message.timestamp.after.max.ms].value": [
+        3600000,
+        "9223372036854775807",
+      ],
+      errorCode: [32, 0],
+    },
+    reason:
+      "By default, timestamps may be more than an hour ahead, as in Kafka 3.",
+  },
+
+  // Records
+  {
+    apis: ["Produce"],
+    cases: ["first sequence 7, new producer"],
+    fields: { errorCode: [0, 45] },
+    reason:
+      "A producer that is younger than the partition must start at sequence 0. Otherwise its second batch could overtake a rejected first batch.",
+  },
+  {
+    apis: ["Produce"],
+    cases: ["retry of the sixth last batch"],
+    fields: { errorCode: [45, 0] },
+    reason: "proglog recognizes retries of more than the last five batches.",
+  },
+  {
+    apis: ["Produce"],
+    cases: ["retry of the *"],
+    fields: { logAppendTimeMs: ["<set>", -1] },
+    reason:
+      "A retry gets the same response as the original. Kafka reports the producer's timestamp as an append time.",
+  },
+  {
+    apis: ["Fetch"],
+    cases: ["read_uncommitted during a transaction"],
+    fields: { "records[0].producer": ["present", null] },
+    reason:
+      "Fetched batches carry no producer ID or sequence number. Consumers need them only to drop aborted records, which the agent does for them.",
+  },
+  {
+    apis: ["ListOffsets"],
+    versions: "7+",
+    cases: ["trimmed log, time -3", "emptied log, time -3"],
+    fields: {
+      offset: [1, "4|-1"],
+      timestamp: [9000, -1],
+      leaderEpoch: ["<epoch>", -1],
+    },
+    reason:
+      "The search for the highest timestamp ignores deleted records. Kafka can return an offset below the start of the log.",
+  },
+  {
+    apis: ["ListOffsets", "OffsetForLeaderEpoch"],
+    cases: ["currentLeaderEpoch=2147483647"],
+    fields: { errorCode: [75, 0] },
+    reason:
+      "The client's current epoch is not checked, because the leader confirms its leadership with a majority instead.",
+  },
+  {
+    apis: ["OffsetForLeaderEpoch"],
+    cases: ["leaderEpoch=2147483647"],
+    fields: { endOffset: [-1, 0], leaderEpoch: [-1, "<epoch>"] },
+    reason:
+      "An epoch identifies a topic. The epoch of any other topic ends at the start of the partition, so that its consumer skips nothing.",
+  },
+
+  // Groups
+  {
+    apis: ["OffsetFetch"],
+    cases: ["*"],
+    fields: { committedLeaderEpoch: ["-1|7", "<epoch>"] },
+    reason:
+      "An offset within the log has the epoch of its topic, whichever epoch was committed. A consumer needs it to detect a recreated topic, whose first records it would otherwise skip.",
+  },
+  {
+    apis: ["OffsetCommit", "OffsetFetch"],
+    cases: ["offset 2^63 - 1"],
+    fields: { errorCode: [0, 1], committedOffset: ["9223372036854775807", -1] },
+    reason:
+      "A committed offset is a cursor, whose limit is 2^53 − 1 in every protocol.",
+  },
+  {
+    apis: ["JoinGroup"],
+    cases: ["session of 5 s"],
+    fields: { errorCode: [26, 25] },
+    reason: "The minimum session timeout is lower than Kafka's 6 s.",
+  },
+
+  // Transactions
+  {
+    apis: ["Fetch"],
+    unlessKafkaDefaults: true,
+    cases: ["read_uncommitted during a transaction"],
+    fields: { "records[0]": ["present", "absent"] },
+    reason: "No consumer receives the records of an open transaction.",
+  },
+  {
+    apis: ["Fetch", "ListOffsets"],
+    cases: ["read_* after an abort*"],
+    fields: {
+      "highWatermark|lastStableOffset|offset": [2, 1],
+      "records[1]": ["present", "absent"],
+    },
+    reason:
+      "A commit or an abort takes no offset, because one Raft entry decides it for all partitions.",
+  },
+  {
+    apis: ["Fetch"],
+    cases: ["read_* after an abort"],
+    fields: {
+      "abortedTransactions[*]": ["present", "absent"],
+      "records[0].isControl": [false, true],
+      "records[0].(key|value|timestamp|producer.*)": ["*", "*"],
+    },
+    reason:
+      "Aborted records are never sent, because packs drop them. At the end of the log, a control batch moves the consumer past them.",
+  },
+  {
+    apis: ["ListOffsets"],
+    cases: ["read_* after an abort, time 0"],
+    fields: {
+      offset: [0, -1],
+      timestamp: [1000, -1],
+      leaderEpoch: ["<epoch>", -1],
+    },
+    reason: "A search by time does not find aborted records.",
+  },
+  {
+    apis: ["InitProducerId"],
+    cases: ["takeover"],
+    fields: { producerEpoch: ["3|4", "2|3"] },
+    reason:
+      "A new producer aborts the open transaction and raises the epoch in one step. Kafka raises it twice.",
+  },
+  {
+    apis: ["WriteTxnMarkers"],
+    cases: ["unknown topic"],
+    fields: { errorCode: [3, 44] },
+    reason:
+      "A transaction cannot end in single partitions. Use `proglog transactions abort`.",
+  },
+  {
+    apis: ["DescribeTransactions"],
+    cases: ["open transaction", "random step *"],
+    fields: { "topics[__consumer_offsets]": ["present", "absent"] },
+    reason: "Committed offsets are not stored in a topic.",
+  },
+  {
+    apis: ["DescribeProducers"],
+    cases: ["idempotent", "open transaction"],
+    fields: {
+      "activeProducers[<producer idempotent>]": ["present", "absent"],
+      lastSequence: [0, -1],
+      lastTimestamp: [1000, "*"],
+    },
+    reason:
+      "The response lists open transactions, without sequence numbers or the timestamps of records. That suffices to find a hanging transaction.",
+  },
+
+  // Requests that Kafka rejects, and that earlier releases of proglog accepted
+  {
+    apis: ["ApiVersions"],
+    cases: ["invalid software name"],
+    fields: { errorCode: [42, 0] },
+    reason:
+      "Any name of the client software is accepted, for compatibility with earlier releases.",
+  },
+  {
+    apis: ["CreateTopics"],
+    cases: ["segment.bytes=100"],
+    fields: { errorCode: [40, 0] },
+    reason:
+      "A segment size below 1 MiB is accepted, for compatibility with earlier releases.",
+  },
+  {
+    apis: ["AlterConfigs"],
+    cases: ["null value"],
+    fields: { errorCode: [42, 0] },
+    reason:
+      "A setting with a null value is accepted, for compatibility with earlier releases.",
+  },
+  {
+    apis: ["Produce"],
+    cases: ["baseOffset=5"],
+    fields: { errorCode: [87, 0] },
+    reason:
+      "A batch with a base offset other than 0 is accepted, for compatibility with earlier releases.",
+  },
+  {
+    apis: ["ListOffsets"],
+    cases: ["* log, time -(3|4|5|6|7)"],
+    fields: { errorCode: [35, 0] },
+    reason:
+      "A negative timestamp that the request's version does not define is accepted, for compatibility with earlier releases.",
+  },
+  {
+    apis: ["ListOffsets"],
+    cases: ["duplicate"],
+    fields: {
+      errorCode: [42, 0],
+      "partitions[0 again]": ["absent", "present"],
+    },
+    reason:
+      "A request that names a partition twice is accepted, for compatibility with earlier releases.",
+  },
+  {
+    apis: ["OffsetDelete"],
+    cases: ["empty group ID"],
+    fields: { errorCode: [24, 0] },
+    reason:
+      "The empty group ID is accepted, for compatibility with earlier releases.",
+  },
+  {
+    apis: ["InitProducerId"],
+    cases: ["transactionalId="],
+    fields: { errorCode: [42, 0] },
+    reason:
+      "An empty transactional ID, in place of null, is accepted, for compatibility with earlier releases.",
+  },
+  {
+    apis: ["TxnOffsetCommit"],
+    cases: ["group not added"],
+    fields: { errorCode: [48, 0] },
+    reason:
+      "A commit in an open transaction without AddOffsetsToTxn is accepted, for compatibility with earlier releases.",
+  },
+];

@@ -3,7 +3,7 @@
  * applied every write acknowledged before it was created. All barriers created
  * during one turn (iteration) of the replica's event loop share a Raft
  * ReadIndex request. The request is retried with a new context (request ID) if
- * it times out.
+ * it times out or the leader changes.
  */
 import type { Clock, Random, Scheduler } from "../../env.ts";
 import { ProglogError } from "../../errors.ts";
@@ -139,6 +139,18 @@ export class ReadBarriers {
     if (result.ok) this.#requests.set(context, { barriers, sentAtMs: nowMs });
     else if (result.reason === "no_leader") this.#handleLeaderLoss(barriers);
     else this.#queuedBarriers.push(...barriers);
+  }
+
+  /**
+   * Submits the linearizable barriers in flight again, because a former leader does not
+   * respond. Must be called when a new leader is known.
+   */
+  resubmit(): void {
+    const barriers = [...this.#requests.values()]
+      .flatMap((request) => request.barriers)
+      .filter(({ freshness }) => freshness === "linearizable");
+    this.#queuedBarriers = [...new Set([...this.#queuedBarriers, ...barriers])];
+    if (this.#queuedBarriers.length > 0) this.#options.loop.wake();
   }
 
   /** Completes the barriers of a ReadIndex request with its result. */

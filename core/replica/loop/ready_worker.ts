@@ -404,7 +404,12 @@ export class ReadyWorker {
 
   #handleEvent(event: RaftEvent): void {
     const { leadership, options } = this.#parts;
-    if (event.kind === "leader_changed") leadership.leaderId = event.leaderId;
+    if (event.kind === "leader_changed") {
+      leadership.leaderId = event.leaderId;
+      if (event.leaderId !== undefined) {
+        this.#parts.requests.barriers.resubmit();
+      }
+    }
     if (event.kind === "role_changed") {
       const wasLeader = leadership.role === "leader";
       leadership.role = event.role;

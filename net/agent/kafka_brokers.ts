@@ -40,6 +40,8 @@ export interface BrokerSources {
   readonly leaderId: string | undefined;
   readonly raftMembers: readonly Pick<Member, "id" | "name" | "role">[];
   readonly gossipMembers: readonly Pick<MemberView, "tags" | "status">[];
+  /** Reports whether a node is stopping or has exited, whatever gossip says. */
+  readonly hasStopped?: (nodeId: string) => boolean;
   /**
    * Whether this node leads, or has a connection to the leader and has heard from
    * it recently.
@@ -173,6 +175,8 @@ export function toClusterView(sources: BrokerSources): ClusterView {
   const { clusterId, raftMembers, leaderId, nodeId } = sources;
   const brokers = new Map<string, Broker>();
   for (const id of new Set([...raftMembers.map(({ id }) => id), nodeId])) {
+    // Clients back off from a listed broker that is down, even after it has returned.
+    if (id !== leaderId && sources.hasStopped?.(id)) continue;
     const tags = findTags(sources, id);
     const { address, rack } = id === nodeId ? sources : {
       address: parseEndpoint(tags[TAG_KAFKA_ADDRESS] ?? ""),

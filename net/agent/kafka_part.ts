@@ -17,6 +17,7 @@ import { RequestStats } from "../gateway/kafka/request_stats.ts";
 import type { KafkaContext } from "../gateway/kafka/route.ts";
 import type { KafkaServer } from "../gateway/kafka/server.ts";
 import type { ClientName } from "../gateway/kafka/session.ts";
+import type { Workarounds } from "../gateway/kafka/workarounds/workarounds.ts";
 import { getOpenFileLimit } from "../os/file_limit.ts";
 import { tryGetStorageSpace } from "../os/storage.ts";
 import { getStatusName } from "../rpc/error_status.ts";
@@ -73,6 +74,7 @@ export class KafkaPart implements Part {
   readonly #waitLogger: ThrottledLogger;
   readonly #waits: WaitTracker;
   #listener: OpenPort | undefined;
+  #workarounds: Workarounds | undefined;
 
   constructor(options: KafkaPartOptions) {
     this.#options = options;
@@ -131,6 +133,7 @@ export class KafkaPart implements Part {
     });
     const server = await this.#createServer(
       this.#createContext(brokers, racks, kafkaAddress),
+      kafkaAddress,
     );
     const listener = await this.#listen(kafkaAddress, server, brokers);
     this.#listener = listener;
@@ -147,6 +150,7 @@ export class KafkaPart implements Part {
 
   async stop(): Promise<void> {
     await this.#listener?.close({ drainMs: DRAIN_TIMEOUT_MS });
+    this.#workarounds?.stop();
     this.#throttledLogger.stop();
     this.#waitLogger.stop();
   }
@@ -182,18 +186,35 @@ export class KafkaPart implements Part {
     );
   }
 
-  async #createServer(context: KafkaContext): Promise<KafkaServer> {
+  async #createServer(
+    context: KafkaContext,
+    bound: Endpoint,
+  ): Promise<KafkaServer> {
     const { KafkaServer } = await import("../gateway/kafka/server.ts");
     const { kafkaRoutes } = await import("../gateway/kafka/routes.ts");
+    const { Workarounds } = await import(
+      "../gateway/kafka/workarounds/workarounds.ts"
+    );
     const { limits } = this.#options;
-    return new KafkaServer({
+    this.#workarounds = new Workarounds({
       ...context,
-      routes: kafkaRoutes(context),
+      listConnections: () => server.sessions,
+      listStoppedIds: () => {
+        const { voterIds, brokers } = toClusterView(this.#readCluster(bound));
+        return voterIds.filter((id) =>
+          !brokers.some((broker) => broker.id === id)
+        );
+      },
+    });
+    const server: KafkaServer = new KafkaServer({
+      ...context,
+      routes: this.#workarounds.wrap(kafkaRoutes(context)),
       stats: this.stats,
       getStatusName,
       onConnection: (peer) => limits.registerConnection(peer),
       onClientError: (client, error) => this.#logClientError(client, error),
     });
+    return server;
   }
 
   #createDirectory(bound: Endpoint): BrokerDirectory {
@@ -268,6 +289,7 @@ export class KafkaPart implements Part {
       leaderId,
       raftMembers: configuration.members,
       gossipMembers: gossip.members(),
+      hasStopped: (id) => cluster.hasStopped(id),
       // A link to a former leader stays up, so a link alone is not enough.
       isLeaderReachable: leaderId === nodeId ||
         (hasLeaderLink && !replica.isLeaderSilent),

@@ -174,6 +174,8 @@ export interface GroupReplica {
    * may be stale.
    */
   readonly isSkippingCommands: boolean;
+  /** The current Raft term of this node. */
+  readonly term: number;
   /** The term of the last forced election that this node knows of, or 0. */
   readonly forcedElectionTerm: number;
   /** Whether packs are stored in an archive. */

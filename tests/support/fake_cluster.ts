@@ -67,6 +67,7 @@ export function fakeGroup(): GroupReplica {
     isLeader: true,
     isFencedLeader: false,
     isSkippingCommands: false,
+    term: 1,
     forcedElectionTerm: 0,
     hasArchive: false,
     resetIndex: 0,

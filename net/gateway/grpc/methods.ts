@@ -142,6 +142,7 @@ function transactionMethods(binder: Binder, service: Service): MethodEntry[] {
     bindWrite("transactIf"),
     binder.unary(listTransactions, service.transactionAdmin.list),
     binder.unary(abortTransaction, service.transactionAdmin.abort),
+    binder.unary(Transactions.method.relayProducer, service.transactions.relay),
   ];
 }
 

@@ -139,7 +139,10 @@ function finishOnRetriableFailure(
       : outcomes[index];
     if (!(outcome instanceof ProglogError)) continue;
     if (getRejection(outcome) === "stale_connection") {
-      return call.connection.finish(outcome.message);
+      // After an error response, franz-go would wait 5 s to refresh its metadata.
+      return call.connection.softwareName === "kgo"
+        ? call.connection.close(outcome.message)
+        : call.connection.finish(outcome.message);
     }
     if (writes[index]!.producer !== undefined || getScope(outcome) !== "node") {
       continue;

@@ -58,6 +58,7 @@ export interface KafkaServerOptions
 export class KafkaServer {
   readonly #options: KafkaServerOptions;
   readonly #host: SessionHost;
+  readonly #sessions = new Set<Session>();
   readonly #requestMemory = {
     large: new RequestMemory(LARGE_REQUESTS_BYTES),
     small: new RequestMemory(SMALL_REQUESTS_BYTES),
@@ -72,6 +73,11 @@ export class KafkaServer {
       routes: new Map(options.routes.map((route) => [route.api.key, route])),
       reserveResponse: (bytes) => responseMemory.reserve(bytes),
     };
+  }
+
+  /** The sessions of the open connections. */
+  get sessions(): ReadonlySet<Session> {
+    return this.#sessions;
   }
 
   /** Takes ownership of a connection. */
@@ -100,6 +106,7 @@ export class KafkaServer {
         destroy: (reason) => pump.destroy(reason),
       },
     });
+    this.#sessions.add(session);
     const unregister = onConnection?.(peer);
     const cancelTimeout = this.#startLoginTimeout(session, connection);
     const pump: SocketPump = new SocketPump({
@@ -111,6 +118,7 @@ export class KafkaServer {
       budget: this.#responseBudget,
       onBytes,
       onClosed: (reason) => {
+        this.#sessions.delete(session);
         cancelTimeout?.();
         unregister?.();
         if (isProglogError(reason, "overloaded")) session.onError(reason);

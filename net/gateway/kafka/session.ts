@@ -34,6 +34,7 @@ import type { Call, Caller, IncomingCall } from "../../service/types.ts";
 import type { RequestStats } from "./request_stats.ts";
 import type { KafkaCall, KafkaConnection, Route } from "./route.ts";
 import { SaslExchange } from "./sasl.ts";
+import type { OpenConnection } from "./workarounds/workaround.ts";
 
 /** Maximum size of a Produce request. It is the default of a Kafka broker. */
 export const REQUEST_BYTES_MAX = 100 * 1024 * 1024;
@@ -106,7 +107,7 @@ export interface SessionOptions {
 }
 
 /** The state of one client above the framing. */
-export class Session implements RequestHandler, KafkaConnection {
+export class Session implements RequestHandler, OpenConnection {
   readonly arrival: number;
   readonly #host: SessionHost;
   readonly #options: SessionOptions;
@@ -118,6 +119,8 @@ export class Session implements RequestHandler, KafkaConnection {
   #clientId = "";
   #softwareName = "";
   #isFinishing = false;
+  #handshakeVersion: number | undefined;
+  #isUnused = true;
 
   constructor(host: SessionHost, options: SessionOptions) {
     this.arrival = host.service.transactions.nextArrival();
@@ -148,6 +151,14 @@ export class Session implements RequestHandler, KafkaConnection {
 
   get softwareName(): string {
     return this.#softwareName;
+  }
+
+  get handshakeVersion(): number | undefined {
+    return this.#handshakeVersion;
+  }
+
+  get isUnused(): boolean {
+    return this.#isUnused;
   }
 
   get subject(): string {
@@ -192,6 +203,7 @@ export class Session implements RequestHandler, KafkaConnection {
     checkSize(header, message);
     const route = this.#host.routes.get(header.apiKey);
     if (route === undefined) return this.#setUp(header, message);
+    this.#isUnused = false;
     const { api } = route;
     checkVersion(api, header);
     // Admission comes first, so that only known clients reach the decoder.
@@ -269,6 +281,7 @@ export class Session implements RequestHandler, KafkaConnection {
           request as RequestOf<typeof SASL_AUTHENTICATE>,
         );
       default:
+        this.#handshakeVersion = apiVersion;
         this.#softwareName = (request as RequestOf<typeof API_VERSIONS>)
           .clientSoftwareName.slice(0, SOFTWARE_NAME_LENGTH_MAX);
         return this.#listApis();

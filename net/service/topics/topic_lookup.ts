@@ -50,7 +50,7 @@ export class TopicLookup {
    */
   async find(call: Call, refs: readonly TopicRef[]): Promise<LookupResult[]> {
     const group = this.#node.raftGroup;
-    const isCurrent = refs.length > 0 && await this.#catchUp(group);
+    const isCurrent = refs.length > 0 && await this.catchUp(group);
     const results: LookupResult[] = [];
     for (const ref of refs) {
       await this.#budget.take(1);
@@ -68,7 +68,7 @@ export class TopicLookup {
   /** Returns the visible topics whose names have no "/", which Kafka forbids. */
   async list(call: Call): Promise<TopicInfo[]> {
     const group = this.#node.raftGroup;
-    await this.#catchUp(group);
+    await this.catchUp(group);
     const infos: TopicInfo[] = [];
     for (const log of [...group.replica.logs.names()]) {
       if (log.includes("/")) continue;
@@ -106,7 +106,7 @@ export class TopicLookup {
    * does so for known topics too, because a stale partition count would make a
    * producer send keys to the wrong partitions.
    */
-  async #catchUp(group: RaftGroup): Promise<boolean> {
+  async catchUp(group: RaftGroup): Promise<boolean> {
     if (group.forwarder.leaders.leader() === undefined) return false;
     const timeout = new AbortController();
     const cancel = this.#scheduler.after(

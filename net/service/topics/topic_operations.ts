@@ -49,6 +49,8 @@ export interface TopicOperations {
   readonly adopt: TopicOperation<api.AdoptTopicRequest>;
   /** Describes topics on this node, as `TopicLookup.find` does. */
   readonly find: UnaryOperation<readonly TopicRef[], LookupResult[]>;
+  /** Waits briefly at a read barrier, and reports whether this node is up to date. */
+  catchUp(): Promise<boolean>;
   /** Lists topics on this node, as `TopicLookup.list` does. */
   readonly list: UnaryOperation<void, TopicInfo[]>;
   /** Returns the size of each partition of a topic that `find` or `list` returned. */
@@ -127,6 +129,7 @@ export function topicOperations(
     }),
     find: dispatcher.unary(read, (call, refs) => lookup.find(call, refs)),
     list: dispatcher.unary(read, (call) => lookup.list(call)),
+    catchUp: () => lookup.catchUp(node.raftGroup),
     getPartitionSizes: (topic) => lookup.getPartitionSizes(topic),
     getEpoch: (topic) => lookup.getEpoch(topic),
     permittedActions: (call, name) => lookup.permittedActions(call, name),

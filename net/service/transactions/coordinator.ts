@@ -67,6 +67,14 @@ export interface CoordinatedGroup extends FencedGroup {
   readonly guard: Guard;
 }
 
+/** The state of the coordinator at the end of a term in which this node led. */
+interface FormerTerm {
+  readonly term: number;
+  /** The arrival number at which this node became the leader. */
+  readonly arrival: number;
+  readonly sessions: ReadonlyMap<string, ProducerSession>;
+}
+
 /** The transaction coordinator of a Raft group. */
 export class TransactionCoordinator {
   readonly recoveryFence: RecoveryFence;
@@ -74,7 +82,7 @@ export class TransactionCoordinator {
   /** The batches in flight of all sessions, including superseded ones. */
   readonly #batches = new BatchTracker();
   /** The sessions of this term, by transactional ID. */
-  readonly #sessions = new Map<string, ProducerSession>();
+  #sessions = new Map<string, ProducerSession>();
   /** The completion of the `offsets` commands in flight, by consumer group. */
   readonly #offsetWrites = new Map<string, Promise<void>>();
   /** The superseded sessions that have batches in flight, with their transactional IDs. */
@@ -84,6 +92,10 @@ export class TransactionCoordinator {
   #lastArrival = 0;
   /** The arrival number at which this node became the leader, if it is the leader. */
   #termArrival: number | undefined;
+  /** The latest Raft term in which this node has led. */
+  #term = 0;
+  #formerTerm: FormerTerm | undefined;
+  readonly #electionListeners = new Set<() => void>();
 
   constructor(raftGroup: CoordinatedGroup) {
     this.#raftGroup = raftGroup;
@@ -98,12 +110,72 @@ export class TransactionCoordinator {
 
   /** Must be called whenever this node may have gained or lost leadership. */
   leaderChanged(): void {
-    if (this.#raftGroup.replica.isLeader) {
+    const { isLeader, term } = this.#raftGroup.replica;
+    const arrival = this.#termArrival;
+    if (isLeader) {
       this.#termArrival ??= this.nextArrival();
-    } else {
+      if (term === this.#term) return;
+      this.#term = term;
+      this.#formerTerm = undefined;
+      for (const listener of this.#electionListeners) listener();
+    } else if (arrival !== undefined) {
+      this.#formerTerm = {
+        term: this.#term,
+        arrival,
+        sessions: this.#sessions,
+      };
       this.#termArrival = undefined;
-      this.#sessions.clear();
+      this.#sessions = new Map();
     }
+  }
+
+  /** Calls `listener` whenever this node is elected. Returns a function to unsubscribe. */
+  onElection(listener: () => void): () => void {
+    this.#electionListeners.add(listener);
+    return () => void this.#electionListeners.delete(listener);
+  }
+
+  /** Reports whether the producer of an open transaction has yet to contact this leader. */
+  hasSilentProducer(): boolean {
+    const { isLeader, transactions } = this.#raftGroup.replica;
+    return isLeader &&
+      [...transactions.open].some(({ id }) => !this.#sessions.has(id));
+  }
+
+  /**
+   * Returns the previous term if this node led in it, and would have accepted the
+   * connection of a request at its end. The request may then be relayed (relay.ts).
+   */
+  findTermToRelay(
+    claim: Required<ProducerClaim>,
+    channel: Channel,
+  ): number | undefined {
+    this.leaderChanged();
+    const former = this.#formerTerm;
+    if (former?.term !== this.#raftGroup.replica.term - 1) return undefined;
+    const { arrival } = claim.connection;
+    const session = former.sessions.get(claim.id);
+    const isNewest = session && isSameEpoch(session, claim)
+      ? session.tryUseConnection(channel, arrival)
+      : arrival > former.arrival;
+    return isNewest ? former.term : undefined;
+  }
+
+  /**
+   * Returns the connection for a request that the leader of `term` has relayed, which
+   * any real connection supersedes. Returns undefined if the producer may have
+   * repeated the request since that term.
+   */
+  acceptRelay(
+    id: string,
+    term: number,
+  ): ProducerClaim["connection"] | undefined {
+    const arrival = this.#termArrival;
+    // A leader that was fenced during its term has discarded sessions.
+    const knowsAllRequests = term === this.#term - 1 &&
+      this.#formerTerm === undefined;
+    if (arrival === undefined || !knowsAllRequests) return undefined;
+    return this.#sessions.has(id) ? undefined : { arrival };
   }
 
   /**

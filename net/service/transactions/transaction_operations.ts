@@ -1,6 +1,7 @@
 /**
  * The operations of Kafka transactions. They run only on the leader, and a follower
- * rejects them with `not_leader`. Records are appended with `partitions.write`.
+ * rejects them with `not_leader`, unless it relays them (relay.ts).
+ * Records are appended with `partitions.write`.
  */
 import type { Dispatcher, UnaryOperation } from "../dispatcher.ts";
 import type { RaftGroup } from "../raft_group.ts";
@@ -11,12 +12,17 @@ import {
   listTransactions,
 } from "./listing.ts";
 import {
-  addOffsets,
+  type addOffsets,
   addPartitions,
-  commitOffsets,
-  endTransaction,
+  type commitOffsets,
+  type endTransaction,
   initProducer,
 } from "./producer_requests.ts";
+import {
+  relayingRequests,
+  type RelayOperation,
+  relayOperation,
+} from "./relay.ts";
 
 /** The implementation of an operation on a Raft group. */
 type Implementation<Request, Response> = (
@@ -40,6 +46,11 @@ export interface TransactionOperations {
   readonly list: OperationOf<typeof listTransactions>;
   readonly describe: OperationOf<typeof describeTransactions>;
   readonly describeProducers: OperationOf<typeof describeProducers>;
+  readonly relay: RelayOperation;
+  /** Calls `listener` whenever this node is elected. Returns a function to unsubscribe. */
+  onElection(listener: () => void): () => void;
+  /** Reports whether the producer of an open transaction has yet to contact this leader. */
+  hasSilentProducer(): boolean;
   /** Returns the arrival number of a connection that has just been accepted. */
   nextArrival(): number;
 }
@@ -57,15 +68,20 @@ export function transactionOperations(
       {},
       (call, request) => run(getGroup(), call, request),
     );
+  const relay = relayOperation(dispatcher);
+  const relaying = relayingRequests(relay);
   return {
     init: bind(initProducer),
     addPartitions: bind(addPartitions),
-    addOffsets: bind(addOffsets),
-    commitOffsets: bind(commitOffsets),
-    end: bind(endTransaction),
+    addOffsets: bind(relaying.addOffsets),
+    commitOffsets: bind(relaying.commitOffsets),
+    end: bind(relaying.end),
     list: bind(listTransactions),
     describe: bind(describeTransactions),
     describeProducers: bind(describeProducers),
+    relay,
+    onElection: (listener) => getGroup().transactions.onElection(listener),
+    hasSilentProducer: () => getGroup().transactions.hasSilentProducer(),
     nextArrival: () => getGroup().transactions.nextArrival(),
   };
 }

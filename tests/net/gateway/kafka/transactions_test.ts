@@ -278,6 +278,22 @@ testBroker(
 );
 
 testBroker(
+  "acceptRelay() requires that the leader knows all requests since the sender's term",
+  async (first) => {
+    await open(first);
+    const { transactions, replica } = (await failOver(first)).broker.group;
+    const accepts = (age: number) =>
+      transactions.acceptRelay("t", replica.term - age) !== undefined;
+    assert.deepEqual([0, 1, 2].map(accepts), [false, true, false]);
+    for (const value of [false, true]) {
+      Object.defineProperty(replica, "isLeader", { value, configurable: true });
+      transactions.leaderChanged();
+    }
+    assert.ok(!accepts(1), "a fence has discarded the sessions");
+  },
+);
+
+testBroker(
   "an isolated leader reports no fatal error from its stale state",
   async (broker) => {
     const producer = await open(broker);

@@ -46,4 +46,6 @@ function operationsOn(owner: Subject, needs: Requirement): Operation[] {
 export const OPEN_TRANSACTION_OPERATIONS: readonly Operation[] = [
   ...operationsOn("alice", ANY_PERMISSION),
   ...operationsOn("bob", CLUSTER_ADMIN),
+  // The relayed request itself passes the checks of its Kafka API.
+  row(rpc(Transactions.method.relayProducer, { id }), ANY_PERMISSION, "leader"),
 ];

@@ -11,7 +11,7 @@ import { file_proglog_v1_plan } from "./plan_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
 
 export const file_proglog_v1_transactions: GenFile = /*@__PURE__*/
-  fileDesc("Ch1wcm9nbG9nL3YxL3RyYW5zYWN0aW9ucy5wcm90bxIKcHJvZ2xvZy52MSK9BgoPVHJhbnNhY3RSZXF1ZXN0EjMKB2FwcGVuZHMYASADKAsyIi5wcm9nbG9nLnYxLlRyYW5zYWN0UmVxdWVzdC5BcHBlbmQSMwoHY29tbWl0cxgCIAMoCzIiLnByb2dsb2cudjEuVHJhbnNhY3RSZXF1ZXN0LkNvbW1pdBItCgRqb2JzGAMgAygLMh8ucHJvZ2xvZy52MS5UcmFuc2FjdFJlcXVlc3QuSm9iEhMKC3Byb2R1Y2VyX2lkGAQgASgGEhAKCHNlcXVlbmNlGAUgASgEEhwKD2lkZW1wb3RlbmN5X2tleRgGIAEoCUgAiAEBEh8KEmlkZW1wb3RlbmN5X3R0bF9tcxgHIAEoBEgBiAEBGnEKDEtleUNvbmRpdGlvbhILCgNrZXkYASABKAwSEwoGb2Zmc2V0GAIgASgESACIAQESFgoJcGFydGl0aW9uGAMgASgNSAGIAQESDgoGYWJzZW50GAQgASgIQgkKB19vZmZzZXRCDAoKX3BhcnRpdGlvbhrTAQoGQXBwZW5kEgsKA2xvZxgBIAEoCRINCgV0b3BpYxgCIAEoCRIfChJleHBlY3RfbmV4dF9vZmZzZXQYAyABKARIAIgBARIVCg1leHBlY3RfbG9nX2lkGAQgASgNEj0KC2V4cGVjdF9rZXlzGAUgAygLMigucHJvZ2xvZy52MS5UcmFuc2FjdFJlcXVlc3QuS2V5Q29uZGl0aW9uEh8KB3JlY29yZHMYCyADKAsyDi5sb2cudjEuUmVjb3JkQhUKE19leHBlY3RfbmV4dF9vZmZzZXQaZQoGQ29tbWl0EgsKA2xvZxgBIAEoCRIOCgZjdXJzb3IYAiABKAkSEQoEZnJvbRgDIAEoBEgAiAEBEhMKC25leHRfb2Zmc2V0GAQgASgEEg0KBWVwb2NoGAUgASgEQgcKBV9mcm9tGlAKA0pvYhILCgNsb2cYASABKAkSDQoFcXVldWUYAiABKAkSDgoGd29ya2VyGAMgASgJEg4KBm9mZnNldBgEIAEoBBINCgVlcG9jaBgFIAEoBEISChBfaWRlbXBvdGVuY3lfa2V5QhUKE19pZGVtcG90ZW5jeV90dGxfbXMiNgoQVHJhbnNhY3RSZXNwb25zZRIPCgdvZmZzZXRzGAEgAygEEhEKCWR1cGxpY2F0ZRgCIAEoCCInChdMaXN0VHJhbnNhY3Rpb25zUmVxdWVzdBIMCgRwYWdlGAEgASgJImAKGExpc3RUcmFuc2FjdGlvbnNSZXNwb25zZRIxCgx0cmFuc2FjdGlvbnMYASADKAsyGy5wcm9nbG9nLnYxLk9wZW5UcmFuc2FjdGlvbhIRCgluZXh0X3BhZ2UYAiABKAki1wEKD09wZW5UcmFuc2FjdGlvbhIKCgJpZBgBIAEoCRINCgVvd25lchgCIAEoCRIUCgxvcGVuZWRfaW5kZXgYAyABKAQSDgoGYWdlX21zGAQgASgEEhIKCnRpbWVvdXRfbXMYBSABKAQSDwoHcmVjb3JkcxgGIAEoBBIYChB3aXRoaGVsZF9yZWNvcmRzGAcgASgEEgwKBGxvZ3MYCCADKAkSEQoJbG9nX2NvdW50GAkgASgNEg4KBmdyb3VwcxgKIAMoCRITCgtncm91cF9jb3VudBgLIAEoDSJMChdBYm9ydFRyYW5zYWN0aW9uUmVxdWVzdBIKCgJpZBgBIAEoCRIUCgxvcGVuZWRfaW5kZXgYAiABKAQSDwoHZHJ5X3J1bhgDIAEoCCJsChhBYm9ydFRyYW5zYWN0aW9uUmVzcG9uc2USMAoLdHJhbnNhY3Rpb24YASABKAsyGy5wcm9nbG9nLnYxLk9wZW5UcmFuc2FjdGlvbhIeCgRwbGFuGAIgASgLMhAucHJvZ2xvZy52MS5QbGFuMtwCCgxUcmFuc2FjdGlvbnMSRQoIVHJhbnNhY3QSGy5wcm9nbG9nLnYxLlRyYW5zYWN0UmVxdWVzdBocLnByb2dsb2cudjEuVHJhbnNhY3RSZXNwb25zZRJHCgpUcmFuc2FjdElmEhsucHJvZ2xvZy52MS5UcmFuc2FjdFJlcXVlc3QaHC5wcm9nbG9nLnYxLlRyYW5zYWN0UmVzcG9uc2USXQoQTGlzdFRyYW5zYWN0aW9ucxIjLnByb2dsb2cudjEuTGlzdFRyYW5zYWN0aW9uc1JlcXVlc3QaJC5wcm9nbG9nLnYxLkxpc3RUcmFuc2FjdGlvbnNSZXNwb25zZRJdChBBYm9ydFRyYW5zYWN0aW9uEiMucHJvZ2xvZy52MS5BYm9ydFRyYW5zYWN0aW9uUmVxdWVzdBokLnByb2dsb2cudjEuQWJvcnRUcmFuc2FjdGlvblJlc3BvbnNlQh5aHHByb2dsb2cvcHJvZ2xvZy92MTtwcm9nbG9ndjFiBnByb3RvMw", [file_log_v1_log, file_proglog_v1_plan]);
+  fileDesc("Ch1wcm9nbG9nL3YxL3RyYW5zYWN0aW9ucy5wcm90bxIKcHJvZ2xvZy52MSK9BgoPVHJhbnNhY3RSZXF1ZXN0EjMKB2FwcGVuZHMYASADKAsyIi5wcm9nbG9nLnYxLlRyYW5zYWN0UmVxdWVzdC5BcHBlbmQSMwoHY29tbWl0cxgCIAMoCzIiLnByb2dsb2cudjEuVHJhbnNhY3RSZXF1ZXN0LkNvbW1pdBItCgRqb2JzGAMgAygLMh8ucHJvZ2xvZy52MS5UcmFuc2FjdFJlcXVlc3QuSm9iEhMKC3Byb2R1Y2VyX2lkGAQgASgGEhAKCHNlcXVlbmNlGAUgASgEEhwKD2lkZW1wb3RlbmN5X2tleRgGIAEoCUgAiAEBEh8KEmlkZW1wb3RlbmN5X3R0bF9tcxgHIAEoBEgBiAEBGnEKDEtleUNvbmRpdGlvbhILCgNrZXkYASABKAwSEwoGb2Zmc2V0GAIgASgESACIAQESFgoJcGFydGl0aW9uGAMgASgNSAGIAQESDgoGYWJzZW50GAQgASgIQgkKB19vZmZzZXRCDAoKX3BhcnRpdGlvbhrTAQoGQXBwZW5kEgsKA2xvZxgBIAEoCRINCgV0b3BpYxgCIAEoCRIfChJleHBlY3RfbmV4dF9vZmZzZXQYAyABKARIAIgBARIVCg1leHBlY3RfbG9nX2lkGAQgASgNEj0KC2V4cGVjdF9rZXlzGAUgAygLMigucHJvZ2xvZy52MS5UcmFuc2FjdFJlcXVlc3QuS2V5Q29uZGl0aW9uEh8KB3JlY29yZHMYCyADKAsyDi5sb2cudjEuUmVjb3JkQhUKE19leHBlY3RfbmV4dF9vZmZzZXQaZQoGQ29tbWl0EgsKA2xvZxgBIAEoCRIOCgZjdXJzb3IYAiABKAkSEQoEZnJvbRgDIAEoBEgAiAEBEhMKC25leHRfb2Zmc2V0GAQgASgEEg0KBWVwb2NoGAUgASgEQgcKBV9mcm9tGlAKA0pvYhILCgNsb2cYASABKAkSDQoFcXVldWUYAiABKAkSDgoGd29ya2VyGAMgASgJEg4KBm9mZnNldBgEIAEoBBINCgVlcG9jaBgFIAEoBEISChBfaWRlbXBvdGVuY3lfa2V5QhUKE19pZGVtcG90ZW5jeV90dGxfbXMiNgoQVHJhbnNhY3RSZXNwb25zZRIPCgdvZmZzZXRzGAEgAygEEhEKCWR1cGxpY2F0ZRgCIAEoCCInChdMaXN0VHJhbnNhY3Rpb25zUmVxdWVzdBIMCgRwYWdlGAEgASgJImAKGExpc3RUcmFuc2FjdGlvbnNSZXNwb25zZRIxCgx0cmFuc2FjdGlvbnMYASADKAsyGy5wcm9nbG9nLnYxLk9wZW5UcmFuc2FjdGlvbhIRCgluZXh0X3BhZ2UYAiABKAki1wEKD09wZW5UcmFuc2FjdGlvbhIKCgJpZBgBIAEoCRINCgVvd25lchgCIAEoCRIUCgxvcGVuZWRfaW5kZXgYAyABKAQSDgoGYWdlX21zGAQgASgEEhIKCnRpbWVvdXRfbXMYBSABKAQSDwoHcmVjb3JkcxgGIAEoBBIYChB3aXRoaGVsZF9yZWNvcmRzGAcgASgEEgwKBGxvZ3MYCCADKAkSEQoJbG9nX2NvdW50GAkgASgNEg4KBmdyb3VwcxgKIAMoCRITCgtncm91cF9jb3VudBgLIAEoDSJMChdBYm9ydFRyYW5zYWN0aW9uUmVxdWVzdBIKCgJpZBgBIAEoCRIUCgxvcGVuZWRfaW5kZXgYAiABKAQSDwoHZHJ5X3J1bhgDIAEoCCJsChhBYm9ydFRyYW5zYWN0aW9uUmVzcG9uc2USMAoLdHJhbnNhY3Rpb24YASABKAsyGy5wcm9nbG9nLnYxLk9wZW5UcmFuc2FjdGlvbhIeCgRwbGFuGAIgASgLMhAucHJvZ2xvZy52MS5QbGFuIvYDChRSZWxheVByb2R1Y2VyUmVxdWVzdBIKCgJpZBgBIAEoCRITCgtwcm9kdWNlcl9pZBgCIAEoCRINCgVlcG9jaBgDIAEoBRIMCgR0ZXJtGAQgASgEEhYKCWFkZF9ncm91cBgFIAEoCUgAiAEBEjkKB29mZnNldHMYBiABKAsyKC5wcm9nbG9nLnYxLlJlbGF5UHJvZHVjZXJSZXF1ZXN0Lk9mZnNldHMSEwoGY29tbWl0GAcgASgISAGIAQEarwEKB09mZnNldHMSEAoIZ3JvdXBfaWQYASABKAkSFQoNZ2VuZXJhdGlvbl9pZBgCIAEoBRIRCgltZW1iZXJfaWQYAyABKAkSGAoLaW5zdGFuY2VfaWQYBCABKAlIAIgBARI+CgpwYXJ0aXRpb25zGAUgAygLMioucHJvZ2xvZy52MS5SZWxheVByb2R1Y2VyUmVxdWVzdC5QYXJ0aXRpb25CDgoMX2luc3RhbmNlX2lkGm0KCVBhcnRpdGlvbhINCgV0b3BpYxgBIAEoCRIRCglwYXJ0aXRpb24YAiABKAUSDgoGb2Zmc2V0GAMgASgDEhAKCG1ldGFkYXRhGAQgASgJEhIKBWVwb2NoGAUgASgFSACIAQFCCAoGX2Vwb2NoQgwKCl9hZGRfZ3JvdXBCCQoHX2NvbW1pdCIoChVSZWxheVByb2R1Y2VyUmVzcG9uc2USDwoHYXBwbGllZBgBIAEoCDKyAwoMVHJhbnNhY3Rpb25zEkUKCFRyYW5zYWN0EhsucHJvZ2xvZy52MS5UcmFuc2FjdFJlcXVlc3QaHC5wcm9nbG9nLnYxLlRyYW5zYWN0UmVzcG9uc2USRwoKVHJhbnNhY3RJZhIbLnByb2dsb2cudjEuVHJhbnNhY3RSZXF1ZXN0GhwucHJvZ2xvZy52MS5UcmFuc2FjdFJlc3BvbnNlEl0KEExpc3RUcmFuc2FjdGlvbnMSIy5wcm9nbG9nLnYxLkxpc3RUcmFuc2FjdGlvbnNSZXF1ZXN0GiQucHJvZ2xvZy52MS5MaXN0VHJhbnNhY3Rpb25zUmVzcG9uc2USXQoQQWJvcnRUcmFuc2FjdGlvbhIjLnByb2dsb2cudjEuQWJvcnRUcmFuc2FjdGlvblJlcXVlc3QaJC5wcm9nbG9nLnYxLkFib3J0VHJhbnNhY3Rpb25SZXNwb25zZRJUCg1SZWxheVByb2R1Y2VyEiAucHJvZ2xvZy52MS5SZWxheVByb2R1Y2VyUmVxdWVzdBohLnByb2dsb2cudjEuUmVsYXlQcm9kdWNlclJlc3BvbnNlQh5aHHByb2dsb2cvcHJvZ2xvZy92MTtwcm9nbG9ndjFiBnByb3RvMw", [file_log_v1_log, file_proglog_v1_plan]);
 
 export type TransactRequest = Message<"proglog.v1.TransactRequest"> & {
   appends: TransactRequest_Append[];
@@ -213,6 +213,58 @@ export type AbortTransactionResponse = Message<"proglog.v1.AbortTransactionRespo
 export const AbortTransactionResponseSchema: GenMessage<AbortTransactionResponse> = /*@__PURE__*/
   messageDesc(file_proglog_v1_transactions, 6);
 
+/** A request of a Kafka producer. It has one of `add_group`, `offsets` and `commit`. */
+export type RelayProducerRequest = Message<"proglog.v1.RelayProducerRequest"> & {
+  /** The transactional ID. */
+  id: string;
+  /** The producer ID, in decimal. */
+  producerId: string;
+  epoch: number;
+  /** The Raft term in which the sender was the leader. */
+  term: bigint;
+  /** The consumer group of AddOffsetsToTxn. */
+  addGroup?: string | undefined;
+  offsets?: RelayProducerRequest_Offsets | undefined;
+  /** The decision of EndTxn. */
+  commit?: boolean | undefined;
+};
+
+export const RelayProducerRequestSchema: GenMessage<RelayProducerRequest> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_transactions, 7);
+
+/** The fields of TxnOffsetCommit. */
+export type RelayProducerRequest_Offsets = Message<"proglog.v1.RelayProducerRequest.Offsets"> & {
+  groupId: string;
+  generationId: number;
+  memberId: string;
+  instanceId?: string | undefined;
+  partitions: RelayProducerRequest_Partition[];
+};
+
+export const RelayProducerRequest_OffsetsSchema: GenMessage<RelayProducerRequest_Offsets> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_transactions, 7, 0);
+
+/** The position of the group in one partition. */
+export type RelayProducerRequest_Partition = Message<"proglog.v1.RelayProducerRequest.Partition"> & {
+  topic: string;
+  partition: number;
+  offset: bigint;
+  metadata: string;
+  /** The leader epoch that the consumer has reported. */
+  epoch?: number | undefined;
+};
+
+export const RelayProducerRequest_PartitionSchema: GenMessage<RelayProducerRequest_Partition> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_transactions, 7, 1);
+
+export type RelayProducerResponse = Message<"proglog.v1.RelayProducerResponse"> & {
+  /** Whether the request has succeeded in full. If not, the producer must repeat it. */
+  applied: boolean;
+};
+
+export const RelayProducerResponseSchema: GenMessage<RelayProducerResponse> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_transactions, 8);
+
 export const Transactions: GenService<{
   /**
    * Appends to several logs, advances cursors and completes jobs, all or nothing. Responds
@@ -258,6 +310,15 @@ export const Transactions: GenService<{
     methodKind: "unary";
     input: typeof AbortTransactionRequestSchema;
     output: typeof AbortTransactionResponseSchema;
+  },
+  /**
+   * For agents only: runs a request of a Kafka producer that reached the previous leader.
+   * It needs the permissions of that request. Agents before 0.7.0 do not have it.
+   */
+  relayProducer: {
+    methodKind: "unary";
+    input: typeof RelayProducerRequestSchema;
+    output: typeof RelayProducerResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_transactions, 0);

@@ -1,0 +1,126 @@
+/**
+ * Wakes a librdkafka producer that waits for a former group coordinator. The producer
+ * keeps a cached coordinator that has left Metadata, and then never sends
+ * TxnOffsetCommit (librdkafka issues 5456 and 5511). It repeats the lookup only when one
+ * of its connections changes state, after it has waited for at least a second.
+ */
+import { KAFKA_ERROR } from "../../../protocol/kafka/error_codes.ts";
+import {
+  ADD_OFFSETS_TO_TXN,
+  END_TXN,
+  TXN_OFFSET_COMMIT,
+} from "../../../protocol/kafka/messages/transactions.ts";
+import type { ResponseOf } from "../../../protocol/kafka/schema.ts";
+import type { KafkaCall, KafkaConnection, Route } from "../route.ts";
+import type { Workaround, WorkaroundContext } from "./workaround.ts";
+
+/** The names of librdkafka and its bindings. */
+const SOFTWARE_NAME = /rdkafka|^confluent-kafka|karafka|waterdrop/;
+/**
+ * The delays before each attempt to wake a producer. The first is too early for one
+ * that has received its response late.
+ */
+const WAKE_DELAYS_MS: readonly number[] = [1_100, 2_000, 4_000, 8_000];
+/** How long after an election the producers of open transactions may stay silent. */
+const ELECTION_DELAY_MS = 4_000;
+const WAKE_REASON =
+  "librdkafka may be waiting for a former coordinator, and a reconnection wakes it";
+
+/** The workaround for librdkafka. */
+export class LibrdkafkaWorkaround implements Workaround {
+  readonly #context: WorkaroundContext;
+  /** The connections on which AddOffsetsToTxn has succeeded. */
+  readonly #watched = new WeakSet<KafkaConnection>();
+  /** The functions that cancel the next attempt, by the ID of an open transaction. */
+  readonly #cancelWakes = new Map<string, () => void>();
+  #cancelElectionWake: (() => void) | undefined;
+
+  constructor(context: WorkaroundContext) {
+    this.#context = context;
+  }
+
+  wrap(route: Route): Route {
+    switch (route.api.key) {
+      case ADD_OFFSETS_TO_TXN.key:
+        return {
+          ...route,
+          handle: async (call, request) => {
+            const response = await route.handle(call, request);
+            const { errorCode } = response as ResponseOf<
+              typeof ADD_OFFSETS_TO_TXN
+            >;
+            if (errorCode === KAFKA_ERROR.NONE) {
+              this.#watch(call, getId(request));
+            }
+            return response;
+          },
+        };
+      case TXN_OFFSET_COMMIT.key:
+      case END_TXN.key:
+        return {
+          ...route,
+          handle: (call, request) => {
+            this.#cancelWake(getId(request));
+            return route.handle(call, request);
+          },
+        };
+      default:
+        return route;
+    }
+  }
+
+  /** Schedules an attempt for the producers that began to wait under the former leader. */
+  handleElection(): void {
+    const { scheduler, service } = this.#context;
+    this.#cancelElectionWake?.();
+    this.#cancelElectionWake = scheduler.after(ELECTION_DELAY_MS, () => {
+      if (service.transactions.hasSilentProducer()) this.#closeUnused();
+    });
+  }
+
+  stop(): void {
+    this.#cancelElectionWake?.();
+    for (const id of this.#cancelWakes.keys()) this.#cancelWake(id);
+  }
+
+  /** Watches the first offsets of a connection. Each change of leader causes a new one. */
+  #watch({ connection, peer, signal }: KafkaCall, id: string): void {
+    if (this.#watched.has(connection) || signal.aborted) return;
+    this.#watched.add(connection);
+    if (!SOFTWARE_NAME.test(connection.softwareName)) return;
+    const schedule = (attempt: number): void => {
+      this.#cancelWake(id);
+      const delayMs = WAKE_DELAYS_MS[attempt];
+      if (delayMs === undefined) return;
+      const cancel = this.#context.scheduler.after(delayMs, () => {
+        if (attempt === 0) connection.finish(WAKE_REASON);
+        else this.#closeUnused(peer.subject ?? "");
+        schedule(attempt + 1);
+      });
+      this.#cancelWakes.set(id, cancel);
+    };
+    schedule(0);
+  }
+
+  #cancelWake(id: string): void {
+    this.#cancelWakes.get(id)?.();
+    this.#cancelWakes.delete(id);
+  }
+
+  /**
+   * Closes librdkafka's unused connections, of one subject or of all. A waiting producer
+   * reconnects to its transaction coordinator, but sends nothing that identifies it.
+   */
+  #closeUnused(subject?: string): void {
+    for (const connection of this.#context.listConnections()) {
+      const isCandidate = connection.isUnused &&
+        (subject === undefined || connection.subject === subject) &&
+        SOFTWARE_NAME.test(connection.softwareName);
+      if (isCandidate) connection.finish(WAKE_REASON);
+    }
+  }
+}
+
+function getId(request: unknown): string {
+  return (request as { readonly transactionalId: string }).transactionalId;
+}

@@ -15,6 +15,7 @@ import {
   measureQuota,
   unreadRow,
 } from "./kafka/pressure_rows.ts";
+import { measureRestarts } from "./kafka/restart_row.ts";
 
 await runGoalTable({
   task: "bench:kafka",
@@ -22,6 +23,7 @@ await runGoalTable({
     "cpu": measureCpu,
     "partitions": measurePartitions,
     "failover": measureFailover,
+    "restarts": measureRestarts,
     "connections": measureConnections,
     "acceptance": runAcceptance,
     "backlog-350ms": backlogRow(350),

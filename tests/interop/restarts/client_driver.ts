@@ -1,0 +1,142 @@
+/**
+ * Drives the program of one client library, and records what it reports.
+ *
+ * For each input line "ID NUMBER", the program's producer with that transactional ID
+ * commits a record and a group offset, and prints "committed" or "failed REASON". A
+ * group consumer prints "read NUMBER" for each record, and "error REASON" if it fails.
+ */
+import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
+import { until } from "../../e2e/support/process.ts";
+import { LineProcess } from "../kafka/load.ts";
+import type { Library } from "./libraries.ts";
+
+/** The wait that counts as a hang. A stalled librdkafka waits for ten minutes. */
+const HANG_TIMEOUT_MS = 120_000;
+
+/** What a client experienced during an event. */
+export interface Observation {
+  /** The longest time from the start of a transaction to the next commit. */
+  producerPauseMs: number;
+  /** The longest time from a commit to the delivery of its record. */
+  consumerPauseMs: number;
+  readonly errors: string[];
+}
+
+/** The driver of one program. Disposing of it kills the program. */
+export class ClientDriver implements AsyncDisposable {
+  readonly library: Library;
+  readonly #process: LineProcess;
+  /** The commit time of each transaction, by number. Undefined if it failed. */
+  readonly #commitTimesMs: (number | undefined)[] = [];
+  readonly #readNumbers = new Set<number>();
+  #observation = createObservation();
+  #response = Promise.withResolvers<boolean>();
+  #isRunning = false;
+  #hasTransaction = false;
+  #failure: unknown;
+
+  constructor(library: Library, commandLine: readonly string[]) {
+    this.library = library;
+    this.#process = new LineProcess(
+      library.name,
+      commandLine,
+      (words) => this.#receive(words),
+    );
+  }
+
+  /** Makes a producer commit transactions, `intervalMs` apart, until `stop`. */
+  start(producer: string, intervalMs: number): void {
+    this.#isRunning = this.#hasTransaction = true;
+    this.#run(producer, intervalMs).catch((error) => this.#failure = error);
+  }
+
+  /** Waits for the last transaction, and for the delivery of its record. */
+  async stop(): Promise<void> {
+    this.#isRunning = false;
+    await this.#until("commits", () => !this.#hasTransaction);
+    await this.#untilRead(this.#commitTimesMs.length - 1);
+  }
+
+  /** Waits until the record of a transaction that has yet to start is delivered. */
+  untilProgress(): Promise<void> {
+    return this.#untilRead(this.#commitTimesMs.length + 1);
+  }
+
+  /** Returns what has happened since the previous call. */
+  takeObservation(): Observation {
+    const observation = this.#observation;
+    this.#observation = createObservation();
+    return observation;
+  }
+
+  /**
+   * Checks that the topic holds each committed number once and in order, and that
+   * the consumer read exactly those. A failed transaction may have either outcome.
+   */
+  verify(stored: readonly number[]): void {
+    const expected = [...this.#commitTimesMs.keys()].filter((number) =>
+      this.#commitTimesMs[number] !== undefined || stored.includes(number)
+    );
+    assert.deepEqual(stored, expected);
+    assert.deepEqual([...this.#readNumbers], expected);
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    this.#isRunning = false;
+    return this.#process.kill();
+  }
+
+  async #run(producer: string, intervalMs: number): Promise<void> {
+    const id = `${this.library.name}-${producer}`;
+    while (this.#isRunning) {
+      const startMs = performance.now();
+      do {
+        this.#response = Promise.withResolvers();
+        await this.#process.send(`${id} ${this.#commitTimesMs.length}`);
+      } while (!await this.#response.promise);
+      this.#recordPause("producerPauseMs", startMs);
+      await sleep(intervalMs);
+    }
+    this.#hasTransaction = false;
+  }
+
+  #receive(words: readonly string[]): void {
+    const [kind, number] = [words[0], Number(words[1])];
+    if (kind === "read") {
+      if (this.#readNumbers.has(number)) return;
+      this.#readNumbers.add(number);
+      const commitMs = this.#commitTimesMs[number] ?? performance.now();
+      return this.#recordPause("consumerPauseMs", commitMs);
+    }
+    const isCommitted = kind === "committed";
+    if (!isCommitted) this.#observation.errors.push(words.join(" "));
+    if (!isCommitted && kind !== "failed") return;
+    this.#commitTimesMs.push(isCommitted ? performance.now() : undefined);
+    this.#response.resolve(isCommitted);
+  }
+
+  #recordPause(key: Exclude<keyof Observation, "errors">, startMs: number) {
+    const pauseMs = Math.round(performance.now() - startMs);
+    this.#observation[key] = Math.max(this.#observation[key], pauseMs);
+  }
+
+  #untilRead(numberMin: number): Promise<void> {
+    return this.#until(
+      `commits and reads record ${numberMin}`,
+      () => this.#readNumbers.values().some((number) => number >= numberMin),
+    );
+  }
+
+  #until(what: string, condition: () => boolean): Promise<void> {
+    return until(`${this.library.name} ${what}`, () => {
+      this.#process.assertHealthy();
+      assert.ifError(this.#failure);
+      return condition();
+    }, HANG_TIMEOUT_MS);
+  }
+}
+
+function createObservation(): Observation {
+  return { producerPauseMs: 0, consumerPauseMs: 0, errors: [] };
+}

@@ -1,0 +1,118 @@
+/**
+ * The restart scenario: on three nodes with TLS, clients with default settings commit
+ * and read transactions through transfers, a rolling restart and a kill of the leader.
+ */
+import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
+import { METADATA } from "../../../net/protocol/kafka/messages/cluster.ts";
+import { until, type Workspace } from "../../e2e/support/process.ts";
+import { KafkaClient } from "../../support/kafka_client.ts";
+import { KafkaCluster } from "../kafka/cluster.ts";
+import { killLeader, restartAll } from "../kafka/disruptions.ts";
+import { ClientDriver, type Observation } from "./client_driver.ts";
+import type { Library } from "./libraries.ts";
+
+/** What one library experienced during one event. */
+export interface EventResult extends Observation {
+  readonly library: Library;
+  readonly event: string;
+  readonly isGraceful: boolean;
+}
+
+/** The clients and the size of the scenario. */
+export interface RestartOptions {
+  readonly libraries: readonly Library[];
+  readonly transferCount: number;
+  /** The time between the transactions of a busy producer. */
+  readonly intervalMs: number;
+  /** The minimum time between two disruptions. */
+  readonly spacingMs?: number;
+  readonly onResult: (result: EventResult) => void;
+}
+
+/** Runs the scenario. Throws if a client hangs, or a record is lost or duplicated. */
+export async function runRestarts(
+  workspace: Workspace,
+  { libraries, transferCount, intervalMs, spacingMs = 0, onResult }:
+    RestartOptions,
+): Promise<void> {
+  const cluster = await KafkaCluster.start(workspace, 3);
+  const { nodes } = cluster;
+  await using stack = new AsyncDisposableStack();
+  const drivers: ClientDriver[] = [];
+  for (const library of libraries) {
+    await nodes.run("topics", "create", library.name, "--partitions=1");
+    const commandLine = await library.prepare(cluster);
+    drivers.push(stack.use(new ClientDriver(library, commandLine)));
+  }
+  const untilProgress = () =>
+    Promise.all([
+      sleep(spacingMs),
+      ...drivers.map((driver) => driver.untilProgress()),
+    ]);
+  const start = (producer: "busy" | "idle") =>
+    drivers.forEach((driver) => driver.start(producer, intervalMs));
+  const stop = () => Promise.all(drivers.map((driver) => driver.stop()));
+  const stopAndReport = async (event: string, kind: "graceful" | "crash") => {
+    await stop();
+    for (const driver of drivers) {
+      const [{ library }, isGraceful] = [driver, kind === "graceful"];
+      onResult({ library, event, isGraceful, ...driver.takeObservation() });
+    }
+  };
+
+  for (const producer of ["idle", "busy"] as const) {
+    start(producer);
+    await stop();
+  }
+  for (const driver of drivers) {
+    assert.deepEqual(driver.takeObservation().errors, []);
+  }
+  start("busy");
+  await untilProgress();
+  for (let n = 0; n < transferCount; n++) {
+    await nodes.run("transfer-leader");
+    await untilProgress();
+  }
+  await stopAndReport("transfer", "graceful");
+  start("busy");
+  await restartAll(nodes, untilProgress);
+  await stopAndReport("rolling restart", "graceful");
+  start("idle");
+  await stopAndReport("rolling restart while idle", "graceful");
+  start("busy");
+  await untilProgress();
+  await killLeader(nodes, async () => {
+    await untilProgress();
+    await untilBrokerCount(cluster, 2);
+    await stopAndReport("kill", "crash");
+    start("idle");
+    await stopAndReport("kill while idle", "crash");
+  });
+  for (const driver of drivers) {
+    const output = await nodes.run("consume", `--log=${driver.library.name}`);
+    driver.verify(output.trim().split("\n").map(Number));
+  }
+}
+
+/** Throws if a client has reported an error that the event does not justify. */
+export function assertNoErrors(result: EventResult): void {
+  const { library, event, isGraceful, errors } = result;
+  if (!isGraceful && library.mayFailOnCrash) return;
+  assert.deepEqual(errors, [], `${library.name}, ${event}: ${errors}`);
+}
+
+/** Waits until the leader's Metadata lists `count` brokers. */
+async function untilBrokerCount({ nodes, ports }: KafkaCluster, count: number) {
+  const client = await KafkaClient.connect(ports.get(await nodes.leader()), {
+    tls: nodes.workspace.readCredentials(),
+  });
+  try {
+    await until(`Metadata lists ${count} brokers`, async () => {
+      const { brokers } = await client.request(METADATA, 9, { topics: [] });
+      return brokers.length === count;
+    });
+  } finally {
+    client.close();
+  }
+}

@@ -50,6 +50,12 @@ export const BENCHMARKS: readonly Benchmark[] = [
     summary: "the goals of Kafka transactions",
   },
   {
+    name: "transactional-ids",
+    file: "transactional_ids.ts",
+    summary: "the size and the pauses of two million transactional IDs",
+    flags: ["--v8-flags=--expose-gc"],
+  },
+  {
     name: "transfers",
     file: "transfers.ts",
     summary: "native transactions under cloud conditions",

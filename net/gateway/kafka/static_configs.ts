@@ -10,6 +10,7 @@ import {
   SESSION_TIMEOUT_MIN_MS,
 } from "../../../core/kafka/limits.ts";
 import { quoteName } from "../../../core/names.ts";
+import { MINUTE_MS } from "../../../core/timing/time.ts";
 import type { ConfigKey } from "../../service/topics/config_keys.ts";
 import { formatLimit } from "../../service/topics/config_mapping.ts";
 import { CLUSTER_ERROR_CODES, invalidRequest } from "./admin_results.ts";
@@ -100,6 +101,7 @@ function readBroker(
   broker: Broker,
 ): StaticConfig[] {
   const { bytesMax, ageMaxMs } = context.service.topics.defaultRetention();
+  const limits = context.service.transactions.getTimeLimits();
   const listener = `${context.listenerName}://${formatEndpoint(broker)}`;
   return [
     ["advertised.listeners", "list", listener],
@@ -124,8 +126,28 @@ function readBroker(
     ["min.insync.replicas", "int", Math.floor(voterIds.length / 2) + 1],
     ["node.id", "int", broker.id],
     ["num.partitions", "int", context.partitionsDefault],
+    [
+      "offsets.retention.minutes",
+      "int",
+      toInt32(limits.groupExpiryMs / MINUTE_MS),
+    ],
+    [
+      "transaction.max.timeout.ms",
+      "int",
+      toInt32(limits.transactionTimeoutMaxMs),
+    ],
+    [
+      "transactional.id.expiration.ms",
+      "int",
+      toInt32(limits.transactionalIdExpiryMs),
+    ],
     ["unclean.leader.election.enable", "boolean", false],
   ];
+}
+
+/** Rounds a duration up, and limits it to the highest value that clients can parse. */
+function toInt32(duration: number): number {
+  return Math.min(Math.ceil(duration), 2 ** 31 - 1);
 }
 
 function unknownTypeError(resourceType: number): ErrorFields {

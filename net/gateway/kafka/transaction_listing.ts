@@ -110,7 +110,13 @@ async function describe(
       ? outcomes
       : outcomes[index]!;
     if (outcome instanceof ProglogError) {
-      return { transactionalId, errorCode: reportGroupError(call, outcome) };
+      return {
+        transactionalId,
+        errorCode: reportGroupError(call, outcome),
+        transactionStartTimeMs: 0,
+        producerId: 0n,
+        producerEpoch: 0,
+      };
     }
     const byTopic = Map.groupBy(outcome.partitions, ({ topic }) => topic);
     return {

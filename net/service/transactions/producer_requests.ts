@@ -388,6 +388,9 @@ async function runAdmitted<T>(
   const { leaderTerm, transactions } = raftGroup;
   if (leaderTerm.confirmed === undefined) await leaderTerm.confirm();
   authorizeProducer(raftGroup, call, producer.id);
+  if (producer.id === "" && channel === "control") {
+    throw transactionError("invalid_id", producer);
+  }
   checkStateComplete(raftGroup);
   const admitted = transactions.admit(call, producer, channel, outcome);
   return admitted instanceof ProglogError

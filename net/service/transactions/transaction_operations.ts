@@ -38,6 +38,11 @@ type OperationOf<T> = T extends Implementation<infer Request, infer Response>
 
 /** The operations of Kafka transactions. */
 export interface TransactionOperations {
+  /** Returns the agent's time limits for transactions, their IDs and group offsets. */
+  readonly getTimeLimits: () => Pick<
+    RaftGroup,
+    "transactionTimeoutMaxMs" | "transactionalIdExpiryMs" | "groupExpiryMs"
+  >;
   readonly init: OperationOf<typeof initProducer>;
   readonly addPartitions: OperationOf<typeof addPartitions>;
   readonly addOffsets: OperationOf<typeof addOffsets>;
@@ -82,6 +87,7 @@ export function transactionOperations(
     relay,
     onElection: (listener) => getGroup().transactions.onElection(listener),
     hasSilentProducer: () => getGroup().transactions.hasSilentProducer(),
+    getTimeLimits: getGroup,
     nextArrival: () => getGroup().transactions.nextArrival(),
   };
 }

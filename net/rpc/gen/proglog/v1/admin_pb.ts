@@ -101,7 +101,7 @@ export const KafkaWaitSchema: GenMessage<KafkaWait> = /*@__PURE__*/
 export type EvictionBound = Message<"proglog.v1.EvictionBound"> & {
   /**
    * "producer_histories", "producer_requests", "producer_fences", "transaction_producers",
-   * "transaction_result_bytes" or "transactional_ids".
+   * "transaction_result_bytes" or, below feature level 11, "transactional_ids".
    */
   name: string;
   used: number;
@@ -115,7 +115,10 @@ export const EvictionBoundSchema: GenMessage<EvictionBound> = /*@__PURE__*/
 
 /** The usage of a table that all subjects share. */
 export type TableUsage = Message<"proglog.v1.TableUsage"> & {
-  /** "logs", "cursors", "queues", "groups", "producers" or "connections". */
+  /**
+   * "logs", "cursors", "queues", "groups", "producers", "transactional_id_bytes" or
+   * "connections".
+   */
   name: string;
   /** The port whose connections are counted: "rpc" or "kafka". Empty for other tables. */
   port: string;

@@ -21,7 +21,7 @@ import {
   type AssignorName,
 } from "../assignors/assign.ts";
 import { CONSUMER_PROTOCOL } from "../consumer_protocol.ts";
-import { MEMBER_OVERHEAD_BYTES } from "../limits.ts";
+import { MEMBER_OVERHEAD_BYTES, MEMBERS_MAX } from "../limits.ts";
 import { identifyMember } from "../members.ts";
 import type {
   GroupDescription,
@@ -117,6 +117,8 @@ export class ConsumerGroup {
   /** The revision of the changes that are made now. The initial state has revision 0. */
   #revision = 0;
   #changedRevision = 0;
+  /** The last revision that needs a whole generation instead of a patch. */
+  #baseRevision = 0;
   #storedRevision: number;
 
   constructor(
@@ -351,9 +353,10 @@ export class ConsumerGroup {
    */
   takeChange(): GenerationChange {
     this.#revision += 1;
+    const isPatch = this.isStored(this.#baseRevision);
     const members = [...this.values()].flatMap((member) => {
       const { settings, progress } = member.revisions;
-      if (!this.isStored(settings)) return encodeMember(member);
+      if (!isPatch || !this.isStored(settings)) return encodeMember(member);
       return this.isStored(progress)
         ? []
         : { ...encodeMember(member), metadata: EMPTY_BYTES };
@@ -366,7 +369,7 @@ export class ConsumerGroup {
         leaderId: COORDINATOR_LEADER_ID,
         members,
       },
-      removedIds: this.isStored(0) ? [...this.#removals.keys()] : undefined,
+      removedIds: isPatch ? [...this.#removals.keys()] : undefined,
     };
   }
 
@@ -507,6 +510,10 @@ export class ConsumerGroup {
     }
     this.#countHolder(member, -1);
     this.#removals.set(member.id, this.#revision);
+    if (this.#removals.size <= MEMBERS_MAX) return;
+    // Rejected joins would otherwise accumulate for as long as stores fail.
+    this.#removals.clear();
+    this.#baseRevision = this.#revision;
   }
 
   #setSettings(member: Consumer, settings: ConsumerSettings): void {

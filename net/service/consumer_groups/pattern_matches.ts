@@ -19,7 +19,7 @@ export type MatchResult =
 
 /** The parts of a Raft group that a scan needs. */
 interface Host {
-  readonly replica: Pick<GroupReplica, "logs" | "topics">;
+  readonly replica: Pick<GroupReplica, "logs">;
   readonly guard: Guard;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
@@ -120,10 +120,14 @@ export class PatternMatches {
 
   async #scan(caller: Caller, pattern: TopicPattern): Promise<string[]> {
     const { replica, timeSlicer } = this.#host;
+    // Metadata does not list these logs, which include the partitions after the first.
+    const names = [...replica.logs.names()].filter((name) =>
+      !name.includes("/")
+    );
     const permitted: string[] = [];
     for (
       const name of await pattern.filter(
-        [...replica.topics.names()],
+        names,
         timeSlicer,
       )
     ) {

@@ -244,8 +244,13 @@ testLayout(encodeGroupCommand, decodeGroupCommand, [
 testLayout(encodeGeneration, decodeGeneration, [
   [
     "01670163016f0000000501740170016c02016d000163016800000001ffffffff0102020304016d0101690163016800000001ffffffff0102020304",
-    { group, generation },
+    { group, generation, removedIds: undefined },
   ],
+  ["01670163016f0000000501740170016c0001016d", {
+    group,
+    generation: { ...generation, members: [] },
+    removedIds: ["m"],
+  }],
 ]);
 
 const offsets = new Map([[id, { negativeOffset: -2, metadata: "m" }]]);

@@ -5,6 +5,7 @@ import { CLIENT_MUTANTS } from "./client_mutants.ts";
 import { CLOCK_MUTANTS } from "./clock_mutants.ts";
 import { COLD_WAIT_MUTANTS } from "./cold_wait_mutants.ts";
 import { COMPACTION_MUTANTS } from "./compaction_mutants.ts";
+import { CONSUMER_COORDINATOR_MUTANTS } from "./consumer_coordinator_mutants.ts";
 import { CONSUMER_GROUP_MUTANTS } from "./consumer_group_mutants.ts";
 import { CONSUMER_MUTANTS } from "./consumer_mutants.ts";
 import { DELETION_MUTANTS } from "./deletion_mutants.ts";
@@ -73,6 +74,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TRANSACTION_COORDINATOR_MUTANTS,
   ...CLIENT_MUTANTS,
   ...CONSUMER_MUTANTS,
+  ...CONSUMER_COORDINATOR_MUTANTS,
   ...CONSUMER_GROUP_MUTANTS,
   ...FETCH_MUTANTS,
   ...KAFKA_PRESSURE_MUTANTS,

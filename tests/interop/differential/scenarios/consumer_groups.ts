@@ -19,6 +19,7 @@ export const CONSUMER_SCENARIOS: readonly Scenario[] = [
   { name: "reconciliation", apis: APIS, run: reconciliation },
   { name: "static consumers", apis: APIS, run: staticConsumers },
   { name: "migration", apis: APIS, run: migration },
+  { name: "repeated joins", apis: APIS, run: repeatedJoins },
   { name: "random consumers", apis: APIS, run: randomConsumers },
 ];
 
@@ -253,6 +254,19 @@ async function migration(session: Session): Promise<void> {
   await consumer.heartbeat("group of another protocol type", {
     groupId: "$other",
   });
+}
+
+async function repeatedJoins(session: Session): Promise<void> {
+  const [consumer] = await setUp(session);
+  const fields = { ...JOIN, instanceId: "i" };
+  await consumer.heartbeat("static join", fields);
+  await consumer.heartbeat("repeated static join", fields);
+  await consumer.heartbeat("final leave of a static member", {
+    memberEpoch: -1,
+  });
+  await consumer.heartbeat("empty group", { memberEpoch: 2 });
+  await join(session, "after the consumer protocol", {});
+  await consumer.heartbeat("classic group", { memberEpoch: 2 });
 }
 
 async function randomConsumers(session: Session): Promise<void> {

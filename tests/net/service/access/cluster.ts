@@ -237,6 +237,7 @@ export class AccessNode {
       partitionsDefault: 1,
       createsTopics: true,
       recordBytesMax: MESSAGE_BYTES_MAX,
+      getClusterId: () => "cluster",
       viewCluster: () =>
         Promise.resolve({
           clusterId: "cluster",

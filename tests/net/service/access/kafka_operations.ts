@@ -2,6 +2,7 @@
 import * as acls from "../../../../net/protocol/kafka/messages/acls.ts";
 import * as admin from "../../../../net/protocol/kafka/messages/admin.ts";
 import * as cluster from "../../../../net/protocol/kafka/messages/cluster.ts";
+import * as consumers from "../../../../net/protocol/kafka/messages/consumer_groups.ts";
 import * as groups from "../../../../net/protocol/kafka/messages/groups.ts";
 import * as offsets from "../../../../net/protocol/kafka/messages/offsets.ts";
 import * as records from "../../../../net/protocol/kafka/messages/records.ts";
@@ -285,6 +286,23 @@ function groupOperations(
       }),
       mayUse,
       "leader",
+    ),
+    row(
+      kafka(consumers.CONSUMER_GROUP_HEARTBEAT, {
+        groupId,
+        memberId: "m",
+        rebalanceTimeoutMs: 60_000,
+        subscribedTopicNames: ["orders"],
+        topicPartitions: [],
+      }),
+      allOf(mayUse, CONSUME),
+      "leader",
+    ),
+    row(
+      kafka(consumers.CONSUMER_GROUP_DESCRIBE, { groupIds: [groupId] }),
+      mayUse,
+      "leader",
+      { status: "GROUP_ID_NOT_FOUND" },
     ),
     row(kafka(groups.LIST_GROUPS, {}), mayUse, "leader", { lists: groupId }),
     row(

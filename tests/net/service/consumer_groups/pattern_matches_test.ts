@@ -1,0 +1,38 @@
+import assert from "node:assert/strict";
+import { PatternMatches } from "../../../../net/service/consumer_groups/pattern_matches.ts";
+import { VirtualTime } from "../../../support/virtual_time.ts";
+
+Deno.test("PatternMatches shares a slow scan, and returns the previous result meanwhile", async () => {
+  const time = new VirtualTime();
+  const names = ["a1", "b"];
+  let scanCount = 0;
+  const logs = {
+    nextId: 1,
+    nameChangeCount: 0,
+    size: 2,
+    names() {
+      scanCount += 1;
+      return names;
+    },
+  };
+  const matches = new PatternMatches({
+    replica: { logs },
+    guard: { generation: 0, authorize: () => undefined },
+    clock: time,
+    scheduler: time,
+    timeSlicer: {
+      yieldIfDue: () => new Promise((resolve) => time.after(400, resolve)),
+    },
+  });
+  const find = () => time.settled(matches.find({ subject: "alice" }, "a.*"));
+  assert.equal((await find()).kind, "pending");
+  assert.equal((await find()).kind, "pending");
+  await time.run(3_000);
+  assert.deepEqual((await find()).topics, ["a1"]);
+  names.push("a0");
+  logs.nextId += 1;
+  assert.deepEqual((await find()).topics, ["a1"]);
+  await time.run(3_000);
+  assert.deepEqual((await find()).topics, ["a0", "a1"]);
+  assert.equal(scanCount, 2);
+});

@@ -14,6 +14,7 @@ import { LruCache } from "./lru_cache.ts";
 import {
   type GatheredBatch,
   type KeptBatch,
+  maySplit,
   needsSlice,
   type ReadRequest,
   type ReadResult,
@@ -119,7 +120,9 @@ export class BatchReader {
 function slice(entry: DecodedEntry, request: BoundedRequest): SuccessfulRead {
   const { header: { baseOffset, recordCount, appendTimeMs, term }, positions } =
     entry;
-  const bytesMax = request.oversized === "split" ? request.bytesMax : Infinity;
+  const bytesMax = maySplit(entry.header, request)
+    ? request.bytesMax
+    : Infinity;
   const first = Math.max(0, request.offset - baseOffset);
   const limit = Math.min(recordCount, request.endOffset - baseOffset);
   const start = positions[first]!;

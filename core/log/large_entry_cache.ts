@@ -12,7 +12,12 @@ import {
   type LargeEntryRequest,
 } from "./large_entry.ts";
 import { LruCache } from "./lru_cache.ts";
-import type { ReadRequest, ReadResult, RecordRun } from "./record_run.ts";
+import {
+  maySplit,
+  type ReadRequest,
+  type ReadResult,
+  type RecordRun,
+} from "./record_run.ts";
 
 /** A read request that may be served from part of a large entry. */
 export type PartialReadRequest = ReadRequest & LargeEntryRequest;
@@ -53,10 +58,10 @@ export class LargeEntryCache {
    * allows a partial read.
    */
   find(request: PartialReadRequest): LargeEntry | undefined {
-    if (request.oversized !== "split") return undefined;
     const entries = this.#entriesByLog.get(request.logId);
     const entry = entries?.[countStartingBy(entries, request.offset) - 1];
     if (!entry?.has(request.offset)) return undefined;
+    if (!maySplit(entry.header, request)) return undefined;
     const { index } = entry.header;
     // A restored backup reuses the log IDs and offsets of earlier entries.
     const isReadable = index >= (request.fromIndex ?? 0) &&

@@ -267,6 +267,7 @@ export class ReplicaReader {
       buffers: request.buffers,
       appendTimes: request.appendTimes ?? "first",
       oversized: "split",
+      wholeBytesMax: request.wholeBytesMax,
       gaps: request.gaps ?? "stop",
       keepsBatch: request.keepsBatch,
       beforeDecode: this.#decodePacer.beforeDecode,

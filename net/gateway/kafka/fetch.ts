@@ -1,5 +1,6 @@
 /** Serves Fetch. Every fetch is a full one: fetch sessions are not supported. */
 import { isProglogError, type ProglogError } from "../../../core/errors.ts";
+import { CONSUME_BATCH_BYTES_MAX } from "../../../core/limits.ts";
 import { sleep } from "../../../core/timing/time.ts";
 import { KAFKA_ERROR } from "../../protocol/kafka/error_codes.ts";
 import { FETCH } from "../../protocol/kafka/messages/records.ts";
@@ -72,29 +73,38 @@ type PartitionResponse = NonNullable<
   NonNullable<FetchResponse["topics"]>[number]["partitions"]
 >[number];
 
-const FORMAT: ResponseFormat<
+/** Returns the format of the partitions. As in Kafka, only read_committed lists aborts. */
+function createFormat(
+  isolationLevel: number,
+  errorCodes: ErrorTable,
+): ResponseFormat<
   { readonly partitionIndex: number },
   Fetched,
   PartitionResponse
-> = {
-  succeeded: (
-    { parts, epoch, lowestOffset, stableOffset, endOffset, followerId },
-    { partitionIndex },
-  ) => ({
-    partitionIndex,
-    highWatermark: endOffset,
-    lastStableOffset: stableOffset,
-    logStartOffset: lowestOffset,
-    preferredReadReplica: followerId,
-    records: parts.map((batches) => setLeaderEpoch(batches, epoch)),
-  }),
-  failed: ({ errorCode }, { partitionIndex }, { details }) => ({
-    partitionIndex,
-    errorCode: details["kind"] === "unknown_topic_id"
-      ? KAFKA_ERROR.UNKNOWN_TOPIC_ID
-      : errorCode,
-  }),
-};
+> {
+  const abortedTransactions = isolationLevel === READ_UNCOMMITTED ? null : [];
+  return {
+    errorCodes,
+    succeeded: (
+      { parts, epoch, lowestOffset, stableOffset, endOffset, followerId },
+      { partitionIndex },
+    ) => ({
+      partitionIndex,
+      highWatermark: endOffset,
+      lastStableOffset: stableOffset,
+      logStartOffset: lowestOffset,
+      abortedTransactions,
+      preferredReadReplica: followerId,
+      records: parts.map((batches) => setLeaderEpoch(batches, epoch)),
+    }),
+    failed: ({ errorCode }, { partitionIndex }, { details }) => ({
+      partitionIndex,
+      errorCode: details["kind"] === "unknown_topic_id"
+        ? KAFKA_ERROR.UNKNOWN_TOPIC_ID
+        : errorCode,
+    }),
+  };
+}
 
 /** Returns the route of Fetch. */
 export function fetchRoutes(context: KafkaContext): readonly Route[] {
@@ -144,20 +154,19 @@ async function fetchRecords(
   ids?: TopicIds,
 ): Promise<FetchResponse> {
   // An incremental fetch omits partitions that only its session would know.
-  if (request.sessionId !== 0 && request.sessionEpoch > 0) {
+  if (request.sessionEpoch > 0) {
     return { errorCode: KAFKA_ERROR.FETCH_SESSION_ID_NOT_FOUND };
   }
   const { topics } = request;
   const isUncommitted = request.isolationLevel === READ_UNCOMMITTED;
   const byteRate = context.service.partitions.quota.getByteRate(call.peer);
+  const quotaBytes = Math.max(byteRate, THROTTLED_BYTES_MIN);
   const outcomes = await settle(context.service.partitions.fetch(call, {
     connection: call.connection,
     reads: toReads(request, ids),
     bytesMin: request.minBytes,
-    bytesMax: Math.min(
-      request.maxBytes,
-      Math.max(byteRate, THROTTLED_BYTES_MIN),
-    ),
+    bytesMax: Math.min(request.maxBytes, quotaBytes),
+    firstBatchBytesMax: Math.min(CONSUME_BATCH_BYTES_MAX, quotaBytes),
     waitMaxMs: request.maxWaitMs,
     includesOpen: isUncommitted && context.servesUncommitted,
     onWithheld: (logId, inFlightMs) =>
@@ -175,7 +184,7 @@ async function fetchRecords(
   const errorCodes = Array.isArray(outcomes)
     ? READ_ERROR_CODES
     : NODE_ERROR_CODES;
-  const format = { ...FORMAT, errorCodes };
+  const format = createFormat(request.isolationLevel, errorCodes);
   return {
     topics: nestOutcomes(call, { topics, outcomes }, format).map((
       { name, partitions },

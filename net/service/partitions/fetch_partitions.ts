@@ -61,6 +61,8 @@ export interface FetchPartitionsRequest {
   /** The size below which the fetch waits, for up to `waitMaxMs`. */
   readonly bytesMin: number;
   readonly bytesMax: number;
+  /** The size up to which the first batch may exceed the other limits. */
+  readonly firstBatchBytesMax: number;
   readonly waitMaxMs: number;
   readonly encoder: RecordEncoder;
   /** Whether to return the records of open transactions. Aborted ones are never returned. */
@@ -127,7 +129,10 @@ export class PartitionFetch {
   /** Resolves to one outcome per read. Rejects with `not_leader` or `cancelled`. */
   async run(): Promise<Outcome<Fetched>[]> {
     const { group, call, request } = this.#task;
-    const bytesMax = Math.max(0, Math.min(request.bytesMax, FETCH_BYTES_MAX));
+    const bytesMax = Math.max(
+      request.firstBatchBytesMax,
+      Math.min(request.bytesMax, FETCH_BYTES_MAX),
+    );
     for (;;) {
       if (call.isClosed) {
         throw new ProglogError("cancelled", "The fetch was cancelled");
@@ -177,11 +182,17 @@ export class PartitionFetch {
   }
 
   /** Returns the response, or a promise for the time of the next step. */
-  #step(bytesMax: number): Outcome<Fetched>[] | Promise<void> {
-    const { group, meter } = this.#task;
+  #step(grantedBytes: number): Outcome<Fetched>[] | Promise<void> {
+    const { group, meter, request } = this.#task;
+    const bytesMax = Math.max(0, Math.min(request.bytesMax, grantedBytes));
+    const firstBatchBytesMax = Math.min(
+      request.firstBatchBytesMax,
+      grantedBytes,
+    );
     const opened = this.#open(bytesMax);
     return this.#confirmMisses(opened) ?? this.#warmUp(opened) ??
-      meter.yieldIfDue(group.catchUpPacer) ?? this.#attempt(opened, bytesMax);
+      meter.yieldIfDue(group.catchUpPacer) ??
+      this.#attempt(opened, { bytesMax, firstBatchBytesMax });
   }
 
   get #mayServeAsFollower(): boolean {
@@ -236,8 +247,11 @@ export class PartitionFetch {
         bytesMax,
         includesOpen: request.includesOpen ?? false,
         // A batch that exceeds a limit is decoded, so that it can be split.
-        keepsBatch: (batch: Uint8Array) =>
-          batch.length <= Math.min(bytesMax, responseBytesMax) &&
+        keepsBatch: (
+          batch: Uint8Array,
+          limit = Math.min(bytesMax, responseBytesMax),
+        ) =>
+          batch.length <= limit &&
           settings.keepsCompression &&
           request.encoder.canSendCompressed(batch, settings),
         parts: [],
@@ -312,13 +326,21 @@ export class PartitionFetch {
   /** Reads the partitions. Waits instead of responding if there is too little. */
   #attempt(
     opened: Opened,
-    bytesMax: number,
+    { bytesMax, firstBatchBytesMax }: Pick<
+      FetchPartitionsRequest,
+      "bytesMax" | "firstBatchBytesMax"
+    >,
   ): Outcome<Fetched>[] | Promise<void> {
     const { outcomes } = opened;
     const cursors = this.#route(opened);
     this.#reportWithheld(cursors);
     const { encoder, bytesMin } = this.#task.request;
-    const pass = new ReadPass({ ...this.#task, encoder, bytesMax });
+    const pass = new ReadPass({
+      ...this.#task,
+      encoder,
+      bytesMax,
+      firstBatchBytesMax,
+    });
     pass.run(cursors);
     const { bytes, loads } = pass;
     const awaitsStorage = bytes === 0 && loads.length > 0;

@@ -50,8 +50,8 @@ export interface PartitionCursor {
   readonly partition: Partition;
   /** Maximum size of `parts`. */
   readonly bytesMax: number;
-  /** Selects the compressed batches that are sent without being decoded. */
-  readonly keepsBatch: (batch: Uint8Array) => boolean;
+  /** Selects the compressed batches that are sent without being decoded, given a size limit. */
+  readonly keepsBatch: (batch: Uint8Array, bytesMax?: number) => boolean;
   /** Whether the fetch reads past the stable offset. */
   readonly includesOpen: boolean;
   /** The next offset to read. */
@@ -86,11 +86,13 @@ export interface ReadPassOptions {
   readonly encoder: RecordEncoder;
   readonly history: FetchHistory;
   readonly bytesMax: number;
+  /** The size up to which the first batch is returned whole, whatever the limits. */
+  readonly firstBatchBytesMax: number;
 }
 
 /**
  * One attempt to fill a response. It observes the limits of the response and of
- * each partition, except that the first record may exceed both.
+ * each partition, except that the first batch may exceed both.
  */
 export class ReadPass {
   /** The size of the encoded records. */
@@ -164,23 +166,28 @@ export class ReadPass {
   }
 
   #readPartition(cursor: PartitionCursor): void {
-    const { buffers, bytesMax, history } = this.#options;
+    const { buffers, bytesMax, firstBatchBytesMax, history } = this.#options;
     const responseRoom = bytesMax - this.bytes;
     const limit = Math.min(cursor.bytesMax, responseRoom);
     const start = this.bytes;
     do {
       const room = limit - (this.bytes - start);
       const readBytes = room * READ_FRACTION / history.expansion;
-      const batch = readRecords(cursor, readBytes, buffers);
+      // An entry consists of whole batches.
+      const takesEntry = this.bytes === 0 && limit < firstBatchBytesMax;
+      const batch = takesEntry
+        ? readRecords(cursor, 1, { buffers, wholeBytesMax: firstBatchBytesMax })
+        : readRecords(cursor, readBytes, { buffers });
       if (isCold(batch)) return this.#markCold(cursor, batch);
       const isWhole = splitKeptBatches(batch).every((part) => {
-        const partRoom = limit - (this.bytes - start);
+        const partRoom = takesEntry ? Infinity : limit - (this.bytes - start);
         return Array.isArray(part)
           ? this.#addCompressed(cursor, part, partRoom)
           : this.#add(cursor, part, partRoom);
       });
       buffers.giveBack(batch.buffer.buffer);
       if (!isWhole) break;
+      if (takesEntry) continue;
       // Another read would split the next entry.
       if (batch.isFull && readBytes <= CONSUME_BATCH_BYTES_MAX) break;
     } while (hasRecords(cursor) && this.bytes - start < limit / 2);
@@ -292,7 +299,10 @@ function getReadableEnd(
 function readRecords(
   cursor: PartitionCursor,
   bytesMax: number,
-  buffers?: BufferSource,
+  { buffers, wholeBytesMax }: {
+    readonly buffers?: BufferSource;
+    readonly wholeBytesMax?: number;
+  } = {},
 ): RecordBatch | Cold {
   const { partition: { log }, offset: from, keepsBatch, includesOpen } = cursor;
   const batch = log.read({
@@ -305,7 +315,8 @@ function readRecords(
     ),
     headroomBytes: 0,
     buffers,
-    keepsBatch,
+    wholeBytesMax,
+    keepsBatch: (batch) => keepsBatch(batch, wholeBytesMax),
     appendTimes: "all",
     gaps: log.mayHaveGaps ? "span" : "stop",
   });

@@ -9,6 +9,7 @@ import {
   int32,
   int64,
   int8,
+  nullableArray,
   nullableString,
   optionalInt32,
   optionalInt64,
@@ -117,10 +118,10 @@ export const FETCH = {
         highWatermark: optionalInt64,
         lastStableOffset: optionalInt64,
         logStartOffset: since(5, optionalInt64),
-        abortedTransactions: arrayOf({
+        abortedTransactions: nullableArray(struct({
           producerId: id64,
           firstOffset: int64,
-        }),
+        })),
         preferredReadReplica: since(11, optionalInt32),
         records: bytes,
         currentLeader: tagged(

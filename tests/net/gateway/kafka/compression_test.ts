@@ -166,17 +166,14 @@ Deno.test("Fetch sends no trimmed record of a compressed batch, and packing eras
   }
 });
 
-Deno.test("Fetch observes a limit that is smaller or larger than a compressed batch", async () => {
+Deno.test("Fetch returns one compressed batch if the limit is below two", async () => {
   await using cluster = await createCluster();
   const values = paddedValues(100);
   const { length } = await produce(cluster, values);
   await produce(cluster, values);
-  for (const bytesMax of [length, 2 * length - 1]) {
+  for (const bytesMax of [1, length, 2 * length - 1]) {
     assert.deepEqual((await fetch(cluster, { bytesMax })).codecs, ["lz4"]);
   }
-  const part = await fetch(cluster, { bytesMax: length - 1 });
-  assert.ok(part.sizeBytes < length);
-  assert.equal(part.values[0], values[0]);
 });
 
 Deno.test("Fetch gives a compressed batch the append time that Produce has reported", async () => {
@@ -400,6 +397,7 @@ Deno.test("ReplicaReader.read() defers the reads that exceed the decoding budget
   const offsets = Object.fromEntries(names.map((name) => [name, 0]));
   const served = new Set<number>();
   for (let round = 0; round < 4; round++) {
+    await cluster.time.run(1);
     const partitions = await broker.fetch(offsets, { partitionMaxBytes: 100 });
     partitions.forEach(({ records }, n) =>
       valuesOf(records)[0] === "small" && served.add(n)

@@ -38,7 +38,11 @@ async function assertWaiting(
 
 testBroker("Fetch observes both limits and loses no record", async (broker) => {
   const values = Array.from({ length: 500 }, (_, index) => `${index}`);
-  for (const topic of ["a", "b"]) await broker.produce(topic, batchOf(values));
+  for (let n = 0; n < values.length; n += 20) {
+    for (const topic of ["a", "b"]) {
+      await broker.produce(topic, batchOf(values.slice(n, n + 20)));
+    }
+  }
   const read: string[][] = [[], []];
   while (read.flat().length < 1_000) {
     const offsets = { a: read[0]!.length, b: read[1]!.length };
@@ -53,20 +57,39 @@ testBroker("Fetch observes both limits and loses no record", async (broker) => {
   assert.deepEqual(read, [values, values]);
 });
 
-testBroker("partitions take turns at an oversized record", async (broker) => {
+testBroker("partitions take turns at an oversized batch", async (broker) => {
   const batch = batchOf(["x".repeat(1_000), "y".repeat(1_000)]);
-  for (const topic of ["a", "b"]) await broker.produce(topic, batch);
+  for (const topic of ["a", "b", "a"]) await broker.produce(topic, batch);
   for (const limit of [{ maxBytes: 0 }, { partitionMaxBytes: 10 }]) {
     assert.deepEqual(countsOf(await broker.fetch({ a: 0, b: 0 }, limit)), [
-      1,
+      2,
       0,
     ]);
     assert.deepEqual(countsOf(await broker.fetch({ a: 0, b: 0 }, limit)), [
       0,
-      1,
+      2,
     ]);
   }
 });
+
+testBroker(
+  "the first batch exceeds the limits by at most 1 MiB",
+  async (broker) => {
+    for (const [topic, count] of [["a", 10], ["b", 11]] as const) {
+      await broker.produce(
+        topic,
+        batchOf(Array(count).fill("x".repeat(100_000))),
+      );
+    }
+    for (
+      const [offsets, count] of [[{ a: 0 }, 10], [{ a: 3 }, 7], [{ b: 0 }, 1]]
+    ) {
+      assert.deepEqual(countsOf(await broker.fetch(offsets, { maxBytes: 1 })), [
+        count,
+      ]);
+    }
+  },
+);
 
 testBroker("a response has at most 8 MiB", async (broker) => {
   const batch = batchOf(["x".repeat(1_000_000)]);

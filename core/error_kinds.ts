@@ -19,7 +19,6 @@ export type ErrorKind =
   | "backup_log"
   | "backup_lost"
   | "batch_blocked"
-  | "batch_dropped"
   | "batch_retried"
   | "bench"
   | "certificate"

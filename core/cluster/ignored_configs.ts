@@ -2,6 +2,7 @@
  * Explains the keys of a topic's configuration that are stored but have no effect.
  * The CLI, the agent's log and DescribeConfigs report these explanations.
  */
+import { PROPOSAL_BYTES_MAX } from "../limits.ts";
 import {
   COMPACTION_DURATIONS,
   LOG_SETTINGS,
@@ -97,6 +98,9 @@ export function explainIgnoredConfig(
     value !== "uncompressed"
   ) {
     return `${key}=${value} has no effect: batches keep the codec of their producer`;
+  }
+  if (key === "max.message.bytes" && Number(value) > PROPOSAL_BYTES_MAX) {
+    return `${key} has no effect above ${PROPOSAL_BYTES_MAX}, the maximum size of a batch`;
   }
   const required = REQUIRED_POLICIES.get(key);
   if (!required || policy.includes(required) || value === "-1") {

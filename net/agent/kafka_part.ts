@@ -359,9 +359,7 @@ export class KafkaPart implements Part {
       ...(isProglogError(error)
         ? {
           level: "warn",
-          message: error.details["kind"] === "batch_dropped"
-            ? "dropped a Kafka batch with acks=0"
-            : "closed a Kafka connection",
+          message: "closed a Kafka connection",
           fields: { ...client, reason: error.message },
         }
         : {

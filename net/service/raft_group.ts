@@ -146,8 +146,7 @@ export class RaftGroup {
 
   /**
    * Returns the maximum size of a record in a log. The `max.message.bytes` of its
-   * topic raises the limit as far as a record fits into a gRPC request, because
-   * a restore or a copy must be able to write the record again.
+   * topic raises the limit as far as a record fits into a gRPC request.
    */
   getRecordBytesMax(logId: LogId | undefined): number {
     const found = logId === undefined
@@ -159,6 +158,23 @@ export class RaftGroup {
       this.recordBytesMax,
       Math.min(topicBytesMax, this.#messageBytesMax - RECORD_FRAMING_BYTES),
     );
+  }
+
+  /**
+   * Returns the maximum size of a record in a Kafka batch. As in Kafka, the limit
+   * applies to the batch as it was sent, unless the operator has lowered it. A record
+   * outgrows a gRPC request only if its topic allows that, because a restore or a
+   * copy then needs a larger request limit.
+   */
+  getBatchRecordBytesMax(
+    { messageBytesMax }: { readonly messageBytesMax: number },
+    batchBytes: number,
+  ): number {
+    const topicBytesMax = messageBytesMax === Infinity ? 0 : messageBytesMax;
+    const bytesMax = Math.max(this.recordBytesMax, topicBytesMax);
+    const isLowered = this.recordBytesMax < RECORD_BYTES_DEFAULT;
+    if (isLowered || batchBytes > bytesMax) return bytesMax;
+    return Math.max(bytesMax, this.#messageBytesMax - RECORD_FRAMING_BYTES);
   }
 
   /** Must be called whenever the group's leader may have changed. */

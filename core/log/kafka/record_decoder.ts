@@ -325,7 +325,7 @@ class RecordDecoder implements RecordSummary {
     if (sizeBytes <= recordBytesMax) return;
     throw new BatchError(
       "MESSAGE_TOO_LARGE",
-      `record ${this.#index} exceeds the limit of ${recordBytesMax} bytes; raise --record-bytes-max, or the topic's max.message.bytes, which applies up to --message-bytes-max`,
+      `record ${this.#index} exceeds the limit of ${recordBytesMax} bytes; raise --record-bytes-max or the topic's max.message.bytes`,
     );
   }
 

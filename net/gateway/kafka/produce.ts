@@ -92,7 +92,9 @@ async function produce(
       getScope,
     }));
   const topics = toTopics(call, request, outcomes);
-  if (!isAcknowledged) return void reportUnacknowledged(call, writes, outcomes);
+  if (!isAcknowledged) {
+    return void reportUnacknowledged(context, call, writes, outcomes);
+  }
   finishOnRetriableFailure(call, writes, outcomes);
   const throttleTimeMs = partitions.quota.getThrottleMs(call.peer, "bytes");
   return { topics, throttleTimeMs };
@@ -103,7 +105,8 @@ async function produce(
  * the connection, which is the only way to make the producer look for the leader.
  */
 function reportUnacknowledged(
-  { connection }: KafkaCall,
+  context: KafkaContext,
+  call: KafkaCall,
   writes: readonly PartitionWrite[],
   outcomes: Outcomes<Written>,
 ): void {
@@ -114,13 +117,15 @@ function reportUnacknowledged(
       : outcomes[index];
     if (!(outcome instanceof ProglogError)) continue;
     if (getScope(outcome) === "node") {
-      return connection.close(
+      return call.connection.close(
         `a produce with acks=0 failed: ${outcome.message}`,
       );
     }
     dropped ??= `topic ${quoteName(writes[index]!.topic)}: ${outcome.message}`;
   }
-  if (dropped !== undefined) connection.reportDropped(dropped);
+  if (dropped !== undefined) {
+    context.warn(call, "dropped a Kafka batch with acks=0", dropped);
+  }
 }
 
 /**

@@ -37,8 +37,6 @@ export interface KafkaConnection {
   close(reason: string): void;
   /** Like `close`, but first responds to the requests that have started. */
   finish(reason: string): void;
-  /** Logs why a batch with acks=0 was not stored. The connection stays open. */
-  reportDropped(reason: string): void;
 }
 
 /** A node as Kafka clients address it. */

@@ -79,7 +79,7 @@ export interface SessionHost {
   readonly reserveResponse: NonNullable<Call["reserveResponse"]>;
   /** Returns the name of the gRPC status of an error, for traces. */
   readonly getStatusName: (error: ProglogError) => string;
-  /** Reports the error because of which a connection closes or a batch is dropped. */
+  /** Reports the error because of which a connection closes. */
   readonly onClientError: (client: ClientName, error: unknown) => void;
 }
 
@@ -221,11 +221,6 @@ export class Session implements RequestHandler, OpenConnection {
   onError(error: unknown): void {
     const { address } = this.#options.peer;
     this.#host.onClientError({ address, clientId: this.#clientId }, error);
-  }
-
-  reportDropped(reason: string): void {
-    const details = { kind: "batch_dropped" } as const;
-    this.onError(new ProglogError("invalid_argument", reason, { details }));
   }
 
   close(reason: string): void {

@@ -239,12 +239,17 @@ function decodeWrite(
   const { request, meter } = task;
   const { settings } = partition;
   const budget = { remainingBytes: PROPOSAL_BYTES_MAX };
-  const decoded = encoded.length > settings.messageBytesMax
+  const batchBytesMax = Math.min(settings.messageBytesMax, PROPOSAL_BYTES_MAX);
+  const decoded = encoded.length > batchBytesMax
     ? new ProglogError(
       "too_large",
-      `Cannot append a batch of ${encoded.length} bytes: the limit of the topic is ${settings.messageBytesMax}`,
+      `Cannot append a batch of ${encoded.length} bytes: the limit of the topic is ${batchBytesMax}`,
     )
-    : request.decode(encoded, getRecordRules(task, partition), budget);
+    : request.decode(
+      encoded,
+      getRecordRules(task, partition, encoded.length),
+      budget,
+    );
   const decompressedBytes = PROPOSAL_BYTES_MAX - budget.remainingBytes;
   // A batch may have been decompressed before it failed, to an unknown size.
   meter.charge(
@@ -258,10 +263,11 @@ function decodeWrite(
 function getRecordRules(
   { group, compression }: WriteTask,
   { logId, settings }: Partition,
+  batchBytes: number,
 ): RecordRules {
   const nowMs = Math.floor(group.clock.wallMs());
   return {
-    recordBytesMax: group.getRecordBytesMax(logId),
+    recordBytesMax: group.getBatchRecordBytesMax(settings, batchBytes),
     keepsTimestamps: settings.timestampType === "CreateTime",
     timestampRange: {
       minMs: nowMs - settings.timestampBeforeMaxMs,

@@ -104,7 +104,7 @@ testBroker(
       undefined,
     );
     assert.deepEqual(broker.closeReasons, []);
-    assert.match(broker.dropReasons.join(), /"unknown".*does not exist/);
+    assert.match(broker.warnings.join(), /"unknown".*does not exist/);
     assert.deepEqual(await broker.produce("a", batch), [0, 1]);
     const [follower] = broker.world.getFollowers(broker.node);
     await broker.settled(broker.node.replica.transferLeadership(follower.id));

@@ -133,8 +133,16 @@ const EFFECTS: Record<string, Effect> = {
       await produceNatively(cluster, large);
       assert.deepEqual([await produce(MIB), await produce(3 * MIB)], [
         NONE,
-        MESSAGE_TOO_LARGE,
+        NONE,
       ]);
+      assert.equal(
+        explainIgnoredConfig(key, { [key]: `${32 * MIB}` }),
+        undefined,
+      );
+      assert.match(
+        explainIgnoredConfig(key, { [key]: "40000000" }),
+        /no effect above 33554432/,
+      );
     },
   },
   "message.timestamp.after.max.ms": {

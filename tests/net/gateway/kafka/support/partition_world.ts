@@ -103,7 +103,7 @@ export class TestBroker {
     chooseFollower: (): number | undefined => 7,
   };
   readonly closeReasons: string[] = [];
-  readonly dropReasons: string[] = [];
+  readonly warnings: string[] = [];
   readonly audited: unknown[] = [];
   readonly limits: SubjectLimits;
   readonly group;
@@ -154,6 +154,8 @@ export class TestBroker {
       getClusterId: () => "test",
       findRemoteLeader: () =>
         replica.isLeader ? undefined : { id: 7, host: "leader", port: 9092 },
+      warn: (_call, _message, reason: string) =>
+        void this.warnings.push(reason),
       viewRack: () => this.rack,
       recordBytesMax: MIB,
     } as never;
@@ -192,7 +194,6 @@ export class TestBroker {
       softwareName: "librdkafka",
       close,
       finish: reconnect,
-      reportDropped: (reason: string) => void this.dropReasons.push(reason),
     };
   }
 

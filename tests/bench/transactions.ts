@@ -179,8 +179,6 @@ async function measureFailover(
       transactional(topic, {
         "commit_ms": FAILOVER_COMMITS_MS[n]!,
         "until": stopFile,
-        // As docs/kafka.md advises. A killed node can lead again within seconds.
-        "client.reconnect.backoff.max.ms": 1_000,
         "client.transaction.timeout.ms": 120_000,
       }),
     )

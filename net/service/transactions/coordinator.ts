@@ -44,7 +44,10 @@ export interface ProducerClaim extends ProducerEpoch {
   /** The transactional ID. A batch has none. */
   readonly id?: string;
   /** The connection, with the result of `nextArrival` when it was accepted. */
-  readonly connection: { readonly arrival: number };
+  readonly connection: {
+    readonly arrival: number;
+    readonly softwareName?: string;
+  };
 }
 
 /** A batch of a transaction. */

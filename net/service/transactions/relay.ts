@@ -65,6 +65,8 @@ export function relayingRequests(relay: RelayOperation): RelayingRequests {
   ) =>
   async (error: unknown): Promise<void> => {
     if (!isLeadershipError(error)) throw error;
+    // The libraries that report their names retry, which a relay would only delay.
+    if (producer.connection.softwareName) throw error;
     const action = toAction();
     const channel = action.offsets ? "offsets" : "control";
     const term = transactions.findTermToRelay(producer, channel);

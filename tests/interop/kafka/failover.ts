@@ -16,11 +16,6 @@ const GROUP = "billing";
 const PARTITION_COUNT = 12;
 const MEMBER_COUNT = 3;
 const HANG_TIMEOUT_MS = 90_000;
-/**
- * The Java client's default. With librdkafka's default of 10 s, a client can
- * still be backing off from a restarted node when that node becomes the leader.
- */
-const RECONNECT_SETTINGS = { "reconnect.backoff.max.ms": "1000" };
 
 /** The size of the scenario. */
 export interface FailoverOptions {
@@ -186,7 +181,7 @@ class Clients implements AsyncDisposable {
   constructor(cluster: KafkaCluster, checker: Checker, rate: number) {
     this.#cluster = cluster;
     this.#checker = checker;
-    const settings = { ...cluster.withCertificate(), ...RECONNECT_SETTINGS };
+    const settings = cluster.withCertificate();
     const args = { settings, topic: TOPIC };
     this.#producer = new LoadProcess("produce", { ...args, rate }, (words) => {
       this.#acknowledgedCount = Number(words[1]);

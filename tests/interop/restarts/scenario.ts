@@ -5,7 +5,12 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import { METADATA } from "../../../net/protocol/kafka/messages/cluster.ts";
-import { until, type Workspace } from "../../e2e/support/process.ts";
+import type { Cluster } from "../../e2e/support/cluster.ts";
+import {
+  type AgentProcess,
+  until,
+  type Workspace,
+} from "../../e2e/support/process.ts";
 import { KafkaClient } from "../../support/kafka_client.ts";
 import { KafkaCluster } from "../kafka/cluster.ts";
 import { killLeader, restartAll } from "../kafka/disruptions.ts";
@@ -53,10 +58,13 @@ export async function runRestarts(
   const start = (producer: "busy" | "idle") =>
     drivers.forEach((driver) => driver.start(producer, intervalMs));
   const stop = () => Promise.all(drivers.map((driver) => driver.stop()));
+  const hasLostQuorum = watchQuorum(nodes);
   const stopAndReport = async (event: string, kind: "graceful" | "crash") => {
     await stop();
+    const isGraceful = !hasLostQuorum() && kind === "graceful";
+    if (!isGraceful && kind === "graceful") event += ", with a lost quorum";
     for (const driver of drivers) {
-      const [{ library }, isGraceful] = [driver, kind === "graceful"];
+      const { library } = driver;
       onResult({ library, event, isGraceful, ...driver.takeObservation() });
     }
   };
@@ -68,6 +76,7 @@ export async function runRestarts(
   for (const driver of drivers) {
     assert.deepEqual(driver.takeObservation().errors, []);
   }
+  hasLostQuorum();
   start("busy");
   await untilProgress();
   for (let n = 0; n < transferCount; n++) {
@@ -100,6 +109,22 @@ export function assertNoErrors(result: EventResult): void {
   const { library, event, isGraceful, errors } = result;
   if (!isGraceful && library.mayFailOnCrash) return;
   assert.deepEqual(errors, [], `${library.name}, ${event}: ${errors}`);
+}
+
+/**
+ * Returns a function that reports whether a leader has lost its quorum since the last
+ * call. That happens on a starved machine, and affects clients like a crash.
+ */
+function watchQuorum(nodes: Cluster): () => boolean {
+  const agents = new Set<AgentProcess>();
+  let count = 0;
+  return () => {
+    for (const name of nodes.names) agents.add(nodes.agent(name));
+    const previousCount = count;
+    count =
+      [...agents].flatMap(({ log }) => log.match(/quorum_lost/g) ?? []).length;
+    return count > previousCount;
+  };
 }
 
 /** Waits until the leader's Metadata lists `count` brokers. */

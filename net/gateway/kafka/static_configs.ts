@@ -4,6 +4,7 @@
  */
 import { formatEndpoint } from "../../../core/address.ts";
 import {
+  CONSUMER_TIMING,
   INITIAL_DELAY_MS,
   MEMBERS_MAX,
   SESSION_TIMEOUT_MAX_MS,
@@ -50,7 +51,11 @@ const READ_ONLY_REASONS: Readonly<Record<number, string>> = {
     "Cannot change the settings of a group: they are the same for all groups",
 };
 
-const GROUP_CONFIGS: readonly StaticConfig[] = [];
+const GROUP_CONFIGS: readonly StaticConfig[] = [[
+  "consumer.heartbeat.interval.ms",
+  "int",
+  CONSUMER_TIMING.heartbeatIntervalMs,
+], ["consumer.session.timeout.ms", "int", CONSUMER_TIMING.sessionTimeoutMs]];
 
 /** Returns the error for a change to a resource that is not a topic. */
 export function readOnlyError({ resourceType }: Resource): ErrorFields {

@@ -11,6 +11,7 @@ import {
   LIST_TRANSACTIONS,
 } from "../../protocol/kafka/messages/transactions.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
+import { compileTopicPattern } from "../../service/consumer_groups/topic_pattern.ts";
 import type { TransactionOperations } from "../../service/transactions/transaction_operations.ts";
 import { NODE_ERROR_CODES } from "./fetch.ts";
 import { reportGroupError } from "./group_errors.ts";
@@ -62,10 +63,17 @@ export function transactionListingRoutes(
 async function list(
   operations: TransactionOperations,
   call: KafkaCall,
-  { stateFilters, producerIdFilters, durationFilter }: RequestOf<
-    typeof LIST_TRANSACTIONS
-  >,
+  { stateFilters, producerIdFilters, durationFilter, transactionalIdPattern }:
+    RequestOf<
+      typeof LIST_TRANSACTIONS
+    >,
 ): Promise<ResponseOf<typeof LIST_TRANSACTIONS>> {
+  const compiled = transactionalIdPattern === ""
+    ? undefined
+    : compileTopicPattern(transactionalIdPattern);
+  if (compiled?.ok === false) {
+    return { errorCode: KAFKA_ERROR.INVALID_REGULAR_EXPRESSION };
+  }
   const names = new Set(stateFilters);
   const states = TRANSACTION_STATES.filter((state) =>
     names.has(STATE_NAMES[state])
@@ -76,6 +84,7 @@ async function list(
       producerIds: producerIdFilters.length > 0
         ? new Set(producerIdFilters)
         : undefined,
+      idPattern: compiled?.pattern,
       ageMinMs: durationFilter >= 0 ? durationFilter : undefined,
     });
     return {

@@ -8,6 +8,7 @@ import type {
 } from "../../../core/cluster/transactions/types.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { groupBarrier, pauseScan } from "../consumer_groups/group_access.ts";
+import type { TopicPattern } from "../consumer_groups/topic_pattern.ts";
 import { isPermitted } from "../logs/log_access.ts";
 import { createTransactionPredicate } from "../ownership.ts";
 import {
@@ -33,6 +34,8 @@ export interface TransactionFilter {
   readonly producerIds: ReadonlySet<bigint> | undefined;
   /** The minimum time for which the transaction has been open. */
   readonly ageMinMs: number | undefined;
+  /** The pattern that the whole ID must match. */
+  readonly idPattern?: TopicPattern | undefined;
 }
 
 /** A transactional ID in a listing. */
@@ -66,7 +69,7 @@ export async function listTransactions(
   await groupBarrier(raftGroup, call);
   const nowMs = raftGroup.clock.wallMs();
   const { transactions } = raftGroup.replica;
-  const { states, ageMinMs } = filter;
+  const { states, ageMinMs, idPattern } = filter;
   const isOpenOnly = ageMinMs !== undefined ||
     states?.values().every((state) => state === "open");
   const sources: Iterable<ListedId>[] = isOpenOnly
@@ -76,11 +79,13 @@ export async function listTransactions(
   let mayUse = createTransactionPredicate(raftGroup.guard, call.peer);
   let scanned = 0;
   for (const transaction of sources.values().flatMap((source) => source)) {
-    if (++scanned % SCAN_STEP === 0) {
+    // A single match can take milliseconds.
+    if (++scanned % SCAN_STEP === 0 || idPattern !== undefined) {
       await pauseScan(raftGroup, call);
       mayUse = createTransactionPredicate(raftGroup.guard, call.peer);
     }
     if (!matches(transaction, filter, nowMs) || !mayUse(transaction)) continue;
+    if (idPattern?.matches(transaction.id) === false) continue;
     if (summaries.length === LISTED_IDS_MAX) {
       throw raftGroup.transactions.logRejection(call, tooManyIdsError());
     }

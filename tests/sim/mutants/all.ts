@@ -15,6 +15,7 @@ import { GAP_MUTANTS } from "./gap_mutants.ts";
 import { IDENTITY_MUTANTS } from "./identity_mutants.ts";
 import { FETCH_MUTANTS } from "./fetch_mutants.ts";
 import { KAFKA_DEFAULTS_MUTANTS } from "./kafka_defaults_mutants.ts";
+import { TOPIC_CONFIG_MUTANTS } from "./topic_config_mutants.ts";
 import { KAFKA_PRESSURE_MUTANTS } from "./kafka_pressure_mutants.ts";
 import { LEADER_EPOCH_MUTANTS } from "./leader_epoch_mutants.ts";
 import { KEY_CONDITION_MUTANTS } from "./key_condition_mutants.ts";
@@ -77,6 +78,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CONSUMER_COORDINATOR_MUTANTS,
   ...CONSUMER_GROUP_MUTANTS,
   ...FETCH_MUTANTS,
+  ...TOPIC_CONFIG_MUTANTS,
   ...KAFKA_PRESSURE_MUTANTS,
   ...LEADER_EPOCH_MUTANTS,
   ...MANY_LOGS_MUTANTS,

@@ -164,12 +164,13 @@ export const LIST_TRANSACTIONS = {
   key: 66,
   name: "ListTransactions",
   versionMin: 0,
-  versionMax: 1,
+  versionMax: 2,
   flexibleVersionMin: 0,
   request: struct({
     stateFilters: array(string),
     producerIdFilters: array(id64),
     durationFilter: since(1, optionalInt64),
+    transactionalIdPattern: since(2, string),
   }),
   response: struct({
     throttleTimeMs: int32,

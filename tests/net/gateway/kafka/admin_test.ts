@@ -5,6 +5,7 @@ import * as admin from "../../../../net/protocol/kafka/messages/admin.ts";
 import { API_VERSIONS } from "../../../../net/protocol/kafka/messages/connection.ts";
 import {
   DELETE_RECORDS,
+  INIT_PRODUCER_ID,
   LIST_OFFSETS,
 } from "../../../../net/protocol/kafka/messages/records.ts";
 import {
@@ -12,6 +13,7 @@ import {
   DESCRIBE_CONFIGS,
   INCREMENTAL_ALTER_CONFIGS,
 } from "../../../../net/protocol/kafka/messages/topics.ts";
+import { LIST_TRANSACTIONS } from "../../../../net/protocol/kafka/messages/transactions.ts";
 import { testAgent } from "./support/kafka_agent.ts";
 import { UNSUPPORTED_REQUESTS } from "./support/unsupported_requests.ts";
 
@@ -195,5 +197,29 @@ testAgent(
       "flush.ms has no effect: the agents' --fsync applies",
       null,
     ]);
+  },
+);
+
+testAgent(
+  "ListTransactions selects the IDs that match a pattern as a whole",
+  async (kafka) => {
+    for (const transactionalId of ["job-1", "job-12"]) {
+      await kafka.request(INIT_PRODUCER_ID, 4, {
+        transactionalId,
+        transactionTimeoutMs: 60_000,
+      });
+    }
+    const list = async (transactionalIdPattern: string) => {
+      const { errorCode, transactionStates } = await kafka.request(
+        LIST_TRANSACTIONS,
+        2,
+        { transactionalIdPattern },
+      );
+      return errorCode ||
+        transactionStates.map((it) => it.transactionalId).sort();
+    };
+    assert.deepEqual(await list(""), ["job-1", "job-12"]);
+    assert.deepEqual(await list("job-[0-9]"), ["job-1"]);
+    assert.equal(await list("("), KAFKA_ERROR.INVALID_REGULAR_EXPRESSION);
   },
 );

@@ -320,6 +320,9 @@ export class ConsumerGroup {
       this.#setProgress(member, {
         assigned: toPartitionSet(kept),
         revoking: toPartitionSet(lost),
+        // A new epoch fences delayed commits for the partitions that were just released.
+        ...(revoking.size > 0 && epoch + 1 < this.#epoch &&
+          { epoch: epoch + 1, previousEpoch: knownEpoch }),
       });
       return;
     }

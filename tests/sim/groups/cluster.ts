@@ -3,13 +3,15 @@
  * takes time, and one that fails or is interrupted may or may not take effect.
  */
 import type { Generation } from "../../../core/cluster/consumer_group_types.ts";
+import { applyGenerationChange } from "../../../core/cluster/generation_changes.ts";
 import { ProglogError } from "../../../core/errors.ts";
+import type { TopicInfo } from "../../../core/kafka/consumer/types.ts";
 import {
   Coordinator,
   type GenerationStore,
 } from "../../../net/service/consumer_groups/coordinator.ts";
 import { LeaderTerm } from "../../../net/service/leader_term.ts";
-import { GROUP_ID, type World } from "./options.ts";
+import { GROUP_ID, HEARTBEAT_INTERVAL_MS, type World } from "./options.ts";
 
 /** The longest time without a leader. It exceeds the shortest session timeout. */
 export const ELECTION_MAX_MS = 3_000;
@@ -24,6 +26,8 @@ interface SimNode {
 export class SimCluster implements GenerationStore {
   /** Every generation that was stored, oldest first. */
   readonly history: Generation[] = [];
+  /** The topics that exist, by name. */
+  readonly topics = new Map<string, TopicInfo>();
   readonly #world: World;
   readonly #nodes: readonly SimNode[];
   /** The functions that interrupt the stores in flight. */
@@ -67,13 +71,14 @@ export class SimCluster implements GenerationStore {
     return this.values()[0];
   }
 
-  save({ generation }: { generation: Generation }): Promise<void> {
+  save(change: Parameters<GenerationStore["save"]>[0]): Promise<void> {
     const { events, random, options, hasFaults, note } = this.#world;
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const finish = (result: "stored" | "failed" | "interrupted") => {
       cancel();
       this.#interruptions.delete(interrupt);
       const isApplied = result === "stored" || random.chance(0.5);
+      const generation = applyGenerationChange(this.history.at(-1), change);
       if (isApplied) this.history.push(generation);
       note(
         `store_${result}${isApplied ? "" : "_without_effect"}`,
@@ -113,6 +118,11 @@ export class SimCluster implements GenerationStore {
       replica,
       leaderTerm,
       store: this,
+      findTopic: (name) => this.topics.get(name),
+      consumerTiming: () => ({
+        sessionTimeoutMs: this.#world.options.sessionTimeoutMs,
+        heartbeatIntervalMs: HEARTBEAT_INTERVAL_MS,
+      }),
       clock: { monotonicMs: () => events.nowMs },
       scheduler: events,
       random: random.fork(),

@@ -10,7 +10,7 @@ import type { Coordinator } from "../../../net/service/consumer_groups/coordinat
 import { assign, type Assignment, decode, encode } from "./assignor.ts";
 import type { Checker, Owner } from "./checker.ts";
 import type { SimCluster } from "./cluster.ts";
-import { GROUP_ID, type World } from "./options.ts";
+import { GROUP_ID, HEARTBEAT_INTERVAL_MS, type World } from "./options.ts";
 
 /** The parts of a run that a consumer uses. */
 export interface ConsumerEnvironment {
@@ -29,7 +29,6 @@ export interface ConsumerIdentity {
   readonly slot: number;
 }
 
-const HEARTBEAT_INTERVAL_MS = 400;
 const RETRY_MS = 100;
 const LATENCY_MS = { from: 1, to: 30 };
 const PROTOCOL_ORDERS = [["range", "sticky"], ["sticky", "range"]];

@@ -4,6 +4,7 @@ import { SeededRandom } from "../world/random.ts";
 
 export const GROUP_ID = "group";
 export const PARTITION_COUNT = 12;
+export const HEARTBEAT_INTERVAL_MS = 400;
 
 /** The settings that a seed draws. */
 export interface GroupSimOptions {

@@ -1,0 +1,108 @@
+/** The invariants of the consumer protocol. Ownership is what the processes believe. */
+import assert from "node:assert/strict";
+import type { MemberClaim } from "../../../../core/kafka/types.ts";
+import type { SimCluster } from "../cluster.ts";
+import { GROUP_ID } from "../options.ts";
+import {
+  type Environment,
+  listPartitions,
+  type Partition,
+  type Process,
+  toKey,
+} from "./process.ts";
+
+/** Checks the ownership of partitions. */
+export class Checker {
+  readonly #environment: Environment;
+  /** The last process that owned each partition alone, with its claim at that time. */
+  readonly #lastOwners = new Map<
+    string,
+    { process: Process; claim: MemberClaim }
+  >();
+
+  constructor(environment: Environment) {
+    this.#environment = environment;
+  }
+
+  /**
+   * Checks that no partition has two owners. Unless the run is strict, a process
+   * may not know yet that it has timed out, but then it must be unable to commit.
+   */
+  checkOwners(processes: readonly Process[]): void {
+    const { cluster, world } = this.#environment;
+    const holdings = processes.flatMap((process) =>
+      process.owned
+        .filter(({ topic, topicId }) =>
+          cluster.topics.get(topic)?.id === topicId
+        )
+        .map((partition) => ({ process, partition }))
+    );
+    for (
+      const [key, list] of Map.groupBy(holdings, (it) => toKey(it.partition))
+    ) {
+      const [{ process, partition }] = list;
+      if (list.length === 1) {
+        this.#checkHandover(process, partition);
+        continue;
+      }
+      const names = list.map(({ process }) => process.name).join(" and ");
+      assert.ok(!world.options.isStrict, `${names} own ${key}`);
+      world.note("stale_owner");
+      const committers = list.filter(({ process }) =>
+        mayCommit(cluster, process.claim, [partition])
+      );
+      assert.ok(committers.length < 2, `${names} may commit ${key}`);
+    }
+  }
+
+  /** Checks that each subscribed partition has one owner, which may commit. */
+  checkSettled(processes: readonly Process[]): void {
+    const { cluster, world: { options } } = this.#environment;
+    const all = listPartitions(
+      cluster,
+      processes.flatMap(({ topics }) => topics),
+    );
+    assert.deepEqual(
+      processes.flatMap(({ owned }) => owned).map(toKey).sort(),
+      all.map(toKey).sort(),
+      "Not every partition has exactly one owner",
+    );
+    for (const { name, claim, owned, topics } of processes) {
+      assert.ok(
+        owned.every(({ topic }) => topics.includes(topic)),
+        `${name} owns a partition of a topic to which it does not subscribe`,
+      );
+      assert.ok(mayCommit(cluster, claim, owned), `${name} may not commit`);
+    }
+    assert.equal(cluster.coordinator.describe(GROUP_ID)?.state, "Stable");
+    if (!options.hasEqualSubscriptions || options.assignor === "range") return;
+    const loads = processes.map(({ owned }) => owned.length);
+    assert.ok(
+      Math.max(...loads) - Math.min(...loads) <= 1,
+      `The loads ${loads} are unbalanced`,
+    );
+  }
+
+  /** Checks that a delayed commit of a partition's previous owner is rejected. */
+  #checkHandover(process: Process, partition: Partition): void {
+    const { cluster, world } = this.#environment;
+    const key = toKey(partition);
+    const last = this.#lastOwners.get(key);
+    this.#lastOwners.set(key, { process, claim: process.claim });
+    if (last === undefined || last.process === process) return;
+    if (!mayCommit(cluster, process.claim, [partition])) return;
+    world.note("handover");
+    assert.ok(
+      !mayCommit(cluster, last.claim, [partition]),
+      `${last.process.name} may commit ${key} in epoch ${last.claim.generationId}, but ${process.name} owns it`,
+    );
+  }
+}
+
+function mayCommit(
+  { coordinator }: SimCluster,
+  claim: MemberClaim,
+  offsets: readonly Partition[],
+): boolean {
+  return coordinator.checkCommit(GROUP_ID, claim, { offsets }) === undefined;
+}

@@ -30,8 +30,13 @@ import type { LeaderCall } from "./unary.ts";
 export interface GroupInfo {
   /** The group ID. Clients choose it, so it may contain any character. */
   readonly name: string;
-  /** "Empty", "PreparingRebalance", "CompletingRebalance" or "Stable". */
+  /**
+   * The state: "Empty" or "Stable". During a rebalance it is "PreparingRebalance" or
+   * "CompletingRebalance" in a classic group, and otherwise "Assigning" or "Reconciling".
+   */
   readonly state: string;
+  /** The group protocol: "classic", or "consumer" (KIP-848); undefined before agent 0.7.0. */
+  readonly type?: string | undefined;
   /** The subject that owns the group; undefined if none does. */
   readonly owner: string | undefined;
   /** The kind of group, such as "consumer" or "connect"; empty if it never had members. */
@@ -103,7 +108,7 @@ export interface GroupPartition {
 
 /** A member of a group. */
 export interface GroupMember {
-  /** The ID that the coordinator gave the member. */
+  /** The member ID. */
   readonly id: string;
   /** The name of a static member; otherwise undefined. */
   readonly instanceId: string | undefined;
@@ -116,6 +121,8 @@ export interface GroupMember {
     readonly topic: string;
     readonly partitions: readonly number[];
   }[];
+  /** The assignments after the current rebalance; undefined in a classic group. */
+  readonly targetAssignments?: GroupMember["assignments"] | undefined;
 }
 
 /** Selects the groups that meet all conditions that are set. */
@@ -397,6 +404,7 @@ function toGroupInfo(group: WireGroup): GroupInfo {
   return {
     name,
     state,
+    type: group.type || undefined,
     owner: group.owner || undefined,
     protocolType,
     protocol,
@@ -412,7 +420,7 @@ function toGroupInfo(group: WireGroup): GroupInfo {
       ...uncommittedLag && { uncommittedLag: toLag(uncommittedLag) },
       partitions: partitions.map(toPartition),
     })),
-    members: group.members.map(toMember),
+    members: group.members.map((member) => toMember(member, group)),
   };
 }
 
@@ -426,16 +434,22 @@ function toPartition(partition: WirePartition): GroupPartition {
   };
 }
 
-function toMember(member: WireMember): GroupMember {
+function toMember(member: WireMember, { type }: WireGroup): GroupMember {
   return {
     id: member.id,
     instanceId: member.instanceId || undefined,
     clientId: member.clientId,
     clientHost: member.clientHost,
-    assignments: member.assignments.map(({ topic, partitions }) => (
-      { topic, partitions }
-    )),
+    assignments: toAssignments(member.assignments),
+    ...type === "consumer" &&
+      { targetAssignments: toAssignments(member.targetAssignments) },
   };
+}
+
+function toAssignments(
+  assignments: WireMember["assignments"],
+): GroupMember["assignments"] {
+  return assignments.map(({ topic, partitions }) => ({ topic, partitions }));
 }
 
 function toLag(lag: WireLag | undefined): GroupLag {

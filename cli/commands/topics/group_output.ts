@@ -62,6 +62,7 @@ export function formatGroupDetails(group: GroupInfo, view: View): string[] {
   const summary = formatEscapedTable([
     ["group", name || '""'],
     ["state", protocol === "" ? state : `${state} (${protocol})`],
+    ...group.type === "consumer" ? [["type", group.type]] : [],
     ["members", `${group.memberCount}`],
     ["lag", formatTotalLag(group)],
     ...lag.timeToLossMs === undefined
@@ -110,22 +111,34 @@ function formatTotalLag(group: GroupInfo): string {
   ].filter((part) => part !== false).join(", ");
 }
 
-function formatMembers({ members }: GroupInfo, { width }: View): string[] {
+function formatMembers(
+  { members, state }: GroupInfo,
+  { width }: View,
+): string[] {
   const isStatic = members.some(({ instanceId }) => instanceId !== undefined);
+  const hasTargets = state === "Reconciling";
   const rows = members.map((member) => [
     member.id,
     ...isStatic ? [member.instanceId ?? "-"] : [],
     member.clientId,
     member.clientHost,
-    formatAssignments(member),
+    formatAssignments(member.assignments),
+    ...hasTargets ? [formatAssignments(member.targetAssignments ?? [])] : [],
   ]);
   return formatEscapedTable([
-    ["MEMBER", ...isStatic ? ["INSTANCE"] : [], "CLIENT", "HOST", "ASSIGNED"],
+    [
+      "MEMBER",
+      ...isStatic ? ["INSTANCE"] : [],
+      "CLIENT",
+      "HOST",
+      "ASSIGNED",
+      ...hasTargets ? ["TARGET"] : [],
+    ],
     ...rows,
   ], { width, optional: ["CLIENT"] });
 }
 
-function formatAssignments({ assignments }: GroupMember): string {
+function formatAssignments(assignments: GroupMember["assignments"]): string {
   return assignments
     .map(({ topic, partitions }) => `${topic}:${formatRanges(partitions)}`)
     .join(" ") || "-";

@@ -101,5 +101,7 @@ export function trackGroups(
 
 /** Returns the state of a group as the console shows it, such as "stable". */
 export function describeState({ state }: Group): string {
-  return state.endsWith("Rebalance") ? "rebalancing" : state.toLowerCase();
+  const isRebalancing = state.endsWith("Rebalance") || state === "Assigning" ||
+    state === "Reconciling";
+  return isRebalancing ? "rebalancing" : state.toLowerCase();
 }

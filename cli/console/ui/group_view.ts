@@ -72,6 +72,7 @@ function describeGroup(group: Group): string {
     describeState(group),
     memberCount > 0 && pluralize(memberCount, "member"),
     memberCount > 0 && protocol !== "" && `${protocol} assignment`,
+    group.type === "consumer" && "consumer protocol",
     memberCount === 0 && `last active ${formatAge(Number(activeMs))}`,
     owner !== "" && `owned by ${owner}`,
   ].filter(Boolean).join(", ");

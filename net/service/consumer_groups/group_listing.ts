@@ -120,6 +120,7 @@ export async function inspectGroup(
       clientId: member.clientId,
       clientHost: member.clientHost,
       assignments: snapshot.assignments[index],
+      targetAssignments: snapshot.consumer?.members[index]?.target,
     })),
   };
 }
@@ -261,6 +262,7 @@ function summarize(
     owner,
     protocolType,
     activeMs,
+    type: snapshot.consumer === undefined ? "classic" : "consumer",
     protocol: snapshot.protocolName,
     memberCount: snapshot.members.length,
     lag: topics.map(({ lag }) => lag).reduce(addLag, NO_LAG),

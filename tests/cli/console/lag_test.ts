@@ -5,7 +5,10 @@ import {
   findGroupLink,
   mergeCursors,
 } from "../../../cli/console/ui/cursor_list.ts";
-import { trackGroups } from "../../../cli/console/ui/group_list.ts";
+import {
+  describeState,
+  trackGroups,
+} from "../../../cli/console/ui/group_list.ts";
 import {
   describeLoss,
   findTrend,
@@ -157,4 +160,11 @@ Deno.test("addUnknownLag() marks the cursors of groups that may lack a commit", 
   assert.deepEqual(findUnknown({ a: 1, b: 0, "c d": 0 }), ["kafka/a"]);
   assert.deepEqual(findUnknown({ a: 0, b: 0, "c d": 1 }), [sets[3]!.name]);
   assert.equal(findUnknown().length, 3);
+});
+
+Deno.test("describeState() reports a rebalance of either group protocol", () => {
+  for (const state of ["PreparingRebalance", "Assigning", "Reconciling"]) {
+    assert.equal(describeState({ state }), "rebalancing");
+  }
+  assert.equal(describeState({ state: "Stable" }), "stable");
 });

@@ -290,6 +290,13 @@ export const DIFFERENCES: readonly IntendedDifference[] = [
     reason:
       "An epoch identifies a topic. The epoch of any other topic ends at the start of the partition, so that its consumer skips nothing.",
   },
+  {
+    apis: ["Fetch"],
+    versions: "7+",
+    cases: ["sessionEpoch=0"],
+    fields: { sessionId: ["<set>", 0] },
+    reason: "Fetch sessions are not supported, so clients send full requests.",
+  },
 
   // Groups
   {
@@ -307,13 +314,87 @@ export const DIFFERENCES: readonly IntendedDifference[] = [
       "A committed offset is a cursor, whose limit is 2^53 − 1 in every protocol.",
   },
   {
+    apis: ["DescribeGroups"],
+    cases: ["completing again|random step *"],
+    fields: { memberAssignment: ["a", "empty"] },
+    reason:
+      "A member has no assignment until its new generation is stable. Kafka shows the assignment of the previous generation.",
+  },
+  {
     apis: ["JoinGroup"],
     cases: ["session of 5 s"],
     fields: { errorCode: [26, 25] },
     reason: "The minimum session timeout is lower than Kafka's 6 s.",
   },
+  {
+    apis: ["DescribeGroups", "ConsumerGroupDescribe"],
+    cases: ["offsets only", "authorized operations"],
+    fields: { authorizedOperations: [3400, 1352] },
+    reason: "No client may change the settings of a group.",
+  },
+  {
+    apis: ["ConsumerGroupHeartbeat"],
+    cases: ["*"],
+    fields: { heartbeatIntervalMs: [5000, 500] },
+    reason:
+      "A member that has not reached its target assignment sends heartbeats more often, so a moved partition is idle for less time.",
+  },
+  {
+    apis: ["ConsumerGroupDescribe", "ListGroups"],
+    cases: ["just after a leave"],
+    fields: {
+      groupState: ["Assigning", "Reconciling"],
+      assignmentEpoch: [3, 4],
+      "targetAssignment.*.partitions": ["[0,1]", "[0,1,2]"],
+    },
+    reason:
+      "The target assignment is computed when a member leaves. Kafka computes it at the next heartbeat.",
+  },
+  {
+    apis: ["ConsumerGroupHeartbeat"],
+    cases: ["repeated static join"],
+    fields: { errorCode: [111, 0] },
+    reason:
+      "A static member may repeat a join whose response was lost. Kafka's error is fatal in clients.",
+  },
+  {
+    apis: ["JoinGroup"],
+    cases: ["after the consumer protocol*"],
+    fields: { generationId: [1, "*"] },
+    reason:
+      "Generations continue when an empty group changes its protocol, so an old generation never becomes valid again.",
+  },
 
   // Transactions
+  {
+    apis: ["AddPartitionsToTxn", "EndTxn"],
+    cases: ["after a timeout", "abort after a timeout"],
+    fields: { "errorCode|partitionErrorCode": ["47|90", 0] },
+    reason:
+      "A producer can abort and continue after a timeout, as with version 2 of Kafka's transaction protocol. Its writes fail until then.",
+  },
+  {
+    apis: ["AddOffsetsToTxn", "EndTxn"],
+    versions: "2+",
+    cases: ["after a timeout", "commit after a timeout"],
+    fields: { errorCode: [90, 47] },
+    reason:
+      "Only another producer causes the fatal `PRODUCER_FENCED`. A timeout does not.",
+  },
+  {
+    apis: ["InitProducerId"],
+    cases: ["long transactional ID"],
+    fields: { errorCode: [0, 42] },
+    reason:
+      "A transactional ID has at most 255 bytes, because every node keeps the IDs in memory.",
+  },
+  {
+    apis: ["DescribeTransactions"],
+    cases: ["(committed|aborted) transaction|random step *"],
+    fields: { transactionStartTimeMs: ["<set>", -1] },
+    reason:
+      "The start time of a finished transaction is not stored, which keeps idle IDs small.",
+  },
   {
     apis: ["Fetch"],
     unlessKafkaDefaults: true,
@@ -354,10 +435,18 @@ export const DIFFERENCES: readonly IntendedDifference[] = [
   },
   {
     apis: ["InitProducerId"],
-    cases: ["takeover"],
-    fields: { producerEpoch: ["3|4", "2|3"] },
+    cases: ["takeover", "after a timeout"],
+    fields: { producerEpoch: ["2|3|4", "1|2|3"] },
     reason:
-      "A new producer aborts the open transaction and raises the epoch in one step. Kafka raises it twice.",
+      "An abort by the coordinator and the next initialization raise the epoch once. Kafka raises it for each.",
+  },
+  {
+    apis: ["TxnOffsetCommit"],
+    versions: "3",
+    cases: ["unknown member"],
+    fields: { errorCode: [25, 22] },
+    reason:
+      "Pending offsets do not create their group, so a member of it gets the error of a missing group. Clients abort after either error.",
   },
   {
     apis: ["WriteTxnMarkers"],
@@ -368,7 +457,7 @@ export const DIFFERENCES: readonly IntendedDifference[] = [
   },
   {
     apis: ["DescribeTransactions"],
-    cases: ["open transaction", "random step *"],
+    cases: ["open transaction|random step *"],
     fields: { "topics[__consumer_offsets]": ["present", "absent"] },
     reason: "Committed offsets are not stored in a topic.",
   },

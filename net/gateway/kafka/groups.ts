@@ -27,8 +27,8 @@ import {
 } from "./route.ts";
 import { TopicIds } from "./topic_ids.ts";
 
-/** The bits of READ and DESCRIBE, which every user of a group has. */
-const USE_OPERATIONS = (1 << 3) | (1 << 8);
+/** The bits of READ, DESCRIBE and DESCRIBE_CONFIGS, which every user of a group has. */
+const USE_OPERATIONS = (1 << 3) | (1 << 8) | (1 << 10);
 const DELETE_OPERATION = 1 << 6;
 /** The first version of DescribeGroups in which a missing group is an error. */
 const NOT_FOUND_VERSION = 6;
@@ -107,13 +107,16 @@ function toClassicGroup(
       groupState: "Dead",
     };
   }
+  // The protocol, and with it the metadata, can change until the group is stable.
+  const isStable = description.state === "Stable";
   return {
     ...fields,
     groupState: description.state,
     protocolType: description.protocolType,
-    protocolName: description.protocolName,
+    protocolName: isStable ? description.protocolName : "",
     members: description.members.map((member) => ({
       ...member,
+      metadata: isStable ? member.metadata : undefined,
       memberId: member.id,
       groupInstanceId: member.instanceId,
     })),

@@ -50,6 +50,7 @@ export function membershipRoutes({ service }: KafkaContext): readonly Route[] {
       (call, request) =>
         joinGroup(membership, call, request).catch((error) => ({
           ...toErrorResponse(call, error),
+          protocolName: getAbsentProtocol(call),
           memberId: request.memberId,
         })),
     ),
@@ -91,6 +92,7 @@ async function joinGroup(
   if (!response.ok) {
     return {
       errorCode: reportRejection(call, response),
+      protocolName: getAbsentProtocol(call),
       memberId: response.memberId ?? request.memberId,
     };
   }
@@ -107,6 +109,11 @@ async function joinGroup(
       metadata,
     })),
   };
+}
+
+/** Returns the protocol name of a failed JoinGroup. It is nullable since version 7. */
+function getAbsentProtocol({ apiVersion }: KafkaCall): string | null {
+  return apiVersion >= 7 ? null : "";
 }
 
 async function syncGroup(

@@ -75,6 +75,11 @@ export function decodeRecords(bytes: Buffer): Message[] {
     if (size > reader.remaining) break;
     records.push(...decodeBatch(baseOffset, reader.bytes(size)));
   }
+  assert.deepEqual(
+    records,
+    records.toSorted((a, b) => a.offset - b.offset),
+    "The records are out of order",
+  );
   return records;
 }
 

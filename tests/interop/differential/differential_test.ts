@@ -68,7 +68,10 @@ testWith(
       join(JARS.directory, `kafka-clients-${KAFKA_VERSION}.jar`),
     );
     await using broker = RUNNING_PORT ? undefined : await startKafkaBroker({
-      settings: { "group.initial.rebalance.delay.ms": 0 },
+      settings: {
+        "group.initial.rebalance.delay.ms": 0,
+        "transaction.abort.timed.out.transaction.cleanup.interval.ms": 500,
+      },
     });
     const kafkaPort = broker?.port ?? Number(RUNNING_PORT);
     await withKafkaPort(

@@ -40,7 +40,7 @@ const VOLATILE = new Set([
   "partitionSize",
   "documentation",
   "topicId",
-  "clientInstanceId",
+  "sessionId",
 ]);
 
 /** Fields that are not compared. */

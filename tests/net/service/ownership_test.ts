@@ -240,7 +240,7 @@ Deno.test("DescribeGroups reports the operation DELETE only to a subject that ma
     includeAuthorizedOperations: true,
   });
   const { groups } = JSON.parse(await run(cluster, request, "alice"));
-  const [read, remove, describe] = [8, 64, 256];
+  const [read, remove, describe] = [8, 64, 256 + 1024];
   assert.deepEqual(groups.map((group) => group.authorizedOperations), [
     read + remove + describe,
     read + describe,

@@ -282,6 +282,9 @@ async function groupStates(session: Session): Promise<void> {
     join(session, "second", {}, { connection }),
     rejoin(),
   ]);
+  await session.check("DescribeGroups", "completing again", {
+    groups: groupId,
+  });
   await sync(session, "leader", leader);
   await sync(session, "follower without an assignment", follower);
   await join(session, "unchanged follower", { memberId: follower.memberId });

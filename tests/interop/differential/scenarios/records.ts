@@ -159,6 +159,7 @@ async function unusualReads(session: Session): Promise<void> {
       { minBytes: 1, maxWaitMs: -1 },
       { sessionId: 7, sessionEpoch: 1 },
       { sessionEpoch: 1 },
+      { sessionEpoch: 0 },
       { isolationLevel: 1 },
     ]
   ) {

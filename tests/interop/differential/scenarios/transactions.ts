@@ -29,6 +29,7 @@ const APIS = [
 /** The scenarios for transactions. */
 export const TRANSACTION_SCENARIOS: readonly Scenario[] = [
   { name: "transaction states", apis: APIS, run: transactionStates },
+  { name: "timeout", apis: APIS, run: timeout },
   { name: "fencing", apis: APIS, run: fencing },
   { name: "producer validation", apis: APIS, run: validation },
   {
@@ -314,6 +315,27 @@ async function fencing(session: Session): Promise<void> {
   if (session.version("InitProducerId") >= 3) {
     await producer.init("fenced", producer.identity);
   }
+}
+
+async function timeout(session: Session): Promise<void> {
+  await session.createTopic("$t");
+  const producer = new Producer(session);
+  await producer.init("short timeout", { transactionTimeoutMs: 1 });
+  await producer.addPartitions("short timeout");
+  await session.until(
+    "DescribeTransactions",
+    { transactionalIds: transactionalId },
+    ({ transactionStates }) =>
+      transactionStates[0].transactionState === "CompleteAbort",
+  );
+  const name = "after a timeout";
+  await producer.produce(name);
+  await producer.addPartitions(name);
+  await producer.addOffsets(name);
+  await producer.commitOffset(name);
+  await producer.end(`commit ${name}`, "commit");
+  await producer.end(`abort ${name}`, "abort");
+  await producer.init(name, producer.identity);
 }
 
 async function validation(session: Session): Promise<void> {

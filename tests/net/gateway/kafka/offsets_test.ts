@@ -256,7 +256,12 @@ test("DescribeGroups and ListGroups report members, states and filters", async (
       group.protocolName,
       group.authorizedOperations,
     ]),
-    [[0, "Stable", "range", 328], [0, "Empty", "", 328], [0, "Dead", "", 328]],
+    [[0, "Stable", "range", 1352], [0, "Empty", "", 1352], [
+      0,
+      "Dead",
+      "",
+      1352,
+    ]],
   );
   assert.equal(groups[0]?.members[0]?.memberId, memberId);
   assert.deepEqual(groups[0].members[0].assignment, assignment);

@@ -1,6 +1,7 @@
 /** Generates the site's reference of Kafka APIs and of the differences from Apache Kafka. */
 import type { Api } from "../../net/protocol/kafka/schema.ts";
 import { DIFFERENCES, type IntendedDifference } from "./kafka_differences.ts";
+import { SUITE_DIFFERENCES } from "./kafka_suite_differences.ts";
 import { renderTable } from "./markdown_table.ts";
 
 const MESSAGES = new URL("../../net/protocol/kafka/messages/", import.meta.url);
@@ -10,6 +11,9 @@ const UNSUPPORTED_FILE = "unsupported.ts";
 /** Returns the page in Markdown. */
 export async function generateKafkaPage(): Promise<string> {
   const header = ["APIs", "difference and reason", "values: Kafka / proglog"];
+  const suiteRows = SUITE_DIFFERENCES.map((
+    { suite, tests, reason },
+  ) => [suite, `\`${tests.source}\``, reason]);
   return `# Kafka protocol
 
 This page lists the APIs of the [Kafka port](../kafka.md), and the responses that
@@ -22,6 +26,9 @@ to both brokers, and fails on any difference that this table lacks. In fields an
 values, \`*\` stands for any text.
 
 ${renderTable([header, ...DIFFERENCES.map(formatDifference)])}
+These tests of Kafka clients fail because of an intended difference:
+
+${renderTable([["client", "tests", "reason"], ...suiteRows])}
 ## APIs
 
 ${

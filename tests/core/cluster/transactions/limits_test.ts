@@ -40,3 +40,9 @@ Deno.test("end handles 10,000 interleaved transactions with a million ranges", (
   }
   assert(threadCpuMs() - startMs < 15_000);
 });
+
+Deno.test("init evicts no ID from feature level 11", () => {
+  const state = new StateMachine(11);
+  for (let n = 0; n <= 100_000; n++) state.init(`${n}`, { owner: "a" });
+  assert.equal(state.transactions.size, 100_001);
+});

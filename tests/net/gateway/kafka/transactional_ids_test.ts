@@ -5,6 +5,10 @@ import { producerKey } from "../../../../core/cluster/producer_table.ts";
 import { createFenceRequest } from "../../../../core/cluster/transactions/fence_label.ts";
 import { COMPACT_ID_BYTES_MAX } from "../../../../core/limits.ts";
 import { DAY_MS } from "../../../../core/timing/time.ts";
+import {
+  readStaticConfigs,
+  RESOURCE,
+} from "../../../../net/gateway/kafka/static_configs.ts";
 import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
 import { LIST_TRANSACTIONS } from "../../../../net/protocol/kafka/messages/transactions.ts";
 import {
@@ -232,5 +236,24 @@ testIds(
     );
     assert.equal(reasons.length, 2);
     assert.match(reasons.join(), /quota of 16777216 bytes.*1 to 255 bytes/);
+  },
+);
+
+testBroker(
+  "readStaticConfigs() reports the expiry settings as 32-bit integers",
+  async ({ group, context }) => {
+    Object.assign(group, {
+      groupExpiryMs: 60 * DAY_MS,
+      transactionalIdExpiryMs: Infinity,
+    });
+    const view = { brokers: [{ id: 1, host: "a", port: 9092 }], voterIds: [1] };
+    const configs = await readStaticConfigs(context, {}, {
+      view,
+      resourceType: RESOURCE.broker,
+      resourceName: "1",
+    });
+    const values = new Map(configs.map(([name, , value]) => [name, value]));
+    assert.equal(values.get("offsets.retention.minutes"), 86_400);
+    assert.equal(values.get("transactional.id.expiration.ms"), 2 ** 31 - 1);
   },
 );

@@ -55,6 +55,7 @@ import {
   toPartitionSet,
 } from "./partitions.ts";
 import {
+  type RefreshedTopics,
   STATIC_LEAVE_EPOCH,
   type TopicFinder,
   type TopicInfo,
@@ -215,31 +216,13 @@ export class ConsumerGroup {
     member.rebalanceEndsAtMs = Infinity;
   }
 
-  /** Returns the number of bytes by which `configure` would grow the group. */
-  measureGrowth(
-    member: Consumer | undefined,
-    next: Omit<MemberRecord, "progress">,
-  ): number {
-    if (member === undefined) return settingsBytes(next);
-    const { topics } = next.settings;
-    return this.#findPeers(member, next.settings).reduce(
-      (sum, peer) =>
-        sum + stringsBytes(topics) - stringsBytes(peer.settings.topics),
-      settingsBytes(next) - member.settingsBytes,
-    );
-  }
-
   /** Replaces the settings of a member. */
   configure(member: Consumer, settings: ConsumerSettings): void {
     const previous = member.settings;
-    const { topics } = settings;
-    const hasNewTopics = !equalNames(previous.topics, topics);
+    const hasNewTopics = !equalNames(previous.topics, settings.topics);
     if (!equalRequestedSettings(previous, settings)) {
       member.revisions.request = this.#revision;
     } else if (!hasNewTopics) return;
-    for (const peer of this.#findPeers(member, settings)) {
-      this.#setSettings(peer, { ...peer.settings, topics });
-    }
     const assignor = this.#selectAssignor();
     this.#setSettings(member, settings);
     if (
@@ -248,6 +231,26 @@ export class ConsumerGroup {
     ) {
       this.#incrementEpoch();
     }
+  }
+
+  /** Replaces the topics of several members, unless that adds more than `bytesMax`. */
+  refreshTopics(refreshed: RefreshedTopics, bytesMax: number): void {
+    let growth = 0;
+    const changes = new Map<Consumer, ConsumerSettings>();
+    for (const member of this.values()) {
+      const topics = refreshed.get(member.settings);
+      if (topics === undefined || equalNames(topics, member.settings.topics)) {
+        continue;
+      }
+      const settings = { ...member.settings, topics };
+      growth += settingsBytes({ ...member, settings }) - member.settingsBytes;
+      changes.set(member, settings);
+    }
+    if (changes.size === 0 || growth > bytesMax) return;
+    for (const [member, settings] of changes) {
+      this.#setSettings(member, settings);
+    }
+    this.#incrementEpoch();
   }
 
   /** Increments the epoch if one of a member's topics was created, grown or deleted. */
@@ -428,19 +431,6 @@ export class ConsumerGroup {
       .filter((each) => !this.#holderCounts.has(partitionKey(each)));
   }
 
-  /**
-   * Returns the other members to which a change of a member's topics also applies.
-   * Otherwise the first member to notice a new topic would get all its partitions.
-   */
-  #findPeers(member: Consumer, settings: ConsumerSettings): Consumer[] {
-    if (equalNames(member.settings.topics, settings.topics)) return [];
-    return [...this.values()].filter((other) =>
-      other !== member && other.settings.subject === settings.subject &&
-      equalSubscriptions(other.settings, settings) &&
-      !equalNames(other.settings.topics, settings.topics)
-    );
-  }
-
   /** Returns the assignor that most members ask for. The default wins a tie. */
   #selectAssignor(): AssignorName {
     const voters = Map.groupBy(
@@ -575,7 +565,7 @@ function equalRequestedSettings(
 }
 
 /** Returns the approximate size of a member without its partitions. */
-function settingsBytes(
+export function settingsBytes(
   { id, instanceId = "", settings }: Omit<MemberRecord, "progress">,
 ): number {
   const { clientId, rackId = "", topicRegex, topicNames, topics } = settings;

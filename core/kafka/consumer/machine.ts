@@ -36,7 +36,12 @@ import type {
   SyncRequest,
   SyncResponse,
 } from "../types.ts";
-import { type Consumer, ConsumerGroup, type InitialGroup } from "./group.ts";
+import {
+  type Consumer,
+  ConsumerGroup,
+  type InitialGroup,
+  settingsBytes,
+} from "./group.ts";
 import {
   type ConsumerSettings,
   decodeMember,
@@ -168,6 +173,13 @@ export class ConsumerMachine {
     return this.#group.get(memberId)?.settings;
   }
 
+  /** Returns the settings of the members that use the consumer protocol. */
+  listSettings(): ConsumerSettings[] {
+    return [...this.#group.values()].flatMap((member) =>
+      isClassic(member) ? [] : member.settings
+    );
+  }
+
   /** Returns the generation with which a `GroupMachine` should take over now, if any. */
   toClassic(): Generation | undefined {
     return this.#group.hasChanges
@@ -189,6 +201,13 @@ export class ConsumerMachine {
       return false;
     }
     this.#extendSession(member, nowMs);
+    if (request.refreshed !== undefined) {
+      const freeBytes = GENERATION_BYTES_MAX - this.#group.settingsBytes;
+      this.#group.refreshTopics(
+        request.refreshed,
+        Math.min(freeBytes, context.freeBytes),
+      );
+    }
     if (request.memberEpoch < JOIN_EPOCH) {
       this.#serveLeave(member, request, respond);
     } else this.#serveHeartbeat(member, request, { respond, nowMs });
@@ -379,11 +398,11 @@ export class ConsumerMachine {
     if (previous === undefined && group.size >= MEMBERS_MAX) {
       return "group_too_large";
     }
-    const growth = group.measureGrowth(previous, {
+    const growth = settingsBytes({
       id,
       instanceId: known?.instanceId ?? instanceId,
       settings,
-    });
+    }) - (previous?.settingsBytes ?? 0);
     if (growth > 0) {
       if (group.settingsBytes + growth > GENERATION_BYTES_MAX) {
         return "group_too_large";

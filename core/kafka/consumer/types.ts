@@ -1,6 +1,10 @@
 /** The requests, responses and states of Kafka's consumer protocol (KIP-848). */
 import type { MemberIdentity, Rejected } from "../types.ts";
-import type { NamedPartitions, TopicPartitions } from "./description.ts";
+import type {
+  NamedPartitions,
+  Subscription,
+  TopicPartitions,
+} from "./description.ts";
 
 export type * from "./description.ts";
 
@@ -21,6 +25,12 @@ export interface TopicInfo {
 /** Returns a topic by its name, or undefined if it does not exist. */
 export type TopicFinder = (name: string) => TopicInfo | undefined;
 
+/**
+ * The new topics of members, in ascending order. The keys are the members' settings
+ * objects, so a member whose settings have changed since is not affected.
+ */
+export type RefreshedTopics = ReadonlyMap<Subscription, readonly string[]>;
+
 /** A ConsumerGroupHeartbeat request. An undefined field is unchanged. */
 export interface HeartbeatRequest extends MemberIdentity {
   readonly memberEpoch: number;
@@ -36,6 +46,8 @@ export interface HeartbeatRequest extends MemberIdentity {
    * need not exist. The default is `topicNames`.
    */
   readonly topics?: readonly string[] | undefined;
+  /** The `topics` of other members, if those of this member have changed. */
+  readonly refreshed?: RefreshedTopics | undefined;
   readonly assignor?: string | undefined;
   /** The partitions that the member is consuming. */
   readonly owned?: readonly TopicPartitions[] | undefined;

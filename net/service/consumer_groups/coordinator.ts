@@ -218,6 +218,12 @@ export class Coordinator {
       : undefined;
   }
 
+  /** Returns the settings of all members of a group that use the consumer protocol. */
+  listSettings(groupId: string): ConsumerSettings[] {
+    const machine = this.#groups.get(groupId)?.machine;
+    return machine instanceof ConsumerMachine ? machine.listSettings() : [];
+  }
+
   /** Returns a member's assignment, once its generation is stored. */
   sync(groupId: string, request: SyncRequest): Promise<SyncResponse> {
     const group = this.#findForMember(groupId);

@@ -126,7 +126,7 @@ async function consumerHeartbeat(
   // Another subject may have created the group in the meantime.
   authorizeGroup(raftGroup, call.peer, groupId);
   if (isJoin) checkGroupLimit(raftGroup, call, groupId);
-  const resolved = { ...request, ...identifyClient(call), topics };
+  const resolved = { ...request, ...identifyClient(call), ...topics };
   return whileOpen(
     call,
     raftGroup.coordinator.consumerHeartbeat(groupId, resolved),

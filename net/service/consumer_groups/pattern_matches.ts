@@ -66,7 +66,7 @@ export class PatternMatches {
     source: string,
   ): Promise<MatchResult> {
     const { replica: { logs }, guard, clock } = this.#host;
-    const key = JSON.stringify([subject, role, source]);
+    const key = JSON.stringify([subject, source]);
     const entry = this.#entries.get(key) ??
       {
         topics: undefined,

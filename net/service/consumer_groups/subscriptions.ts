@@ -3,16 +3,25 @@ import { isProglogError } from "../../../core/errors.ts";
 import {
   type HeartbeatRequest,
   JOIN_EPOCH,
+  type RefreshedTopics,
+  type Subscription,
 } from "../../../core/kafka/consumer/types.ts";
+import {
+  equalNames,
+  sortNames,
+} from "../../../core/kafka/consumer/member_record.ts";
 import type { Rejected } from "../../../core/kafka/types.ts";
 import { isLogName } from "../../../core/names.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Caller } from "../types.ts";
-import { mayConsume } from "./pattern_matches.ts";
+import { type MatchResult, mayConsume } from "./pattern_matches.ts";
+
+/** The time after which a heartbeat stops resolving the subscriptions of other members. */
+const REFRESH_MAX_MS = 1_000;
 
 /** A heartbeat as a client sends it. */
 export type ClientHeartbeat =
-  & Omit<HeartbeatRequest, "subject" | "clientHost" | "topics">
+  & Omit<HeartbeatRequest, "subject" | "clientHost" | "topics" | "refreshed">
   & { readonly groupId: string };
 
 /**
@@ -24,8 +33,8 @@ export async function resolveSubscription(
   raftGroup: RaftGroup,
   caller: Caller,
   request: ClientHeartbeat,
-): Promise<readonly string[] | Rejected> {
-  if (request.memberEpoch < JOIN_EPOCH) return [];
+): Promise<Pick<HeartbeatRequest, "topics" | "refreshed"> | Rejected> {
+  if (request.memberEpoch < JOIN_EPOCH) return {};
   try {
     for (const name of request.topicNames ?? []) {
       raftGroup.guard.authorize(caller, name, "consume");
@@ -37,24 +46,66 @@ export async function resolveSubscription(
   const known = request.memberEpoch === JOIN_EPOCH
     ? undefined
     : raftGroup.coordinator.getSettings(request.groupId, request.memberId);
-  const named = (request.topicNames ?? known?.topicNames ?? [])
-    .filter((name) => isLogName(name) && mayConsume(raftGroup, caller, name));
-  const regex = request.topicRegex ?? known?.topicRegex ?? "";
-  if (regex === "") return named;
-  const result = await raftGroup.patternMatches.find(caller, regex);
-  switch (result.kind) {
-    case "matched":
-      return named.length === 0 ? result.topics : [...named, ...result.topics];
-    case "invalid":
-      return {
-        ok: false,
-        error: "invalid_regex",
-        message: `Invalid regular expression: ${result.reason}`,
-      };
-    case "pending":
-      // A new leader has not scanned the topics yet, and must not revoke them.
-      return regex === known?.topicRegex
-        ? known.topics
-        : { ok: false, error: "coordinator_loading" };
+  const topicNames = sortNames(request.topicNames ?? known?.topicNames ?? []);
+  const topicRegex = request.topicRegex ?? known?.topicRegex ?? "";
+  const result = await findTopics(raftGroup, caller, {
+    topicNames,
+    topicRegex,
+  });
+  if (result.kind === "invalid") {
+    const message = `Invalid regular expression: ${result.reason}`;
+    return { ok: false, error: "invalid_regex", message };
   }
+  const isUnchanged = topicRegex === known?.topicRegex &&
+    equalNames(topicNames, known.topicNames);
+  if (result.kind === "pending") {
+    // A new leader has not scanned the topics yet, and must not revoke them.
+    return isUnchanged
+      ? { topics: known.topics }
+      : { ok: false, error: "coordinator_loading" };
+  }
+  const { topics } = result;
+  if (!isUnchanged || equalNames(topics, known.topics)) return { topics };
+  return { topics, refreshed: await refreshGroup(raftGroup, request.groupId) };
+}
+
+/**
+ * Resolves the subscriptions of all members. Otherwise the first member to notice a
+ * new topic would get all its partitions, and lose its own in exchange. Members that
+ * are not reached in time notice the change with their next heartbeat.
+ */
+async function refreshGroup(
+  raftGroup: RaftGroup,
+  groupId: string,
+): Promise<RefreshedTopics> {
+  const { coordinator, clock, timeSlicer } = raftGroup;
+  const endsAtMs = clock.monotonicMs() + REFRESH_MAX_MS;
+  const refreshed = new Map<Subscription, readonly string[]>();
+  for (const settings of coordinator.listSettings(groupId)) {
+    await timeSlicer.yieldIfDue();
+    if (clock.monotonicMs() > endsAtMs) break;
+    const member: Caller = {
+      subject: settings.subject || undefined,
+      role: "client",
+      address: settings.clientHost,
+    };
+    const result = await findTopics(raftGroup, member, settings);
+    if (result.kind === "matched") refreshed.set(settings, result.topics);
+  }
+  return refreshed;
+}
+
+/** Returns the sorted names that a subscription selects and that a caller may consume. */
+async function findTopics(
+  raftGroup: RaftGroup,
+  caller: Caller,
+  { topicNames, topicRegex }: Subscription,
+): Promise<MatchResult> {
+  const named = topicNames.filter((name) =>
+    isLogName(name) && mayConsume(raftGroup, caller, name)
+  );
+  if (topicRegex === "") return { kind: "matched", topics: named };
+  const result = await raftGroup.patternMatches.find(caller, topicRegex);
+  if (result.kind !== "matched" || named.length === 0) return result;
+  return { kind: "matched", topics: sortNames([...named, ...result.topics]) };
 }

@@ -14,6 +14,7 @@ import type { AccessCluster } from "../../service/access/cluster.ts";
 import {
   startCluster,
   withPartitionLogs,
+  withTopic,
 } from "../../service/access/operation.ts";
 import { createPolicy } from "../../service/access/permissions.ts";
 import { kafka as toRequest } from "../../service/access/requests.ts";
@@ -72,6 +73,25 @@ for (
     await cluster.stop();
   });
 }
+
+Deno.test("a new topic is divided at once among members with different patterns", async () => {
+  const cluster = await startCluster();
+  const [first, second] = [createMember(cluster), createMember(cluster)];
+  const join = { ...JOIN, subscribedTopicNames: null };
+  await first({ ...join, subscribedTopicRegex: "orders-.*" });
+  await second({
+    ...join,
+    memberId: "b",
+    subscribedTopicRegex: "(^orders-.*$)",
+  });
+  await withTopic(cluster);
+  await first();
+  const { members } = cluster.leader.group.coordinator.describe("g").consumer;
+  assert.deepEqual(members.map(({ target }) => target[0]?.partitions), [[0], [
+    1,
+  ]]);
+  await cluster.stop();
+});
 
 Deno.test("a group of the consumer protocol expires only after its members have left", async () => {
   const cluster = await startCluster();

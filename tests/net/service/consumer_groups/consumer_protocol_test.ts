@@ -335,14 +335,6 @@ test("follows a topic that grows, is recreated during an election, is renamed an
   assert.deepEqual(await member.heartbeat(), []);
 });
 
-test("divides a newly matched topic among all members of the pattern at once", async (world) => {
-  const members = ["a", "b"].map((id) =>
-    new Member(world, id, { topicNames: [], topicRegex: "t" })
-  );
-  await world.settle(...members);
-  assert.deepEqual(await members[0].heartbeat({ topics: ["t"] }), [0]);
-});
-
 test(
   "keeps members and grants nothing while the disk is full",
   async (world, a, b) => {

@@ -21,6 +21,7 @@ import { GroupOperator } from "./workloads/group_operator.ts";
 import { Guest } from "./workloads/guest.ts";
 import { HttpWriter, StreamReader } from "./workloads/http_clients.ts";
 import { KafkaGroupMember, KafkaReader } from "./workloads/kafka_consumers.ts";
+import { KafkaHeartbeatMember } from "./workloads/kafka_heartbeat_member.ts";
 import {
   IdempotentKafkaProducer,
   PlainKafkaProducer,
@@ -150,6 +151,11 @@ export class ClientWorkloads {
       kafka_throttled: () => this.#startOne(ThrottledKafkaProducer),
       kafka_reader: () => this.#startOne(KafkaReader),
       kafka_group: () => this.#startPair(KafkaGroupMember, committed),
+      kafka_consumer_protocol: () =>
+        this.#startPair(KafkaHeartbeatMember, {
+          committed: new Register("the last commit", this.#world.events, ""),
+          leases: new Map(),
+        }),
       recreated_topic: () => this.#startOne(RecreatedTopic),
       http_writer: () => this.#startOne(HttpWriter),
       stream_reader: () => this.#startOne(StreamReader),

@@ -91,6 +91,7 @@ export const RARE_EVENTS: readonly string[] = [
   "kafka_follower_fetch",
   "kafka_throttled",
   "kafka_fetch_compressed",
+  "kafka_partitions_shared",
   "kafka_position_truncated",
   "leave",
   "leave_for_good",

@@ -58,6 +58,7 @@ export const TRANSACTION_WORKLOADS = {
 export type WorkloadName =
   | typeof WORKLOADS[number]
   | "key_conditions"
+  | "kafka_consumer_protocol"
   | keyof typeof TRANSACTION_WORKLOADS;
 
 /**
@@ -206,7 +207,7 @@ export function drawOptions(seed: number, mode?: StorageMode): NodeSimOptions {
           ? seed % TOPIC_SETTINGS_PERIOD === 0
           : random.chance(WORKLOAD_CHANCE)
       ),
-    ),
+    ).concat(hasConsumerProtocol(seed) ? ["kafka_consumer_protocol"] : []),
     limits: random.chance(0.2) ? [KAFKA_QUOTA] : [],
     compactsIds: new SeededRandom(seed ^ 0x1d5).chance(0.5),
     kafkaDefaults: new SeededRandom(seed ^ 0xdefa).pick(
@@ -271,6 +272,11 @@ export function drawOptions(seed: number, mode?: StorageMode): NodeSimOptions {
     ...(random.chance(0.3) && options.machineCount >= 3 && LIVENESS_MODE),
     ...(seed % DEPARTURE_PERIOD === DEPARTURE_PERIOD - 1 && DEPARTURE_MODE),
   };
+}
+
+/** Reports whether a run has a KIP-848 group. Like transactions, it skips the low seeds. */
+function hasConsumerProtocol(seed: number): boolean {
+  return seed >= TRANSACTION_SEED_MIN && seed % 3 === 1;
 }
 
 /** Reports whether a run has transactions. */

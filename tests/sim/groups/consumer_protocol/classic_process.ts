@@ -8,6 +8,7 @@ import {
 } from "../../../../core/kafka/consumer_protocol.ts";
 import type { Joined, Rejected } from "../../../../core/kafka/types.ts";
 import { GROUP_ID, HEARTBEAT_INTERVAL_MS } from "../options.ts";
+import { TOPICS } from "./options.ts";
 import {
   type Environment,
   intersect,
@@ -27,7 +28,16 @@ export class ClassicProcess extends Process {
 
   constructor(environment: Environment, options: ProcessOptions) {
     super(environment, options);
+    this.subscribe(options.topics);
     this.#join();
+  }
+
+  /**
+   * Replaces the subscription. A static member always subscribes to all topics,
+   * because a classic group does not rebalance when it restarts with other ones.
+   */
+  override subscribe(topics: readonly string[]): void {
+    super.subscribe(this.claim.instanceId === undefined ? topics : TOPICS);
   }
 
   close(): void {

@@ -2,6 +2,7 @@
 import { SeededRandom } from "../../world/random.ts";
 import { drawOptions, type GroupSimOptions } from "../options.ts";
 
+export const TOPICS: readonly string[] = ["a", "b", "c"];
 export const FAULT_PERIOD_MS = 20_000;
 /** The longest pause of a process, or delay of a revocation. */
 export const FAULT_MAX_MS = 7_000;

@@ -48,7 +48,7 @@ export interface Environment {
   readonly cluster: SimCluster;
   /** The classic generations whose leader has withheld partitions. */
   readonly partialGenerations: Set<number>;
-  /** Is called whenever the partitions or the epoch of a process have changed. */
+  /** Checks the owners. It must run whenever the partitions or the epoch of a process have changed. */
   readonly onChange: () => void;
   /** Reports an error that was thrown in a promise. */
   readonly fail: (error: Error) => void;
@@ -85,6 +85,11 @@ export abstract class Process {
     this.name = name;
     this.topics = topics;
     this.claim = { memberId: "", instanceId, generationId: -1 };
+  }
+
+  /** Replaces the subscription. */
+  subscribe(topics: readonly string[]): void {
+    this.topics = topics;
   }
 
   /** Stops the process gracefully. A static member keeps its assignment. */

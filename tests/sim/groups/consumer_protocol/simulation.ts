@@ -17,6 +17,7 @@ import {
   drawProtocolOptions,
   FAULT_MAX_MS,
   FAULT_PERIOD_MS,
+  TOPICS,
 } from "./options.ts";
 import { type Environment, LATENCY_MS, type Process } from "./process.ts";
 
@@ -40,7 +41,6 @@ export const PROTOCOL_EVENTS: readonly string[] = [
   "upgraded",
 ];
 
-const TOPICS = ["a", "b", "c"];
 const STRICT_FAULTS = [
   "close",
   "close",
@@ -155,7 +155,7 @@ class Simulation implements Environment {
     note(fault, () => process.name);
     if (fault === "pause") process.pausedUntilMs = untilMs;
     else if (fault === "stall") process.stalledUntilMs = untilMs;
-    else if (fault === "resubscribe") process.topics = this.#drawTopics();
+    else if (fault === "resubscribe") process.subscribe(this.#drawTopics());
     else if (fault === "close") process.close();
     else if (fault === "crash") process.crash();
     else if (slot < options.staticCount) this.#start(slot);

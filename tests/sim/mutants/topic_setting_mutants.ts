@@ -25,11 +25,15 @@ export const TOPIC_SETTING_MUTANTS: readonly Mutant[] = [
     find: " && this.#cursor.usesAppendTime",
     replace: "",
   }),
-  killedBy(SETTINGS_TEST, "accept_a_record_that_cannot_be_restored", {
-    file: "net/service/raft_group.ts",
-    find: "this.#messageBytesMax - RECORD_FRAMING_BYTES",
-    replace: "Infinity",
-  }),
+  killedBy(
+    "tests/net/gateway/kafka/large_records_test.ts",
+    "accept_a_record_that_cannot_be_restored",
+    {
+      file: "net/service/raft_group.ts",
+      find: "Math.max(bytesMax, this.#messageBytesMax - RECORD_FRAMING_BYTES)",
+      replace: "Infinity",
+    },
+  ),
   killedBy(
     "tests/core/cluster/topics_test.ts",
     "apply_long_names_below_their_level",

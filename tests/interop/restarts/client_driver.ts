@@ -18,7 +18,7 @@ const HANG_TIMEOUT_MS = 120_000;
 export interface Observation {
   /** The longest time from the start of a transaction to the next commit. */
   producerPauseMs: number;
-  /** The longest time from a commit to the delivery of its record. */
+  /** The longest time from the start of a transaction to the delivery of its record. */
   consumerPauseMs: number;
   readonly errors: string[];
 }
@@ -27,11 +27,13 @@ export interface Observation {
 export class ClientDriver implements AsyncDisposable {
   readonly library: Library;
   readonly #process: LineProcess;
-  /** The commit time of each transaction, by number. Undefined if it failed. */
-  readonly #commitTimesMs: (number | undefined)[] = [];
+  /** The start time of each transaction, by number. Undefined if it failed. */
+  readonly #startTimesMs: (number | undefined)[] = [];
   readonly #readNumbers = new Set<number>();
   #observation = createObservation();
   #response = Promise.withResolvers<boolean>();
+  /** The time of the first attempt of the current transaction. */
+  #startMs = 0;
   #isRunning = false;
   #hasTransaction = false;
   #failure: unknown;
@@ -55,12 +57,12 @@ export class ClientDriver implements AsyncDisposable {
   async stop(): Promise<void> {
     this.#isRunning = false;
     await this.#until("commits", () => !this.#hasTransaction);
-    await this.#untilRead(this.#commitTimesMs.length - 1);
+    await this.#untilRead(this.#startTimesMs.length - 1);
   }
 
   /** Waits until the record of a transaction that has yet to start is delivered. */
   untilProgress(): Promise<void> {
-    return this.#untilRead(this.#commitTimesMs.length + 1);
+    return this.#untilRead(this.#startTimesMs.length + 1);
   }
 
   /** Returns what has happened since the previous call. */
@@ -75,8 +77,8 @@ export class ClientDriver implements AsyncDisposable {
    * the consumer read exactly those. A failed transaction may have either outcome.
    */
   verify(stored: readonly number[]): void {
-    const expected = [...this.#commitTimesMs.keys()].filter((number) =>
-      this.#commitTimesMs[number] !== undefined || stored.includes(number)
+    const expected = [...this.#startTimesMs.keys()].filter((number) =>
+      this.#startTimesMs[number] !== undefined || stored.includes(number)
     );
     assert.deepEqual(stored, expected);
     assert.deepEqual([...this.#readNumbers], expected);
@@ -90,12 +92,12 @@ export class ClientDriver implements AsyncDisposable {
   async #run(producer: string, intervalMs: number): Promise<void> {
     const id = `${this.library.name}-${producer}`;
     while (this.#isRunning) {
-      const startMs = performance.now();
+      this.#startMs = performance.now();
       do {
         this.#response = Promise.withResolvers();
-        await this.#process.send(`${id} ${this.#commitTimesMs.length}`);
+        await this.#process.send(`${id} ${this.#startTimesMs.length}`);
       } while (!await this.#response.promise);
-      this.#recordPause("producerPauseMs", startMs);
+      this.#recordPause("producerPauseMs", this.#startMs);
       await sleep(intervalMs);
     }
     this.#hasTransaction = false;
@@ -106,13 +108,13 @@ export class ClientDriver implements AsyncDisposable {
     if (kind === "read") {
       if (this.#readNumbers.has(number)) return;
       this.#readNumbers.add(number);
-      const commitMs = this.#commitTimesMs[number] ?? performance.now();
-      return this.#recordPause("consumerPauseMs", commitMs);
+      const startMs = this.#startTimesMs[number] ?? this.#startMs;
+      return this.#recordPause("consumerPauseMs", startMs);
     }
     const isCommitted = kind === "committed";
     if (!isCommitted) this.#observation.errors.push(words.join(" "));
     if (!isCommitted && kind !== "failed") return;
-    this.#commitTimesMs.push(isCommitted ? performance.now() : undefined);
+    this.#startTimesMs.push(isCommitted ? this.#startMs : undefined);
     this.#response.resolve(isCommitted);
   }
 

@@ -122,7 +122,8 @@ function watchQuorum(nodes: Cluster): () => boolean {
     for (const name of nodes.names) agents.add(nodes.agent(name));
     const previousCount = count;
     count =
-      [...agents].flatMap(({ log }) => log.match(/quorum_lost/g) ?? []).length;
+      [...agents].flatMap(({ log }) => log.match(/quorum_(lost|late)/g) ?? [])
+        .length;
     return count > previousCount;
   };
 }

@@ -193,7 +193,11 @@ Deno.test("Metadata omits a killed node at once, and KafkaJS must refresh it onc
   ]);
   world.hosts.get(b.name)!.start();
   await runFor(world, 2_000);
-  assert.deepEqual([await countBrokers(), await add()], [3, 0]);
+  assert.equal(await countBrokers(), 3);
+  assert.deepEqual([await add(), await add()], [
+    COORDINATOR_LOAD_IN_PROGRESS,
+    0,
+  ]);
 });
 
 Deno.test("a new leader makes KafkaJS consumers rejoin only if a node has stopped", async () => {

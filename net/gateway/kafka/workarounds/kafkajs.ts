@@ -112,15 +112,15 @@ export class KafkaJsWorkaround implements Workaround {
   }
 
   /**
-   * Reports, once per connection, that a broker has stopped. KafkaJS would keep choosing
-   * it for lookups, with exponential backoff, until an error refreshes its metadata.
+   * Reports, once per connection, that a broker has stopped or returned. Until an error
+   * refreshes its metadata, KafkaJS sends lookups to a stopped broker and backs off.
    */
   #needsMetadata({ connection }: KafkaCall): boolean {
     this.#recognized.add(connection);
     const stoppedIds = this.#context.listStoppedIds();
     const knownIds = this.#knownStoppedIds.get(connection) ?? [];
     this.#knownStoppedIds.set(connection, stoppedIds);
-    return stoppedIds.some((id) => !knownIds.includes(id));
+    return stoppedIds.join() !== knownIds.join();
   }
 
   /**

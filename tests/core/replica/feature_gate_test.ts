@@ -81,6 +81,19 @@ Deno.test("a member that is known to be too old blocks level 2, also while it is
   await world.stopAll();
 });
 
+Deno.test("allows() is false on every node while a member is too old", async () => {
+  const { group, world } = await Group.start(3);
+  const listResults = () =>
+    ["a", "b"].map((id) =>
+      world.node(id).replica.featureGate.allows({ level: 3 })
+    );
+  group.announced.set("c", { supportedLevel: 2, isUp: true });
+  assert.deepEqual(listResults(), [false, false]);
+  group.announced.set("c", { supportedLevel: 3, isUp: true });
+  assert.deepEqual(listResults(), [true, true]);
+  await world.stopAll();
+});
+
 Deno.test("a pin survives a snapshot, restarts and a new leader", async () => {
   const { group, world, a } = await Group.start(3);
   world.isolate("c");

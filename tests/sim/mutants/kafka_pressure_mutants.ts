@@ -52,7 +52,7 @@ export const KAFKA_PRESSURE_MUTANTS: readonly Mutant[] = [
       find: 'UNKNOWN_TOPIC_OR_PARTITION, "partition"',
       replace: 'UNKNOWN_TOPIC_OR_PARTITION, "node"',
     }],
-    killers: [{ kind: "seeds", simulator: "node", seedsMax: 10 }],
+    killers: [{ kind: "seeds", simulator: "node", seedsMax: 40 }],
   },
   killedBy(
     "tests/net/gateway/kafka/fetch_by_id_test.ts",

@@ -72,8 +72,50 @@ export const DIFFERENCES: readonly IntendedDifference[] = [
     fields: { errorCode: ["24|42", 35] },
     reason: "Share groups and the streams protocol are not supported.",
   },
+  {
+    apis: ["DescribeShareGroupOffsets"],
+    cases: ["unknown group"],
+    fields: { errorCode: [0, 69] },
+    reason: "The error carries the reason why no share group exists.",
+  },
+  {
+    apis: ["ApiVersions"],
+    cases: ["valid"],
+    fields: {
+      "supportedFeatures[(group|transaction).version].minVersion": [0, 1],
+      "supportedFeatures[(group|transaction).version]": ["absent", "present"],
+    },
+    reason:
+      "Features cannot be lowered to level 0. In version 3, Kafka omits the features that can.",
+  },
+  {
+    apis: ["ApiVersions"],
+    cases: ["valid"],
+    fields: { "apiKeys[ApiVersions].maxVersion": [5, 4] },
+    reason:
+      "The agent does not check the cluster ID and node ID that version 5 adds to the request.",
+  },
 
   // Administration
+  {
+    apis: [
+      "CreateDelegationToken",
+      "RenewDelegationToken",
+      "ExpireDelegationToken",
+      "DescribeDelegationToken",
+    ],
+    cases: ["disabled"],
+    fields: { errorCode: [64, 61] },
+    reason:
+      "Delegation tokens are disabled for every client, with or without TLS.",
+  },
+  {
+    apis: ["AlterPartitionReassignments"],
+    cases: ["unknown topic"],
+    fields: { errorCode: [3, 85] },
+    reason:
+      "No reassignment is ever in progress, so a cancellation does not look up its topic.",
+  },
   {
     apis: [
       "AddRaftVoter",
@@ -296,6 +338,34 @@ export const DIFFERENCES: readonly IntendedDifference[] = [
     cases: ["sessionEpoch=0"],
     fields: { sessionId: ["<set>", 0] },
     reason: "Fetch sessions are not supported, so clients send full requests.",
+  },
+  {
+    apis: ["Fetch"],
+    cases: ["currentLeaderEpoch=2147483647"],
+    fields: { errorCode: [75, 74] },
+    reason:
+      "A higher epoch belongs to another topic of this name. Only `FENCED_LEADER_EPOCH` makes every client refresh its metadata.",
+  },
+  {
+    apis: ["Fetch"],
+    cases: ["duplicate"],
+    fields: { "partitions[0 again]": ["absent", "present"] },
+    reason: "If a request names a partition twice, each entry gets a result.",
+  },
+  {
+    apis: ["Produce"],
+    versions: "5+",
+    cases: ["*"],
+    fields: { logStartOffset: [0, -1] },
+    reason:
+      "An error has no log start offset. Clients use it only with `UNKNOWN_PRODUCER_ID`, which proglog never sends.",
+  },
+  {
+    apis: ["Produce"],
+    cases: ["acks=0, partition 9"],
+    fields: { errorCode: ["closed", 0] },
+    reason:
+      "With `acks=0`, an error in one partition is logged. Closing the connection would drop the batches of other topics.",
   },
 
   // Groups

@@ -40,6 +40,8 @@ import { initTransactionalProducer } from "./transactions.ts";
 
 /** The values of `acks`: none, the leader, and all replicas. */
 const VALID_ACKS: readonly number[] = [0, 1, -1];
+/** The first version in which a batch outside its transaction gets TRANSACTION_ABORTABLE. */
+const ABORTABLE_VERSION_MIN = 11;
 /** The codes that Produce reports differently from other APIs. */
 const ERROR_CODES: ErrorTable = {
   invalid_argument: KAFKA_ERROR.INVALID_RECORD,
@@ -205,7 +207,10 @@ function toTopics(
     }),
     failed: ({ errorMessage }, { partitionIndex }, error): Partition => ({
       partitionIndex,
-      errorCode: toProduceCode(error),
+      errorCode: call.apiVersion >= ABORTABLE_VERSION_MIN &&
+          getRejection(error) === "invalid_state"
+        ? KAFKA_ERROR.TRANSACTION_ABORTABLE
+        : toProduceCode(error),
       recordErrors: getInvalidIndexes(error).map((batchIndex) => ({
         batchIndex,
       })),

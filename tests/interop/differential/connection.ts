@@ -27,18 +27,25 @@ export class Connection implements Disposable {
   /** Sends a request, and returns its response or `CLOSED`. */
   async send(api: string, version: number, body: Message): Promise<Message> {
     const request = new Codec(this.#schemas, `${api}Request`, version);
-    const frame = await this.#exchange(Buffer.concat([
-      int(2, request.schema.apiKey!),
-      int(2, version),
-      int(4, ++this.#correlationId),
-      int(2, CLIENT_ID.length),
-      CLIENT_ID,
-      ...request.isFlexible ? [int(1, 0)] : [],
-      request.encode(body),
-    ]));
+    const frame = await this.#exchange(
+      Buffer.concat([
+        int(2, request.schema.apiKey!),
+        int(2, version),
+        int(4, ++this.#correlationId),
+        int(2, CLIENT_ID.length),
+        CLIENT_ID,
+        ...request.isFlexible ? [int(1, 0)] : [],
+        request.encode(body),
+      ]),
+      { hasResponse: body.acks !== 0 },
+    );
     if (frame === undefined) {
       this[Symbol.dispose]();
       return CLOSED;
+    }
+    if (body.acks === 0) {
+      // The next request shows whether the broker has closed the connection.
+      return { errorCode: (await this.send("ApiVersions", 0, {})).errorCode };
     }
     const reader = new Reader(frame);
     assert.equal(reader.int(4), this.#correlationId);
@@ -57,7 +64,10 @@ export class Connection implements Disposable {
     this.#socket = undefined;
   }
 
-  async #exchange(request: Buffer): Promise<Buffer | undefined> {
+  async #exchange(
+    request: Buffer,
+    { hasResponse }: { readonly hasResponse: boolean },
+  ): Promise<Buffer | undefined> {
     const socket = this.#socket ??= await Deno.connect({
       hostname: "127.0.0.1",
       port: this.#port,
@@ -66,6 +76,7 @@ export class Connection implements Disposable {
     try {
       let rest = Buffer.concat([int(4, request.length), request]);
       while (rest.length > 0) rest = rest.subarray(await socket.write(rest));
+      if (!hasResponse) return Buffer.alloc(0);
       const size = await readFully(socket, 4);
       return size && await readFully(socket, size.readInt32BE());
     } catch (error) {

@@ -86,7 +86,7 @@ export class Session implements AsyncDisposable {
     return this.#target.kind !== "proglog";
   }
 
-  /** Reads the identifiers of the cluster. */
+  /** Waits until the broker is ready, and reads the identifiers of the cluster. */
   async start(): Promise<void> {
     const { brokers, clusterId } = await this.until(
       "Metadata",
@@ -97,6 +97,10 @@ export class Session implements AsyncDisposable {
     this.#normalizer.label("broker", this.brokerId);
     this.#normalizer.label("port", this.#target.port);
     this.#normalizer.label("cluster", clusterId);
+    // Kafka creates each coordinator when a client first looks for it.
+    for (const keyType of [0, 1]) {
+      await this.send("FindCoordinator", { keyType, coordinatorKeys: "$" });
+    }
   }
 
   /** Labels a member whose JoinGroup request is still in flight. */

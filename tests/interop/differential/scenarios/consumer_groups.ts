@@ -132,6 +132,7 @@ async function reconciliation(session: Session): Promise<void> {
     generationId: first.memberEpoch,
   });
   await second.heartbeat("leave", { memberEpoch: -1 });
+  await describe(session, "just after a leave");
   await first.heartbeat("after a leave");
   await first.heartbeat("unknown topic", { subscribedTopicNames: "$no" });
   await first.heartbeat("last leave", { memberEpoch: -1 });
@@ -273,7 +274,8 @@ async function randomConsumers(session: Session): Promise<void> {
   const consumers = [...await setUp(session), new Consumer(session, "c")];
   for (let step = 0; step < 60; step++) {
     const name = `random step ${step}`;
-    await session.pick(...consumers).heartbeat(
+    const consumer = session.pick(...consumers);
+    await consumer.heartbeat(
       name,
       session.pick(
         {},
@@ -286,6 +288,10 @@ async function randomConsumers(session: Session): Promise<void> {
         JOIN,
       ),
     );
+    // After a leave, Kafka needs a heartbeat to compute the target assignment.
+    if (consumer.memberEpoch <= 0) {
+      await session.pick(...consumers).heartbeat(`${name}, next member`);
+    }
     if (step % 10 === 9) await describe(session, name);
   }
 }

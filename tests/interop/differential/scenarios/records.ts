@@ -265,6 +265,13 @@ async function batchValidation(session: Session): Promise<void> {
   await session.check("Metadata", "after a failed Produce", {
     topics: { name: "$t" },
   });
+  for (const index of [0, 9]) {
+    await session.check(
+      "Produce",
+      `acks=0, partition ${index}`,
+      produceRequest("$t", { index, records }, { acks: 0 }),
+    );
+  }
 }
 
 async function topicPolicies(session: Session): Promise<void> {

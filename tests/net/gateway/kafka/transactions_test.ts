@@ -471,7 +471,10 @@ testBroker(
       KAFKA_ERROR.TOPIC_AUTHORIZATION_FAILED,
       KAFKA_ERROR.UNKNOWN_TOPIC_OR_PARTITION,
     ]);
-    assert.equal(await producer.produce("a", "x"), INVALID_STATE);
+    assert.equal(
+      await producer.produce("a", "x"),
+      KAFKA_ERROR.TRANSACTION_ABORTABLE,
+    );
     assert.equal(await producer.end("commit"), INVALID_STATE);
   },
 );
@@ -486,7 +489,10 @@ testBroker(
       broker.service.logs.delete(createTestCall(), { name: "b" }),
     );
     await broker.create("b");
-    assert.equal(await producer.produce("b", "not added"), INVALID_STATE);
+    assert.equal(
+      await producer.produce("b", "not added"),
+      KAFKA_ERROR.TRANSACTION_ABORTABLE,
+    );
     assert.equal(await producer.end("commit"), 0);
     assert.deepEqual([await read(broker), await read(broker, "b")], [
       ["0 x"],

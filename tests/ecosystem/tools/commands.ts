@@ -1,0 +1,171 @@
+/** The commands of the tools test, in order, and the output that each must print. */
+
+/** The main classes of Kafka's scripts, without the prefix `kafka-`. */
+export const MAIN_CLASSES: Readonly<Record<string, string>> = Object
+  .fromEntries(
+    Object.entries({
+      "acls": "AclCommand",
+      "broker-api-versions": "BrokerApiVersionsCommand",
+      "client-metrics": "ClientMetricsCommand",
+      "cluster": "ClusterTool",
+      "configs": "ConfigCommand",
+      "console-consumer": "consumer.ConsoleConsumer",
+      "console-producer": "ConsoleProducer",
+      "consumer-groups": "consumer.group.ConsumerGroupCommand",
+      "consumer-perf-test": "ConsumerPerformance",
+      "delegation-tokens": "DelegationTokenCommand",
+      "delete-records": "DeleteRecordsCommand",
+      "features": "FeatureCommand",
+      "get-offsets": "GetOffsetShell",
+      "groups": "GroupsCommand",
+      "leader-election": "LeaderElectionCommand",
+      "log-dirs": "LogDirsCommand",
+      "metadata-quorum": "MetadataQuorumCommand",
+      "producer-perf-test": "ProducerPerformance",
+      "reassign-partitions": "reassign.ReassignPartitionsCommand",
+      "share-groups": "consumer.group.ShareGroupCommand",
+      "streams-groups": "streams.StreamsGroupCommand",
+      "topics": "TopicCommand",
+      "transactions": "TransactionsCommand",
+    }).map(([tool, name]) => [tool, `org.apache.kafka.tools.${name}`])
+      .concat([["share-application", "ShareProtocol"], [
+        "streams-application",
+        "StreamsProtocol",
+      ]]),
+  );
+
+/** A command line, in which `@` stands for the connection options and `~` for a directory. */
+type Command = readonly [line: string, output: RegExp, status?: number];
+
+const NOTHING = /^\s*$/;
+
+export const COMMANDS: readonly Command[] = [
+  [
+    "topics @ --create --topic orders",
+    /Created topic orders/,
+  ],
+  [
+    "configs @ --alter --topic orders --add-config cleanup.policy=[]",
+    /Completed/,
+  ],
+  ["console-producer @ --topic orders --sync", NOTHING],
+  ["topics @ --alter --topic orders --partitions 3", NOTHING],
+  [
+    "topics @ --describe --topic orders --partition-size-limit-per-response 2",
+    /PartitionCount: 3\sReplicationFactor: 3\sConfigs: cleanup.policy=\n(.*Isr: \d+,\d+,\d+.*\n){3}$/,
+  ],
+  ["topics @ --describe --under-replicated-partitions", NOTHING],
+  [
+    "console-consumer @ --topic orders --group billing --from-beginning --max-messages 3",
+    /^one\ntwo\nthree$/m,
+  ],
+  [
+    "consumer-groups @ --describe --group billing",
+    /billing +orders +0 +3 +3 +0/,
+  ],
+  [
+    "consumer-groups @ --reset-offsets --group billing --topic orders:0 --shift-by -1 --execute",
+    /billing +orders +0 +2/,
+  ],
+  ["groups @ --list", /billing +Classic +consumer/],
+  ["delete-records @ --offset-json-file ~/offsets.json", /low_watermark: 1/],
+  ["get-offsets @ --topic orders", /^orders:0:3\norders:1:0\norders:2:0\n$/],
+  ["get-offsets @ --topic orders --time earliest-local", /^orders:0:1\n/],
+  ["get-offsets @ --topic orders --time latest-tiered", NOTHING],
+  [
+    "configs @ --alter --topic orders --add-config retention.ms=5000",
+    /Completed/,
+  ],
+  ["configs @ --describe --entity-type topics", /retention.ms=5000/],
+  [
+    "configs @ --describe --entity-type brokers --all",
+    /(advertised.listeners=SSL:\/\/127.0.0.1:\d+ sensitive.*){3}/s,
+  ],
+  [
+    "configs @ --describe --entity-type users",
+    /'alice' are .*producer_byte_rate=5000.0/,
+  ],
+  [
+    "configs @ --describe --group billing --all",
+    /consumer.session.timeout.ms=45000/,
+  ],
+  [
+    "configs @ --alter --group billing --add-config consumer.session.timeout.ms=50000",
+    /the same for all groups/,
+    1,
+  ],
+  [
+    "configs @ --alter --user alice --add-config producer_byte_rate=1",
+    /--limit/,
+    1,
+  ],
+  [
+    "configs @ --alter --user alice --add-config SCRAM-SHA-256=[password=example]",
+    /SCRAM is not supported/,
+    1,
+  ],
+  [
+    "producer-perf-test @ --topic orders --num-records 100 --record-size 10 --throughput -1 --transactional-id perf-1",
+    /^100 records sent/m,
+  ],
+  [
+    "consumer-perf-test @ --topic orders --num-records 102 --timeout 30000",
+    /, 102, /,
+  ],
+  [
+    "transactions @ list --transactional-id-pattern perf-\\d",
+    /perf-1\s.*CompleteCommit/,
+  ],
+  [
+    "transactions @ list --transactional-id-pattern perf",
+    /TransactionState\s*$/,
+  ],
+  [
+    "transactions @ list --transactional-id-pattern (",
+    /INVALID_REGULAR_EXPRESSION/,
+    1,
+  ],
+  ["transactions @ describe --transactional-id perf-1", /CompleteCommit/],
+  [
+    "metadata-quorum @ describe --status",
+    /HighWatermark: +[1-9].*CurrentVoters:(.*SSL:){3}/s,
+  ],
+  ["metadata-quorum @ describe --replication", /Leader.*Follower.*Follower/s],
+  [
+    "features @ describe",
+    /group.version.*Level: 1.*\n.*transaction.version.*Level: 1/,
+  ],
+  ["features @ upgrade --feature transaction.version=2", /levels are fixed/, 1],
+  ["cluster cluster-id @", /Cluster ID: \S+/],
+  ["cluster list-endpoints @ --include-fenced-brokers", /(unfenced.*){3}/s],
+  ["cluster unregister @ --id 1", /proglog remove/, 1],
+  ["broker-api-versions @", /DescribeQuorum\(55\): 0 to 2/],
+  ["log-dirs @ --describe --topic-list orders", /"orders-0","size":[1-9]/],
+  [
+    "leader-election @ --election-type preferred --topic orders --partition 0",
+    /already elected/,
+  ],
+  [
+    "leader-election @ --election-type preferred --all-topic-partitions",
+    NOTHING,
+  ],
+  ["reassign-partitions @ --list", /No partition reassignments found/],
+  ["client-metrics @ --list", NOTHING],
+  ["acls @ --list", /policy.csv/, 1],
+  ["delegation-tokens @ --describe", /not enabled/, 1],
+  ["share-groups @ --list", NOTHING],
+  ["streams-groups @ --list", NOTHING],
+  [
+    "share-application",
+    /UnsupportedVersionException: .*share group/i,
+    1,
+  ],
+  [
+    "streams-application ~/streams",
+    /UnsupportedVersionException: .*streams/i,
+    1,
+  ],
+  ["consumer-groups @ --delete --group billing", /was successful/],
+  ["topics @ --delete --topic orders", NOTHING],
+  ["topics @ --list", /^default\n$/],
+];

@@ -10,8 +10,7 @@ import {
   LIST_PARTITION_REASSIGNMENTS,
 } from "../../protocol/kafka/messages/admin.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
-import type { RaftStatus } from "../../rpc/gen/proglog/v1/admin_pb.ts";
-import type { Fields } from "../../rpc/types.ts";
+import type { QuorumStatus } from "../../service/admin/cluster_operations.ts";
 import { CLUSTER_ERROR_CODES, reportAdminError } from "./admin_results.ts";
 import { type ErrorFields, reportError } from "./errors.ts";
 import {
@@ -84,7 +83,7 @@ async function describeQuorum(
 /** Converts the leader's status. Indexes start at 1, so a last index is an end offset. */
 function toQuorum(
   { clock, toBrokerId }: KafkaContext,
-  { leaderId = "", term, commitIndex = 0, replicas = [] }: Fields<RaftStatus>,
+  { leaderId = "", term, commitIndex = 0, replicas = [] }: QuorumStatus,
 ): object {
   const nowMs = clock.wallMs();
   const leaderEnd = Math.max(

@@ -30,6 +30,9 @@ const KEY_OPERATIONS: Readonly<Record<number, KeyOperation>> = {
   [api.KeyOperation.REMOVE]: "remove",
 };
 
+/** The Raft status of the leader. */
+export type QuorumStatus = Fields<api.RaftStatus>;
+
 /** The operations on a cluster. */
 export interface ClusterOperations {
   /**
@@ -38,7 +41,7 @@ export interface ClusterOperations {
   readonly servers: ApiOperation<unknown, GetServersResponse>;
   readonly members: ApiOperation<unknown, api.MembersResponse>;
   /** Returns the Raft status of the leader, which knows the progress of all members. */
-  readonly quorum: UnaryOperation<void, Fields<api.RaftStatus>>;
+  readonly quorum: UnaryOperation<void, QuorumStatus>;
   /** Returns the limits on subjects that the receiving node applies. */
   readonly limitRules: UnaryOperation<void, readonly LimitRule[]>;
   readonly transferLeader: ApiOperation<

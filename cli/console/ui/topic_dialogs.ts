@@ -1,5 +1,6 @@
 /** The dialogs that create, grow, configure and delete a topic. */
 import { useState } from "preact/hooks";
+import { findIgnoredConfigs } from "../../../core/cluster/ignored_configs.ts";
 import { ChangeDialog } from "./change_dialog.ts";
 import { pluralize } from "./format.ts";
 import type { Topic } from "./messages.ts";
@@ -129,7 +130,12 @@ function ConfigFields({ form, onChange }: FieldsProps) {
     onChange({ ...form, [field]: getInputValue(event) });
   const setRetention = (retention: RetentionText) =>
     onChange({ ...form, retention });
-  const isOtherInvalid = parseConfigLines(form.other) === undefined;
+  const other = parseConfigLines(form.other);
+  const isOtherInvalid = other === undefined;
+  const warnings = findIgnoredConfigs(
+    Object.keys(other ?? {}),
+    parseConfigForm(form) ?? {},
+  );
   return html`
     <p class="bar"><label>Cleanup <select value=${form.policy}
       onChange=${createHandler("policy")}>
@@ -146,5 +152,6 @@ function ConfigFields({ form, onChange }: FieldsProps) {
         onInput=${createHandler("other")} /></label>
     ${isOtherInvalid &&
       html`<p class="bad">Enter one KEY=VALUE on each line</p>`}
+    ${warnings.map((warning) => html`<p class="warn">${warning}</p>`)}
   `;
 }

@@ -97,8 +97,9 @@ function createFormat(
       preferredReadReplica: followerId,
       records: parts.map((batches) => setLeaderEpoch(batches, epoch)),
     }),
-    failed: ({ errorCode }, { partitionIndex }, { details }) => ({
+    failed: ({ errorCode }, { partitionIndex }, { code, details }) => ({
       partitionIndex,
+      abortedTransactions: code === "not_found" ? [] : null,
       errorCode: details["kind"] === "unknown_topic_id"
         ? KAFKA_ERROR.UNKNOWN_TOPIC_ID
         : errorCode,

@@ -224,13 +224,41 @@ export const DIFFERENCES: readonly IntendedDifference[] = [
   },
   {
     apis: ["DescribeConfigs"],
+    cases: ["broker", "group"],
+    fields: { readOnly: [false, true], configSource: [5, 4] },
+    reason:
+      "The settings of brokers and groups are read-only. Broker settings have the source `STATIC_BROKER_CONFIG`, because they are fixed when the agent starts.",
+  },
+  {
+    apis: ["DescribeConfigs"],
     cases: ["broker"],
+    fields: { "configs[log.retention.ms].value": [null, -1] },
+    reason: "Retention is unlimited by default.",
+  },
+  {
+    apis: ["DescribeConfigs"],
+    cases: ["broker", "topic*"],
     fields: {
-      readOnly: [false, true],
-      "configs[log.retention.ms].value": [null, -1],
+      "configs[(max.message|message.max).bytes].value": [1048588, 1048576],
     },
     reason:
-      "Broker settings are read-only, and retention is unlimited by default.",
+      "The default size limit is `--record-bytes-max`, which applies to a record in every protocol.",
+  },
+  {
+    apis: ["DescribeConfigs"],
+    cases: ["synonyms"],
+    fields: {
+      documentation: ["<set>", null],
+      "synonyms[retention.ms again]": ["absent", "present"],
+    },
+    reason:
+      "Only settings without an effect have documentation. The synonyms always include the default, under the name of the topic setting.",
+  },
+  {
+    apis: ["Metadata", "DescribeCluster"],
+    cases: ["authorized operations"],
+    fields: { clusterAuthorizedOperations: [8096, 5536] },
+    reason: "No client may change broker settings or act as a broker.",
   },
   {
     apis: ["DescribeConfigs"],
@@ -367,6 +395,14 @@ export const DIFFERENCES: readonly IntendedDifference[] = [
     reason:
       "With `acks=0`, an error in one partition is logged. Closing the connection would drop the batches of other topics.",
   },
+  {
+    apis: ["Produce"],
+    versions: "8+",
+    cases: ["time in nanoseconds"],
+    fields: { "recordErrors[0]": ["present", "absent"] },
+    reason:
+      "An invalid timestamp fails its batch without a list of the invalid records.",
+  },
 
   // Groups
   {
@@ -426,6 +462,13 @@ export const DIFFERENCES: readonly IntendedDifference[] = [
     fields: { errorCode: [111, 0] },
     reason:
       "A static member may repeat a join whose response was lost. Kafka's error is fatal in clients.",
+  },
+  {
+    apis: ["ConsumerGroupHeartbeat"],
+    cases: ["second revocation"],
+    fields: { memberEpoch: [2, 3] },
+    reason:
+      "A member's epoch rises between two revocations, which fences its delayed commits for the partitions that it has released.",
   },
   {
     apis: ["JoinGroup"],
@@ -517,6 +560,13 @@ export const DIFFERENCES: readonly IntendedDifference[] = [
     fields: { errorCode: [25, 22] },
     reason:
       "Pending offsets do not create their group, so a member of it gets the error of a missing group. Clients abort after either error.",
+  },
+  {
+    apis: ["Produce"],
+    cases: ["plain batch in a transaction"],
+    fields: { errorCode: [48, 47] },
+    reason:
+      "The producer ID of a transactional ID is fenced outside transactions, because replicas assign records to a transaction by that ID.",
   },
   {
     apis: ["WriteTxnMarkers"],

@@ -20,6 +20,7 @@ export const CONSUMER_SCENARIOS: readonly Scenario[] = [
   { name: "static consumers", apis: APIS, run: staticConsumers },
   { name: "migration", apis: APIS, run: migration },
   { name: "repeated joins", apis: APIS, run: repeatedJoins },
+  { name: "consecutive revocations", apis: APIS, run: consecutiveRevocations },
   { name: "random consumers", apis: APIS, run: randomConsumers },
 ];
 
@@ -270,28 +271,31 @@ async function repeatedJoins(session: Session): Promise<void> {
   await consumer.heartbeat("classic group", { memberEpoch: 2 });
 }
 
+async function consecutiveRevocations(session: Session): Promise<void> {
+  const [first, second] = await setUp(session);
+  await first.heartbeat("join");
+  await second.heartbeat("second join");
+  await first.heartbeat("revocation");
+  await new Consumer(session, "c").heartbeat("third join");
+  await first.heartbeat("second revocation");
+}
+
+/**
+ * Sends random heartbeats. It avoids two intended differences: a heartbeat follows
+ * every leave, and each revocation is acknowledged before the target changes again.
+ */
 async function randomConsumers(session: Session): Promise<void> {
   const consumers = [...await setUp(session), new Consumer(session, "c")];
   for (let step = 0; step < 60; step++) {
     const name = `random step ${step}`;
-    const consumer = session.pick(...consumers);
+    let consumer = session.pick(...consumers);
     await consumer.heartbeat(
       name,
-      session.pick(
-        {},
-        {},
-        {},
-        {},
-        {},
-        { memberEpoch: -1 },
-        { memberEpoch: 99 },
-        JOIN,
-      ),
+      session.pick({}, {}, {}, { memberEpoch: -1 }, { memberEpoch: 99 }, JOIN),
     );
-    // After a leave, Kafka needs a heartbeat to compute the target assignment.
-    if (consumer.memberEpoch <= 0) {
-      await session.pick(...consumers).heartbeat(`${name}, next member`);
-    }
+    if (consumer.memberEpoch <= 0) consumer = session.pick(...consumers);
+    await consumer.heartbeat(`${name}, next heartbeat`);
     if (step % 10 === 9) await describe(session, name);
+    await consumer.heartbeat(`${name}, acknowledgement`);
   }
 }

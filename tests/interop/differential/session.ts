@@ -181,11 +181,14 @@ export class Session implements AsyncDisposable {
         ? this.#topics.get(value)?.topicId ?? UNKNOWN_TOPIC_ID
         : value.replaceAll("$", this.prefix);
     });
+    const exchange = () => connection.send(api, version, request);
+    const isVerified = this.#target.kind === "kafka" &&
+      "transactionalId" in body && ["Produce", "TxnOffsetCommit"].includes(api);
     const deadline = performance.now() + HANG_TIMEOUT_MS;
     try {
       for (let waitMs = 5;; waitMs = Math.min(2 * waitMs, 200)) {
         const response = mapLeaves(
-          await connection.send(api, version, request),
+          await (isVerified ? runExclusively(exchange) : exchange()),
           (value, field) => {
             if (field === "records") return value && decodeRecords(value);
             return typeof value === "string"
@@ -294,6 +297,16 @@ export class Session implements AsyncDisposable {
       await this.send("DeleteTopics", { topics, timeoutMs: HANG_TIMEOUT_MS });
     }
   }
+}
+
+let lastExclusive: Promise<unknown> = Promise.resolve();
+
+/**
+ * Sends the transactional writes of all sessions one at a time. Kafka verifies
+ * concurrent writes together, and one can then get the error code of another's version.
+ */
+function runExclusively(exchange: () => Promise<Message>): Promise<Message> {
+  return lastExclusive = lastExclusive.then(exchange, exchange);
 }
 
 /** Returns an option that removes the entries of other runs from a listing. */

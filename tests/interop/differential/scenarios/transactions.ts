@@ -298,10 +298,7 @@ async function fencing(session: Session): Promise<void> {
   const sendAll = async (name: string, change: Message) => {
     await producer.addPartitions(name, change);
     await producer.addOffsets(name, change);
-    // Kafka verifies commits in one queue per ID, so concurrent runs would fence each other.
-    if (change.transactionalId !== "") {
-      await producer.commitOffset(name, change);
-    }
+    await producer.commitOffset(name, change);
     await producer.end(name, "commit", change);
   };
   for (

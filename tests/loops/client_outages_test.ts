@@ -1,5 +1,6 @@
 /** Tests the client's time limits and job attempts during outages, in virtual time. */
 import assert from "node:assert/strict";
+import { ProglogError } from "../../core/errors.ts";
 import { fillDisk, separateNodes } from "./conditions.ts";
 import { LOOPS } from "./rows/client.ts";
 import { Cell } from "./support/cell.ts";
@@ -112,4 +113,32 @@ Deno.test("a worker splits results that exceed the agent's request limit", () =>
       assert.equal(nextOffset, 64);
     },
   );
+});
+
+Deno.test("a job whose handler always times out becomes a dead letter", () => {
+  const offsets: number[] = [];
+  const run = async (cell: Cell): Promise<void> => {
+    await using client = cell.connect();
+    await client.work({
+      log: "in",
+      queue: "c",
+      attemptsMax: 1,
+      signal: cell.signal,
+      onWarning: () => {},
+    }).run(({ offset }) => {
+      offsets.push(offset);
+      if (offset === 0) {
+        throw new ProglogError("deadline_exceeded", "Timed out");
+      }
+    });
+  };
+  const loop = { ...findLoop("work()"), run };
+  return Cell.use({ loop, form: "log" }, async (cell) => {
+    await cell.feed(2);
+    await cell.start();
+    await cell.runFor(20_000);
+    assert.deepEqual(offsets.toSorted(), [0, 0, 0, 0, 1]);
+    const letters = await cell.complete(cell.admin.logs.describe("in.dead"));
+    assert.equal(letters.nextOffset, 1);
+  });
 });

@@ -246,21 +246,21 @@ function isImplicitTarget(command: AnyCommand, name: string): boolean {
   });
 }
 
-/** Finds an empty address in PROGLOG_ADDR or the config file, which means localhost. */
+/** Finds an empty address in PROGLOG_ADDR or the config file, which selects a default. */
 function findEmptyAddress(
   command: AnyCommand,
   variables: Variables,
 ): Problem[] {
   if (!isClientCommand(command)) return [];
   const check = (origin: string, value: unknown): Problem[] =>
-    splitList(value).includes("")
+    value !== undefined && splitList(value).includes("")
       ? [{ message: `${origin} has an empty address`, affectsTarget: true }]
       : [];
   const source = optionSource(command, "addr");
   if (source === "env") {
     return check("PROGLOG_ADDR", variables.values["PROGLOG_ADDR"]);
   }
-  if (source !== "config") return [];
+  if (source === "cli") return [];
   const config = getLoadedConfig(command);
   return check(
     "the config file",

@@ -2,6 +2,7 @@
  * Parses a YAML or JSON config file into option names and values.
  */
 import { readText } from "../os/files.ts";
+import { NULL_ADDRESS } from "./setting.ts";
 import { parseDocument, visit } from "yaml";
 import { ProglogError } from "../../core/errors.ts";
 
@@ -91,7 +92,7 @@ function checkMapping(
   );
 }
 
-/** Omits keys without a value, but keeps a context's address as an empty list. */
+/** Omits keys without a value, but keeps a context's address as `NULL_ADDRESS`. */
 function toConfigValues(
   mapping: Record<string, unknown>,
   path: string,
@@ -101,7 +102,12 @@ function toConfigValues(
     Object.entries(mapping).filter(([key, value]) =>
       value !== null || (key === "addr" && scope === "context")
     )
-      .map(([key, value]) => [key, checkValue(value ?? [], { key, path })]),
+      .map((
+        [key, value],
+      ) => [
+        key,
+        value === null ? NULL_ADDRESS : checkValue(value, { key, path }),
+      ]),
   );
 }
 

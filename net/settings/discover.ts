@@ -125,6 +125,14 @@ async function readSettings(env: Environment): Promise<SettingLookup> {
       warnOnce(`ignoring the ${formatUnknownKey(key, file.path, SETTINGS)}`);
     }
   }
+  const addr = context.get("addr") ?? file.values.get("addr");
+  if (
+    addr !== undefined && `${addr}`.trim() === "" && !lookUpVariable("addr")
+  ) {
+    warnOnce(
+      `the key addr in ${file.path} is empty, so the client may use another cluster`,
+    );
+  }
   return (name) => lookUpVariable(name) ?? readFromFile(name, file, context);
 }
 

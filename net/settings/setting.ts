@@ -38,27 +38,23 @@ export type ParseResult<T = unknown> =
   | { readonly ok: true; readonly value: T }
   | { readonly ok: false; readonly problem: string };
 
+/**
+ * The value of a context's `addr` that is null. It is reported like an empty list, but
+ * does not override the top level of the file. It is compared by identity.
+ */
+export const NULL_ADDRESS: ConfigValue = [];
+
 /** Returns a setting of the selected context, or else of the file's top level. */
 export function readFromFile(
   name: string,
   { path, values }: ConfigFile,
   context: ConfigValues,
 ): Setting | undefined {
-  const texts = toTexts(context.get(name) ?? values.get(name) ?? []);
-  const setting = {
-    texts,
-    origin: `key ${name} in ${path}`,
-    source: "config",
-  } as const;
-  // With the default address, the context would select another cluster.
-  if (name === "addr" && context.has(name) && texts.join("").trim() === "") {
-    return {
-      ...setting,
-      texts: [],
-      problem: "is empty in the selected context",
-    };
-  }
-  return texts.length > 0 ? setting : undefined;
+  const own = context.get(name);
+  const isInherited = own === undefined || own === NULL_ADDRESS;
+  const texts = toTexts(isInherited ? values.get(name) ?? [] : own);
+  if (texts.length === 0) return undefined;
+  return { texts, origin: `key ${name} in ${path}`, source: "config" };
 }
 
 /** Returns the items of a list, or a scalar as the only item. */
@@ -74,7 +70,6 @@ export function parseTexts<T>(
   arity: "single" | "list",
   parse: (text: string) => ParseResult<T>,
 ): ParseResult<T[]> {
-  if (texts.length === 0) return { ok: false, problem: "is empty" };
   if (texts.length > 1 && arity === "single") {
     return { ok: false, problem: "must be a single value, not a list" };
   }

@@ -397,3 +397,22 @@ Deno.test("trim refuses an empty address in a variable or in the config file", a
     Deno.removeSync(file);
   }
 });
+
+Deno.test("only a command that deletes refuses a context with an empty address", async () => {
+  const file = Deno.makeTempFileSync({ suffix: ".yaml" });
+  const flags = ["--config-file", file, "--context", "a"];
+  try {
+    for (const addr of ["", '""', "[]"]) {
+      Deno.writeTextFileSync(file, `contexts: { a: { addr: ${addr} } }`);
+      const trim = await parse(["trim", "--before", "1", ...flags], {
+        PROGLOG_ADDR: "",
+      });
+      assert.equal(trim.outcome, "refused");
+      const consume = await parse(["consume", ...flags], { PROGLOG_ADDR: "" });
+      assert.equal(consume.outcome, "warned");
+      assert.match(consume.text, /has an empty address/);
+    }
+  } finally {
+    Deno.removeSync(file);
+  }
+});

@@ -24,6 +24,7 @@ import { writeAgentRecord } from "../../../net/settings/local_agent.ts";
 const CONFIG = `
 context: prod
 cluster-id: c1
+addr: top
 contexts:
   prod: { addr: [log1, "https://log2:9400"], as: alice }
   test: { addr: ":9400", insecure: yes }
@@ -92,11 +93,11 @@ Deno.test("discoverCluster() agrees with the command line", async (t) => {
     ],
     "a context with a blank address": [
       { ...file, PROGLOG_CONTEXT: "blank" },
-      /addr .* is empty/,
+      { addrs: ["top:8400"], clusterId: "c1", tls: files("own") },
     ],
     "a context with no addresses": [
       { ...file, PROGLOG_CONTEXT: "none" },
-      /addr .* is empty/,
+      { addrs: ["127.0.0.1:0"], clusterId: "c1", tls: files("own") },
     ],
     "a number as a switch": [{ ...file, PROGLOG_CONTEXT: "number" }, {
       addrs: ["127.0.0.1:9400"],

@@ -2,13 +2,14 @@
 import { EMPTY_BYTES } from "../../core/bytes/bytes.ts";
 import {
   EMPTY_KEY_FLAG,
+  FLAG_FIELDS,
   hasNullValue,
   type NewRecord,
   type RecordHeader,
   TOMBSTONE_FLAG,
   ZERO_TIMESTAMP_FLAG,
 } from "../../core/log/record.ts";
-import { type Fields, FLAG_FIELDS } from "../../core/log/record_forms.ts";
+import type { Fields } from "../../core/log/record_forms.ts";
 
 /** A record with its offset and append time. */
 export interface ConsumedRecord extends NewRecord {

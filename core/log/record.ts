@@ -47,6 +47,18 @@ export const ZERO_TIMESTAMP_FLAG = 4;
  * which the append time is not substituted.
  */
 export const NO_TIMESTAMP_FLAG = 8;
+
+/**
+ * The boolean fields that represent the bits of `flags` in JSON. The other fields
+ * cannot imply them, because in input an empty key and a timestamp of 0 mean none.
+ */
+export const FLAG_FIELDS: Readonly<Record<string, number>> = {
+  tombstone: TOMBSTONE_FLAG,
+  empty_key: EMPTY_KEY_FLAG,
+  zero_timestamp: ZERO_TIMESTAMP_FLAG,
+  no_timestamp: NO_TIMESTAMP_FLAG,
+};
+
 /** The earliest timestamp. Its distance from any time up to 2^52 is a safe integer. */
 export const TIMESTAMP_MIN_MS: number = 1 - 2 ** 52;
 

@@ -13,13 +13,7 @@ import {
   wholeNumber,
 } from "../text/arguments.ts";
 import { isTypo, TRANSACTION_HINTS } from "../text/unknown_options.ts";
-import {
-  EMPTY_KEY_FLAG,
-  NO_TIMESTAMP_FLAG,
-  TIMESTAMP_MIN_MS,
-  TOMBSTONE_FLAG,
-  ZERO_TIMESTAMP_FLAG,
-} from "./record.ts";
+import { FLAG_FIELDS, TIMESTAMP_MIN_MS } from "./record.ts";
 
 /** The unchecked fields of a record or a header. */
 export type Fields = Record<string, unknown>;
@@ -44,17 +38,6 @@ export interface RecordReadOptions {
   readonly onIgnored?: (field: IgnoredField, prefix: string) => void;
 }
 
-/**
- * The boolean fields that represent the bits of `flags` in JSON. The other fields
- * cannot imply them, because in input an empty key and a timestamp of 0 mean none.
- */
-export const FLAG_FIELDS: Readonly<Record<string, number>> = {
-  tombstone: TOMBSTONE_FLAG,
-  empty_key: EMPTY_KEY_FLAG,
-  zero_timestamp: ZERO_TIMESTAMP_FLAG,
-  no_timestamp: NO_TIMESTAMP_FLAG,
-};
-
 /** A function that converts a field and stores it in `target`. Throws `invalid_argument`. */
 type Translation = (target: Fields, value: unknown, name: string) => void;
 
@@ -65,7 +48,12 @@ interface Form {
   readonly translations: ReadonlyMap<string, Translation>;
   /** The fields that errors list, and whose misspellings are recognized. */
   readonly main: readonly string[];
+  /** A cache of the main fields that each unknown name may misspell. */
+  readonly misspellings: Map<string, readonly string[]>;
 }
+
+/** The maximum number of names in `Form.misspellings`. */
+const MISSPELLINGS_MAX = 256;
 
 const RECORD_FORM: Form = {
   plain: new Set([
@@ -91,6 +79,7 @@ const RECORD_FORM: Form = {
       [name, storeFlag(bit)] as const
     ),
   ]),
+  misspellings: new Map(),
   main: [
     "value",
     "value_base64",
@@ -109,6 +98,7 @@ const HEADER_FORM: Form = {
     ["value_base64", storeAs("value", decodeBase64)],
     ["is_null", storeAs("isNull", flag)],
   ]),
+  misspellings: new Map(),
   main: ["name", "value", "value_base64", "is_null"],
 };
 
@@ -261,17 +251,17 @@ export function isBitSet(value: unknown): value is number {
 function describeUnknownField(
   input: Fields,
   name: string,
-  { main }: Form,
+  { main, misspellings }: Form,
 ): IgnoredField {
   const reason = MISPLACED_FIELDS.get(name);
   if (reason !== undefined) return { name, kind: "misplaced", reason };
-  // One edit leaves the first or the last letter. That test keeps this path fast.
-  const lowercase = name.toLowerCase();
-  const intended = main.find((field) =>
-    (field[0] === lowercase[0] || field.at(-1) === lowercase.at(-1)) &&
-    Math.abs(field.length - name.length) <= 2 &&
-    !isPresent(input[field]) && isTypo(name, field)
-  );
+  let similar = misspellings.get(name);
+  if (similar === undefined) {
+    similar = main.filter((field) => isTypo(name, field));
+    if (misspellings.size >= MISSPELLINGS_MAX) misspellings.clear();
+    misspellings.set(name, similar);
+  }
+  const intended = similar.find((field) => !isPresent(input[field]));
   return intended === undefined
     ? { name, kind: "unrelated", reason: "it is unknown" }
     : { name, kind: "mistake", reason: `did you mean "${intended}"?` };
@@ -352,7 +342,7 @@ function storeFlag(bit: number): Translation {
   };
 }
 
-/** Decodes base64 with `atob`, because Node 20 lacks `Uint8Array.fromBase64`. */
+/** Decodes base64. Node 20 lacks `Uint8Array.fromBase64`, and uses the slower `atob`. */
 function decodeBase64(value: unknown, name: string): Uint8Array {
   if (typeof value !== "string") {
     throw invalidArgumentError(name, {
@@ -361,7 +351,8 @@ function decodeBase64(value: unknown, name: string): Uint8Array {
     });
   }
   try {
-    return encodeLatin1(atob(value));
+    const native = Uint8Array as { fromBase64?(text: string): Uint8Array };
+    return native.fromBase64?.(value) ?? encodeLatin1(atob(value));
   } catch {
     throw invalidArgumentError(name, {
       actual: "other text",

@@ -117,7 +117,7 @@ export class JsonRecordParser {
       if ("offset" in fields) this.#warnIfBase64(fields, source);
       else {
         this.#warnIfTimestampInSeconds(record, source);
-        this.#warnIfDuplicate(json, source);
+        if (mayRepeatField(json, fields)) this.#warnIfDuplicate(json, source);
       }
       return record;
     } catch (cause) {
@@ -217,6 +217,15 @@ function inputError(
     `Cannot read ${subject}: ${reason}`,
     { details, cause },
   );
+}
+
+const COLON = 0x3a;
+
+/** Reports whether JSON has more colons than fields. It is a fast test for duplicates. */
+function mayRepeatField(json: Uint8Array, fields: Fields): boolean {
+  let position = json.indexOf(COLON);
+  for (const _ in fields) position = json.indexOf(COLON, position + 1);
+  return position >= 0;
 }
 
 /** Returns the message of an error as a clause of another message. */

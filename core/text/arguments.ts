@@ -9,6 +9,7 @@ import { ProglogError } from "../errors.ts";
 import { quoteName } from "../names.ts";
 import {
   checkUnknownOptions,
+  requiresSelectors,
   type UnknownOptionPolicy,
 } from "./unknown_options.ts";
 
@@ -270,23 +271,25 @@ const GUARD_OPTION =
 
 /**
  * Checks an option that is present but may have no value, as after a failed lookup.
- * Returns a warning for a target or a condition, and throws for a selector.
+ * Returns a warning for a target or a condition, and throws for a required selector.
  */
 function checkBlankOption(
   key: string,
   value: unknown,
-  { call, selectors, isStrict }: OptionsPolicy,
+  policy: OptionsPolicy,
 ): string | undefined {
+  const { call, selectors, isStrict } = policy;
   if (value !== "" && value !== null && value !== undefined) return undefined;
   const actual = value === "" ? "an empty string" : `${value}`;
   // Programs commonly pass undefined for a filter that they do not use.
-  if (selectors?.includes(key) && (value !== undefined || key === "log")) {
+  const isSelector = selectors?.includes(key) &&
+    (value !== undefined || key === "log");
+  if (isSelector && requiresSelectors(policy)) {
     const expected = key === "log" ? "the name of a log" : "a value";
     throw invalidArgumentError(key, { actual, expected });
   }
-  if (isStrict || value === undefined || !GUARD_OPTION.test(key)) {
-    return undefined;
-  }
+  const isGuard = !isStrict && value !== undefined && GUARD_OPTION.test(key);
+  if (!isSelector && !isGuard) return undefined;
   return `${call} uses the default for the option "${key}", which is ${actual}`;
 }
 

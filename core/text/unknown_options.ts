@@ -37,11 +37,24 @@ export interface UnknownOptionPolicy<Option extends string = string> {
   readonly isDestructive?: boolean;
   /**
    * The options that select what the call deletes or moves. Ignoring one would affect
-   * something that was not named, so it must not be misspelt, null or empty.
+   * something that was not named, so it must not be misspelt, null or empty. See
+   * `requiresSelectors` for the exceptions.
    */
   readonly selectors?: readonly Option[];
-  /** Whether every unknown option is an error, even one that is null. */
+  /** Whether the call deletes nothing, as a commit or a retry does. */
+  readonly keepsData?: boolean;
+  /** Whether every unknown option that has a value or misspells another is an error. */
   readonly isStrict?: boolean;
+}
+
+/**
+ * Reports whether an invalid selector is an error. It causes only a warning in a dry
+ * run, for which `isDestructive` is false, and in a call that deletes nothing.
+ */
+export function requiresSelectors(
+  { isDestructive, keepsData }: UnknownOptionPolicy,
+): boolean {
+  return isDestructive !== false && !keepsData;
 }
 
 /**
@@ -75,7 +88,8 @@ export function checkUnknownOptions(
       throw unknownOptionError(name, call, `did you mean "${intended}"?`);
     }
     const advice = findAdvice(name, knownNames.filter(isAbsent), call);
-    if (isLostSelector(name, options, policy)) {
+    const isSelector = isLostSelector(name, options, policy);
+    if (isSelector && requiresSelectors(policy)) {
       const remedy = intended === undefined
         ? advice
         : `did you mean "${intended}"?`;
@@ -89,12 +103,12 @@ export function checkUnknownOptions(
       warnings.push(`${call} ignores the unknown option "${name}"; ${advice}`);
       continue;
     }
-    if (extras === "all" && intended === undefined) continue;
+    if (extras === "all" && intended === undefined && !isSelector) continue;
     const similar = intended ??
       findClosestMatch(name, knownNames.filter(isAbsent));
     const suggestion = advice ??
       (similar && `did you mean "${similar}"?`);
-    if (policy.isStrict) {
+    if (policy.isStrict && (!isAbsent(name) || intended !== undefined)) {
       const remedy = suggestion ?? `expected ${knownNames.join(", ")}`;
       throw unknownOptionError(name, call, remedy);
     }

@@ -244,6 +244,7 @@ export class Cursors {
     rejectSurplusMode(arguments[1], "cursors.commit()");
     const checked = readOptions(options, COMMIT_CHECKS, {
       call: "cursors.commit()",
+      keepsData: true,
       selectors: ["log"],
       extras: CURSOR_INFO_FIELDS,
       critical: ["epoch"],

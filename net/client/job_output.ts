@@ -7,7 +7,11 @@ import {
 } from "../../core/text/arguments.ts";
 import { isTypo } from "../../core/text/unknown_options.ts";
 import { readOptions, warnOnce } from "../os/options.ts";
-import { type TransactionAppend, warnAboutUndefined } from "./transact.ts";
+import {
+  CRITICAL_FIELDS,
+  type TransactionAppend,
+  warnAboutUndefined,
+} from "./transact.ts";
 
 const DONE_CHECKS = {
   // The transaction validates the appends.
@@ -52,10 +56,14 @@ export function readAppends(
     return undefined;
   }
   warnAboutUndefined(fields, ["appends"], "job.done()");
+  const dropsPart = Object.entries(fields).some(([name, value]) =>
+    name !== "appends" && (containsPart(value) ||
+      (hasAppends && CRITICAL_FIELDS.some((field) => isTypo(name, field))))
+  );
   return readOptions(output, DONE_CHECKS, {
     call: "job.done()",
     critical: ["appends"],
-    isStrict: hasAppends || Object.values(fields).some(containsPart),
+    isStrict: dropsPart || (hasAppends && isPart(output)),
   }).appends;
 }
 
@@ -70,6 +78,8 @@ function isPart(value: unknown): boolean {
   // The result of a call such as `cursors.get` is not a commit.
   const names = Object.keys(Object(value));
   if (names.includes("lagRecords")) return false;
+  // A summary such as { records: 3 } is not an append.
+  if (typeof Object(value).records === "number") return false;
   return names.join() === "records" ||
     PART_SHAPES.some((shape) =>
       shape.every((field) => names.some((name) => isTypo(name, field)))

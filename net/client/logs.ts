@@ -12,7 +12,6 @@ import {
   flag,
   limit,
   mapOf,
-  nonEmptyText,
   optional,
   type OptionsPolicy,
   text,
@@ -28,7 +27,7 @@ import {
 import { Topics } from "../rpc/gen/proglog/v1/topics_pb.ts";
 import type { LeaderCall } from "./unary.ts";
 import { fromWirePlan, isDryRun, type Mode, type Plan } from "./plan.ts";
-import { logName, rejectSurplusMode } from "./arguments.ts";
+import { deletionTarget, logName, rejectSurplusMode } from "./arguments.ts";
 
 /**
  * The retention limits of a log. A record that exceeds either limit is deleted.
@@ -256,7 +255,7 @@ export class Logs {
       isDestructive: !isDryRun(mode),
     });
     const request = {
-      name: nonEmptyText(name, "name"),
+      name: deletionTarget(name, "name", mode),
       settings: toWireSettings(checked),
       defaultBytes: checked.retentionBytes === "default",
       defaultMs: checked.retentionMs === "default",
@@ -276,8 +275,8 @@ export class Logs {
   async rename(name: string, newName: string): Promise<LogInfo> {
     rejectSurplusMode(arguments[2], "logs.rename()");
     const request = {
-      name: nonEmptyText(name, "name"),
-      newName: nonEmptyText(newName, "newName"),
+      name: logName(name, "name"),
+      newName: logName(newName, "newName"),
     };
     return toLogInfo(await this.#callLeader(Service.method.rename, request));
   }
@@ -291,7 +290,7 @@ export class Logs {
    */
   async delete(name: string, mode: Mode = "do"): Promise<Plan> {
     const request = {
-      name: nonEmptyText(name, "name"),
+      name: deletionTarget(name, "name", mode),
       dryRun: isDryRun(mode),
     };
     const response = await this.#callLeader(Service.method.delete, request);
@@ -308,7 +307,7 @@ export class Logs {
    */
   async deleteTopic(name: string, mode: Mode = "do"): Promise<Plan> {
     const request = {
-      name: nonEmptyText(name, "name"),
+      name: deletionTarget(name, "name", mode),
       dryRun: isDryRun(mode),
       wholeTopic: true,
     };

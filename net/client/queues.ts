@@ -7,7 +7,6 @@ import {
   type CheckedOptions,
   type Checks,
   flag,
-  nonEmptyText,
   optional,
   text,
   uint32,
@@ -43,7 +42,7 @@ import {
   type SkippedJob,
 } from "./jobs.ts";
 import { isDryRun, type Mode } from "./plan.ts";
-import { rejectSurplusMode } from "./arguments.ts";
+import { logName, rejectSurplusMode } from "./arguments.ts";
 
 /** The settings and statistics of a work queue, as reported by the leader. */
 export interface QueueInfo extends QueueStats {
@@ -316,6 +315,7 @@ export class Queues {
   async retryJobs(selection: JobSelection, mode?: Mode): Promise<JobChanges> {
     const checked = readOptions(selection, JOB_SELECTION_CHECKS, {
       call: "queues.retryJobs()",
+      keepsData: true,
       critical: ["state", "isLetter"],
       selectors: ["log"],
       isDestructive: !isDryRun(mode),
@@ -360,7 +360,7 @@ export class Queues {
       const response = await this.#callLeaderOnce(
         QueueService.method.requeueLetters,
         {
-          log: nonEmptyText(log, "log"),
+          log: logName(log, "log"),
           page,
         },
       );
@@ -433,6 +433,7 @@ export class Queues {
     const isDiscard = result.outcome === Outcome.DEAD;
     const { log = "", queue, offset } = readOptions(job, JOB_NAME_CHECKS, {
       call: isDiscard ? "queues.discard()" : "queues.retry()",
+      keepsData: !isDiscard,
       extras: "all",
       selectors: ["log"],
       isDestructive: true,

@@ -325,6 +325,7 @@ export class Storage {
     const { log, dryRun = false } = readOptions(options, LOSS_CHECKS, {
       call: "storage.acceptLoss()",
       selectors: ["log"],
+      keepsData: options?.dryRun === true,
       isDestructive: true,
     });
     const method = Service.method.acceptLoss;

@@ -9,7 +9,6 @@ import {
   describeType,
   invalidArgumentError,
   limit,
-  nonEmptyText,
   optional,
   type WholeNumber,
 } from "../../core/text/arguments.ts";
@@ -64,7 +63,7 @@ import {
 } from "./transform.ts";
 import type { LeaderCall } from "./unary.ts";
 import { type TopicWorkOptions, Work } from "./work.ts";
-import { rejectSurplusMode } from "./arguments.ts";
+import { deletionTarget, rejectSurplusMode } from "./arguments.ts";
 
 /** The options of {@link TopicClient.produce}. */
 export interface TopicProduceSettings extends RecordOptions {
@@ -312,7 +311,7 @@ export class TopicClient {
     const { plan, beforeLatest } = await this.#deps.callLeader(
       TopicRecords.method.trim,
       {
-        topic: nonEmptyText(this.name, "topic"),
+        topic: deletionTarget(this.name, "topic", mode),
         ...before === "latest"
           ? { beforeLatest: true }
           : { beforeTimeMs: BigInt(before.getTime()) },

@@ -8,7 +8,6 @@ import {
   invalidArgumentError,
   listOf,
   mapOf,
-  nonEmptyText,
   optional,
   text,
   type WholeNumber,
@@ -26,7 +25,7 @@ import {
 } from "../rpc/gen/proglog/v1/topics_pb.ts";
 import { fromWirePlan, isDryRun, type Mode, type Plan } from "./plan.ts";
 import type { LeaderCall } from "./unary.ts";
-import { logName } from "./arguments.ts";
+import { deletionTarget, logName } from "./arguments.ts";
 
 /** The name, partition count and configuration of a topic. */
 export interface TopicDefinition {
@@ -248,7 +247,7 @@ export class Topics {
       isDestructive: !dryRun,
     });
     // An older leader would apply the change without reporting what it deletes.
-    await this.describe(nonEmptyText(name, "name"));
+    await this.describe(deletionTarget(name, "name", mode));
     const response = await this.#callLeader(Service.method.configure, {
       name,
       changes: [
@@ -277,7 +276,7 @@ export class Topics {
   ): Promise<TopicDefinition> {
     return toDefinition(
       await this.#callLeader(Service.method.grow, {
-        name: nonEmptyText(name, "name"),
+        name: logName(name, "name"),
         partitionCount: checkPartitionCount(partitionCount, "partitionCount"),
         dryRun: isDryRun(mode),
       }),
@@ -293,7 +292,7 @@ export class Topics {
    */
   async delete(name: string, mode: Mode = "do"): Promise<Plan> {
     const response = await this.#callLeader(Logs.method.delete, {
-      name: nonEmptyText(name, "name"),
+      name: deletionTarget(name, "name", mode),
       dryRun: isDryRun(mode),
       wholeTopic: true,
     });

@@ -202,8 +202,11 @@ export const CONDITIONS = Object.keys(APPEND_CHECKS).filter((name) =>
   name.startsWith("expect")
 );
 
-/** The fields without which a transaction does less, or has fewer conditions. */
-const CRITICAL_FIELDS = [
+/**
+ * The fields without which a transaction does less, or has fewer conditions.
+ * @internal
+ */
+export const CRITICAL_FIELDS = [
   "appends",
   "commits",
   "jobs",
@@ -347,10 +350,16 @@ export function checkAppend(
   return append;
 }
 
-/** Checks that a part selects the default log only by omitting `log` and `topic`. */
+/** Checks that a null or empty `log` or `topic` does not select the default log. */
 function checkTarget(part: Record<string, unknown>, prefix: string): void {
   const field = ["log", "topic"].find((name) => name in part);
   if (field === undefined || part["log"] || part["topic"]) return;
+  // Programs commonly pass on an optional parameter of their own.
+  if (part["log"] === undefined && part["topic"] === undefined) {
+    return warnOnce(
+      `transact() uses the log "default", because "${field}" is undefined`,
+    );
+  }
   throw invalidArgumentError(prefix + field, {
     actual: part[field] === "" ? "an empty string" : describeType(part[field]),
     expected: `the name of a ${field}`,

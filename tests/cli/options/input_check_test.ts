@@ -61,6 +61,7 @@ Deno.test("InputCheck warns about other misread input, which keeps its meaning",
     ["produce -- --log", /^$/],
     ['produce {"value":"f"} --json-input --header a=1', /--header replaces/],
     ["produce x -v", /produce did not run/],
+    ["trim --before 1 --log '' --dry-run", /--log is empty/],
     ["trim --before 1 --dry-run", /PROGLOG_LOG is empty/, { PROGLOG_LOG: "" }],
     ["logs create a --compact --no-compact", /--compact is ignored/],
     [

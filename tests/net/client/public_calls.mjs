@@ -5,6 +5,7 @@
  * A row has these fields:
  * - `args`: the arguments;
  * - `deletes`: whether the call deletes or skips data;
+ * - `changes`: whether it deletes nothing, but must not be mistaken for a dry run;
  * - `fails`: the error of the call on a single node, if it cannot succeed there;
  * - `unchecked`: the reason why the call does not validate its arguments.
  */
@@ -33,6 +34,7 @@ export function listCalls(archive = "file:///archive") {
   };
   const batch = { baseOffset: 0, count: 1 };
   const deletes = true;
+  const changes = true;
   return {
     "createClient": { args: [{ addrs: ["127.0.0.1:1"] }] },
     "decodeJson": { args: [{ value: "1" }] },
@@ -82,7 +84,7 @@ export function listCalls(archive = "file:///archive") {
     "Cursors.put": { args: [cursor] },
     "Cursors.get": { args: [cursor] },
     "Cursors.list": { args: [{ log }] },
-    "Cursors.commit": { args: [{ ...cursor, nextOffset: 1 }], deletes },
+    "Cursors.commit": { args: [{ ...cursor, nextOffset: 1 }], changes },
     "ProglogClient.transact": {
       args: [{ appends, commits: [{ ...cursor, nextOffset: 2 }] }],
     },
@@ -118,11 +120,11 @@ export function listCalls(archive = "file:///archive") {
     "Queues.list": { args: [{ log }] },
     "Queues.jobs": { args: [queue] },
     "Queues.job": { args: [{ ...queue, offset: 0 }] },
-    "Queues.retry": { args: [{ ...queue, offset: 0 }], deletes },
+    "Queues.retry": { args: [{ ...queue, offset: 0 }], changes },
     "Queues.discard": { args: [{ ...queue, offset: 0 }, "reason"], deletes },
-    "Queues.retryJobs": { args: [{ ...queue, offsets: [1] }, "do"], deletes },
+    "Queues.retryJobs": { args: [{ ...queue, offsets: [1] }, "do"], changes },
     "Queues.discardJobs": { args: [{ ...queue, offsets: [1] }, "do"], deletes },
-    "Queues.requeue": { args: [log], deletes },
+    "Queues.requeue": { args: [log], changes },
 
     "Groups.reset": {
       args: ["g", { topics: ["events"], start: "earliest" }, "do"],
@@ -150,7 +152,7 @@ export function listCalls(archive = "file:///archive") {
     "TopicClient.get": { args: ["k", {}] },
     "ProglogClient.trim": { args: [{ log, before: 1 }], deletes },
     "TopicClient.trim": { args: [{ before: new Date(1) }], deletes },
-    "Logs.rename": { args: ["spare", "renamed"], deletes },
+    "Logs.rename": { args: ["spare", "renamed"], changes },
     "Logs.delete": { args: ["renamed", "do"], deletes },
     "Logs.deleteTopic": { args: [log, "do"], deletes },
     "Topics.delete": { args: ["events", "do"], deletes },

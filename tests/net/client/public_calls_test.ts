@@ -102,7 +102,11 @@ async function* vary(value, path: string, run, deletes: boolean) {
     yield [
       `${path} = ${JSON.stringify(blank)}`,
       () => run(blank),
-      isReported ? forTarget : HANDLED,
+      !isReported
+        ? HANDLED
+        : blank === undefined && !deletes
+        ? REPORTED
+        : forTarget,
     ];
   }
   for (const other of [-1, 0.5, NaN, 2 ** 53 - 1, Infinity, true, "text"]) {
@@ -161,7 +165,8 @@ async function* vary(value, path: string, run, deletes: boolean) {
 Deno.test("every public call uses, refuses or warns about each input", async () => {
   const failures: string[] = [];
   for (
-    const [name, { args = [], deletes, unchecked }] of Object.entries(CALLS)
+    const [name, { args: sample = [], deletes, changes, unchecked }] of Object
+      .entries(CALLS)
   ) {
     if (unchecked) continue;
     const run = (list) => attempt((context) => invoke(context, name, list));
@@ -173,6 +178,10 @@ Deno.test("every public call uses, refuses or warns about each input", async () 
         );
       }
     };
+    // The samples must be harmless, but only a call that takes effect is refused.
+    const args = sample.map((item) =>
+      item?.dryRun ? { ...item, dryRun: false } : item
+    );
     await check(["the sample", () => run(args), ["accepted"]]);
     for (const [n, argument] of args.entries()) {
       const replace = (value) => run(args.with(n, value));
@@ -180,7 +189,7 @@ Deno.test("every public call uses, refuses or warns about each input", async () 
         const variant of vary(argument, `args.${n}`, replace, deletes)
       ) await check(variant);
     }
-    if (!deletes || args.at(-1) === "do") continue;
+    if (!(deletes || changes) || args.at(-1) === "do") continue;
     for (const mode of ["dry_run", { dryRun: true }]) {
       await check(["a surplus mode", () => run([...args, mode]), REFUSED]);
     }
@@ -248,5 +257,29 @@ Deno.test("the resumable store reports the arguments that it cannot use", async 
   ) {
     const { outcome, message } = await attempt(call);
     assert.match(`${outcome}: ${message}`, expected);
+  }
+});
+
+Deno.test("a call that deletes nothing accepts an empty name with a warning", async () => {
+  const cursor = { log: "", cursor: "c" };
+  const queue = { log: "", queue: "q" };
+  for (
+    const call of [
+      (client) => client.cursors.commit({ ...cursor, nextOffset: 1 }),
+      (client) =>
+        client.cursors.commit({ ...cursor, log: undefined, nextOffset: 1 }),
+      (client) => client.queues.retry({ ...queue, offset: 0 }),
+      (client) => client.queues.retryJobs({ ...queue, offsets: [0] }),
+      (client) => client.queues.requeue(""),
+      (client) => client.logs.rename("", "new"),
+      (client) => client.trim({ log: "", before: 1, mode: "dry_run" }),
+      (client) => client.cursors.delete(cursor, "dry_run"),
+      (client) => client.logs.delete("", "dry_run"),
+      (client) => client.groups.delete({ prefix: "", idleMs: 1 }, "dry_run"),
+      (client) => client.storage.acceptLoss({ log: "", dryRun: true }),
+    ]
+  ) {
+    const { outcome, message } = await attempt(({ client }) => call(client));
+    assert.equal(outcome, "warned", `${call}: ${message}`);
   }
 });

@@ -29,7 +29,6 @@ const INVALID_APPENDS = [
   ...INVALID_JSON_APPENDS,
   undefined,
   Promise.resolve(CREDIT),
-  { ...CREDIT, log: undefined },
   { ...CREDIT, records: undefined },
 ];
 
@@ -141,3 +140,28 @@ Deno.test("transform() and Job.done() take their input from the default log", ()
     }
     assert.deepEqual(await read(client, "anna"), ["-10", "-10"]);
   }));
+
+Deno.test("transact() warns about an undefined log and an unrelated field without a value", () =>
+  withClient(async (client) => {
+    const appends = [{ log: undefined, records: ["x"], note: null }];
+    assert.deepEqual(
+      await captureWarnings(() => client.transact({ appends })),
+      [
+        'transact() ignores the unknown option "note"',
+        'transact() uses the log "default", because "log" is undefined',
+      ],
+    );
+    assert.deepEqual(await read(client, "default"), ["x"]);
+  }));
+
+Deno.test("Job.done() warns about fields that are not part of a transaction", () =>
+  withAccounts(async (client) => {
+    const outputs = [{ appends: [DEBIT], elapsedMs: 5 }, { records: 3 }];
+    for (const [n, output] of outputs.entries()) {
+      for await (const job of client.work({ log: "in", queue: `q${n}` })) {
+        const warnings = await captureWarnings(() => job.done(output));
+        assert.match(warnings.join(), /ignores the unknown option/);
+        break;
+      }
+    }
+  }, ["-10"]));

@@ -2,7 +2,7 @@
  * Parses a YAML or JSON config file into option names and values.
  */
 import { readText } from "../os/files.ts";
-import { NULL_ADDRESS } from "./setting.ts";
+import { NULL_ADDRESS } from "./null_address.ts";
 import { parseDocument, visit } from "yaml";
 import { ProglogError } from "../../core/errors.ts";
 

@@ -14,6 +14,7 @@ import type {
   ConfigValue,
   ConfigValues,
 } from "./config_file.ts";
+import { NULL_ADDRESS } from "./null_address.ts";
 import { type Environment, parseBoolean } from "./sources.ts";
 
 /**
@@ -37,12 +38,6 @@ export interface Setting {
 export type ParseResult<T = unknown> =
   | { readonly ok: true; readonly value: T }
   | { readonly ok: false; readonly problem: string };
-
-/**
- * The value of a context's `addr` that is null. It is reported like an empty list, but
- * does not override the top level of the file. It is compared by identity.
- */
-export const NULL_ADDRESS: ConfigValue = [];
 
 /** Returns a setting of the selected context, or else of the file's top level. */
 export function readFromFile(

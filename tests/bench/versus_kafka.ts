@@ -18,6 +18,7 @@ import {
   warmUp,
   writeRow,
 } from "./versus_kafka/rate_rows.ts";
+import { measureRebalance } from "./versus_kafka/rebalance_row.ts";
 import { measureSizes } from "./versus_kafka/size_row.ts";
 
 const KAFKA_ROWS: Readonly<Record<string, KafkaRow>> = {
@@ -40,8 +41,8 @@ const KAFKA_ROWS: Readonly<Record<string, KafkaRow>> = {
 
 let warmingUp: Promise<void> | undefined;
 
-/** Returns a row that runs against the broker. The first such row warms it up. */
-function withKafka(row: KafkaRow): Row {
+/** Returns a row that runs against the broker. The first row with records warms it up. */
+function withKafka(row: KafkaRow, { hasRecords = true } = {}): Row {
   return async (context) => {
     const address = context.flags["broker"];
     if (address === undefined) {
@@ -50,7 +51,7 @@ function withKafka(row: KafkaRow): Row {
     const kafka = toSyncingKafka(address);
     // librdkafka would retry a wrong address for a minute.
     await (await connect(kafka)).close();
-    await (warmingUp ??= warmUp(kafka, context.scale));
+    if (hasRecords) await (warmingUp ??= warmUp(kafka, context.scale));
     await row(context, kafka);
   };
 }
@@ -63,6 +64,7 @@ await runGoalTable({
     ...Object.fromEntries(
       Object.entries(KAFKA_ROWS).map(([name, row]) => [name, withKafka(row)]),
     ),
+    "rebalance": withKafka(measureRebalance, { hasRecords: false }),
     "file-systems": measureFileSystems,
     "idle-groups": measureIdleGroups,
     "get": measureLookups,

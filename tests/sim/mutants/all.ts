@@ -7,6 +7,7 @@ import { COLD_WAIT_MUTANTS } from "./cold_wait_mutants.ts";
 import { COMPACTION_MUTANTS } from "./compaction_mutants.ts";
 import { CONSUMER_COORDINATOR_MUTANTS } from "./consumer_coordinator_mutants.ts";
 import { CONSUMER_GROUP_MUTANTS } from "./consumer_group_mutants.ts";
+import { CONSUMER_PROTOCOL_MUTANTS } from "./consumer_protocol_mutants.ts";
 import { CONSUMER_MUTANTS } from "./consumer_mutants.ts";
 import { DELETION_MUTANTS } from "./deletion_mutants.ts";
 import { FEATURE_LEVEL_MUTANTS } from "./feature_level_mutants.ts";
@@ -77,6 +78,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CONSUMER_MUTANTS,
   ...CONSUMER_COORDINATOR_MUTANTS,
   ...CONSUMER_GROUP_MUTANTS,
+  ...CONSUMER_PROTOCOL_MUTANTS,
   ...FETCH_MUTANTS,
   ...TOPIC_CONFIG_MUTANTS,
   ...KAFKA_PRESSURE_MUTANTS,

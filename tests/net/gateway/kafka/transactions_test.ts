@@ -473,7 +473,7 @@ testBroker(
     ]);
     assert.equal(
       await producer.produce("a", "x"),
-      KAFKA_ERROR.TRANSACTION_ABORTABLE,
+      INVALID_STATE,
     );
     assert.equal(await producer.end("commit"), INVALID_STATE);
   },
@@ -491,7 +491,7 @@ testBroker(
     await broker.create("b");
     assert.equal(
       await producer.produce("b", "not added"),
-      KAFKA_ERROR.TRANSACTION_ABORTABLE,
+      INVALID_STATE,
     );
     assert.equal(await producer.end("commit"), 0);
     assert.deepEqual([await read(broker), await read(broker, "b")], [

@@ -401,7 +401,7 @@ export const DIFFERENCES: readonly IntendedDifference[] = [
     cases: ["time in nanoseconds"],
     fields: { "recordErrors[0]": ["present", "absent"] },
     reason:
-      "An invalid timestamp fails its batch without a list of the invalid records.",
+      "Validation stops at the first invalid timestamp. A partial list would declare the other records valid.",
   },
 
   // Groups

@@ -388,7 +388,7 @@ async function runAdmitted<T>(
   const { leaderTerm, transactions } = raftGroup;
   if (leaderTerm.confirmed === undefined) await leaderTerm.confirm();
   authorizeProducer(raftGroup, call, producer.id);
-  if (producer.id === "" && channel === "control") {
+  if (producer.id === "") {
     throw transactionError("invalid_id", producer);
   }
   checkStateComplete(raftGroup);

@@ -186,6 +186,8 @@ export type {
   GetRatesResponse,
   GetStatusResponse,
   GossipKeyResponse,
+  KafkaStatus,
+  KafkaWait,
   KeyFailure,
   KeyUse,
   LogMeasures,

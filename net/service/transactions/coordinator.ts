@@ -73,7 +73,7 @@ export interface CoordinatedGroup extends FencedGroup {
 /** The state of the coordinator at the end of a term in which this node led. */
 interface FormerTerm {
   readonly term: number;
-  /** The arrival number at which this node became the leader. */
+  /** The arrival number since which `sessions` is complete. */
   readonly arrival: number;
   readonly sessions: ReadonlyMap<string, ProducerSession>;
 }
@@ -95,6 +95,8 @@ export class TransactionCoordinator {
   #lastArrival = 0;
   /** The arrival number at which this node became the leader, if it is the leader. */
   #termArrival: number | undefined;
+  /** The arrival number at which sessions were last pruned, or 0. */
+  #prunedArrival = 0;
   /** The latest Raft term in which this node has led. */
   #term = 0;
   #formerTerm: FormerTerm | undefined;
@@ -124,7 +126,7 @@ export class TransactionCoordinator {
     } else if (arrival !== undefined) {
       this.#formerTerm = {
         term: this.#term,
-        arrival,
+        arrival: Math.max(arrival, this.#prunedArrival),
         sessions: this.#sessions,
       };
       this.#termArrival = undefined;
@@ -224,8 +226,12 @@ export class TransactionCoordinator {
     if (!isSameEpoch(transaction, claim) && !isResuming) {
       return staleEpochError(transaction, claim);
     }
-    // The producer may have abandoned an older connection for another leader.
-    const arrivalMin = this.#termArrival ??= this.nextArrival();
+    // The producer may have abandoned an older connection for another leader, or
+    // during a session that has been pruned.
+    const arrivalMin = Math.max(
+      this.#termArrival ??= this.nextArrival(),
+      this.#sessions.has(transaction.id) ? 0 : this.#prunedArrival,
+    );
     const session = this.#getSession(transaction.id, claim, arrivalMin);
     return session.tryUseConnection(channel, claim.connection.arrival)
       ? { transaction, session }
@@ -304,14 +310,43 @@ export class TransactionCoordinator {
       !transactions.compactsIds || this.recoveryFence.isDue ||
       leaderTerm.confirmed === undefined
     ) return 0;
-    // A batch that followed the compaction of its ID would be visible.
-    const draining = new Set(this.#drainingSessions.values());
-    const hasBatches = (id: string): boolean =>
-      draining.has(id) || this.#sessions.get(id)?.batches.drained !== undefined;
+    const hasBatches = this.#createBatchPredicate();
     const ids = transactions.idle.values().filter(({ id }) => !hasBatches(id))
       .take(COMPACTED_IDS_MAX).toArray();
     if (ids.length > 0) await this.execute({ kind: "compact", ids });
     return ids.length;
+  }
+
+  /**
+   * Evicts uncompacted IDs that have been idle since before a time, up to the first
+   * one that may have a batch in flight. Resolves to false if there are none.
+   */
+  async evictIds(cutoffMs: number): Promise<boolean> {
+    const { transactions } = this.#raftGroup.replica;
+    const hasBatches = this.#createBatchPredicate();
+    const firstKept = transactions.idle.values().find(({ id, updatedMs }) =>
+      updatedMs >= cutoffMs || hasBatches(id)
+    );
+    // A command in flight may abort an open transaction before the eviction applies.
+    const [oldestOpen] = transactions.open;
+    const idleBeforeMs = Math.min(
+      cutoffMs,
+      firstKept?.updatedMs ?? Infinity,
+      oldestOpen?.openedMs ?? Infinity,
+    );
+    if (!transactions.hasIdleIds(idleBeforeMs)) return false;
+    await this.execute({ kind: "evict", idleBeforeMs });
+    return true;
+  }
+
+  /**
+   * Returns a predicate for the IDs that have batches in flight. A batch that followed
+   * the compaction or eviction of its ID would be visible.
+   */
+  #createBatchPredicate(): (id: string) => boolean {
+    const draining = new Set(this.#drainingSessions.values());
+    return (id) =>
+      draining.has(id) || this.#sessions.get(id)?.batches.drained !== undefined;
   }
 
   /** Logs a rejection whose reason the response cannot carry, and returns its error. */
@@ -374,6 +409,7 @@ export class TransactionCoordinator {
     if (this.#sessions.size < transactions.recentCount + EXCESS_SESSIONS_MAX) {
       return;
     }
+    this.#prunedArrival = this.nextArrival();
     for (const [id, { producerId }] of this.#sessions) {
       if (transactions.findByProducer(producerId) === undefined) {
         this.#sessions.delete(id);

@@ -115,10 +115,7 @@ export class TransactionExpiry {
       replica.expiryClock.nowMs(expiryMs),
     );
     const idleBeforeMs = Math.max(1, nowMs - expiryMs);
-    if (replica.transactions.hasIdleIds(idleBeforeMs)) {
-      await transactions.execute({ kind: "evict", idleBeforeMs });
-      return true;
-    }
+    if (await transactions.evictIds(idleBeforeMs)) return true;
     if (!replica.transactions.compacted.hasIdleIds(idleBeforeMs)) return false;
     await transactions.execute({ kind: "evict_compacted", idleBeforeMs });
     return true;

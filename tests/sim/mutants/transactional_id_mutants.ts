@@ -25,6 +25,16 @@ export const TRANSACTIONAL_ID_MUTANTS: readonly Mutant[] = [
     find: "!hasBatches(id)",
     replace: "true",
   }),
+  mutant("evict_id_with_batch_in_flight", API_TEST, {
+    file: "net/service/transactions/coordinator.ts",
+    find: " || hasBatches(id)",
+    replace: "",
+  }),
+  mutant("pruned_session_admits_old_connection", API_TEST, {
+    file: "net/service/transactions/coordinator.ts",
+    find: "this.#prunedArrival = this.nextArrival();",
+    replace: "",
+  }),
   mutant("recovery_spares_compacted_ids", API_TEST, {
     file: "core/cluster/transactions/transactions.ts",
     find: "this.#ids.compacted.fence();",

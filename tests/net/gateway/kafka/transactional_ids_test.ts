@@ -156,6 +156,59 @@ for (const cause of ["a timeout", "another producer"]) {
 }
 
 testIds(
+  "TransactionExpiry keeps an ID until its overtaken batch is applied",
+  async (broker) => {
+    const { group, world: { time } } = broker;
+    const producer = await open(broker);
+    delayBatches(broker, 3_500);
+    const partitions = [{ records: producer.nextBatch("a", "late") }];
+    const response = producer.connection.request(PRODUCE, {
+      ...producer.identity,
+      acks: -1,
+      timeoutMs: 30_000,
+      topics: [{ name: "a", partitions }],
+    });
+    await time.run(5);
+    await expire(broker);
+    group.transactionalIdExpiryMs = 1_000;
+    const expiry = new TransactionExpiry(group, assert.ifError);
+    await time.run(5_000);
+    await broker.settled(response);
+    expiry.stop();
+    assert.deepEqual(await read(broker), []);
+    assert.equal(group.replica.transactions.size, 0);
+  },
+);
+
+testIds(
+  "EndTxn rejects a delayed abort after the sessions of compacted IDs are pruned",
+  async (broker) => {
+    const producer = await open(broker);
+    const delayed = new TransactionalProducer(broker);
+    Object.assign(delayed.identity, producer.identity);
+    // The producer retries its abort on a new connection.
+    producer.connection = broker.connect();
+    assert.equal(await producer.end("abort"), 0);
+    await producer.add("a");
+    assert.equal(await producer.produce("a", "first half"), 0);
+    await expire(broker);
+    assert.equal(await compact(broker), 1);
+    for (let id = 1n; id <= 10_001n; id++) {
+      broker.group.transactions.startSession(`${id}`, {
+        producerId: id,
+        epoch: 0,
+      });
+    }
+    await Promise.allSettled([delayed.end("abort")]);
+    producer.connection = broker.connect();
+    await producer.add("b");
+    await producer.produce("b", "second half");
+    const errorCode = await producer.end("commit");
+    assert.deepEqual([errorCode, await read(broker, "b")], [STALE_EPOCH, []]);
+  },
+);
+
+testIds(
   "Produce continues after other transactions have evicted the producer's sequence",
   async (broker) => {
     const producer = await open(broker);

@@ -60,13 +60,16 @@ export async function fetchOffset(
   return [errorCode, committedOffset];
 }
 
-/** Delays every proposed batch by 100 ms, as a long queue of entries would. */
-export function delayBatches({ node: { replica }, world }: TestBroker): void {
+/** Delays every proposed batch, as a long queue of entries would. */
+export function delayBatches(
+  { node: { replica }, world }: TestBroker,
+  delayMs = 100,
+): void {
   const getLog = replica.log.bind(replica);
   replica.log = (id) => {
     const log = getLog(id);
     const propose = async (proposal) => {
-      await new Promise<void>((resolve) => world.time.after(100, resolve));
+      await new Promise<void>((resolve) => world.time.after(delayMs, resolve));
       return await log.propose(proposal);
     };
     return new Proxy(log, {

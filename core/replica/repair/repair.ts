@@ -10,6 +10,7 @@ import { EMPTY_BYTES } from "../../bytes/bytes.ts";
 import { type AppliedState, encodeState } from "../../cluster/applied_state.ts";
 import { type Cold, isCold } from "../../cold_read.ts";
 import type { LogIndex } from "../../ids.ts";
+import { ENTRY_BYTES_MAX } from "../../limits.ts";
 import type { DamagedRange } from "../../log/damage.ts";
 import type { Log } from "../../log/log.ts";
 import { voterIds } from "../../raft/configuration.ts";
@@ -224,8 +225,8 @@ export class Repair implements DamageRepair {
 
 /** Maximum size of the entries in a response. A larger entry is sent alone. */
 const RESPONSE_BYTES_MAX = 4 * 1024 * 1024;
-/** Maximum size of a base snapshot in a response. */
-const SNAPSHOT_BYTES_MAX = 32 * 1024 * 1024;
+/** Maximum size of a base snapshot in a response, which must fit in one peer message. */
+const SNAPSHOT_BYTES_MAX = ENTRY_BYTES_MAX;
 /** Maximum number of responses per window, across all peers. */
 const RESPONSES_PER_WINDOW_MAX = 16;
 /** The length of the rate limit window. */

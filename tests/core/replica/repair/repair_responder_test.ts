@@ -3,7 +3,9 @@
  */
 import assert from "node:assert/strict";
 import { concatBytes } from "../../../../core/bytes/bytes.ts";
+import { getCapacity } from "../../../../core/cluster/tables.ts";
 import { logIndex, term } from "../../../../core/ids.ts";
+import { COMPACT_ID_BYTES_MAX } from "../../../../core/limits.ts";
 import type { RepairResponse } from "../../../../core/replica/repair/messages.ts";
 import { RepairResponder } from "../../../../core/replica/repair/repair.ts";
 import {
@@ -87,4 +89,21 @@ Deno.test("RepairResponder limits the number of responses per second", async () 
   assert.equal(served.length, 16);
   await time.run(1_000);
   assert.equal(isServed(), true);
+});
+
+Deno.test("RepairResponder sends a base snapshot with a full table of transactional IDs", async () => {
+  const { log } = await newLog();
+  const sections = new Uint8Array(getCapacity(COMPACT_ID_BYTES_MAX));
+  const responder = new RepairResponder({
+    log,
+    clock: new VirtualTime(),
+    getShareableBase: () => ({
+      reason: "trimmed",
+      lastIncluded: REQUEST.anchor,
+      configurations: [],
+      sections,
+    }),
+  });
+  const { raw } = responder.respond(REQUEST) as RepairResponse;
+  assert.ok(raw.length > sections.length);
 });

@@ -29,8 +29,18 @@ export class CursorInference {
   readonly #lost: LostRange;
   /** The cursors that have since been deleted. A late command must not revive them. */
   #deleted = new Set<string>();
+  /** The offsets that the cursors had at the loss, until they are reset. */
+  #offsetsAtLoss: Map<string, number>;
 
-  constructor(evidence: Evidence, lost: LostRange) {
+  /** Creates the inference. `cursors` is their state before the lost range. */
+  constructor(
+    evidence: Evidence,
+    lost: LostRange,
+    cursors: readonly CursorState[] = [],
+  ) {
+    this.#offsetsAtLoss = new Map(
+      cursors.map((cursor) => [toKey(cursor), cursor.offset]),
+    );
     this.#evidence = evidence;
     this.#lost = lost;
   }
@@ -39,6 +49,7 @@ export class CursorInference {
   fork(): CursorInference {
     const copy = new CursorInference(this.#evidence, this.#lost);
     copy.#deleted = new Set(this.#deleted);
+    copy.#offsetsAtLoss = new Map(this.#offsetsAtLoss);
     return copy;
   }
 
@@ -74,6 +85,7 @@ export class CursorInference {
     const command = tryDecode(decodeCursorCommand, bytes);
     if (command?.kind === "delete") this.#deleted.add(toKey(command));
     if (command?.kind === "release") yield* this.#inferLease(sections, command);
+    if (command?.kind === "reset") yield* this.#inferOffset(sections, command);
     if (command?.kind === "commit") {
       for (const commit of command.commits) {
         yield* this.#inferLease(sections, commit);
@@ -88,6 +100,23 @@ export class CursorInference {
       ...command,
       epoch: command.expectedEpoch,
     });
+  }
+
+  /**
+   * Infers the commit from which a relative reset started. If an intact entry has moved
+   * the cursor since the loss, a different offset is a real conflict.
+   */
+  *#inferOffset(
+    sections: Sections,
+    reset: CursorRef & { readonly expectedOffset?: number | undefined },
+  ): Generator<Correction> {
+    const offsetAtLoss = this.#offsetsAtLoss.get(toKey(reset));
+    this.#offsetsAtLoss.delete(toKey(reset));
+    const cursor = sections.cursors.get(reset);
+    if (cursor === undefined || cursor.offset !== offsetAtLoss) return;
+    const { expectedOffset = cursor.offset } = reset;
+    if (expectedOffset === cursor.offset) return;
+    yield changeCursor(sections, reset, { offset: expectedOffset });
   }
 
   /** Infers the lease or the reset that assigned an epoch. */

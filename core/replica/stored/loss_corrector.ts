@@ -110,16 +110,16 @@ export class LossCorrector implements ReplayObserver {
   onDamage(sections: Sections, range: DamagedRange): void {
     const { atomicWrites, logs, transactions } = sections;
     const lost = { firstIndex: this.#range.from, lastIndex: range.lastIndex };
-    this.#inferences = [
-      new TransactionInference(this.#evidence, lost),
-      new CursorInference(this.#evidence, lost),
-    ];
     this.#needsFence ||= (range.mayHoldCommand ?? true) ||
       transactions.open.size > 0;
     if (range.mayHoldCommand ?? true) {
       this.#cursorsAtLoss = [...sections.cursors.values()];
       this.#period.toMs = Infinity;
     }
+    this.#inferences = [
+      new TransactionInference(this.#evidence, lost),
+      new CursorInference(this.#evidence, lost, this.#cursorsAtLoss),
+    ];
     const ends = this.#parts.log.findEndOffsets(range);
     for (const logId of atomicWrites.listLogs()) {
       // Parts precede all other records, so the lost records were their publication.

@@ -111,6 +111,11 @@ export const RECOVERY_FENCE_MUTANTS: readonly Mutant[] = [
       replace: "false",
     },
   ),
+  lossMutant("lost_commit_undoes_relative_reset", "relative resets", {
+    file: "core/cluster/lost_effects/cursor_inference.ts",
+    find: 'command?.kind === "reset"',
+    replace: "false",
+  }),
   lossMutant("lost_init_exposes_applied_abort", "lost producer", {
     file: CORRECTOR,
     find: "this.#evidence.addApplied(id)",

@@ -290,6 +290,27 @@ async function writeCursorHistory(history: History): ReturnType<Scenario> {
   return { lastIndex, check };
 }
 
+async function writeShiftHistory(history: History): ReturnType<Scenario> {
+  const cursor = { logId: history.getId("b"), name: "c" };
+  const run = (fields) =>
+    history.execute(CURSORS, encodeCursorCommand({ ...cursor, ...fields }));
+  const commit = (offset: number, epoch = 0) =>
+    run({ kind: "commit", commits: [{ ...cursor, epoch, offset }] });
+  await run({ kind: "put", offset: 0 });
+  const firstIndex = history.lastIndex + 1;
+  for (const offset of [7, 8, 9]) await commit(offset);
+  const { lastIndex } = history;
+  await history.transact("before", {});
+  const epoch = await run({ kind: "reset", offset: 2, expectedOffset: 9 });
+  // A concurrent shift fails, and must also fail in the replay.
+  await assert.rejects(run({ kind: "reset", offset: 20, expectedOffset: 9 }));
+  await commit(3, epoch);
+  await history.transact("after", {});
+  const check = () =>
+    assert.equal(history.replica.sections.cursors.get(cursor)?.offset, 3);
+  return { firstIndex, lastIndex, check };
+}
+
 async function writeQueueHistory(history: History): ReturnType<Scenario> {
   const queue = { logId: history.getId("b"), name: "q" };
   const epoch = await history.execute(
@@ -316,6 +337,7 @@ const SCENARIOS: Record<string, Scenario> = {
   "Kafka transactions": writeKafkaHistory,
   "transactions of expired and compacted IDs": writeIdleIdHistory,
   "cursor commits": writeCursorHistory,
+  "relative resets": writeShiftHistory,
   "finished jobs": writeQueueHistory,
 };
 

@@ -16,7 +16,7 @@ import {
   wholeNumber,
 } from "../../core/text/arguments.ts";
 import { readOptions } from "../os/options.ts";
-import { ProglogError } from "../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { sleep } from "../../core/timing/time.ts";
 import { offsetAfter } from "../../core/log/batch_offsets.ts";
 import type { BidiCall, GrpcClient } from "../protocol/grpc/grpc_client.ts";
@@ -460,7 +460,9 @@ export class Subscription
     } catch (error) {
       this.#call = undefined;
       this.#cancelHeartbeat?.();
-      throw error;
+      throw this.#deps.options.consumerGroup
+        ? explainIgnoredGroup(error)
+        : error;
     }
   }
 
@@ -576,4 +578,16 @@ export class Subscription
 
 function streamEndedError(): ProglogError {
   return new ProglogError("unavailable", "The agent ended the subscription");
+}
+
+/** Replaces the error of an agent that ignores `group`, and therefore finds no cursor name. */
+function explainIgnoredGroup(error: unknown): unknown {
+  return isProglogError(error, "invalid_argument") &&
+      error.message.startsWith('Invalid cursor name ""')
+    ? new ProglogError(
+      "invalid_argument",
+      "Cannot read as a consumer group: the agent's version does not support it",
+      { details: { kind: "older_agent" }, outcome: "not_done" },
+    )
+    : error;
 }

@@ -1,5 +1,8 @@
 /** Tests restoring from an archive, and verifying it. */
 import assert from "node:assert/strict";
+import { encodeQueueCommand } from "../../../core/cluster/queue_commands.ts";
+import { encodePauseCommand } from "../../../core/cluster/queue_pauses.ts";
+import { QUEUES } from "../../../core/cluster/queues.ts";
 import type { ProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, offset } from "../../../core/ids.ts";
 import { readIdentity } from "../../../core/node/node_file.ts";
@@ -49,6 +52,31 @@ Deno.test("restoreFromArchive() restores logs and producers without reading a pa
   await time.settled(replica.changeMembership({ kind: "add_learner", member }));
   await world.converge();
   assert.deepEqual(await world.readValues(joined), cluster.values);
+});
+
+Deno.test("restoreFromArchive() keeps queues paused", async () => {
+  await using cluster = await ArchiveWorld.create(["a"]);
+  const { featureGate } = (await cluster.leader()).replica;
+  const queues = ["early", "late"].map((name) => ({
+    logId: DEFAULT_LOG_ID,
+    name,
+  }));
+  for (const queue of queues) {
+    await cluster.produce(80);
+    const bytes = encodeQueueCommand({
+      kind: "open",
+      ...queue,
+      offset: 0,
+      createdBy: "",
+    });
+    const pause = encodePauseCommand({ kind: "pause", scope: "log", ...queue });
+    await cluster.time.settled(featureGate.execute({ section: QUEUES, bytes }));
+    await cluster.time.settled(featureGate.execute(pause));
+  }
+  await cluster.backUp();
+  cluster.destroy();
+  const { pauses } = (await cluster.restore("x")).replica.sections.queues;
+  assert.deepEqual(queues.map((queue) => pauses.has(queue)), [true, true]);
 });
 
 Deno.test("restoreFromArchive() restores the state at any time, before a trim too", async () => {

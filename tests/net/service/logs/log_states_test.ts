@@ -113,6 +113,11 @@ type State = keyof typeof STATES;
 
 /** A request, and its result in each state in which that is not "OK". */
 interface Row {
+  /** Creates what the request needs, in the states in which it must succeed. */
+  readonly prepare?: (
+    cluster: AccessCluster,
+    target: Target,
+  ) => Promise<unknown>;
   readonly request: (target: Target) => Request;
   /** The result for a missing log, and therefore for an expired one. */
   readonly absent: string;
@@ -192,6 +197,16 @@ const ROWS: Record<string, Row> = {
       rpc(Queues.method.putQueue, { options: { log, queue: "q" } }),
     absent: "NOT_FOUND",
     results: { compacted: INVALID, restoring: UNSPECIFIED },
+  },
+  "Queues.PauseQueue": {
+    prepare: (cluster, { log }) =>
+      run(
+        cluster,
+        rpc(Queues.method.putQueue, { options: { log, queue: "q" } }),
+      ),
+    request: ({ log }) => rpc(Queues.method.pauseQueue, { log, queue: "q" }),
+    absent: "NOT_FOUND",
+    results: { compacted: "NOT_FOUND", restoring: UNSPECIFIED },
   },
   "TopicRecords.Produce without a key": {
     request: ({ topic, partition }) =>
@@ -294,6 +309,11 @@ const ROWS: Record<string, Row> = {
   },
 };
 
+function getExpectedResult(row: Row, state: State): string {
+  const isAbsent = state === "missing" || state === "expired";
+  return isAbsent ? row.absent : row.results?.[state] ?? "OK";
+}
+
 /**
  * Sends one form of a request to a new log, and returns its result. If the sweep
  * has deleted an expired log meanwhile, a failure would prove nothing, so the
@@ -309,6 +329,9 @@ async function sendToNewLog(
   },
 ): Promise<string | undefined> {
   const target = await STATES[state](cluster, name);
+  if (getExpectedResult(row, state) === "OK") {
+    await row.prepare?.(cluster, target);
+  }
   // A read with the default consistency may be stale on a follower.
   await cluster.world.converge();
   const form: Form = row.request(target).forms[formIndex];
@@ -332,8 +355,7 @@ for (const state of Object.keys(STATES) as State[]) {
     const mismatches: string[] = [];
     let logCount = 0;
     for (const [title, row] of Object.entries(ROWS)) {
-      const isAbsent = state === "missing" || state === "expired";
-      const expected = isAbsent ? row.absent : row.results?.[state] ?? "OK";
+      const expected = getExpectedResult(row, state);
       if (expected === UNSPECIFIED) continue;
       // The first three forms of a method are gRPC, gRPC to a follower, and JSON.
       const forms = row.request(toTarget("")).forms.slice(0, 3);

@@ -4,6 +4,7 @@
  */
 import {
   type EvictionBound,
+  IDEMPOTENCY_KEY_TABLE,
   TABLE_NAMES,
   TABLE_REMEDIES,
   TRANSACTIONAL_ID_TABLE,
@@ -86,8 +87,8 @@ export function formatSubject(subject: string): string {
 
 /** Returns the advice for a table that is nearly full. */
 export function getTableRemedy(name: string | undefined): string {
-  if (name === TRANSACTIONAL_ID_TABLE.name) {
-    return TRANSACTIONAL_ID_TABLE.remedy;
+  for (const table of [TRANSACTIONAL_ID_TABLE, IDEMPOTENCY_KEY_TABLE]) {
+    if (name === table.name) return table.remedy;
   }
   const known = TABLE_NAMES.find((candidate) => candidate === name);
   const advice =

@@ -72,6 +72,12 @@ export const TRANSACTIONAL_ID_TABLE = {
   remedy: "Reuse transactional IDs, or shorten --transactional-id-expiry",
 } as const;
 
+/** The table of idempotency keys. It stores no subject names, and `--limit` does not apply. */
+export const IDEMPOTENCY_KEY_TABLE = {
+  name: "idempotency_keys",
+  remedy: "Wait until keys expire, and use a shorter TTL",
+} as const;
+
 /**
  * The fraction of a limit at which operators are warned. The Prometheus alerts use
  * the same threshold.

@@ -1,9 +1,11 @@
 /** Reports the usage of the shared tables, for the node's status and its metrics. */
 import {
+  IDEMPOTENCY_KEY_TABLE,
   REPLICATED_TABLES,
   TRANSACTIONAL_ID_TABLE,
 } from "../../core/cluster/tables.ts";
 import type { TableCounts } from "../../core/cluster/subject_counts.ts";
+import { IDEMPOTENCY_KEY_COUNT_MAX } from "../../core/limits.ts";
 import type { TableUsage } from "../rpc/gen/proglog/v1/admin_pb.ts";
 import type { Plain } from "../rpc/types.ts";
 import { findLimit } from "../service/limits/limit_rules.ts";
@@ -32,13 +34,24 @@ export function reportTables(
   nowMs: number,
 ): TableReport[] {
   if (groups.groupZero === undefined) return [];
-  const { group: { tables, transactions }, limitRules } = groups;
+  const { group: { tables, transactions, idempotencyKeys }, limitRules } =
+    groups;
   const reports: TableReport[] = REPLICATED_TABLES.map((name) => (
     { name, port: "", ...summarize(tables.count(name, nowMs)) }
   ));
   if (transactions.isInUse && transactions.compactsIds) {
     const { name } = TRANSACTIONAL_ID_TABLE;
     reports.push({ name, port: "", ...summarize(countIdBytes(transactions)) });
+  }
+  if (idempotencyKeys.usage > 0) {
+    reports.push({
+      name: IDEMPOTENCY_KEY_TABLE.name,
+      port: "",
+      used: idempotencyKeys.usage,
+      limit: IDEMPOTENCY_KEY_COUNT_MAX,
+      holders: [],
+      omittedHolders: 0,
+    });
   }
   for (const [port, { connections }] of Object.entries(ports)) {
     if (connections === undefined) continue;

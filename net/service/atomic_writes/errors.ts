@@ -1,6 +1,9 @@
 /** The errors of transactions. Each names the part of the request that failed. */
 import type { AtomicResult } from "../../../core/cluster/atomic_writes/commands.ts";
-import { TABLE_LIMIT_KIND } from "../../../core/cluster/tables.ts";
+import {
+  IDEMPOTENCY_KEY_TABLE,
+  TABLE_LIMIT_KIND,
+} from "../../../core/cluster/tables.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { IDEMPOTENCY_KEY_COUNT_MAX } from "../../../core/limits.ts";
 import { DEFAULT_LOG, quoteName } from "../../../core/names.ts";
@@ -111,12 +114,12 @@ export function toError(
 function keyTableFullError(): ProglogError {
   const details = {
     kind: TABLE_LIMIT_KIND,
-    table: "idempotency_keys",
+    table: IDEMPOTENCY_KEY_TABLE.name,
     retry_after_ms: KEY_TABLE_RETRY_MS,
   } as const;
   return new ProglogError(
     "overloaded",
-    `Cannot store a new idempotency key: the cluster has reached its limit of ${IDEMPOTENCY_KEY_COUNT_MAX}. Wait until keys expire, and use a shorter TTL`,
+    `Cannot store a new idempotency key: the cluster has reached its limit of ${IDEMPOTENCY_KEY_COUNT_MAX}. ${IDEMPOTENCY_KEY_TABLE.remedy}`,
     { details, outcome: "not_done" },
   );
 }

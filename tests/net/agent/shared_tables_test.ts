@@ -119,6 +119,17 @@ for (const table of TABLE_NAMES) {
     }));
 }
 
+Deno.test("usage and the table metrics count idempotency keys", () =>
+  withTenants({}, async ({ filler, run, scrape }) => {
+    const appends = [{ log: "default", records: [{ value: "job" }] }];
+    await filler.client.transact({ idempotencyKey: "k", appends });
+    assert.match((await run("usage")).out, /idempotency_keys\D+1\D+100,?000/);
+    assert.match(
+      await scrape(),
+      /^proglog_table_entries\{table="idempotency_keys"\} 1$/m,
+    );
+  }));
+
 Deno.test("a quota holds for concurrent requests, and a reload changes it", async () => {
   for (const resource of REPLICATED_TABLES) {
     const toRules = (max: number) => [{ subject: "nobody", resource, max }];

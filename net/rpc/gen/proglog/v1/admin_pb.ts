@@ -116,8 +116,8 @@ export const EvictionBoundSchema: GenMessage<EvictionBound> = /*@__PURE__*/
 /** The usage of a table that all subjects share. */
 export type TableUsage = Message<"proglog.v1.TableUsage"> & {
   /**
-   * "logs", "cursors", "queues", "groups", "producers", "transactional_id_bytes" or
-   * "connections".
+   * "logs", "cursors", "queues", "groups", "producers", "transactional_id_bytes",
+   * "idempotency_keys" or "connections".
    */
   name: string;
   /** The port whose connections are counted: "rpc" or "kafka". Empty for other tables. */

@@ -6,6 +6,7 @@ import type {
   RequestOf,
   ResponseOf,
 } from "../../protocol/kafka/schema.ts";
+import type { ConnectionInput } from "../../service/partitions/partition_blocks.ts";
 import type { RackReplicas } from "../../service/partitions/read_replicas.ts";
 import type { Service } from "../../service/service.ts";
 import type { Call } from "../../service/types.ts";
@@ -24,13 +25,11 @@ export interface KafkaCall extends Call {
 }
 
 /** The connection of a call. Handlers may use it as the key of a `WeakMap`. */
-export interface KafkaConnection {
+export interface KafkaConnection extends ConnectionInput {
   /** A number that is higher for a connection that was accepted later. */
   readonly arrival: number;
   /** Whether the socket has closed. Produce requests outlive it. */
   readonly isDisconnected: boolean;
-  /** Whether bytes have arrived of a request that has not started. */
-  readonly hasBufferedInput: boolean;
   /** The name of the client library, or empty if the client has not reported it. */
   readonly softwareName: string;
   /** Closes the connection, and logs the reason with the name of the client. */

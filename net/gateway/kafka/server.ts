@@ -90,7 +90,7 @@ export class KafkaServer {
       peer,
       requiresToken: identity?.ok === false,
       isDisconnected: () => connection.isDisconnected,
-      hasBufferedInput: () => connection.hasBufferedInput,
+      getInput: () => connection,
       finish: () => connection.finish(),
       fail: (error) => connection.fail(error),
     });

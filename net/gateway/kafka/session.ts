@@ -29,6 +29,7 @@ import type {
   RequestOf,
   ResponseOf,
 } from "../../protocol/kafka/schema.ts";
+import type { ConnectionInput } from "../../service/partitions/partition_blocks.ts";
 import type { Service } from "../../service/service.ts";
 import type { Call, Caller, IncomingCall } from "../../service/types.ts";
 import type { RequestStats } from "./request_stats.ts";
@@ -98,8 +99,8 @@ export interface SessionOptions {
   readonly requiresToken: boolean;
   /** Reports whether the socket has closed. */
   readonly isDisconnected: () => boolean;
-  /** Implements `KafkaConnection.hasBufferedInput`. */
-  readonly hasBufferedInput: () => boolean;
+  /** Returns the state of the connection's input. */
+  readonly getInput: () => ConnectionInput;
   /** Closes the connection after the responses to the running requests. */
   readonly finish: () => void;
   /** Closes the connection immediately, and reports the error. */
@@ -146,7 +147,11 @@ export class Session implements RequestHandler, OpenConnection {
   }
 
   get hasBufferedInput(): boolean {
-    return this.#options.hasBufferedInput();
+    return this.#options.getInput().hasBufferedInput;
+  }
+
+  get inputSinceMs(): number {
+    return this.#options.getInput().inputSinceMs;
   }
 
   get softwareName(): string {

@@ -42,6 +42,8 @@ const THROTTLE_CHECK_INTERVAL_MS = 1_000;
 const DISCONNECTED_DELAY_MAX_MS = 10 * MINUTE_MS;
 /** How long a client has to read the last responses of a closing connection. */
 const LINGER_MS = 1_000;
+/** The time after a pause during which input is assumed to have waited in the socket. */
+const RESUME_DELAY_MAX_MS = 50;
 
 /** The chunks of a response, or undefined if the request has none. */
 export type Response = readonly Uint8Array[] | undefined;
@@ -129,6 +131,8 @@ export class ServerConnection implements WireProtocol, OutputState {
   #outputOverheadBytes = 0;
   #exchangeBytes = 0;
   #lastActiveMs: number;
+  #inputSinceMs = -Infinity;
+  #resumedAtMs = -Infinity;
   #acceptsRequests = true;
   #isPaused = false;
   #isAdvancing = false;
@@ -174,9 +178,17 @@ export class ServerConnection implements WireProtocol, OutputState {
     return this.#frames.bufferedBytes > 0;
   }
 
+  /** The time at which input last arrived while no earlier input was waiting. */
+  get inputSinceMs(): number {
+    return this.#inputSinceMs;
+  }
+
   receive(chunk: Uint8Array, nowMs: number): void {
     if (!this.#acceptsRequests) return;
     this.#lastActiveMs = nowMs;
+    const hasBacklog = this.hasBufferedInput ||
+      nowMs < this.#resumedAtMs + RESUME_DELAY_MAX_MS;
+    if (!hasBacklog) this.#inputSinceMs = nowMs;
     this.#frames.push(chunk);
     this.#dueBytes -= chunk.length;
     this.#advance();
@@ -488,8 +500,9 @@ export class ServerConnection implements WireProtocol, OutputState {
   #setPaused(isPaused: boolean): void {
     if (isPaused === this.#isPaused) return;
     this.#isPaused = isPaused;
-    if (isPaused) this.#options.socket.pause();
-    else this.#options.socket.resume();
+    if (isPaused) return this.#options.socket.pause();
+    this.#resumedAtMs = this.#options.clock.monotonicMs();
+    this.#options.socket.resume();
   }
 
   #linger(): void {

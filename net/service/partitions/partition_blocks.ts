@@ -4,7 +4,7 @@
  *
  * After a failure of the node, the connection closes, so the block never ends. After
  * a failure of one partition, the connection stays open for the others. The block
- * then covers the requests that arrive before the failure has been reported.
+ * then covers the requests that may have been sent before the producer saw the error.
  */
 import type { Clock } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -14,10 +14,23 @@ import type { PartitionName } from "./partition_lookup.ts";
 /** Maximum number of temporary blocks of a connection. */
 const BLOCKS_MAX = 10_000;
 /**
- * Maximum duration of a temporary block after its failure was reported. A producer
- * that ignores errors may always have another request in flight.
+ * The time after an error response from which a blocked batch closes the connection.
+ * A producer with a permanent backlog could otherwise never write to the partition.
  */
 export const BLOCK_MAX_MS = 5_000;
+/**
+ * The time after an error response during which a batch is assumed to have crossed
+ * it on the network. It is shorter than the default retry backoff of producers.
+ */
+const ROUND_TRIP_MAX_MS = 50;
+
+/** The state of a connection's input. */
+export interface ConnectionInput {
+  /** Whether bytes have arrived of a request that has not started. */
+  readonly hasBufferedInput: boolean;
+  /** The earliest monotonic time at which the request that is starting may have arrived. */
+  readonly inputSinceMs: number;
+}
 
 /** What a retriable failure affects: all partitions of the node, or only one. */
 export type FailureScope = "node" | "partition";
@@ -31,18 +44,20 @@ interface Block {
   readonly failedArrival: number;
   /** The last request that has failed or was rejected. */
   rejectedArrival: number;
-  /** The last request that the block covers, or Infinity if it is not known yet. */
-  lastArrival: number;
-  expiresAtMs: number;
+  /** The time of the response to `failedArrival`, or Infinity until it is sent. */
+  reportedAtMs: number;
+  /** The latest arrival time that the block covers, or Infinity if it is not known yet. */
+  untilMs: number;
 }
 
 /** The blocked partitions of one connection. */
 export class PartitionBlocks {
   readonly #clock: Clock;
   readonly #blocks = new Map<string, Block>();
-  /** The requests that are not complete, oldest first. */
-  readonly #pending = new Set<number>();
-  #newestArrival = 0;
+  /** The `inputSinceMs` of each request that is not complete, oldest first. */
+  readonly #pending = new Map<number, number>();
+  /** Whether the client has ever had several requests in flight. */
+  #isPipelining = false;
   /** The last error that a block was created with. Partitions share their failures. */
   #lastError: ProglogError | undefined;
 
@@ -51,28 +66,26 @@ export class PartitionBlocks {
   }
 
   /** Records the arrival of a request. */
-  beginRequest(arrival: number): void {
-    this.#pending.add(arrival);
-    this.#newestArrival = arrival;
+  beginRequest(arrival: number, input: ConnectionInput): void {
+    this.#pending.set(arrival, input.inputSinceMs);
   }
 
-  /** Records the completion of a request, and ends the blocks that have been reported. */
-  endRequest(
-    arrival: number,
-    connection: { readonly hasBufferedInput: boolean },
-  ): void {
+  /** Records the completion of a request, and removes the blocks that cover no later one. */
+  endRequest(arrival: number, input: ConnectionInput): void {
     this.#pending.delete(arrival);
+    this.#isPipelining ||= this.#pending.size > 0 || input.hasBufferedInput;
     if (this.#blocks.size === 0) return;
     const nowMs = this.#clock.monotonicMs();
     // Responses are sent in order, so only earlier requests have had theirs.
-    const [oldest = Infinity] = this.#pending;
+    const [oldest = Infinity] = this.#pending.keys();
+    const sinceMs = this.#pending.get(oldest) ?? input.inputSinceMs;
     for (const [key, block] of this.#blocks) {
       if (block.scope === "node" || block.failedArrival >= oldest) continue;
-      block.expiresAtMs = Math.min(block.expiresAtMs, nowMs + BLOCK_MAX_MS);
-      if (block.rejectedArrival < oldest && !connection.hasBufferedInput) {
-        block.lastArrival = Math.min(block.lastArrival, this.#newestArrival);
+      block.reportedAtMs = Math.min(block.reportedAtMs, nowMs);
+      if (block.rejectedArrival < oldest && block.untilMs === Infinity) {
+        block.untilMs = Math.max(nowMs, block.reportedAtMs + ROUND_TRIP_MAX_MS);
       }
-      if (block.lastArrival < oldest || nowMs >= block.expiresAtMs) {
+      if (!this.#isPipelining || sinceMs > block.untilMs) {
         this.#blocks.delete(key);
       }
     }
@@ -99,8 +112,8 @@ export class PartitionBlocks {
       scope,
       failedArrival: arrival,
       rejectedArrival: Math.max(arrival, current?.rejectedArrival ?? 0),
-      lastArrival: Infinity,
-      expiresAtMs: Infinity,
+      reportedAtMs: Infinity,
+      untilMs: Infinity,
     });
   }
 
@@ -108,10 +121,17 @@ export class PartitionBlocks {
   check(name: PartitionName, arrival: number): ProglogError | undefined {
     if (this.#blocks.size === 0) return undefined;
     const block = this.#blocks.get(toKey(name));
-    if (block === undefined || arrival > block.lastArrival) return undefined;
-    if (this.#clock.monotonicMs() >= block.expiresAtMs) return undefined;
+    if (block === undefined || this.#pending.get(arrival)! > block.untilMs) {
+      return undefined;
+    }
+    if (this.#clock.monotonicMs() >= block.reportedAtMs + BLOCK_MAX_MS) {
+      // Without the kind "batch_blocked", this error has the scope "node".
+      return new ProglogError("unavailable", block.error.message, {
+        outcome: "not_done",
+      });
+    }
     block.rejectedArrival = Math.max(block.rejectedArrival, arrival);
-    block.lastArrival = Infinity;
+    block.untilMs = Infinity;
     return block.error;
   }
 }

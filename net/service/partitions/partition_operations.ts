@@ -118,7 +118,7 @@ function writeOperation(
     const arrival = group.transactions.nextArrival();
     const lane = lanes.get(request.connection) ?? new WriteLane(group.clock);
     lanes.set(request.connection, lane);
-    lane.blocks.beginRequest(arrival);
+    lane.blocks.beginRequest(arrival, request.connection);
     const turn = lane.lock();
     if (turn !== undefined) await turn;
     const task = {

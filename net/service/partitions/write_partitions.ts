@@ -17,7 +17,7 @@ import type { ServedLog } from "../replica.ts";
 import type { ProducerClaim } from "../transactions/coordinator.ts";
 import type { Call } from "../types.ts";
 import type { CompressionGate } from "./compression_gate.ts";
-import type { FailureScope } from "./partition_blocks.ts";
+import type { ConnectionInput, FailureScope } from "./partition_blocks.ts";
 import {
   findPartitions,
   type Outcome,
@@ -66,9 +66,8 @@ export interface WriteRequest {
    * The connection. Its requests are appended in the order of the calls. It must
    * be closed if a batch that has no producer fails with the scope "node".
    */
-  readonly connection: ProducerClaim["connection"] & {
+  readonly connection: ProducerClaim["connection"] & ConnectionInput & {
     readonly isDisconnected: boolean;
-    readonly hasBufferedInput: boolean;
   };
   readonly writes: readonly PartitionWrite[];
   /** The transactional ID that the request names, if any. */

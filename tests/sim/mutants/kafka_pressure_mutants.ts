@@ -32,13 +32,18 @@ export const KAFKA_PRESSURE_MUTANTS: readonly Mutant[] = [
   }),
   killedBy(ORDER_TEST, "unblock_a_partition_before_its_response", {
     file: BLOCKS,
-    find: "const [oldest = Infinity] = this.#pending;",
+    find: "const [oldest = Infinity] = this.#pending.keys();",
     replace: "const oldest = Infinity;",
   }),
   killedBy(ORDER_TEST, "unblock_a_partition_with_buffered_requests", {
+    file: CONNECTION,
+    find: "if (!hasBacklog) this",
+    replace: "this",
+  }),
+  killedBy(ORDER_TEST, "append_a_batch_that_crosses_an_error", {
     file: BLOCKS,
-    find: "!connection.hasBufferedInput",
-    replace: "true",
+    find: "ROUND_TRIP_MAX_MS = 50",
+    replace: "ROUND_TRIP_MAX_MS = 0",
   }),
   killedBy(ORDER_TEST, "close_for_any_unacknowledged_failure", {
     file: PRODUCE,

@@ -16,6 +16,8 @@ import type { TestConnection } from "./support/test_connection.ts";
 
 const MIB = 1024 * 1024;
 const NOT_LEADER = 6;
+/** The shortest default backoff of a producer: 100 ms, less its jitter. */
+const RETRY_BACKOFF_MS = 80;
 
 /** Returns a gzip batch of a few kilobytes that holds one record of `sizeBytes`. */
 function compressedBatch(sizeBytes: number): Uint8Array {
@@ -242,6 +244,7 @@ testSingle("no batch overtakes a corrupt one", async (broker) => {
   connection.produce("b", [batchOf(["3"])]);
   await broker.world.time.until(() => connection.responses.length === 3);
   assert.deepEqual(connection.errorCodes, [2, NOT_LEADER, 0]);
+  await broker.world.time.run(RETRY_BACKOFF_MS);
   for (const value of ["1", "2"]) connection.produce("a", [batchOf([value])]);
   await broker.world.time.run(100);
   assert.deepEqual(await readValues(broker, "a"), ["1", "2"]);
@@ -264,14 +267,69 @@ testSingle(
 );
 
 testSingle(
-  "a block covers buffered requests for a limited time",
+  "a block covers a batch that crosses the error response",
+  async (broker) => {
+    const { time } = broker.world;
+    const connection = broker.connect();
+    connection.produce("a", [batchOf(["0"])]);
+    connection.produce("a", [batchOf(["1"]).with(-1, 7)]);
+    await time.until(() => connection.responses.length === 2);
+    await time.run(30);
+    connection.produce("a", [batchOf(["2"])]);
+    await time.run(RETRY_BACKOFF_MS - 30);
+    for (const value of ["1", "2"]) connection.produce("a", [batchOf([value])]);
+    await time.run(100);
+    assert.deepEqual(await readValues(broker, "a"), ["0", "1", "2"]);
+    assert.equal(connection.isClosed, false);
+  },
+);
+
+testSingle(
+  "a producer that does not pipeline may retry at once",
+  async (broker) => {
+    const connection = broker.connect();
+    connection.produce("a", [batchOf(["1"]).with(-1, 7)]);
+    await broker.world.time.until(() => connection.responses.length === 1);
+    connection.produce("a", [batchOf(["1"])]);
+    await broker.world.time.run(100);
+    assert.deepEqual(connection.errorCodes, [2, 0]);
+  },
+);
+
+for (const sizeBytes of [1, 100_000]) {
+  testSingle(
+    `a block covers a throttled backlog of ${sizeBytes}-byte records`,
+    async (broker) => {
+      broker.limits.rules = [{ subject: "*", resource: "requests", max: 1 }];
+      const connection = broker.connect();
+      connection.produce("a", [batchOf(["1"]).with(-1, 7)]);
+      for (let n = 0; n < 10; n++) {
+        connection.produce("a", [batchOf(["x".repeat(sizeBytes)])]);
+      }
+      await broker.world.time.run(20_000);
+      assert.match(connection.errorCodes.join(""), /^26{4,}$/);
+      assert.equal(connection.isClosed, true);
+    },
+  );
+}
+
+testSingle(
+  "a missing topic closes no connection with a backlog",
   async (broker) => {
     broker.limits.rules = [{ subject: "*", resource: "requests", max: 1 }];
     const connection = broker.connect();
-    connection.produce("a", [batchOf(["1"]).with(-1, 7)]);
-    for (let n = 0; n < 10; n++) connection.produce("a", [batchOf(["x"])]);
+    for (let n = 0; n < 6; n++) {
+      for (const topic of ["late", "a"]) {
+        connection.produce(topic, [
+          batchOf(["x"]),
+        ]);
+      }
+    }
     await broker.world.time.run(20_000);
-    assert.match(connection.errorCodes.join(""), /^26{4,}0+$/);
+    await broker.create("late");
+    connection.produce("late", [batchOf(["x"])]);
+    await broker.world.time.run(2_000);
+    assert.equal(connection.errorCodes.join(""), "30".repeat(6) + "0");
   },
 );
 

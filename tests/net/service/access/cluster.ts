@@ -271,7 +271,7 @@ export class AccessNode {
     }, {
       peer: toPeer(subject),
       requiresToken: subject === undefined,
-      hasBufferedInput: () => false,
+      getInput: () => ({ hasBufferedInput: false, inputSinceMs: 0 }),
       isDisconnected: () => false,
       finish: () => undefined,
       fail: () => undefined,

@@ -85,7 +85,7 @@ testRequests(
         }],
       }));
     const { status, body } = await alter(0);
-    assert.equal(status, "INVALID_CONFIG");
+    assert.equal(status, "INVALID_REQUEST");
     assert.match(body, /it is null/);
     assert.equal((await alter(1)).status, "OK");
   },

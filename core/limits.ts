@@ -254,6 +254,8 @@ export const RESTORED_STATE_BYTES_MAX = 128 * 1024 * 1024;
 
 // Service (net/service).
 
+/** Default maximum size of a gRPC or HTTP request: an 8 MiB batch and its overhead. */
+export const MESSAGE_BYTES_DEFAULT = 9 * 1024 * 1024;
 /** An upper bound on the bytes of a message with one record, besides that record. */
 export const RECORD_FRAMING_BYTES = 1024;
 /**

@@ -2,7 +2,11 @@
  * Explains the keys of a topic's configuration that are stored but have no effect.
  * The CLI, the agent's log and DescribeConfigs report these explanations.
  */
-import { PROPOSAL_BYTES_MAX } from "../limits.ts";
+import {
+  MESSAGE_BYTES_DEFAULT,
+  PROPOSAL_BYTES_MAX,
+  RECORD_FRAMING_BYTES,
+} from "../limits.ts";
 import {
   COMPACTION_DURATIONS,
   LOG_SETTINGS,
@@ -99,9 +103,7 @@ export function explainIgnoredConfig(
   ) {
     return `${key}=${value} has no effect: batches keep the codec of their producer`;
   }
-  if (key === "max.message.bytes" && Number(value) > PROPOSAL_BYTES_MAX) {
-    return `${key} has no effect above ${PROPOSAL_BYTES_MAX}, the maximum size of a batch`;
-  }
+  if (key === "max.message.bytes") return explainSizeLimit(key, Number(value));
   const required = REQUIRED_POLICIES.get(key);
   if (!required || policy.includes(required) || value === "-1") {
     return undefined;
@@ -110,4 +112,14 @@ export function explainIgnoredConfig(
     ? ["empty", required]
     : [policy, "compact,delete"];
   return `${key} has no effect while ${POLICY} is ${current}; to apply it, use --config ${POLICY}=${remedy}`;
+}
+
+/** Returns where a topic's size limit does not apply because another limit is lower. */
+function explainSizeLimit(key: string, bytes: number): string | undefined {
+  if (!(bytes > MESSAGE_BYTES_DEFAULT - RECORD_FRAMING_BYTES)) return undefined;
+  const requestLimit =
+    `${key} does not raise --message-bytes-max (by default ${MESSAGE_BYTES_DEFAULT}): only Kafka producers can store a larger record, and a restore or a copy of it fails unless the target raises that option`;
+  return bytes > PROPOSAL_BYTES_MAX
+    ? `${key} has no effect above ${PROPOSAL_BYTES_MAX}, the maximum size of a batch. ${requestLimit}`
+    : requestLimit;
 }

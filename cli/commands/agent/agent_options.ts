@@ -14,6 +14,7 @@ import {
 } from "../../options/commander.ts";
 import { join, resolve } from "node:path";
 import {
+  MESSAGE_BYTES_DEFAULT,
   PARTITION_COUNT_MAX,
   RECORD_BYTES_DEFAULT,
   SEGMENT_BYTES_DEFAULT,
@@ -57,8 +58,6 @@ import { SCRUB_DEFAULT } from "../../../core/replica/repair/scrubber.ts";
 
 type Environment = (name: string) => string | undefined;
 
-/** Default maximum message size: an 8 MiB batch plus 1 MiB for overhead. */
-const MESSAGE_BYTES_DEFAULT = 9 * 1024 * 1024;
 /** The value that disables an option which takes a path or an address. */
 const NONE = "none";
 const GOSSIP_PORT_DEFAULT = 8401;

@@ -136,8 +136,12 @@ const EFFECTS: Record<string, Effect> = {
         NONE,
       ]);
       assert.equal(
-        explainIgnoredConfig(key, { [key]: `${32 * MIB}` }),
+        explainIgnoredConfig(key, { [key]: `${8 * MIB}` }),
         undefined,
+      );
+      assert.match(
+        explainIgnoredConfig(key, { [key]: `${9 * MIB}` }),
+        /--message-bytes-max.*a restore or a copy/,
       );
       assert.match(
         explainIgnoredConfig(key, { [key]: "40000000" }),

@@ -101,6 +101,11 @@ const FIRST_EPOCH = 1;
 const PARTITION_BYTES = 32;
 /** The size that is charged for each string in addition to its characters. */
 const STRING_OVERHEAD_BYTES = 2;
+/** The approximate stored size of each topic and partition that a member has. */
+const STORED_TOPIC_BYTES = 20;
+const STORED_PARTITION_BYTES = 12;
+/** A topic's name is stored in the classic assignment, the assigned set and the target. */
+const STORED_NAME_COUNT = 3;
 
 /** The state of a group. It assigns no partition that another member holds. */
 export class ConsumerGroup {
@@ -161,6 +166,18 @@ export class ConsumerGroup {
   /** Whether some change is not known to be stored. */
   get hasChanges(): boolean {
     return !this.isStored(this.#changedRevision);
+  }
+
+  /** Returns the approximate stored size of an assignment of all partitions of `topics`. */
+  estimateAssignmentBytes(topics: readonly string[]): number {
+    let bytes = 0;
+    for (const name of topics) {
+      const topic = this.#findTopic(name);
+      if (topic === undefined) continue;
+      bytes += STORED_TOPIC_BYTES + STORED_NAME_COUNT * name.length +
+        STORED_PARTITION_BYTES * topic.partitionCount;
+    }
+    return bytes;
   }
 
   /** Reports whether the changes of a revision are known to be stored. */

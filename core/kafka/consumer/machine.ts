@@ -231,11 +231,13 @@ export class ConsumerMachine {
       this.#output.syncs.push({ ticket, response });
     const member = this.#checkQueue() ?? this.#verifyClassic(request);
     if (typeof member === "string") respond(rejection(member));
-    else {this.#enqueue({
+    else {
+      this.#enqueue({
         member,
         accept: () => respond(this.#finishSync(request)),
         reject: respond,
-      });}
+      });
+    }
     this.#advance(nowMs);
   }
 
@@ -404,9 +406,10 @@ export class ConsumerMachine {
       settings,
     }) - (previous?.settingsBytes ?? 0);
     if (growth > 0) {
-      if (group.settingsBytes + growth > GENERATION_BYTES_MAX) {
-        return "group_too_large";
-      }
+      // An assignment that cannot be stored would block every later rebalance.
+      const bytes = group.settingsBytes + growth +
+        group.estimateAssignmentBytes(settings.topics);
+      if (bytes > GENERATION_BYTES_MAX) return "group_too_large";
       if (growth > freeBytes) return "coordinator_not_available";
     }
     const member = known === undefined || isSuspended(known)
@@ -463,8 +466,8 @@ export class ConsumerMachine {
       reconcile() {
         if (owned !== undefined) {
           group.reconcile(member, createOwnershipTest(owned), memberEpoch);
-        } // A client would never acknowledge the loss of a partition that it has not received.
-        else if (member.isAssignmentSent) {
+        } else if (member.isAssignmentSent) {
+          // A client acknowledges a revocation only if it has received the assignment.
           group.reconcile(member, () => true, memberEpoch);
         }
       },

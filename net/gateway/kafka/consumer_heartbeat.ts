@@ -40,7 +40,7 @@ const MESSAGES: Partial<Record<GroupError, string>> = {
   group_not_found:
     "The group does not exist, or does not use the consumer protocol",
   group_too_large:
-    `A group is limited to ${MEMBERS_MAX} members and ${GENERATION_BYTES_MAX} bytes of subscriptions`,
+    `A group is limited to ${MEMBERS_MAX} members and ${GENERATION_BYTES_MAX} bytes of subscriptions and assignments`,
   unknown_member: "The group has no such member",
   unreleased_instance_id:
     "Another member has the instance ID: stop it, or wait until its session expires",

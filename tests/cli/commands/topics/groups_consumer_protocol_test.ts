@@ -69,6 +69,25 @@ Deno.test("proglog groups manages a group with the consumer protocol", async (t)
     },
   );
 
+  const consume = () =>
+    cluster.run([
+      "consume",
+      "--group",
+      groupId,
+      "--log=orders",
+      "-n",
+      "1",
+      "--raw",
+    ]);
+  await t.step(
+    "consume --group fails while the group has members",
+    async () => {
+      const { code, out, err } = await consume();
+      assert.deepEqual([code, out], [1, ""]);
+      assert.match(err, /members/);
+    },
+  );
+
   await t.step("reset and delete wait until the group is empty", async () => {
     const lines = ["reset billing --to latest", "delete billing"];
     for (const line of lines) {
@@ -77,6 +96,7 @@ Deno.test("proglog groups manages a group with the consumer protocol", async (t)
     for (const member of [first, second]) {
       await member.heartbeat({ memberEpoch: -1 });
     }
+    assert.equal((await consume()).out, "b");
     for (const line of lines) assert.equal((await run(line)).code, 0);
     assert.equal((await run("list")).out, "no consumer groups\n");
   });

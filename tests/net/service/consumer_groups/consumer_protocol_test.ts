@@ -11,6 +11,7 @@ import {
   encodeAssignment,
   encodeSubscription,
 } from "../../../../core/kafka/consumer_protocol.ts";
+import { GENERATION_BYTES_MAX } from "../../../../core/limits.ts";
 import { Coordinator } from "../../../../net/service/consumer_groups/coordinator.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
@@ -25,7 +26,8 @@ class World {
   readonly topics = new Map([["t", { id: 7, partitionCount: 2 }]]);
   /** The size of each store. */
   readonly storeSizes: number[] = [];
-  disk: "working" | "full" | "hung" = "working";
+  /** A lossy disk acknowledges a store whose entry is later lost to damage. */
+  disk: "working" | "full" | "hung" | "lossy" = "working";
   coordinator!: Coordinator;
   #stored;
 
@@ -75,6 +77,10 @@ class World {
     if (this.disk === "full") {
       throw new ProglogError("disk_full", "The disk is full");
     }
+    if (bytes.length > GENERATION_BYTES_MAX) {
+      throw new ProglogError("too_large", "The generation is too large");
+    }
+    if (this.disk === "lossy") return;
     this.storeSizes.push(bytes.length);
     const generation = applyGenerationChange(
       this.#stored?.generation,
@@ -475,3 +481,75 @@ test(
     assert.equal(classic.heartbeat(), undefined);
   },
 );
+
+test(
+  "rejects a subscription whose assignment cannot be stored, and keeps rebalancing",
+  async (world, a, b) => {
+    const topicNames = Array.from(
+      { length: 6_000 },
+      (_, index) => `${index}`.padStart(200, "0"),
+    );
+    topicNames.forEach((name, index) =>
+      world.topics.set(name, { id: 100 + index, partitionCount: 1 })
+    );
+    await world.settle(a);
+    assert.equal(await a.heartbeat({ topicNames }), "group_too_large");
+    assert.equal(await b.heartbeat({ topicNames }), "group_too_large");
+    await world.settle(a, b);
+    const fitting = topicNames.slice(0, 4_900);
+    await b.heartbeat({ topicNames: fitting, owned: [] });
+    assert.equal(b.partitions.length, fitting.length);
+  },
+);
+
+Deno.test("Coordinator converges after the loss of any one patch", async () => {
+  for (let lostStep = 0; lostStep < 8; lostStep++) {
+    const world = new World();
+    world.topics.set("t", { id: 7, partitionCount: 3 });
+    const members = ["a", "b", "c"].map((id) => new Member(world, id));
+    for (const [step, index] of [0, 1, 2, 0, 0, 1, 2, 0].entries()) {
+      world.disk = step === lostStep ? "lossy" : "working";
+      await members[index].heartbeat();
+    }
+    world.disk = "working";
+    world.failOver();
+    for (const member of members) {
+      // A member that is fenced or unknown joins again.
+      if (typeof await member.heartbeat() === "string") {
+        Object.assign(member, { memberEpoch: 0, owned: [] });
+      }
+    }
+    await world.settle(...members);
+    const owned = members.map(({ partitions }) => partitions).sort();
+    assert.deepEqual(owned, [[0], [1], [2]], `lost step ${lostStep}`);
+  }
+});
+
+test("limits the memory of one subject's groups of the consumer protocol", async (world) => {
+  world.disk = "lossy";
+  const topicNames = Array.from(
+    { length: 100 },
+    (_, index) => `${index}`.padStart(30_000, "0"),
+  );
+  const send = async (groupId: string, subject: string, memberEpoch = 0) => {
+    const request = {
+      ...CLIENT,
+      subject,
+      memberId: "a",
+      memberEpoch,
+      topicNames,
+      owned: [],
+    };
+    return (await world.time.settled(
+      world.coordinator.consumerHeartbeat(groupId, request),
+    )).error;
+  };
+  // Eleven groups of 3 MB fit into the subject's 32 MiB.
+  for (let index = 0; index < 11; index++) {
+    assert.equal(await send(`g${index}`, "alice"), undefined);
+  }
+  assert.equal(await send("late", "alice"), "coordinator_not_available");
+  assert.equal(await send("other", "bob"), undefined);
+  await send("g0", "alice", -1);
+  assert.equal(await send("late", "alice"), undefined);
+});

@@ -238,3 +238,31 @@ function findAnchors(page: string): string[] {
 function withoutCode(page: string): string {
   return read(page).replace(/^```[^]*?^```$/gm, "");
 }
+
+/** The file under tests/ that pins each application, and the text before its version. */
+const VERSION_PINS: Record<string, readonly [file: string, prefix: string]> = {
+  "Java client": ["interop/jvm/maven.ts", 'KAFKA_VERSION = "'],
+  "librdkafka": ["interop/setup.md", "python-confluent-kafka="],
+  "KafkaJS": ["interop/programs.ts", "kafkajs@"],
+  "Sarama": ["interop/restarts/go/go.mod", "sarama v"],
+  "franz-go": ["interop/restarts/go/go.mod", "franz-go v"],
+  "kafka-go": ["ecosystem/suites/suites.ts", 'kafka-go", "v'],
+  "kafka-python": ["ecosystem/suites/suites.ts", 'pythonSuite("'],
+  "Flink": ["interop/kafka_frameworks_test.ts", "flink-clients:"],
+  "Quix": ["ecosystem/quix_test.ts", "quixstreams=="],
+  "Spring": ["ecosystem/spring_test.ts", "spring-kafka:"],
+  "Debezium": ["ecosystem/connect_test.ts", "debezium-connector-postgres:"],
+  "Apicurio": ["ecosystem/schema_registry_test.ts", 'VERSION = "'],
+};
+
+Deno.test("the table of tested Kafka applications has the pinned versions", () => {
+  const rows = readSection("docs/kafka.md", "Tested applications").split("\n");
+  for (const [name, [file, prefix]] of Object.entries(VERSION_PINS)) {
+    const version = read(`tests/${file}`).split(prefix)[1]?.match(
+      /^\d+\.\d+\.\d+/,
+    )?.[0];
+    assert.ok(version, `tests/${file} does not pin ${name}`);
+    const row = rows.find((line) => line.includes(name));
+    assert.ok(row?.includes(version), `the table lacks ${name} ${version}`);
+  }
+});

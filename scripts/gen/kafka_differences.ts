@@ -239,7 +239,7 @@ export const DIFFERENCES: readonly IntendedDifference[] = [
     apis: ["DescribeConfigs"],
     cases: ["broker", "topic*"],
     fields: {
-      "configs[(max.message|message.max).bytes].value": [1048588, 1048576],
+      "configs[(max.message|message.max).bytes].value": [1048588, 4193280],
     },
     reason:
       "The default size limit is `--record-bytes-max`, which applies to a record in every protocol.",
@@ -306,7 +306,25 @@ export const DIFFERENCES: readonly IntendedDifference[] = [
       "By default, timestamps may be more than an hour ahead, as in Kafka 3.",
   },
 
+  {
+    apis: ["DescribeConfigs"],
+    cases: ["broker", "group"],
+    fields: {
+      "configs[(log.retention.hours|num.io.threads|share.session.timeout.ms)]":
+        ["present", "absent"],
+    },
+    reason:
+      "Brokers and groups report only settings that have an equivalent in proglog, each in one unit. These are examples of the others.",
+  },
+
   // Records
+  {
+    apis: ["Produce"],
+    cases: ["1100000 bytes"],
+    fields: { errorCode: [10, 0] },
+    reason:
+      "The default size limit is about 4 MiB, as in the other protocols. Kafka's is 1 MiB.",
+  },
   {
     apis: ["Produce"],
     cases: ["first sequence 7, new producer"],

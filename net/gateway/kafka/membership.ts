@@ -99,7 +99,7 @@ async function joinGroup(
   return {
     generationId: response.generationId,
     protocolType: response.protocolType,
-    protocolName: response.protocolName,
+    protocolName: response.protocolName || getAbsentProtocol(call),
     leader: response.leaderId,
     skipAssignment: response.skipsAssignment,
     memberId: response.memberId,
@@ -111,7 +111,7 @@ async function joinGroup(
   };
 }
 
-/** Returns the protocol name of a failed JoinGroup. It is nullable since version 7. */
+/** Returns the value of an absent protocol name in JoinGroup. It is nullable since version 7. */
 function getAbsentProtocol({ apiVersion }: KafkaCall): string | null {
   return apiVersion >= 7 ? null : "";
 }

@@ -5,6 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
+import { RECORD_BYTES_DEFAULT } from "../../../core/limits.ts";
 import { agentOptions, withAgent } from "../../support/agent_in_process.ts";
 import { KAFKA_LOOPBACK } from "../../support/kafka_client.ts";
 import { testWith } from "../../support/requirements.ts";
@@ -119,6 +120,8 @@ async function withKafkaPort(
   const options = {
     ...agentOptions(directory, { kind: "insecure" }),
     kafkaAddress: KAFKA_LOOPBACK,
+    recordBytesMax: RECORD_BYTES_DEFAULT,
+    messageBytesMax: 2 * RECORD_BYTES_DEFAULT,
     ...overrides,
   };
   try {

@@ -199,6 +199,10 @@ async function joinValidation(session: Session): Promise<void> {
       ...fields,
     });
   }
+  await join(session, "empty protocol name", {
+    groupId: "$unnamed",
+    protocols: {},
+  });
   await session.check("JoinGroup", "session of 5 s", {
     ...JOIN,
     sessionTimeoutMs: 5000,

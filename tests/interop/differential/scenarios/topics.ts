@@ -215,6 +215,8 @@ async function describeSettings(session: Session): Promise<void> {
       "num.partitions",
       "message.max.bytes",
       "log.retention.ms",
+      "log.retention.hours",
+      "num.io.threads",
       "default.replication.factor",
       "offsets.retention.minutes",
       "transactional.id.expiration.ms",
@@ -233,6 +235,7 @@ async function describeSettings(session: Session): Promise<void> {
     resourceName: "$g",
     configurationKeys: [
       "consumer.session.timeout.ms",
+      "share.session.timeout.ms",
       "consumer.heartbeat.interval.ms",
     ],
   });

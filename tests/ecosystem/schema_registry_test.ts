@@ -44,7 +44,13 @@ async function withRegistry(
   let log = "";
   await using registry = new LineProcess(
     "Apicurio Registry",
-    [join(APICURIO.directory, "jdk/bin/java"), "-XX:TieredStopAtLevel=1", ...properties, "-jar", jar],
+    [
+      join(APICURIO.directory, "jdk/bin/java"),
+      "-XX:TieredStopAtLevel=1",
+      ...properties,
+      "-jar",
+      jar,
+    ],
     (words) => log += `${words.join(" ")}\n`,
   );
   try {

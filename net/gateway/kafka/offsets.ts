@@ -41,7 +41,7 @@ import { TopicIds } from "./topic_ids.ts";
 const GROUP_ERROR_VERSION = 2;
 /** The first version of OffsetFetch that reads several groups. */
 const MULTIPLE_GROUPS_VERSION = 8;
-/** The first version of OffsetCommit that members of the consumer protocol may use. */
+/** The first version of OffsetCommit and OffsetFetch that has member epochs. */
 const MEMBER_EPOCH_VERSION = 9;
 /** The first version of OffsetCommit and OffsetFetch that has topic IDs. */
 const TOPIC_ID_VERSION = 10;
@@ -64,21 +64,32 @@ export function offsetRoutes(context: KafkaContext): readonly Route[] {
     apiVersion >= TOPIC_ID_VERSION
       ? new TopicIds(context.getClusterId())
       : undefined;
+  // librdkafka retries a request on the next coordinator in the same version, which
+  // an agent without the consumer protocol must therefore support too.
+  const limitVersion = (unlimited: Route): Route => ({
+    ...unlimited,
+    getAdvertisedVersion: () =>
+      context.service.membership.allowsConsumerProtocol()
+        ? unlimited.api.versionMax
+        : MEMBER_EPOCH_VERSION - 1,
+  });
   return [
-    route(OFFSET_COMMIT, (call, request) =>
-      serveCommit(call, request, {
-        commit: (offsets) =>
-          operations.commitOffsets(call, {
-            ...offsets,
-            hasMemberEpoch: call.apiVersion >= MEMBER_EPOCH_VERSION,
-          }),
-        ids: getIds(call),
-        reportError: reportCommitError,
-      })),
-    route(
+    limitVersion(
+      route(OFFSET_COMMIT, (call, request) =>
+        serveCommit(call, request, {
+          commit: (offsets) =>
+            operations.commitOffsets(call, {
+              ...offsets,
+              hasMemberEpoch: call.apiVersion >= MEMBER_EPOCH_VERSION,
+            }),
+          ids: getIds(call),
+          reportError: reportCommitError,
+        })),
+    ),
+    limitVersion(route(
       OFFSET_FETCH,
       (call, request) => fetchOffsets(operations, call, request, getIds(call)),
-    ),
+    )),
     route(
       OFFSET_DELETE,
       (call, request) => deleteOffsets(operations, call, request),

@@ -138,6 +138,8 @@ export interface Route {
   readonly api: Api;
   /** Reports whether ApiVersions lists the API. By default it does. */
   readonly isAdvertised?: () => boolean;
+  /** Returns the highest version that ApiVersions lists. The default is the API's highest. */
+  readonly getAdvertisedVersion?: () => number;
   readonly handle: (call: KafkaCall, request: unknown) => unknown;
 }
 

@@ -291,7 +291,10 @@ export class Session implements RequestHandler, OpenConnection {
   #listApis(): ResponseOf<typeof API_VERSIONS> {
     const routed = [...this.#host.routes.values()].filter((route) =>
       route.isAdvertised?.() ?? true
-    ).map(({ api }) => api);
+    ).map(({ api, getAdvertisedVersion }) => ({
+      ...api,
+      versionMax: getAdvertisedVersion?.() ?? api.versionMax,
+    }));
     const apiKeys = [...routed, ...SETUP_APIS].map((api) => ({
       apiKey: api.key,
       minVersion: api.versionMin,

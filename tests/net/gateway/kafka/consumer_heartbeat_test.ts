@@ -133,6 +133,22 @@ testAgent(
   },
 );
 
+testAgent(
+  "a pinned cluster advertises the offset APIs in the versions of older agents",
+  async (kafka, client) => {
+    const getVersions = async () => {
+      const { apiKeys } = await kafka.request(API_VERSIONS, 2, {});
+      return [OFFSET_COMMIT, OFFSET_FETCH].map(({ key }) =>
+        apiKeys.find(({ apiKey }) => apiKey === key).maxVersion
+      );
+    };
+    await client.pinFeatureLevel(10);
+    assert.deepEqual(await getVersions(), [8, 8]);
+    await client.unpinFeatureLevel();
+    assert.deepEqual(await getVersions(), [10, 10]);
+  },
+);
+
 Deno.test("a group of the consumer protocol commits by topic ID, and is restored without members", async () => {
   await using cluster = await TestCluster.start({
     kafkaAddress: KAFKA_LOOPBACK,

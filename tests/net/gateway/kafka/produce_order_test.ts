@@ -296,6 +296,24 @@ testSingle(
   },
 );
 
+testSingle(
+  "a block covers a batch that waits in a paused socket",
+  async (broker) => {
+    broker.limits.rules = [{ subject: "*", resource: "requests", max: 1 }];
+    const connection = broker.connect();
+    connection.produce("a", [batchOf(["1"]).with(-1, 7)]);
+    for (let n = 0; n < 3; n++) {
+      connection.produce("b", [
+        batchOf(["x".repeat(100_000)]),
+      ]);
+    }
+    connection.produce("a", [batchOf(["2"])]);
+    await broker.world.time.run(20_000);
+    assert.deepEqual(connection.errorCodes, [2, 0, 0, 0, NOT_LEADER]);
+    assert.equal(connection.isClosed, false);
+  },
+);
+
 for (const sizeBytes of [1, 100_000]) {
   testSingle(
     `a block covers a throttled backlog of ${sizeBytes}-byte records`,

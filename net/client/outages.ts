@@ -11,7 +11,7 @@
  */
 import { deferred } from "../../core/timing/deferred.ts";
 import type { Clock } from "../../core/env.ts";
-import { ProglogError } from "../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { isOutage } from "../../core/outcomes.ts";
 import { createClock, createScheduler } from "../os/clock.ts";
 import { createRandom } from "../os/random.ts";
@@ -81,6 +81,14 @@ export async function retryDuringOutage<T>(
 export function isStoppedDuringOutage(error: unknown): boolean {
   return error instanceof ProglogError && error.code === "cancelled" &&
     error.details["kind"] === "outage";
+}
+
+/**
+ * Reports whether a periodic request may ignore an error, because the streams of the
+ * same operation also meet it, and wait or fail according to their policy.
+ */
+export function isHandledByStreams(error: unknown): boolean {
+  return isOutage(error) || isProglogError(error, "wrong_cluster");
 }
 
 /** Returns the warning that an operation is waiting for the end of an outage. */

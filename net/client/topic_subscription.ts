@@ -23,6 +23,7 @@ import {
 } from "./subscription.ts";
 import {
   abandonOnAbort,
+  isHandledByStreams,
   outageWarning,
   retryDuringOutage,
   throttleWarnings,
@@ -440,7 +441,7 @@ export class TopicSubscription
       this.#topic = topic;
       this.#requestRemainingLeases();
     } catch (error) {
-      if (!isOutage(error)) throw error;
+      if (!isHandledByStreams(error)) throw error;
     }
   }
 

@@ -5,7 +5,6 @@
  */
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { QUEUE_JOBS_PER_WORKER_MAX } from "../../core/limits.ts";
-import { isOutage } from "../../core/outcomes.ts";
 import { sleep } from "../../core/timing/time.ts";
 import {
   type Job as WireJob,
@@ -13,6 +12,7 @@ import {
 } from "../rpc/gen/proglog/v1/queues_pb.ts";
 import {
   abandonOnAbort,
+  isHandledByStreams,
   outageWarning,
   retryDuringOutage,
   throttleWarnings,
@@ -137,7 +137,7 @@ export class TopicWorkSession implements JobSource {
         await abandonOnAbort(this.#checkGrowth(), signal);
       } catch (error) {
         // The session of partition 0 warns about an outage.
-        if (!isOutage(error)) throw error;
+        if (!isHandledByStreams(error)) throw error;
       }
     }
   }

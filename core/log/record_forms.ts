@@ -26,7 +26,7 @@ export interface IgnoredField {
    * elsewhere. An "unrelated" one is presumably the caller's own, such as a row's ID.
    */
   readonly kind: "mistake" | "misplaced" | "unrelated";
-  /** What is wrong with the field, or what was probably meant. */
+  /** The problem with the field, or a suggested correction. */
   readonly reason: string;
 }
 

@@ -18,7 +18,7 @@ const DONE_CHECKS = {
   appends: omittable(listOf((value) => value as TransactionAppend)),
 };
 
-/** For each kind of part of a transaction, the fields by which it is recognized. */
+/** The fields that identify each kind of part of a transaction. */
 const PART_SHAPES = [
   ["log", "records"],
   ["topic", "records"],

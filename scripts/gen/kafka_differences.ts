@@ -20,7 +20,7 @@ export interface IntendedDifference {
   readonly fields: Readonly<Record<string, readonly [Value, Value]>>;
   /** Whether `--kafka-defaults` removes the difference. */
   readonly unlessKafkaDefaults?: boolean;
-  /** What differs and why, in Markdown. */
+  /** The difference and its reason, in Markdown. */
   readonly reason: string;
 }
 

@@ -31,7 +31,7 @@ export interface PoolQuotas {
 
 /** A vertex of the flow network: a member, a pool or the sink. */
 class Vertex {
-  /** For a member, the number of its partitions in all pools. */
+  /** The number of a member's partitions in all pools. */
   load = 0;
   distance = 0;
   predecessor: Vertex | undefined = undefined;

@@ -32,7 +32,7 @@ export interface ConnectionInput {
   readonly inputSinceMs: number;
 }
 
-/** What a retriable failure affects: all partitions of the node, or only one. */
+/** The scope of a retriable failure: all partitions of the node, or only one. */
 export type FailureScope = "node" | "partition";
 
 /** A blocked partition. Requests are identified by their ascending arrival numbers. */

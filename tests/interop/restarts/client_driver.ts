@@ -14,7 +14,7 @@ import type { Library } from "./libraries.ts";
 /** The wait that counts as a hang. A stalled librdkafka waits for ten minutes. */
 const HANG_TIMEOUT_MS = 120_000;
 
-/** What a client experienced during an event. */
+/** The observations of a client during an event. */
 export interface Observation {
   /** The longest time from the start of a transaction to the next commit. */
   producerPauseMs: number;

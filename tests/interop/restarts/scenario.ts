@@ -17,7 +17,7 @@ import { killLeader, restartAll } from "../kafka/disruptions.ts";
 import { ClientDriver, type Observation } from "./client_driver.ts";
 import type { Library } from "./libraries.ts";
 
-/** What one library experienced during one event. */
+/** The observations of one library during one event. */
 export interface EventResult extends Observation {
   readonly library: Library;
   readonly event: string;

@@ -764,3 +764,7 @@ tests:
         exp_samples:
           - labels: '{alertname="ProglogPausedQueueHoldsRetention"}'
             value: 1
+    alert_rule_test:
+      - alertname: ProglogPausedQueueHoldsRetention
+        eval_time: 50m
+        exp_alerts: []

@@ -42,6 +42,11 @@ import { initTransactionalProducer } from "./transactions.ts";
 const VALID_ACKS: readonly number[] = [0, 1, -1];
 /** The first version in which a batch outside its transaction gets TRANSACTION_ABORTABLE. */
 const ABORTABLE_VERSION_MIN = 11;
+/**
+ * The libraries whose stale connection is closed without an error response. After one,
+ * franz-go waits 5 s for new metadata, and Sarama spends another of its three retries.
+ */
+const CLOSED_WITHOUT_RESPONSE: readonly string[] = ["kgo", "sarama"];
 /** The codes that Produce reports differently from other APIs. */
 const ERROR_CODES: ErrorTable = {
   invalid_argument: KAFKA_ERROR.INVALID_RECORD,
@@ -146,8 +151,7 @@ function finishOnRetriableFailure(
       : outcomes[index];
     if (!(outcome instanceof ProglogError)) continue;
     if (getRejection(outcome) === "stale_connection") {
-      // After an error response, franz-go would wait 5 s to refresh its metadata.
-      return call.connection.softwareName === "kgo"
+      return CLOSED_WITHOUT_RESPONSE.includes(call.connection.softwareName)
         ? call.connection.close(outcome.message)
         : call.connection.finish(outcome.message);
     }

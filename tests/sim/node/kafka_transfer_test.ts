@@ -10,6 +10,7 @@ import { OFFSET_FETCH } from "../../../net/protocol/kafka/messages/offsets.ts";
 import {
   FETCH,
   INIT_PRODUCER_ID,
+  PRODUCE,
 } from "../../../net/protocol/kafka/messages/records.ts";
 import {
   ADD_OFFSETS_TO_TXN,
@@ -21,6 +22,7 @@ import {
   ConnectionClosedError,
   KafkaClient,
 } from "../../support/kafka_client.ts";
+import { batchOf } from "../../net/gateway/kafka/support/partition_world.ts";
 import { runFor, runUntilSettled, startCluster } from "./scenario.ts";
 import { KAFKA_PORT } from "./sim_sockets.ts";
 
@@ -57,6 +59,7 @@ async function start() {
   const getLeader = () => nodes.find(({ replica }) => replica?.isLeader)!;
   return {
     ...{ world, machine, nodes, first, settle, dial, connect, send, getLeader },
+    epoch,
     call: (client, api, fields?) => settle(send(client, api, fields)),
     getState: () => getLeader().replica.sections.transactions.get("t").state,
     async transfer(to) {
@@ -250,4 +253,26 @@ Deno.test("a new leader wakes librdkafka only if an open transaction is silent",
   const stalled = await connect(c, "librdkafka");
   await runFor(world, 5_000);
   assert.ok(stalled.isClosed);
+});
+
+Deno.test("a batch on a stale connection costs Sarama and franz-go only one retry", async () => {
+  const { nodes: [, b], first, epoch, call, connect, settle, transfer } =
+    await start();
+  assert.equal(await call(first, ADD_PARTITIONS_TO_TXN, { topics: TOPICS }), 0);
+  const clients = [await connect(b, "sarama"), await connect(b, "kgo")];
+  await transfer(b);
+  const records = batchOf(["x"], {
+    id: epoch.producerId,
+    epoch: epoch.producerEpoch,
+    attributes: 0x10,
+  });
+  const topics = [{ name: "default", partitions: [{ records }] }];
+  for (const client of clients) {
+    const response = client.request(PRODUCE, 7, {
+      transactionalId: "t",
+      acks: -1,
+      topics,
+    });
+    await settle(assert.rejects(response, ConnectionClosedError));
+  }
 });

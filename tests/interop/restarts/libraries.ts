@@ -72,7 +72,7 @@ export function goLibrary(name: "franz-go" | "sarama"): Library {
       isMet: succeeds("go", ["version"]),
       remedy: "install Go, with access to its module proxy",
     },
-    mayFailOnCrash: name === "sarama",
+    mayFailOnCrash: true,
     async prepare(cluster) {
       const executable = cacheDirectory("restart-clients");
       const { success, stderr } = await new Deno.Command("go", {

@@ -473,12 +473,16 @@ export class ConsumerMachine {
       },
       accept,
       // The member keeps its session and its partitions while the disk is full.
-      fail: () =>
+      fail: () => {
+        // This response does not replace a lost one, so the next one must.
+        member.isEpochSent &&= memberEpoch === member.progress.epoch;
+        member.isAssignmentSent &&= !isFullRequest(request);
         respond(
           memberEpoch !== JOIN_EPOCH && group.isStored(revisions.request)
             ? this.#createResponse(member, memberEpoch)
             : rejection("coordinator_loading"),
-        ),
+        );
+      },
       reject: respond,
     });
   }

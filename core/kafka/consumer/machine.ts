@@ -283,16 +283,21 @@ export class ConsumerMachine {
     const member = this.#group.get(memberId);
     if (member === undefined) return "unknown_member";
     if (!hasMemberEpoch && !isClassic(member)) return "unsupported_version";
-    if (epoch === member.progress.epoch) return undefined;
+    const isCurrent = epoch === member.progress.epoch;
+    // Until its next SyncGroup, a classic member's epoch may span a change of owner.
+    const isRebalancing = isClassic(member) &&
+      (epoch < this.#group.epoch || member.rebalanceEndsAtMs !== Infinity);
+    if (isCurrent && !isRebalancing) return undefined;
     const held = new Set(
       listHeld(member.progress).filter((each) => each.epoch <= epoch)
         .map(({ topic, index }) => `${index} ${topic}`),
     );
-    const isValid = epoch < member.progress.epoch &&
+    const isValid = epoch <= member.progress.epoch &&
       offsets.every(({ topic, partition }) =>
         held.has(`${partition} ${topic}`)
       );
-    return isValid ? undefined : getEpochError(member);
+    if (isValid) return undefined;
+    return isCurrent ? "rebalance_in_progress" : getEpochError(member);
   }
 
   /** Returns the reason why a member may not fetch offsets, if any. */
@@ -529,7 +534,11 @@ export class ConsumerMachine {
       this.#checkJoin(request, parsed.settings);
     if (error !== undefined) return rejection(error);
     const memberId = request.memberId || createMemberId(request, this.#random);
-    if (
+    if (parsed.owned.some(({ partitions }) => partitions.length > 0)) {
+      // A removed member must give up its partitions. A new one gets its ID directly.
+      const isRemoved = request.memberId !== "" && !this.#group.get(memberId);
+      if (isRemoved) return rejection("unknown_member");
+    } else if (
       request.memberId === "" && request.requiresMemberId &&
       instanceId === undefined
     ) {

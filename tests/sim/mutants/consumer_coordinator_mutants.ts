@@ -30,6 +30,21 @@ export const CONSUMER_COORDINATOR_MUTANTS: readonly Mutant[] = [
     find: "resolvePartitions(parsed.owned, findTopic)",
     replace: "resolvePartitions([], findTopic)",
   }),
+  tested("fence_a_member_after_a_failed_store", {
+    file: MACHINE,
+    find: "&&= memberEpoch === member.progress.epoch",
+    replace: "&&= true",
+  }),
+  tested("accept_any_commit_of_a_rebalancing_member", {
+    file: MACHINE,
+    find: "isCurrent && !isRebalancing",
+    replace: "isCurrent",
+  }),
+  tested("readmit_a_removed_owner", {
+    file: MACHINE,
+    find: "if (isRemoved)",
+    replace: "if (false)",
+  }),
 ];
 
 /** Returns a mutant that the tests of the coordinator must kill. */

@@ -553,3 +553,46 @@ test("limits the memory of one subject's groups of the consumer protocol", async
   await send("g0", "alice", -1);
   assert.equal(await send("late", "alice"), undefined);
 });
+
+test(
+  "keeps a member that loses a response before a store fails",
+  async (world, a, b) => {
+    await world.settle(a, b);
+    world.topics.set("t", { id: 7, partitionCount: 4 });
+    const { memberEpoch, owned } = a;
+    await a.heartbeat();
+    Object.assign(a, { memberEpoch, owned });
+    world.disk = "full";
+    await a.heartbeat({ rackId: "other" });
+    world.disk = "working";
+    assert.equal(a.memberEpoch, memberEpoch);
+    assert.equal((await a.heartbeat({ owned: undefined })).length, 2);
+  },
+);
+
+test(
+  "lets a rebalancing classic member commit only its own partitions",
+  async (world, a) => {
+    await world.settle(a);
+    const classic = new ClassicMember(world);
+    await classic.join();
+    const offsets = [{ topic: "t", partition: 0 }];
+    assert.equal(
+      world.coordinator.checkCommit("g", classic.claim, { offsets }),
+      "rebalance_in_progress",
+    );
+  },
+);
+
+test(
+  "rejects a removed classic member that still claims partitions",
+  async (world, a) => {
+    await world.settle(a);
+    const classic = new ClassicMember(world);
+    await classic.rebalance();
+    world.coordinator.leave("g", [classic.claim]);
+    await assert.rejects(classic.join([1]), /unknown_member/);
+    classic.claim.memberId = "";
+    await classic.join([1]);
+  },
+);

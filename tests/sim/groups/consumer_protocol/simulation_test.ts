@@ -22,7 +22,3 @@ Deno.test("simulateProtocol() repeats the history of a seed", async () => {
   assert.ok(traces[0]!.lines.length > 10);
   assert.deepEqual(traces[0]!.lines, traces[1]!.lines);
 });
-
-Deno.test("a member is not fenced if a store fails after it has lost a response", async () => {
-  assert.equal((await simulateProtocol(148440332)).violation, undefined);
-});

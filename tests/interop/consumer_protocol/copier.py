@@ -3,7 +3,7 @@ import json
 import select
 import sys
 
-from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
 SETTINGS = json.loads(sys.argv[1])
 
@@ -41,6 +41,9 @@ def copy_record(consumer, producer):
     if record is None:
         return
     if record.error():
+        # An upgrade of the group ends pending joins, which librdkafka reports and repeats.
+        if record.error().code() == KafkaError.REBALANCE_IN_PROGRESS:
+            return
         raise KafkaException(record.error())
     partition = record.topic(), record.partition()
     producer.begin_transaction()

@@ -49,10 +49,11 @@ export class ClientMachine {
 
   /** Returns a new client with the certificate of `subject`. */
   createClient(subject: string): ProglogClient {
+    const seeds = this.#seeds();
     return new ProglogClient({
       ...this.#clock(),
-      addresses: this.#seeds(),
-      dial: (address) => this.dial(address, subject),
+      addresses: seeds,
+      dial: (address) => this.dial(this.#redirect(address, seeds), subject),
       random: this.random.fork(),
       timeoutMs: TIMEOUT_MS,
     });
@@ -146,6 +147,23 @@ export class ClientMachine {
     const first = this.random.below(names.length);
     return [...names.slice(first), ...names.slice(0, first)]
       .map((name) => `${name}:${RPC_PORT}`);
+  }
+
+  /**
+   * Returns the address to dial. Once all seeds of a client have left for good, they
+   * lead to a remaining node, as after an operator's change of DNS. The client could
+   * otherwise never find nodes that all change their addresses.
+   */
+  #redirect(address: string, seeds: readonly string[]): string {
+    const { nodes, departed, outsiders } = this.world;
+    const haveAllLeft = seeds.every((seed) =>
+      departed.has(seed.split(":")[0]!)
+    );
+    if (!haveAllLeft || !seeds.includes(address)) return address;
+    const name = nodes.keys().find((name) =>
+      !departed.has(name) && !outsiders.has(name)
+    );
+    return name === undefined ? address : `${name}:${RPC_PORT}`;
   }
 
   /** Opens a gRPC connection to "host:port". */

@@ -23,7 +23,7 @@ export function limitOptions() {
     .addOption(
       listOption(
         "--limit <subject:resource=n>",
-        "per-subject limit on requests or bytes per second, or on connections, logs, cursors, queues, groups or producers, such as *:requests=1000 (every subject) or alice:logs=500",
+        "per-subject limit on requests, bytes, produce-bytes or consume-bytes per second, or on connections, logs, cursors, queues, groups or producers, such as *:requests=1000 (every subject) or alice:logs=500",
         parseLimitRule,
       ),
     )
@@ -36,9 +36,11 @@ export function limitOptions() {
     );
 }
 
-function parseLimitRule(text: string): Parsed<LimitRule> {
-  const [, subject = "", name, amount = ""] = /^(.+):(\w+)=(.+)$/.exec(text) ??
-    [];
+/** Parses a limit of the form subject:resource=n. */
+export function parseLimitRule(text: string): Parsed<LimitRule> {
+  const [, subject = "", name, amount = ""] =
+    /^(.+):([\w-]+)=(.+)$/.exec(text) ??
+      [];
   const resource = LIMITED_RESOURCES.find((
     candidate,
   ): candidate is LimitedResource => candidate === name);
@@ -50,7 +52,7 @@ function parseLimitRule(text: string): Parsed<LimitRule> {
     return { ok: false, message };
   }
   const range = { min: 1, max: Number.MAX_SAFE_INTEGER };
-  const max = resource === "bytes"
+  const max = resource.endsWith("bytes")
     ? parseSizeBytes(amount)
     : parseWholeNumber(amount, range);
   if (!max.ok) return max;

@@ -3,9 +3,15 @@ import { TABLE_NAMES } from "../../../core/cluster/tables.ts";
 
 /**
  * The resources that can be limited: the entries of each shared table, requests per
- * second, and bytes per second in both directions.
+ * second, and bytes per second in both directions together or in one.
  */
-export const LIMITED_RESOURCES = [...TABLE_NAMES, "requests", "bytes"] as const;
+export const LIMITED_RESOURCES = [
+  ...TABLE_NAMES,
+  "requests",
+  "bytes",
+  "produce-bytes",
+  "consume-bytes",
+] as const;
 /** A resource that can be limited. */
 export type LimitedResource = typeof LIMITED_RESOURCES[number];
 

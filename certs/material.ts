@@ -33,6 +33,13 @@ export interface CertificateMaterial {
    * intermediate CA. The whole chain is invalid from then on.
    */
   readonly firstToExpire: { readonly subject: string; readonly atMs: number };
+  /**
+   * The first to expire among the CAs between the leaf and its root, including a
+   * trusted root. It is undefined if the files contain no issuer of the leaf.
+   */
+  readonly firstCaToExpire: CertificateMaterial["firstToExpire"] | undefined;
+  /** The SHA-256 fingerprints of the trusted CAs. */
+  readonly caFingerprints: readonly string[];
 }
 
 /**
@@ -45,13 +52,55 @@ export function parseMaterial(
   const keyPair = findKeyPair({ cert, key });
   const chain = orderChain(keyPair.certificate, parseCertificates(cert));
   const trustedCas = parseCertificates(ca);
+  const issuers = findIssuers(keyPair.certificate, [...trustedCas, ...chain]);
   return {
     cert: formatCertificates(chain),
     key: keyPair.key,
     ca: formatCertificates(trustedCas),
     notAfterMs: getExpiryMs(keyPair.certificate),
     firstToExpire: findFirstToExpire(chain),
+    firstCaToExpire: issuers.length > 0
+      ? findFirstToExpire(issuers)
+      : undefined,
+    caFingerprints: trustedCas.map(({ fingerprint256 }) => fingerprint256),
   };
+}
+
+/**
+ * Returns the issuers of a certificate up to its root. Of several certificates of one
+ * CA, it selects the one that expires last.
+ */
+function findIssuers(
+  leaf: X509Certificate,
+  candidates: readonly X509Certificate[],
+): X509Certificate[] {
+  const sorted = candidates.toSorted((a, b) => getExpiryMs(b) - getExpiryMs(a));
+  const path = new Set([leaf]);
+  // The loop also visits the issuers that it adds.
+  for (const certificate of path) {
+    const issuer = sorted.find((candidate) => isIssuer(candidate, certificate));
+    if (issuer !== undefined) path.add(issuer);
+  }
+  return [...path].slice(1);
+}
+
+/**
+ * Reports whether `issuer` signed `certificate`. Comparing the names first
+ * avoids most signature checks.
+ */
+export function isIssuer(
+  issuer: X509Certificate,
+  certificate: X509Certificate,
+): boolean {
+  if (issuer.subject !== certificate.issuer) return false;
+  try {
+    return certificate.verify(issuer.publicKey);
+  } catch (error) {
+    // Verification throws if the key type does not match the signature
+    // algorithm.
+    if (error instanceof Error) return false;
+    throw error;
+  }
 }
 
 /**

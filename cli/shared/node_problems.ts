@@ -31,6 +31,7 @@ type StorageStatus = NonNullable<Status["storage"]>;
 export interface NodeProblem {
   readonly kind:
     | "certificate"
+    | "ca"
     | "low_disk"
     | "full_table"
     | "retention_paused"
@@ -71,15 +72,7 @@ export function* checkNodeStatus(
   for (const { name, problem } of status.failedChecks) {
     yield { ...describeFailedCheck(name), detail: problem };
   }
-  const daysLeft = Math.floor(
-    (Number(status.certificateEndsMs) - nowMs) / DAY_MS,
-  );
-  if (status.tls && daysLeft < CERTIFICATE_DAYS_MIN) {
-    yield {
-      kind: "certificate",
-      summary: `has a certificate that expires in ${daysLeft} days`,
-    };
-  }
+  yield* checkCertificates(status, nowMs);
   const freeBytes = Number(status.diskFreeBytes);
   if (freeBytes < FREE_BYTES_MIN) {
     yield {
@@ -102,6 +95,24 @@ export function* checkNodeStatus(
     yield* checkTransaction(status);
   }
   yield* listTables([{ status }]).filter(isNearLimit).map(describeFullTable);
+}
+
+function* checkCertificates(
+  { tls, certificateEndsMs, caEndsMs }: Status,
+  nowMs: number,
+): Iterable<NodeProblem> {
+  const days = Math.floor((Number(certificateEndsMs) - nowMs) / DAY_MS);
+  if (tls && days < CERTIFICATE_DAYS_MIN) {
+    yield {
+      kind: "certificate",
+      summary: `has a certificate that expires in ${days} days`,
+    };
+  }
+  const caDays = Math.floor((Number(caEndsMs) - nowMs) / DAY_MS);
+  if (Number(caEndsMs) > 0 && caDays < CERTIFICATE_DAYS_MIN) {
+    const state = caDays < 0 ? "has expired" : `expires in ${caDays} days`;
+    yield { kind: "ca", summary: `has a certificate whose CA ${state}` };
+  }
 }
 
 /** Returns the ID of the transaction that keeps a node under disk pressure from freeing space. */

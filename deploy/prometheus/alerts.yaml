@@ -113,7 +113,7 @@ groups:
           severity: warning
         annotations:
           summary: "The {{ $labels.use }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          description: "Renew the certificates with `proglog certs renew`: agents reload them without a restart."
+          description: "Renew the certificates with `proglog certs renew`: agents reload them without a restart. Replace a CA with `proglog certs rotate-ca`."
 
       - alert: ProglogDamagedLog
         expr: proglog_disk_damaged_ranges > 0

@@ -473,7 +473,7 @@ tests:
             }
             exp_annotations:
               summary: "The server certificate of a expires in 10d 0h 0m 0s"
-              description: "Renew the certificates with `proglog certs renew`: agents reload them without a restart."
+              description: "Renew the certificates with `proglog certs renew`: agents reload them without a restart. Replace a CA with `proglog certs rotate-ca`."
       - alertname: ProglogDamagedLog
         eval_time: 20m
         exp_alerts:

@@ -3,6 +3,9 @@ import process from "node:process";
 import { isCold } from "../../core/cold_read.ts";
 import type { Scheduler } from "../../core/env.ts";
 import { isProglogError } from "../../core/errors.ts";
+import type { LimitRule } from "../service/limits/limit_rules.ts";
+import type { Security } from "./security_part.ts";
+import { digestSet } from "../auth/digest.ts";
 import { DEFAULT_LOG } from "../../core/names.ts";
 import { sleep } from "../../core/timing/time.ts";
 import type { NodeStatus } from "../service/admin/agent_process.ts";
@@ -28,18 +31,16 @@ export interface StatusSources {
   readonly checks: readonly Check[];
   readonly tables: readonly TableReport[];
   readonly kafka: NodeStatus["kafka"];
-  /**
-   * The earliest expiry time of the node's certificates, or undefined without
-   * TLS.
-   */
-  readonly certificateExpiryMs: number | undefined;
+  readonly security: Pick<Security, "expiryMs" | "chainExpiries" | "digests">;
+  /** The rules of the option --limit. */
+  readonly limitRules: readonly LimitRule[];
 }
 
 /** Returns the current status of this node and its replicas. */
 export async function getNodeStatus(
   sources: StatusSources,
 ): Promise<NodeStatus> {
-  const { options, host, groups } = sources;
+  const { options, host, groups, security } = sources;
   const replicas = [...groups.set.replicas];
   const oldestTimesMs = await Promise.all(
     replicas.map((replica) => readOldestAppendTimeMs(replica, host.scheduler)),
@@ -57,7 +58,12 @@ export async function getNodeStatus(
     failedChecks: sources.checks.flatMap(({ name, problem }) =>
       problem === undefined ? [] : [{ name, problem }]
     ),
-    certificateEndsMs: sources.certificateExpiryMs ?? 0,
+    certificateEndsMs: security.expiryMs ?? 0,
+    caEndsMs: security.chainExpiries.get("ca") ?? 0,
+    settingDigests: {
+      ...security.digests,
+      limits: digestLimits(sources.limitRules),
+    },
     tables: sources.tables,
     kafka: sources.kafka,
     evictionBounds: groups.groupZero?.sections.evictionBounds ?? [],
@@ -70,6 +76,17 @@ export async function getNodeStatus(
       ledForMs: groups.ledForMs,
     })),
   };
+}
+
+/** Returns a digest of the rules that no later rule overrides. */
+function digestLimits(rules: readonly LimitRule[]): string {
+  return digestSet(
+    new Map(
+      rules.map((
+        { subject, resource, max },
+      ) => [`${resource} ${subject}`, max]),
+    ),
+  );
 }
 
 /**

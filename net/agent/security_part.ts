@@ -3,9 +3,9 @@
  * their files change.
  */
 import { ProglogError } from "../../core/errors.ts";
-import { DAY_MS } from "../../core/timing/time.ts";
+import { CertificateExpiries } from "./certificate_expiries.ts";
+import { digestSet } from "../auth/digest.ts";
 import type { Authorizer } from "../auth/authorizer.ts";
-import { EXPIRY_WARNING_DAYS } from "../auth/certificate_report.ts";
 import { openAuthorizer, watchAcl } from "../auth/authorizer_reload.ts";
 import type {
   CertificateMaterial,
@@ -55,8 +55,9 @@ export class SecurityPart implements Part {
   readonly #options: AgentOptions;
   readonly #host: Host;
   readonly #watches: Watch[] = [];
-  readonly #chainExpiries = new Map<CertificateUse, number>();
-  readonly #leafExpiries = new Map<CertificateUse, number>();
+  readonly #expiries: CertificateExpiries;
+  readonly #caFingerprints = new Map<CertificateUse, readonly string[]>();
+  #filePolicy: Pick<Authorizer, "digest"> | undefined;
   readonly #rotationListeners: ((material: TlsMaterial) => void)[] = [];
   #guard: Guard = createAllowAllGuard();
   #tokens: TokenStore | undefined;
@@ -66,14 +67,24 @@ export class SecurityPart implements Part {
   constructor(options: AgentOptions, host: Host) {
     this.#options = options;
     this.#host = host;
+    this.#expiries = new CertificateExpiries(host);
   }
 
-  /**
-   * The earliest expiry time in each certificate chain, including its CAs,
-   * keyed by the certificate's use. The map is empty without TLS.
-   */
-  get chainExpiries(): ReadonlyMap<CertificateUse, number> {
-    return this.#chainExpiries;
+  /** See `CertificateExpiries.chains`. The map is empty without TLS. */
+  get chainExpiries(): ReadonlyMap<CertificateUse | "ca", number> {
+    return this.#expiries.chains;
+  }
+
+  /** The digests of the loaded files that all nodes should share, or none without TLS. */
+  get digests(): Readonly<Record<string, string>> {
+    if (this.#filePolicy === undefined) return {};
+    return {
+      policy: this.#filePolicy.digest,
+      tokens: this.#tokens?.digest ?? digestSet([]),
+      ca: digestSet(
+        [...this.#caFingerprints].map(([use, all]) => [use, digestSet(all)]),
+      ),
+    };
   }
 
   /** The server's TLS material, or undefined with --insecure. */
@@ -94,8 +105,7 @@ export class SecurityPart implements Part {
    * another chain.
    */
   get expiryMs(): number | undefined {
-    const expiries = [...this.#leafExpiries.values()];
-    return expiries.length === 0 ? undefined : Math.min(...expiries);
+    return this.#expiries.leafMs;
   }
 
   /**
@@ -172,6 +182,7 @@ export class SecurityPart implements Part {
 
   stop(): Promise<void> {
     for (const watch of this.#watches) watch.stop();
+    this.#expiries.stop();
     return Promise.resolve();
   }
 
@@ -216,28 +227,19 @@ export class SecurityPart implements Part {
   ): CertificateMaterial {
     const nowMs = this.#host.clock.wallMs();
     const material = readOwnCertificate(files, { use, nowMs });
-    this.#recordExpiry(files, { use, material });
+    this.#recordMaterial(files, { use, material });
     return material;
   }
 
-  #recordExpiry(
-    { certFile }: CertificateFiles,
+  #recordMaterial(
+    files: CertificateFiles,
     { use, material }: {
       readonly use: CertificateUse;
       readonly material: CertificateMaterial;
     },
   ): void {
-    const { notAfterMs, firstToExpire: { subject, atMs } } = material;
-    this.#leafExpiries.set(use, notAfterMs);
-    this.#chainExpiries.set(use, atMs);
-    const daysLeft = Math.floor((atMs - this.#host.clock.wallMs()) / DAY_MS);
-    if (daysLeft >= EXPIRY_WARNING_DAYS) return;
-    this.#host.logger.warn(
-      daysLeft < 0
-        ? "a CA in a certificate file has expired: clients may reject this node"
-        : "a certificate expires soon: renew it",
-      { file: certFile, subject, days_left: daysLeft },
-    );
+    this.#caFingerprints.set(use, material.caFingerprints);
+    this.#expiries.record(use, { files, material });
   }
 
   #watchCertificate(
@@ -253,7 +255,7 @@ export class SecurityPart implements Part {
       scheduler: createSecondAlignedScheduler(this.#host),
       onChange: (material) => {
         listener(material);
-        this.#recordExpiry(files, { use, material });
+        this.#recordMaterial(files, { use, material });
         logger.info("reloaded the certificates", {
           file: files.certFile,
           valid_until: new Date(material.notAfterMs).toISOString(),
@@ -274,6 +276,7 @@ export class SecurityPart implements Part {
   ): Promise<void> {
     const { logger } = this.#host;
     const authorizer = await openAuthorizer(security.acl);
+    this.#filePolicy = authorizer;
     this.#guard = new AclGuard(authorizer, this.#tokens);
     this.#warnAboutIneffectiveRules(authorizer);
     this.#watches.push(watchAcl({

@@ -8,6 +8,7 @@ import { createHash, randomBytes, timingSafeEqual } from "node:crypto";
 import { checkDate } from "../../core/text/calendar.ts";
 import type { Clock, Scheduler } from "../../core/env.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
+import { digestSet } from "./digest.ts";
 import { isPlainName, normalizeName, quoteName } from "../../core/names.ts";
 import { pathExists, readText, writeAtomically } from "../os/files.ts";
 import { type CsvLine, formatCsvLine, parseCsv } from "./csv_lines.ts";
@@ -197,6 +198,7 @@ export class TokenStore {
   #generation = 0;
   /** The time at which the next token expires. */
   #nextExpiryMs = 0;
+  #digest: string | undefined;
 
   constructor(path: string, clock: Pick<Clock, "wallMs">) {
     this.#clock = clock;
@@ -233,6 +235,11 @@ export class TokenStore {
     return entry.untilMs > this.#clock.wallMs() ? entry.subject : undefined;
   }
 
+  /** A digest of the loaded tokens, which reveals none of their hashes. */
+  get digest(): string {
+    return this.#digest ??= digestSet(this.#entriesByHash.values());
+  }
+
   /**
    * Reloads the file whenever it changes. A token that no longer has a valid
    * line is revoked, even if the file also has invalid lines.
@@ -256,6 +263,7 @@ export class TokenStore {
 
   #reload(path: string): TokenReloadResult {
     this.#nextExpiryMs = 0;
+    this.#digest = undefined;
     try {
       const { entries, problem } = parseTokens(path, readTokenFile(path));
       this.#entriesByHash = indexByHash(entries.values());

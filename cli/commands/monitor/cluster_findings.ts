@@ -2,6 +2,7 @@
  * Derives the problems of a cluster from a snapshot, each with a suggested
  * remedy.
  */
+import { findSettingDifferences } from "../../shared/setting_differences.ts";
 import { describeUnsupportedLevel } from "../../../core/cluster/feature_levels.ts";
 import { mayHaveOnlyCopy } from "../../../core/text/elections.ts";
 import { majority } from "../../../core/raft/quorum.ts";
@@ -35,6 +36,11 @@ export function findProblems(
       checkVersion(node, snapshot) ?? checkNode(node, snapshot, nowMs)
     ),
     ...checkStorage(snapshot, nowMs),
+    ...findSettingDifferences(snapshot.nodes).map((difference): Finding => ({
+      severity: "care",
+      node: "",
+      ...difference,
+    })),
   ];
   return findings.sort((a, b) =>
     Number(a.severity !== "down") - Number(b.severity !== "down")

@@ -19,6 +19,7 @@ export function toFindings(
     problem: detail === undefined ? summary : `${summary}: ${detail}`,
     remedy: getRemedy(problem, status),
     ...(problem.table !== undefined && { table: problem.table }),
+    ...(problem.kind === "ca" && { setting: "ca" }),
     ...(problem.kind === "throttled" && { throttled: true }),
     ...(problem.transaction !== undefined &&
       { transaction: problem.transaction }),
@@ -32,6 +33,8 @@ function getRemedy(
   switch (kind) {
     case "certificate":
       return "Renew the certificates with `proglog certs renew`: agents reload them without a restart";
+    case "ca":
+      return "Renewal does not extend the CA. On the machine with ca-key.pem, replace it with `proglog certs rotate-ca`";
     case "low_disk":
       return "Free space, lower --retention-bytes, or drop old records with `proglog trim --before 7d`";
     case "retention_paused":

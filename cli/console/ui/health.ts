@@ -1,4 +1,5 @@
 /** Summarizes the health of the cluster in one sentence for the page header. */
+import { findSettingDifferences } from "../../shared/setting_differences.ts";
 import {
   checkNodeStatus,
   checkNodeStorage,
@@ -122,7 +123,7 @@ function summarizeProblems(
       ...checkNodeStatus(status, nowMs),
       ...checkNodeStorage(status, nowMs),
     ].map(({ summary }) => `${server.id}: ${summary}`)
-  );
+  ).concat(findSettingDifferences(nodes).map(({ problem }) => problem));
   return others.length === 0
     ? first
     : `${first}; ${pluralize(others.length, "more problem")}`;

@@ -111,6 +111,8 @@ export interface NodeStatus {
   readonly failedChecks: readonly { name: string; problem: string }[];
   /** The earliest expiry of the node's certificates. 0 without TLS. */
   readonly certificateEndsMs: number;
+  readonly caEndsMs?: number;
+  readonly settingDigests?: Readonly<Record<string, string>>;
   readonly logs: readonly LogStatus[];
   readonly storage?: Fields<StorageStatus> | undefined;
   readonly tables?: readonly Fields<TableUsage>[];

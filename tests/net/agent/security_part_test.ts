@@ -1,4 +1,5 @@
 /** Tests the reloading of certificates and the ACL when their files change. */
+import { DAY_MS } from "../../../core/timing/time.ts";
 import assert from "node:assert/strict";
 import { SecurityPart } from "../../../net/agent/security_part.ts";
 import { createHost } from "../../../net/agent/host.ts";
@@ -15,6 +16,8 @@ interface Running {
   readonly lines: readonly string[];
   /** Polls the files often enough for a change to be detected and applied. */
   poll(): Promise<void>;
+  /** Advances the clock, and runs the daily timers once. */
+  passDays(days: number): Promise<void>;
 }
 
 /**
@@ -28,6 +31,8 @@ async function withSecurity(
   const directory = Deno.makeTempDirSync({ prefix: "proglog_security_" });
   const lines: string[] = [];
   const scheduler = new ManualScheduler();
+  const daily = new ManualScheduler();
+  let skewMs = 0;
   const logger = createLogger({
     level: "debug",
     format: "text",
@@ -37,7 +42,14 @@ async function withSecurity(
     ...createHost(logger, (cause) => {
       throw cause;
     }),
-    scheduler,
+    clock: {
+      wallMs: () => Date.now() + skewMs,
+      monotonicMs: () => performance.now(),
+    },
+    scheduler: {
+      after: (ms, callback) =>
+        (ms === DAY_MS ? daily : scheduler).after(ms, callback),
+    },
   };
   initSecurityFiles({ directory, validityDays });
   const options = agentOptions(directory, tlsSecurity(directory));
@@ -47,7 +59,11 @@ async function withSecurity(
     const poll = async () => {
       for (let times = 0; times < 3; times++) await scheduler.fire();
     };
-    await test({ part, directory, lines, poll });
+    const passDays = (days) => {
+      skewMs += days * DAY_MS;
+      return daily.fire();
+    };
+    await test({ part, directory, lines, poll, passDays });
   } finally {
     await part.stop();
     Deno.removeSync(directory, { recursive: true });
@@ -131,4 +147,68 @@ Deno.test("SecurityPart reloads a valid policy, ignores an invalid one, and warn
     await poll();
     assert.equal(countLines(lines, "compares literally"), 1);
   });
+});
+
+Deno.test("SecurityPart warns daily about a certificate that ages while it runs", async () => {
+  await withSecurity({ validityDays: 90 }, async ({ lines, passDays }) => {
+    for (const [days, warnings] of [[50, 0], [20, 2], [1, 4]]) {
+      await passDays(days);
+      assert.equal(countLines(lines, "a certificate expires soon"), warnings);
+    }
+    await passDays(30);
+    assert.equal(countLines(lines, "a certificate has expired"), 2);
+  });
+});
+
+Deno.test("SecurityPart tracks the CA that signed its certificates, and no other of that name", async () => {
+  await withSecurity(
+    { validityDays: 90 },
+    async ({ part, directory, lines, poll, passDays }) => {
+      const before = part.digests;
+      initSecurityFiles({
+        directory: `${directory}/old`,
+        nowMs: Date.now() - 3_640 * DAY_MS,
+      });
+      initSecurityFiles({
+        directory: `${directory}/new`,
+        nowMs: Date.now() + 100 * DAY_MS,
+      });
+      for (const name of ["old", "new"]) {
+        Deno.writeTextFileSync(
+          `${directory}/ca.pem`,
+          Deno.readTextFileSync(`${directory}/${name}/ca.pem`),
+          { append: true },
+        );
+      }
+      await poll();
+      assert.notEqual(part.digests.ca, before.ca);
+      assert.equal(
+        Math.round((part.chainExpiries.get("ca")! - Date.now()) / DAY_MS),
+        3_650,
+      );
+      assert.equal(countLines(lines, "replace the CA"), 0);
+      await passDays(3_640);
+      assert.equal(countLines(lines, "replace the CA"), 2);
+    },
+  );
+});
+
+Deno.test("the digest of a policy follows the loaded rules, not their layout", async () => {
+  await withSecurity(
+    { validityDays: 90 },
+    async ({ part, directory, poll }) => {
+      const load = async (text) => {
+        Deno.writeTextFileSync(`${directory}/policy.csv`, text);
+        await poll();
+        return part.digests.policy;
+      };
+      const digest = await load("p, a, x, consume\np, b, y, produce\n");
+      assert.equal(
+        await load("\ufeff# note\r\np,b,y,produce\r\np,a,x,consume"),
+        digest,
+      );
+      assert.equal(await load("p, invalid\n"), digest);
+      assert.notEqual(await load("p, a, x, consume\n"), digest);
+    },
+  );
 });

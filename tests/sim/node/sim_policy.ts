@@ -92,7 +92,7 @@ export class SimPolicy {
         hasAnyPermission: (subject) => current().hasAnyPermission(subject),
       }),
       ...{ tls: NO_TLS, peerTls: undefined, tokens: undefined },
-      ...{ chainExpiries: new Map(), expiryMs: undefined },
+      ...{ chainExpiries: new Map(), expiryMs: undefined, digests: {} },
       onRotation: () => {},
       start: () => Promise.resolve(),
       stop: () => Promise.resolve(),

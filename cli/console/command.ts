@@ -48,7 +48,7 @@ export function consoleCommand(): AnyCommand {
       const { addrs, tls, timeoutMs, clusterId } = options;
       const { listen: host, port, readOnly: isReadOnly } = cmd.opts();
       const server = await startConsole({
-        connect: { addrs, tls, timeoutMs, clusterId },
+        connect: { addrs, tls, ...options.bearer, timeoutMs, clusterId },
         host,
         port,
         isReadOnly,

@@ -8,7 +8,7 @@ import { gunzipSync, gzipSync } from "node:zlib";
 import { type Endpoint, formatEndpoint } from "../../core/address.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { isLoopback } from "../../net/auth/loopback.ts";
-import { type ConnectOptions, createClient } from "../../net/client/connect.ts";
+import { type ClientOptions, createClient } from "../../net/client/connect.ts";
 import type { ProglogClient } from "../../net/client/client.ts";
 import { connectRouter } from "../../net/gateway/connect/connect_router.ts";
 import {
@@ -49,7 +49,7 @@ export interface ConsoleServer {
 
 /** The settings of `startConsole`. */
 export interface ConsoleOptions {
-  readonly connect: ConnectOptions;
+  readonly connect: ClientOptions;
   /**
    * The address to listen on. Any address other than loopback requires
    * `isReadOnly`.
@@ -226,10 +226,10 @@ function createPageRoute(body: Uint8Array): HttpRoute {
 /** A client for the whole cluster, and cached clients for individual nodes. */
 class ClientPool {
   readonly client: ProglogClient;
-  readonly #connectOptions: ConnectOptions;
+  readonly #connectOptions: ClientOptions;
   readonly #clientsByAddress = new Map<string, ProglogClient>();
 
-  constructor(connect: ConnectOptions) {
+  constructor(connect: ClientOptions) {
     this.#connectOptions = connect;
     this.client = createClient(connect);
   }

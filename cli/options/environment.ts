@@ -11,7 +11,7 @@ import {
 } from "../../net/settings/sources.ts";
 
 /**
- * Known variables that do not correspond to an option: directories, and the
+ * Known variables that do not correspond to an option: directories, the token, and the
  * variables passed to `--exec` commands.
  */
 const NON_OPTION_VARIABLES: readonly string[] = [
@@ -22,6 +22,7 @@ const NON_OPTION_VARIABLES: readonly string[] = [
   "PROGLOG_RECORD_KEY",
   "PROGLOG_RECORD_OFFSET",
   "PROGLOG_RUNTIME_DIR",
+  "PROGLOG_TOKEN",
 ];
 
 /**

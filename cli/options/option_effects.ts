@@ -19,7 +19,13 @@ export interface IneffectiveRule {
 /** The combinations in which an option has no effect. */
 export const INEFFECTIVE_RULES: readonly IneffectiveRule[] = [
   {
-    options: ["as", "tls-cert-file", "tls-key-file", "tls-ca-file"],
+    options: [
+      "as",
+      "tls-cert-file",
+      "tls-key-file",
+      "tls-ca-file",
+      "token-file",
+    ],
     when: "with",
     others: ["insecure"],
   },

@@ -25,6 +25,7 @@ import {
   parseAgentAddress,
   selectCertificate,
 } from "../../net/settings/connection.ts";
+import type { TokenSetting } from "../../net/settings/token.ts";
 import { CONNECTION_HEADING } from "./help_format.ts";
 import { type Parsed, parseDurationMs, parseHostPort } from "../text/units.ts";
 
@@ -155,8 +156,10 @@ export function unwrapParsed<T>(parsed: Parsed<T>): T {
 export interface ClientOptions {
   /** The "host:port" addresses of one or more agents. */
   readonly addrs: readonly string[];
-  /** The client certificate, key and CA; undefined with --insecure. */
-  readonly tls: CertificateFiles | undefined;
+  /** The TLS files: only the CA with a token, and undefined with --insecure. */
+  readonly tls: CertificateFiles | Pick<CertificateFiles, "caFile"> | undefined;
+  /** The token that replaces the client certificate, if any. */
+  readonly bearer?: TokenSetting | undefined;
   readonly timeoutMs: number;
   /**
    * The expected cluster ID. If undefined, the ID of the first agent that
@@ -204,6 +207,10 @@ function connectionOptions() {
     .option(
       "--as <name>",
       "use the client certificate created by `proglog certs issue NAME`",
+    )
+    .option(
+      "--token-file <path>",
+      "file with a token to use instead of a client certificate; or set PROGLOG_TOKEN to the token",
     )
     .option(
       "--context <name>",
@@ -259,9 +266,12 @@ function connectionOptions() {
 /** The values of the options that addClientOptions adds. */
 export type ClientValues = OptionsOf<typeof connectionOptions>;
 
-/** A command with the client options. main.ts sets `trace` before the action runs. */
+/** A command with the client options. `trace` and `bearer` are set before the action runs. */
 export type ClientCommand = CommandWith<
-  ClientValues & { trace?: Trace | undefined }
+  ClientValues & {
+    trace?: Trace | undefined;
+    bearer?: TokenSetting | undefined;
+  }
 >;
 
 /** Reports whether the command has the options of addClientOptions. */
@@ -276,9 +286,15 @@ export function isClientCommand(command: AnyCommand): command is ClientCommand {
 export function readClientOptions(command: ClientCommand): ClientOptions {
   const values = command.opts();
   if (values.insecure) requireLoopback(command, values.addr);
+  const isFlag = (key: keyof ClientValues): boolean =>
+    optionSource(command, key) === "cli";
+  if (isFlag("tokenFile") && (isFlag("as") || isFlag("tlsCertFile"))) {
+    command.error("--token-file cannot be used with --as or --tls-cert-file");
+  }
   return {
     addrs: values.addr.map(formatEndpoint),
     tls: values.insecure ? undefined : readCertificateFiles(command),
+    ...(!values.insecure && values.bearer && { bearer: values.bearer }),
     timeoutMs: values.timeout,
     clusterId: values.clusterId,
     json: values.json,
@@ -296,8 +312,9 @@ export function readReconnectTimeoutMs(command: ClientCommand): number {
   return isDefault ? Infinity : command.opts().timeout;
 }
 
-function readCertificateFiles(command: ClientCommand): CertificateFiles {
+function readCertificateFiles(command: ClientCommand): ClientOptions["tls"] {
   const { as: name, tlsCertFile, tlsKeyFile, tlsCaFile } = command.opts();
+  if (command.opts().bearer !== undefined) return { caFile: tlsCaFile };
   return selectCertificate({
     files: { certFile: tlsCertFile, keyFile: tlsKeyFile, caFile: tlsCaFile },
     isDefault: optionSource(command, "tlsCertFile") === "default",

@@ -9,6 +9,7 @@ import {
   CommanderError,
   type CommandWith,
   type Option,
+  setOption,
 } from "./commander.ts";
 import { resolve } from "node:path";
 import { isProglogError } from "../../core/errors.ts";
@@ -23,9 +24,11 @@ import {
   type Environment,
   selectContext,
 } from "../../net/settings/sources.ts";
+import { selectToken } from "../../net/settings/token.ts";
 import { findShellSyntax } from "../../core/text/shell_syntax.ts";
 import {
   type ClientValues,
+  isClientCommand,
   isCommandLineOnly,
   isRepeatable,
 } from "./options.ts";
@@ -87,13 +90,26 @@ export function applySettings(
   const file = loadConfigFile(command, sources.env);
   if (file) rejectUnknownKeys(command, { file, knownKeys: sources.knownKeys });
   const context = readContext(command, { file, env });
-  if (file === undefined) return;
-  const loaded: LoadedConfig = { topLevel: file.values, context };
-  Object.assign(command, { loadedConfig: loaded });
-  for (const option of options) {
-    const setting = readFromFile(option.name(), file, context);
-    applySetting(command, { option, setting, env });
+  if (file !== undefined) {
+    const loaded: LoadedConfig = { topLevel: file.values, context };
+    Object.assign(command, { loadedConfig: loaded });
+    for (const option of options) {
+      const setting = readFromFile(option.name(), file, context);
+      applySetting(command, { option, setting, env });
+    }
   }
+  if (!isClientCommand(command)) return;
+  const hasFlag = (name: string): boolean =>
+    options.some((option) =>
+      option.name() === name &&
+      command.getOptionValueSource(option.attributeName()) === "cli"
+    );
+  const value = selectToken(command.opts().tokenFile, {
+    hasFlag,
+    env,
+    context,
+  });
+  if (value !== undefined) setOption(command, "bearer", { value });
 }
 
 /** The unparsed values of a config file and of its selected context. */

@@ -25,6 +25,7 @@ export async function withClient<T>(
   const client = createClient({
     addrs,
     tls,
+    ...options.bearer,
     timeoutMs,
     clusterId,
     trace,

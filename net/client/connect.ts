@@ -220,6 +220,7 @@ async function discover(
       tls: discovered.tls,
       token,
       tokenFile,
+      ...discovered.bearer,
     }, clock);
     return { ...cluster, credentials };
   } catch (cause) {

@@ -11,7 +11,7 @@ import { findShellSyntax } from "../../core/text/shell_syntax.ts";
 import type { CertificateFiles } from "../auth/certificate_files.ts";
 import { configDirectory } from "../auth/security_files.ts";
 import { pathExists } from "../os/files.ts";
-import type { ConfigFile } from "./config_file.ts";
+import type { ConfigFile, ConfigValues } from "./config_file.ts";
 import {
   clientCertificatePaths,
   DEFAULT_ADDRESS,
@@ -30,6 +30,7 @@ import {
   selectContext,
   toVariableName,
 } from "./sources.ts";
+import { selectToken, type TokenSetting } from "./token.ts";
 import { isTypo } from "../../core/text/unknown_options.ts";
 import { warnOnce } from "../os/options.ts";
 import {
@@ -56,6 +57,8 @@ export interface DiscoveredCluster {
   readonly clusterId: string | undefined;
   /** The TLS files; undefined if `insecure` is set or the caller needs none. */
   readonly tls: CertificateFiles | Pick<CertificateFiles, "caFile"> | undefined;
+  /** The token that the settings select instead of a client certificate. */
+  readonly bearer?: TokenSetting;
 }
 
 /** The arguments of {@link discoverCluster}. */
@@ -74,7 +77,7 @@ export async function discoverCluster(
   { needs, env = readProcessVariable, defaultAddress = DEFAULT_ADDRESS }:
     DiscoverOptions,
 ): Promise<DiscoveredCluster> {
-  const settings = await readSettings(env);
+  const { settings, context } = await readSettings(env);
   const configuredAddresses = readAddresses(settings("addr"));
   const localAgent = configuredAddresses === undefined
     ? await findLocalAgent(defaultAddress, env, toVariableName("addr"))
@@ -88,8 +91,14 @@ export async function discoverCluster(
   if (needs === "none" || isInsecure(settings("insecure"), endpoints)) {
     return { ...cluster, tls: undefined };
   }
-  const tls = findTlsFiles(settings, { needs, env, agent: localAgent?.agent });
-  return { ...cluster, tls };
+  const bearer = needs === "certificate" &&
+    selectToken(getSingleValue(settings("token-file")), { env, context });
+  const tls = findTlsFiles(settings, {
+    needs: bearer ? "ca" : needs,
+    env,
+    agent: localAgent?.agent,
+  });
+  return { ...cluster, tls, ...(bearer && { bearer }) };
 }
 
 function readProcessVariable(name: string): string | undefined {
@@ -99,9 +108,11 @@ function readProcessVariable(name: string): string | undefined {
 /**
  * Returns a function that looks up a setting in the environment, then in the
  * selected context (a named group of settings in the config file), then at the
- * top level of that file.
+ * top level of that file. It also returns that context.
  */
-async function readSettings(env: Environment): Promise<SettingLookup> {
+async function readSettings(
+  env: Environment,
+): Promise<{ settings: SettingLookup; context: ConfigValues }> {
   const lookUpVariable: SettingLookup = (name) =>
     readVariable(toVariableName(name), env);
   const file = await loadConfigFile(
@@ -110,7 +121,7 @@ async function readSettings(env: Environment): Promise<SettingLookup> {
   );
   const contextName = getSingleValue(lookUpVariable("context"));
   const context = selectContext(file, contextName, env);
-  if (file === undefined) return lookUpVariable;
+  if (file === undefined) return { settings: lookUpVariable, context };
   for (const key of [...file.values.keys(), ...context.keys()]) {
     const name = findMisspeltSetting(key);
     if (name === undefined || lookUpVariable(name) || context.has(name)) {
@@ -133,7 +144,11 @@ async function readSettings(env: Environment): Promise<SettingLookup> {
       `the key addr in ${file.path} is empty, so the client may use another cluster`,
     );
   }
-  return (name) => lookUpVariable(name) ?? readFromFile(name, file, context);
+  return {
+    settings: (name) =>
+      lookUpVariable(name) ?? readFromFile(name, file, context),
+    context,
+  };
 }
 
 /** Reports whether a key misspells a setting that the library reads. */

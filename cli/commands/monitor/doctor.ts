@@ -52,7 +52,9 @@ export function doctorCommand(): AnyCommand {
     .action(async (_, cmd) => {
       const options = readClientOptions(cmd);
       const localDiagnoses = [
-        ...(options.tls ? checkCertificates(configDirectory(getEnv)) : []),
+        ...(options.tls && !options.bearer
+          ? checkCertificates(configDirectory(getEnv))
+          : []),
         checkOpenFiles(),
         await checkDisk(cmd.opts().dir),
       ];

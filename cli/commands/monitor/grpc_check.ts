@@ -10,6 +10,7 @@ import { Buffer } from "node:buffer";
 import { isIP } from "node:net";
 import { checkServerIdentity } from "node:tls";
 import { isProglogError } from "../../../core/errors.ts";
+import { loadCredentials } from "../../../net/client/credentials.ts";
 import { readBytes } from "../../../net/os/files.ts";
 import { getEnv } from "../../../net/os/process.ts";
 import type { ClientOptions } from "../../options/options.ts";
@@ -95,7 +96,7 @@ async function checkAddress(
  */
 async function probe(
   address: string,
-  { tls, timeoutMs }: ClientOptions,
+  { tls, bearer, timeoutMs }: ClientOptions,
   proxyMode: ProxyMode,
 ): Promise<string | undefined> {
   const { default: grpc } = await import("@grpc/grpc-js");
@@ -108,8 +109,8 @@ async function probe(
       ? grpc.credentials.createInsecure()
       : grpc.credentials.createSsl(
         readPem(tls.caFile),
-        readPem(tls.keyFile),
-        readPem(tls.certFile),
+        "keyFile" in tls ? readPem(tls.keyFile) : null,
+        "certFile" in tls ? readPem(tls.certFile) : null,
         { checkServerIdentity: (_, peer) => checkServerIdentity(host, peer) },
       );
     client = new grpc.Client(address, credentials, {
@@ -121,10 +122,23 @@ async function probe(
     });
     const { promise, resolve } = Promise.withResolvers<Error | null>();
     const identity = (bytes: Buffer): Buffer => bytes;
+    const metadata = new grpc.Metadata();
+    if (bearer !== undefined) {
+      const { token } = loadCredentials({ tls, ...bearer }, Date.now());
+      metadata.set("authorization", `Bearer ${token}`);
+    }
     const deadline = Date.now() + timeoutMs;
-    client.makeUnaryRequest(PROBE_METHOD, identity, identity, Buffer.alloc(0), {
-      deadline,
-    }, resolve);
+    client.makeUnaryRequest(
+      PROBE_METHOD,
+      identity,
+      identity,
+      Buffer.alloc(0),
+      metadata,
+      {
+        deadline,
+      },
+      resolve,
+    );
     const error = await promise;
     return error === null ? undefined : formatFailure(error);
   } catch (error) {

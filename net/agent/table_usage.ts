@@ -60,7 +60,7 @@ export function reportTables(
       const quota = connections.getQuota(subject);
       // The anonymous holder combines the subjects of all tokens.
       if (subject === "") return quota;
-      return Math.min(quota, findLimit(limitRules, subject, name));
+      return Math.min(quota, findLimit({ rules: limitRules }, subject, name));
     };
     reports.push({ name, port, ...summarize({ ...connections, getQuota }) });
   }

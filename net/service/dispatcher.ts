@@ -17,11 +17,8 @@ import { waitForRead } from "./cold_reads.ts";
 import { checkToken } from "./guard.ts";
 import type { RaftGroup } from "./raft_group.ts";
 import type { OpenStreams } from "./limits/open_streams.ts";
-import type {
-  Account,
-  PrepaidQuota,
-  SubjectLimits,
-} from "./limits/subject_limits.ts";
+import type { Account, Direction } from "./limits/accounts.ts";
+import type { PrepaidQuota, SubjectLimits } from "./limits/subject_limits.ts";
 import { ThrottledSink, throttleRequests } from "./limits/throttle.ts";
 import type { Node } from "./node.ts";
 import type { Call, RequestStream, Sink } from "./types.ts";
@@ -221,10 +218,12 @@ export class Dispatcher {
     return (call, request, sink) =>
       streams.run(call, async () => {
         const account = this.#admit(spec, call);
-        if (account === undefined) return execute(call, request, sink);
-        await limits.admit(account, call, spec.requestBytes?.(request) ?? 0);
-        await limits.waitForByteQuota(account, call);
-        const throttle = { limits, account, call };
+        if (spec.isUnlimited) return execute(call, request, sink);
+        if (account !== undefined) {
+          await limits.admit(account, call, spec.requestBytes?.(request) ?? 0);
+          await limits.waitForByteQuota(account, call);
+        }
+        const throttle = { limits, direction: getDirection(spec), call };
         const throttled = new ThrottledSink(sink, throttle, spec.responseBytes);
         await execute(call, request, throttled);
       });
@@ -239,9 +238,9 @@ export class Dispatcher {
     return (call, requests, sink) =>
       streams.run(call, async () => {
         const account = this.#admit(spec, call);
-        if (account === undefined) return await execute(call, requests, sink);
-        await limits.admit(account, call, 0);
-        const throttle = { limits, account, call };
+        if (spec.isUnlimited) return await execute(call, requests, sink);
+        if (account !== undefined) await limits.admit(account, call, 0);
+        const throttle = { limits, direction: getDirection(spec), call };
         await execute(
           call,
           throttleRequests(requests, throttle, spec.requestBytes),
@@ -271,11 +270,16 @@ export class Dispatcher {
    * returns the account that is charged for the call, if any.
    */
   #admit(
-    spec: Pick<OperationSpec<never, never>, "isUnlimited" | "servesRecords">,
+    spec: Pick<
+      OperationSpec<never, never>,
+      "isUnlimited" | "servesRecords" | "responseBytes"
+    >,
     call: Call,
   ): Account | undefined {
     if (spec.servesRecords) this.#checkMayServeRecords(call);
-    return spec.isUnlimited ? undefined : this.#options.limits.getAccount(call);
+    return spec.isUnlimited
+      ? undefined
+      : this.#options.limits.getAccount(call, getDirection(spec));
   }
 
   /**
@@ -317,6 +321,12 @@ export class Dispatcher {
       }
     };
   }
+}
+
+function getDirection(
+  { responseBytes }: Pick<OperationSpec<never, never>, "responseBytes">,
+): Direction {
+  return responseBytes === undefined ? "produce" : "consume";
 }
 
 /**

@@ -5,10 +5,8 @@
 import type { CallCounts } from "../../protocol/grpc/call_times.ts";
 import type { GrpcServer } from "../../protocol/grpc/server.ts";
 import { STATUS } from "../../protocol/grpc/status.ts";
-import type {
-  LimitCounts,
-  SubjectLimits,
-} from "../../service/limits/subject_limits.ts";
+import type { LimitCounts } from "../../service/limits/accounts.ts";
+import type { SubjectLimits } from "../../service/limits/subject_limits.ts";
 import type { Labels, Metric, Sample } from "../../telemetry/metrics.ts";
 
 /**

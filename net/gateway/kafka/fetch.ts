@@ -160,7 +160,10 @@ async function fetchRecords(
   }
   const { topics } = request;
   const isUncommitted = request.isolationLevel === READ_UNCOMMITTED;
-  const byteRate = context.service.partitions.quota.getByteRate(call.peer);
+  const byteRate = context.service.partitions.quota.getByteRate(
+    call.peer,
+    "consume",
+  );
   const quotaBytes = Math.max(byteRate, THROTTLED_BYTES_MIN);
   const outcomes = await settle(context.service.partitions.fetch(call, {
     connection: call.connection,

@@ -182,7 +182,8 @@ export class Session implements RequestHandler, OpenConnection {
 
   waitForCharges(): Promise<void> | undefined {
     const { partitions } = this.#host.service;
-    const hasQuota = partitions.quota.getByteRate(this.#caller) < Infinity;
+    const hasQuota =
+      partitions.quota.getByteRate(this.#caller, "produce") < Infinity;
     return hasQuota ? partitions.waitForCharges(this) : undefined;
   }
 

@@ -88,7 +88,7 @@ function describeQuotas(
     );
     const values = QUOTAS.map(([key, resource]) => ({
       key,
-      value: findLimit(ownRules, subject, resource),
+      value: findLimit({ rules: ownRules }, subject, resource),
     })).filter(({ value }) => value < Infinity);
     if (!matches || values.length === 0) return [];
     return { entity: [{ entityType: "user", entityName }], values };

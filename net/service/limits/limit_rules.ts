@@ -1,4 +1,5 @@
 /** The rules that limit how much of a node's resources one subject may use. */
+import type { AccessView } from "../../../core/cluster/access/types.ts";
 import { TABLE_NAMES } from "../../../core/cluster/tables.ts";
 
 /**
@@ -28,18 +29,38 @@ export interface LimitRule {
   readonly max: number;
 }
 
+/** The quotas in the cluster's state. */
+export type ClusterQuotas = Pick<AccessView, "generation" | "find" | "count">;
+
+/** The sources of a node's limits. */
+export interface LimitSources {
+  /** The rules of `--limit`. Later rules override earlier ones. */
+  readonly rules: readonly LimitRule[];
+  readonly quotas?: ClusterQuotas | undefined;
+}
+
 /**
- * Returns a subject's limit on a resource, or Infinity if no rule applies.
- * Later rules override earlier ones.
+ * Returns a subject's limit on a resource, or Infinity if it has none. Its own limit
+ * overrides the default.
  */
 export function findLimit(
-  rules: readonly LimitRule[],
+  sources: LimitSources,
   subject: string,
   resource: LimitedResource,
 ): number {
-  const findMax = (name: string) =>
+  return findOwnLimit(sources, subject, resource) ??
+    findOwnLimit(sources, DEFAULT_SUBJECT, resource) ?? Infinity;
+}
+
+/** Returns the limit that names a subject, if any. A quota overrides `--limit`. */
+export function findOwnLimit(
+  { rules, quotas }: LimitSources,
+  subject: string,
+  resource: LimitedResource,
+): number | undefined {
+  const limit = quotas?.find({ kind: "quota", subject, resource, max: 0 }) ??
     rules.findLast((rule) =>
-      rule.subject === name && rule.resource === resource
-    )?.max;
-  return findMax(subject) ?? findMax(DEFAULT_SUBJECT) ?? Infinity;
+      rule.subject === subject && rule.resource === resource
+    );
+  return limit?.max;
 }

@@ -4,12 +4,18 @@
  * rejected with a retry delay. Streams and prepaid requests are throttled instead.
  * Forwarded calls are exempt, because the forwarding node has counted them.
  */
-import { RateLimiter } from "../../../core/timing/rate_limiter.ts";
-import type { Clock, Scheduler } from "../../../core/env.ts";
+import type { Scheduler } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { sleep } from "../../../core/timing/time.ts";
 import type { Call, Caller } from "../types.ts";
-import { DEFAULT_SUBJECT, findLimit, type LimitRule } from "./limit_rules.ts";
+import {
+  type Account,
+  Accounts,
+  type AccountsOptions,
+  type Direction,
+  type LimitCounts,
+} from "./accounts.ts";
+import type { LimitRule } from "./limit_rules.ts";
 
 /**
  * Maximum time that a request is delayed. A request that would wait longer is
@@ -18,46 +24,15 @@ import { DEFAULT_SUBJECT, findLimit, type LimitRule } from "./limit_rules.ts";
 const REQUEST_WAIT_MAX_MS = 1_000;
 /** The retry delay that is suggested to a subject with too many connections. */
 const CONNECTION_RETRY_MS = 1_000;
-/** Number of accounts at which the idle ones are evicted. */
-const SUBJECTS_MAX = 10_000;
-
-/** The limits and the current usage of one subject. */
-export interface Account {
-  readonly subject: string;
-  readonly connectionsMax: number;
-  readonly bytesPerSecondMax: number;
-  readonly requests: RateLimiter;
-  /**
-   * The bytes of unary calls only. They are limited separately so that streams
-   * cannot starve them.
-   */
-  readonly unaryBytes: RateLimiter;
-  /**
-   * The bytes of unary calls and streams together. Streams may use the part of
-   * the limit that unary calls do not.
-   */
-  readonly totalBytes: RateLimiter;
-  /** The total delay that `chargeExpansion` has added to `unaryBytes`. */
-  expansionDelayMs: number;
-  /**
-   * The metrics of the account, shared by all subjects that have no rule of
-   * their own.
-   */
-  readonly counts: LimitCounts;
-}
-
-/** The number of rejected requests and the total delay, for metrics. */
-export interface LimitCounts {
-  rejectedCount: number;
-  waitedMs: number;
-}
+/** The interval at which a long delay checks whether its limit has changed. */
+const LIMIT_CHECK_INTERVAL_MS = 1_000;
 
 /**
  * The rate limits of requests that are charged before they are read. Such a request
  * holds no memory while it waits, so it is never rejected for its rate.
  */
 export interface PrepaidQuota {
-  /** The rules that are in effect. */
+  /** The rules of `--limit`. */
   readonly rules: readonly LimitRule[];
   /**
    * Charges a request that writes `bytes`, or no records if that is undefined.
@@ -75,8 +50,8 @@ export interface PrepaidQuota {
    */
   scheduleRead(peer: Caller): QuotaDelay | undefined;
   /** Returns a caller's limit in bytes per second, which may be Infinity. */
-  getByteRate(peer: Caller): number;
-  /** Returns the time until a caller is within a rate limit again. */
+  getByteRate(peer: Caller, direction: Direction): number;
+  /** Returns the time until a caller may send a request or write bytes again. */
   getThrottleMs(peer: Caller, resource: "requests" | "bytes"): number;
 }
 
@@ -87,10 +62,8 @@ export interface QuotaDelay {
 }
 
 /** The dependencies and initial rules of `SubjectLimits`. */
-export interface SubjectLimitsOptions {
-  readonly clock: Pick<Clock, "monotonicMs">;
+export interface SubjectLimitsOptions extends AccountsOptions {
   readonly scheduler: Scheduler;
-  readonly rules: readonly LimitRule[];
 }
 
 /**
@@ -103,15 +76,13 @@ export class SubjectLimits implements PrepaidQuota {
   readonly #connections = new Map<string, Set<Caller>>();
   /** The subjects for which each open connection counts. */
   readonly #connectionSubjects = new Map<Caller, Set<string>>();
-  readonly #accounts = new Map<string, Account>();
-  readonly #counts = new Map<string, LimitCounts>();
+  readonly #accounts: Accounts;
   /** The requests that have been admitted, and may run further operations. */
   readonly #admittedCalls = new WeakSet<Call>();
-  #rules: readonly LimitRule[] = [];
 
   constructor(options: SubjectLimitsOptions) {
     this.#options = options;
-    this.rules = options.rules;
+    this.#accounts = new Accounts(options);
   }
 
   /**
@@ -119,7 +90,7 @@ export class SubjectLimits implements PrepaidQuota {
    * cannot create new metric labels.
    */
   get counts(): ReadonlyMap<string, LimitCounts> {
-    return this.#counts;
+    return this.#accounts.counts;
   }
 
   get nowMs(): number {
@@ -128,12 +99,11 @@ export class SubjectLimits implements PrepaidQuota {
 
   /** Replaces the rules, and resets all accounts. */
   set rules(rules: readonly LimitRule[]) {
-    this.#rules = rules;
-    this.#accounts.clear();
+    this.#accounts.rules = rules;
   }
 
   get rules(): readonly LimitRule[] {
-    return this.#rules;
+    return this.#accounts.rules;
   }
 
   /** Registers a connection. Returns the function to call when it closes. */
@@ -161,13 +131,15 @@ export class SubjectLimits implements PrepaidQuota {
   }
 
   /**
-   * Returns the account of a caller. Returns undefined if there are no rules,
+   * Returns the account of a caller. Returns undefined if it has no limits,
    * or if the call comes from another node.
    */
-  getAccount({ peer }: Pick<Call, "peer">): Account | undefined {
-    if (this.#rules.length === 0 || peer.role === "peer") return undefined;
-    const { subject = "" } = peer;
-    return this.#accounts.get(subject) ?? this.#openAccount(subject);
+  getAccount(
+    { peer }: Pick<Call, "peer">,
+    direction: Direction = "produce",
+  ): Account | undefined {
+    if (peer.role === "peer") return undefined;
+    return this.#accounts.get(peer.subject ?? "", direction);
   }
 
   /**
@@ -246,15 +218,15 @@ export class SubjectLimits implements PrepaidQuota {
   }
 
   scheduleRead(peer: Caller): QuotaDelay | undefined {
-    const account = this.getAccount({ peer });
+    const account = this.getAccount({ peer }, "consume");
     if (account === undefined) return undefined;
     const { nowMs } = this;
     const dueMs = nowMs + account.unaryBytes.waitMs(nowMs);
     return this.#delayUntil(account, () => dueMs);
   }
 
-  getByteRate(peer: Caller): number {
-    return this.getAccount({ peer })?.bytesPerSecondMax ?? Infinity;
+  getByteRate(peer: Caller, direction: Direction): number {
+    return this.getAccount({ peer }, direction)?.bytesPerSecondMax ?? Infinity;
   }
 
   getThrottleMs(peer: Caller, resource: "requests" | "bytes"): number {
@@ -272,7 +244,7 @@ export class SubjectLimits implements PrepaidQuota {
   ): QuotaDelay | undefined {
     let countedUntilMs = this.nowMs;
     const getRemainingMs = (): number => {
-      if (this.#accounts.get(account.subject) !== account) return 0;
+      if (!this.#accounts.isCurrent(account)) return 0;
       const dueMs = Math.max(getDueMs(), countedUntilMs);
       account.counts.waitedMs += dueMs - countedUntilMs;
       countedUntilMs = dueMs;
@@ -312,38 +284,6 @@ export class SubjectLimits implements PrepaidQuota {
     await this.#delay(account, account.totalBytes.waitMs(this.nowMs), signal);
   }
 
-  #openAccount(subject: string): Account {
-    const rules = this.#rules;
-    const name = rules.some((rule) => rule.subject === subject)
-      ? subject
-      : DEFAULT_SUBJECT;
-    const counts = this.#counts.get(name) ?? { rejectedCount: 0, waitedMs: 0 };
-    this.#counts.set(name, counts);
-    const bytesPerSecondMax = findLimit(rules, subject, "bytes");
-    const account = {
-      subject,
-      connectionsMax: findLimit(rules, subject, "connections"),
-      requests: new RateLimiter(findLimit(rules, subject, "requests")),
-      bytesPerSecondMax,
-      unaryBytes: new RateLimiter(bytesPerSecondMax),
-      totalBytes: new RateLimiter(bytesPerSecondMax),
-      expansionDelayMs: 0,
-      counts,
-    };
-    if (this.#accounts.size >= SUBJECTS_MAX) this.#evictIdle();
-    this.#accounts.set(subject, account);
-    return account;
-  }
-
-  #evictIdle(): void {
-    const { nowMs } = this;
-    for (const [subject, { requests, totalBytes }] of this.#accounts) {
-      const isIdle = requests.waitMs(nowMs) === 0 &&
-        totalBytes.waitMs(nowMs) === 0;
-      if (isIdle) this.#accounts.delete(subject);
-    }
-  }
-
   /**
    * Reports whether a connection is beyond the subject's limit. The oldest
    * connections keep working. A connection without a certificate counts for a
@@ -369,17 +309,31 @@ export class SubjectLimits implements PrepaidQuota {
   }
 
   /**
-   * Waits for `waitMs`, or until `signal` aborts. Returns undefined if no wait
-   * is needed.
+   * Waits for `waitMs`, or until `signal` aborts or the limits change. Returns
+   * undefined if no wait is needed.
    */
   #delay(
-    { counts }: Account,
+    account: Account,
     waitMs: number,
     signal?: AbortSignal,
   ): Promise<void> | undefined {
     if (waitMs === 0 || signal?.aborted) return undefined;
-    counts.waitedMs += waitMs;
-    return sleep(this.#options.scheduler, waitMs, signal);
+    account.counts.waitedMs += waitMs;
+    return waitMs <= LIMIT_CHECK_INTERVAL_MS
+      ? sleep(this.#options.scheduler, waitMs, signal)
+      : this.#sleepWhileCurrent(account, waitMs, signal);
+  }
+
+  async #sleepWhileCurrent(
+    account: Account,
+    waitMs: number,
+    signal?: AbortSignal,
+  ): Promise<void> {
+    for (let leftMs = waitMs; leftMs > 0; leftMs -= LIMIT_CHECK_INTERVAL_MS) {
+      if (signal?.aborted || !this.#accounts.isCurrent(account)) return;
+      const stepMs = Math.min(leftMs, LIMIT_CHECK_INTERVAL_MS);
+      await sleep(this.#options.scheduler, stepMs, signal);
+    }
   }
 }
 

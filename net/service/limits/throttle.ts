@@ -1,25 +1,44 @@
 /** Throttles the messages of a stream to its subject's byte rate limit. */
 import type { Call, RequestStream, Sink } from "../types.ts";
-import type { Account, SubjectLimits } from "./subject_limits.ts";
+import type { Direction } from "./accounts.ts";
+import type { SubjectLimits } from "./subject_limits.ts";
 
-/** The account that is charged for the messages of a stream. */
+/** A stream whose messages are charged. Its limits may change while it is open. */
 export interface Throttle {
   readonly limits: SubjectLimits;
-  readonly account: Account;
-  readonly call: Pick<Call, "signal">;
+  readonly direction: Direction;
+  readonly call: Pick<Call, "signal" | "peer">;
 }
 
-/** Yields each request as soon as the account's byte rate limit allows. */
-export async function* throttleRequests<T>(
+/**
+ * Returns a stream that yields each request as soon as the byte rate limit allows.
+ * While the caller has no limits, it passes requests through directly.
+ */
+export function throttleRequests<T>(
   requests: RequestStream<T>,
-  { limits, account }: Throttle,
+  { limits, call, direction }: Throttle,
   getSize: (request: T) => number = () => 0,
-): AsyncGenerator<T, void, undefined> {
-  for await (const request of requests) {
-    const delay = limits.throttle(account, getSize(request));
-    if (delay !== undefined) await delay;
-    yield request;
-  }
+): RequestStream<T> {
+  const isLimited = (): boolean =>
+    limits.getAccount(call, direction) !== undefined;
+  const charge = async (
+    result: IteratorResult<T>,
+  ): Promise<IteratorResult<T>> => {
+    const account = limits.getAccount(call, direction);
+    if (result.done || account === undefined) return result;
+    await limits.throttle(account, getSize(result.value));
+    return result;
+  };
+  return {
+    takeReady: () => isLimited() ? undefined : requests.takeReady?.(),
+    [Symbol.asyncIterator]() {
+      const source = requests[Symbol.asyncIterator]();
+      return {
+        next: () => isLimited() ? source.next().then(charge) : source.next(),
+        ...(source.return && { return: source.return.bind(source) }),
+      };
+    },
+  };
 }
 
 /**
@@ -43,7 +62,9 @@ export class ThrottledSink<T> implements Sink<T> {
   }
 
   send(response: T): boolean {
-    const { limits, account, call } = this.#throttle;
+    const { limits, direction, call } = this.#throttle;
+    const account = limits.getAccount(call, direction);
+    if (account === undefined) return this.#sink.send(response);
     const bytes = this.#getSize(response);
     const hasCapacity = this.#sink.send(response);
     this.#delay = limits.throttle(account, bytes, call.signal) ?? this.#delay;
@@ -54,7 +75,13 @@ export class ThrottledSink<T> implements Sink<T> {
     return this.#delay === undefined && this.#sink.hasCapacity();
   }
 
-  async drained(): Promise<void> {
+  drained(): Promise<void> {
+    return this.#delay === undefined
+      ? this.#sink.drained()
+      : this.#drainAfterDelay();
+  }
+
+  async #drainAfterDelay(): Promise<void> {
     await this.#delay;
     this.#delay = undefined;
     await this.#sink.drained();

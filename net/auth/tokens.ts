@@ -179,7 +179,7 @@ function writeTokenFile(path: string, lines: readonly string[]): void {
   writeAtomically({ path, text, mode: 0o600 });
 }
 
-function hashToken(token: string): string {
+export function hashToken(token: string): string {
   return createHash("sha256").update(token).digest("hex");
 }
 

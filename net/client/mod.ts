@@ -61,6 +61,43 @@ export type {
   TopicInfo,
 } from "./topics.ts";
 export { Groups } from "./groups.ts";
+export { Access } from "./access.ts";
+export type {
+  AccessChangeOptions,
+  CreatedToken,
+  CreatedUser,
+  NewToken,
+  NewUser,
+} from "./access.ts";
+export type {
+  AccessAction,
+  AccessChange,
+  AccessChangeResult,
+  AccessExplanation,
+  AccessFilter,
+  AccessInfo,
+  AccessInput,
+  AccessOutcome,
+  AccessPage,
+  AccessPageRequest,
+  AccessPattern,
+  AccessPrincipal,
+  AccessQuery,
+  AccessResource,
+  AccessResourceInput,
+  AccessRule,
+  CertificateInfo,
+  GrantInfo,
+  GrantInput,
+  MembershipInfo,
+  PasswordInfo,
+  PasswordInput,
+  QuotaInfo,
+  RoleInfo,
+  TokenInfo,
+  TokenInput,
+  UserInfo,
+} from "../rpc/access_types.ts";
 export { OpenTransactions } from "./open_transactions.ts";
 export type {
   AbortedTransaction,

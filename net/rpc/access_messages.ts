@@ -1,0 +1,306 @@
+/** Converts between the messages of access.proto and the types of access_types.ts. */
+import {
+  GRANT_ACTIONS,
+  RESOURCE_KINDS,
+} from "../../core/cluster/access/types.ts";
+import { ProglogError } from "../../core/errors.ts";
+import { oneOf } from "../../core/text/arguments.ts";
+import type {
+  AccessChange,
+  AccessChangeRequest,
+  AccessChangeResult,
+  AccessExplanation,
+  AccessInfo,
+  AccessInput,
+  AccessOutcome,
+  AccessPage,
+  AccessPageRequest,
+  AccessQuery,
+  AccessRecoveryRequest,
+  AccessResource,
+  GrantInfo,
+} from "./access_types.ts";
+import { type Codec, plainCodec, type TypedMethod } from "./codec.ts";
+import * as api from "./gen/proglog/v1/access_pb.ts";
+import type { DescMessage, MessageShape } from "./protobuf.ts";
+import type { Fields, Plain } from "./types.ts";
+
+/** The kinds of entries, in the order of listings. An entry refers only to earlier kinds. */
+export const ACCESS_KINDS: readonly AccessInfo["kind"][] = [
+  "user",
+  "role",
+  "membership",
+  "grant",
+  "quota",
+  "token",
+  "password",
+  "certificate",
+];
+
+/** The checks of the fields that have a fixed set of values. */
+export const ACCESS_ENUMS = {
+  kind: oneOf(ACCESS_KINDS),
+  operation: oneOf<AccessChange["operation"]>([
+    "create",
+    "update",
+    "put",
+    "remove",
+  ]),
+  state: oneOf(["enabled", "disabled", "deleted"] as const),
+  mechanism: oneOf(["SCRAM-SHA-256", "SCRAM-SHA-512"] as const),
+  principal: oneOf(["user", "role", "everyone"] as const),
+  resource: oneOf(RESOURCE_KINDS),
+  action: oneOf(GRANT_ACTIONS),
+  effect: oneOf(["allow", "deny"] as const),
+};
+
+/** The conversions of the request and the response of a method. */
+export interface AccessMethod<
+  I extends DescMessage,
+  O extends DescMessage,
+  Request,
+  Response,
+> {
+  readonly method: TypedMethod<I, O> & { readonly methodKind: "unary" };
+  readonly toRequest: (request: Request) => Fields<MessageShape<I>>;
+  readonly fromRequest: (message: Plain<MessageShape<I>>) => Request;
+  readonly toResponse: (response: Response) => Fields<MessageShape<O>>;
+  readonly fromResponse: (message: Plain<MessageShape<O>>) => Response;
+}
+
+/** The conversions of Access.List. */
+export const LIST_ACCESS: AccessMethod<
+  typeof api.ListAccessRequestSchema,
+  typeof api.ListAccessResponseSchema,
+  AccessPageRequest,
+  AccessPage
+> = {
+  method: api.Access.method.list,
+  toRequest: (request) => request,
+  fromRequest: (message) => ({
+    ...message,
+    kinds: message.kinds.map((kind) => ACCESS_ENUMS.kind(kind, "kind")),
+  }),
+  toResponse: (page) => ({ ...page, entries: page.entries.map(toMessage) }),
+  fromResponse: ({ entries, nextPage, revision }) => ({
+    entries: entries.map(toInfo),
+    nextPage,
+    revision,
+  }),
+};
+
+/** The conversions of Access.Change. */
+export const CHANGE_ACCESS: AccessMethod<
+  typeof api.ChangeAccessRequestSchema,
+  typeof api.ChangeAccessResponseSchema,
+  AccessChangeRequest,
+  AccessChangeResult
+> = {
+  method: api.Access.method.change,
+  toRequest: (request) => ({
+    ...request,
+    changes: request.changes.map(({ operation, entry }) => ({
+      operation,
+      entry: toMessage(entry),
+    })),
+  }),
+  fromRequest: (message) => ({
+    ...message,
+    changes: message.changes.map(({ operation, entry }, index) =>
+      forChange(
+        index,
+        () => ({
+          operation: ACCESS_ENUMS.operation(operation, "operation"),
+          entry: toInput(entry),
+        }),
+      )
+    ),
+  }),
+  toResponse: (result) => ({
+    ...result,
+    results: result.results.map(({ outcome, entry }) => ({
+      outcome,
+      entry: toMessage(entry),
+    })),
+    issued: result.issued.map(toMessage),
+  }),
+  fromResponse: ({ results, revision, unconfirmed, issued, duplicate }) => ({
+    results: results.map(({ outcome, entry }) => ({
+      outcome: outcome as AccessOutcome["outcome"],
+      entry: toInfo(entry!),
+    })),
+    revision,
+    unconfirmed,
+    issued: issued.map(toInfo),
+    duplicate,
+  }),
+};
+
+/** The conversions of Access.Explain. */
+export const EXPLAIN_ACCESS: AccessMethod<
+  typeof api.ExplainAccessRequestSchema,
+  typeof api.ExplainAccessResponseSchema,
+  AccessQuery,
+  AccessExplanation
+> = {
+  method: api.Access.method.explain,
+  toRequest: (query) => query,
+  fromRequest: ({ subject, resource, action }) => ({
+    subject,
+    resource: toResource(resource),
+    action: ACCESS_ENUMS.action(action, "action"),
+  }),
+  toResponse: (explanation) => explanation,
+  fromResponse: ({ subject, isAllowed, reason, grant }) => ({
+    subject,
+    isAllowed,
+    reason,
+    grant: grant && toGrant(grant),
+  }),
+};
+
+/** The conversions of Access.Recover. */
+export const RECOVER_ACCESS: AccessMethod<
+  typeof api.RecoverAccessRequestSchema,
+  typeof api.ChangeAccessResponseSchema,
+  AccessRecoveryRequest,
+  AccessChangeResult
+> = {
+  ...CHANGE_ACCESS,
+  method: api.Access.method.recover,
+  toRequest: (request) => ({
+    ...request,
+    credential: toMessage(request.credential),
+  }),
+  fromRequest: (message) => ({
+    ...message,
+    credential: toInput(message.credential),
+  }),
+};
+
+/** Returns the codec of a method. */
+export function accessCodec<
+  I extends DescMessage,
+  O extends DescMessage,
+  Request,
+  Response,
+>(
+  { method, toRequest, fromRequest, toResponse, fromResponse }: AccessMethod<
+    I,
+    O,
+    Request,
+    Response
+  >,
+): Codec<Request, Response> {
+  const codec = plainCodec(method);
+  return {
+    decodeRequest: (bytes) => fromRequest(codec.decodeRequest(bytes)),
+    encodeRequest: (request) =>
+      codec.encodeRequest(toRequest(request) as Plain<MessageShape<I>>),
+    decodeResponse: (bytes) =>
+      fromResponse(codec.decodeResponse(bytes) as Plain<MessageShape<O>>),
+    encodeResponse: (response) => codec.encodeResponse(toResponse(response)),
+  };
+}
+
+/** Runs a step for the change at `index`, and adds that position to its error. */
+export function forChange<T>(index: number, step: () => T): T {
+  try {
+    return step();
+  } catch (error) {
+    if (!(error instanceof ProglogError)) throw error;
+    throw new ProglogError(error.code, error.message, {
+      details: { ...error.details, change: index },
+      outcome: "not_done",
+    });
+  }
+}
+
+/** Returns a resource with its defaults. Throws `invalid_argument` for an unknown kind. */
+export function toResource(
+  { kind, name = "", isPrefix = false, log }: Fields<api.AccessResource> = {},
+): AccessResource {
+  return {
+    kind: ACCESS_ENUMS.resource(kind, "resource kind"),
+    name,
+    isPrefix: isPrefix || kind === "cluster",
+    ...log &&
+      { log: { name: log.name ?? "", isPrefix: log.isPrefix ?? false } },
+  };
+}
+
+function toMessage(entry: AccessInput): Fields<api.AccessEntry> {
+  if (entry.kind !== "quota") return entry;
+  const { resource, ...fields } = entry;
+  return { ...fields, limit: resource };
+}
+
+function toInput(message: Plain<api.AccessEntry> | undefined): AccessInput {
+  if (message === undefined) {
+    throw new ProglogError(
+      "invalid_argument",
+      "Invalid change: it has no entry",
+    );
+  }
+  const info = toInfo(message);
+  const { hash, secret, salt, storedKey, serverKey, untilMs, max } = message;
+  switch (info.kind) {
+    case "token": {
+      const { untilMs: _, ...fields } = info;
+      return { ...untilMs === undefined ? fields : info, hash, secret };
+    }
+    case "password":
+      return { ...info, secret, salt, storedKey, serverKey };
+    case "quota": {
+      const { max: _, ...fields } = info;
+      return max === undefined ? fields : info;
+    }
+    default:
+      return info;
+  }
+}
+
+function toInfo(message: Plain<api.AccessEntry>): AccessInfo {
+  const { subject, createdBy, createdMs, isRecreated, isRevoked } = message;
+  const kind = ACCESS_ENUMS.kind(message.kind, "kind");
+  switch (kind) {
+    case "user": {
+      const state = ACCESS_ENUMS.state(message.state || "enabled", "state");
+      return { kind, subject, state, isRecreated, createdBy, createdMs };
+    }
+    case "token": {
+      const { id, untilMs = 0 } = message;
+      return { kind, id, subject, untilMs, isRevoked, createdBy };
+    }
+    case "password": {
+      const mechanism = ACCESS_ENUMS.mechanism(message.mechanism, "mechanism");
+      const { iterations } = message;
+      return { kind, subject, mechanism, iterations, createdBy };
+    }
+    case "certificate":
+      return { kind, subject, keyId: message.keyId, isRevoked };
+    case "role":
+      return { kind, name: message.name };
+    case "membership":
+      return { kind, subject, role: message.role };
+    case "grant":
+      return toGrant(message);
+    case "quota":
+      return { kind, subject, resource: message.limit, max: message.max ?? 0 };
+  }
+}
+
+function toGrant(
+  { principal, resource, action, effect }: Plain<api.AccessEntry>,
+): GrantInfo {
+  return {
+    kind: "grant",
+    principal: {
+      kind: ACCESS_ENUMS.principal(principal?.kind, "principal kind"),
+      name: principal?.name ?? "",
+    },
+    resource: toResource(resource),
+    action: ACCESS_ENUMS.action(action, "action"),
+    effect: ACCESS_ENUMS.effect(effect || "allow", "effect"),
+  };
+}

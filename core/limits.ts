@@ -118,6 +118,10 @@ export const PROPOSAL_BYTES_MAX = 32 * 1024 * 1024;
  * entry.
  */
 export const COMMAND_BYTES_MAX = 64 * 1024;
+/** Maximum size of an atomic change of access, which fits about 10,000 grants. */
+export const ACCESS_COMMAND_BYTES_MAX = 512 * 1024;
+/** Maximum size of a cluster's users, credentials and rules, or about 500,000 entries. */
+export const ACCESS_BYTES_MAX = 32 * 1024 * 1024;
 /** Proposals are batched into one entry up to this size. */
 export const BATCH_BYTES_TARGET = 256 * 1024;
 /**

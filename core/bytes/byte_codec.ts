@@ -213,6 +213,11 @@ export class ByteReader {
     return this.#bytes.subarray(this.#advance(this.#remaining));
   }
 
+  /** The number of bytes read so far. */
+  get position(): number {
+    return this.#position;
+  }
+
   /** Whether all input has been consumed. */
   get isAtEnd(): boolean {
     return this.#remaining === 0;

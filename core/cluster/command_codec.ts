@@ -9,7 +9,12 @@
  */
 import { assert } from "../assert.ts";
 import { ProglogError } from "../errors.ts";
-import { ATOMIC_COMMAND_BYTES_MAX, COMMAND_BYTES_MAX } from "../limits.ts";
+import {
+  ACCESS_COMMAND_BYTES_MAX,
+  ATOMIC_COMMAND_BYTES_MAX,
+  COMMAND_BYTES_MAX,
+} from "../limits.ts";
+import { ACCESS } from "./access/codec.ts";
 import { ATOMIC_WRITES } from "./atomic_writes/commands.ts";
 import type { Command, SectionTag } from "./replicated_state.ts";
 
@@ -41,7 +46,12 @@ export function decodeCommand(metadata: Uint8Array): Command {
 function getBytesMax(section: SectionTag): number {
   return section === ATOMIC_WRITES
     ? ATOMIC_COMMAND_BYTES_MAX
-    : COMMAND_BYTES_MAX;
+    : getCommandBytesMax(section);
+}
+
+/** Returns the maximum size of a command that contains no records. */
+export function getCommandBytesMax(section: SectionTag): number {
+  return section === ACCESS ? ACCESS_COMMAND_BYTES_MAX : COMMAND_BYTES_MAX;
 }
 
 function corruptError(problem: string): ProglogError {

@@ -9,6 +9,7 @@
 import { assert } from "../assert.ts";
 import type { ErrorKind } from "../error_kinds.ts";
 import { ProglogError } from "../errors.ts";
+import { ACCESS } from "./access/codec.ts";
 import { ATOMIC_WRITES } from "./atomic_writes/commands.ts";
 import { IDEMPOTENCY_KEYS } from "./atomic_writes/idempotency_keys.ts";
 import { CONSUMER_GROUPS } from "./consumer_groups.ts";
@@ -133,6 +134,12 @@ export const FEATURES = {
     version: "0.7.0",
     name: "idempotency keys",
     section: IDEMPOTENCY_KEYS,
+  },
+  access: {
+    level: 12,
+    version: "0.7.0",
+    name: "replicated access",
+    section: ACCESS,
   },
 } as const satisfies Readonly<Record<string, Feature>>;
 

@@ -3,6 +3,7 @@
  * Raft, the replicated state and their background tasks, and opens and stops
  * them together. A standalone node is a group with one member.
  */
+import type { AccessView } from "../cluster/access/types.ts";
 import type { ArchiveStatus } from "../archive/types.ts";
 import type { AtomicWriter } from "./proposals/atomic_writer.ts";
 import type { Accepted, Proposal } from "../cluster/proposal.ts";
@@ -373,6 +374,11 @@ export class Replica {
    */
   get sections(): Sections {
     return this.#recovered.sections;
+  }
+
+  /** The cluster's users, credentials and rules as of the last applied entry. */
+  get access(): AccessView {
+    return this.sections.access;
   }
 
   /** Reads records from the default log. See `ReplicaReader.read`. */

@@ -3,6 +3,7 @@
  * group: one for each log, and one for the replicated state.
  * core/replica/replica.ts implements both.
  */
+import type { AccessView } from "../../core/cluster/access/types.ts";
 import type { AtomicWrites } from "../../core/cluster/atomic_writes/atomic_writes.ts";
 import type { IdempotencyKeys } from "../../core/cluster/atomic_writes/idempotency_keys.ts";
 import type { AtomicWriter } from "../../core/replica/proposals/atomic_writer.ts";
@@ -180,6 +181,7 @@ export interface GroupReplica {
   readonly forcedElectionTerm: number;
   /** Whether packs are stored in an archive. */
   readonly hasArchive: boolean;
+  readonly access: AccessView;
   readonly logs: Logs;
   readonly cursors: Cursors;
   readonly queues: Queues;

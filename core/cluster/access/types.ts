@@ -140,6 +140,8 @@ export type EntryOf<Kind extends AccessEntry["kind"]> = Extract<
 /**
  * A change of one entry. "create" fails if the key exists, and "put" replaces the
  * entry. "remove" uses only the key, and also removes what belongs to a user or role.
+ * Removing a token revokes it. Nothing undoes the revocation of a token or certificate,
+ * and only "create" reuses the name of a deleted user.
  */
 export interface AccessChange {
   readonly operation: "create" | "put" | "remove";
@@ -150,7 +152,21 @@ export interface AccessChange {
 export interface AccessCommand {
   /** The revision against which the leader has checked the changes. */
   readonly revision: number;
+  /** Identifies the request, so that the leader recognizes a retry. */
+  readonly requestId?: string | undefined;
   readonly changes: readonly AccessChange[];
+}
+
+/** The effect of a change on one entry, which is undefined while it does not exist. */
+export interface AccessEffect {
+  readonly before: AccessEntry | undefined;
+  readonly after: AccessEntry | undefined;
+}
+
+/** The state that changes would produce, and their effects, including cascades. */
+export interface AccessPreview {
+  readonly view: AccessView;
+  readonly effects: readonly AccessEffect[];
 }
 
 /** Read access to the state. No lookup takes time proportional to the whole state. */
@@ -159,8 +175,14 @@ export interface AccessView {
   readonly revision: number;
   /** A local counter that increases with every change, snapshot and restore. */
   readonly generation: number;
+  /** The size that counts toward `ACCESS_BYTES_MAX`. */
+  readonly usedBytes: number;
   findUser(subject: string): User | undefined;
   findToken(hash: string): Token | undefined;
+  /** Reports whether a certificate with this public key is revoked, for any subject. */
+  isKeyRevoked(keyId: string): boolean;
+  /** Returns the revision that a request produced, if it is among the last 4,096. */
+  findRequest(requestId: string): number | undefined;
   /** Returns the stored entry that has the key of `entry`. */
   find<Entry extends AccessEntry>(entry: Entry): Entry | undefined;
   /** Returns the entries of a kind whose field `subject` matches. */
@@ -176,4 +198,6 @@ export interface AccessView {
     position?: string,
   ): Iterable<readonly [EntryOf<Kind>, string]>;
   count(kind: AccessEntry["kind"]): number;
+  /** Applies changes to a copy of the state. Throws the error that their command would cause. */
+  preview(changes: readonly AccessChange[], nowMs?: number): AccessPreview;
 }

@@ -4,6 +4,8 @@
  * batches while the disk is busy. Each batch or command becomes one entry, and
  * its proposals complete when that entry's outcome is known.
  */
+import { ACCESS } from "../../cluster/access/codec.ts";
+import { getCommandBytesMax } from "../../cluster/command_codec.ts";
 import { checkConditionReadable } from "../../cluster/log_ends.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { assert } from "../../assert.ts";
@@ -30,7 +32,6 @@ import {
 } from "../../ids.ts";
 import {
   BATCH_BYTES_TARGET,
-  COMMAND_BYTES_MAX,
   LOG_PENDING_BYTES_MAX,
   PENDING_BYTES_MAX,
   PROPOSAL_BYTES_MAX,
@@ -433,10 +434,9 @@ export class Proposals {
    * `Replica.execute`.
    */
   execute(command: Command): Promise<CommandResult> {
-    const { length } = command.bytes;
     const error = this.#parts.fence.error ?? this.#checkSpace(command) ??
       this.#parts.sections.checkCommand(command) ??
-      checkCommandCapacity(length, this.pendingBytes) ?? this.#leadershipError;
+      checkCommandCapacity(command, this.pendingBytes) ?? this.#leadershipError;
     if (error !== undefined) return Promise.reject(error);
     const result = this.enqueueCommand(new CommandEntry(command, this));
     this.limitChanges.track(command, result);
@@ -444,15 +444,15 @@ export class Proposals {
   }
 
   /**
-   * Returns an error if the disk is full, unless the command frees space and
-   * can use the reserved disk space.
+   * Returns an error if the disk is full, unless the command can use the
+   * reserved disk space.
    */
   #checkSpace(command: Command): ProglogError | undefined {
     const { reports: { fullError }, space } = this.#parts;
     if (fullError === undefined) return undefined;
-    return mayFreeSpace(command) && space.canWriteEntries
-      ? undefined
-      : fullError;
+    // A full disk must not prevent a revocation.
+    const mayUseReserve = mayFreeSpace(command) || command.section === ACCESS;
+    return mayUseReserve && space.canWriteEntries ? undefined : fullError;
   }
 
   get #leadershipError(): ProglogError | undefined {
@@ -554,13 +554,14 @@ function checkProposalSize(size: number): ProglogError | undefined {
 }
 
 function checkCommandCapacity(
-  size: number,
+  { section, bytes: { length: size } }: Command,
   pendingBytes: number,
 ): ProglogError | undefined {
-  if (size > COMMAND_BYTES_MAX) {
+  const bytesMax = getCommandBytesMax(section);
+  if (size > bytesMax) {
     return new ProglogError(
       "too_large",
-      `Cannot propose a command of ${size} bytes: the limit is ${COMMAND_BYTES_MAX} bytes`,
+      `Cannot propose a command of ${size} bytes: the limit is ${bytesMax} bytes`,
     );
   }
   return pendingBytes + size + REQUEST_OVERHEAD_BYTES > PENDING_BYTES_MAX

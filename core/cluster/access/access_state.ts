@@ -1,0 +1,240 @@
+/**
+ * The section of the replicated state that stores users, credentials, roles, grants
+ * and quotas. It encodes to nothing until its first change. A command replaces the
+ * entries with a changed copy, so it is atomic and never disturbs a running scan.
+ */
+import { ByteReader } from "../../bytes/byte_codec.ts";
+import { concatBytes, EMPTY_BYTES } from "../../bytes/bytes.ts";
+import { decode, encode, varint } from "../../bytes/layout.ts";
+import { isProglogError, ProglogError } from "../../errors.ts";
+import { ACCESS_BYTES_MAX } from "../../limits.ts";
+import type {
+  Command,
+  CommandResult,
+  CommittedEntry,
+  ReplicatedState,
+} from "../replicated_state.ts";
+import { Draft } from "./changes.ts";
+import { ACCESS, COMMAND, HEADER, joinKey } from "./codec.ts";
+import { EntryStore } from "./entry_store.ts";
+import type {
+  AccessChange,
+  AccessCommand,
+  AccessEffect,
+  AccessEntry,
+  AccessPreview,
+  AccessView,
+  EntryOf,
+  Grant,
+  Membership,
+  Principal,
+  Token,
+  User,
+} from "./types.ts";
+import { normalizeChange } from "./validation.ts";
+
+/** The number of revisions whose request IDs are kept. */
+const REQUEST_IDS_MAX = 4_096;
+
+/** Normalizes and encodes a command. Throws `invalid_argument` if a change is invalid. */
+export function encodeAccessCommand(
+  { revision, requestId, changes }: AccessCommand,
+): Command {
+  const command = {
+    revision,
+    requestId,
+    changes: mapChanges(changes, normalizeChange),
+  };
+  return { section: ACCESS, bytes: encode(COMMAND, command) };
+}
+
+/** Returns the revision in the response to a command. */
+export function decodeAccessResponse(response: Uint8Array): number {
+  return decode(varint, response, "the response to an access command");
+}
+
+/** Options for `AccessState`. They must be the same on every replica. */
+export interface AccessStateOptions {
+  /** Overrides `ACCESS_BYTES_MAX`, for tests. */
+  readonly bytesMax?: number;
+  /** Returns a replicated time that excludes recent jumps of the clock. */
+  readonly getTrustedMs?: () => number;
+}
+
+/** The access of a cluster. `AccessView` documents the methods that read it. */
+export class AccessState implements ReplicatedState, AccessView {
+  readonly #options: AccessStateOptions;
+  #store = new EntryStore();
+  #revision = 0;
+  #generation = 0;
+  #requestIds: readonly string[] = [];
+
+  constructor(options: AccessStateOptions = {}) {
+    this.#options = options;
+  }
+
+  get revision(): number {
+    return this.#revision;
+  }
+
+  get generation(): number {
+    return this.#generation;
+  }
+
+  get usedBytes(): number {
+    return this.#store.usedBytes;
+  }
+
+  findUser(subject: string): User | undefined {
+    return this.#store.getTable("user").get(subject);
+  }
+
+  findToken(hash: string): Token | undefined {
+    return this.#store.getTable("token").get(hash);
+  }
+
+  isKeyRevoked(keyId: string): boolean {
+    return this.#store.isKeyRevoked(keyId);
+  }
+
+  findRequest(requestId: string): number | undefined {
+    const index = requestId === ""
+      ? -1
+      : this.#requestIds.lastIndexOf(requestId);
+    if (index < 0) return undefined;
+    return this.#revision - (this.#requestIds.length - 1 - index);
+  }
+
+  find<Entry extends AccessEntry>(entry: Entry): Entry | undefined {
+    return this.#store.find(entry);
+  }
+
+  listOf<Kind extends AccessEntry["kind"]>(
+    kind: Kind,
+    subject: string,
+  ): EntryOf<Kind>[] {
+    return this.#store.listOf(kind, subject);
+  }
+
+  listGrants({ kind, name }: Principal): Grant[] {
+    return this.#store.getTable("grant").list(joinKey(kind, name));
+  }
+
+  listMembers(role: string): Membership[] {
+    return this.#store.listMembers(role);
+  }
+
+  scan<Kind extends AccessEntry["kind"]>(
+    kind: Kind,
+    position = "",
+  ): Iterable<readonly [EntryOf<Kind>, string]> {
+    const rows = kind === "token"
+      ? this.#store.scanTokens(position)
+      : this.#store.getTable(kind).scan(position);
+    return rows as Iterable<readonly [EntryOf<Kind>, string]>;
+  }
+
+  count(kind: AccessEntry["kind"]): number {
+    return this.#store.getTable(kind).size;
+  }
+
+  preview(changes: readonly AccessChange[], nowMs = 0): AccessPreview {
+    const view = new AccessState(this.#options);
+    view.#store = this.#store;
+    view.#revision = this.#revision;
+    view.#generation = this.#generation;
+    return {
+      view,
+      effects: view.change(mapChanges(changes, normalizeChange), nowMs),
+    };
+  }
+
+  /** Applies all changes and returns their effects, or throws and applies none. */
+  change(changes: readonly AccessChange[], nowMs = 0): readonly AccessEffect[] {
+    const { bytesMax = ACCESS_BYTES_MAX, getTrustedMs } = this.#options;
+    const draft = new Draft(this.#store, nowMs);
+    mapChanges(changes, (change) => draft.apply(change));
+    if (draft.effects.length === 0) return [];
+    const trustedMs = Math.min(nowMs, getTrustedMs?.() ?? nowMs);
+    draft.pruneTokens({ trustedMs, bytesMax });
+    draft.checkSize(bytesMax);
+    this.#install(draft.store, this.#revision + 1);
+    return draft.effects;
+  }
+
+  /** Executes a command. It fails with `conflict` unless its revision is the current one. */
+  execute(
+    bytes: Uint8Array,
+    entry?: Pick<CommittedEntry, "appendTimeMs">,
+  ): CommandResult {
+    try {
+      const { revision, requestId = "", changes } = decode(
+        COMMAND,
+        bytes,
+        "an access command",
+      );
+      if (revision !== this.#revision) {
+        throw new ProglogError(
+          "conflict",
+          `Cannot change access: the change was checked against revision ${revision}, and the current revision is ${this.#revision}`,
+        );
+      }
+      if (this.change(changes, entry?.appendTimeMs).length > 0) {
+        this.#requestIds = [
+          ...this.#requestIds.slice(1 - REQUEST_IDS_MAX),
+          requestId,
+        ];
+      }
+      return { ok: true, response: encode(varint, this.#revision) };
+    } catch (error) {
+      if (!isProglogError(error)) throw error;
+      const { code: reason, message, details } = error;
+      return { ok: false, reason, message, details };
+    }
+  }
+
+  /** Encodes the section. */
+  encode(): Uint8Array {
+    if (this.#revision === 0) return EMPTY_BYTES;
+    return concatBytes([
+      encode(HEADER, {
+        revision: this.#revision,
+        requestIds: this.#requestIds,
+      }),
+      ...this.#store.encode(),
+    ]);
+  }
+
+  /** Replaces the section with the output of `encode`. Throws `corrupt` if it is malformed. */
+  reset(bytes: Uint8Array): void {
+    this.#requestIds = [];
+    if (bytes.length === 0) return this.#install(new EntryStore(), 0);
+    const reader = new ByteReader(bytes, "the access section");
+    const { revision, requestIds } = HEADER.read(reader);
+    if (revision === 0) reader.fail("the revision is 0");
+    this.#install(EntryStore.decode(reader.rest()), revision);
+    this.#requestIds = requestIds;
+  }
+
+  #install(store: EntryStore, revision: number): void {
+    this.#store = store;
+    this.#revision = revision;
+    this.#generation += 1;
+  }
+}
+
+/** Maps changes, and adds the position of one that fails to its error as `details.change`. */
+function mapChanges<T>(
+  changes: readonly AccessChange[],
+  map: (change: AccessChange) => T,
+): T[] {
+  return changes.map((change, position) => {
+    try {
+      return map(change);
+    } catch (error) {
+      if (!isProglogError(error)) throw error;
+      const details = { ...error.details, change: position };
+      throw new ProglogError(error.code, error.message, { details });
+    }
+  });
+}

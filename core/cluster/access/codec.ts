@@ -1,0 +1,201 @@
+/**
+ * The layouts of the access section and of its command, and the keys by which its
+ * entries are sorted. All three are permanent.
+ * ```
+ * command = revision varint | request ID, optional | { operation u8 | entry } to the end
+ * section = revision varint | recent request IDs | entries by kind and then by key
+ * entry   = kind u8 | the fields in ENTRY
+ * ```
+ */
+import {
+  convert,
+  enumeration,
+  type Layout,
+  list,
+  listToEnd,
+  optional,
+  struct,
+  text,
+  union,
+  variant,
+  varint,
+} from "../../bytes/layout.ts";
+import {
+  type AccessCommand,
+  type AccessEntry,
+  GRANT_ACTIONS,
+  RESOURCE_KINDS,
+  type ResourceSelector,
+} from "./types.ts";
+
+/** The tag of the access section. */
+export const ACCESS = 22;
+
+/** The kinds of entries, in their stored order. An entry refers only to earlier kinds. */
+export const ENTRY_KINDS = [
+  "user",
+  "role",
+  "membership",
+  "grant",
+  "token",
+  "password",
+  "certificate",
+  "quota",
+] as const satisfies readonly AccessEntry["kind"][];
+
+const SHA_256_BYTES = 32;
+const utf8Decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+const utf8Encoder = new TextEncoder();
+
+const flag: Layout<boolean> = convert(enumeration(["false", "true"]), {
+  toStored: (value) => value ? "true" : "false",
+  fromStored: (stored) => stored === "true",
+});
+
+/** A varint length, followed by that many bytes. Reading returns a copy. */
+const bytes: Layout<Uint8Array> = {
+  read: (reader) => new Uint8Array(reader.raw(reader.varint())),
+  write(writer, value) {
+    writer.varint(value.length);
+    writer.raw(value);
+  },
+};
+
+/** A varint length, followed by UTF-8. A name of 255 characters can exceed 255 bytes. */
+const name: Layout<string> = {
+  read(reader) {
+    const encoded = reader.raw(reader.varint());
+    try {
+      return utf8Decoder.decode(encoded);
+    } catch (cause) {
+      return reader.fail("a name is not valid UTF-8", cause);
+    }
+  },
+  write(writer, value) {
+    // Below 128 bytes, the faster `text` produces the same encoding.
+    if (3 * value.length < 128) writer.text(value);
+    else bytes.write(writer, utf8Encoder.encode(value));
+  },
+};
+
+const sha256: Layout<string> = {
+  read: (reader) => reader.raw(SHA_256_BYTES).toHex(),
+  write: (writer, value) => writer.raw(Uint8Array.fromHex(value)),
+};
+
+/** A number as decimal text, because a rate may have a fraction. */
+const decimal: Layout<number> = convert(name, {
+  toStored: String,
+  fromStored: Number,
+});
+
+const PATTERN = { name, isPrefix: flag } as const;
+
+const SELECTOR: Layout<ResourceSelector> = convert(
+  struct({
+    kind: enumeration(RESOURCE_KINDS),
+    ...PATTERN,
+    log: optional(struct(PATTERN)),
+  }),
+  {
+    toStored: (selector) => selector,
+    fromStored: ({ kind, name, isPrefix, log }): ResourceSelector =>
+      log ? { kind, name, isPrefix, log } : { kind, name, isPrefix },
+  },
+);
+
+/** The layout of an entry. */
+export const ENTRY: Layout<AccessEntry> = union({
+  user: variant(1, {
+    subject: name,
+    state: enumeration(["enabled", "disabled", "deleted"]),
+    isRecreated: flag,
+    createdBy: name,
+    createdMs: varint,
+  }),
+  role: variant(2, { name }),
+  membership: variant(3, { subject: name, role: name }),
+  grant: variant(4, {
+    principal: struct({
+      kind: enumeration(["user", "role", "everyone"]),
+      name,
+    }),
+    resource: SELECTOR,
+    action: enumeration(GRANT_ACTIONS),
+    effect: enumeration(["allow", "deny"]),
+  }),
+  token: variant(5, {
+    hash: sha256,
+    subject: name,
+    untilMs: varint,
+    isRevoked: flag,
+    createdBy: name,
+  }),
+  password: variant(6, {
+    subject: name,
+    mechanism: enumeration(["SCRAM-SHA-256", "SCRAM-SHA-512"]),
+    iterations: varint,
+    salt: bytes,
+    storedKey: bytes,
+    serverKey: bytes,
+    createdBy: name,
+  }),
+  certificate: variant(7, { keyId: sha256, subject: name, isRevoked: flag }),
+  quota: variant(8, { subject: name, resource: name, max: decimal }),
+});
+
+/** The layout of a command. */
+export const COMMAND: Layout<AccessCommand> = struct({
+  revision: varint,
+  requestId: optional(text),
+  changes: listToEnd(struct({
+    operation: enumeration(["create", "put", "remove"]),
+    entry: ENTRY,
+  })),
+});
+
+/** The layout of the fields that precede the entries of the section. */
+export const HEADER = struct({
+  revision: varint,
+  /** The request ID of each recent revision, oldest first, or "". */
+  requestIds: list(text),
+});
+
+/** Returns the key that consists of `fields`. It is a prefix of the keys with more fields. */
+export function joinKey(...fields: (string | number)[]): string {
+  fields.push("");
+  return fields.join("\0");
+}
+
+/** Returns the key of an entry, which is unique within its kind. A token's key is its hash. */
+export function getEntryKey(entry: AccessEntry): string {
+  switch (entry.kind) {
+    case "user":
+      return entry.subject;
+    case "role":
+      return entry.name;
+    case "membership":
+      return joinKey(entry.subject, entry.role);
+    case "grant": {
+      const { principal, resource, resource: { log } } = entry;
+      return joinKey(
+        principal.kind,
+        principal.name,
+        resource.kind,
+        resource.name,
+        Number(resource.isPrefix),
+        log === undefined ? "" : `${Number(log.isPrefix)}${log.name}`,
+        entry.action,
+        entry.effect,
+      );
+    }
+    case "token":
+      return entry.hash;
+    case "password":
+      return joinKey(entry.subject, entry.mechanism);
+    case "certificate":
+      return joinKey(entry.subject, entry.keyId);
+    case "quota":
+      return joinKey(entry.subject, entry.resource);
+  }
+}

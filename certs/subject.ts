@@ -4,6 +4,7 @@
  * peer). Names are read from the DER encoding, because their text forms can be
  * spoofed.
  */
+import { createHash, X509Certificate } from "node:crypto";
 import { isPlainName, normalizeName, quoteName } from "../core/names.ts";
 import { type CertificateNames, readNames } from "./certificate_identity.ts";
 
@@ -20,6 +21,8 @@ export type Identity =
     /** The normalized common name. */
     readonly subject: string;
     readonly role: "peer" | "client";
+    /** The result of `computeKeyId`. Only `identifyClient` sets it. */
+    readonly keyId?: string;
   }
   | { readonly ok: false; readonly message: string };
 
@@ -61,6 +64,20 @@ export function readIdentity(certificate: PeerCertificate): Identity {
     };
   }
   return { ok: true, subject: normalizeName(subject), role: inferRole(names) };
+}
+
+/** Like `readIdentity`, but includes the key ID, by which a certificate is revoked. */
+export function identifyClient(certificate: PeerCertificate): Identity {
+  const identity = readIdentity(certificate);
+  if (!identity.ok) return identity;
+  return { ...identity, keyId: computeKeyId(certificate.raw!) };
+}
+
+/** Returns the SHA-256 hash in hex of the SubjectPublicKeyInfo of a DER certificate. */
+export function computeKeyId(der: Uint8Array): string {
+  const { publicKey } = new X509Certificate(der);
+  return createHash("sha256")
+    .update(publicKey.export({ type: "spki", format: "der" })).digest("hex");
 }
 
 function inferRole(names: CertificateNames): "peer" | "client" {

@@ -18,3 +18,6 @@ export const ON_BEHALF_OF = "proglog-on-behalf-of";
  * clock.
  */
 export const CALLER_DEADLINE = "proglog-caller-deadline";
+
+/** The kind and ID of the credential of the client whose request a node forwards. */
+export const CREDENTIAL = "proglog-credential";

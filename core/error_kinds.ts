@@ -5,6 +5,7 @@
  * sent to clients, so a released kind keeps its name.
  */
 export type ErrorKind =
+  | "access_unconfirmed"
   | "acl"
   | "advertised_host"
   | "archive"

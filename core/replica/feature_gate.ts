@@ -91,6 +91,11 @@ export class FeatureGate {
     };
   }
 
+  /** Reports whether an unapplied entry uses the section of a feature. */
+  hasUnappliedUse({ section }: Pick<Command, "section">): boolean {
+    return this.#parts.pendingEntries.hasCommand(section);
+  }
+
   /**
    * Reports whether the pin and the known versions of the members allow a feature.
    * Any node can tell, but `require` may still fail while a member is down.

@@ -102,6 +102,8 @@ export interface AgentOptions {
   readonly transactionalIdExpiryMs?: number | undefined;
   /** The idle time after which a consumer group is deleted, or Infinity. */
   readonly groupExpiryMs?: number | undefined;
+  /** How long the node uses access rules that no leader has confirmed, or Infinity. */
+  readonly accessAgeMaxMs?: number | undefined;
   /** The number of idle transactional IDs that are not compacted, for simulators. */
   readonly recentIdsTarget?: number | undefined;
   /** The seeds to join, each as "host:port", "dns:name:port" or "srv:name". */

@@ -57,6 +57,7 @@ import {
   explainBlockedElection,
   forceElection,
 } from "./cluster/forced_election.ts";
+import type { Authenticator } from "../service/authenticator.ts";
 
 /**
  * The delay before a node shuts down after leaving, so that the operator
@@ -86,6 +87,7 @@ export const LEADER_PUMP_LIMITS: PumpLimits = {
 export interface AgentNodeOptions extends NodeParts {
   readonly host: Host;
   readonly guard: Guard;
+  readonly authenticator: Authenticator | undefined;
   readonly recordBytesMax?: number | undefined;
   /** Maximum size of a gRPC request. */
   readonly messageBytesMax?: number | undefined;
@@ -141,6 +143,7 @@ export class AgentNode implements Node, LeaderFinder {
       replica: groups.group,
       log: groupZero.findLog,
       guard,
+      authenticator: options.authenticator,
       leaders: this,
       transport: new GrpcTransport(dial),
       recordBytesMax: options.recordBytesMax,

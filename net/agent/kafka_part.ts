@@ -2,7 +2,7 @@
  * Serves Kafka clients on a port of their own. Without a Kafka address it does
  * nothing, and does not load the adapter.
  */
-import { readIdentity } from "../../certs/subject.ts";
+import { identifyClient } from "../../certs/subject.ts";
 import { type Endpoint, formatEndpoint } from "../../core/address.ts";
 import {
   TAG_KAFKA_ADDRESS,
@@ -302,11 +302,12 @@ export class KafkaPart implements Part {
     brokers: BrokerDirectory,
   ): Promise<OpenPort> {
     const { host: { clock, scheduler, logger }, security } = this.#options;
+    const { authenticator } = this.#options.service();
     return this.#options.sockets.listen({
       ...address,
       tls: security.tls,
-      anonymousClients: security.tokens === undefined ? "rejected" : "admitted",
-      identify: readIdentity,
+      admitsAnonymous: () => authenticator?.admitsAnonymous ?? false,
+      identify: identifyClient,
       protocols: new Map([[
         PROTOCOL_KAFKA,
         (connection) => server.accept(connection),
@@ -319,7 +320,7 @@ export class KafkaPart implements Part {
       getRefusal: () =>
         brokers.refusesConnections()
           ? "this node has no contact with a leader"
-          : undefined,
+          : authenticator?.age.problem,
       onRejected: (rejection) => this.#logRejection(rejection),
       onError: (reason) => logger.error("error on the Kafka port", { reason }),
     });

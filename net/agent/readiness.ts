@@ -6,7 +6,8 @@
  * A failure that can affect all nodes at once, such as a full disk or a lost
  * quorum, does not make a node unready: the load balancer would then have no
  * node left for reads and trims. A node that has just started is unready until
- * it has caught up, so that a rolling update waits for it.
+ * it has caught up, so that a rolling update waits for it. So is a node whose
+ * access rules have expired, because it serves no reads either.
  */
 import { TAG_NODE_ID } from "../../core/membership/node_view.ts";
 import { isProglogError } from "../../core/errors.ts";
@@ -18,6 +19,7 @@ import type { Replica } from "../../core/replica/replica.ts";
 import { LOG_MESSAGES } from "../telemetry/log_messages.ts";
 import type { Host } from "./host.ts";
 import type { Part } from "./parts.ts";
+import type { AccessAge } from "../service/access_age.ts";
 
 /** Interval between runs of the checks. */
 const CHECK_INTERVAL_MS = 1_000;
@@ -33,9 +35,15 @@ const FAILURE_DETECTION_MS = 20_000;
 /** The time that a normal start may take to find the leader and catch up. */
 const START_GRACE_MS = 3_000;
 /** The checks that fail for a moment during a normal start. */
-const START_CHECKS: readonly string[] = ["leader_known", "caught_up"];
+const START_CHECKS: readonly string[] = [
+  "leader_known",
+  "caught_up",
+  "access_current",
+];
 /** The gossip tag that a node sets while it is stale. */
 export const TAG_STALE = "stale";
+/** The gossip tag of a node that has applied a change of access. */
+export const TAG_ACCESS = "access";
 
 /** The result of one health check. */
 export interface Check {
@@ -60,6 +68,8 @@ export interface ReadinessOptions {
   readonly host: Pick<Host, "clock" | "scheduler" | "logger" | "fail">;
   readonly nodeName: string;
   readonly replica: () => CheckedReplica | undefined;
+  /** Returns the age of the node's access rules, which each probe renews. */
+  readonly accessAge?: () => AccessAge | undefined;
   /** Returns the reason why this node is not in a cluster yet, if any. */
   readonly waitReason: () => string | undefined;
   /** Returns the nodes known to gossip. */
@@ -93,6 +103,7 @@ export class Readiness implements Part {
   /** The most recently logged summary of failing checks, if any. */
   #loggedSummary: string | undefined;
   #isStaleAdvertised = false;
+  #isAccessAdvertised = false;
   #isProbing = false;
   #cancelTimer: () => void = () => undefined;
 
@@ -121,6 +132,7 @@ export class Readiness implements Part {
       return [requiredCheck("started", "the log is not open")];
     }
     const { appendBlocked, gap } = replica.stats;
+    const age = this.#options.accessAge?.();
     return [
       requiredCheck(
         "started",
@@ -142,6 +154,7 @@ export class Readiness implements Part {
         affectsReadiness: this.#doesStalenessAffectReadiness,
       },
       requiredCheck("certificate_valid", this.#describeCertificateProblem()),
+      ...age?.isInUse ? [requiredCheck("access_current", age.problem)] : [],
     ];
   }
 
@@ -171,7 +184,7 @@ export class Readiness implements Part {
 
   #publish(): void {
     this.#logChanges();
-    this.#advertiseStaleness();
+    this.#advertiseTags();
     if (this.isReady === this.#publishedIsReady) return;
     this.#publishedIsReady = !this.#publishedIsReady;
     this.#options.onChange(this.#publishedIsReady);
@@ -208,13 +221,21 @@ export class Readiness implements Part {
 
   /**
    * Advertises whether this node is stale, so that other nodes can compare
-   * themselves with it.
+   * themselves with it, and whether it stores access, which a new node must know.
    */
-  #advertiseStaleness(): void {
+  #advertiseTags(): void {
     const isStale = this.#describeStaleness() !== undefined;
-    if (isStale === this.#isStaleAdvertised) return;
+    const hasAccess = this.#options.accessAge?.()?.hasRules ?? false;
+    if (
+      isStale === this.#isStaleAdvertised &&
+      hasAccess === this.#isAccessAdvertised
+    ) return;
     this.#isStaleAdvertised = isStale;
-    this.#options.advertise(isStale ? { [TAG_STALE]: "1" } : {});
+    this.#isAccessAdvertised = hasAccess;
+    this.#options.advertise({
+      ...(isStale && { [TAG_STALE]: "1" }),
+      ...(hasAccess && { [TAG_ACCESS]: "1" }),
+    });
   }
 
   /**
@@ -229,7 +250,8 @@ export class Readiness implements Part {
     if (sinceProbeMs < PROBE_INTERVAL_MS) return;
     this.#isProbing = true;
     try {
-      await replica.readBarrier("linearizable");
+      await (this.#options.accessAge?.()?.probe() ??
+        replica.readBarrier("linearizable"));
       this.#lastProbeSuccessAtMs = this.#options.host.clock.monotonicMs();
       this.#publish();
     } catch (error) {

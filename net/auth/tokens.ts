@@ -4,7 +4,7 @@
  * expiry time. The token itself is shown once and never stored.
  */
 import { Buffer } from "node:buffer";
-import { createHash, randomBytes, timingSafeEqual } from "node:crypto";
+import { randomBytes, timingSafeEqual } from "node:crypto";
 import { checkDate } from "../../core/text/calendar.ts";
 import type { Clock, Scheduler } from "../../core/env.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
@@ -13,6 +13,9 @@ import { isPlainName, normalizeName, quoteName } from "../../core/names.ts";
 import { pathExists, readText, writeAtomically } from "../os/files.ts";
 import { type CsvLine, formatCsvLine, parseCsv } from "./csv_lines.ts";
 import { type Watch, watchFiles } from "./file_watch.ts";
+import { hashToken } from "../token_hash.ts";
+
+export { hashToken };
 
 const TOKEN_PREFIX = "proglog_";
 const TOKEN_BYTES = 32;
@@ -179,10 +182,6 @@ function writeTokenFile(path: string, lines: readonly string[]): void {
   writeAtomically({ path, text, mode: 0o600 });
 }
 
-export function hashToken(token: string): string {
-  return createHash("sha256").update(token).digest("hex");
-}
-
 /** The outcome of reloading the token file. */
 export type TokenReloadResult =
   | { readonly kind: "loaded" }
@@ -226,11 +225,11 @@ export class TokenStore {
   }
 
   /**
-   * Returns the subject of a token; undefined if it is unknown, revoked or
+   * Returns the subject of a token's hash; undefined if it is unknown, revoked or
    * expired.
    */
-  findSubject(token: string): string | undefined {
-    const entry = this.#entriesByHash.get(hashToken(token));
+  findSubjectByHash(hash: string): string | undefined {
+    const entry = this.#entriesByHash.get(hash);
     if (entry === undefined) return undefined;
     return entry.untilMs > this.#clock.wallMs() ? entry.subject : undefined;
   }
@@ -238,6 +237,11 @@ export class TokenStore {
   /** A digest of the loaded tokens, which reveals none of their hashes. */
   get digest(): string {
     return this.#digest ??= digestSet(this.#entriesByHash.values());
+  }
+
+  /** Returns all entries, including expired ones. */
+  list(): Iterable<TokenEntry> {
+    return this.#entriesByHash.values();
   }
 
   /**

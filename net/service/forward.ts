@@ -53,7 +53,7 @@ export interface LeaderTask<Request, Response> {
   readonly isRepeatable: Repeatable;
   /**
    * Throws if the caller has lost its access. A follower must check that itself,
-   * because the leader does not receive the caller's token. Appends have no such
+   * because the leader does not know the follower's files. Appends have no such
    * check: as on the leader, a committed append is always acknowledged.
    */
   readonly authorize?: (() => void) | undefined;

@@ -4,13 +4,45 @@
  */
 import {
   CLUSTER_ID,
+  CREDENTIAL,
   FORWARDED,
   ON_BEHALF_OF,
 } from "../../core/call_headers.ts";
 import type { Clock } from "../../core/env.ts";
-import { ProglogError } from "../../core/errors.ts";
+import {
+  isProglogError,
+  ProglogError,
+  withOutcome,
+} from "../../core/errors.ts";
+import type { Authenticator, RequiredRules } from "./authenticator.ts";
+import { type Credential, parseCredential } from "./credentials.ts";
 import { LateCallDetector } from "./late_calls.ts";
 import type { Caller, IncomingCall } from "./types.ts";
+
+/**
+ * The requests that use a node's last rules, however old. They diagnose or repair the
+ * cluster, and return no records. Those that change its state need a leader, which
+ * checks them again.
+ */
+const REPAIR_PATHS: ReadonlySet<string> = new Set([
+  "/grpc.health.v1.Health/Check",
+  "/grpc.health.v1.Health/Watch",
+  "/log.v1.Log/GetServers",
+  "/proglog.v1.Admin/GetStatus",
+  "/proglog.v1.Admin/Members",
+  "/proglog.v1.Admin/GetEvents",
+  "/proglog.v1.Admin/GetRates",
+  "/proglog.v1.Admin/ForceElection",
+  "/proglog.v1.Admin/TransferLeader",
+  "/proglog.v1.Admin/RemoveNode",
+  "/proglog.v1.Admin/Drain",
+  "/proglog.v1.Admin/Trim",
+  "/proglog.v1.Storage/Verify",
+]);
+const NODE_CREDENTIAL: Credential = { kind: "node", id: "" };
+
+/** The parts of a call that identify its client. */
+export type ClientRequest = Pick<IncomingCall, "peer" | "path" | "header">;
 
 /** The dependencies of a `Gate`. */
 export interface GateOptions {
@@ -20,22 +52,13 @@ export interface GateOptions {
    */
   readonly node: { readonly clusterId: string };
   readonly clock: Pick<Clock, "monotonicMs">;
-  /**
-   * Authenticates clients without a certificate. Undefined if token
-   * authentication is disabled.
-   */
-  readonly tokens?: TokenStore | undefined;
+  /** The authenticator, or undefined if the node has no access control. */
+  readonly authenticator?: Authenticator | undefined;
   /**
    * Called when the node's cluster ID has changed, before the next call is
    * admitted.
    */
   readonly onClusterId?: ((clusterId: string) => void) | undefined;
-}
-
-/** The bearer tokens that a node accepts. */
-interface TokenStore {
-  /** Returns the subject of a token, or undefined if it is unknown or has expired. */
-  findSubject(token: string): string | undefined;
 }
 
 /** Checks each call once, before its operation runs. */
@@ -50,13 +73,11 @@ export class Gate {
 
   /**
    * Returns the caller if it differs from the peer of the connection. Throws
-   * `unauthenticated`, `wrong_cluster`, or `deadline_exceeded` for a late call.
+   * `unauthenticated`, `unavailable`, `wrong_cluster`, or `deadline_exceeded` for a late call.
    */
   admit(call: IncomingCall): Caller | undefined {
     const { clusterId } = this.#options.node;
-    const { role, subject } = call.peer;
-    const hasClientCertificate = role === "client" && subject !== undefined;
-    const caller = hasClientCertificate ? undefined : this.#identify(call);
+    const caller = this.#identify(call);
     if (clusterId !== this.#lastClusterId) {
       this.#lastClusterId = clusterId;
       this.#options.onClusterId?.(clusterId);
@@ -75,60 +96,128 @@ export class Gate {
     return caller;
   }
 
-  /** Identifies the caller of a forwarded call, or a client without a certificate. */
+  /**
+   * Like `admit`, but before it rejects a caller, it waits briefly until the node's
+   * rules are current. They may lack a credential that has just been created.
+   */
+  admitOrWait(
+    call: IncomingCall,
+  ): Caller | undefined | Promise<Caller | undefined> {
+    return this.#retryWhenCurrent(call, () => this.admit(call));
+  }
+
+  /** Checks only the token of a client without a certificate. Rejects like `admitOrWait`. */
+  async checkToken(request: ClientRequest): Promise<void> {
+    const { authenticator } = this.#options;
+    if (authenticator === undefined || hasSubject(request.peer)) return;
+    await this.#retryWhenCurrent(
+      request,
+      () => authenticateClient(request, authenticator),
+    );
+  }
+
+  /** Throws like `Caller.verify` for the client of a connection, if it has a subject. */
+  verify(peer: Caller): void {
+    if (peer.verify !== undefined) peer.verify();
+    else if (hasSubject(peer)) {
+      this.#options.authenticator?.admitCertificate(peer, "current");
+    }
+  }
+
+  #retryWhenCurrent<T>(
+    request: ClientRequest,
+    attempt: () => T,
+  ): T | Promise<T> {
+    try {
+      return attempt();
+    } catch (error) {
+      const { authenticator } = this.#options;
+      const mayChange = isProglogError(error, "unavailable") ||
+        (isProglogError(error, "unauthenticated") && hasCredential(request));
+      if (!mayChange || !authenticator?.age.isInUse) throw error;
+      return authenticator.refresh().then(attempt).catch(throwNotDone);
+    }
+  }
+
   #identify(call: IncomingCall): Caller | undefined {
-    const { tokens, clock } = this.#options;
-    if (call.peer.role === "client" && tokens !== undefined) {
-      return authenticateToken(call, tokens);
+    const { authenticator, clock } = this.#options;
+    const { peer } = call;
+    if (peer.role === "client") {
+      if (authenticator) return authenticateClient(call, authenticator);
+      if (peer.subject !== undefined) return undefined;
     }
     this.#lateCalls.check(call, clock.monotonicMs());
-    return call.header(FORWARDED) === undefined
-      ? undefined
-      : forwardedCaller(call);
+    if (call.header(FORWARDED) !== undefined) {
+      return forwardedCaller(call, authenticator);
+    }
+    return authenticator && { ...peer, credential: NODE_CREDENTIAL };
   }
 }
 
 /**
- * Returns the caller that a bearer token identifies, or undefined if the connection
- * has a client certificate. Throws `unauthenticated`.
+ * Returns the caller that a client's login, certificate or bearer token identifies.
+ * Throws `unauthenticated` or `unavailable`.
  */
-export function authenticateToken(
-  call: Pick<IncomingCall, "peer" | "header">,
-  tokens: TokenStore,
-): Caller | undefined {
-  if (call.peer.subject !== undefined) return undefined;
+function authenticateClient(
+  call: ClientRequest,
+  authenticator: Authenticator,
+): Caller {
+  const { peer } = call;
+  if (peer.verify !== undefined) {
+    peer.verify();
+    return peer;
+  }
+  const rules = getRequiredRules(call);
+  if (hasSubject(peer)) return authenticator.admitCertificate(peer, rules);
   const header = call.header("authorization");
   const token = /^Bearer +(\S+)$/i.exec(header ?? "")?.[1];
-  if (token === undefined) {
-    throw new ProglogError(
-      "unauthenticated",
-      "Authentication required: present a client certificate, or a token as `authorization: Bearer TOKEN`",
-    );
-  }
-  const subject = tokens.findSubject(token);
-  if (subject === undefined) {
-    throw new ProglogError(
-      "unauthenticated",
-      "The token is unknown or has expired",
-    );
-  }
-  const isTokenExpired = () => tokens.findSubject(token) !== subject;
-  return { ...call.peer, subject, isTokenExpired, connectionPeer: call.peer };
+  if (token !== undefined) return authenticator.admitToken(peer, token, rules);
+  throw new ProglogError(
+    "unauthenticated",
+    "Authentication required: present a client certificate, or a token as `authorization: Bearer TOKEN`",
+  );
 }
 
 /**
  * Returns the caller of a forwarded call. Only a peer with a node certificate
  * may act on behalf of another subject.
  */
-function forwardedCaller(call: IncomingCall): Caller {
-  const { peer } = call;
-  const encodedSubject = peer.role === "peer"
-    ? call.header(ON_BEHALF_OF)
-    : undefined;
-  const subject = encodedSubject === undefined
-    ? peer.subject
-    : decodeSubject(encodedSubject);
-  return { ...peer, subject, isForwarded: true };
+function forwardedCaller(
+  call: IncomingCall,
+  authenticator: Authenticator | undefined,
+): Caller {
+  const peer = { ...call.peer, isForwarded: true } as const;
+  if (peer.role !== "peer") return peer;
+  const encodedSubject = call.header(ON_BEHALF_OF);
+  if (encodedSubject === undefined) {
+    return { ...peer, credential: NODE_CREDENTIAL };
+  }
+  const header = call.header(CREDENTIAL);
+  const credential = header === undefined ? undefined : parseCredential(header);
+  const caller = {
+    ...peer,
+    subject: decodeSubject(encodedSubject),
+    credential,
+  };
+  return authenticator?.admit(caller, getRequiredRules(call)) ?? caller;
+}
+
+function getRequiredRules({ path }: ClientRequest): RequiredRules {
+  return REPAIR_PATHS.has(path) ? "last" : "current";
+}
+
+function hasSubject(
+  peer: Caller,
+): peer is Caller & { readonly subject: string } {
+  return peer.subject !== undefined;
+}
+
+function hasCredential(call: ClientRequest): boolean {
+  return hasSubject(call.peer) || call.header("authorization") !== undefined;
+}
+
+function throwNotDone(error: unknown): never {
+  throw isProglogError(error) ? withOutcome(error, "not_done") : error;
 }
 
 function decodeSubject(text: string): string {

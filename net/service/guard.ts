@@ -162,14 +162,9 @@ function requireSubject(caller: Caller): string {
   return subject;
 }
 
-/** Throws `unauthenticated` if the caller's token has expired or was revoked. */
-export function checkToken({ isTokenExpired }: Caller): void {
-  if (isTokenExpired?.()) {
-    throw new ProglogError(
-      "unauthenticated",
-      "The token has expired or was revoked",
-    );
-  }
+/** Throws like `Caller.verify` if the caller's credential is no longer accepted. */
+export function checkToken(caller: Caller): void {
+  caller.verify?.();
 }
 
 /**

@@ -10,6 +10,7 @@ import {
 } from "../../core/limits.ts";
 import { TimeSlicer } from "../../core/timing/time_slicer.ts";
 import { AccessWatcher } from "./access_watcher.ts";
+import type { Authenticator } from "./authenticator.ts";
 import { Coordinator } from "./consumer_groups/coordinator.ts";
 import { generationStore } from "./consumer_groups/group_store.ts";
 import { PatternMatches } from "./consumer_groups/pattern_matches.ts";
@@ -36,6 +37,7 @@ export interface RaftGroupOptions {
   /** Returns a log of the group, or undefined if it does not exist. */
   readonly log: (name: string) => ServedLog | undefined;
   readonly guard: Guard;
+  readonly authenticator?: Authenticator | undefined;
   readonly leaders: LeaderFinder;
   readonly transport: LeaderTransport;
   readonly clock: Clock;
@@ -83,6 +85,8 @@ export class RaftGroup {
    */
   readonly autoCreator: AutoCreator | undefined;
   readonly consumers: ConsumerState;
+  /** The authenticator, or undefined if the node has no access control. */
+  readonly authenticator: Authenticator | undefined;
   readonly accessWatcher: AccessWatcher;
   readonly forwarder: Forwarder;
   readonly catchUpPacer: CatchUpPacer;
@@ -103,7 +107,12 @@ export class RaftGroup {
   constructor(options: RaftGroupOptions) {
     this.replica = options.replica;
     this.log = options.log;
-    this.guard = new TopicGuard(options.guard, options.replica);
+    this.authenticator = options.authenticator;
+    this.guard = new TopicGuard(
+      options.guard,
+      options.replica,
+      options.authenticator,
+    );
     this.clock = options.clock;
     this.random = options.random;
     this.warn = options.warn;

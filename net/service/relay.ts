@@ -46,8 +46,7 @@ async function relay<Request, Response>(
   stream: OpenedStream<Request, Response> & { readonly address: string },
 ): Promise<void> {
   const { method, log, sink, address } = stream;
-  // The token is not forwarded to the leader, so this node must check for its
-  // expiry.
+  // The leader does not know this node's files, so both nodes check the caller.
   const access = new ReadAccess(group, log, call);
   const upstream = await group.forwarder
     .openStream<Request, Response>(method, call, address);

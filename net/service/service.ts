@@ -51,7 +51,8 @@ import {
   type DispatcherOptions,
   type MalformedRequest,
 } from "./dispatcher.ts";
-import { Gate, type GateOptions } from "./gate.ts";
+import type { Authenticator } from "./authenticator.ts";
+import { type ClientRequest, Gate, type GateOptions } from "./gate.ts";
 import type { LiveReaders } from "./limits/live_readers.ts";
 import { type LogOperations, logOperations } from "./logs/log_operations.ts";
 import {
@@ -132,6 +133,8 @@ export class Service {
   readonly storage: StorageOperations;
   /** The limiter under which adapters must run `records.follow`. */
   readonly liveReaders: LiveReaders;
+  /** The authenticator, or undefined if the node has no access control. */
+  readonly authenticator: Authenticator | undefined;
   readonly #options: ServiceOptions;
   readonly #dispatcher: Dispatcher;
   readonly #gate: Gate;
@@ -158,6 +161,7 @@ export class Service {
     this.restores = restoreOperations(dispatcher);
     this.storage = storageOperations(dispatcher, options.process);
     this.liveReaders = options.liveReaders;
+    this.authenticator = options.authenticator;
     this.#options = options;
     this.#dispatcher = dispatcher;
     this.#gate = new Gate(options);
@@ -170,6 +174,34 @@ export class Service {
   admit(call: IncomingCall): Caller | undefined {
     this.#options.observer?.started(call);
     return this.#gate.admit(call);
+  }
+
+  /** Like `admit`, but may wait for current rules. See `Gate.admitOrWait`. */
+  admitOrWait(
+    call: IncomingCall,
+  ): Caller | undefined | Promise<Caller | undefined> {
+    this.#options.observer?.started(call);
+    return this.#gate.admitOrWait(call);
+  }
+
+  /** Checks a token without starting a call. See `Gate.checkToken`. */
+  checkToken(request: ClientRequest): Promise<void> {
+    return this.#gate.checkToken(request);
+  }
+
+  /**
+   * Calls `onRejected` when the current caller of a connection is no longer accepted.
+   * Returns a function that stops the watch.
+   */
+  watchConnection(
+    getCaller: () => Caller,
+    onRejected: (error: ProglogError) => void,
+  ): () => void {
+    if (this.authenticator === undefined) return () => undefined;
+    return this.#options.node.raftGroup.accessWatcher.add({
+      authorize: () => this.#gate.verify(getCaller()),
+      onDenied: onRejected,
+    });
   }
 
   /** Reports the expected error with which a call fails. */
@@ -198,6 +230,11 @@ export class Service {
    * counts it against the limit on open streams.
    */
   runStream(call: Call, stream: () => Promise<void>): Promise<void> {
-    return this.#options.streams.run(call, stream);
+    const { streams, node: { raftGroup: { accessWatcher } } } = this.#options;
+    const authorize = (): void => call.peer.verify?.();
+    return streams.run(
+      call,
+      () => accessWatcher.race(call.peer, authorize, stream()),
+    );
   }
 }

@@ -25,14 +25,20 @@ const NINE = 0x39;
 export class TopicGuard implements Guard {
   readonly #guard: Guard;
   readonly #replica: Pick<GroupReplica, "logs" | "topics">;
+  readonly #credentials: Pick<Guard, "generation"> | undefined;
 
-  constructor(guard: Guard, replica: Pick<GroupReplica, "logs" | "topics">) {
+  constructor(
+    guard: Guard,
+    replica: Pick<GroupReplica, "logs" | "topics">,
+    credentials?: Pick<Guard, "generation">,
+  ) {
+    this.#credentials = credentials;
     this.#guard = guard;
     this.#replica = replica;
   }
 
   get generation(): number {
-    return this.#guard.generation;
+    return this.#guard.generation + (this.#credentials?.generation ?? 0);
   }
 
   get resources(): ResourcePolicy | undefined {

@@ -7,6 +7,7 @@ import type { AppendTimeChange, KeptBatch } from "../../core/log/record_run.ts";
 import type { DecodedRecord } from "../../core/log/record_walk.ts";
 import type { Trace } from "../../core/trace.ts";
 import type { Consistency, Selection } from "../rpc/types.ts";
+import type { Credential } from "./credentials.ts";
 
 export type {
   AppendTimes,
@@ -27,9 +28,16 @@ export interface Caller {
   readonly role: "peer" | "client";
   /** The remote "host:port", for logs. */
   readonly address: string;
-  /** Reports whether the caller's token has expired or was revoked, if it has one. */
-  readonly isTokenExpired?: () => boolean;
-  /** The peer of the connection, if a token has identified the caller. */
+  /** The key ID of the connection's certificate, if it has one. */
+  readonly keyId?: string | undefined;
+  /** The credential that identified the subject, also if the request was forwarded. */
+  readonly credential?: Credential | undefined;
+  /**
+   * Throws `unauthenticated` if the user or its credential is no longer valid, and
+   * `unavailable` if the node's rules are too old to tell.
+   */
+  readonly verify?: () => void;
+  /** The peer of the connection, if the caller is a client that was authenticated. */
   readonly connectionPeer?: Caller;
   /** Set if another node forwarded the request for the subject. */
   readonly isForwarded?: true;

@@ -172,10 +172,10 @@ export interface PendingConnection {
 /** The settings and callbacks that the listener gives to a `ConnectionAcceptor`. */
 export interface AcceptorOptions {
   /**
-   * Whether clients without a certificate are admitted. They then authenticate
-   * each call with a token.
+   * Reports whether clients without a certificate are admitted. They then authenticate
+   * with a token or a password.
    */
-  readonly anonymousClients: "rejected" | "admitted";
+  readonly admitsAnonymous: () => boolean;
   readonly protocols: ProtocolTable;
   /** The protocol of every connection, or undefined if it is negotiated. */
   readonly fixedProtocol?: string | undefined;

@@ -353,6 +353,13 @@ function securityOptions(env: Environment) {
       ),
     )
     .addOption(
+      valueOption(
+        "--access-max-age <duration>",
+        `time after which access rules expire on a node that cannot confirm them with a leader, or "never" (default: 1m)`,
+        parseAccessAge,
+      ),
+    )
+    .addOption(
       listOption(
         "--cors-origin <origin>",
         "allow cross-origin requests from this origin, such as https://app.example.net",
@@ -469,6 +476,15 @@ function parseOptionalAddress(text: string): Parsed<Endpoint | typeof NONE> {
   return text === NONE ? { ok: true, value: NONE } : parseHostPort(text);
 }
 
+/** Parses --access-max-age. It must cover two probes of readiness and an election. */
+function parseAccessAge(text: string): Parsed<number> {
+  const parsed = parseDelayMs(text);
+  return !parsed.ok || parsed.value >= 5_000 ? parsed : {
+    ok: false,
+    message: `"${text}" is too short: use at least 5s, or "never" for no limit`,
+  };
+}
+
 function parseFsync(text: string): Parsed<FsyncPolicy> {
   if (text === "always" || text === "never") {
     return { ok: true, value: { kind: text } };
@@ -527,6 +543,7 @@ export function readAgentOptions(command: AgentCommand): AgentOptions {
     transactionTimeoutMaxMs: values.transactionTimeoutMax,
     transactionalIdExpiryMs: values.transactionalIdExpiry,
     groupExpiryMs: values.groupExpiry,
+    accessAgeMaxMs: values.accessMaxAge,
     kafkaRack: values.kafkaRack || undefined,
     featureLevelPin: values.featureLevelPin,
     joinSeeds: [...values.join, ...values.startJoinAddrs],

@@ -6,6 +6,7 @@
 import {
   CALLER_DEADLINE,
   CLUSTER_ID,
+  CREDENTIAL,
   FORWARDED,
   ON_BEHALF_OF,
 } from "../../../core/call_headers.ts";
@@ -33,6 +34,7 @@ import { asProglogError } from "../../rpc/error_status.ts";
 import { Log } from "../../rpc/gen/log/v1/log_pb.ts";
 import { methodPath } from "../../rpc/protobuf.ts";
 import type { ApiMethod } from "../../rpc/types.ts";
+import { formatCredential } from "../../service/credentials.ts";
 
 /**
  * Maximum number of concurrent calls per connection. It is below the server's
@@ -200,9 +202,9 @@ function toCallOptions(
   };
 }
 
-/** Returns the headers that mark a call as forwarded, with its subject and deadline. */
+/** Returns the headers that mark a call as forwarded, with its caller and deadline. */
 export function forwardingMetadata(
-  { peer: { subject }, deadlineMs }: Pick<
+  { peer: { subject, credential }, deadlineMs }: Pick<
     ForwardOptions["call"],
     "peer" | "deadlineMs"
   >,
@@ -211,6 +213,9 @@ export function forwardingMetadata(
   if (deadlineMs !== undefined) metadata.set(CALLER_DEADLINE, `${deadlineMs}`);
   if (subject !== undefined) {
     metadata.set(ON_BEHALF_OF, encodeURIComponent(subject));
+  }
+  if (credential !== undefined) {
+    metadata.set(CREDENTIAL, formatCredential(credential));
   }
   return metadata;
 }

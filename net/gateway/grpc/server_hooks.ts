@@ -21,7 +21,7 @@ export function serviceHooks(
   // their statuses are cached.
   const statuses = new WeakMap<ProglogError, StatusError>();
   return {
-    intercept: (call) => service.admit(call),
+    intercept: (call) => service.admitOrWait(call),
     mapError: (error, call) => {
       if (!isProglogError(error)) return undefined;
       service.reject(call, error);

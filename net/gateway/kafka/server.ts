@@ -85,7 +85,8 @@ export class KafkaServer {
     const { socket, identity, address } = accepted;
     const { clock, scheduler, onBytes, onConnection } = this.#options;
     const subject = identity?.ok ? identity.subject : undefined;
-    const peer: Caller = { subject, role: "client", address };
+    const keyId = identity?.ok ? identity.keyId : undefined;
+    const peer: Caller = { subject, role: "client", address, keyId };
     const session: Session = new Session(this.#host, {
       peer,
       requiresToken: identity?.ok === false,
@@ -109,6 +110,10 @@ export class KafkaServer {
     this.#sessions.add(session);
     const unregister = onConnection?.(peer);
     const cancelTimeout = this.#startLoginTimeout(session, connection);
+    const stopWatch = this.#options.service.watchConnection(
+      () => session.caller,
+      (error) => connection.fail(error),
+    );
     const pump: SocketPump = new SocketPump({
       socket,
       open: () => connection,
@@ -120,6 +125,7 @@ export class KafkaServer {
       onClosed: (reason) => {
         this.#sessions.delete(session);
         cancelTimeout?.();
+        stopWatch();
         unregister?.();
         if (isProglogError(reason, "overloaded")) session.onError(reason);
       },

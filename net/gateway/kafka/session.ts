@@ -72,7 +72,12 @@ const NO_METADATA: Call["metadata"] = {
 export interface SessionHost {
   readonly service: Pick<
     Service,
-    "admit" | "reject" | "finish" | "partitions" | "transactions"
+    | "admit"
+    | "watchConnection"
+    | "reject"
+    | "finish"
+    | "partitions"
+    | "transactions"
   >;
   /** The routes by API key. */
   readonly routes: ReadonlyMap<number, Route>;
@@ -164,6 +169,11 @@ export class Session implements RequestHandler, OpenConnection {
 
   get isUnused(): boolean {
     return this.#isUnused;
+  }
+
+  /** The identity of the client, after its login if it has logged in. */
+  get caller(): Caller {
+    return this.#caller;
   }
 
   get subject(): string {

@@ -127,9 +127,11 @@ export interface ServerHooks {
    * Authenticates and authorizes a call before its handler runs. To reject the
    * call, it throws a `StatusError` or an error that `mapError` maps. If it
    * returns a `Peer`, that identity replaces the connection's peer for this
-   * call.
+   * call. If it returns a promise, the handler waits for it.
    */
-  readonly intercept?: (call: InterceptedCall) => Peer | undefined | void;
+  readonly intercept?: (
+    call: InterceptedCall,
+  ) => Peer | undefined | void | Promise<Peer | undefined>;
   /**
    * Maps an application error to a status. Returns undefined for an unknown
    * error.

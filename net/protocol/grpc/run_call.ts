@@ -31,7 +31,8 @@ export async function runCall<T>(
   counts.messagesReceived += 1;
   let code: StatusCode = STATUS.OK;
   try {
-    call.peer = hooks.intercept?.(call) ?? call.peer;
+    const peer = hooks.intercept?.(call);
+    call.peer = (peer instanceof Promise ? await peer : peer) ?? call.peer;
     return await handle();
   } catch (cause) {
     const error = toStatusError(cause, call, hooks);

@@ -266,7 +266,7 @@ function toPeer(
   identity: AcceptedConnection["identity"],
   address: string,
 ): Peer {
-  return identity?.ok === true
-    ? { subject: identity.subject, role: identity.role, address }
-    : { subject: undefined, role: "client", address };
+  if (!identity?.ok) return { subject: undefined, role: "client", address };
+  const { subject, role, keyId } = identity;
+  return { subject, role, address, ...(keyId !== undefined && { keyId }) };
 }

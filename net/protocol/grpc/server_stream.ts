@@ -83,6 +83,8 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
   #requests: MessageQueue | undefined;
   #sink: StreamSink | undefined;
   #isRequestDone = false;
+  /** Resolves when an asynchronous interceptor has admitted or failed the call. */
+  #admission: Promise<void> | undefined;
   #metadata: Metadata | undefined;
   #trailers: Metadata | undefined;
   /** Estimated memory of the call itself and its request headers. */
@@ -173,7 +175,13 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
     const method = this.#method;
     if (method === undefined) return this.fail(unknownMethodError(this.path));
     try {
-      this.peer = settings.intercept?.(this) ?? this.peer;
+      const peer = settings.intercept?.(this);
+      if (peer instanceof Promise) {
+        this.#admission = peer.then((admitted) => {
+          this.peer = admitted ?? this.peer;
+          this.#admission = undefined;
+        }, (error) => this.failWith(error));
+      } else this.peer = peer ?? this.peer;
     } catch (error) {
       return this.failWith(error);
     }
@@ -249,6 +257,11 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
     if (request === undefined) {
       return this.fail(messageCountError("no message"));
     }
+    if (this.#admission !== undefined) {
+      // The message may be a view of a read buffer that is reused meanwhile.
+      this.#request = detachMessage(request);
+      return void this.#admission.then(() => this.onRequestEnd());
+    }
     if (request instanceof Uint8Array) return void this.#runHandler(request);
     this.#decompress(request).then(
       (inflated) => this.#runHandler(inflated.take()),
@@ -282,6 +295,10 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
   /** Runs a streaming handler and ends the call when it returns. */
   #runStreaming(handle: (sink: StreamSink) => Promise<void>): void {
     const run = async () => {
+      if (this.#admission !== undefined) {
+        await this.#admission;
+        if (this.isClosed) return;
+      }
       await handle(this.#openSink(this.#host.wake));
       this.#succeed();
     };

@@ -15,11 +15,8 @@ export interface Peer {
   readonly role: "peer" | "client";
   /** The remote address for log lines, such as "127.0.0.1:50412". */
   readonly address: string;
-  /**
-   * Reports whether the token that authenticated the subject has expired or
-   * been revoked. Absent if the caller did not use a token.
-   */
-  readonly isTokenExpired?: () => boolean;
+  /** The hash of the certificate's public key. */
+  readonly keyId?: string | undefined;
   /** True if another node forwarded the call on behalf of the subject. */
   readonly isForwarded?: true;
 }

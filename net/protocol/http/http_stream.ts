@@ -33,6 +33,7 @@ import type {
   HttpRoute,
   HttpRouter,
 } from "./types.ts";
+import { isProglogError } from "../../../core/errors.ts";
 
 /**
  * Buffers a request body up to a size limit and detects clients that send it
@@ -139,7 +140,7 @@ export interface HttpOptions {
    * decompressed, so that unauthenticated clients cannot cause much work with
    * little data.
    */
-  readonly authenticate?: (head: HttpHead) => void;
+  readonly authenticate?: (head: HttpHead) => void | Promise<void>;
   /** Returns the value for the Date header. */
   readonly formatDate: () => string;
   /**
@@ -236,24 +237,20 @@ class HttpStream implements ConnectionStream, HttpResponse {
     const coding = parseCoding(this.#head.headers, "content-encoding");
     if (coding === "identity") return this.#run(body);
     if (coding === "unknown") return this.#rejectCoding();
-    const authError = this.#authenticate();
-    if (authError !== undefined) return this.#reject(401, authError);
     this.#decodeBody(body, coding).catch((error) => this.#handleError(error));
   }
 
-  /**
-   * Returns the error message if authentication fails, and otherwise undefined.
-   */
-  #authenticate(): string | undefined {
-    try {
-      this.#options.authenticate?.(this.#head);
-      return undefined;
-    } catch (error) {
-      return error instanceof Error ? error.message : String(error);
-    }
-  }
-
   async #decodeBody(body: Uint8Array, coding: Coding): Promise<void> {
+    try {
+      await this.#options.authenticate?.(this.#head);
+    } catch (error) {
+      if (this.isClosed) return;
+      return this.#reject(
+        isProglogError(error, "unavailable") ? 503 : 401,
+        error instanceof Error ? error.message : String(error),
+      );
+    }
+    if (this.isClosed) return;
     const decoded = await this.decode(body, coding, this.#route.bodyBytesMax);
     this.#body.drop();
     if (decoded.ok) this.#run(decoded.bytes);

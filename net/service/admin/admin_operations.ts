@@ -18,12 +18,14 @@ import { adminOperation, authorizeAdmin } from "./admin_access.ts";
 import type { AgentProcess, LogLines } from "./agent_process.ts";
 import { featureLevelReport, statusReport } from "./status_report.ts";
 import { trim } from "./trim.ts";
+import { confirmAccess } from "../access_confirmations.ts";
 
 /** The operations on an agent, and on the feature level of its cluster. */
 export interface AdminOperations {
   readonly status: ApiOperation<unknown, api.GetStatusResponse>;
   readonly events: ApiOperation<unknown, api.GetEventsResponse>;
   readonly rates: ApiOperation<unknown, api.GetRatesResponse>;
+  readonly confirmAccess: ApiOperation<unknown, api.ConfirmAccessResponse>;
   /**
    * Sets the logging level, or only returns it if the request specifies none.
    */
@@ -67,6 +69,10 @@ export function adminOperations(
     rates: adminOperation(dispatcher, { method: method.getRates }, () => ({
       samples: agent.rates?.() ?? [],
     })),
+    confirmAccess: dispatcher.unary(
+      { method: method.confirmAccess, isUnlimited: true },
+      (call) => confirmAccess(node, call),
+    ),
     setLogLevel: adminOperation(
       dispatcher,
       { method: method.setLogLevel, isAudited: ({ level }) => level !== "" },

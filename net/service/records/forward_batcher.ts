@@ -47,12 +47,13 @@ export class ForwardBatcher {
    * batched.
    */
   add(call: Call, task: ProduceTask): Promise<ProduceResponse> | undefined {
-    const { subject = "", isForwarded } = call.peer;
+    const { subject = "", credential, isForwarded } = call.peer;
     if (call.trace !== undefined || isForwarded) return undefined;
     if (callerTraceContext(call)?.isSampled) return undefined;
     const records = batchableRecords(task);
     if (records === undefined) return undefined;
-    const key = `${task.log} ${subject}`;
+    // The leader checks one credential for the whole batch.
+    const key = `${task.log} ${subject} ${credential?.id}`;
     const queue = this.#queues.get(key) ??
       new BatchQueue(() => this.#queues.delete(key));
     this.#queues.set(key, queue);

@@ -6,6 +6,7 @@
  */
 import type { Scheduler } from "../../../core/env.ts";
 import { type Offset, offset } from "../../../core/ids.ts";
+import { CHECK_INTERVAL_MS } from "../access_watcher.ts";
 import { TurnBudget } from "../limits/turn_budget.ts";
 import type { Node } from "../node.ts";
 import type { RecordBatch } from "../types.ts";
@@ -24,8 +25,6 @@ const READ_COST = 8;
 /** Bounds on the cached batches of all tails. The newest batch is always kept. */
 const CACHE_BYTES_MAX = 4 * 1024 * 1024;
 const CACHE_BATCHES_MAX = 1_024;
-/** The interval at which waiting readers notice a lost permission or a fenced node. */
-const ACCESS_CHECK_INTERVAL_MS = 1_000;
 
 /** A reader that waits at a tail. */
 export interface TailWaiter {
@@ -82,7 +81,7 @@ export class LogTails {
   }
 
   #scheduleCheck(): void {
-    this.#cancelCheck = this.#scheduler.after(ACCESS_CHECK_INTERVAL_MS, () => {
+    this.#cancelCheck = this.#scheduler.after(CHECK_INTERVAL_MS, () => {
       const { guard: { generation }, fencedError } = this.#node;
       if (generation !== this.#guardGeneration || fencedError !== undefined) {
         for (const tail of this.#tails.values()) tail.interrupt();

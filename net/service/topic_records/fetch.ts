@@ -294,7 +294,8 @@ export class TopicFetch {
     },
   ): Promise<void> {
     const { replica, forwarder, clock, scheduler } = this.#group;
-    const { signal } = this.#task.call;
+    const { accessWatcher, guard } = this.#group;
+    const { signal, peer } = this.#task.call;
     const hasTopicChanged = (): boolean => {
       const logIds = replica.topics.find(topic.name)?.logIds;
       return logIds?.length !== topic.logIds.length ||
@@ -323,6 +324,13 @@ export class TopicFetch {
         forwarder.onLeaderless(() => {
           reject(leaderlessError(topic.name));
           wake();
+        }),
+        accessWatcher.watch(peer, {
+          authorize: () => guard.authorize(peer, topic.name, "consume"),
+          onDenied: (error) => {
+            reject(error);
+            wake();
+          },
         }),
         () => signal.removeEventListener("abort", wake),
       ];

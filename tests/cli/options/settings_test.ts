@@ -202,6 +202,7 @@ Deno.test("applySettings() reads every agent option from the environment and fro
     "transaction-timeout-max": "15m",
     "transactional-id-expiry": "30d",
     "group-expiry": "60d",
+    "access-max-age": "5m",
     "left-grace": "1h",
     "join-timeout": "1s",
     "bootstrap-expect": "3",

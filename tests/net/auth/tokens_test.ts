@@ -9,6 +9,7 @@ import {
   TokenStore,
 } from "../../../net/auth/tokens.ts";
 import { ManualScheduler } from "../../support/manual_scheduler.ts";
+import { hashToken } from "../../../net/token_hash.ts";
 
 const UNTIL_MS = Date.UTC(2030, 0, 15);
 const MINUTE_MS = 60_000;
@@ -98,7 +99,9 @@ Deno.test("TokenStore rejects a revoked token even if another line is invalid", 
     Deno.writeTextFileSync(path, `${lines[0]}\n${lines[1]?.slice(1)}\n`);
     await poll();
     assert.deepEqual(
-      [alice, bob, eve].map((token) => store.findSubject(token)),
+      [alice, bob, eve].map((token) =>
+        store.findSubjectByHash(hashToken(token))
+      ),
       ["alice", undefined, undefined],
     );
     assert.ok(store.generation > generation);
@@ -111,7 +114,7 @@ Deno.test("TokenStore rejects a revoked token even if another line is invalid", 
     );
     Deno.writeTextFileSync(path, lines.join("\n"));
     await poll();
-    assert.equal(store.findSubject(bob), "bob");
+    assert.equal(store.findSubjectByHash(hashToken(bob)), "bob");
     await poll(400);
     assert.equal(changes.at(-1), "loaded");
     assert.equal(changes.length, 3);
@@ -129,13 +132,13 @@ Deno.test("TokenStore rejects all tokens once the file has been unreadable for f
       const generation = store.generation;
       clock.nowMs += 4 * MINUTE_MS;
       await poll(150);
-      assert.equal(store.findSubject(token), "alice");
+      assert.equal(store.findSubjectByHash(hashToken(token)), "alice");
       clock.nowMs += 2 * MINUTE_MS;
-      assert.equal(store.findSubject(token), undefined);
+      assert.equal(store.findSubjectByHash(hashToken(token)), undefined);
       assert.ok(store.generation > generation);
       Deno.writeTextFileSync(path, text);
       await poll();
-      assert.equal(store.findSubject(token), "alice");
+      assert.equal(store.findSubjectByHash(hashToken(token)), "alice");
     }
     const expected = ["unreadable", "unreadable", "loaded"] as const;
     assert.deepEqual(changes, [...expected, ...expected]);

@@ -42,6 +42,9 @@ import {
   createTestService,
 } from "../../../support/test_service.ts";
 import { FULL_ACCESS, type Policy } from "./permissions.ts";
+import { AccessAge } from "../../../../net/service/access_age.ts";
+import { Authenticator } from "../../../../net/service/authenticator.ts";
+import { hashToken } from "../../../../net/token_hash.ts";
 
 const MESSAGE_BYTES_MAX = 1024 * 1024;
 /** The time within which the leader writes a commit that is not durable. */
@@ -62,6 +65,8 @@ export class AccessCluster {
   /** The rate limits, which all nodes share. There are none at first. */
   readonly limits: SubjectLimits;
   isTokenRevoked = false;
+  /** The value of --access-max-age. */
+  ageMaxMs = Infinity;
   readonly #nodes = new Map<string, AccessNode>();
   #policy = FULL_ACCESS;
   #generation = 1;
@@ -89,10 +94,11 @@ export class AccessCluster {
     });
   }
 
-  static async start(): Promise<AccessCluster> {
+  static async start({ ageMaxMs = Infinity } = {}): Promise<AccessCluster> {
     const world = await ReplicaWorld.create(["a", "b", "c"]);
     await world.leader();
     const cluster = new AccessCluster(world);
+    cluster.ageMaxMs = ageMaxMs;
     for (const node of world.nodes.values()) {
       cluster.#nodes.set(node.id, new AccessNode(cluster, node));
     }
@@ -186,6 +192,8 @@ export class AccessNode {
   readonly methods;
   readonly kafkaRoutes;
   readonly routeHttp: HttpRouter;
+  /** Whether this node's file lists `TOKEN`. */
+  listsToken = true;
   readonly #cluster: AccessCluster;
   readonly #connections = new Map<string, GrpcPair>();
 
@@ -199,10 +207,7 @@ export class AccessNode {
       ...timers,
       limits: cluster.limits,
       process: this.#createProcess(),
-      tokens: {
-        findSubject: (token) =>
-          token === TOKEN && !cluster.isTokenRevoked ? "alice" : undefined,
-      },
+      authenticator: node.raftGroup.authenticator,
     });
     this.group = node.raftGroup;
     this.group.leaderChanged();
@@ -304,14 +309,35 @@ export class AccessNode {
       const { client } = this.#cluster.node(address).#connect(peer);
       return Promise.resolve({ client, close: () => undefined });
     };
+    const group = toGroupReplica(replica, {
+      bytesMax: undefined,
+      ageMaxMs: undefined,
+    });
+    const authenticator = new Authenticator({
+      ...timers,
+      replica: group,
+      age: new AccessAge({
+        ...timers,
+        replica: group,
+        ageMaxMs: this.#cluster.ageMaxMs,
+        readBarrier: (signal) => replica.readBarrier("linearizable", signal),
+        expectsAccess: () => false,
+      }),
+      tokens: {
+        list: () => [],
+        findSubjectByHash: (hash) =>
+          hash === hashToken(TOKEN) && !this.#cluster.isTokenRevoked &&
+            this.listsToken
+            ? "alice"
+            : undefined,
+      },
+    });
     const liveness = { alive: new Set(), leaving: new Set() };
     return {
       ...createTestNode(replica.nodeId, {
         ...timers,
-        replica: toGroupReplica(replica, {
-          bytesMax: undefined,
-          ageMaxMs: undefined,
-        }),
+        replica: group,
+        authenticator,
         log: replica.findLog,
         guard,
         createsLogs: true,

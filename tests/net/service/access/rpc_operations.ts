@@ -451,6 +451,7 @@ function adminOperations(): Operation[] {
       rpc(method.gossipKey, { operation: "KEY_OPERATION_USE", key: "k" }),
       rpc(method.getEvents),
       rpc(method.getRates),
+      rpc(method.confirmAccess),
       rpc(method.setLogLevel, { level: "debug" }),
       rpc(method.forceElection),
     ].map((request) => row(request, CLUSTER_ADMIN, "any node")),

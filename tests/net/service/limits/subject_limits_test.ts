@@ -7,7 +7,6 @@ import type { ServerCall } from "../../../../net/protocol/grpc/types.ts";
 import { toStatusError } from "../../../../net/rpc/error_status.ts";
 import { RetryInfoSchema } from "../../../../net/rpc/gen/google/rpc/error_details_pb.ts";
 import { StatusSchema } from "../../../../net/rpc/gen/google/rpc/status_pb.ts";
-import { authenticateToken } from "../../../../net/service/gate.ts";
 import {
   DEFAULT_SUBJECT,
   type LimitedResource,
@@ -171,10 +170,10 @@ Deno.test("connections with a token and with a certificate share their subject's
   const connect = (subject?: string) => {
     const peer = { ...CLIENT, subject };
     const request = () => {
-      const caller = authenticateToken({ peer, header: () => "Bearer token" }, {
-        findSubject: () => "alice",
-      });
-      const call = { peer: caller ?? peer } as ServerCall;
+      const caller = subject
+        ? peer
+        : { ...peer, subject: "alice", connectionPeer: peer };
+      const call = { peer: caller } as ServerCall;
       limits.admit(limits.getAccount(call)!, call, 0);
     };
     return { request, close: limits.registerConnection(peer) };

@@ -1,0 +1,37 @@
+/** Connects the authenticator of an agent to its replica, its files and gossip. */
+import { FEATURES } from "../../core/cluster/feature_levels.ts";
+import { ACCESS_AGE_MAX_DEFAULT_MS, AccessAge } from "../service/access_age.ts";
+import { Authenticator } from "../service/authenticator.ts";
+import type { AgentOptions } from "./agent_config.ts";
+import type { NodeParts } from "./assemble_node.ts";
+import type { Host } from "./host.ts";
+import { TAG_ACCESS } from "./readiness.ts";
+import type { Security } from "./security_part.ts";
+
+/** Returns the authenticator of a node whose groups are open, or undefined without TLS. */
+export function createAuthenticator(
+  { accessAgeMaxMs = ACCESS_AGE_MAX_DEFAULT_MS }: AgentOptions,
+  { clock, scheduler }: Host,
+  parts: NodeParts & { readonly security: Security },
+): Authenticator | undefined {
+  const { security: { tls, tokens }, groups } = parts;
+  if (tls === undefined) return undefined;
+  const replica = groups.group;
+  const groupZero = groups.groupZero!;
+  // A restarted node has not applied the end of its log yet.
+  const hasUnappliedAccess = groupZero.featureGate.hasUnappliedUse(
+    FEATURES.access,
+  );
+  const age = new AccessAge({
+    clock,
+    scheduler,
+    replica,
+    ageMaxMs: accessAgeMaxMs,
+    readBarrier: (signal) => groupZero.readBarrier("linearizable", signal),
+    expectsAccess: () =>
+      hasUnappliedAccess ||
+      groupZero.sections.hasSkippedAccessCommand ||
+      parts.gossip.members().some(({ tags }) => TAG_ACCESS in tags),
+  });
+  return new Authenticator({ clock, replica, age, tokens });
+}

@@ -58,7 +58,11 @@ export function assembleAgent(
   const appendGate = { error: undefined, onWritten };
   const memory = new MemoryManager(platform.memory, host.scheduler);
   const onBytes = memory.recordTraffic;
-  const limits = new SubjectLimits({ ...host, rules: options.limits ?? [] });
+  const limits: SubjectLimits = new SubjectLimits({
+    ...host,
+    rules: options.limits ?? [],
+    getQuotas: () => groups.groupZero?.access,
+  });
   const archives = new ArchiveAccess(logger, options.storeSettings, platform);
   const tables = (): TableReport[] =>
     reportTables({ groups, ports: { rpc, kafka } }, host.clock.wallMs());

@@ -36,6 +36,7 @@ export function reportTables(
   if (groups.groupZero === undefined) return [];
   const { group: { tables, transactions, idempotencyKeys }, limitRules } =
     groups;
+  const limits = { rules: limitRules, quotas: groups.groupZero.access };
   const reports: TableReport[] = REPLICATED_TABLES.map((name) => (
     { name, port: "", ...summarize(tables.count(name, nowMs)) }
   ));
@@ -60,7 +61,7 @@ export function reportTables(
       const quota = connections.getQuota(subject);
       // The anonymous holder combines the subjects of all tokens.
       if (subject === "") return quota;
-      return Math.min(quota, findLimit({ rules: limitRules }, subject, name));
+      return Math.min(quota, findLimit(limits, subject, name));
     };
     reports.push({ name, port, ...summarize({ ...connections, getQuota }) });
   }

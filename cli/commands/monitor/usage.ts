@@ -1,10 +1,14 @@
 /** `proglog usage`: shows how full the shared tables are, and who holds their entries. */
+import { FEATURES } from "../../../core/cluster/feature_levels.ts";
 import type { EvictionBound } from "../../../core/cluster/tables.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { escapeInvisible } from "../../../core/names.ts";
+import type { QuotaInfo } from "../../../net/rpc/access_types.ts";
+import { withClient } from "../../shared/connection.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import {
   addClientOptions,
+  type ClientOptions,
   defineCommand,
   readClientOptions,
 } from "../../options/options.ts";
@@ -21,6 +25,11 @@ import { printJson, printNotice } from "../../terminal/output.ts";
 import { formatTable } from "../../text/table.ts";
 import { takeClusterSnapshot } from "./cluster_snapshot.ts";
 
+/** Maximum number of quotas that are printed as text. */
+const PRINTED_QUOTAS_MAX = 20;
+
+type QuotaRow = Omit<QuotaInfo, "kind">;
+
 /** Creates the `proglog usage` command. */
 export function usageCommand(): AnyCommand {
   const command = defineCommand("usage", {
@@ -29,7 +38,7 @@ export function usageCommand(): AnyCommand {
   });
   return addClientOptions(command).action(async (_, cmd) => {
     const options = readClientOptions(cmd);
-    const { nodes } = await takeClusterSnapshot(options);
+    const { nodes, featureLevel } = await takeClusterSnapshot(options);
     const tables = listTables(nodes);
     const bounds = listEvictionBounds(nodes);
     if (tables.length === 0) {
@@ -39,18 +48,52 @@ export function usageCommand(): AnyCommand {
         { details: { kind: "older_agent" } },
       );
     }
-    if (tables.every(({ node }) => node !== "")) {
+    const hasLeader = tables.some(({ node }) => node === "");
+    const hasAccess = (featureLevel?.level ?? 0) >= FEATURES.access.level;
+    const quotas = hasLeader && hasAccess ? await listQuotas(options) : [];
+    if (!hasLeader) {
       printNotice(
         "only connections are shown: no leader reports the other tables",
       );
     }
     if (options.json) {
-      return printJson({ tables: tables.map(toJson), eviction_bounds: bounds });
+      return printJson({
+        tables: tables.map(toJson),
+        eviction_bounds: bounds,
+        quotas,
+      });
     }
     const headings = ["TABLE / SUBJECT", "USED", "LIMIT", "FULL"];
     const lines = formatTable([headings, ...tables.flatMap(toRows)]);
-    printLines([...lines, ...formatBounds(bounds)].map((text) => ({ text })));
+    printLines(
+      [...lines, ...formatBounds(bounds), ...formatQuotas(quotas)].map((
+        text,
+      ) => ({ text })),
+    );
   });
+}
+
+async function listQuotas(options: ClientOptions): Promise<QuotaRow[]> {
+  const entries = await withClient(
+    options,
+    (client) => Array.fromAsync(client.access.list({ kinds: ["quota"] })),
+  );
+  return entries.filter((entry) => entry.kind === "quota").map((
+    { subject, resource, max },
+  ) => ({ subject, resource, max }));
+}
+
+function formatQuotas(quotas: readonly QuotaRow[]): string[] {
+  if (quotas.length === 0) return [];
+  const rows = quotas.slice(0, PRINTED_QUOTAS_MAX).map((
+    { subject, resource, max },
+  ) => [escapeInvisible(subject), resource, `${max}`]);
+  const omitted = quotas.length - rows.length;
+  return [
+    "",
+    ...formatTable([["QUOTA OF", "RESOURCE", "LIMIT"], ...rows]),
+    ...(omitted > 0 ? [`and ${omitted} more; --json lists all`] : []),
+  ];
 }
 
 function formatBounds(bounds: readonly EvictionBound[]): string[] {

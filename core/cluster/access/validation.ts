@@ -139,9 +139,9 @@ function checkValue(entry: AccessEntry): string | undefined {
     case "password":
       return checkPassword(entry);
     case "quota":
-      return entry.max >= 0
+      return Number.isInteger(entry.max) && entry.max >= 1
         ? undefined
-        : `the limit must be 0 or more, not ${entry.max}`;
+        : `the limit must be a positive integer, not ${entry.max}`;
     default:
       return undefined;
   }

@@ -1,18 +1,12 @@
 /** The rules that limit how much of a node's resources one subject may use. */
 import type { AccessView } from "../../../core/cluster/access/types.ts";
-import { TABLE_NAMES } from "../../../core/cluster/tables.ts";
+import { QUOTA_RESOURCES } from "../../../core/cluster/access/validation.ts";
 
 /**
  * The resources that can be limited: the entries of each shared table, requests per
  * second, and bytes per second in both directions together or in one.
  */
-export const LIMITED_RESOURCES = [
-  ...TABLE_NAMES,
-  "requests",
-  "bytes",
-  "produce-bytes",
-  "consume-bytes",
-] as const;
+export const LIMITED_RESOURCES = QUOTA_RESOURCES;
 /** A resource that can be limited. */
 export type LimitedResource = typeof LIMITED_RESOURCES[number];
 

@@ -54,7 +54,7 @@ export const INEFFECTIVE_RULES: readonly IneffectiveRule[] = [
   },
   {
     command: "agent",
-    options: ["advertise-kafka-addr", "kafka-rack"],
+    options: ["advertise-kafka-addr", "kafka-rack", "kafka-session-lifetime"],
     when: "without",
     others: ["kafka-addr"],
   },

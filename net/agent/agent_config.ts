@@ -96,6 +96,8 @@ export interface AgentOptions {
   readonly kafkaDefaults?: boolean | undefined;
   /** The rack whose Kafka consumers this node serves even as a follower. */
   readonly kafkaRack?: string | undefined;
+  /** The time after which a SASL client must authenticate again. The default is never. */
+  readonly kafkaSessionLifetimeMs?: number | undefined;
   /** The longest timeout that a Kafka transaction may have. Defaults to one hour. */
   readonly transactionTimeoutMaxMs?: number | undefined;
   /** The idle time after which a transactional ID is deleted, or Infinity. */

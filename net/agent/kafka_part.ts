@@ -195,7 +195,19 @@ export class KafkaPart implements Part {
     const { Workarounds } = await import(
       "../gateway/kafka/workarounds/workarounds.ts"
     );
-    const { limits } = this.#options;
+    const { PasswordVerifier } = await import(
+      "../gateway/kafka/password_verifier.ts"
+    );
+    const { limits, options, node, security } = this.#options;
+    const passwords = new PasswordVerifier({
+      ...context,
+      getAccess: () => node.groups.group.access,
+      // The gossip key is the only secret that all nodes share.
+      getDecoyKey: () =>
+        new TextEncoder().encode(
+          node.gossip.keyring?.list()[0] ?? security.tls?.key,
+        ),
+    });
     this.#workarounds = new Workarounds({
       ...context,
       listConnections: () => server.sessions,
@@ -210,6 +222,8 @@ export class KafkaPart implements Part {
       ...context,
       routes: this.#workarounds.wrap(kafkaRoutes(context)),
       stats: this.stats,
+      passwords,
+      sessionLifetimeMs: options.kafkaSessionLifetimeMs,
       getStatusName,
       onConnection: (peer) => limits.registerConnection(peer),
       onClientError: (client, error) => this.#logClientError(client, error),

@@ -203,11 +203,15 @@ function kafkaOptions() {
     )
     .addOption(
       valueOption(
-        "--kafka-rack <name>",
-        "rack or zone of this node; Kafka consumers with the same client.rack fetch from it",
-        parseRack,
+        "--kafka-session-lifetime <duration>",
+        'time after which a SASL client must re-authenticate, or "never" (default: never)',
+        parseDelayMs,
       ),
-    );
+    ).addOption(valueOption(
+      "--kafka-rack <name>",
+      "rack or zone of this node; Kafka consumers with the same client.rack fetch from it",
+      parseRack,
+    ));
 }
 
 /** Parses a rack, which must fit in a gossip tag. An empty one stands for none. */
@@ -544,6 +548,7 @@ export function readAgentOptions(command: AgentCommand): AgentOptions {
     transactionalIdExpiryMs: values.transactionalIdExpiry,
     groupExpiryMs: values.groupExpiry,
     accessAgeMaxMs: values.accessMaxAge,
+    kafkaSessionLifetimeMs: values.kafkaSessionLifetime,
     kafkaRack: values.kafkaRack || undefined,
     featureLevelPin: values.featureLevelPin,
     joinSeeds: [...values.join, ...values.startJoinAddrs],

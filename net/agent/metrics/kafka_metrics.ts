@@ -39,6 +39,14 @@ export function createKafkaMetrics(kafka: KafkaSources): readonly Metric[] {
       return value === undefined ? [] : [{ value }];
     },
   }, {
+    name: "proglog_kafka_failed_logins_total",
+    help: "SASL logins that were rejected.",
+    type: "counter",
+    read: () =>
+      kafka.connectionCount === undefined
+        ? []
+        : [{ value: kafka.stats.failedLoginCount }],
+  }, {
     name: "proglog_kafka_requests_total",
     help: "Kafka requests started, by API.",
     type: "counter",

@@ -11,6 +11,8 @@ type Failure = ErrorCode | "internal";
 export class RequestStats {
   /** The counters by the name of the API. */
   readonly byApi = new Map<string, ApiStats>();
+  /** The number of SASL logins that were rejected. */
+  failedLoginCount = 0;
   readonly #clock: Pick<Clock, "monotonicMs">;
 
   constructor(clock: Pick<Clock, "monotonicMs">) {

@@ -1,8 +1,9 @@
 /**
- * The SASL exchange of one connection. The only mechanism is PLAIN (RFC 4616),
- * whose password is a proglog token. The user name is not used.
+ * The SASL state of one connection: its login, and its re-authentications (KIP-368).
+ * mechanisms.ts verifies the messages.
  */
-import { ProglogError } from "../../../core/errors.ts";
+import type { Clock } from "../../../core/env.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
 import { KAFKA_ERROR } from "../../protocol/kafka/error_codes.ts";
 import {
@@ -10,30 +11,60 @@ import {
   SASL_HANDSHAKE,
 } from "../../protocol/kafka/messages/connection.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
+import type { Caller } from "../../service/types.ts";
+import {
+  type LoginContext,
+  MECHANISMS,
+  startMechanism,
+  type Step,
+} from "./mechanisms.ts";
 
-const MECHANISM = "PLAIN";
-const UTF8 = new TextDecoder();
+/** Maximum size of a SASL message. */
+const MESSAGE_BYTES_MAX = 64 * 1024;
+const UTF8 = new TextEncoder();
 
-/** The callbacks of a `SaslExchange`. */
-export interface SaslOptions {
-  /** Authenticates the connection with a token. Throws `unauthenticated`. */
-  logIn(token: string): void;
-  /** Reports a failure, and closes the connection after the response. */
+/** The dependencies of a `SaslExchange`. */
+export interface SaslOptions extends LoginContext {
+  readonly clock: Pick<Clock, "monotonicMs">;
+  /** The time after which a client must authenticate again, or Infinity. */
+  readonly lifetimeMs: number;
+  /** Records a rejected login. */
+  onRejected(error: ProglogError): void;
+  /** Reports an error, and closes the connection after the response. */
   onFailure(error: ProglogError): void;
 }
 
-/** The state of the exchange, which happens at most once. */
+/** The identity of a connection, and the exchange that is in progress. */
 export class SaslExchange {
   readonly #options: SaslOptions;
-  #expected: "handshake" | "request" | "raw_message" | "nothing" = "handshake";
+  #caller: Caller;
+  #mechanism: string | undefined;
+  #step: Step | undefined;
+  #isRaw = false;
+  #expiresAtMs = Infinity;
 
   constructor(options: SaslOptions) {
     this.#options = options;
+    this.#caller = options.peer;
+  }
+
+  /** The identity of the client. Until it logs in, it is the connection's peer. */
+  get caller(): Caller {
+    return this.#caller;
   }
 
   /** Whether the next message is a SASL message without a Kafka header. */
   get expectsRawMessage(): boolean {
-    return this.#expected === "raw_message";
+    return this.#isRaw && this.#step !== undefined;
+  }
+
+  /** Throws `unauthenticated` if the client has not re-authenticated in time. */
+  checkLifetime(): void {
+    if (this.#expiresAtMs === Infinity) return;
+    if (this.#options.clock.monotonicMs() <= this.#expiresAtMs) return;
+    throw authenticationError(
+      "The SASL session has expired: the client did not re-authenticate within --kafka-session-lifetime",
+    );
   }
 
   /** Serves a SaslHandshake request. */
@@ -41,32 +72,45 @@ export class SaslExchange {
     apiVersion: number,
     { mechanism }: RequestOf<typeof SASL_HANDSHAKE>,
   ): ResponseOf<typeof SASL_HANDSHAKE> {
-    const mechanisms = [MECHANISM];
-    if (this.#expected !== "handshake") {
+    // Re-authentication cannot change the mechanism.
+    const mechanisms = this.#mechanism ? [this.#mechanism] : [...MECHANISMS];
+    if (this.#step !== undefined) {
       this.#options.onFailure(unexpectedError(SASL_HANDSHAKE.name));
       return { errorCode: KAFKA_ERROR.ILLEGAL_SASL_STATE, mechanisms };
     }
-    if (mechanism !== MECHANISM) {
+    if (!mechanisms.includes(mechanism)) {
       this.#options.onFailure(authenticationError(
-        `Unsupported SASL mechanism ${quoteName(mechanism)}: use ${MECHANISM}`,
+        `Unsupported SASL mechanism ${quoteName(mechanism)}: use ${
+          mechanisms.join(" or ")
+        }`,
       ));
       return { errorCode: KAFKA_ERROR.UNSUPPORTED_SASL_MECHANISM, mechanisms };
     }
-    this.#expected = apiVersion === 0 ? "raw_message" : "request";
+    this.#mechanism = mechanism;
+    this.#isRaw = apiVersion === 0;
+    this.#step = startMechanism(mechanism, this.#options);
     return { mechanisms };
   }
 
-  /** Serves a SaslAuthenticate request. */
-  authenticate(
+  /**
+   * Serves a SaslAuthenticate request. Clients treat every error code as final, so a
+   * temporary failure rejects instead, which closes the connection.
+   */
+  async authenticate(
     { authBytes }: RequestOf<typeof SASL_AUTHENTICATE>,
-  ): ResponseOf<typeof SASL_AUTHENTICATE> {
-    const isExpected = this.#expected === "request";
+    signal: AbortSignal,
+  ): Promise<ResponseOf<typeof SASL_AUTHENTICATE>> {
+    const isExpected = this.#step !== undefined;
     try {
-      if (!isExpected) throw unexpectedError(SASL_AUTHENTICATE.name);
-      this.receiveMessage(authBytes);
-      return {};
+      const reply = await this.receiveMessage(authBytes, signal);
+      const { lifetimeMs } = this.#options;
+      const hasLifetime = this.#step === undefined && lifetimeMs < Infinity;
+      return {
+        authBytes: reply,
+        sessionLifetimeMs: hasLifetime ? Math.floor(lifetimeMs) : 0,
+      };
     } catch (error) {
-      if (!(error instanceof ProglogError)) throw error;
+      if (!isProglogError(error, "unauthenticated")) throw error;
       this.#options.onFailure(error);
       return {
         errorCode: isExpected
@@ -77,20 +121,47 @@ export class SaslExchange {
     }
   }
 
-  /** Logs in with a PLAIN message. Throws `unauthenticated`. */
-  receiveMessage(message: Uint8Array): void {
-    this.#expected = "nothing";
-    const fields = UTF8.decode(message).split("\0");
-    const [authorizationId, user, password = ""] = fields;
-    if (fields.length !== 3) {
-      throw authenticationError("The SASL PLAIN message is malformed");
+  /** Processes a message of the client, and returns the server's. */
+  async receiveMessage(
+    message: Uint8Array,
+    signal: AbortSignal,
+  ): Promise<Uint8Array> {
+    const step = this.#step;
+    if (step === undefined) throw unexpectedError(SASL_AUTHENTICATE.name);
+    try {
+      if (message.length > MESSAGE_BYTES_MAX) {
+        throw authenticationError(
+          `The SASL message exceeds ${MESSAGE_BYTES_MAX} bytes`,
+        );
+      }
+      const result = await step(message, signal);
+      if ("next" in result) this.#step = result.next;
+      else this.#complete(result.caller);
+      return UTF8.encode(result.reply);
+    } catch (error) {
+      this.#step = undefined;
+      const reason = isProglogError(error, "unavailable") ? error.cause : error;
+      if (isProglogError(reason, "unauthenticated")) {
+        this.#options.onRejected(reason);
+      }
+      throw error;
     }
-    if (authorizationId !== "" && authorizationId !== user) {
+  }
+
+  #complete(caller: Caller): void {
+    const { requiresLogin, clock, lifetimeMs } = this.#options;
+    const { subject } = this.#caller;
+    if (subject !== undefined && subject !== caller.subject) {
+      const source = requiresLogin ? "first login" : "client certificate";
       throw authenticationError(
-        "The SASL authorization ID must be empty or equal to the user name",
+        `Cannot log in as ${
+          quoteName(caller.subject ?? "")
+        }: the connection's ${source} has the subject ${quoteName(subject)}`,
       );
     }
-    this.#options.logIn(password);
+    if (requiresLogin) this.#caller = caller;
+    this.#step = undefined;
+    this.#expiresAtMs = clock.monotonicMs() + lifetimeMs;
   }
 }
 

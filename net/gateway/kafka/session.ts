@@ -3,6 +3,7 @@
  * authenticates the client, admits each request to the service and calls its
  * handler.
  */
+import type { Clock } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type {
   RequestHandler,
@@ -32,6 +33,7 @@ import type {
 import type { ConnectionInput } from "../../service/partitions/partition_blocks.ts";
 import type { Service } from "../../service/service.ts";
 import type { Call, Caller, IncomingCall } from "../../service/types.ts";
+import type { PasswordVerifier } from "./password_verifier.ts";
 import type { RequestStats } from "./request_stats.ts";
 import type { KafkaCall, KafkaConnection, Route } from "./route.ts";
 import { SaslExchange } from "./sasl.ts";
@@ -73,6 +75,7 @@ export interface SessionHost {
   readonly service: Pick<
     Service,
     | "admit"
+    | "authenticator"
     | "watchConnection"
     | "reject"
     | "finish"
@@ -82,6 +85,10 @@ export interface SessionHost {
   /** The routes by API key. */
   readonly routes: ReadonlyMap<number, Route>;
   readonly stats: RequestStats;
+  readonly clock: Clock;
+  readonly passwords: PasswordVerifier;
+  /** The time after which a SASL client must authenticate again. The default is never. */
+  readonly sessionLifetimeMs?: number | undefined;
   readonly reserveResponse: NonNullable<Call["reserveResponse"]>;
   /** Returns the name of the gRPC status of an error, for traces. */
   readonly getStatusName: (error: ProglogError) => string;
@@ -100,7 +107,7 @@ export interface ClientName {
 export interface SessionOptions {
   /** The identity from the client's certificate, if it has one. */
   readonly peer: Caller;
-  /** Whether the client must present a token before it is served. */
+  /** Whether the client must present a token or a password before it is served. */
   readonly requiresToken: boolean;
   /** Reports whether the socket has closed. */
   readonly isDisconnected: () => boolean;
@@ -118,10 +125,6 @@ export class Session implements RequestHandler, OpenConnection {
   readonly #host: SessionHost;
   readonly #options: SessionOptions;
   readonly #sasl: SaslExchange;
-  /** The client's token, as the value of an `authorization` header. */
-  #authorization: string | undefined;
-  /** The identity of the client, after its login if it has a token. */
-  #caller: Caller;
   #clientId = "";
   #softwareName = "";
   #isFinishing = false;
@@ -132,9 +135,14 @@ export class Session implements RequestHandler, OpenConnection {
     this.arrival = host.service.transactions.nextArrival();
     this.#host = host;
     this.#options = options;
-    this.#caller = options.peer;
     this.#sasl = new SaslExchange({
-      logIn: (token) => this.#logIn(token),
+      peer: options.peer,
+      requiresLogin: options.requiresToken,
+      authenticator: host.service.authenticator,
+      passwords: host.passwords,
+      clock: host.clock,
+      lifetimeMs: host.sessionLifetimeMs ?? Infinity,
+      onRejected: (error) => this.#reportFailedLogin(error),
       onFailure: (error) => {
         this.onError(error);
         options.finish();
@@ -144,7 +152,7 @@ export class Session implements RequestHandler, OpenConnection {
 
   /** Whether the client may call the APIs that have routes. */
   get isAuthenticated(): boolean {
-    return !this.#options.requiresToken || this.#authorization !== undefined;
+    return !this.#options.requiresToken || this.caller.subject !== undefined;
   }
 
   get isDisconnected(): boolean {
@@ -173,11 +181,11 @@ export class Session implements RequestHandler, OpenConnection {
 
   /** The identity of the client, after its login if it has logged in. */
   get caller(): Caller {
-    return this.#caller;
+    return this.#sasl.caller;
   }
 
   get subject(): string {
-    return this.#caller.subject ?? "";
+    return this.caller.subject ?? "";
   }
 
   get requestBytesMax(): number {
@@ -193,7 +201,7 @@ export class Session implements RequestHandler, OpenConnection {
   waitForCharges(): Promise<void> | undefined {
     const { partitions } = this.#host.service;
     const hasQuota =
-      partitions.quota.getByteRate(this.#caller, "produce") < Infinity;
+      partitions.quota.getByteRate(this.caller, "produce") < Infinity;
     return hasQuota ? partitions.waitForCharges(this) : undefined;
   }
 
@@ -203,7 +211,7 @@ export class Session implements RequestHandler, OpenConnection {
     const apiKey = peekApiKey(received);
     if (apiKey === undefined || !routes.has(apiKey)) return undefined;
     const bytes = apiKey === PRODUCE.key ? sizeBytes : undefined;
-    return service.partitions.quota.prepay(this.#caller, bytes);
+    return service.partitions.quota.prepay(this.caller, bytes);
   }
 
   handle(
@@ -211,14 +219,16 @@ export class Session implements RequestHandler, OpenConnection {
     signal: AbortSignal,
   ): Response | Promise<Response> {
     if (this.#sasl.expectsRawMessage) {
-      this.#sasl.receiveMessage(message);
-      return [];
+      return this.#sasl.receiveMessage(message, signal).then((reply) =>
+        reply.length === 0 ? [] : [reply]
+      );
     }
     const header = decodeRequestHeader(message);
     this.#clientId = header.clientId;
     checkSize(header, message);
     const route = this.#host.routes.get(header.apiKey);
-    if (route === undefined) return this.#setUp(header, message);
+    if (route === undefined) return this.#setUp(header, message, signal);
+    this.#sasl.checkLifetime();
     this.#isUnused = false;
     const { api } = route;
     checkVersion(api, header);
@@ -253,11 +263,18 @@ export class Session implements RequestHandler, OpenConnection {
   }
 
   /** Serves a request that has no route. */
-  #setUp(header: RequestHeader, message: Uint8Array): Response {
+  #setUp(
+    header: RequestHeader,
+    message: Uint8Array,
+    signal: AbortSignal,
+  ): Response | Promise<Response> {
     const { apiKey, apiVersion, correlationId } = header;
     const api = SETUP_APIS.find(({ key }) => key === apiKey);
     if (api === undefined) {
       throw unsupportedError(`API key ${apiKey} (version ${apiVersion})`);
+    }
+    if (api === SASL_AUTHENTICATE) {
+      return this.#authenticate(header, message, signal);
     }
     const counts = this.#host.stats.of(api);
     const startedMs = counts.begin();
@@ -286,10 +303,6 @@ export class Session implements RequestHandler, OpenConnection {
         return this.#sasl.handshake(
           apiVersion,
           request as RequestOf<typeof SASL_HANDSHAKE>,
-        );
-      case SASL_AUTHENTICATE.key:
-        return this.#sasl.authenticate(
-          request as RequestOf<typeof SASL_AUTHENTICATE>,
         );
       default:
         this.#handshakeVersion = apiVersion;
@@ -321,30 +334,41 @@ export class Session implements RequestHandler, OpenConnection {
     };
   }
 
-  /** Lets the service check a token. It checks it again for every request. */
-  #logIn(token: string): void {
-    const authorization = `Bearer ${token}`;
-    const { service, getStatusName } = this.#host;
-    const call: IncomingCall = {
-      peer: this.#options.peer,
+  async #authenticate(
+    header: RequestHeader,
+    message: Uint8Array,
+    signal: AbortSignal,
+  ): Promise<Response> {
+    const api = SASL_AUTHENTICATE;
+    const counts = this.#host.stats.of(api);
+    const startedMs = counts.begin();
+    try {
+      checkVersion(api, header);
+      const request = decodeRequestBody(api, header, message);
+      return encodeResponse(
+        api,
+        header,
+        await this.#sasl.authenticate(request as RequestOf<typeof api>, signal),
+      );
+    } finally {
+      counts.end(startedMs, undefined);
+    }
+  }
+
+  /** Reports a failed login to the audit log and the metrics. */
+  #reportFailedLogin(error: ProglogError): void {
+    const { service, stats, getStatusName } = this.#host;
+    const call: Call = {
+      peer: this.caller,
       path: toPath(SASL_AUTHENTICATE),
       metadata: NO_METADATA,
       deadlineMs: undefined,
       signal: new AbortController().signal,
       isClosed: false,
-      header: (name) => name === "authorization" ? authorization : undefined,
     };
-    try {
-      const peer = service.admit(call) ?? call.peer;
-      service.finish({ ...call, peer }, "OK");
-      this.#caller = peer;
-    } catch (error) {
-      if (!isProglogError(error)) throw error;
-      service.reject(call, error);
-      service.finish(call, getStatusName(error));
-      throw error;
-    }
-    this.#authorization = authorization;
+    stats.failedLoginCount += 1;
+    service.reject(call, error);
+    service.finish(call, getStatusName(error));
   }
 
   #createCall(
@@ -354,9 +378,8 @@ export class Session implements RequestHandler, OpenConnection {
       api,
       header,
       signal,
-      peer: this.#options.peer,
+      peer: this.caller,
       connection: this,
-      authorization: this.#authorization,
     });
   }
 }
@@ -383,7 +406,6 @@ interface CallOptions {
   readonly signal: AbortSignal;
   readonly peer: Caller;
   readonly connection: KafkaConnection;
-  readonly authorization: string | undefined;
 }
 
 /** One request, from its admission to its response. */
@@ -421,8 +443,8 @@ class SessionCall implements KafkaCall, IncomingCall {
     return this.signal.aborted;
   }
 
-  header(name: string): string | undefined {
-    return name === "authorization" ? this.#options.authorization : undefined;
+  header(): undefined {
+    return undefined;
   }
 
   readonly reject = (error: unknown): void => {
@@ -438,9 +460,9 @@ class SessionCall implements KafkaCall, IncomingCall {
     try {
       this.peer = this.#host.service.admit(this) ?? this.peer;
     } catch (cause) {
-      const lacksToken = this.#options.authorization === undefined &&
+      const lacksLogin = this.peer.subject === undefined &&
         isProglogError(cause, "unauthenticated");
-      throw this.abort(lacksToken ? missingTokenError(cause) : cause);
+      throw this.abort(lacksLogin ? missingLoginError(cause) : cause);
     }
   }
 
@@ -523,10 +545,10 @@ function malformedError(
   );
 }
 
-function missingTokenError(cause: unknown): ProglogError {
+function missingLoginError(cause: unknown): ProglogError {
   return new ProglogError(
     "unauthenticated",
-    "Authentication required: present a client certificate, or a token as the password of SASL PLAIN",
+    "Authentication required: present a client certificate, or log in with SASL PLAIN or SCRAM",
     { cause },
   );
 }

@@ -199,6 +199,7 @@ Deno.test("applySettings() reads every agent option from the environment and fro
     "kafka-defaults": "true",
     "kafka-partitions": "3",
     "kafka-rack": "zone-a",
+    "kafka-session-lifetime": "1h",
     "transaction-timeout-max": "15m",
     "transactional-id-expiry": "30d",
     "group-expiry": "60d",

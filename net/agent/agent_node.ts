@@ -27,7 +27,7 @@ import {
 } from "../service/forward.ts";
 import { RaftGroup } from "../service/raft_group.ts";
 import { TransactionExpiry } from "../service/transactions/expiry.ts";
-import type { Guard } from "../service/guard.ts";
+import type { Guard, GuardSource } from "../service/guard.ts";
 import type {
   GroupStatus,
   Node,
@@ -86,8 +86,8 @@ export const LEADER_PUMP_LIMITS: PumpLimits = {
 /** The dependencies and settings of an `AgentNode`. */
 export interface AgentNodeOptions extends NodeParts {
   readonly host: Host;
-  readonly guard: Guard;
   readonly authenticator: Authenticator | undefined;
+  readonly guard: GuardSource;
   readonly recordBytesMax?: number | undefined;
   /** Maximum size of a gRPC request. */
   readonly messageBytesMax?: number | undefined;
@@ -144,6 +144,7 @@ export class AgentNode implements Node, LeaderFinder {
       log: groupZero.findLog,
       guard,
       authenticator: options.authenticator,
+      nodeId: this.nodeId,
       leaders: this,
       transport: new GrpcTransport(dial),
       recordBytesMax: options.recordBytesMax,

@@ -28,7 +28,11 @@ import { TrustedConnections } from "../transport/trusted_connections.ts";
 import { formatEndpoint } from "../../core/address.ts";
 import { createSecondAlignedScheduler } from "../../core/timing/whole_second.ts";
 import type { AgentOptions } from "./agent_config.ts";
-import { AclGuard, createAllowAllGuard, type Guard } from "../service/guard.ts";
+import {
+  AclGuard,
+  createAllowAllGuard,
+  type GuardSource,
+} from "../service/guard.ts";
 import type { Host } from "./host.ts";
 import type { Part } from "./parts.ts";
 import { X509Certificate } from "node:crypto";
@@ -59,7 +63,7 @@ export class SecurityPart implements Part {
   readonly #caFingerprints = new Map<CertificateUse, readonly string[]>();
   #filePolicy: Pick<Authorizer, "digest"> | undefined;
   readonly #rotationListeners: ((material: TlsMaterial) => void)[] = [];
-  #guard: Guard = createAllowAllGuard();
+  #guard: GuardSource = createAllowAllGuard();
   #tokens: TokenStore | undefined;
   #tls: TlsMaterial | undefined;
   #peerTls: DialMaterial | undefined;
@@ -117,7 +121,7 @@ export class SecurityPart implements Part {
   }
 
   /** The guard that authorizes calls. It allows everything with --insecure. */
-  get guard(): Guard {
+  get guard(): GuardSource {
     return this.#guard;
   }
 

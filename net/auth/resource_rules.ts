@@ -4,9 +4,10 @@
  * them and give every reader of all logs the cursors of all other subjects.
  */
 import {
-  type Action,
   ACTIONS,
   getUseAction,
+  type PolicyAction,
+  type PolicySource,
   type ResourceName,
   type ResourcePolicy,
 } from "../../core/actions.ts";
@@ -28,9 +29,10 @@ export interface ResourcePattern {
 
 /** The rest of the policy, on which the rules for resources depend. */
 export interface LogPolicy {
+  readonly source: PolicySource;
   /** Returns the names under which rules apply to a subject, including its roles. */
   listPrincipals(subject: string): Iterable<string>;
-  allows(request: PolicyRule & { readonly action: Action }): boolean;
+  allows(request: PolicyRule & { readonly action: PolicyAction }): boolean;
 }
 
 type ResourceRule = PolicyRule & ResourcePattern;
@@ -105,7 +107,15 @@ export class ResourceRules implements ResourcePolicy {
     );
   }
 
-  grants(subject: string, resource: ResourceName, action: Action): boolean {
+  get source(): PolicySource {
+    return this.#logPolicy.source;
+  }
+
+  grants(
+    subject: string,
+    resource: ResourceName,
+    action: PolicyAction,
+  ): boolean {
     return this.#hasRule(
       subject,
       (rule) => hasAction(rule, action) && matchesResource(rule, resource),
@@ -149,7 +159,20 @@ export class ResourceRules implements ResourcePolicy {
   }
 }
 
-function hasAction(rule: PolicyRule, action: Action): boolean {
+/** Reports whether a rule selects an action on a log or resource under the default model. */
+export function matchesRule(
+  rule: PolicyRule,
+  object: string | ResourceName,
+  action: PolicyAction,
+): boolean {
+  if (!hasAction(rule, action)) return false;
+  const pattern = parseResourcePattern(rule.object);
+  return typeof object === "string"
+    ? pattern === undefined && matchesName(rule.object, object)
+    : pattern !== undefined && matchesResource(pattern, object);
+}
+
+function hasAction(rule: PolicyRule, action: PolicyAction): boolean {
   return rule.action === action || rule.action === "*";
 }
 

@@ -1,8 +1,12 @@
 /**
- * Authorization and name validation. This is the only place that enforces the
- * ACL's rules for logs and topics. ownership.ts enforces those for other resources.
+ * The interface of authorization, the cache of the policy file's decisions, and name
+ * validation. topic_guard.ts combines the file with the replicated grants.
  */
-import type { Action, ResourcePolicy } from "../../core/actions.ts";
+import type {
+  Action,
+  PolicyAction,
+  ResourcePolicy,
+} from "../../core/actions.ts";
 import { ProglogError } from "../../core/errors.ts";
 import {
   DEFAULT_LOG,
@@ -13,6 +17,7 @@ import {
   quoteName,
 } from "../../core/names.ts";
 import type { Caller } from "./types.ts";
+import type { AccessRules } from "./rules/access_rules.ts";
 
 /**
  * The log name that permissions and routing use for requests that do not
@@ -32,8 +37,10 @@ export interface Guard {
    * without this method admits every caller.
    */
   authorizeSubject?(caller: Caller): void;
-  /** The rules for resources other than logs. Undefined if there is no policy. */
-  readonly resources?: ResourcePolicy | undefined;
+  /** The rules from which the guard decides. Undefined if there is no policy. */
+  readonly rules?: AccessRules | undefined;
+  /** The node whose policy file the guard evaluates. */
+  readonly nodeId?: string | undefined;
   /**
    * A counter that increases whenever the results of `authorize` may have
    * changed.
@@ -54,7 +61,7 @@ export interface AccessPolicy {
 interface AccessRequest {
   readonly subject: string;
   readonly object: string;
-  readonly action: Action;
+  readonly action: PolicyAction;
 }
 
 type AccessDecision =
@@ -62,17 +69,17 @@ type AccessDecision =
   | { readonly ok: false; readonly message: string };
 
 /** The decisions for one subject and object that have been made so far. */
-type Decisions = Map<Action, AccessDecision>;
+type Decisions = Map<PolicyAction, AccessDecision>;
 
 /** Bounds on the decision cache, whose keys contain names chosen by clients. */
 const DECISIONS_MAX = 10_000;
 const KEY_CHARS_MAX = 1_024;
 
-/**
- * A `Guard` that caches the decisions of a policy until the policy changes. A
- * caller without a verified certificate or token has no permissions.
- */
-export class AclGuard implements Guard {
+/** The access control that a node's configuration selects: a policy, or a fixed guard. */
+export type GuardSource = AclGuard | Guard;
+
+/** An `AccessPolicy` that caches the decisions of another until that one changes. */
+export class AclGuard implements AccessPolicy {
   readonly #policy: AccessPolicy;
   /**
    * The token store. Its generation increases when a token may have become
@@ -102,23 +109,15 @@ export class AclGuard implements Guard {
     return this.#policy.resources;
   }
 
-  authorizeSubject(caller: Caller): void {
-    const subject = requireSubject(caller);
-    if (this.#policy.hasAnyPermission(subject)) return;
-    throw new ProglogError(
-      "permission_denied",
-      `${subject} has no permission in the policy`,
-    );
+  hasAnyPermission(subject: string): boolean {
+    return this.#policy.hasAnyPermission(subject);
   }
 
-  authorize(caller: Caller, object: string, action: Action): void {
-    const subject = requireSubject(caller);
+  authorize(request: AccessRequest): AccessDecision {
+    const { subject, object, action } = request;
     if (this.#generation !== this.#policy.generation) this.#clearCache();
-    const decision = this.#decisions.get(subject)?.get(object)?.get(action) ??
-      this.#decide({ subject, object, action });
-    if (!decision.ok) {
-      throw new ProglogError("permission_denied", decision.message);
-    }
+    return this.#decisions.get(subject)?.get(object)?.get(action) ??
+      this.#decide(request);
   }
 
   /** Evaluates a request with the policy, and caches the decision. */
@@ -126,6 +125,10 @@ export class AclGuard implements Guard {
     const { subject, object, action } = request;
     const decision = this.#policy.authorize(request);
     if (subject.length + object.length > KEY_CHARS_MAX) return decision;
+    // A subject without lines is cheap to deny, and must not evict the other subjects.
+    const hasNoLines = !decision.ok && this.resources.source.hasDefaultModel &&
+      !this.hasAnyPermission(subject);
+    if (hasNoLines) return decision;
     if (this.#cachedCount >= DECISIONS_MAX) this.#clearCache();
     const objects = this.#decisions.get(subject) ??
       new Map<string, Decisions>();
@@ -150,7 +153,7 @@ function copyText(text: string): string {
 }
 
 /** Returns the subject of a caller. Throws `unauthenticated`. */
-function requireSubject(caller: Caller): string {
+export function requireSubject(caller: Caller): string {
   const { subject } = caller;
   if (subject === undefined) {
     throw new ProglogError(

@@ -6,12 +6,22 @@
 import {
   type Action,
   getUseAction,
+  type PolicyAction,
   type ResourceName,
 } from "../../core/actions.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { quoteName } from "../../core/names.ts";
-import { ANY_LOG, type Guard } from "./guard.ts";
-import { isPermitted } from "./logs/log_access.ts";
+import { ANY_LOG, checkToken, type Guard } from "./guard.ts";
+import {
+  type AccessRules,
+  decideBy,
+  type Decision,
+  findOnResource,
+  NO_RULE,
+  REJECTED,
+} from "./rules/access_rules.ts";
+import { allowsAction } from "./rules/action_rules.ts";
+import { denialError, missingGrantError } from "./rules/denial_errors.ts";
 import type { Caller } from "./types.ts";
 
 /** A resource and the subject that created it. */
@@ -22,9 +32,11 @@ export interface Resource extends ResourceName {
 
 /**
  * The kind of access to a resource. "use" reads with it, commits to it or takes its
- * jobs, and creates it if necessary. "manage" reconfigures, resets or deletes it.
+ * jobs, and creates it if necessary. "manage" reconfigures or resets it.
  */
-export type Access = "use" | "manage";
+export type Access = "describe" | "use" | "manage" | "delete";
+
+const OWNER: Decision = { isAllowed: true, source: "ownership" };
 
 /** Reports whether a caller may access a resource. */
 export type AccessPredicate = (resource: Resource, access: Access) => boolean;
@@ -38,57 +50,119 @@ export function authorizeResource(
     readonly access: Access;
   },
 ): void {
-  if (createAccessPredicate(guard, caller)(resource, access)) return;
-  throw new ProglogError(
-    "permission_denied",
-    `${caller.subject} is not permitted to ${
-      explainDenial(guard, resource, access)
-    }`,
-  );
-}
-
-/**
- * Returns the predicate that decides a caller's access. It caches permissions, so
- * it must not be kept across an `await`.
- */
-export function createAccessPredicate(
-  guard: Guard,
-  caller: Caller,
-): AccessPredicate {
-  const { resources } = guard;
+  const { rules } = guard;
   const { subject = "" } = caller;
-  const overrides = new Map<string, boolean>();
-  return (resource, access) => {
-    const isGranted = (action: Action): boolean =>
-      resources?.grants(subject, resource, action) ?? false;
-    if (isOpenTo(subject, resource, access)) {
-      if (!resources?.isReserved(resource) || isGranted("create")) return true;
-    }
-    if (isGranted("admin")) return true;
-    const isUse = access === "use" && resource.createdBy !== undefined;
-    if (isUse && isGranted(getUseAction(resource.kind))) return true;
-    const override = getOverride(resource);
-    const hasOverride = overrides.get(override.log) ??
-      isPermitted(guard, caller, override);
-    overrides.set(override.log, hasOverride);
-    return hasOverride;
-  };
+  if (rules === undefined) return;
+  checkToken(caller);
+  const decision = decideAccess(rules, subject, resource, access);
+  if (decision.isAllowed) return;
+  const { kind, name, log, topic = log } = resource;
+  const start = `${subject} is not permitted to`;
+  if (decision.source === "grant") {
+    throw denialError(
+      `${start} ${access} ${kind} ${quoteName(name)}`,
+      decision.grant,
+    );
+  }
+  const summary = `${start} ${explainDenial(rules, resource, access)}`;
+  if (kind === "partition") {
+    throw new ProglogError("permission_denied", summary);
+  }
+  const logs = kind !== "group" && topic &&
+    { log: { name: topic, isPrefix: false } };
+  throw missingGrantError(guard, summary, {
+    subject,
+    action: getNeededAction(resource, access),
+    resource: { kind, name, isPrefix: false, ...logs },
+  });
+}
+
+/** Returns the predicate that decides the access of a caller that is authenticated. */
+export function createAccessPredicate(
+  { rules }: Guard,
+  { subject = "" }: Caller,
+): AccessPredicate {
+  return (resource, access) =>
+    rules === undefined ||
+    decideAccess(rules, subject, resource, access).isAllowed;
 }
 
 /**
- * Returns the predicate that decides whether a caller may use a transactional ID. The
- * owner of a new ID is undefined. The predicate caches a permission,
- * so it must not be kept across an `await`.
+ * Returns the predicate that decides whether a caller may access a transactional ID. The
+ * owner of a new ID is undefined.
  */
 export function createTransactionPredicate(
   guard: Guard,
   caller: Caller,
+  access: Access = "use",
 ): (
   transaction: { readonly id: string; readonly owner: string | undefined },
 ) => boolean {
   const mayAccess = createAccessPredicate(guard, caller);
   return ({ id, owner }) =>
-    mayAccess({ kind: "transaction", name: id, createdBy: owner }, "use");
+    mayAccess({ kind: "transaction", name: id, createdBy: owner }, access);
+}
+
+/** Decides the access of a subject to a resource. */
+export function decideAccess(
+  rules: AccessRules,
+  subject: string,
+  resource: Resource,
+  access: Access,
+): Decision {
+  const { isRejected, usesFile, allow } = rules.getSubject(subject);
+  if (isRejected) return REJECTED;
+  for (const action of listPerformedActions(resource, access)) {
+    const denial = rules.findDenial(subject, resource, action);
+    if (denial !== undefined) return decideBy(denial);
+  }
+  const byGrant = (action: Action): Decision | undefined => {
+    const grant = resource.kind === "partition"
+      ? undefined
+      : findOnResource(allow, resource, (own) => allowsAction(own, action));
+    return grant && decideBy(grant);
+  };
+  const byFile = (action: PolicyAction): Decision | undefined =>
+    usesFile && rules.policy.resources.grants(subject, resource, action)
+      ? { isAllowed: true, source: "file", object: resource, action }
+      : undefined;
+  const granted = byGrant(getNeededAction(resource, access));
+  if (granted !== undefined) return granted;
+  if (isOpenTo(subject, resource, access)) {
+    if (!rules.isReserved(resource)) return OWNER;
+    const reserved = byGrant("create") ?? byFile("create");
+    if (reserved !== undefined) return reserved;
+  }
+  const isUse = isUsing(access) && resource.createdBy !== undefined;
+  return (isUse && byFile(getUseAction(resource.kind))) || byFile("admin") ||
+    findOverride(rules, subject, resource) || NO_RULE;
+}
+
+/** Returns the action of the grant that gives a subject access, whoever the owner is. */
+function getNeededAction(
+  { kind, createdBy }: Resource,
+  access: Access,
+): PolicyAction | "describe" | "delete" {
+  if (access !== "use") return access === "manage" ? "admin" : access;
+  // As in Kafka, a grant to use a group or a transactional ID also creates it.
+  const isKafka = kind === "group" || kind === "transaction";
+  return isKafka || createdBy !== undefined ? getUseAction(kind) : "create";
+}
+
+/** Returns the actions whose denial prevents an access. */
+function listPerformedActions(
+  { kind, createdBy }: Resource,
+  access: Access,
+): Action[] {
+  if (kind === "partition") return ["create"];
+  const use = getUseAction(kind);
+  if (access === "manage") return [use, "alter", "alter-configs"];
+  if (access !== "use") return [access];
+  return createdBy === undefined ? [use, "create"] : [use];
+}
+
+function isUsing(access: Access): boolean {
+  return access === "use" || access === "describe";
 }
 
 /** Reports whether a subject needs no grant for a resource whose name is not reserved. */
@@ -97,22 +171,32 @@ function isOpenTo(
   { kind, createdBy = "" }: Resource,
   access: Access,
 ): boolean {
-  const isWorker = kind === "queue" && access === "use";
+  const isWorker = kind === "queue" && isUsing(access);
   return isWorker || createdBy === "" || createdBy === subject;
 }
 
-/** Returns the permissions on logs, any of which gives full access to a resource. */
-function getOverride(
-  { kind, log = ANY_LOG, topic }: Resource,
-): { readonly log: string; readonly actions: readonly Action[] } {
-  return kind === "partition"
-    ? { log: `${topic}/*`, actions: ["create", "admin"] }
-    : { log, actions: ["admin"] };
+/** Returns a permission on logs that gives full access to a resource. */
+function findOverride(
+  rules: AccessRules,
+  subject: string,
+  { kind, log, topic }: Resource,
+): Decision | undefined {
+  if (kind === "partition") {
+    return (["create", "admin"] as const)
+      .map((action) => rules.decide(subject, `${topic}/*`, action))
+      .find(({ isAllowed }) => isAllowed);
+  }
+  // In the file, "*" also stands for all groups. A grant on the cluster does not.
+  if (log === undefined) {
+    return rules.findFileAllowance(subject, ANY_LOG, "admin");
+  }
+  const decision = rules.decide(subject, log, "admin");
+  return decision.isAllowed ? decision : undefined;
 }
 
 /** Returns the denied action, its reason, and the permissions that would allow it. */
 function explainDenial(
-  guard: Guard,
+  rules: AccessRules,
   resource: Resource,
   access: Access,
 ): string {
@@ -122,13 +206,13 @@ function explainDenial(
   }
   const [verb, action] = createdBy === undefined
     ? ["create", "create"]
-    : access === "use"
+    : isUsing(access)
     ? ["use", "consume"]
     : ["change", "admin"];
   const [description, object] = kind === "group"
     ? [`consumer group ${quoteName(name)}`, quoteName(`group:${name}`)]
     : [`${kind} "${name}" of log "${log}"`, `"${kind}:${topic}:${name}"`];
-  const reason = guard.resources?.isReserved(resource)
+  const reason = rules.isReserved(resource)
     ? "the policy reserves its name"
     : `${createdBy} created it`;
   return `${verb} ${description}: ${reason}, and others need the permission admin on "${topic}" or ${action} on ${object}`;

@@ -18,7 +18,7 @@ import { isLogExpired } from "./logs/live_logs.ts";
 import { OffsetWriter } from "./consumer_groups/offset_writer.ts";
 import { ConsumerState } from "./consumers/consumer_state.ts";
 import { Forwarder, type LeaderFinder } from "./forward.ts";
-import type { Guard } from "./guard.ts";
+import { AclGuard, type Guard, type GuardSource } from "./guard.ts";
 import type { LeaderTransport } from "./leader_transport.ts";
 import { AutoCreator } from "./logs/auto_create.ts";
 import { CatchUpPacer } from "./records/catch_up_pacer.ts";
@@ -36,8 +36,10 @@ export interface RaftGroupOptions {
   readonly replica: GroupReplica;
   /** Returns a log of the group, or undefined if it does not exist. */
   readonly log: (name: string) => ServedLog | undefined;
-  readonly guard: Guard;
   readonly authenticator?: Authenticator | undefined;
+  readonly guard: GuardSource;
+  /** The name of this node, for denials. */
+  readonly nodeId?: string | undefined;
   readonly leaders: LeaderFinder;
   readonly transport: LeaderTransport;
   readonly clock: Clock;
@@ -68,7 +70,7 @@ export class RaftGroup {
   readonly replica: GroupReplica;
   /** Returns a log of the group, or undefined if it does not exist. */
   readonly log: (name: string) => ServedLog | undefined;
-  /** The guard of the options, extended to the partitions of topics. */
+  /** The guard of the options, combined with the replicated grants. */
   readonly guard: Guard;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
@@ -108,11 +110,9 @@ export class RaftGroup {
     this.replica = options.replica;
     this.log = options.log;
     this.authenticator = options.authenticator;
-    this.guard = new TopicGuard(
-      options.guard,
-      options.replica,
-      options.authenticator,
-    );
+    this.guard = options.guard instanceof AclGuard
+      ? new TopicGuard(options.guard, options.replica, options)
+      : options.guard;
     this.clock = options.clock;
     this.random = options.random;
     this.warn = options.warn;
@@ -121,7 +121,7 @@ export class RaftGroup {
     this.recordBytesMax = options.recordBytesMax ?? RECORD_BYTES_DEFAULT;
     this.#messageBytesMax = options.messageBytesMax ?? Infinity;
     this.autoCreator = options.createsLogs
-      ? new AutoCreator(options)
+      ? new AutoCreator({ ...options, guard: this.guard })
       : undefined;
     this.consumers = new ConsumerState(options);
     this.accessWatcher = new AccessWatcher(this.guard, options.scheduler);

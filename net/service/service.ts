@@ -88,6 +88,7 @@ import {
   transactionAdminOperations,
 } from "./transactions/admin_operations.ts";
 import type { Call, Caller, IncomingCall } from "./types.ts";
+import { permits, type Question } from "./rules/explain.ts";
 
 /**
  * Observes the start and end of every call, for tracing, metrics and logging.
@@ -201,6 +202,20 @@ export class Service {
     return this.#options.node.raftGroup.accessWatcher.add({
       authorize: () => this.#gate.verify(getCaller()),
       onDenied: onRejected,
+    });
+  }
+
+  /** Reports whether an admitted caller may perform an action. */
+  permits(
+    { peer }: Pick<IncomingCall, "peer">,
+    resource: Question["resource"],
+    action: Question["action"],
+  ): boolean {
+    const { subject = "" } = peer;
+    return permits(this.#dispatcher.node.raftGroup, {
+      subject,
+      resource,
+      action,
     });
   }
 

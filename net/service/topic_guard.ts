@@ -1,5 +1,5 @@
 /**
- * Extends the permissions on a topic's name to the logs of its partitions.
+ * Enforces the rules for logs, topics and the cluster. Those of a topic cover its partitions.
  *
  * A node may not have applied the creation of a partition yet, so the guard treats
  * an unknown log that is named like a partition as one. That decision is
@@ -7,83 +7,90 @@
  * operation that waits before it finds its log must therefore authorize again,
  * as `findLog` and `runOnLeader` do.
  */
-import type { Action, ResourcePolicy } from "../../core/actions.ts";
-import { isProglogError } from "../../core/errors.ts";
-import type { Guard } from "./guard.ts";
+import type { Action } from "../../core/actions.ts";
+import { ProglogError } from "../../core/errors.ts";
+import {
+  type AccessPolicy,
+  ANY_LOG,
+  type Guard,
+  requireSubject,
+} from "./guard.ts";
 import type { GroupReplica } from "./replica.ts";
+import { AccessRules } from "./rules/access_rules.ts";
+import { listPolicyActions, toGrantAction } from "./rules/action_rules.ts";
+import { denialError, missingGrantError } from "./rules/denial_errors.ts";
 import type { Caller } from "./types.ts";
 
-const SLASH = 0x2f;
-const ZERO = 0x30;
-const NINE = 0x39;
+export { hasPartitionName } from "./rules/log_relations.ts";
 
 /**
- * A `Guard` that permits an action on a partition if another guard permits it on
- * the topic or on the partition's own log. "create" is not extended: partitions
- * are created only through their topic.
+ * A `Guard` over a node's policy and the replicated grants. A caller without a
+ * verified credential has no permissions.
  */
 export class TopicGuard implements Guard {
-  readonly #guard: Guard;
-  readonly #replica: Pick<GroupReplica, "logs" | "topics">;
+  readonly rules: AccessRules;
+  readonly nodeId: string | undefined;
   readonly #credentials: Pick<Guard, "generation"> | undefined;
 
   constructor(
-    guard: Guard,
-    replica: Pick<GroupReplica, "logs" | "topics">,
-    credentials?: Pick<Guard, "generation">,
+    policy: AccessPolicy,
+    replica: Pick<GroupReplica, "logs" | "topics" | "access">,
+    { nodeId, authenticator }: {
+      readonly nodeId?: string | undefined;
+      readonly authenticator?: Pick<Guard, "generation"> | undefined;
+    } = {},
   ) {
-    this.#credentials = credentials;
-    this.#guard = guard;
-    this.#replica = replica;
+    this.#credentials = authenticator;
+    this.rules = new AccessRules(policy, replica);
+    this.nodeId = nodeId;
   }
 
   get generation(): number {
-    return this.#guard.generation + (this.#credentials?.generation ?? 0);
-  }
-
-  get resources(): ResourcePolicy | undefined {
-    return this.#guard.resources;
+    return this.rules.policy.generation + this.rules.view.generation +
+      (this.#credentials?.generation ?? 0);
   }
 
   authorizeSubject(caller: Caller): void {
-    this.#guard.authorizeSubject?.(caller);
+    const subject = requireSubject(caller);
+    if (this.rules.hasAnyPermission(subject)) return;
+    throw new ProglogError(
+      "permission_denied",
+      `${subject} has no permission in the policy`,
+    );
   }
 
   authorize(caller: Caller, object: string, action: Action): void {
-    const topic = action === "create" ? undefined : this.#findTopic(object);
-    try {
-      if (topic !== undefined) {
-        return this.#guard.authorize(caller, topic, action);
-      }
-    } catch (error) {
-      if (!isProglogError(error, "permission_denied")) throw error;
+    const subject = requireSubject(caller);
+    const decision = this.rules.decide(subject, object, action);
+    if (decision.isAllowed) return;
+    const summary = this.#summarize(subject, object, action);
+    if (decision.source === "grant") throw denialError(summary, decision.grant);
+    throw missingGrantError(this, summary, {
+      subject,
+      action: toGrantAction(action),
+      resource: object === ANY_LOG
+        ? { kind: "cluster", name: "", isPrefix: true }
+        : { kind: "log", name: object, isPrefix: false },
+    });
+  }
+
+  /** Describes a denied request, in the terms of the file if there are no other rules. */
+  #summarize(subject: string, object: string, wanted: Action): string {
+    const { policy, view } = this.rules;
+    const isCluster = object === ANY_LOG;
+    if (view.revision === 0) {
+      const action = listPolicyActions(
+        isCluster ? "cluster" : "log",
+        wanted,
+      )[0]!;
+      const decision = policy.authorize({ subject, object, action });
+      if (!decision.ok) return decision.message;
     }
-    this.#guard.authorize(caller, object, action);
+    const verb = wanted === "produce" || wanted === "consume"
+      ? `${wanted} to`
+      : toGrantAction(wanted);
+    return `${subject} not permitted to ${verb} ${
+      isCluster ? "the cluster" : object
+    }`;
   }
-
-  /** Returns the topic whose permissions cover a log that has another name. */
-  #findTopic(log: string): string | undefined {
-    if (!hasPartitionName(log)) return undefined;
-    const { logs, topics } = this.#replica;
-    const id = logs.findId(log);
-    if (id === undefined) return log.slice(0, log.lastIndexOf("/"));
-    const found = topics.findByLog(id);
-    return found?.partition ? found.topic.name : undefined;
-  }
-}
-
-/**
- * Reports whether a log is named like a partition after the first, "TOPIC/N". Only for such a
- * log does a permission depend on the replicated state.
- */
-export function hasPartitionName(log: string): boolean {
-  // Every append calls this, and a regular expression is several times slower.
-  let at = log.length - 1;
-  while (at > 0 && isDigit(log.charCodeAt(at))) at -= 1;
-  return at > 0 && at < log.length - 1 && log.charCodeAt(at) === SLASH &&
-    log.charCodeAt(at + 1) !== ZERO;
-}
-
-function isDigit(code: number): boolean {
-  return code >= ZERO && code <= NINE;
 }

@@ -64,6 +64,7 @@ export function fakeGroup(): GroupReplica {
       new ProglogError("invalid_argument", "The fake replica rejects commands"),
     );
   return {
+    access: sections.access,
     isLeader: true,
     isFencedLeader: false,
     isSkippingCommands: false,

@@ -32,6 +32,7 @@ import type {
   User,
 } from "./types.ts";
 import { normalizeChange } from "./validation.ts";
+import type { GrantIndex } from "./grant_index.ts";
 
 /** The number of revisions whose request IDs are kept. */
 const REQUEST_IDS_MAX = 4_096;
@@ -83,6 +84,10 @@ export class AccessState implements ReplicatedState, AccessView {
 
   get usedBytes(): number {
     return this.#store.usedBytes;
+  }
+
+  get grantIndex(): GrantIndex {
+    return this.#store.grantIndex;
   }
 
   findUser(subject: string): User | undefined {

@@ -13,6 +13,7 @@ import type {
   Membership,
   Token,
 } from "./types.ts";
+import { GrantIndex } from "./grant_index.ts";
 
 /** The least that an entry counts toward the limit, which thereby bounds their number. */
 const ENTRY_BYTES_MIN = 64;
@@ -28,6 +29,7 @@ export class EntryStore {
   readonly #tokensBySubject: SortedTable<Token>;
   readonly #tokensByExpiry: SortedTable<Token>;
   readonly #revokedKeys: SortedTable<Certificate>;
+  readonly grantIndex: GrantIndex;
   #usedBytes: number;
 
   /** Creates an empty store, or a copy of `source`. */
@@ -52,6 +54,10 @@ export class EntryStore {
     this.#revokedKeys = source
       ? source.#revokedKeys.fork()
       : new SortedTable(({ keyId, subject }) => joinKey(keyId, subject));
+    this.grantIndex = new GrantIndex(
+      this.getTable("grant"),
+      source?.grantIndex,
+    );
     this.#usedBytes = source?.usedBytes ?? 0;
   }
 
@@ -170,6 +176,7 @@ export class EntryStore {
   ): void {
     const sign = method === "put" ? 1 : -1;
     this.#usedBytes += sign * Math.max(sizeBytes, ENTRY_BYTES_MIN);
+    if (entry.kind === "grant") this.grantIndex.update(method, entry);
     if (entry.kind === "membership") this.#membersByRole[method](entry);
     if (entry.kind === "certificate" && entry.isRevoked) {
       this.#revokedKeys[method](entry);

@@ -1,7 +1,9 @@
 /**
- * Indexes grants by principal and name. The cost of a change or a lookup does not
- * depend on the number of grants, so decisions need no cache.
+ * Finds the grants that select a resource. A lookup is a few binary searches in the
+ * sorted tables, so nothing has to be rebuilt after a change.
  */
+import { getEntryKey, joinKey } from "./codec.ts";
+import { SortedTable } from "./sorted_table.ts";
 import type {
   Grant,
   NamePattern,
@@ -11,6 +13,11 @@ import type {
 
 /** Matches a name or prefix that selects partitions, and captures their topic. */
 const PARTITION_NAME = /^(.+)\/(?:[1-9]\d*)?$/;
+
+/** The number of cached lookups of one index, whose keys are chosen by clients. */
+const CACHED_LOOKUPS_MAX = 100_000;
+const CACHED_NAME_CHARS_MAX = 256;
+const NO_GRANTS: readonly Grant[] = [];
 
 /** The resource for which grants are looked up. Only cursors and queues have a log. */
 export interface GrantQuery {
@@ -29,89 +36,185 @@ export function matchesPattern(pattern: NamePattern, name: string): boolean {
     : name === pattern.name;
 }
 
-/** The index of all grants of a state. */
+/** The index of one version of the grants. It must not be read before its last change. */
 export class GrantIndex {
+  readonly #grants: SortedTable<Grant>;
+  readonly #denialsByPrincipal: SortedTable<Grant>;
+  /** The denials and the reservations, by effect and resource. */
+  readonly #byResource: SortedTable<Grant>;
   readonly #principals = new Map<string, PrincipalGrants>();
+  readonly #cache = new LookupCache();
   /** The denials of all principals. */
-  readonly denials: Set<Grant> = new Set();
+  readonly denials: GrantSet;
   /** The grants that can reserve the name of a resource or partition. */
-  readonly reservations: GrantSet = new GrantSet();
+  readonly reservations: GrantSet;
+
+  /** Creates the index of an empty table, or of a copy of the table of `source`. */
+  constructor(grants: SortedTable<Grant>, source?: GrantIndex) {
+    this.#grants = grants;
+    this.#denialsByPrincipal = source
+      ? source.#denialsByPrincipal.fork()
+      : new SortedTable<Grant>(getEntryKey);
+    this.#byResource = source
+      ? source.#byResource.fork()
+      : new SortedTable(getResourceKey);
+    this.denials = this.#select(this.#byResource, joinKey("deny"), "deny");
+    this.reservations = this.#select(
+      this.#byResource,
+      joinKey("allow"),
+      "allow",
+    );
+  }
 
   /** Returns the grants of a principal, or undefined if it has none. */
   get({ kind, name }: Principal): PrincipalGrants | undefined {
-    return this.#principals.get(`${kind}:${name}`);
+    const prefix = joinKey(kind, name);
+    let grants = this.#principals.get(prefix);
+    if (grants !== undefined) return grants;
+    if (this.#grants.findFirstKey(prefix) === undefined) return undefined;
+    grants = {
+      allow: this.#select(this.#grants, prefix, "allow"),
+      deny: this.#select(this.#denialsByPrincipal, prefix, "deny"),
+    };
+    this.#principals.set(prefix, grants);
+    return grants;
   }
 
-  /** Adds a grant that is not in the index. */
-  add(grant: Grant): void {
-    const { kind, name } = grant.principal;
-    const grants = this.get(grant.principal) ??
-      { allow: new GrantSet(), deny: new GrantSet() };
-    this.#principals.set(`${kind}:${name}`, grants);
-    grants[grant.effect].add(grant);
-    if (grant.effect === "deny") this.denials.add(grant);
-    else if (canReserve(grant)) this.reservations.add(grant);
+  /** Records a change of the table. */
+  update(method: "put" | "remove", grant: Grant): void {
+    const isDenial = grant.effect === "deny";
+    if (isDenial) this.#denialsByPrincipal[method](grant);
+    if (isDenial || canReserve(grant)) this.#byResource[method](grant);
   }
 
-  /** Removes a grant, which must be the object that was added. */
-  remove(grant: Grant): void {
-    const { kind, name } = grant.principal;
-    const grants = this.get(grant.principal)!;
-    grants[grant.effect].remove(grant);
-    if (grants.allow.size + grants.deny.size === 0) {
-      this.#principals.delete(`${kind}:${name}`);
-    }
-    if (grant.effect === "deny") this.denials.delete(grant);
-    else if (canReserve(grant)) this.reservations.remove(grant);
+  #select(
+    table: SortedTable<Grant>,
+    prefix: string,
+    effect: Grant["effect"],
+  ): GrantSet {
+    return new GrantSet({ table, prefix, effect, cache: this.#cache });
   }
 }
 
-/** A set of grants that can be searched by resource. */
-export class GrantSet {
-  /** The grants by kind and log, and then by name. */
-  readonly #scopes = new PatternMap<PatternMap<Grant[]>>();
-  /** The number of grants. */
-  size = 0;
+/** The rows of a table whose keys consist of `prefix`, a resource and other fields. */
+interface GrantRange {
+  readonly table: SortedTable<Grant>;
+  readonly prefix: string;
+  readonly effect: Grant["effect"];
+  readonly cache: LookupCache;
+}
 
-  add(grant: Grant): void {
-    for (const [scope, pattern] of listKeys(grant.resource)) {
-      this.#scopes.open(scope, () => new PatternMap())
-        .open(pattern, () => []).push(grant);
-    }
-    this.size += 1;
+type Lookups = Map<string, readonly Grant[]>;
+
+/** A set of grants with one effect, which can be searched by resource. */
+export class GrantSet {
+  readonly #range: GrantRange;
+  /** The results for logs, which every append needs. */
+  readonly #logs: Lookups = new Map();
+  #isStandalone: boolean | undefined;
+
+  constructor(range: GrantRange) {
+    this.#range = range;
   }
 
-  remove(grant: Grant): void {
-    for (const [scope, pattern] of listKeys(grant.resource)) {
-      const names = this.#scopes.get(scope)!;
-      const grants = names.get(pattern)!;
-      grants.splice(grants.indexOf(grant), 1);
-      if (grants.length === 0) names.delete(pattern);
-      if (names.isEmpty) this.#scopes.delete(scope);
+  /** Whether the set may have a grant. */
+  get isUsed(): boolean {
+    return this.#range.table.findFirstKey(this.#range.prefix) !== undefined;
+  }
+
+  /** Whether a grant is useful by itself, unlike one for a cursor or queue. */
+  get isStandalone(): boolean {
+    return this.#isStandalone ??= ["cluster", "group", "log", "transaction"]
+      .some((kind) => !this.scan(joinKey(kind)).next().done);
+  }
+
+  /** Yields the grants, or those whose resource's key starts with `start`. */
+  *scan(start = ""): Generator<Grant> {
+    const { table, prefix, effect } = this.#range;
+    if (table.findFirstKey(prefix + start) === undefined) return;
+    for (const [grant, key] of table.scan(prefix + start)) {
+      if (!key.startsWith(prefix + start)) return;
+      if (grant.effect === effect) yield grant;
     }
-    this.size -= 1;
   }
 
   /** Returns a grant that selects a resource and satisfies `predicate`. */
   find(
-    { kind, name, log }: GrantQuery,
+    query: GrantQuery,
     predicate: (grant: Grant) => boolean,
   ): Grant | undefined {
-    return this.#scopes.search(
-      log === undefined ? kind : `${kind}:${log}`,
-      (names) => names.search(name, (grants) => grants.find(predicate)),
-    );
+    if (query.kind !== "log") return this.#search(query).find(predicate);
+    const grants = this.#logs.get(query.name) ??
+      this.#range.cache.add(this.#logs, query.name, this.#search(query));
+    return grants.find(predicate);
   }
 
   /** Returns the grants that select names like "TOPIC/1", but not the topic. */
   listForPartitions(topic: string): readonly Grant[] {
-    return this.#scopes.get(literal("partition"))?.get(literal(topic)) ?? [];
+    return this.scan(`${joinKey("log")}${topic}/`).filter(({ resource }) =>
+      PARTITION_NAME.exec(resource.name)?.[1] === topic
+    ).toArray();
   }
 
-  /** Reports whether there is a grant for a kind of resource that belongs to no log. */
-  hasKind(kind: ResourceSelector["kind"]): boolean {
-    return this.#scopes.get(literal(kind)) !== undefined;
+  #search({ kind, name, log }: GrantQuery): readonly Grant[] {
+    const { table, prefix, effect } = this.#range;
+    const start = prefix + joinKey(kind);
+    const names = this.#findPrefixes(start, name).flatMap((found) => {
+      const flags = found === name ? [0, 1] : [1];
+      return flags.map((isPrefix) => start + joinKey(found, isPrefix));
+    });
+    const keys = log === undefined ? names : names.flatMap((key) => [
+      joinKey(`${key}0${log}`),
+      ...this.#findPrefixes(`${key}1`, log).map((found) =>
+        joinKey(`${key}1${found}`)
+      ),
+    ]);
+    const grants = keys.flatMap((key) => table.list(key))
+      .filter((grant) => grant.effect === effect);
+    return grants.length === 0 ? NO_GRANTS : grants;
   }
+
+  /** Returns the prefixes of `name` that occur as the field after `start` in a key. */
+  #findPrefixes(start: string, name: string): string[] {
+    const found: string[] = [];
+    for (let length = 0; length <= name.length; length++) {
+      const key = this.#range.table.findFirstKey(start + name.slice(0, length));
+      if (key === undefined) break;
+      const field = key.slice(start.length, key.indexOf("\0", start.length));
+      // A shorter prefix would sort before this field, so the common part has none.
+      while (length < field.length && field[length] === name[length]) length++;
+      if (length === field.length) found.push(field);
+    }
+    return found;
+  }
+}
+
+/** Bounds the lookups that the sets of an index cache. */
+class LookupCache {
+  readonly #maps = new Set<Lookups>();
+  #count = 0;
+
+  /** Caches and returns a result. When it is full, it evicts the results of one set. */
+  add(map: Lookups, name: string, grants: readonly Grant[]): readonly Grant[] {
+    if (name.length > CACHED_NAME_CHARS_MAX) return grants;
+    if (this.#count === CACHED_LOOKUPS_MAX) {
+      const oldest = this.#maps.values().next().value!;
+      this.#maps.delete(oldest);
+      this.#count -= oldest.size;
+      oldest.clear();
+    }
+    // The copy does not retain the request from which the name was cut.
+    this.#maps.add(map.set([...name].join(""), grants));
+    this.#count += 1;
+    return grants;
+  }
+}
+
+/** Returns a key that has the grant's effect at its start, and the principal at its end. */
+function getResourceKey(grant: Grant): string {
+  const principal = joinKey(grant.principal.kind, grant.principal.name);
+  return joinKey(grant.effect) + getEntryKey(grant).slice(principal.length) +
+    principal;
 }
 
 function canReserve({ resource, action }: Grant): boolean {
@@ -119,74 +222,4 @@ function canReserve({ resource, action }: Grant): boolean {
   if (resource.kind !== "log") return action === "create";
   return (action === "create" || action === "all") &&
     PARTITION_NAME.test(resource.name);
-}
-
-/** Returns the scopes and names under which a `GrantSet` stores a grant. */
-function listKeys(resource: ResourceSelector): [NamePattern, NamePattern][] {
-  const { kind, name, log = { name: "", isPrefix: true } } = resource;
-  if (kind === "cursor" || kind === "queue") {
-    return [[{ ...log, name: `${kind}:${log.name}` }, resource]];
-  }
-  const keys: [NamePattern, NamePattern][] = [[literal(kind), resource]];
-  const topic = kind === "log" ? PARTITION_NAME.exec(name)?.[1] : undefined;
-  if (topic !== undefined) keys.push([literal("partition"), literal(topic)]);
-  return keys;
-}
-
-function literal(name: string): NamePattern {
-  return { name, isPrefix: false };
-}
-
-/** A map from patterns to values. It allocates lazily, because most maps are small. */
-class PatternMap<Value> {
-  #literals: Map<string, Value> | undefined;
-  /** The prefixes by their length. */
-  #prefixes: Map<number, Map<string, Value>> | undefined;
-
-  get isEmpty(): boolean {
-    return !this.#literals?.size && !this.#prefixes?.size;
-  }
-
-  get(pattern: NamePattern): Value | undefined {
-    return this.#findTable(pattern)?.get(pattern.name);
-  }
-
-  /** Returns the value of a pattern, and creates it if necessary. */
-  open(pattern: NamePattern, create: () => Value): Value {
-    const { name, isPrefix } = pattern;
-    const table = this.#findTable(pattern) ?? new Map<string, Value>();
-    if (isPrefix) (this.#prefixes ??= new Map()).set(name.length, table);
-    else this.#literals = table;
-    const value = table.get(name) ?? create();
-    table.set(name, value);
-    return value;
-  }
-
-  delete(pattern: NamePattern): void {
-    const table = this.#findTable(pattern);
-    table?.delete(pattern.name);
-    if (pattern.isPrefix && table?.size === 0) {
-      this.#prefixes?.delete(pattern.name.length);
-    }
-  }
-
-  /** Returns the first result of `visit` for the patterns that select a name. */
-  search<Result>(
-    name: string,
-    visit: (value: Value) => Result | undefined,
-  ): Result | undefined {
-    const exact = this.#literals?.get(name);
-    let result = exact === undefined ? undefined : visit(exact);
-    if (result !== undefined || this.#prefixes === undefined) return result;
-    for (const [length, table] of this.#prefixes) {
-      const value = table.get(name.slice(0, length));
-      result = value === undefined ? undefined : visit(value);
-      if (result !== undefined) break;
-    }
-    return result;
-  }
-
-  #findTable({ name, isPrefix }: NamePattern): Map<string, Value> | undefined {
-    return isPrefix ? this.#prefixes?.get(name.length) : this.#literals;
-  }
 }

@@ -60,6 +60,15 @@ export class SortedTable<Entry extends AccessEntry> {
     return keys[row] === key ? entries[row] : undefined;
   }
 
+  /** Returns the first key that starts with `prefix`, if any. */
+  findFirstKey(prefix: string): string | undefined {
+    const block = this.#blocks[this.#findBlock(prefix)];
+    if (block === undefined) return undefined;
+    const { keys } = block.rows ??= this.#decode(block);
+    const key = keys[findRow(keys, prefix)]!;
+    return key.startsWith(prefix) ? key : undefined;
+  }
+
   /** Returns the entries whose keys start with `prefix`. */
   list(prefix: string): Entry[] {
     const found: Entry[] = [];

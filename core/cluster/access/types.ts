@@ -1,4 +1,5 @@
 /** The data model of the access that a cluster stores. docs/access.md defines its meaning. */
+import type { GrantIndex } from "./grant_index.ts";
 
 /** The recipient of a grant. The name is empty for "everyone". */
 export interface Principal {
@@ -177,6 +178,8 @@ export interface AccessView {
   readonly generation: number;
   /** The size that counts toward `ACCESS_BYTES_MAX`. */
   readonly usedBytes: number;
+  /** The grants by resource. It is valid until the next change. */
+  readonly grantIndex: GrantIndex;
   findUser(subject: string): User | undefined;
   findToken(hash: string): Token | undefined;
   /** Reports whether a certificate with this public key is revoked, for any subject. */

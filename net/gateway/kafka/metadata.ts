@@ -3,7 +3,7 @@
  * replicas. The leader epoch is that of the topic. An election does not change it:
  * readers see only committed records, so there is no truncation for them to detect.
  */
-import type { Action } from "../../../core/actions.ts";
+import type { PolicyAction } from "../../../core/actions.ts";
 import { isProglogError, type ProglogError } from "../../../core/errors.ts";
 import {
   KAFKA_ERROR,
@@ -44,7 +44,7 @@ const ALTER_CONFIGS = 1 << 11;
 const IDEMPOTENT_WRITE = 1 << 12;
 
 /** The operations on a topic that each permission allows. */
-const TOPIC_OPERATIONS: Readonly<Record<Action, number>> = {
+const TOPIC_OPERATIONS: Readonly<Record<PolicyAction, number>> = {
   consume: READ | DESCRIBE | DESCRIBE_CONFIGS,
   produce: WRITE | DESCRIBE | DESCRIBE_CONFIGS,
   create: CREATE,

@@ -40,7 +40,7 @@ export async function trim(
     method: Admin.method.trim,
     isRepeatable: "yes",
     authorize: () => {
-      node.guard.authorize(call.peer, name, "admin");
+      node.guard.authorize(call.peer, name, "delete");
       return name;
     },
     execute: async (group) => {
@@ -60,7 +60,11 @@ async function trimOnLeader(
   request: Plain<TrimRequest>,
 ): Promise<Fields<TrimResponse> | Cold> {
   const name = parseLogName(request.log);
-  const log = await findLogAfterBarrier(group, { name, action: "admin" }, call);
+  const log = await findLogAfterBarrier(
+    group,
+    { name, action: "delete" },
+    call,
+  );
   const startOffset = resolveTrimOffset(group, log, request);
   if (isCold(startOffset)) return startOffset;
   const state = group.replica.logs.get(getLogId(log));

@@ -54,7 +54,7 @@ export async function deleteGroup(
   groupId: string,
 ): Promise<void> {
   await groupBarrier(raftGroup, call, [groupId]);
-  authorizeGroup(raftGroup, call.peer, groupId, "manage");
+  authorizeGroup(raftGroup, call.peer, groupId, "delete");
   const description = raftGroup.coordinator.describe(groupId);
   if (description === undefined) throw noSuchGroupError(groupId);
   if (description.members.length > 0) throw hasMembersError(groupId);
@@ -73,7 +73,7 @@ export async function deleteGroups(
   await groupBarrier(raftGroup, call, filter.names);
   checkDeletionFilter(raftGroup, call, filter);
   const selected = await Array.fromAsync(
-    selectGroups(raftGroup, call, { filter, access: "manage" }),
+    selectGroups(raftGroup, call, { filter, access: "delete" }),
   );
   const names = { deleted: [] as string[], active: [] as string[] };
   try {
@@ -83,7 +83,7 @@ export async function deleteGroups(
       const current = chunk.filter(createMatcher(raftGroup, filter))
         .filter((id) => findOwner(raftGroup, id) !== undefined);
       for (const id of current) {
-        authorizeGroup(raftGroup, call.peer, id, "manage");
+        authorizeGroup(raftGroup, call.peer, id, "delete");
       }
       const removals = await Promise.all(
         current.map((id) =>
@@ -120,7 +120,7 @@ function checkDeletionFilter(
     );
   }
   for (const name of names) {
-    authorizeGroup(raftGroup, call.peer, name, "manage");
+    authorizeGroup(raftGroup, call.peer, name, "delete");
     if (findOwner(raftGroup, name) === undefined) throw noSuchGroupError(name);
   }
 }
@@ -163,7 +163,7 @@ export async function deleteOffsets(
   { groupId, partitions }: DeleteOffsetsRequest,
 ): Promise<readonly DeletionFailure[]> {
   await groupBarrier(raftGroup, call, [groupId]);
-  authorizeGroup(raftGroup, call.peer, groupId, "manage");
+  authorizeGroup(raftGroup, call.peer, groupId, "delete");
   const description = raftGroup.coordinator.describe(groupId);
   if (description === undefined) throw noSuchGroupError(groupId);
   const { members, protocolType } = description;

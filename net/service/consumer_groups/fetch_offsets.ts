@@ -55,7 +55,11 @@ export async function fetchOffsets(
   queries: readonly OffsetsQuery[],
 ): Promise<readonly FetchedOffsets[]> {
   await groupBarrier(raftGroup, call, queries.map(({ groupId }) => groupId));
-  const resolver = new PartitionResolver(raftGroup, call.peer);
+  const resolver = new PartitionResolver(
+    raftGroup,
+    call.peer,
+    "describe-offsets",
+  );
   return queries.map((query) =>
     readOffsets(raftGroup, query, { caller: call.peer, resolver })
   );
@@ -70,7 +74,7 @@ function readOffsets(
   },
 ): FetchedOffsets {
   try {
-    authorizeGroup(raftGroup, caller, groupId);
+    authorizeGroup(raftGroup, caller, groupId, "describe");
   } catch (error) {
     if (isProglogError(error)) return error;
     throw error;

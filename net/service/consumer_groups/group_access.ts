@@ -10,6 +10,7 @@ import type { RaftGroup } from "../raft_group.ts";
 import { checkStateComplete } from "../replica.ts";
 import { findLiveTopic } from "../topics/topic_changes.ts";
 import type { Call, Caller } from "../types.ts";
+import type { Action } from "../../../core/actions.ts";
 
 /** A partition of a topic. */
 export interface PartitionRef {
@@ -77,16 +78,22 @@ export function noSuchGroupError(groupId: string): ProglogError {
 export class PartitionResolver {
   readonly #raftGroup: RaftGroup;
   readonly #caller: Caller;
+  readonly #action: Action;
   readonly #topics = new Map<string, Topic | ProglogError | undefined>();
   #notFound: ProglogError | undefined;
 
-  constructor(raftGroup: RaftGroup, caller: Caller) {
+  constructor(
+    raftGroup: RaftGroup,
+    caller: Caller,
+    action: Action = "consume",
+  ) {
+    this.#action = action;
     this.#raftGroup = raftGroup;
     this.#caller = caller;
   }
 
   /**
-   * Returns the log of a partition, a denial if the caller may not consume the
+   * Returns the log of a partition, a denial if the caller may not access the
    * topic, or `not_found`.
    */
   resolve(ref: PartitionRef): LogId | ProglogError {
@@ -115,7 +122,7 @@ export class PartitionResolver {
 
   #open(name: string): Topic | ProglogError | undefined {
     try {
-      this.#raftGroup.guard.authorize(this.#caller, name, "consume");
+      this.#raftGroup.guard.authorize(this.#caller, name, this.#action);
     } catch (error) {
       if (isProglogError(error)) return error;
       throw error;

@@ -29,7 +29,7 @@ export const ALL_GROUPS: GroupFilter = {
 export function listUsableGroups(
   raftGroup: RaftGroup,
   caller: Caller,
-  access: Access = "use",
+  access: Access = "describe",
 ): string[] {
   const mayAccess = createAccessPredicate(raftGroup.guard, caller);
   const groupIds = new Set(raftGroup.coordinator.groupIds());

@@ -104,7 +104,7 @@ export async function inspectGroup(
   { name }: Plain<api.DescribeGroupRequest>,
 ): Promise<Fields<api.GroupInfo>> {
   await groupBarrier(raftGroup, call, [name]);
-  authorizeGroup(raftGroup, call.peer, name);
+  authorizeGroup(raftGroup, call.peer, name, "describe");
   const snapshot = takeSnapshot(raftGroup, name);
   if (snapshot === undefined) throw noSuchGroupError(name);
   const progress = await readProgress(raftGroup, call, snapshot);
@@ -215,7 +215,7 @@ function openTopic(
   name: string,
 ): TopicProgress | undefined {
   const topic = findLiveTopic(raftGroup, name);
-  const access = { log: name, actions: ["consume", "admin"] } as const;
+  const access = { log: name, actions: ["describe-offsets", "admin"] } as const;
   if (!topic || !isPermitted(raftGroup.guard, peer, access)) return undefined;
   return {
     topic,

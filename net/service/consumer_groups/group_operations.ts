@@ -99,7 +99,7 @@ export function consumerGroupOperations(
     mayDelete: ({ peer }, groupId) =>
       createAccessPredicate(raftGroup().guard, peer)(
         toGroupResource(raftGroup(), groupId),
-        "manage",
+        "delete",
       ),
     delete: dispatcher.audited(
       "ConsumerGroups.Delete",
@@ -119,7 +119,7 @@ async function describeGroups(
   await groupBarrier(raftGroup, call);
   return groupIds.map((groupId) => {
     try {
-      authorizeGroup(raftGroup, call.peer, groupId);
+      authorizeGroup(raftGroup, call.peer, groupId, "describe");
     } catch (error) {
       if (isProglogError(error)) return error;
       throw error;

@@ -158,7 +158,7 @@ export function mayConsume(
   topic: string,
 ): boolean {
   try {
-    guard.authorize(caller, topic, "consume");
+    guard.authorize(caller, topic, "describe-offsets");
     return true;
   } catch (error) {
     if (isProglogError(error)) return false;

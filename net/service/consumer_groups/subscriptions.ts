@@ -37,7 +37,7 @@ export async function resolveSubscription(
   if (request.memberEpoch < JOIN_EPOCH) return {};
   try {
     for (const name of request.topicNames ?? []) {
-      raftGroup.guard.authorize(caller, name, "consume");
+      raftGroup.guard.authorize(caller, name, "describe-offsets");
     }
   } catch (cause) {
     if (!isProglogError(cause)) throw cause;

@@ -40,7 +40,11 @@ export function authorizeNewQueue(
   });
 }
 
-function resolveResources(group: RaftGroup, cursor: CursorRef): Resource[] {
+/** Returns the resources whose rules apply to a cursor. */
+export function resolveResources(
+  group: RaftGroup,
+  cursor: CursorRef,
+): Resource[] {
   const resource = toResource(group, cursor);
   if (group.replica.queues.get(cursor) !== undefined) {
     return [{ ...resource, kind: "queue" }];

@@ -237,7 +237,7 @@ export async function deleteCursor(
 ): Promise<Fields<DeleteCursorResponse> | Cold> {
   const openedLog = openLog(group, request.log, call);
   const cursor = requireCursor(group, openedLog, request.name);
-  authorizeCursor(group, call.peer, { cursor, access: "manage" });
+  authorizeCursor(group, call.peer, { cursor, access: "delete" });
   checkNoGroupMembers(group, cursor);
   const info = describeCursor(group, openedLog, request.name);
   if (isCold(info)) return info;

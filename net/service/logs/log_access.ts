@@ -4,8 +4,8 @@ import { isProglogError } from "../../../core/errors.ts";
 import type { Guard } from "../guard.ts";
 import type { Caller } from "../types.ts";
 
-/** Any of these permissions lets a caller see that a log exists. */
-export const VIEW_ACTIONS: readonly Action[] = ["consume", "produce", "admin"];
+/** The permission that lets a caller see that a log exists. */
+export const VIEW_ACTIONS: readonly Action[] = ["describe"];
 
 /**
  * Throws `permission_denied` unless the caller has at least one of the

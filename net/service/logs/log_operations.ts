@@ -83,7 +83,7 @@ export function logOperations(dispatcher: Dispatcher): LogOperations {
       method: method.delete,
       changesName: true,
       isAudited: unlessDryRun,
-      authorize: (call, { name }) => authorize(call, name, ["admin"]),
+      authorize: (call, { name }) => authorize(call, name, ["delete"]),
       execute: deleteLog,
     }),
     rename: dispatcher.onLeader({

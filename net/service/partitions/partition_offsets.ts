@@ -56,7 +56,7 @@ export async function findOffsets(
   // A deposed leader would report a stale end, from which a consumer would start.
   await confirmState(group, call);
   const outcomes: Outcome<FoundOffset | undefined>[] = [];
-  let lookup = new PartitionLookup(group, call, "consume");
+  let lookup = new PartitionLookup(group, call, "describe-offsets");
   for (const query of queries) {
     const partition = lookup.find(query);
     const { target } = query;
@@ -85,7 +85,7 @@ export async function findOffsets(
         query,
       )
         .then((it) => it && { ...it, epoch: partition.epoch }, toFailure);
-      lookup = new PartitionLookup(group, call, "consume");
+      lookup = new PartitionLookup(group, call, "describe-offsets");
       const current = lookup.find(query);
       outcomes.push(current instanceof ProglogError ? current : found);
     }
@@ -147,7 +147,7 @@ export async function trimPartitions(
     await group.timeSlicer.yieldIfDue();
     const start = outcomes.length;
     const names = trims.slice(start, start + CONCURRENT_TRIMS_MAX);
-    const query = { action: "admin", names } as const;
+    const query = { action: "delete", names } as const;
     const partitions = await findPartitions(group, call, query);
     const results = names.map(({ topic, before }, index) => {
       const partition = partitions[index]!;

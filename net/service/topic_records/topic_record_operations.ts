@@ -62,7 +62,7 @@ export function topicRecordOperations(
       isAudited: unlessDryRun,
       authorize: (call, { topic }) => {
         checkTopicName(topic);
-        node.guard.authorize(call.peer, topic, "admin");
+        node.guard.authorize(call.peer, topic, "delete");
         return topic;
       },
       execute: trimTopic,

@@ -47,7 +47,7 @@ export async function trimTopic(
       );
     },
   );
-  group.guard.authorize(call.peer, name, "admin");
+  group.guard.authorize(call.peer, name, "delete");
   if (topic.logIds.some((id) => replica.logs.get(id) === undefined)) {
     throw replacedTopicError("trim", name);
   }

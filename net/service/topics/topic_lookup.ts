@@ -2,7 +2,7 @@
  * Describes topics from the local replica, so that every node can tell clients
  * where the partitions are, even during an election.
  */
-import { type Action, ACTIONS } from "../../../core/actions.ts";
+import { ACTIONS, type PolicyAction } from "../../../core/actions.ts";
 import type { Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
@@ -95,7 +95,7 @@ export class TopicLookup {
   }
 
   /** Returns the actions that the caller may perform on a topic. */
-  permittedActions({ peer }: Call, log: string): Action[] {
+  permittedActions({ peer }: Call, log: string): PolicyAction[] {
     return ACTIONS.filter((action) =>
       isPermitted(this.#node.guard, peer, { log, actions: [action] })
     );

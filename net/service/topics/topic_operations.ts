@@ -1,5 +1,5 @@
 /** The operations that manage topics, and the permissions that they need. */
-import type { Action } from "../../../core/actions.ts";
+import type { Action, PolicyAction } from "../../../core/actions.ts";
 import type { RetentionLimits } from "../../../core/cluster/retention.ts";
 import type { Scheduler } from "../../../core/env.ts";
 import * as api from "../../rpc/gen/proglog/v1/topics_pb.ts";
@@ -58,7 +58,7 @@ export interface TopicOperations {
   /** Returns the epoch of such a topic. */
   getEpoch(topic: Pick<TopicInfo, "id">): number;
   /** Returns the caller's permissions on a topic, or on the cluster for `ANY_LOG`. */
-  permittedActions(call: Call, name: string): readonly Action[];
+  permittedActions(call: Call, name: string): readonly PolicyAction[];
   /** Returns the retention limits of the topics that have none of their own. */
   defaultRetention(): RetentionLimits;
 }
@@ -79,7 +79,7 @@ export function topicOperations(
       authorizeAny(node.guard, call.peer, { log: name, actions });
       return name;
     };
-  const change = { isAudited: unlessDryRun, authorize: needs(["admin"]) };
+  const change = { isAudited: unlessDryRun };
   const read = { method: method.describe };
   return {
     create: dispatcher.onLeader<Plain<api.CreateTopicRequest>, TopicInfo>({
@@ -90,12 +90,18 @@ export function topicOperations(
       execute: large.serialize(createTopic),
     }),
     grow: dispatcher.onLeader<Plain<api.GrowTopicRequest>, TopicInfo>(
-      { ...change, method: method.grow, execute: large.serialize(growTopic) },
+      {
+        ...change,
+        method: method.grow,
+        authorize: needs(["alter"]),
+        execute: large.serialize(growTopic),
+      },
     ),
     configure: dispatcher.onLeader<ConfigureRequest, TopicInfo>(
       {
         ...change,
         method: method.configure,
+        authorize: needs(["alter-configs"]),
         execute: large.serialize(configureTopic),
       },
     ),
@@ -103,6 +109,7 @@ export function topicOperations(
       {
         ...change,
         method: method.delete,
+        authorize: needs(["delete"]),
         changesName: true,
         execute: large.serialize(deleteTopic),
       },
@@ -112,6 +119,7 @@ export function topicOperations(
         ...change,
         isAudited: always,
         method: method.adopt,
+        authorize: needs(["admin"]),
         execute: large.serialize(adoptTopic),
       },
     ),

@@ -76,7 +76,11 @@ function listPage(
     );
   }
   checkStateComplete(raftGroup);
-  const mayUse = createTransactionPredicate(raftGroup.guard, call.peer);
+  const mayUse = createTransactionPredicate(
+    raftGroup.guard,
+    call.peer,
+    "describe",
+  );
   const transactions: TransactionReport[] = [];
   let logCount = 0;
   for (const transaction of raftGroup.replica.transactions.open) {

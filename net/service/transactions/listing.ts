@@ -76,13 +76,21 @@ export async function listTransactions(
     ? [[...transactions.open]]
     : [[...transactions.recent], transactions.compacted.values()];
   const summaries: TransactionSummary[] = [];
-  let mayUse = createTransactionPredicate(raftGroup.guard, call.peer);
+  let mayUse = createTransactionPredicate(
+    raftGroup.guard,
+    call.peer,
+    "describe",
+  );
   let scanned = 0;
   for (const transaction of sources.values().flatMap((source) => source)) {
     // A single match can take milliseconds.
     if (++scanned % SCAN_STEP === 0 || idPattern !== undefined) {
       await pauseScan(raftGroup, call);
-      mayUse = createTransactionPredicate(raftGroup.guard, call.peer);
+      mayUse = createTransactionPredicate(
+        raftGroup.guard,
+        call.peer,
+        "describe",
+      );
     }
     if (!matches(transaction, filter, nowMs) || !mayUse(transaction)) continue;
     if (idPattern?.matches(transaction.id) === false) continue;
@@ -139,10 +147,10 @@ function describe(
   { peer }: Call,
   { ranges, ...fields }: Transaction,
 ): Outcome<TransactionDescription> {
-  if (!createTransactionPredicate(guard, peer)(fields)) {
+  if (!createTransactionPredicate(guard, peer, "describe")(fields)) {
     return transactionError("not_owner", fields);
   }
-  const actions = ["produce", "consume", "admin"] as const;
+  const actions = ["describe"] as const;
   const partitions = [...ranges.keys()].flatMap((logId) => {
     const found = replica.topics.findByLog(logId);
     return found && isPermitted(guard, peer, { log: found.topic.name, actions })

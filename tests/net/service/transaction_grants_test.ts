@@ -2,8 +2,9 @@
 import assert from "node:assert/strict";
 import { MODEL_TEMPLATE } from "../../../certs/acl_templates.ts";
 import { Authorizer } from "../../../net/auth/authorizer.ts";
-import { AclGuard } from "../../../net/service/guard.ts";
+import { TopicGuard } from "../../../net/service/topic_guard.ts";
 import { createTransactionPredicate } from "../../../net/service/ownership.ts";
+import { fakeGroup } from "../../support/fake_cluster.ts";
 
 const RESERVATION = "p, other, transaction:shop:*, create";
 
@@ -29,8 +30,9 @@ Deno.test("createTransactionPredicate() follows owners, grants and reservations"
   ] as const;
   for (const [rules, expected] of cases) {
     const policy = [...rules, "g, alice, shop", "g, bob, shop"].join("\n");
-    const guard = new AclGuard(
+    const guard = new TopicGuard(
       await Authorizer.create({ model: MODEL_TEMPLATE, policy }),
+      fakeGroup(),
     );
     const mayUse = createTransactionPredicate(guard, { subject: "alice" });
     const permitted = Object.entries({

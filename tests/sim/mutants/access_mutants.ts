@@ -36,14 +36,14 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     "DeleteGroups in the foreign",
     {
       file: "net/service/ownership.ts",
-      find: "isUse && isGranted",
-      replace: "isGranted",
+      find: "isUse && byFile",
+      replace: "byFile",
     },
   ),
   killedByOwnershipTest("ignore_reserved_names", "reserved queues", {
     file: "net/service/ownership.ts",
-    find: "!resources?.isReserved(resource) ||",
-    replace: "true ||",
+    find: "!rules.isReserved(resource)",
+    replace: "true",
   }),
   killedByOwnershipTest(
     "create_partitions_in_the_names_of_another_team",

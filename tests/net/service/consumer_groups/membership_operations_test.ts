@@ -29,6 +29,7 @@ function setUp() {
   const replica = { ...fakeGroup() };
   const guard = new AclGuard({
     generation: 0,
+    resources: { source: {}, grants: () => false, isReserved: () => false },
     hasAnyPermission: () => true,
     authorize: ({ action }) =>
       action === "admin" ? { ok: false, message: "Denied" } : { ok: true },

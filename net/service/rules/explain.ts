@@ -1,0 +1,129 @@
+/** Explains a decision, with the code that makes it for a request. */
+import { type Action, getUseAction } from "../../../core/actions.ts";
+import type { GrantQuery } from "../../../core/cluster/access/grant_index.ts";
+import { formatGrant } from "../../../core/cluster/access/notation.ts";
+import type { Grant } from "../../../core/cluster/access/types.ts";
+import { toGroupResource } from "../consumer_groups/group_store.ts";
+import { resolveResources } from "../consumers/cursor_access.ts";
+import { ANY_LOG } from "../guard.ts";
+import { type Access, decideAccess, type Resource } from "../ownership.ts";
+import type { RaftGroup } from "../raft_group.ts";
+import {
+  type AccessRules,
+  decideBy,
+  type Decision,
+  NO_RULE,
+} from "./access_rules.ts";
+
+/** A question about the access of a subject. */
+export interface Question {
+  readonly subject: string;
+  readonly resource: GrantQuery;
+  readonly action: Grant["action"];
+}
+
+/** A decision and the rule that made it. */
+export interface Explanation {
+  readonly isAllowed: boolean;
+  readonly source: Decision["source"];
+  readonly grant?: Grant | undefined;
+  /** The number of the line of policy.csv that allows the action. */
+  readonly line?: number | undefined;
+  readonly reason: string;
+}
+
+/** Reports whether a subject may perform an action. */
+export function permits(group: RaftGroup, question: Question): boolean {
+  const { rules } = group.guard;
+  return rules === undefined || decide(group, rules, question).isAllowed;
+}
+
+/** Returns whether a subject may perform an action, and why. */
+export function explain(group: RaftGroup, question: Question): Explanation {
+  const { rules, nodeId } = group.guard;
+  if (rules === undefined) {
+    const reason = "the agent runs without access control";
+    return { isAllowed: true, source: "none", reason };
+  }
+  const { subject } = question;
+  const decision = decide(group, rules, question);
+  const file = nodeId ? `policy.csv on node ${nodeId}` : "policy.csv";
+  if (decision.source === "grant") {
+    return { ...decision, reason: `the rule "${formatGrant(decision.grant)}"` };
+  }
+  if (decision.source === "file") {
+    const line = rules.policy.resources.source
+      .findLine(subject, decision.object, decision.action);
+    const reason = line === undefined
+      ? `model.conf and ${file}`
+      : `line ${line.number} of ${file}: "${line.text}"`;
+    return { isAllowed: true, source: "file", line: line?.number, reason };
+  }
+  const reasons = {
+    user: `the user is ${rules.view.findUser(subject)?.state}`,
+    ownership:
+      `the name is not reserved, and ${subject} owns the resource or needs no grant for it`,
+    none: rules.getSubject(subject).usesFile
+      ? `neither a grant nor ${file} allows it`
+      : "no grant allows it, and policy.csv does not apply to a recreated user",
+  };
+  return { ...decision, reason: reasons[decision.source] };
+}
+
+function decide(
+  group: RaftGroup,
+  rules: AccessRules,
+  question: Question,
+): Decision {
+  const { subject, resource, action } = question;
+  const { kind, name, log } = resource;
+  if (action === "all") {
+    const actions = kind === "log"
+      ? ["admin", "create", "produce", "consume"] as const
+      : ["admin", "create"] as const;
+    return requireAll(
+      actions.map((action) => decide(group, rules, { ...question, action })),
+    );
+  }
+  if (kind === "log" || kind === "cluster") {
+    return rules.decide(subject, kind === "log" ? name : ANY_LOG, action);
+  }
+  const decisions = findResources(group, { kind, name, log }).map((found) => {
+    const denial = rules.findDenial(subject, found, action);
+    if (denial !== undefined) return decideBy(denial);
+    const createdBy = action === "create" ? undefined : found.createdBy;
+    const access = toAccess(kind, action);
+    return decideAccess(rules, subject, { ...found, createdBy }, access);
+  });
+  if (log !== undefined) decisions.push(rules.decide(subject, log, "consume"));
+  else if (!rules.hasAnyPermission(subject)) decisions.push(NO_RULE);
+  return requireAll(decisions);
+}
+
+/** Returns the first denial, or else the first decision. */
+function requireAll(decisions: readonly Decision[]): Decision {
+  return decisions.find(({ isAllowed }) => !isAllowed) ?? decisions[0]!;
+}
+
+function toAccess(kind: string, action: Action): Access {
+  if (action === "create" || action === getUseAction(kind)) return "use";
+  return action === "describe" || action === "delete" ? action : "manage";
+}
+
+function findResources(
+  group: RaftGroup,
+  resource: Omit<Resource, "createdBy">,
+): Resource[] {
+  const { kind, name, log = "" } = resource;
+  const { logs, transactions, queues } = group.replica;
+  if (kind === "group") return [toGroupResource(group, name)];
+  if (kind === "transaction") {
+    return [{ kind, name, createdBy: transactions.get(name)?.owner }];
+  }
+  const logId = logs.findId(log);
+  if (logId === undefined) return [{ ...resource, createdBy: undefined }];
+  const found = resolveResources(group, { logId, name });
+  return kind === "queue" && queues.get({ logId, name }) === undefined
+    ? [{ ...found[0]!, kind, name, createdBy: undefined }, ...found]
+    : found;
+}

@@ -42,7 +42,7 @@ const RESOURCE_OBJECT = /^(group|transaction|cursor|queue):(.*)$/i;
 /** The kinds of resources that belong to no log, and whose names may contain colons. */
 const KAFKA_KINDS: readonly string[] = ["group", "transaction"];
 /** Matches a pattern that can select partitions but not their topic. */
-const PARTITION_OBJECT = /^(.+)\/(?:\d+\*?|\*)$/;
+export const PARTITION_OBJECT: RegExp = /^(.+)\/(?:\d+\*?|\*)$/;
 
 /**
  * Parses "group:NAME", "transaction:NAME", "cursor:[LOG:]NAME" or "queue:[LOG:]NAME".

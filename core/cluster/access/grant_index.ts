@@ -36,6 +36,17 @@ export function matchesPattern(pattern: NamePattern, name: string): boolean {
     : name === pattern.name;
 }
 
+/** Reports whether some name is selected by both patterns. */
+export function overlaps(a: NamePattern, b: NamePattern): boolean {
+  return matchesPattern(a, b.name) || matchesPattern(b, a.name);
+}
+
+/** Reports whether `outer` selects every name that `inner` selects. */
+export function covers(outer: NamePattern, inner: NamePattern): boolean {
+  return matchesPattern(outer, inner.name) &&
+    (outer.isPrefix || !inner.isPrefix);
+}
+
 /** The index of one version of the grants. It must not be read before its last change. */
 export class GrantIndex {
   readonly #grants: SortedTable<Grant>;

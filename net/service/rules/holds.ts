@@ -4,7 +4,11 @@ import {
   getUseAction,
   type PolicyAction,
 } from "../../../core/actions.ts";
-import { matchesPattern } from "../../../core/cluster/access/grant_index.ts";
+import {
+  covers,
+  matchesPattern,
+  overlaps,
+} from "../../../core/cluster/access/grant_index.ts";
 import type {
   Grant,
   NamePattern,
@@ -70,7 +74,7 @@ function isAllowed(
     { kind, name, log: log?.name },
     (own) =>
       allowsAction(own, action) && covers(own.resource, resource) &&
-      covers(own.resource.log, log),
+      covers(own.resource.log ?? EVERY_NAME, log ?? EVERY_NAME),
   );
   if (grant !== undefined) return true;
   if (kind === "cluster") {
@@ -154,18 +158,6 @@ function overlapsLogs(
     matchesPattern(given, denied.name.replace(PARTITION_SUFFIX, "")) ||
     (given.name.startsWith(denied.name) &&
       given.name.slice(denied.name.length).replace(suffix, "") === "");
-}
-
-function overlaps(a: NamePattern, b: NamePattern): boolean {
-  return matchesPattern(a, b.name) || matchesPattern(b, a.name);
-}
-
-function covers(
-  outer: NamePattern = EVERY_NAME,
-  inner: NamePattern = EVERY_NAME,
-): boolean {
-  return matchesPattern(outer, inner.name) &&
-    (outer.isPrefix || !inner.isPrefix);
 }
 
 /** Returns a name that a line of the file matches only if it covers the whole pattern. */

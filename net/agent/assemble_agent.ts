@@ -124,6 +124,7 @@ export function assembleAgent(
       server: () => rpc.server,
       queues: () => rpc.queues,
       members: () => gossip.members(),
+      isAccessExpired: () => rpc.service?.authenticator?.age.isExpired ?? false,
       certificates: () => security.chainExpiries,
     }),
   });
@@ -154,6 +155,7 @@ function createReadiness(
     members: () => node.gossip.members(),
     advertise: (tags) => updateTags({ readiness: tags }),
     replica: () => node.groups.groupZero,
+    accessAge: () => node.rpc.service?.authenticator?.age,
     waitReason: () => node.cluster.waitReason,
     certificateExpiryMs: () => security.expiryMs,
     isDraining: () => drain.isDraining,

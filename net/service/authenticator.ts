@@ -46,8 +46,11 @@ export class Authenticator {
   readonly age: AccessAge;
   readonly fileTokens: FileTokens | undefined;
   readonly #options: AuthenticatorOptions;
-  /** The callers of the connections that have a client certificate. */
-  readonly #callersByPeer = new WeakMap<Caller, Caller>();
+  /** The latest caller of each connection that uses a certificate or a stored token. */
+  readonly #callersByPeer = new WeakMap<
+    Caller,
+    { readonly caller: Caller; readonly generation: number }
+  >();
   /** The number of times that a token or the rules have expired, or the rules were renewed. */
   #expiryCount = 0;
   /** The earliest expiry of the tokens that were verified in this generation. */
@@ -90,22 +93,17 @@ export class Authenticator {
 
   /** Returns the caller of a connection that has a client certificate. */
   admitCertificate(peer: Claim, rules: RequiredRules): Caller {
-    const known = rules === "current" && this.#callersByPeer.get(peer);
-    if (known) {
-      known.verify?.();
-      return known;
-    }
     const credential = { kind: "certificate", id: peer.keyId ?? "" } as const;
-    const claim = { ...peer, credential, connectionPeer: peer };
-    const caller = this.admit(claim, rules);
-    if (rules === "current") this.#callersByPeer.set(peer, caller);
-    return caller;
+    return this.#findVerified(peer, credential.id, rules) ??
+      this.#admitClient(peer, { subject: peer.subject, credential }, rules);
   }
 
   /** Returns the caller that a token identifies. The state overrides the file. */
   admitToken(peer: Caller, token: string, rules: RequiredRules): Caller {
     const { replica, tokens, age } = this.#options;
     const id = hashToken(token);
+    const known = this.#findVerified(peer, id, rules);
+    if (known !== undefined) return known;
     const stored = replica.access.findToken(id);
     const subject = stored?.subject ?? tokens?.findSubjectByHash(id);
     if (subject === undefined) {
@@ -116,8 +114,7 @@ export class Authenticator {
       kind: stored === undefined ? "file-token" : "token",
       id,
     };
-    const claim = { ...peer, subject, credential, connectionPeer: peer };
-    return this.admit(claim, rules);
+    return this.#admitClient(peer, { subject, credential }, rules);
   }
 
   /** Returns the stored password of a subject, if it has one for the mechanism. */
@@ -144,15 +141,17 @@ export class Authenticator {
     const hasToken = credential?.kind === "token" ||
       credential?.kind === "file-token";
     let verifiedGeneration: number | undefined;
+    let stored: Token | undefined;
     const verify = (): void => {
       if (rules === "current") age.check();
       const { access } = replica;
       if (access.generation !== verifiedGeneration) {
         const reason = findRejection(access, subject, credential);
         if (reason !== undefined) throw rejectionError(reason);
+        if (hasToken) stored = access.findToken(credential.id);
         verifiedGeneration = access.generation;
       }
-      if (hasToken && !this.#isTokenLive(claim, credential.id)) {
+      if (hasToken && !this.#isTokenLive(claim, stored)) {
         throw rejectionError(TOKEN_ENDED);
       }
     };
@@ -160,12 +159,46 @@ export class Authenticator {
     return { ...claim, verify };
   }
 
-  #isTokenLive({ subject, isForwarded }: Claim, hash: string): boolean {
-    const { replica, tokens, clock } = this.#options;
-    const stored = replica.access.findToken(hash);
+  /** Returns the connection's previous caller, if its credential and the state are the same. */
+  #findVerified(
+    peer: Caller,
+    id: string,
+    rules: RequiredRules,
+  ): Caller | undefined {
+    const known = this.#callersByPeer.get(peer);
+    if (
+      rules !== "current" || known?.caller.credential?.id !== id ||
+      known.generation !== this.#options.replica.access.generation
+    ) return undefined;
+    known.caller.verify?.();
+    return known.caller;
+  }
+
+  #admitClient(
+    peer: Caller,
+    identity: { readonly subject: string; readonly credential: Credential },
+    rules: RequiredRules,
+  ): Caller {
+    const caller = this.admit(
+      { ...peer, ...identity, connectionPeer: peer },
+      rules,
+    );
+    if (rules === "current" && identity.credential.kind !== "file-token") {
+      const { generation } = this.#options.replica.access;
+      this.#callersByPeer.set(peer, { caller, generation });
+    }
+    return caller;
+  }
+
+  #isTokenLive(
+    { subject, credential, isForwarded }: Claim,
+    stored: Token | undefined,
+  ): boolean {
+    const { tokens, clock } = this.#options;
     if (stored === undefined) {
       // The node that forwards a request checks its own file.
-      return isForwarded ?? tokens?.findSubjectByHash(hash) === subject;
+      return isForwarded ??
+        tokens?.findSubjectByHash(credential!.id) === subject;
     }
     if (stored.untilMs <= clock.wallMs()) return false;
     this.#nextExpiryMs = Math.min(this.#nextExpiryMs, stored.untilMs);

@@ -39,6 +39,8 @@ export interface MetricSources extends ConsumerSources, QueueSources {
   readonly kafka: KafkaSources;
   readonly tables: () => readonly TableReport[];
   readonly members: () => readonly MemberView[];
+  /** Reports whether the node's access rules are too old to be used. */
+  readonly isAccessExpired: () => boolean;
   /** Returns the expiry time of each certificate, keyed by its use. */
   readonly certificates: () => ReadonlyMap<string, number>;
 }
@@ -98,6 +100,13 @@ export function createNodeMetrics(sources: MetricSources): readonly Metric[] {
           labels: { use },
           value: expiryMs / 1_000,
         })),
+    },
+    {
+      name: "proglog_access_rules_expired",
+      help:
+        "1 while this node rejects requests because no leader has confirmed its access rules.",
+      type: "gauge",
+      read: () => [{ labels: {}, value: Number(sources.isAccessExpired()) }],
     },
     ...createProcessMetrics(sources),
   ];

@@ -45,6 +45,7 @@ import { RESTORE_MUTANTS } from "./restore_mutants.ts";
 import { RESTORED_DATA_MUTANTS } from "./restored_data_mutants.ts";
 import { LAG_MUTANTS } from "./lag_mutants.ts";
 import { SHIFT_MUTANTS } from "./shift_mutants.ts";
+import { REVOCATION_MUTANTS } from "./revocation_mutants.ts";
 import { SCOPE_MUTANTS } from "./scope_mutants.ts";
 import { TRANSACTION_TOOL_MUTANTS } from "./transaction_tool_mutants.ts";
 import { SECOND_ITEM_MUTANTS } from "./second_item_mutants.ts";
@@ -110,6 +111,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...COLD_WAIT_MUTANTS,
   ...STREAM_MUTANTS,
   ...STORE_MUTANTS,
+  ...REVOCATION_MUTANTS,
   ...SCOPE_MUTANTS,
   ...SHIFT_MUTANTS,
   ...LAG_MUTANTS,

@@ -65,8 +65,11 @@ export const GENERATION = "generation0123456789";
 const OWNERS = [["own", "alice"], ["foreign", "bob"]] as const;
 
 /** Starts a cluster with the stream "orders", which has three records. */
-export async function startCluster(setup?: Setup): Promise<AccessCluster> {
-  const cluster = await AccessCluster.start();
+export async function startCluster(
+  setup?: Setup,
+  options?: { ageMaxMs: number },
+): Promise<AccessCluster> {
+  const cluster = await AccessCluster.start(options);
   await run(cluster, http("PUT", "/v1/stream/orders", TEXT));
   const records = Array(3).fill({ value: btoa(SECRET) });
   await run(cluster, rpc(Log.method.produce, { log: "orders", records }));

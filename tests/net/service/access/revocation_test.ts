@@ -14,6 +14,12 @@ import { type AccessCluster, type AccessNode, TOKEN } from "./cluster.ts";
 import { run, SECRET, startCluster, withCursors } from "./operation.ts";
 import { createPolicy } from "./permissions.ts";
 import { rpc } from "./requests.ts";
+import { encodeAccessCommand } from "../../../../core/cluster/access/access_state.ts";
+import { Admin } from "../../../../net/rpc/gen/proglog/v1/admin_pb.ts";
+import { AccessWatcher } from "../../../../net/service/access_watcher.ts";
+import { executeCommand } from "../../../../net/service/replica.ts";
+import { hashToken } from "../../../../net/token_hash.ts";
+import { VirtualTime } from "../../../support/virtual_time.ts";
 
 const log = "orders";
 const record = { value: btoa(SECRET) };
@@ -28,13 +34,18 @@ const SUBSCRIBE = [Consumers.method.subscribe, {
 }] as const;
 const WAITING_READS = [
   [Log.method.consumeStream, { log }],
-  [Queues.method.work, { open: worker }],
+  [Queues.method.work, { open: { ...worker, worker: "stream" } }],
   SUBSCRIBE,
   POLL,
+  [TopicRecords.method.fetch, {
+    topic: log,
+    start: "START_LATEST",
+    waitMs: 30_000,
+  }],
 ] as const;
 const NO_ACCESS = await createPolicy([], []);
 /** The time within which an idle call must notice a change. */
-const NOTICE_MS = 1_100;
+const NOTICE_MS = 500;
 
 /** The progress of a call. */
 interface OpenCall {
@@ -44,8 +55,8 @@ interface OpenCall {
 }
 
 /** Starts a call with the token of "alice", and leaves its request stream open. */
-function open(node: AccessNode, [method, json]): OpenCall {
-  const metadata = Metadata.of({ authorization: `Bearer ${TOKEN}` });
+function open(node: AccessNode, [method, json], token = TOKEN): OpenCall {
+  const metadata = Metadata.of({ authorization: `Bearer ${token}` });
   const { requests, responses } = node.grpcClient(undefined)
     .bidi(methodPath(method), { metadata });
   requests.send(toBinary(method.input, fromJson(method.input, json)));
@@ -66,12 +77,12 @@ function open(node: AccessNode, [method, json]): OpenCall {
 async function assertEnded(
   cluster: AccessCluster,
   calls: readonly OpenCall[],
-  { revoke, status }: { revoke: () => void; status: string },
+  { revoke, status }: { revoke: () => unknown; status: string },
 ): Promise<void> {
   const getStatuses = () => calls.map((call) => call.status);
   await cluster.world.time.run(2 * NOTICE_MS);
   assert.deepEqual(getStatuses(), calls.map(() => "open"));
-  revoke();
+  await revoke();
   await cluster.world.time.run(NOTICE_MS);
   assert.deepEqual(getStatuses(), calls.map(() => status));
 }
@@ -201,4 +212,212 @@ Deno.test("a forwarded append is acknowledged if its token is revoked in flight"
   for (const request of requests) {
     assert.equal((await revokeDuringWrite(request)).status, "ok");
   }
+});
+
+const PRODUCE = [Log.method.produce, { log, record }] as const;
+const CONSUME = [Log.method.consume, { log }] as const;
+const SERVERS = [Log.method.getServers, {}] as const;
+const AGE = { ageMaxMs: 5_000 };
+
+function user(state: string, subject = "alice") {
+  return {
+    kind: "user",
+    subject,
+    state,
+    isRecreated: false,
+    createdBy: "",
+    createdMs: 0,
+  };
+}
+
+function token(text: string, fields = {}) {
+  const untilMs = 2 ** 45;
+  return {
+    kind: "token",
+    hash: hashToken(text),
+    subject: "alice",
+    untilMs,
+    isRevoked: false,
+    createdBy: "",
+    ...fields,
+  };
+}
+
+/** Changes the state, and resolves when the leader has applied the change. */
+function change(cluster: AccessCluster, entries, operation = "put") {
+  const { replica } = cluster.leader.group;
+  const { revision } = replica.access;
+  const changes = entries.map((entry) => ({ operation, entry }));
+  const command = encodeAccessCommand({ revision, requestId: "", changes });
+  return cluster.settled(executeCommand(replica, command));
+}
+
+async function getStatus(
+  cluster: AccessCluster,
+  call: OpenCall,
+): Promise<string> {
+  await cluster.world.time.until(() => call.status !== "open");
+  return call.status;
+}
+
+for (const role of ["leader", "follower"] as const) {
+  for (
+    const [name, entry] of Object.entries({
+      "a disabled user": user("disabled"),
+      "a deleted user": user("deleted"),
+      "a revoked token": token(TOKEN, { isRevoked: true }),
+    })
+  ) {
+    Deno.test(`${name} overrides the file of a ${role}`, async () => {
+      const cluster = await startCluster();
+      const node = cluster[role];
+      const calls = WAITING_READS.map((request) => open(node, request));
+      // Unrelated changes end nothing, and a node's own name cuts no link.
+      await change(cluster, [user("enabled"), user("disabled", "node")]);
+      await assertEnded(cluster, calls, {
+        revoke: () => change(cluster, [entry]),
+        status: "unauthenticated",
+      });
+      assert.equal(
+        await getStatus(cluster, open(node, SERVERS)),
+        "unauthenticated",
+      );
+      await cluster.stop();
+    });
+  }
+
+  Deno.test(`idle calls at a ${role} end when a stored token expires`, async () => {
+    const cluster = await startCluster();
+    const { time } = cluster.world;
+    const untilMs = Math.ceil(time.wallMs()) + 3_000;
+    await change(cluster, [user("enabled"), token("new", { untilMs })]);
+    // The operation that changes access also waits for the members.
+    await cluster.world.converge();
+    const calls = WAITING_READS.map((request) =>
+      open(cluster[role], request, "new")
+    );
+    await assertEnded(cluster, calls, {
+      revoke: () => time.run(untilMs - time.wallMs()),
+      status: "unauthenticated",
+    });
+    await cluster.stop();
+  });
+}
+
+Deno.test("a new user with a deleted user's name inherits no token of a file", async () => {
+  const cluster = await startCluster();
+  await change(cluster, [user("deleted")]);
+  await change(cluster, [user("enabled"), token("new")], "create");
+  assert.equal(
+    await getStatus(cluster, open(cluster.leader, SERVERS)),
+    "unauthenticated",
+  );
+  assert.equal(
+    await getStatus(cluster, open(cluster.leader, SERVERS, "new")),
+    "ok",
+  );
+  await cluster.stop();
+});
+
+Deno.test("the leader checks the credential that a lagging follower forwards", async () => {
+  const cluster = await startCluster();
+  const { follower, leader, world } = cluster;
+  leader.listsToken = false;
+  await change(cluster, [user("enabled"), token("other")]);
+  assert.equal(await getStatus(cluster, open(follower, PRODUCE)), "ok");
+  world.isolate(follower.replica.nodeId);
+  await change(cluster, [token(TOKEN, { isRevoked: true })]);
+  // Requests that arrive together must not share the first one's credential.
+  const [valid, revoked] = ["other", TOKEN].map((text) =>
+    open(follower, PRODUCE, text)
+  );
+  assert.equal(await getStatus(cluster, valid), "ok");
+  assert.equal(await getStatus(cluster, revoked), "unauthenticated");
+  await cluster.stop();
+});
+
+Deno.test("a lagging follower waits for a token that has just been created", async () => {
+  const cluster = await startCluster();
+  const { follower, world } = cluster;
+  await change(cluster, [user("enabled")]);
+  await world.converge();
+  world.isolate(follower.replica.nodeId);
+  await change(cluster, [token("new")]);
+  const unary = open(follower, CONSUME, "new");
+  const [stream, unknown] = ["new", "unknown"].map((text) =>
+    open(follower, [Log.method.produceStream, { log, record }], text)
+  );
+  await world.time.run(50);
+  world.heal();
+  assert.equal(await getStatus(cluster, unary), "ok");
+  assert.equal(await getStatus(cluster, unknown), "unauthenticated");
+  await world.time.until(() => stream.responses.length === 1);
+  await cluster.stop();
+});
+
+Deno.test("a node that is cut off uses its rules only until they expire", async () => {
+  const cluster = await startCluster(undefined, AGE);
+  const { follower, world } = cluster;
+  await change(cluster, [user("enabled")]);
+  await world.converge();
+  const stream = open(follower, [Log.method.produceStream, { log, record }]);
+  await world.time.until(() => stream.responses.length === 1);
+  world.isolate(follower.replica.nodeId);
+  await world.time.run(AGE.ageMaxMs - NOTICE_MS);
+  assert.equal(await getStatus(cluster, open(follower, CONSUME)), "ok");
+  await world.time.run(2 * NOTICE_MS);
+  assert.equal(stream.status, "unavailable");
+  const read = open(follower, CONSUME);
+  assert.equal(await getStatus(cluster, read), "unavailable");
+  assert.equal(outcomeOf(read.error!), "not_done");
+  assert.equal(
+    await getStatus(cluster, open(follower, [Admin.method.members, {}])),
+    "ok",
+  );
+  world.heal();
+  await world.converge();
+  assert.equal(await getStatus(cluster, open(follower, CONSUME)), "ok");
+  await cluster.stop();
+});
+
+Deno.test("the rules of a cluster that stores no access never expire", async () => {
+  const cluster = await startCluster(undefined, AGE);
+  const { follower, world } = cluster;
+  world.isolate(follower.replica.nodeId);
+  await world.time.run(2 * AGE.ageMaxMs);
+  assert.equal(await getStatus(cluster, open(follower, CONSUME)), "ok");
+  assert.equal(
+    await getStatus(cluster, open(follower, CONSUME, "unknown")),
+    "unauthenticated",
+  );
+  await cluster.stop();
+});
+
+Deno.test("a node that skips commands cannot confirm its rules", async () => {
+  const cluster = await startCluster(undefined, AGE);
+  const { leader } = cluster;
+  await change(cluster, [user("enabled")]);
+  leader.replica.sections.suspend();
+  await cluster.settled(leader.service.authenticator.age.probe());
+  const read = open(leader, CONSUME);
+  assert.equal(await getStatus(cluster, read), "unavailable");
+  assert.match(read.error!.message, /damaged entries/);
+  await cluster.stop();
+});
+
+Deno.test("AccessWatcher checks 20,000 calls in time while the rules keep changing", async () => {
+  const time = new VirtualTime();
+  let generation = 0;
+  const watcher = new AccessWatcher({
+    get generation() {
+      return generation++;
+    },
+  }, time);
+  const checked = new Set<number>();
+  for (let n = 0; n < 20_000; n++) {
+    watcher.add({ authorize: () => checked.add(n), onDenied: assert.fail });
+  }
+  await time.run(NOTICE_MS);
+  assert.equal(checked.size, 20_000);
+  watcher.close();
 });

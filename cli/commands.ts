@@ -10,6 +10,10 @@ const COMMANDS: ReadonlyMap<string, () => Promise<AnyCommand>> = new Map([
     async () => (await import("./commands/security/certs.ts")).certsCommand(),
   ],
   [
+    "invite",
+    async () => (await import("./commands/invite/invite.ts")).inviteCommand(),
+  ],
+  [
     "config",
     async () => (await import("./commands/agent/config.ts")).configCommand(),
   ],

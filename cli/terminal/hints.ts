@@ -5,6 +5,11 @@
  */
 import type { ErrorCode, ProglogError } from "../../core/errors.ts";
 import type { ErrorKind } from "../../core/error_kinds.ts";
+import {
+  HOST_REMEDY,
+  RENEWAL_REMEDY,
+  SETUP_REMEDY,
+} from "../shared/certificate_remedies.ts";
 import { ARCHIVE_REMEDIES } from "../shared/archive_remedies.ts";
 
 /**
@@ -55,17 +60,22 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "Put the packs back, or add --allow-missing-packs to restore all other records",
   restore_time: "Select one of these times with --to",
   "certificate not_found":
-    "Create certificates with `proglog certs init`, select others with the --tls flags, or use --insecure for the agent and all commands",
+    `${SETUP_REMEDY}. You can also select other files with the --tls flags, or use --insecure for the agent and all commands`,
+  ca_key: "Check that file and its permissions on this machine",
+  "ca_key not_found":
+    `This machine cannot issue certificates. ${RENEWAL_REMEDY}`,
+  "ca_key already_exists":
+    "This machine already belongs to a cluster. For new certificates, run `proglog invite` on the machine that has ca-key.pem",
   "certificate already_exists":
-    "Use --force to replace all of them; certificates signed by the old CA will stop working. To add a host instead, run `proglog certs renew --host HOST`",
+    "Use --force to replace all of them; certificates signed by the old CA will stop working. To add a host instead, run `proglog certs renew --host HOST` on this machine; to add a node, run `proglog invite node HOST` here",
   certificate_host:
-    "Connect with a name that is in the agent's certificate, or add this one with `proglog certs renew --host HOST`",
+    `${HOST_REMEDY}. Or connect with a name that is in the agent's certificate`,
   "backup already_exists":
     "Choose another name, or replace the file with --force",
   backup_log: "List the logs in the backup with `proglog backup verify FILE`",
   backup: "Use another backup: this one is incomplete",
   client_certificate:
-    "Copy root-client.pem and root-client-key.pem from the machine that has ca-key.pem, or create others there with `proglog certs issue NAME` and add --as NAME",
+    "Run this command on the machine that has ca-key.pem. To run commands here, run `proglog invite client NAME --grant PERMISSION` there, and `proglog invite accept NAME.invite` on this machine",
   bench:
     "Omit --log to use a temporary log, or add --yes to keep the records in this one",
   cluster_replaced:
@@ -123,15 +133,16 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "Copy and delete earlier saved entries with `proglog log discarded`, or move the data directory away and start with an empty one and --join; `proglog log dump` prints the old entries",
   directory: "Specify a file, or pass several with `cat FILE... |`",
   gossip_key:
-    "Create it with `proglog certs init` or copy it from another node; --gossip-key-file none disables gossip encryption",
+    "Copy it to this machine from another node, or run `proglog invite node HOST` on the machine that has ca-key.pem; --gossip-key-file none disables gossip encryption",
   gzip: "Use another copy of the file: this one is damaged or incomplete",
   input_file: "Check the path and its permissions",
+  invitation:
+    "Copy the original file to this machine, or run `proglog invite` again on the machine that has ca-key.pem",
   join:
     "Check that --join lists gossip addresses, and that all nodes have the same gossip.key",
   join_certificate:
-    "Copy the certificates of the cluster from its first machine: all of ~/.proglog except ca-key.pem",
-  join_insecure:
-    "Then start the first agent with --bind-addr, and both without --insecure",
+    "On the machine that has ca-key.pem, run `proglog invite node HOST` with this machine's name or address, and follow its steps",
+  join_insecure: "That command prints the remaining steps for both machines",
   join_route: "Check the names in --join and the network, or set --bind-addr",
   foreign_address:
     "Use an address of this machine; behind NAT, use --bind-addr 0.0.0.0:8401 with --advertise-addr",
@@ -172,8 +183,7 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   older_leader:
     "Upgrade one node, and make it the leader with `proglog transfer-leader --to NODE`",
   output: "Free some disk space, or write to another destination",
-  own_certificate:
-    "Renew the certificates with `proglog certs renew`, or select others with the --tls flags",
+  own_certificate: `${RENEWAL_REMEDY}. Or select others with the --tls flags`,
   recover: "Specify only directories that belong to the same cluster",
   restored_log:
     "Restore it under another name, as `--log orders=orders-restored` does, or rename or delete that log first",

@@ -20,6 +20,6 @@ export function formatCommand(
 }
 
 /** Quotes a value if a shell would not take it as one literal word. */
-function quoteForShell(text: string): string {
+export function quoteForShell(text: string): string {
   return /^[\w./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }

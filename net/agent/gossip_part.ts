@@ -22,6 +22,7 @@ import type { Tags } from "../../core/swim/wire/tags.ts";
 import { alignDelayToSecond } from "../../core/timing/whole_second.ts";
 import { type GossipEnvironment, GossipNode } from "../gossip/node.ts";
 import type { SeedRound } from "../gossip/join.ts";
+import { KEYRING_FILE } from "../auth/gossip_key_file.ts";
 import { type Keyring, openKeyring } from "../gossip/keyring.ts";
 import { JoinProgress } from "./addresses/join_progress.ts";
 import { KnownPeers } from "./cluster/known_peers.ts";
@@ -30,11 +31,6 @@ import type { Host } from "./host.ts";
 import type { Part } from "./parts.ts";
 import { ThrottledLogger } from "./throttled_logger.ts";
 
-/**
- * The file in the data directory that stores the keyring once keys have been
- * changed at run time.
- */
-const KEYRING_FILE = "gossip_keyring.json";
 /**
  * Interval between attempts to reach missing members at all known addresses.
  */

@@ -398,8 +398,7 @@ function formatRenewalAdvice(directory: string, host: string): string {
     directory === join(getEnv("HOME") || "/", ".proglog");
   const envPrefix = isDefaultDirectory ? "" : `CONFIG_DIR=${directory} `;
   if (pathExists(join(directory, SECURITY_FILES.ca.key))) {
-    return `run \`${envPrefix}proglog certs renew --host ${host}\``;
+    return `run \`${envPrefix}proglog certs renew --host ${host}\` on this machine`;
   }
-  const { certificate, key } = SECURITY_FILES.server;
-  return `run \`proglog certs renew --host ${host}\` on the machine that has ${SECURITY_FILES.ca.key}, and copy ${certificate} and ${key} from there to ${directory}`;
+  return `go to the machine that has ${SECURITY_FILES.ca.key}, run \`proglog invite node ${host}\` there with any other names and addresses of this node, and follow its steps`;
 }

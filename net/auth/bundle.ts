@@ -13,13 +13,17 @@ import {
   writeAtomically,
 } from "../os/files.ts";
 import { readPem } from "./pem_file.ts";
-import { collectHosts, planKeyPairFiles, readCa } from "./pki.ts";
+import {
+  collectHosts,
+  LOOPBACK_HOSTS,
+  planKeyPairFiles,
+  readCa,
+} from "./pki.ts";
 import {
   checkNoneExist,
   type PlannedFile,
-  PRIVATE_MODE,
-  PUBLIC_MODE,
   SECURITY_FILES,
+  SHARED_FILES,
   toWrittenFile,
   type WrittenFile,
 } from "./security_files.ts";
@@ -43,48 +47,68 @@ export interface BundleOptions {
   readonly nowMs?: number;
 }
 
-const readPemText: typeof readText = (path, description) =>
-  readPem(path, description).text;
-
-/** The files that are copied unchanged, each with its mode and its reader. */
-const COPIED_FILES = [
-  [SECURITY_FILES.ca.certificate, PUBLIC_MODE, readPemText],
-  [SECURITY_FILES.aclModel, PUBLIC_MODE, readText],
-  [SECURITY_FILES.aclPolicy, PUBLIC_MODE, readText],
-  [SECURITY_FILES.gossipKey, PRIVATE_MODE, readText],
-] as const;
-
 /**
  * Writes a bundle, and returns its files. Throws `not_found` if the CA key is
  * missing, `already_exists` if an output file exists, and `invalid_argument`
  * for an invalid host or validity.
  */
 export function writeBundle(options: BundleOptions): WrittenFile[] {
-  const { directory: caDirectory, out: outputDirectory } = options;
+  const files = planBundle({ ...options, hosts: collectHosts(options.hosts) });
+  if (options.existing !== "replace") checkNoneExist(options.out, files);
+  makePrivateDirectory(options.out);
+  writeAtomically(...files);
+  return files.map(toWrittenFile);
+}
+
+/**
+ * Returns the files of a bundle for `hosts` and loopback. `gossipKeys` replaces the
+ * contents of gossip.key, which is out of date after a key rotation.
+ */
+export function planBundle(
+  options: BundleOptions & {
+    readonly gossipKeys?: readonly string[] | undefined;
+  },
+): PlannedFile[] {
+  const { directory, out, gossipKeys } = options;
   const nowMs = options.nowMs ?? Date.now();
   const days = checkDays(options.validityDays ?? VALIDITY_DAYS_DEFAULT);
   const notAfterMs = nowMs + days * DAY_MS;
-  const hosts = collectHosts(options.hosts);
-  const issuer = readCa(caDirectory);
-  const files: PlannedFile[] = COPIED_FILES.map(([name, mode, read]) => ({
-    path: join(outputDirectory, name),
-    text: read(join(caDirectory, name), { noun: "file", kind: "certificate" }),
-    mode,
-  }));
-  for (const role of ["server", "peer"] as const) {
-    const keyPair = issueLeaf(
-      { name: role, role, hosts, nowMs, notAfterMs },
-      issuer,
-    );
-    files.push(
-      ...planKeyPairFiles(outputDirectory, SECURITY_FILES[role], {
-        pair: keyPair,
+  const hosts = [...new Set([...LOOPBACK_HOSTS, ...options.hosts])];
+  const issuer = readCa(directory);
+  const read = (name: string): string => {
+    if (name === SECURITY_FILES.gossipKey && gossipKeys !== undefined) {
+      return `${gossipKeys.join("\n")}\n`;
+    }
+    const path = join(directory, name);
+    const description = { noun: "file", kind: "input_file" } as const;
+    return name === SECURITY_FILES.ca.certificate
+      ? readPem(path, description).text
+      : readText(path, description);
+  };
+  return [
+    ...SHARED_FILES.map(({ name, mode }) => (
+      { path: join(out, name), text: read(name), mode }
+    )),
+    ...(["server", "peer"] as const).flatMap((role) =>
+      planKeyPairFiles(out, SECURITY_FILES[role], {
+        pair: issueLeaf({ name: role, role, hosts, nowMs, notAfterMs }, issuer),
         notAfterMs,
-      }),
-    );
-  }
-  if (options.existing !== "replace") checkNoneExist(outputDirectory, files);
-  makePrivateDirectory(outputDirectory);
-  writeAtomically(...files);
-  return files.map(toWrittenFile);
+      })
+    ),
+  ];
+}
+
+/** Replaces the server certificate in `out` with one for `hosts`. */
+export function reissueServer(
+  { directory, out, hosts, notAfterMs }:
+    & Pick<BundleOptions, "directory" | "out" | "hosts">
+    & { readonly notAfterMs: number },
+): void {
+  const pair = issueLeaf(
+    { name: "server", role: "server", hosts, nowMs: Date.now(), notAfterMs },
+    readCa(directory),
+  );
+  writeAtomically(
+    ...planKeyPairFiles(out, SECURITY_FILES.server, { pair, notAfterMs }),
+  );
 }

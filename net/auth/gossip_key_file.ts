@@ -6,6 +6,12 @@
 import { ProglogError } from "../../core/errors.ts";
 import { pathExists, readText, writeAtomically } from "../os/files.ts";
 
+/**
+ * The file in the data directory that stores the keyring once keys have been
+ * changed at run time.
+ */
+export const KEYRING_FILE = "gossip_keyring.json";
+
 /** The contents of a gossip key file. */
 export interface KeyFile {
   readonly path: string;

@@ -18,7 +18,11 @@ import {
 } from "../../certs/validation.ts";
 import type { CertificateWithKey, Issuer } from "../../certs/x509.ts";
 import { DAY_MS } from "../../core/timing/time.ts";
-import { makePrivateDirectory, writeAtomically } from "../os/files.ts";
+import {
+  makePrivateDirectory,
+  pathExists,
+  writeAtomically,
+} from "../os/files.ts";
 import { getHostName } from "../os/process.ts";
 import { readPem } from "./pem_file.ts";
 import {
@@ -37,6 +41,13 @@ import {
  * AES-256.
  */
 const GOSSIP_KEY_BYTES = 32;
+
+/** The hosts that every server and peer certificate names. */
+export const LOOPBACK_HOSTS: readonly string[] = [
+  "localhost",
+  "127.0.0.1",
+  "::1",
+];
 
 /** The options of {@link initSecurityFiles}. */
 export interface InitOptions {
@@ -62,7 +73,16 @@ export interface InitOptions {
 export function initSecurityFiles(options: InitOptions): WrittenFile[] {
   const { directory } = options;
   const plannedFiles = planFiles(options);
-  if (options.existing !== "replace") checkNoneExist(directory, plannedFiles);
+  if (options.existing !== "replace") {
+    const { certificate, key } = SECURITY_FILES.ca;
+    const isCaElsewhere = pathExists(join(directory, certificate)) &&
+      !pathExists(join(directory, key));
+    checkNoneExist(
+      directory,
+      plannedFiles,
+      isCaElsewhere ? "ca_key" : "certificate",
+    );
+  }
   makePrivateDirectory(directory);
   writeAtomically(...plannedFiles);
   return plannedFiles.map(toWrittenFile);
@@ -197,8 +217,8 @@ export function issueClientCertificate(options: IssueOptions): WrittenFile[] {
 export function readCa(directory: string): Issuer {
   const { certificate, key } = SECURITY_FILES.ca;
   const pair = findKeyPair({
-    cert: readCaFile(join(directory, certificate)),
-    key: readCaFile(join(directory, key)),
+    cert: readCaFile(join(directory, certificate), "certificate"),
+    key: readCaFile(join(directory, key), "ca_key"),
   });
   return {
     certificatePem: formatCertificates([pair.certificate]),
@@ -206,10 +226,10 @@ export function readCa(directory: string): Issuer {
   };
 }
 
-function readCaFile(path: string): PemText {
+function readCaFile(path: string, kind: "certificate" | "ca_key"): PemText {
   return readPem(path, {
     noun: "file",
-    kind: "certificate",
+    kind,
     suffix: " that signs certificates",
   });
 }
@@ -221,6 +241,6 @@ function readCaFile(path: string): PemText {
  */
 export function collectHosts(extraHosts: readonly string[]): string[] {
   checkHosts(extraHosts);
-  const localHosts = ["localhost", "127.0.0.1", "::1", getHostName()];
+  const localHosts = [...LOOPBACK_HOSTS, getHostName()];
   return [...new Set([...localHosts, ...extraHosts])].filter(isValidHost);
 }

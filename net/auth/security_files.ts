@@ -32,6 +32,32 @@ export const PRIVATE_MODE = 0o600;
 /** The file mode for certificates and ACL files. */
 export const PUBLIC_MODE = 0o644;
 
+/** The name and mode of a security file. */
+interface FileEntry {
+  readonly name: string;
+  readonly mode: number;
+}
+
+/** The files that are the same on every node. */
+export const SHARED_FILES: readonly FileEntry[] = [
+  { name: SECURITY_FILES.ca.certificate, mode: PUBLIC_MODE },
+  { name: SECURITY_FILES.aclModel, mode: PUBLIC_MODE },
+  { name: SECURITY_FILES.aclPolicy, mode: PUBLIC_MODE },
+  { name: SECURITY_FILES.gossipKey, mode: PRIVATE_MODE },
+];
+
+/**
+ * All files of a node, in the order of installation. The CA comes first and the server
+ * certificate last, so that an interrupted installation is recognized and repeated.
+ */
+export const BUNDLE_FILES: readonly FileEntry[] = [
+  ...SHARED_FILES,
+  { name: SECURITY_FILES.peer.key, mode: PRIVATE_MODE },
+  { name: SECURITY_FILES.peer.certificate, mode: PUBLIC_MODE },
+  { name: SECURITY_FILES.server.key, mode: PRIVATE_MODE },
+  { name: SECURITY_FILES.server.certificate, mode: PUBLIC_MODE },
+];
+
 /** A security file that has been written. */
 export interface WrittenFile {
   readonly path: string;
@@ -78,6 +104,7 @@ export function configDirectory(
 export function checkNoneExist(
   directory: string,
   plannedFiles: readonly PlannedFile[],
+  kind: "certificate" | "ca_key" = "certificate",
 ): void {
   const existing = plannedFiles.filter(({ path }) => pathExists(path))
     .map(({ path }) => basename(path));
@@ -90,7 +117,7 @@ export function checkNoneExist(
     {
       details: {
         directory,
-        kind: "certificate",
+        kind,
         missing_count: plannedFiles.length - existing.length,
       },
     },

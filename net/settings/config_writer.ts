@@ -1,5 +1,5 @@
 /**
- * Changes the contexts of a config file. A change holds a lock, replaces the file
+ * Changes the settings of a config file. A change holds a lock, replaces the file
  * atomically, and leaves the text of all other settings as the user wrote it.
  */
 import { dirname } from "node:path";
@@ -29,7 +29,7 @@ const LOCK_POLL_MS = 20;
 /** The value of a setting to write. */
 export type SettingValue = string | boolean | readonly string[];
 
-/** A change to the contexts of a config file. */
+/** A change to the contexts of a config file, or to the top level of the file. */
 export type ContextChange =
   /** Sets a key of a context, and creates the context if necessary. */
   | {
@@ -40,6 +40,12 @@ export type ContextChange =
   }
   | { readonly kind: "unset"; readonly name: string; readonly key: string }
   | { readonly kind: "remove"; readonly name: string }
+  /** Sets a key outside of the contexts. */
+  | {
+    readonly kind: "set_top_level";
+    readonly key: string;
+    readonly value: SettingValue;
+  }
   /** Selects the default context, or none. */
   | { readonly kind: "use"; readonly name: string | undefined };
 
@@ -97,6 +103,9 @@ export function applyContextChange(
 
 function toEdit(change: ContextChange): YamlEdit {
   if (change.kind === "use") return { keys: ["context"], value: change.name };
+  if (change.kind === "set_top_level") {
+    return { keys: [change.key], value: change.value };
+  }
   return {
     keys: ["contexts", change.name, ..."key" in change ? [change.key] : []],
     value: change.kind === "set" ? change.value : undefined,
@@ -113,6 +122,8 @@ function predict(
   if (change.kind === "use") {
     if (change.name === undefined) values.delete("context");
     else values.set("context", change.name);
+  } else if (change.kind === "set_top_level") {
+    values.set(change.key, change.value);
   } else if (change.kind === "remove") {
     contexts.delete(change.name);
   } else {

@@ -70,7 +70,7 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
   {
     tier: "ci",
     pattern:
-      "tests/{compat,e2e,formats,interop}/{kafka_frameworks,kafka_restarts,kubernetes,join,upgrade,formats,durable_streams,pages,three_machines,console,runbook}_test.ts",
+      "tests/{compat,e2e,formats,interop}/{kafka_frameworks,kafka_restarts,kubernetes,invite,join,upgrade,formats,durable_streams,pages,three_machines,console,runbook}_test.ts",
   },
   {
     tier: "ci",

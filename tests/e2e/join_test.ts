@@ -108,11 +108,11 @@ testWith(
           async () => {
             assert.match(
               await failure("log2", JOIN),
-              /Copy the certificates of the cluster/,
+              /On the machine that has ca-key.pem, run `proglog invite node HOST`/,
             );
             assert.match(
               await failure("log2", `${JOIN} --insecure`),
-              /--insecure is for one machine.*certs init --host 10.0.0.1 --host 10.0.0.2/,
+              /--insecure is for one machine.*On 10.0.0.1, .*invite node 10.0.0.2/,
             );
             assert.match(
               await failure(
@@ -124,7 +124,7 @@ testWith(
             await copyCertificates("log2");
             assert.match(
               await failure("log2", JOIN),
-              /`proglog certs renew --host 10.0.0.2` on the machine/,
+              /machine that has ca-key.pem, run `proglog invite node 10.0.0.2` there/,
             );
             assert.match(
               await failure("log2", `${JOIN} --bind-addr log2:8401`),

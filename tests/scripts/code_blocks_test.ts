@@ -19,7 +19,7 @@ const PAGES = [
 const RUN_BY: Readonly<Record<string, readonly string[]>> = {
   "CHANGELOG.md": ["compat/support/documented_upgrade.ts"],
   "CONTRIBUTING.md": ["e2e/pages_test.ts"],
-  "README.md": ["e2e/readme_test.ts"],
+  "README.md": ["e2e/readme_test.ts", "e2e/invite_test.ts"],
   "docs/recipes.md": [
     "interop/recipes_page_test.ts",
     "e2e/pages_test.ts",
@@ -31,6 +31,7 @@ const RUN_BY: Readonly<Record<string, readonly string[]>> = {
     "interop/npm_package_test.ts",
   ],
   "docs/deployment.md": [
+    "e2e/invite_test.ts",
     "e2e/pages_test.ts",
     "e2e/three_machines_test.ts",
     "interop/systemd_test.ts",

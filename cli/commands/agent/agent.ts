@@ -30,6 +30,7 @@ import {
   readAgentOptions,
 } from "./agent_options.ts";
 import { resolveAgentAddresses, withStartHint } from "./agent_start.ts";
+import { joinByInvitation } from "../invite/agent_join.ts";
 import { zeroRetentionWarnings } from "../../options/limit_options.ts";
 import { chooseDataDirectory } from "../../options/data_directory.ts";
 import { writeAgentRecord } from "../../../net/settings/local_agent.ts";
@@ -49,6 +50,7 @@ export function agentCommand(): AnyCommand {
     summary: "run a node",
     examples: [
       "proglog agent",
+      "proglog agent --join log2.invite",
       "proglog agent --join 10.0.0.1:8401",
       "proglog agent --bind-addr 10.0.0.1:8401 --bootstrap-expect 3 --join 10.0.0.2:8401,10.0.0.3:8401",
       "proglog agent --data-dir /var/lib/proglog --rpc-port 8400 --retention-age 7d",
@@ -80,12 +82,13 @@ async function runAgent(
     ...literalPathWarnings(command, getEnv),
   ];
   for (const warning of warnings) logger.warn(warning);
+  await joinByInvitation(command, { dataDirectory, logger });
   let handleReloadSignal = () =>
     logger.warn("ignoring the reload signal: the agent is still starting");
   using signals = listenForSignals(() => handleReloadSignal());
   const { stopSignal } = signals;
   const pendingOptions = resolveAgentAddresses({
-    ...requestedOptions,
+    ...readAgentOptions(command),
     dataDirectory,
   }, {
     command,

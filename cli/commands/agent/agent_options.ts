@@ -33,6 +33,7 @@ import {
 } from "../../../net/auth/security_files.ts";
 import type { FsyncPolicy } from "../../../core/replica/fsync.ts";
 import { observabilityOptions, toTraceOptions } from "./agent_log_options.ts";
+import { isInvitationPath } from "../invite/invitation.ts";
 import { defaultDataDirectory } from "../../options/data_directory.ts";
 import {
   agentRetentionLimit,
@@ -228,7 +229,7 @@ function membershipOptions() {
     .addOption(
       listOption(
         "--join <seed>",
-        "gossip address of an agent: host[:port], dns:name:port or srv:name",
+        "gossip address of an agent: host[:port], dns:name:port or srv:name; or a file from `proglog invite node`",
         parseSeed,
       )
         .default([], "none"),
@@ -456,7 +457,9 @@ function storageOptions() {
  * later, when the agent joins.
  */
 function parseSeed(text: string): Parsed<string> {
-  if (/^(dns|srv):./.test(text)) return { ok: true, value: text };
+  if (/^(dns|srv):./.test(text) || isInvitationPath(text)) {
+    return { ok: true, value: text };
+  }
   // IPv6 always needs brackets: fd00::1:8401 could be an address with or without a port.
   const hasPort = /:\d*$/.test(text);
   const parsed = parseHostPort(
@@ -656,7 +659,7 @@ function requireLoopback(
   for (const [flag, { host }] of Object.entries(addresses)) {
     if (isLoopback(host)) continue;
     command.error(
-      `--insecure is for loopback addresses only, and ${flag} is ${host}. To use the network, run \`proglog certs init --host ADDRESS\` with the address of each machine, and omit --insecure`,
+      `--insecure is for loopback addresses only, and ${flag} is ${host}. To use the network, omit --insecure. On the first machine, run \`proglog certs init\`, start the agent, and run \`proglog invite node HOST\` for each other machine`,
     );
   }
 }

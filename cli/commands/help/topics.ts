@@ -94,8 +94,8 @@ of a client certificate is its subject in policy.csv.
 
   $ proglog certs issue alice        # create a certificate for alice
   $ proglog produce hi --as alice    # use it
-  $ proglog certs bundle log2 --host log2.example.net
-                                     # create the files for another machine
+  $ proglog invite node 10.0.0.2     # set up or renew another node
+  $ proglog invite client bob        # set up or renew a client elsewhere
   $ proglog certs show               # show the days until they expire
   $ proglog certs renew              # agents reload the files automatically
 

@@ -2,6 +2,11 @@
  * The checks that `proglog doctor` runs in addition to those of `health`: local
  * certificates, limits and disk, and the version, clock and ports of each node.
  */
+import {
+  HOST_REMEDY,
+  RENEWAL_REMEDY,
+  SETUP_REMEDY,
+} from "../../shared/certificate_remedies.ts";
 import { join } from "node:path";
 import { parseEndpoint } from "../../../core/address.ts";
 import { isProglogError } from "../../../core/errors.ts";
@@ -47,15 +52,13 @@ export function checkCertificates(directory: string): Diagnosis[] {
       { file, daysLeft },
     ) => ({
       observation: `certificate ${file} expires in ${daysLeft} days`,
-      remedy: daysLeft < EXPIRY_WARNING_DAYS
-        ? "Renew the certificates with `proglog certs renew`"
-        : undefined,
+      remedy: daysLeft < EXPIRY_WARNING_DAYS ? RENEWAL_REMEDY : undefined,
     }));
   } catch (error) {
     if (!isProglogError(error)) throw error;
     return [{
       observation: error.message,
-      remedy: "Create them with `proglog certs init`, or set CONFIG_DIR",
+      remedy: `${SETUP_REMEDY}. Or set CONFIG_DIR`,
     }];
   }
 }
@@ -189,7 +192,7 @@ async function checkHandshake(
     return {
       observation: `${name}: ${error.message}`,
       remedy:
-        "Node certificates must come from the same CA and contain the names that others connect to: `proglog certs renew --host NAME`",
+        `Node certificates must come from the same CA and contain the names that others connect to. ${HOST_REMEDY}`,
     };
   }
 }

@@ -1,4 +1,5 @@
 /** Turns the problems of a node into findings, which add a remedy. */
+import { RENEWAL_REMEDY } from "../../shared/certificate_remedies.ts";
 import { unreachable } from "../../../core/assert.ts";
 import type { GetStatusResponse } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { findArchiveRemedy } from "../../shared/archive_remedies.ts";
@@ -32,7 +33,7 @@ function getRemedy(
 ): string {
   switch (kind) {
     case "certificate":
-      return "Renew the certificates with `proglog certs renew`: agents reload them without a restart";
+      return `${RENEWAL_REMEDY}. Agents reload them without a restart`;
     case "ca":
       return "Renewal does not extend the CA. On the machine with ca-key.pem, replace it with `proglog certs rotate-ca`";
     case "low_disk":

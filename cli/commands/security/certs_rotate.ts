@@ -20,7 +20,7 @@ import {
 import { printLine } from "../../terminal/output.ts";
 
 const COPY_INSTRUCTION =
-  "Copy it to the config directory of every machine, then run this command again.";
+  "Copy it to the config directory of every machine, or renew each with `proglog invite`. Then run this command again here.";
 
 /** Creates the `certs rotate-ca` command. */
 export function rotateCommand(): AnyCommand {
@@ -52,8 +52,8 @@ export function rotateCommand(): AnyCommand {
           : ", and gossip has a new key";
         return printLine(
           `Step 2 of 3: the new CA has signed all local certificates${gossipNote}. ` +
-            "Copy all files, or the output of `proglog certs bundle`, to every machine, then " +
-            "run this command again.",
+            "On this machine, run `proglog invite` for every other node and client, or copy " +
+            "the files to them. Then run this command again here.",
         );
       }
       case "finish":

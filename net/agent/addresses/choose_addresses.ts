@@ -155,7 +155,7 @@ async function rejectLoopbackForRemoteSeeds(
   if (security.kind === "insecure") {
     throw new ProglogError(
       "invalid_argument",
-      `${messagePrefix}: --insecure is for one machine only. Run \`proglog certs init --host ${destination.host} --host ${source}\` there, and copy its ~/.proglog to this machine`,
+      `${messagePrefix}: --insecure is for one machine only. On ${destination.host}, run \`proglog certs init\`, restart the agent without --insecure, and run \`proglog invite node ${source}\``,
       { details: { kind: "join_insecure" } },
     );
   }

@@ -67,7 +67,7 @@ export class JoinProgress {
     const waitedMs = this.#host.clock.monotonicMs() - this.#firstResponse.atMs;
     if (waitedMs < CONNECT_GRACE_MS) return;
     this.#warnOnce(
-      "no other node has connected to this one: open its port in the firewall, set --advertise-addr behind NAT, and use certificates of one CA",
+      "no other node has connected to this one: on this machine, open its port in the firewall, set --advertise-addr behind NAT, and use certificates of one CA",
       { advertised: rpcAddress },
     );
   }
@@ -95,16 +95,16 @@ function getFailureAdvice(failure: string): string | undefined {
   const [, seed = "", reason = ""] = /^(\S+): (.*)$/s.exec(failure) ?? [];
   if (reason.includes("ECONNREFUSED")) {
     if (/^(127\.|\[::1\])/.test(seed)) return undefined;
-    return `no agent listens at ${seed}. An agent listens on loopback by default: on that machine, restart it with --bind-addr ${seed} and a certificate that names this host, and add --bootstrap if the cluster is new`;
+    return `no agent listens at ${seed}. An agent listens on loopback by default: on that machine, restart it with --bind-addr ${seed} and a certificate that names that address, and add --bootstrap if the cluster is new`;
   }
   if (/timed out|EHOSTUNREACH/.test(reason)) {
-    return `${seed} does not respond: check the address, and open the port for TCP and UDP`;
+    return `${seed} does not respond: check the address, and open the port for TCP and UDP on that machine`;
   }
   if (reason === "no address") {
     return `${seed} has no address in the IP version of this agent: set --bind-addr to match it`;
   }
   if (/closed|ECONNRESET|no key opens|encrypted/.test(reason)) {
-    return `${seed} rejected this agent: use the gossip port (8401 by default, not 8400), and the same gossip.key on all machines`;
+    return `${seed} rejected this agent: use the gossip port (8401 by default, not 8400), and the same gossip.key on all machines. After a key rotation, run \`proglog invite node\` again on the machine that has ca-key.pem`;
   }
   return undefined;
 }

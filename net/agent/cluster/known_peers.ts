@@ -16,7 +16,8 @@ import { isProglogError } from "../../../core/errors.ts";
 import type { Host } from "../host.ts";
 import { encodeCheckedText, readCheckedText } from "./checked_text_file.ts";
 
-const FILE_NAME = "gossip_peers";
+/** The name of the file in the data directory. */
+export const KNOWN_PEERS_FILE = "gossip_peers";
 const FORMAT = "proglog-gossip-peers 1";
 const ADDRESSES_MAX = 64;
 const WRITE_DELAY_MS = 1_000;
@@ -107,13 +108,13 @@ export class KnownPeers {
 
   #write(): Promise<void> {
     const bytes = new TextEncoder().encode(encode(this.#addresses));
-    const path = `${this.#directory}/${FILE_NAME}`;
+    const path = `${this.#directory}/${KNOWN_PEERS_FILE}`;
     return replaceFileDurably(this.#host.disk, path, bytes);
   }
 
   #read(): readonly string[] {
     const { disk, logger } = this.#host;
-    const path = `${this.#directory}/${FILE_NAME}`;
+    const path = `${this.#directory}/${KNOWN_PEERS_FILE}`;
     if (!disk.exists(path)) return [];
     const body = readCheckedText(disk, { path, format: FORMAT });
     if (body === undefined) {

@@ -35,7 +35,7 @@ boot() {
 }
 
 # install_system NAME: creates a machine's root directory, with a proglog release in
-# /srv/proglog and fake `ssh` and `systemctl` commands.
+# /srv/proglog and fake `ssh`, `scp` and `systemctl` commands.
 install_system() {
   disk=$lab/$1
   root=$disk/root
@@ -58,7 +58,8 @@ install_system() {
   install -m 0755 $lab/systemctl.sh "$bin/systemctl"
   printf '#!/bin/sh\nexec nsenter --target 1 --mount --net --root %s on "$@"\n' \
     $lab/lab.sh > "$bin/ssh"
-  chmod 0755 "$bin/ssh"
+  printf '#!/bin/sh\nexec ssh "${2%%:}" "umask 077; cat > ${1##*/}" < "$1"\n' > "$bin/scp"
+  chmod 0755 "$bin/ssh" "$bin/scp"
   {
     echo "127.0.0.1 localhost"
     echo "127.0.1.1 $1"
@@ -70,7 +71,10 @@ install_system() {
 on() {
   host=${1#*@}
   path=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
-  name=${host%%.*}
+  case $host in
+    10.* | *:*) host=${host%]} && name=log${host##*[.:]} ;;
+    *) name=${host%%.*} ;;
+  esac
   shift
   exec ip netns exec "$name" unshare --uts sh -c \
     'hostname "$1"; exec chroot "$2" env -i HOME=/root PATH="$3" sh -euc "cd; $4"' \

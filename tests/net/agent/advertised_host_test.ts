@@ -119,7 +119,7 @@ Deno.test("checkAdvertisedHost() refers to the machine with the CA key if the ke
     Deno.removeSync(join(directory, "ca-key.pem"));
     assert.throws(
       () => check(directory, UNCOVERED_HOST),
-      /on the machine that has ca-key.pem, and copy server.pem and server-key.pem/,
+      /the machine that has ca-key.pem, run `proglog invite node 10.0.0.1` there/,
     );
   }));
 

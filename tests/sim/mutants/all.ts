@@ -15,6 +15,7 @@ import { DISK_MUTANTS } from "./disk_mutants.ts";
 import { GAP_MUTANTS } from "./gap_mutants.ts";
 import { IDENTITY_MUTANTS } from "./identity_mutants.ts";
 import { FETCH_MUTANTS } from "./fetch_mutants.ts";
+import { INVITATION_MUTANTS } from "./invitation_mutants.ts";
 import { KAFKA_DEFAULTS_MUTANTS } from "./kafka_defaults_mutants.ts";
 import { TOPIC_CONFIG_MUTANTS } from "./topic_config_mutants.ts";
 import { KAFKA_PRESSURE_MUTANTS } from "./kafka_pressure_mutants.ts";
@@ -72,6 +73,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LOG_END_MUTANTS,
   ...REPAIR_MUTANTS,
   ...IDENTITY_MUTANTS,
+  ...INVITATION_MUTANTS,
   ...MEMBERSHIP_MUTANTS,
   ...ACCESS_MUTANTS,
   ...TRANSACTION_COORDINATOR_MUTANTS,

@@ -1,0 +1,63 @@
+/** Tests that Kafka's Java client and librdkafka work with the properties of an invitation. */
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { Workspace } from "../e2e/support/process.ts";
+import { allOf, testWith } from "../support/requirements.ts";
+import { javaArguments, kafkaJars } from "./jvm/maven.ts";
+import { kcat } from "./programs.ts";
+
+const JARS = kafkaJars();
+
+testWith(
+  allOf(JARS, kcat()),
+  "invite client gives a recreated user properties for Java and librdkafka",
+  () =>
+    Workspace.use(async (workspace) => {
+      const agent = await workspace.agent({
+        args: ["--kafka-addr", "127.0.0.1:0"],
+      });
+      const run = async (line: string, expectedCode = 0) => {
+        const { code, stdout, stderr } = await workspace.run([
+          ...line.split(" "),
+          ...agent.address,
+        ]);
+        assert.equal(code, expectedCode, stderr);
+        return stdout + stderr;
+      };
+      const invite = (file: string) =>
+        `invite client shop --via 127.0.0.1 --out ${workspace.path(file)}`;
+      await run("topics create orders --partitions 1");
+      assert.match(await run(invite("a")), /No access was granted/);
+      assert.match(
+        await run(`${invite("b")} --grant consume:x`),
+        /Created the user/,
+      );
+      await run("users delete shop --yes");
+      assert.match(await run(invite("c"), 1), /was deleted/);
+      await run(`${invite("c")} --grant produce,consume:orders`);
+      assert.match(await run(invite("d")), /Registered another certificate/);
+      assert.equal(Deno.statSync(workspace.path("d")).mode & 0o777, 0o600);
+
+      const accepted = await workspace.run(
+        ["invite", "accept", workspace.path("d"), "--json"],
+        { env: { CONFIG_DIR: workspace.path("Zoë laptop") } },
+      );
+      const { java, librdkafka } = JSON.parse(accepted.stdout).files;
+      const [, servers] = /bootstrap.servers=(.*)/.exec(
+        Deno.readTextFileSync(java),
+      );
+      const options = { encoding: "utf8", timeout: 60_000, stdio: "pipe" };
+      execFileSync("java", [
+        ...javaArguments(JARS.classPath),
+        "org.apache.kafka.tools.ConsoleProducer",
+        ...["--bootstrap-server", servers, "--command-config", java],
+        ...["--topic", "orders", "--sync"],
+      ], { ...options, input: "java\n" });
+      const common = ["-F", librdkafka, "-t", "orders"];
+      execFileSync("kcat", [...common, "-P"], { ...options, input: "kcat\n" });
+      assert.equal(
+        execFileSync("kcat", [...common, "-C", "-e"], options),
+        "java\nkcat\n",
+      );
+    }),
+);

@@ -3,6 +3,7 @@
  * the console both use it, so this file must run in a browser.
  */
 import {
+  ACCESS_TABLE,
   type EvictionBound,
   IDEMPOTENCY_KEY_TABLE,
   TABLE_NAMES,
@@ -87,7 +88,9 @@ export function formatSubject(subject: string): string {
 
 /** Returns the advice for a table that is nearly full. */
 export function getTableRemedy(name: string | undefined): string {
-  for (const table of [TRANSACTIONAL_ID_TABLE, IDEMPOTENCY_KEY_TABLE]) {
+  for (
+    const table of [TRANSACTIONAL_ID_TABLE, IDEMPOTENCY_KEY_TABLE, ACCESS_TABLE]
+  ) {
     if (name === table.name) return table.remedy;
   }
   const known = TABLE_NAMES.find((candidate) => candidate === name);

@@ -39,6 +39,10 @@ export interface RestoreReadOptions extends ClusterArchive {
   /** Whether to restore even if packs are missing. Reading their records fails. */
   readonly allowMissingPacks?: boolean | undefined;
   readonly onProgress?: (progress: ArchiveProgress) => void;
+  /** Called with the snapshot from which each attempt starts. */
+  readonly onStart?: (state: AppliedState) => void;
+  /** Called with each entry after that snapshot. */
+  readonly onEntry?: (entry: Entry) => void;
   /** Called for a missing or damaged object, before others are tried instead. */
   readonly onDamage?: (error: ProglogError) => void;
 }
@@ -125,7 +129,7 @@ async function readPlan(
   options: RestoreReadOptions,
   sink: RestoreSink | undefined,
 ): Promise<Omit<RestoreRead, "plan" | "survey"> | Damage> {
-  const { store, target, onProgress } = options;
+  const { store, target, onProgress, onStart, onEntry } = options;
   const { point, tails } = plan;
   const start = await readStart(plan, options).catch((error) => {
     if (!isObjectError(error)) throw error;
@@ -133,8 +137,10 @@ async function readPlan(
   });
   if ("error" in start) return start;
   const cut = new RestoreCut(plan, target);
+  onStart?.(start.state);
   await sink?.start(start.state);
   const pointEntries = cut.select(start.entries);
+  for (const entry of pointEntries) onEntry?.(entry);
   await sink?.append(pointEntries);
   const totalBytes = tails.reduce((sum, tail) => sum + tail.sizeBytes, 0);
   const total = { totalObjects: tails.length, totalBytes };
@@ -146,6 +152,7 @@ async function readPlan(
       return { key, error: download.error };
     }
     const entries = cut.select(download.entries);
+    for (const entry of entries) onEntry?.(entry);
     await sink?.append(entries);
     doneObjects += 1;
     doneBytes += sizeBytes;

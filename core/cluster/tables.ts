@@ -78,6 +78,12 @@ export const IDEMPOTENCY_KEY_TABLE = {
   remedy: "Wait until keys expire, and use a shorter TTL",
 } as const;
 
+/** The table of users, credentials and rules. It counts bytes, and `--limit` does not apply. */
+export const ACCESS_TABLE = {
+  name: "access_bytes",
+  remedy: "Remove unused grants, or replace them with roles and prefixes",
+} as const;
+
 /**
  * The fraction of a limit at which operators are warned. The Prometheus alerts use
  * the same threshold.

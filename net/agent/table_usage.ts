@@ -1,11 +1,15 @@
 /** Reports the usage of the shared tables, for the node's status and its metrics. */
 import {
+  ACCESS_TABLE,
   IDEMPOTENCY_KEY_TABLE,
   REPLICATED_TABLES,
   TRANSACTIONAL_ID_TABLE,
 } from "../../core/cluster/tables.ts";
 import type { TableCounts } from "../../core/cluster/subject_counts.ts";
-import { IDEMPOTENCY_KEY_COUNT_MAX } from "../../core/limits.ts";
+import {
+  ACCESS_BYTES_MAX,
+  IDEMPOTENCY_KEY_COUNT_MAX,
+} from "../../core/limits.ts";
 import type { TableUsage } from "../rpc/gen/proglog/v1/admin_pb.ts";
 import type { Plain } from "../rpc/types.ts";
 import { findLimit } from "../service/limits/limit_rules.ts";
@@ -50,6 +54,16 @@ export function reportTables(
       port: "",
       used: idempotencyKeys.usage,
       limit: IDEMPOTENCY_KEY_COUNT_MAX,
+      holders: [],
+      omittedHolders: 0,
+    });
+  }
+  if (groups.group.access.revision > 0) {
+    reports.push({
+      name: ACCESS_TABLE.name,
+      port: "",
+      used: groups.group.access.usedBytes,
+      limit: ACCESS_BYTES_MAX,
       holders: [],
       omittedHolders: 0,
     });

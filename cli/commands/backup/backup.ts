@@ -57,6 +57,7 @@ import {
   type Parsed,
   parseSizeBytes,
 } from "../../text/units.ts";
+import { formatAccess, reportAccess } from "../../shared/access_report.ts";
 
 /** Creates the `proglog backup` command. */
 export function backupCommand(): AnyCommand {
@@ -245,6 +246,7 @@ function summaryToJson(path: string, summary: BackupSummary) {
     records: summary.recordCount,
     expired_records: summary.expiredCount,
     ...(summary.openCount > 0 && { open_records: summary.openCount }),
+    ...(summary.hasAccess && { has_access: true }),
     record_bytes: summary.recordBytes,
     file_bytes: summary.fileBytes,
   };
@@ -258,6 +260,9 @@ function* formatSummary(path: string, summary: BackupSummary) {
   yield `${formatSize(summary.recordBytes)} of records in ${
     formatSize(summary.fileBytes)
   }`;
+  if (summary.hasAccess) {
+    yield "it contains the cluster's access, with the hashes of tokens and passwords";
+  }
   if (summary.openCount > 0) {
     yield `a restore omits ${
       formatRecordCount(summary.openCount)
@@ -303,6 +308,7 @@ function contentsToJson({ head, logs, sections, fileBytes }: BackupContents) {
       record_bytes: log.recordBytes,
     })),
     cursors: sections.cursors.size,
+    access: reportAccess(sections.access),
   };
 }
 
@@ -317,6 +323,7 @@ export function* formatContents(contents: BackupContents) {
     optional: ["OFFSETS", "SIZE"],
   });
   yield `${sections.cursors.size} cursors`;
+  yield* formatAccess(reportAccess(sections.access));
 }
 
 function toRow(log: BackupLog) {

@@ -29,7 +29,7 @@ import {
   type BackupLog,
   inspectBackup,
 } from "./read_backup.ts";
-import { checkTarget, restoreBackup } from "./restore_backup.ts";
+import { checkTarget, hasOwnAccess, restoreBackup } from "./restore_backup.ts";
 import {
   addPartitions,
   checkTargetNames,
@@ -72,9 +72,15 @@ import {
 import { Progress } from "../../terminal/progress.ts";
 import { parseTime } from "../../text/times.ts";
 import type { Parsed } from "../../text/units.ts";
+import {
+  EARLIER_ACCESS_WARNING,
+  reportAccess,
+} from "../../shared/access_report.ts";
 import { formatRecordCount, parseWholeNumber } from "../../text/units.ts";
 
 const ARCHIVE_HEADING = "Options for an archive:";
+const ACCESS_KEPT =
+  "the cluster keeps its own access: the backup's users, grants and denials are not restored";
 
 /** Creates the `proglog restore` command. */
 export function restoreCommand(): AnyCommand {
@@ -271,23 +277,29 @@ async function restoreAll(
   const { head, logs } = contents;
   const recordCount = countRecords(logs);
   const lines = [...formatContents(contents)];
-  const retention = await withClient(options, async (client) => {
+  const report = reportAccess(contents.sections.access);
+  const { retention, access } = await withClient(options, async (client) => {
     const targetState = await checkTarget(client, contents);
     if (targetState === "in_progress") {
       printNotice("resuming an earlier restore");
     }
+    const access = report &&
+      { ...report, restored: !await hasOwnAccess(client, contents) };
     if (!isDryRun) {
       await withProgress(
         logs.reduce((sum, log) => sum + log.recordCount, 0),
         (onRecords) =>
           restoreBackup({ client, disk, path, contents, onRecords }),
-      );
+      ).catch((error) => {
+        if (access?.restored) explainLockout(error);
+        throw error;
+      });
     }
     const status = await client.status();
     const risks = await forecastBackup(input, logs, status);
     const isPausable = (): boolean => canPauseRetention(status);
     const paused = isDryRun ? undefined : await listPaused(client);
-    return createReport(risks, { isPausable, paused });
+    return { retention: createReport(risks, { isPausable, paused }), access };
   });
   if (options.json) {
     const { backupId, index } = head;
@@ -298,10 +310,12 @@ async function restoreAll(
       index,
       ...counts,
       retention,
+      access,
     });
     return;
   }
   for (const line of lines) printEscaped(line);
+  if (access) printLine(access.restored ? EARLIER_ACCESS_WARNING : ACCESS_KEPT);
   for (const line of formatRetention(retention)) printEscaped(line);
   printLine(
     isDryRun
@@ -309,6 +323,17 @@ async function restoreAll(
       : `restored ${
         formatRecordCount(recordCount)
       }: the cluster now accepts clients`,
+  );
+}
+
+/** Prints advice if the restored access has rejected the client that restores it. */
+function explainLockout(error: unknown): void {
+  if (!isProglogError(error)) return;
+  if (error.code !== "unauthenticated" && error.code !== "permission_denied") {
+    return;
+  }
+  printNotice(
+    "the backup's access now applies: resume as one of its administrators, or run `proglog access recover` first",
   );
 }
 
@@ -335,6 +360,7 @@ async function restoreSelected(
     if (log === undefined) throw notInBackupError(from);
     return { log, name: to };
   });
+  const report = reportAccess(contents.sections.access);
   const requested = addPartitions(contents, namedLogs);
   const { selections, skipped, retention } = await withClient(
     options,
@@ -368,6 +394,7 @@ async function restoreSelected(
       ...counts,
       skipped,
       retention,
+      access: report && { ...report, restored: false },
     });
     return;
   }
@@ -382,6 +409,7 @@ async function restoreSelected(
       `${name}: ${outcome}, ${formatRecordCount(count)}${offsetNote}`,
     );
   }
+  if (report !== undefined) printLine(ACCESS_KEPT);
   for (const obstacle of skipped) {
     printEscaped(
       `${isDryRun ? "would skip" : "skipped"} ${formatObstacle(obstacle)}`,

@@ -9,10 +9,7 @@ import {
   listClusters,
 } from "../../../core/archive/catalog.ts";
 import type { RestoreTarget } from "../../../core/archive/restore_plan.ts";
-import {
-  readRestore,
-  type RestoreReadOptions,
-} from "../../../core/archive/restore_reader.ts";
+import type { RestoreReadOptions } from "../../../core/archive/restore_reader.ts";
 import { Surveyor } from "../../../core/archive/survey.ts";
 import { getClusterPause } from "../../../core/cluster/retention_pause.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -21,6 +18,7 @@ import {
   type ArchiveRestoreResult,
   restoreFromArchive,
 } from "../../../core/node/restore_from_archive.ts";
+import { previewRestore } from "../../../core/node/preview_restore.ts";
 import { NO_PAUSE } from "../../../core/pack/run.ts";
 import { formatDuration, formatSize } from "../../../core/text/units.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
@@ -41,6 +39,10 @@ import {
   formatRetention,
   type RetentionReport,
 } from "./retention_report.ts";
+import {
+  formatRestoredAccess,
+  reportAccess,
+} from "../../shared/access_report.ts";
 
 /** Maximum number of lost ranges in the text output. */
 const LISTED_RANGES_MAX = 20;
@@ -153,9 +155,9 @@ async function printPlan(
   { json }: ArchiveRestoreArguments,
 ): Promise<void> {
   const { clusterId, nowMs } = options;
-  const { plan, survey, lastIndex, timeMs } = await withProgress((callbacks) =>
-    readRestore({ ...options, ...callbacks })
-  );
+  const { plan, survey, lastIndex, timeMs, sections } = await withProgress((
+    callbacks,
+  ) => previewRestore({ ...options, ...callbacks }));
   const ranges = survey.restorable.getRanges(nowMs);
   const bytes = [plan.point, ...plan.tails]
     .reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
@@ -166,6 +168,7 @@ async function printPlan(
       download_bytes_max: bytes,
       index: lastIndex,
       time_ms: timeMs,
+      access: reportAccess(sections.access),
       ranges: ranges.map(({ fromMs, toMs }) => ({
         from_ms: fromMs,
         to_ms: toMs,
@@ -173,6 +176,7 @@ async function printPlan(
     });
   }
   printEscaped(`cluster ${clusterId}: ${describeRanges(ranges)}`);
+  for (const line of formatRestoredAccess(sections.access)) printEscaped(line);
   printEscaped(
     `the restore would end at ${
       new Date(timeMs).toISOString()
@@ -225,6 +229,7 @@ function* formatResult(
   yield `logs: ${sections.logs.size}, cursors and queues: ${sections.cursors.size}`;
   yield `${directory} is now the single-node cluster ${clusterId}`;
   yield `start its agent with --data-dir ${directory}, then start the others with empty data directories and --join`;
+  yield* formatRestoredAccess(sections.access);
   yield* formatLost(result);
   yield* formatRetention(toRetentionReport(result));
   yield getClusterPause(sections.logs) === undefined
@@ -294,6 +299,7 @@ function resultToJson(
     time_ms: result.timeMs,
     logs: result.sections.logs.size,
     cursors: result.sections.cursors.size,
+    access: reportAccess(result.sections.access),
     pack_bytes: result.packBytes,
     copied_pack_bytes: result.copiedPackBytes,
     retention: toRetentionReport(result),

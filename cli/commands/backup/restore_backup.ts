@@ -2,7 +2,7 @@
  * Restores a complete backup into a new cluster. An interrupted restore resumes
  * when it is run again, skipping the records that the cluster already has.
  */
-import { concatBytes } from "../../../core/bytes/bytes.ts";
+import { concatBytes, equalBytes } from "../../../core/bytes/bytes.ts";
 import {
   type BackupBatch,
   batchEndOffset,
@@ -88,6 +88,16 @@ async function checkLevel(
   const pin = featureLevel.pinnedLevel || undefined;
   const error = checkLevelIncrease(requirement, { pin, members: [] });
   if (error !== undefined) throw error;
+}
+
+/** Reports whether the cluster has other access than the backup, which a restore keeps. */
+export async function hasOwnAccess(
+  client: ProglogClient,
+  { sections }: BackupContents,
+): Promise<boolean> {
+  const { access } = await readState(client);
+  return access.revision > 0 &&
+    !equalBytes(access.encode(), sections.access.encode());
 }
 
 async function readState(client: ProglogClient): Promise<Sections> {

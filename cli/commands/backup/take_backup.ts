@@ -89,6 +89,8 @@ export interface BackupSummary {
   readonly expiredCount: number;
   /** The number of records of open transactions, which a restore aborts. */
   readonly openCount: number;
+  /** Whether the backup contains the cluster's users, credentials and rules. */
+  readonly hasAccess: boolean;
   readonly recordBytes: number;
   readonly fileBytes: number;
 }
@@ -168,6 +170,7 @@ export async function writeBackup(
     recordCount: committedCount,
     expiredCount,
     openCount,
+    hasAccess: sections.access.revision > 0,
     fileBytes: writer.writtenBytes,
   };
 }
@@ -211,6 +214,7 @@ function selectState(
   const stableOffsets = selected.map(({ id }) =>
     transactions.getStableOffset(id)
   );
+  if (!patterns.includes("*")) sections.access.reset(new Uint8Array(0));
   reduceToBackup(sections, (id) => ids.has(id));
   const logs = selected.map((log, n) => ({
     ...log,

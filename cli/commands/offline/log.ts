@@ -2,6 +2,7 @@
  * `proglog log`: verifies, repairs, dumps and upgrades the data files of a
  * stopped agent.
  */
+import { redactCommand } from "../../../core/cluster/access/redaction.ts";
 import { listNames } from "../../../net/os/files.ts";
 import type { AnyCommand, OptionsOf } from "../../options/commander.ts";
 import { basename, dirname, join, resolve } from "node:path";
@@ -14,7 +15,7 @@ import {
   printNotice,
   writeJsonLines,
 } from "../../terminal/output.ts";
-import { dumpLogFiles } from "../../../core/log/dump.ts";
+import { type DumpLine, dumpLogFiles } from "../../../core/log/dump.ts";
 import {
   repairLogFiles,
   type RepairOptions,
@@ -210,13 +211,16 @@ const OUTCOME_LABELS = {
 async function dumpLog(directory: string, write: WriteLine): Promise<void> {
   const disk = createDisk();
   const replica = { disk, directory: dirname(resolve(directory)) };
-  const lines = markTransactions(dumpLogFiles(disk, directory), {
-    ...replica,
-    onUnmarked: () =>
-      printNotice(
-        "the outcomes of transactions cannot be read, so aborted records are not marked",
-      ),
-  });
+  const lines = markTransactions(
+    dumpLogFiles(disk, directory).map(redactLine),
+    {
+      ...replica,
+      onUnmarked: () =>
+        printNotice(
+          "the outcomes of transactions cannot be read, so aborted records are not marked",
+        ),
+    },
+  );
   for (const line of lines) write(JSON.stringify(line));
   let hasPacks = false;
   for await (const line of dumpManifest(disk, replica.directory)) {
@@ -318,4 +322,13 @@ function upgradeToJson(
   { from, to, outcome, entryCount, recordCount }: UpgradeReport,
 ) {
   return { from, to, outcome, entries: entryCount, records: recordCount };
+}
+
+/** Removes the hashes of credentials from a line of a dump. */
+function redactLine(line: DumpLine): DumpLine {
+  if (line["entryKind"] !== "control") return line;
+  const { hex: meta, ...notes } = redactCommand(
+    Uint8Array.fromHex(line["meta"] as string),
+  );
+  return { ...line, meta, ...notes };
 }

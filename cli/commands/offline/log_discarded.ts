@@ -2,6 +2,7 @@
  * `proglog log discarded`: prints or deletes the entries that a node saved before
  * it discarded them. The agent may be running.
  */
+import { redactCommand } from "../../../core/cluster/access/redaction.ts";
 import { dirname, resolve } from "node:path";
 import { ProglogError } from "../../../core/errors.ts";
 import { decodeEntryRecords } from "../../../core/log/compressed_batch.ts";
@@ -129,7 +130,8 @@ function printAll(entries: Iterable<ResolvedEntry>): void {
   for (const { entry, log, reasons } of entries) {
     if (entry.kind === "control") {
       const fields = { entry: entry.index, append_time_ms: entry.appendTimeMs };
-      printObjects([{ ...fields, command: entry.meta.toHex() }]);
+      const { hex: command, ...notes } = redactCommand(entry.meta);
+      printObjects([{ ...fields, command, ...notes }]);
       continue;
     }
     const label = log === undefined ? { log_id: entry.logId } : { log };

@@ -31,6 +31,10 @@ import {
 import { defineCommand } from "../../options/options.ts";
 import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import { formatTable } from "../../text/table.ts";
+import {
+  formatRestoredAccess,
+  reportAccess,
+} from "../../shared/access_report.ts";
 
 /** Creates the `proglog recover` command. */
 export function recoverCommand(): AnyCommand {
@@ -208,6 +212,7 @@ function* formatSurvivors(
     ),
   ]);
   yield `records that other nodes acknowledged after entry ${mostUpToDate.lastEntry.index} are missing`;
+  yield* formatRestoredAccess(mostUpToDate.sections.access);
   yield* formatArchive(mostUpToDate);
 }
 
@@ -256,6 +261,7 @@ function survivorsToJson(
       }
       : null,
     voters: listVoterNames(mostUpToDate.configuration),
+    access: reportAccess(mostUpToDate.sections.access),
     is_majority: isMajority,
     furthest: mostUpToDate.directory,
     nodes: survivors.map((survivor) => ({

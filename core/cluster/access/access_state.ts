@@ -17,6 +17,7 @@ import type {
 import { Draft } from "./changes.ts";
 import { ACCESS, COMMAND, HEADER, joinKey } from "./codec.ts";
 import { EntryStore } from "./entry_store.ts";
+import { applyAfterLoss } from "./lost_changes.ts";
 import type {
   AccessChange,
   AccessCommand,
@@ -68,6 +69,7 @@ export class AccessState implements ReplicatedState, AccessView {
   #store = new EntryStore();
   #revision = 0;
   #generation = 0;
+  #hasLostChanges = false;
   #requestIds: readonly string[] = [];
 
   constructor(options: AccessStateOptions = {}) {
@@ -156,9 +158,22 @@ export class AccessState implements ReplicatedState, AccessView {
 
   /** Applies all changes and returns their effects, or throws and applies none. */
   change(changes: readonly AccessChange[], nowMs = 0): readonly AccessEffect[] {
-    const { bytesMax = ACCESS_BYTES_MAX, getTrustedMs } = this.#options;
     const draft = new Draft(this.#store, nowMs);
     mapChanges(changes, (change) => draft.apply(change));
+    return this.#commit(draft, nowMs);
+  }
+
+  #changeAfterLoss(
+    changes: readonly AccessChange[],
+    nowMs = 0,
+  ): readonly AccessEffect[] {
+    const draft = new Draft(this.#store, nowMs);
+    for (const change of changes) applyAfterLoss(draft, change);
+    return this.#commit(draft, nowMs);
+  }
+
+  #commit(draft: Draft, nowMs: number): readonly AccessEffect[] {
+    const { bytesMax = ACCESS_BYTES_MAX, getTrustedMs } = this.#options;
     if (draft.effects.length === 0) return [];
     const trustedMs = Math.min(nowMs, getTrustedMs?.() ?? nowMs);
     draft.pruneTokens({ trustedMs, bytesMax });
@@ -167,7 +182,10 @@ export class AccessState implements ReplicatedState, AccessView {
     return draft.effects;
   }
 
-  /** Executes a command. It fails with `conflict` unless its revision is the current one. */
+  /**
+   * Executes a command. It fails with `conflict` if its revision is outdated. A revision
+   * that this state has not reached shows that damaged commands were dropped.
+   */
   execute(
     bytes: Uint8Array,
     entry?: Pick<CommittedEntry, "appendTimeMs">,
@@ -178,13 +196,21 @@ export class AccessState implements ReplicatedState, AccessView {
         bytes,
         "an access command",
       );
-      if (revision !== this.#revision) {
+      if (revision < this.#revision) {
         throw new ProglogError(
           "conflict",
           `Cannot change access: the change was checked against revision ${revision}, and the current revision is ${this.#revision}`,
         );
       }
-      if (this.change(changes, entry?.appendTimeMs).length > 0) {
+      if (revision > this.#revision) {
+        this.#hasLostChanges = true;
+        this.#requestIds = [];
+        this.#revision = revision;
+      }
+      const effects = this.#hasLostChanges
+        ? this.#changeAfterLoss(changes, entry?.appendTimeMs)
+        : this.change(changes, entry?.appendTimeMs);
+      if (effects.length > 0) {
         this.#requestIds = [
           ...this.#requestIds.slice(1 - REQUEST_IDS_MAX),
           requestId,
@@ -205,6 +231,7 @@ export class AccessState implements ReplicatedState, AccessView {
       encode(HEADER, {
         revision: this.#revision,
         requestIds: this.#requestIds,
+        hasLostChanges: this.#hasLostChanges,
       }),
       ...this.#store.encode(),
     ]);
@@ -213,12 +240,14 @@ export class AccessState implements ReplicatedState, AccessView {
   /** Replaces the section with the output of `encode`. Throws `corrupt` if it is malformed. */
   reset(bytes: Uint8Array): void {
     this.#requestIds = [];
+    this.#hasLostChanges = false;
     if (bytes.length === 0) return this.#install(new EntryStore(), 0);
     const reader = new ByteReader(bytes, "the access section");
-    const { revision, requestIds } = HEADER.read(reader);
+    const { revision, requestIds, hasLostChanges } = HEADER.read(reader);
     if (revision === 0) reader.fail("the revision is 0");
     this.#install(EntryStore.decode(reader.rest()), revision);
     this.#requestIds = requestIds;
+    this.#hasLostChanges = hasLostChanges;
   }
 
   #install(store: EntryStore, revision: number): void {

@@ -8,7 +8,7 @@ import { encode } from "../../bytes/layout.ts";
 import { type ErrorCode, ProglogError } from "../../errors.ts";
 import { quoteName } from "../../names.ts";
 import { DAY_MS } from "../../timing/time.ts";
-import { getHeadroom, TABLE_LIMIT_KIND } from "../tables.ts";
+import { ACCESS_TABLE, getHeadroom, TABLE_LIMIT_KIND } from "../tables.ts";
 import { ENTRY, getEntryKey, joinKey } from "./codec.ts";
 import { EntryStore } from "./entry_store.ts";
 import type {
@@ -50,7 +50,7 @@ export class Draft {
     this.#nowMs = nowMs;
   }
 
-  /** Applies a change. If it throws, the draft must be discarded. */
+  /** Applies a change. If it throws, the change has no effect. */
   apply({ operation, entry }: AccessChange): void {
     if (getEntryKey(entry) === "") {
       throw changeError("invalid_argument", entry, "the name is empty");
@@ -92,8 +92,10 @@ export class Draft {
     const { usedBytes } = this.store;
     if (usedBytes <= Math.max(bytesMax, this.#initialBytes)) return;
     const hasHeadroom = usedBytes <= bytesMax + getHeadroom(bytesMax);
-    for (const { before, after } of this.effects) {
-      if (before !== undefined || after === undefined) continue;
+    for (const effect of this.effects) {
+      // A later change of the command may have replaced the new entry.
+      const after = effect.after && this.store.find(effect.after);
+      if (effect.before !== undefined || after === undefined) continue;
       if (isRevocation(after) || (hasHeadroom && mayUseHeadroom(after))) {
         continue;
       }
@@ -101,8 +103,8 @@ export class Draft {
         "too_large",
         `Cannot add ${
           describeEntry(after)
-        }: the cluster's access has reached its limit of ${bytesMax} bytes; remove unused grants, or replace them with roles and prefixes`,
-        { details: { kind: TABLE_LIMIT_KIND } },
+        }: the cluster's access has reached its limit of ${bytesMax} bytes. ${ACCESS_TABLE.remedy}`,
+        { details: { kind: TABLE_LIMIT_KIND, table: ACCESS_TABLE.name } },
       );
     }
   }

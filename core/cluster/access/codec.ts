@@ -3,7 +3,7 @@
  * entries are sorted. All three are permanent.
  * ```
  * command = revision varint | request ID, optional | { operation u8 | entry } to the end
- * section = revision varint | recent request IDs | entries by kind and then by key
+ * section = the fields in HEADER | entries by kind and then by key
  * entry   = kind u8 | the fields in ENTRY
  * ```
  */
@@ -159,6 +159,8 @@ export const HEADER = struct({
   revision: varint,
   /** The request ID of each recent revision, oldest first, or "". */
   requestIds: list(text),
+  /** Whether a command has shown that earlier ones were lost. */
+  hasLostChanges: flag,
 });
 
 /** Returns the key that consists of `fields`. It is a prefix of the keys with more fields. */

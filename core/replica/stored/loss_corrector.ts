@@ -153,6 +153,7 @@ export class LossCorrector implements ReplayObserver {
       if (corrections.length === 0) {
         this.#finish(base.sections, replay);
         this.#checkRecords(doubtful);
+        this.#correctAccess(base.sections, replay.sections);
         return this.#checkCursors(base.sections, replay.sections);
       }
       if (pass === PASSES_MAX) throw uncorrectableError(corrections);
@@ -237,6 +238,31 @@ export class LossCorrector implements ReplayObserver {
     this.#needsFence &&= end.transactions.isInUse ||
       end.features.level >= FEATURES.transactions.level;
     if (this.#needsFence) requestFence(base.logs);
+  }
+
+  /**
+   * Keeps the access that this node applied before the entries were damaged. A base
+   * may be ahead in this section, because commands for earlier revisions have no effect.
+   */
+  #correctAccess(base: Sections, end: Sections): void {
+    if (this.#cursorsAtLoss === undefined) return;
+    const { access, features, isSuspended } = this.#parts.sections;
+    if (access.revision >= base.access.revision) {
+      base.access.reset(access.encode());
+    }
+    const isInUse = access.revision > 0 || end.access.revision > 0;
+    if (isInUse && end.features.level < FEATURES.access.level) {
+      base.features.raiseTo(FEATURES.access);
+    }
+    if (!isSuspended || (!isInUse && features.level < FEATURES.access.level)) {
+      return;
+    }
+    const [from, to] = [this.#period.fromMs, this.#period.toMs].map((timeMs) =>
+      timeMs === Infinity ? "now" : new Date(timeMs).toISOString()
+    );
+    this.warnings.push(
+      `a revocation may be lost: repeat any change of access from ${from} to ${to}`,
+    );
   }
 
   /** Throws if an expired transaction would be visible, and warns of other doubtful records. */

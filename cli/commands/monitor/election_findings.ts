@@ -1,4 +1,5 @@
 /** Derives the findings about a blocked election and about a possible loss. */
+import { ACCESS_TABLE } from "../../../core/cluster/tables.ts";
 import {
   describeBlockedElection,
   describePossibleLoss,
@@ -51,11 +52,17 @@ export function findPossibleLoss(
 export function checkPossibleLoss(snapshot: ClusterSnapshot): Finding[] {
   const loss = findPossibleLoss(snapshot);
   if (loss === undefined) return [];
+  const usesAccess = snapshot.nodes.some(({ status }) =>
+    status?.tables.some(({ name }) => name === ACCESS_TABLE.name)
+  );
+  const accessNote = usesAccess
+    ? "Repeat recent revocations of access, which may be lost with the records. "
+    : "";
   return [{
     severity: "care",
     node: "",
     problem: describePossibleLoss(loss),
-    remedy:
+    remedy: accessNote +
       "A node that returns with them saves them. When you have recovered them or given them up, run `proglog dismiss-loss`",
     loss: true,
   }];

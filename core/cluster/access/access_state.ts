@@ -18,6 +18,7 @@ import { Draft } from "./changes.ts";
 import { ACCESS, COMMAND, HEADER, joinKey } from "./codec.ts";
 import { EntryStore } from "./entry_store.ts";
 import { applyAfterLoss } from "./lost_changes.ts";
+import { StoreCache } from "./store_cache.ts";
 import type {
   AccessChange,
   AccessCommand,
@@ -67,6 +68,9 @@ export interface AccessStateOptions {
 export class AccessState implements ReplicatedState, AccessView {
   readonly #options: AccessStateOptions;
   #store = new EntryStore();
+  #cache = new StoreCache();
+  /** Whether this is a temporary state of a replay, whose result may become the base. */
+  #isTemporary = false;
   #revision = 0;
   #generation = 0;
   #hasLostChanges = false;
@@ -74,6 +78,12 @@ export class AccessState implements ReplicatedState, AccessView {
 
   constructor(options: AccessStateOptions = {}) {
     this.#options = options;
+  }
+
+  /** Makes this a temporary state that reuses the entries that `owner` has decoded. */
+  shareCacheOf(owner: AccessState): void {
+    this.#cache = owner.#cache;
+    this.#isTemporary = true;
   }
 
   get revision(): number {
@@ -227,6 +237,7 @@ export class AccessState implements ReplicatedState, AccessView {
   /** Encodes the section. */
   encode(): Uint8Array {
     if (this.#revision === 0) return EMPTY_BYTES;
+    if (this.#isTemporary) this.#cache.add(this.#store);
     return concatBytes([
       encode(HEADER, {
         revision: this.#revision,
@@ -245,7 +256,7 @@ export class AccessState implements ReplicatedState, AccessView {
     const reader = new ByteReader(bytes, "the access section");
     const { revision, requestIds, hasLostChanges } = HEADER.read(reader);
     if (revision === 0) reader.fail("the revision is 0");
-    this.#install(EntryStore.decode(reader.rest()), revision);
+    this.#install(this.#cache.decode(reader.rest()), revision);
     this.#requestIds = requestIds;
     this.#hasLostChanges = hasLostChanges;
   }

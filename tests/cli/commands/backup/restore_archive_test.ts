@@ -1,12 +1,20 @@
 /** Tests `proglog restore URL` on a directory archive. */
 import assert from "node:assert/strict";
 import { dirname, join } from "node:path";
+import { encodeAccessCommand } from "../../../../core/cluster/access/access_state.ts";
+import { put, token } from "../../../core/cluster/access/entries.ts";
 import { ArchiveWorld, CLUSTER } from "../../../core/archive/archive_world.ts";
 import { proglog } from "../../support/proglog.ts";
 
 Deno.test("restore URL lists several clusters, and restores the selected one", async () => {
   await using cluster = await ArchiveWorld.create(["a"]);
   await cluster.produce(50);
+  const { replica } = await cluster.leader();
+  await cluster.time.settled(
+    replica.execute(
+      encodeAccessCommand({ revision: 0, changes: put(token("app", 1)) }),
+    ),
+  );
   await cluster.backUp();
   const root = Deno.makeTempDirSync();
   try {
@@ -22,9 +30,15 @@ Deno.test("restore URL lists several clusters, and restores the selected one", a
     const ambiguous = await proglog(args);
     assert.notEqual(ambiguous.code, 0);
     assert.match(ambiguous.err, /cluster first: any time from .*--cluster ID/s);
+    const plan = await proglog([...args, "--cluster", CLUSTER, "--dry-run"]);
+    assert.match(
+      plan.out,
+      /1 user, 1 token\nenabled users: app\n.*later revocations/,
+    );
     const restored = await proglog([...args, "--cluster", CLUSTER, "--json"]);
     assert.equal(restored.code, 0, restored.err);
     assert.equal(JSON.parse(restored.out).source_cluster_id, CLUSTER);
+    assert.deepEqual(JSON.parse(restored.out).access.enabled_users, ["app"]);
     const verified = await proglog(["log", "verify", data]);
     const { records, packs } = JSON.parse(verified.out);
     assert.equal(records + packs.records, 50);

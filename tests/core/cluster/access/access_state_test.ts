@@ -40,7 +40,7 @@ const QUOTA = {
   kind: "quota",
   subject: "a",
   resource: "requests",
-  max: 0.5,
+  max: 5,
 } as const;
 const ALL_KINDS = [
   user("a"),
@@ -231,7 +231,7 @@ Deno.test("encodeAccessCommand normalizes names and explains invalid entries", (
     [token("a", 1, { hash: "secret" }), /^(?!.*secret).*64 hexadecimal/],
     [token("a", 1, { untilMs: NaN }), /expiry/],
     [{ ...password("a"), iterations: 1 }, /from 4096/],
-    [{ ...QUOTA, max: -1 }, /0 or more/],
+    [{ ...QUOTA, max: -1 }, /positive integer/],
     [{ ...QUOTA, resource: "cpu" }, /unknown resource "cpu"/],
   ];
   for (const [entry, message] of cases) {
@@ -291,7 +291,7 @@ Deno.test("AccessState keeps its encoding", () => {
   assert.equal(bytes.toHex(), "0101017202020172");
   assert.equal(
     createHash("sha256").update(state.encode()).digest("hex").slice(0, 16),
-    "21035f9ef8580307",
+    "56dd1dbb800c6696",
   );
 });
 
@@ -336,4 +336,22 @@ Deno.test("the backup of an older client keeps the access", () => {
   }
   sections.retainLogs(() => false);
   assert.equal(sections.access.revision, 0);
+});
+
+Deno.test("replays reuse the decoded entries only for equal bytes", () => {
+  const sections = new Sections({});
+  const replay = (bytes: Uint8Array): AccessState => {
+    const { access } = sections.createEmpty();
+    access.reset(bytes);
+    return access;
+  };
+  const base = createFilled().encode();
+  assert.equal(replay(base).findUser("a"), replay(base).findUser("a"));
+  for (const entry of [user("a", "disabled"), { ...QUOTA, subject: "z" }]) {
+    const other = createFilled();
+    other.change(put(entry));
+    assert.deepEqual(replay(other.encode()).find(entry), entry);
+    replay(base).change(put(entry));
+    assert.deepEqual(listAll(replay(base)), ALL_KINDS);
+  }
 });

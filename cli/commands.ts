@@ -179,6 +179,14 @@ const COMMANDS: ReadonlyMap<string, () => Promise<AnyCommand>> = new Map([
     "tokens",
     async () => (await import("./commands/security/tokens.ts")).tokensCommand(),
   ],
+  [
+    "users",
+    async () => (await import("./commands/access/users.ts")).usersCommand(),
+  ],
+  [
+    "access",
+    async () => (await import("./commands/access/access.ts")).accessCommand(),
+  ],
   ["help", async () => (await import("./commands/help/help.ts")).helpCommand()],
   [
     "completion",

@@ -19,7 +19,7 @@ const GROUPS: readonly (readonly [heading: string, names: string])[] = [
     "Check the cluster (run `proglog health` first):",
     "health explain doctor status top usage servers members",
   ],
-  ["Set up:", "dev agent invite certs tokens context config"],
+  ["Set up:", "dev agent invite certs users access tokens context config"],
   [
     "Work with records:",
     "get transact work queues copy cursors transactions trim",

@@ -19,6 +19,10 @@ import {
   type WrittenFile,
 } from "../../../net/auth/security_files.ts";
 import { ifNotExistsOption } from "../../options/if_not_exists.ts";
+import {
+  registerCertificateCommand,
+  revokeCertificateCommand,
+} from "../access/certificates.ts";
 import { rotateCommand } from "./certs_rotate.ts";
 import {
   defineCommand,
@@ -48,6 +52,8 @@ export function certsCommand(): AnyCommand {
     .addCommand(showCommand())
     .addCommand(issueCommand())
     .addCommand(renewCommand())
+    .addCommand(registerCertificateCommand())
+    .addCommand(revokeCertificateCommand())
     .addCommand(bundleCommand())
     .addCommand(rotateCommand());
 }
@@ -145,7 +151,7 @@ function showCommand(): AnyCommand {
 
 function issueCommand(): AnyCommand {
   return defineCommand("issue", {
-    summary: "create a client certificate; NAME is the subject in policy.csv",
+    summary: "create a client certificate; NAME is its subject",
     examples: [
       "proglog certs issue alice",
       "proglog certs issue ci --validity-days 30",

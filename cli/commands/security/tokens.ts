@@ -21,7 +21,8 @@ import { parseDurationMs } from "../../text/units.ts";
 /** Creates the `proglog tokens` command. */
 export function tokensCommand(): AnyCommand {
   return defineCommand("tokens", {
-    summary: "issue, list and revoke tokens for clients without a certificate",
+    summary:
+      "edit a tokens file offline; `proglog users token` manages tokens for the whole cluster",
     examples: [
       "proglog tokens issue alice --expires 30d",
       "proglog tokens list",
@@ -51,7 +52,7 @@ function issueCommand(): AnyCommand {
       const untilMs = Date.now() + expires;
       printLine(issueToken(file, { subject, untilMs }));
       printNotice(
-        `The token's hash is stored in ${file}; agents with --tokens-file load it`,
+        `The token's hash is stored in ${file}; agents with --tokens-file load it. For a token that needs no file, use \`proglog users create\``,
       );
     });
 }
@@ -71,7 +72,8 @@ function listCommand(): AnyCommand {
 
 function revokeCommand(): AnyCommand {
   return addFileOption(defineCommand("revoke", {
-    summary: "revoke tokens; takes effect within seconds",
+    summary:
+      "remove tokens from the file; `proglog users token revoke` revokes them on all nodes",
     examples: ["proglog tokens revoke alice"],
   }))
     .argument(
@@ -82,6 +84,9 @@ function revokeCommand(): AnyCommand {
       const revoked = revokeTokens(file, name);
       if (revoked.length === 0) command.error(`No token matches ${name}`);
       for (const token of revoked) printLine(`revoked ${formatToken(token)}`);
+      printNotice(
+        "Other copies of the file and imported tokens stay valid; `proglog users token revoke` overrides them on all nodes",
+      );
     });
 }
 

@@ -14,8 +14,10 @@ import {
 import {
   commandPath,
   findOption,
+  isClientCommand,
   isCommandLineOnly,
   isRepeatable,
+  readClientOptions,
 } from "../../../cli/options/options.ts";
 import { collectOptionNames } from "../../../cli/options/settings.ts";
 import { toVariableName } from "../../../net/settings/sources.ts";
@@ -122,6 +124,7 @@ type Outcome = "used" | "warned" | "refused";
 /** Parses a command line, and returns how it was handled. */
 async function parse(args: string[], env: Record<string, string>) {
   let logged: string[] | undefined;
+  let parsed: Command | undefined;
   const build = async () => {
     const program = await buildProgram(args[0]);
     for (const command of listCommands(program)) {
@@ -132,6 +135,7 @@ async function parse(args: string[], env: Record<string, string>) {
     }
     // Send no trace.
     return program.hook("preAction", (_, command) => {
+      parsed = command;
       if (command.opts().otlpEndpoint) command.opts().otlpEndpoint = undefined;
     });
   };
@@ -147,7 +151,7 @@ async function parse(args: string[], env: Record<string, string>) {
   assert.doesNotMatch(err, /bug in proglog/, args.join(" "));
   const text = err + (logged ?? []).join("\n");
   const outcome: Outcome = code !== 0 ? "refused" : text ? "warned" : "used";
-  return { outcome, text };
+  return { outcome, text, parsed };
 }
 
 /** A command line, its allowed outcomes, and the text that its message must have. */
@@ -418,5 +422,21 @@ Deno.test("only a command that deletes refuses a context with an empty address",
     }
   } finally {
     Deno.removeSync(file);
+  }
+});
+
+Deno.test("every client command uses a token instead of a certificate", async () => {
+  for (const command of LEAVES.filter(isClientCommand)) {
+    const read = async (words: string[], env: Record<string, string>) =>
+      readClientOptions((await parse(toLine(command, words), env)).parsed);
+    const env = { PROGLOG_TOKEN: "secret" };
+    const { bearer, tls } = await read([], env);
+    assert.deepEqual([bearer, Object.keys(tls)], [{ token: "secret" }, [
+      "caFile",
+    ]], commandPath(command));
+    assert.deepEqual((await read(["--token-file", "f"], env)).bearer, {
+      tokenFile: "f",
+    });
+    assert.equal((await read(["--as", "alice"], env)).bearer, undefined);
   }
 });

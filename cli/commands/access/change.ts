@@ -1,0 +1,200 @@
+/** The options, confirmation and output of the commands that change access. */
+import { ProglogError } from "../../../core/errors.ts";
+import type {
+  AccessChange,
+  AccessChangeResult,
+  AccessInput,
+  AccessOutcome,
+} from "../../../net/rpc/access_types.ts";
+import {
+  type CommandWith,
+  Option,
+  type OptionsOf,
+} from "../../options/commander.ts";
+import {
+  addClientOptions,
+  commandLineOnly,
+  defineCommand,
+  readClientOptions,
+} from "../../options/options.ts";
+import { withClient } from "../../shared/connection.ts";
+import {
+  addDryRunOption,
+  addPlanOptions,
+  confirmChange,
+  readMode,
+} from "../../shared/plan.ts";
+import {
+  EXIT,
+  ExitError,
+  printEscaped,
+  printJson,
+  printLine,
+  printNotice,
+  toPlainJson,
+} from "../../terminal/output.ts";
+import { formatEntry } from "./entries.ts";
+
+type Help = Parameters<typeof defineCommand>[1];
+
+/** A command of `defineChange`. */
+export type ChangeCommand = CommandWith<OptionsOf<typeof defineChange>>;
+/** A command of `defineRemoval`. */
+export type RemovalCommand = CommandWith<OptionsOf<typeof defineRemoval>>;
+
+/** Creates a command that changes access without a prompt. */
+export function defineChange(name: string, help: Help) {
+  return addDryRunOption(defineForcible(name, help));
+}
+
+/** Creates a command that takes access away, and prompts on a terminal. */
+export function defineRemoval(name: string, help: Help) {
+  return addPlanOptions(defineForcible(name, help));
+}
+
+function defineForcible(name: string, help: Help) {
+  return addClientOptions(defineCommand(name, help)).addOption(commandLineOnly(
+    new Option(
+      "--force",
+      "allow a change that locks you out or leaves no administrator",
+    ),
+  ));
+}
+
+/** Returns a change with the same operation for each entry. */
+export function toChanges(
+  operation: AccessChange["operation"],
+  entries: readonly AccessInput[],
+): AccessChange[] {
+  return entries.map((entry) => ({ operation, entry }));
+}
+
+/** Applies or previews changes, and prints the result with the new token, if any. */
+export async function runChange(
+  command: ChangeCommand,
+  changes: readonly AccessChange[],
+  token?: string,
+): Promise<void> {
+  printResult(command, await send(command, changes), { token });
+}
+
+/**
+ * Confirms and applies changes that take access away. `findNotes` returns warnings
+ * about the result. Exits with 3 if a member has not confirmed the change.
+ */
+export async function runRemoval(
+  command: RemovalCommand,
+  changes: readonly AccessChange[],
+  findNotes?: (result: AccessChangeResult) => Promise<string[]> | string[],
+): Promise<void> {
+  await confirmChange(command, async ({ access }) => {
+    const { results } = await access.change(changes, {
+      mode: "dry_run",
+      force: command.opts().force,
+    });
+    if (results.every(({ outcome }) => outcome === "unchanged")) return [];
+    return [
+      ...results.map((result) => formatOutcome(result, "preview")),
+      "Make this change?",
+    ];
+  });
+  const result = await send(command, changes);
+  printResult(command, result, { notes: await findNotes?.(result) });
+  // A mistyped name must not look like a successful revocation.
+  const missing = result.results.find(({ outcome, entry }, index) =>
+    outcome === "unchanged" && changes[index]?.operation === "remove" &&
+    ["grant", "role", "membership", "quota"].includes(entry.kind)
+  );
+  if (missing !== undefined && !result.duplicate) {
+    throw new ProglogError(
+      "not_found",
+      `Cannot remove the ${missing.entry.kind}: the cluster's state does not contain it`,
+    );
+  }
+  if (result.unconfirmed.length > 0) throw new ExitError(EXIT.needsAttention);
+}
+
+function send(
+  command: ChangeCommand,
+  changes: readonly AccessChange[],
+): Promise<AccessChangeResult> {
+  const options = { mode: readMode(command), force: command.opts().force };
+  return withClient(
+    readClientOptions(command),
+    ({ access }) => access.change(changes, options),
+  );
+}
+
+function printResult(
+  command: ChangeCommand,
+  result: AccessChangeResult,
+  { token, notes = [] }: {
+    readonly token?: string | undefined;
+    readonly notes?: readonly string[] | undefined;
+  },
+): void {
+  const { json, dryRun } = command.opts();
+  const hasToken = token !== undefined && !dryRun;
+  const lines = result.results.map((one) =>
+    result.duplicate
+      ? `applied: ${formatEntry(one.entry)}`
+      : formatOutcome(one, dryRun ? "preview" : "done")
+  );
+  if (json) {
+    printJson(
+      toPlainJson({
+        done: !dryRun,
+        ...result,
+        notes,
+        ...(hasToken && { token }),
+      }),
+    );
+  } else if (hasToken) {
+    // Only the token goes to stdout, so that it can be redirected to a file.
+    lines.forEach(printNotice);
+    printNotice(
+      "the token is shown only once; use it with --token-file or PROGLOG_TOKEN",
+    );
+    printLine(token);
+  } else lines.forEach(printEscaped);
+  notes.forEach(printNotice);
+  warnOfRemainingAccess(result);
+}
+
+/** Names the credentials that a locked-out user may know, and the unconfirmed members. */
+export function warnOfRemainingAccess(
+  { issued, unconfirmed }: Pick<AccessChangeResult, "issued" | "unconfirmed">,
+): void {
+  for (const entry of issued) {
+    const creator = "createdBy" in entry ? entry.createdBy : "the user";
+    printNotice(
+      `${creator} created and may still know the ${formatEntry(entry)}`,
+    );
+  }
+  if (unconfirmed.length === 0) return;
+  printNotice(
+    `the change is committed, but not confirmed by ${
+      unconfirmed.join(", ")
+    }. A node that is cut off uses its old rules for --access-max-age, or until it reconnects if it has never received a change of access`,
+  );
+}
+
+const VERBS = {
+  created: { preview: "would add", done: "added" },
+  updated: { preview: "would change", done: "changed" },
+  removed: { preview: "would remove", done: "removed" },
+  unchanged: { preview: "unchanged", done: "unchanged" },
+} as const;
+
+function formatOutcome(
+  { outcome, entry }: AccessOutcome,
+  tense: "preview" | "done",
+): string {
+  const text =
+    outcome === "removed" && (entry.kind === "user" || entry.kind === "role")
+      ? entry.kind === "user"
+        ? `user ${entry.subject}, with its credentials, grants, memberships and quotas`
+        : `role ${entry.name}, with its grants and memberships`
+      : formatEntry(entry);
+  return `${VERBS[outcome][tense]}: ${text}`;
+}

@@ -1,0 +1,237 @@
+/** `proglog users`: manages the users that the cluster stores. */
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { quoteName } from "../../../core/names.ts";
+import type { AccessInfo, AccessInput } from "../../../net/rpc/access_types.ts";
+import { type AnyCommand, Option } from "../../options/commander.ts";
+import { grantOption, toGrants } from "../../options/grant_option.ts";
+import { ifNotExistsOption } from "../../options/if_not_exists.ts";
+import {
+  addClientOptions,
+  commandLineOnly,
+  defineCommand,
+  repeatableOption,
+  textOption,
+} from "../../options/options.ts";
+import { printJson, printNotice } from "../../terminal/output.ts";
+import { parseText } from "../../text/units.ts";
+import { readCertificateEntry } from "./certificates.ts";
+import {
+  defineChange,
+  defineRemoval,
+  runChange,
+  runRemoval,
+  toChanges,
+} from "./change.ts";
+import {
+  expiresOption,
+  newToken,
+  passwordCommand,
+  readPasswordEntries,
+  tokenCommand,
+} from "./credentials.ts";
+import { formatEntry, listEntries, printListing } from "./entries.ts";
+
+const NAME_HELP = "name of the user";
+
+/** Creates the `proglog users` command. */
+export function usersCommand(): AnyCommand {
+  return defineCommand("users", {
+    summary: "manage users, their tokens and their passwords",
+    examples: [
+      "proglog users create shop --grant consume:orders",
+      "proglog users disable shop",
+    ],
+  })
+    .addCommand(listCommand(), { isDefault: true })
+    .addCommand(createCommand())
+    .addCommand(showCommand())
+    .addCommand(disableCommand())
+    .addCommand(enableCommand())
+    .addCommand(deleteCommand())
+    .addCommand(tokenCommand())
+    .addCommand(passwordCommand());
+}
+
+function createCommand(): AnyCommand {
+  return defineChange("create", {
+    summary: "create a user with its grants and a credential",
+    examples: [
+      "proglog users create shop --grant consume:orders > shop.token",
+      "proglog users create etl --grant 'produce,create:etl-*' --credential password",
+      "proglog users create alice --role analysts --certificate alice-client.pem",
+    ],
+  })
+    .argument("<name>", NAME_HELP)
+    .addOption(grantOption())
+    .addOption(
+      commandLineOnly(
+        repeatableOption(
+          "--role <name>",
+          "add the user to an existing role",
+          parseText,
+        ),
+      ),
+    )
+    .addOption(commandLineOnly(
+      new Option(
+        "--credential <kind>",
+        "print a new token, or read a password from stdin (default: token, or none with --certificate)",
+      )
+        .choices(["token", "password", "none"] as const),
+    ))
+    .addOption(
+      textOption("--certificate <path>", "register this client certificate"),
+    )
+    .addOption(expiresOption())
+    .addOption(ifNotExistsOption("the user exists"))
+    .action(async (subject, options, command) => {
+      const { role = [], certificate, expires } = options;
+      const { credential = certificate === undefined ? "token" : "none" } =
+        options;
+      if (expires !== undefined && credential !== "token") {
+        command.error("--expires applies only to a token");
+      }
+      const created = credential === "token"
+        ? newToken(subject, expires)
+        : undefined;
+      const entries: AccessInput[] = [
+        ...toGrants(subject, options.grant),
+        ...role.map((role) => ({ kind: "membership", subject, role } as const)),
+        ...created ? [created.entry] : [],
+        ...certificate === undefined
+          ? []
+          : [readCertificateEntry(certificate, { subject })],
+        ...credential === "password" ? await readPasswordEntries(subject) : [],
+      ];
+      try {
+        await runChange(command, [
+          { operation: "create", entry: { kind: "user", subject } },
+          ...toChanges("put", entries),
+        ], created?.token);
+      } catch (error) {
+        if (!options.ifNotExists || !isProglogError(error, "already_exists")) {
+          throw error;
+        }
+        if (options.json) printJson({ done: false, results: [] });
+        printNotice(
+          `user ${subject} already exists, and keeps its grants and credentials`,
+        );
+      }
+    });
+}
+
+function listCommand(): AnyCommand {
+  return addClientOptions(defineCommand("list", {
+    summary: "list the users, with their roles and valid credentials",
+    examples: ["proglog users list"],
+  }))
+    .addOption(
+      commandLineOnly(new Option("--deleted", "include deleted users")),
+    )
+    .action(async ({ deleted }, command) => {
+      const entries = await listEntries(command, {
+        kinds: ["user", "membership", "token", "password", "certificate"],
+      });
+      const bySubject = Map.groupBy(entries, ({ subject }) => subject);
+      const items = entries.filter((entry) => entry.kind === "user")
+        .filter(({ state }) => deleted || state !== "deleted").map((user) => {
+          const own = bySubject.get(user.subject) ?? [];
+          return {
+            ...user,
+            roles: own.flatMap((entry) =>
+              entry.kind === "membership" ? entry.role : []
+            ),
+            credentials: [
+              ...new Set(own.filter(isValidCredential).map(({ kind }) => kind)),
+            ],
+          };
+        });
+      printListing(command, {
+        name: "users",
+        items,
+        columns: {
+          USER: ({ subject }) => subject,
+          STATE: ({ state }) => state,
+          CREDENTIALS: ({ credentials }) => credentials.join(", "),
+          ROLES: ({ roles }) => roles.join(", "),
+          CREATOR: ({ createdBy }) => createdBy,
+        },
+      });
+    });
+}
+
+function isValidCredential(entry: AccessInfo): boolean {
+  if (entry.kind === "token" && entry.untilMs <= Date.now()) return false;
+  return "isRevoked" in entry ? !entry.isRevoked : entry.kind === "password";
+}
+
+function showCommand(): AnyCommand {
+  return addClientOptions(defineCommand("show", {
+    summary: "show the credentials, roles, grants and quotas of a subject",
+    examples: ["proglog users show shop"],
+  })).argument("<name>", NAME_HELP).action(async (subject, _, command) => {
+    const items = await listEntries(command, { subject });
+    if (items.length === 0) {
+      throw new ProglogError(
+        "not_found",
+        `Cannot show ${
+          quoteName(subject)
+        }: the cluster's state has no entry for this subject`,
+      );
+    }
+    printListing(command, {
+      name: "entries",
+      items,
+      columns: {
+        ENTRY: formatEntry,
+        CREATOR: (entry) => "createdBy" in entry ? entry.createdBy : "",
+      },
+    });
+  });
+}
+
+function disableCommand(): AnyCommand {
+  return defineRemoval("disable", {
+    summary:
+      "reject every credential of a subject on all nodes; this overrides their files",
+    examples: ["proglog users disable shop"],
+  }).argument(
+    "<name>",
+    "name of a user, or the subject of a certificate or token",
+  ).action((subject, _, command) =>
+    runRemoval(
+      command,
+      toChanges("put", [{ kind: "user", subject, state: "disabled" }]),
+      ({ results }) =>
+        results[0]?.outcome === "created"
+          ? [
+            `no user had the name ${
+              quoteName(subject)
+            }: check that it is the subject of the certificate or token`,
+          ]
+          : [],
+    )
+  );
+}
+
+function enableCommand(): AnyCommand {
+  return defineChange("enable", {
+    summary: "accept the credentials of a disabled user again",
+    examples: ["proglog users enable shop"],
+  }).argument("<name>", NAME_HELP).action((subject, _, command) =>
+    runChange(
+      command,
+      toChanges("update", [{ kind: "user", subject, state: "enabled" }]),
+    )
+  );
+}
+
+function deleteCommand(): AnyCommand {
+  return defineRemoval("delete", {
+    summary:
+      "delete a user with its credentials and rules, and reject its name",
+    examples: ["proglog users delete shop"],
+  }).argument("<name>", NAME_HELP).action((subject, _, command) =>
+    runRemoval(command, toChanges("remove", [{ kind: "user", subject }]))
+  );
+}

@@ -5,6 +5,9 @@
  * sent to clients, so a released kind keeps its name.
  */
 export type ErrorKind =
+  | "access_change"
+  | "access_lockout"
+  | "access_recovery"
   | "access_unconfirmed"
   | "acl"
   | "advertised_host"

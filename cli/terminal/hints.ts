@@ -37,6 +37,11 @@ export function findHint(error: ProglogError, commandName = ""): string {
  * from the error's details.
  */
 const HINTS_BY_KIND: Readonly<Record<string, string>> = {
+  access_change: "Ask an administrator who has this access to make the change",
+  access_lockout:
+    "Nothing was changed. After a forced change, `proglog access recover` restores access",
+  access_recovery:
+    "Run it on a node or on the machine of the CA; the keys must be beside --tls-ca-file",
   advertised_host:
     "Or advertise a name that is in the certificate, with --advertise-addr NAME:PORT",
   archive:

@@ -200,7 +200,8 @@ function toAuditLine(change: AuditedChange, outcome: string): AuditLine {
   const { subject = "nobody", address } = change.call.peer;
   const { method } = change;
   const act = typeof method === "string" ? method : formatMethodName(method);
-  return { act, ...requestFields(change), subject, address, outcome };
+  const fields = change.fields ?? requestFields(change);
+  return { act, ...fields, subject, address, outcome };
 }
 
 /**

@@ -21,6 +21,7 @@ import {
   ACCESS_ENUMS,
   type AccessMethod,
   CHANGE_ACCESS,
+  createRequestId,
   EXPLAIN_ACCESS,
   LIST_ACCESS,
   RECOVER_ACCESS,
@@ -150,10 +151,7 @@ export class Access {
       ...conditions,
       changes: checkChanges(changes, "changes"),
       dryRun: isDryRun(mode),
-      requestId: Array.from(
-        { length: 4 },
-        () => this.#random.nextU32().toString(36),
-      ).join("-"),
+      requestId: createRequestId(this.#random),
     });
   }
 

@@ -3,6 +3,7 @@ import {
   GRANT_ACTIONS,
   RESOURCE_KINDS,
 } from "../../core/cluster/access/types.ts";
+import type { Random } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { oneOf } from "../../core/text/arguments.ts";
 import type {
@@ -201,6 +202,13 @@ export function accessCodec<
       fromResponse(codec.decodeResponse(bytes) as Plain<MessageShape<O>>),
     encodeResponse: (response) => codec.encodeResponse(toResponse(response)),
   };
+}
+
+/** Returns a random ID for a request that changes access. */
+export function createRequestId(random: Random): string {
+  return Array.from({ length: 4 }, () => random.nextU32().toString(36)).join(
+    "-",
+  );
 }
 
 /** Runs a step for the change at `index`, and adds that position to its error. */

@@ -49,6 +49,9 @@ export type DuplexOperation<Request, Response> = (
   sink: Sink<Response>,
 ) => Promise<void>;
 
+/** The fields that describe a change in a line of the audit log. */
+export type AuditFields = Readonly<Record<string, unknown>>;
+
 /** The policies that apply to an operation. */
 export interface OperationSpec<Request, Response> {
   readonly method: ApiMethod;
@@ -61,6 +64,11 @@ export interface OperationSpec<Request, Response> {
   readonly servesRecords?: boolean;
   /** Reports whether a request makes a change that belongs in the audit log. */
   readonly isAudited?: (request: Request) => boolean;
+  /** Returns the lines to audit in place of the request. A failed request has no response. */
+  readonly toAuditLines?: (
+    request: Request,
+    response: Response | undefined,
+  ) => AuditFields[];
   /** Returns the bytes of a request that count against the caller's limit. */
   readonly requestBytes?: (request: Request) => number;
   /** Returns the bytes of a response that count against the caller's limit. */
@@ -97,6 +105,8 @@ export interface AuditedChange {
   readonly call: Call;
   /** The decoded request, or undefined if it was malformed. */
   readonly request: unknown;
+  /** The fields to log in place of the request. */
+  readonly fields?: AuditFields;
 }
 
 /** A request that a protocol could not decode. */
@@ -301,9 +311,9 @@ export class Dispatcher {
   }
 
   #withAudit<Request, Response>(
-    { method, isAudited }:
+    { method, isAudited, toAuditLines }:
       & Pick<AuditedChange, "method">
-      & Pick<OperationSpec<Request, Response>, "isAudited">,
+      & Pick<OperationSpec<Request, Response>, "isAudited" | "toAuditLines">,
     operation: UnaryOperation<Request, Response>,
   ): UnaryOperation<Request, Response> {
     const { auditLog } = this.#options;
@@ -311,12 +321,17 @@ export class Dispatcher {
     return async (call, request) => {
       if (!isAudited(request)) return await operation(call, request);
       const change = { method, call, request };
+      const describe = (response?: Response): AuditedChange[] =>
+        toAuditLines?.(request, response).map((fields) => ({
+          ...change,
+          fields,
+        })) ?? [change];
       try {
         const response = await operation(call, request);
-        auditLog.succeeded(change);
+        for (const line of describe(response)) auditLog.succeeded(line);
         return response;
       } catch (error) {
-        if (!isDenial(error)) auditLog.failed(change, error);
+        if (!isDenial(error)) auditLog.failed(describe()[0]!, error);
         throw error;
       }
     };

@@ -6,6 +6,10 @@
 import type { Scheduler } from "../../core/env.ts";
 import type { ProglogError } from "../../core/errors.ts";
 import {
+  type AccessOperations,
+  accessOperations,
+} from "./access/access_operations.ts";
+import {
   type AdminOperations,
   adminOperations,
 } from "./admin/admin_operations.ts";
@@ -127,6 +131,7 @@ export class Service {
   readonly transactions: TransactionOperations;
   readonly transactionAdmin: TransactionAdminOperations;
   readonly queues: QueueOperations;
+  readonly access: AccessOperations;
   readonly admin: AdminOperations;
   readonly backups: BackupOperations;
   readonly cluster: ClusterOperations;
@@ -156,6 +161,7 @@ export class Service {
     this.transactions = transactionOperations(dispatcher);
     this.transactionAdmin = transactionAdminOperations(dispatcher);
     this.queues = queueOperations(dispatcher);
+    this.access = accessOperations(dispatcher);
     this.admin = adminOperations(dispatcher, options.process);
     this.backups = backupOperations(dispatcher, options.process);
     this.cluster = clusterOperations(dispatcher);

@@ -5,6 +5,12 @@ import type {
   ProduceRequest,
   ProduceResponse,
 } from "../../service/types.ts";
+import {
+  accessCodec,
+  CHANGE_ACCESS,
+  EXPLAIN_ACCESS,
+  LIST_ACCESS,
+} from "../../rpc/access_messages.ts";
 import { type Codec, plainCodec } from "../../rpc/codec.ts";
 import { Log } from "../../rpc/gen/log/v1/log_pb.ts";
 import {
@@ -69,6 +75,9 @@ const HANDWRITTEN_CODECS = new Map<ApiMethod, Codec<unknown, unknown>>([
   [Queues.method.work, WORK_CODEC],
   [Queues.method.takeJobs, TAKE_JOBS_CODEC],
   [Queues.method.settleJobs, SETTLE_JOBS_CODEC],
+  [LIST_ACCESS.method, accessCodec(LIST_ACCESS)],
+  [CHANGE_ACCESS.method, accessCodec(CHANGE_ACCESS)],
+  [EXPLAIN_ACCESS.method, accessCodec(EXPLAIN_ACCESS)],
 ]);
 
 /**

@@ -3,7 +3,10 @@
  * service.
  */
 import type { DescMessage, MessageShape } from "../../rpc/protobuf.ts";
-import { APPEND_TO_STREAM_BYTES_MAX } from "../../../core/limits.ts";
+import {
+  ACCESS_COMMAND_BYTES_MAX,
+  APPEND_TO_STREAM_BYTES_MAX,
+} from "../../../core/limits.ts";
 import type { Methods } from "../../protocol/grpc/types.ts";
 import type {
   StreamOperation,
@@ -15,6 +18,14 @@ import {
   SMALL_REQUEST_BYTES_MAX,
   type TypedMethod,
 } from "../../rpc/codec.ts";
+import {
+  accessCodec,
+  type AccessMethod,
+  CHANGE_ACCESS,
+  EXPLAIN_ACCESS,
+  LIST_ACCESS,
+  RECOVER_ACCESS,
+} from "../../rpc/access_messages.ts";
 import { Log } from "../../rpc/gen/log/v1/log_pb.ts";
 import { Admin } from "../../rpc/gen/proglog/v1/admin_pb.ts";
 import { Backups } from "../../rpc/gen/proglog/v1/backups_pb.ts";
@@ -124,7 +135,33 @@ export function apiMethods(service: Service): Methods {
     ...storageMethods(binder, service),
     ...topicMethods(binder, service),
     ...groupMethods(binder, service),
+    ...accessMethods(service),
   ]);
+}
+
+/** Returns the handlers of the service Access. */
+function accessMethods(service: Service): MethodEntry[] {
+  const bind = <
+    I extends DescMessage,
+    O extends DescMessage,
+    Request,
+    Response,
+  >(
+    conversions: AccessMethod<I, O, Request, Response>,
+    operation: UnaryOperation<Request, Response>,
+    requestBytesMax = SMALL_REQUEST_BYTES_MAX,
+  ): MethodEntry => {
+    const { method } = conversions;
+    const codec = accessCodec(conversions);
+    const handle = unaryHandler(service, operation, { method, codec });
+    return [methodPath(method), { kind: "unary", requestBytesMax, handle }];
+  };
+  return [
+    bind(LIST_ACCESS, service.access.list),
+    bind(CHANGE_ACCESS, service.access.change, ACCESS_COMMAND_BYTES_MAX),
+    bind(EXPLAIN_ACCESS, service.access.explain),
+    bind(RECOVER_ACCESS, service.access.recover),
+  ];
 }
 
 /** Returns the handlers of the service Transactions. */

@@ -35,6 +35,14 @@ export function listCalls(archive = "file:///archive") {
   const batch = { baseOffset: 0, count: 1 };
   const deletes = true;
   const changes = true;
+  const subject = "shop";
+  const role = { kind: "role", name: "staff" };
+  const rule = { resource: { kind: "cluster" }, action: "describe" };
+  // An agent without TLS refuses changes of access.
+  const changeAccess = (argument) => ({
+    args: [argument, {}],
+    fails: "invalid_argument",
+  });
   return {
     "createClient": { args: [{ addrs: ["127.0.0.1:1"] }] },
     "decodeJson": { args: [{ value: "1" }] },
@@ -137,6 +145,22 @@ export function listCalls(archive = "file:///archive") {
     "Groups.list": { args: [{}] },
     "Groups.describe": { args: ["g"] },
     "Groups.delete": { args: [{ topic: "events" }, "do"], deletes },
+    "Access.list": { args: [{ kinds: ["user"] }] },
+    "Access.listPage": { args: [{ subject }] },
+    "Access.explain": { args: [rule] },
+    "Access.change": changeAccess([{ operation: "put", entry: role }]),
+    "Access.put": changeAccess(role),
+    "Access.remove": changeAccess(role),
+    "Access.createUser": changeAccess({ subject, grants: [rule], token: {} }),
+    "Access.disableUser": changeAccess(subject),
+    "Access.enableUser": changeAccess(subject),
+    "Access.createToken": changeAccess({ subject }),
+    "Access.setPassword": changeAccess({ subject, password: "secret" }),
+    "Access.recover": {
+      args: [{ subject, credential: { kind: "token" } }],
+      fails: "permission_denied",
+    },
+
     "OpenTransactions.list": {},
     "OpenTransactions.abort": {
       args: [{ id: "none" }],
@@ -210,6 +234,7 @@ export async function invoke({ api, client, withJob }, name, args = []) {
   const receiver = {
     module: () => api,
     ProglogClient: () => client,
+    Access: () => client.access,
     OpenTransactions: () => client.transactions,
     RecordBuilder: () => new api.RecordBuilder(),
     Producer: () => client.producer({ log }),

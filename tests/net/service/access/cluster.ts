@@ -306,7 +306,9 @@ export class AccessNode {
     };
     const dial = (address: string) => {
       const peer = { subject: "node", role: "peer", address: "test" } as const;
-      const { client } = this.#cluster.node(address).#connect(peer);
+      const { client } = this.#cluster.node(address.split(":")[0]).#connect(
+        peer,
+      );
       return Promise.resolve({ client, close: () => undefined });
     };
     const group = toGroupReplica(replica, {

@@ -9,11 +9,17 @@
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { SUPPORTED_CONTENT_TYPES } from "../../../../net/gateway/connect/formats.ts";
+import { ACCESS_OPERATIONS } from "./access_operations.ts";
 import type { AccessCluster, AccessNode, Subject } from "./cluster.ts";
 import { HTTP_OPERATIONS } from "./http_operations.ts";
 import { KAFKA_OPERATIONS } from "./kafka_operations.ts";
 import { type Operation, SECRET, startCluster } from "./operation.ts";
-import { FULL_ACCESS, permitsMore, POLICIES } from "./permissions.ts";
+import {
+  FULL_ACCESS,
+  NO_CLIENT,
+  permitsMore,
+  POLICIES,
+} from "./permissions.ts";
 import {
   CONTENT_TYPES,
   type Form,
@@ -23,7 +29,12 @@ import {
 } from "./requests.ts";
 import { RPC_OPERATIONS } from "./rpc_operations.ts";
 
-const OPERATIONS = [...RPC_OPERATIONS, ...HTTP_OPERATIONS, ...KAFKA_OPERATIONS];
+const OPERATIONS = [
+  ...RPC_OPERATIONS,
+  ...ACCESS_OPERATIONS,
+  ...HTTP_OPERATIONS,
+  ...KAFKA_OPERATIONS,
+];
 
 /** One path of each kind of resource that an HTTP adapter serves. */
 const HTTP_PATHS = ["/v1/stream/x", "/v1/stream/x:answer", "/v1/key/x"];
@@ -65,8 +76,10 @@ for (const operation of OPERATIONS) {
   Deno.test(`${name} needs the documented permissions${requirement}`, async () => {
     const cluster = await startCluster(setup);
     await checkDenied(cluster, operation);
-    if (servedBy === "leader") await checkDeposed(cluster, operation);
-    await checkPermitted(cluster, operation);
+    if (operation.needs !== NO_CLIENT) {
+      if (servedBy === "leader") await checkDeposed(cluster, operation);
+      await checkPermitted(cluster, operation);
+    }
     await cluster.stop();
   });
 }

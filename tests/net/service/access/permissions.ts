@@ -61,6 +61,8 @@ export function canSee(name: string): Requirement {
 
 export const CLUSTER_ADMIN: Requirement = has("admin", "*");
 export const ANY_PERMISSION: Requirement = (grants) => grants.length > 0;
+/** Requires a node's certificate, which no permission replaces. */
+export const NO_CLIENT: Requirement = () => false;
 /** Requires only a certificate or a token. */
 export const AUTHENTICATED: Requirement = () => true;
 

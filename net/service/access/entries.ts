@@ -1,0 +1,75 @@
+/** Converts stored entries to the forms that responses and the audit log show, without secrets. */
+import {
+  encodeName,
+  formatGrant,
+} from "../../../core/cluster/access/notation.ts";
+import type { AccessEntry } from "../../../core/cluster/access/types.ts";
+import { toResource } from "../../rpc/access_messages.ts";
+import type { AccessInfo, AccessInput } from "../../rpc/access_types.ts";
+
+/** The form of a token's ID. */
+export const TOKEN_ID_PATTERN = /^[0-9a-f]{12}$/;
+
+/** Returns the ID of a token, which `proglog tokens list` also shows. */
+export function toTokenId(hash: string): string {
+  return hash.slice(0, 12);
+}
+
+/** Returns an entry without its hash, salt and keys. */
+export function toInfo(entry: AccessEntry): AccessInfo {
+  switch (entry.kind) {
+    case "token": {
+      const { kind, hash, subject, untilMs, isRevoked, createdBy } = entry;
+      return {
+        kind,
+        id: toTokenId(hash),
+        subject,
+        untilMs,
+        isRevoked,
+        createdBy,
+      };
+    }
+    case "password": {
+      const { kind, subject, mechanism, iterations, createdBy } = entry;
+      return { kind, subject, mechanism, iterations, createdBy };
+    }
+    default:
+      return entry;
+  }
+}
+
+/** Formats an entry, which need not be valid, for the audit log. */
+export function formatEntry(entry: AccessInput): string {
+  if (entry.kind === "role") return `role ${encodeName(entry.name)}`;
+  if (entry.kind === "grant") {
+    const { effect = "allow", resource } = entry;
+    return formatGrant({ ...entry, effect, resource: toResource(resource) });
+  }
+  const { kind, subject = "" } = entry;
+  return [
+    kind,
+    subject === "*" ? subject : encodeName(subject),
+    formatDetail(entry),
+    "isRevoked" in entry && entry.isRevoked && "revoked",
+  ].filter(Boolean).join(" ");
+}
+
+function formatDetail(
+  entry: Exclude<AccessInput, { kind: "role" | "grant" }>,
+): string | undefined {
+  switch (entry.kind) {
+    case "user":
+      return entry.state;
+    case "token":
+      // A malformed ID may be a token that was pasted by mistake.
+      return TOKEN_ID_PATTERN.exec(entry.id ?? "")?.[0];
+    case "password":
+      return entry.mechanism;
+    case "certificate":
+      return entry.keyId;
+    case "membership":
+      return encodeName(entry.role);
+    case "quota":
+      return `${entry.resource}=${entry.max ?? ""}`;
+  }
+}

@@ -37,6 +37,7 @@ export interface NodeProblem {
     | "retention_paused"
     | "disk_writable"
     | "records_complete"
+    | "access_current"
     | "failed_check"
     | "damaged_log"
     | "at_risk"
@@ -197,6 +198,11 @@ function describeFailedCheck(name: string): NodeProblem {
       return {
         kind: "disk_writable",
         summary: "appends are rejected",
+      };
+    case "access_current":
+      return {
+        kind: "access_current",
+        summary: "rejects requests because its access rules have expired",
       };
     case "records_complete":
       return {

@@ -32,6 +32,8 @@ const REPAIR_PATHS: ReadonlySet<string> = new Set([
   "/proglog.v1.Admin/Members",
   "/proglog.v1.Admin/GetEvents",
   "/proglog.v1.Admin/GetRates",
+  "/proglog.v1.Logs/List",
+  "/proglog.v1.Logs/Describe",
   "/proglog.v1.Admin/ForceElection",
   "/proglog.v1.Admin/TransferLeader",
   "/proglog.v1.Admin/RemoveNode",

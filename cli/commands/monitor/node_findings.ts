@@ -46,6 +46,8 @@ function getRemedy(
       return "Appends resume automatically when the cause is fixed";
     case "records_complete":
       return "It fetches them from the leader. If every node lacks them, accept the loss with `proglog trim`";
+    case "access_current":
+      return "Restore its contact with a leader, or repair its damage. To use its last rules, restart it with --access-max-age never";
     case "failed_check":
       return "The check passes again when its cause is fixed";
     case "damaged_log":

@@ -1,7 +1,7 @@
 /** The first steps of the operations on consumer groups and their offsets. */
 import type { StoredMember } from "../../../core/cluster/consumer_group_types.ts";
 import type { Topic } from "../../../core/cluster/topics.ts";
-import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { quoteName } from "../../../core/names.ts";
 import { leaderBarrier } from "../barriers.ts";
@@ -11,6 +11,7 @@ import { checkStateComplete } from "../replica.ts";
 import { findLiveTopic } from "../topics/topic_changes.ts";
 import type { Call, Caller } from "../types.ts";
 import type { Action } from "../../../core/actions.ts";
+import { isDenial } from "../dispatcher.ts";
 
 /** A partition of a topic. */
 export interface PartitionRef {
@@ -124,7 +125,7 @@ export class PartitionResolver {
     try {
       this.#raftGroup.guard.authorize(this.#caller, name, this.#action);
     } catch (error) {
-      if (isProglogError(error)) return error;
+      if (isDenial(error)) return error;
       throw error;
     }
     return findLiveTopic(this.#raftGroup, name);

@@ -3,13 +3,13 @@
  * one subject share a scan of the topics, which is repeated after the topics or the
  * permissions have changed.
  */
-import { isProglogError } from "../../../core/errors.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import type { Guard } from "../guard.ts";
 import type { GroupReplica } from "../replica.ts";
 import type { Caller } from "../types.ts";
 import { compileTopicPattern, type TopicPattern } from "./topic_pattern.ts";
+import { isDenial } from "../dispatcher.ts";
 
 /** The sorted names that match a pattern, or the reason why there is no result. */
 export type MatchResult =
@@ -161,7 +161,7 @@ export function mayConsume(
     guard.authorize(caller, topic, "describe-offsets");
     return true;
   } catch (error) {
-    if (isProglogError(error)) return false;
+    if (isDenial(error)) return false;
     throw error;
   }
 }

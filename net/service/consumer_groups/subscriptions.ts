@@ -1,5 +1,4 @@
 /** Resolves the subscription of a heartbeat to the topics that its caller may consume. */
-import { isProglogError } from "../../../core/errors.ts";
 import {
   type HeartbeatRequest,
   JOIN_EPOCH,
@@ -15,6 +14,7 @@ import { isLogName } from "../../../core/names.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Caller } from "../types.ts";
 import { type MatchResult, mayConsume } from "./pattern_matches.ts";
+import { isDenial } from "../dispatcher.ts";
 
 /** The time after which a heartbeat stops resolving the subscriptions of other members. */
 const REFRESH_MAX_MS = 1_000;
@@ -40,7 +40,7 @@ export async function resolveSubscription(
       raftGroup.guard.authorize(caller, name, "describe-offsets");
     }
   } catch (cause) {
-    if (!isProglogError(cause)) throw cause;
+    if (!isDenial(cause)) throw cause;
     return { ok: false, error: "topic_denied", cause };
   }
   const known = request.memberEpoch === JOIN_EPOCH

@@ -14,6 +14,7 @@ import { executeCommand, type GroupReplica } from "../replica.ts";
 import type { Guard } from "../guard.ts";
 import type { Caller } from "../types.ts";
 import { isLogExpired } from "./live_logs.ts";
+import { isDenial } from "../dispatcher.ts";
 
 /** Creates missing logs. Concurrent appends to one log share one creation. */
 export class AutoCreator {
@@ -65,7 +66,7 @@ export class AutoCreator {
       this.#options.guard.authorize(caller, name, "create");
       return true;
     } catch (error) {
-      if (isProglogError(error)) return false;
+      if (isDenial(error)) return false;
       throw error;
     }
   }

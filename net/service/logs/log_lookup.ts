@@ -3,7 +3,7 @@
  * is treated as missing (live_logs.ts).
  */
 import type { Action } from "../../../core/actions.ts";
-import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { ProglogError } from "../../../core/errors.ts";
 import { findClosestMatch } from "../../../core/text/closest_match.ts";
 import { logNameBarrier } from "../barriers.ts";
 import type { Guard } from "../guard.ts";
@@ -12,6 +12,7 @@ import type { ServedLog } from "../replica.ts";
 import { hasPartitionName } from "../topic_guard.ts";
 import type { Call, Caller } from "../types.ts";
 import { findLogState, getLogId, isLogExpired } from "./live_logs.ts";
+import { isDenial } from "../dispatcher.ts";
 
 /** The parsed name of a log, and the action that was authorized for that name. */
 export interface LogAccess {
@@ -135,7 +136,7 @@ export function isVisible(guard: Guard, name: string, caller: Caller): boolean {
     guard.authorize(caller, name, "consume");
     return true;
   } catch (error) {
-    if (isProglogError(error)) return false;
+    if (isDenial(error)) return false;
     throw error;
   }
 }

@@ -42,7 +42,7 @@ export async function produceStream(
   const bytesMax = STREAM_IN_FLIGHT_BYTES_MAX;
   const pipeline = new ProducePipeline(forwarder, call, { sink, bytesMax });
   const reader = new RequestReader(node, call, pipeline);
-  // Each request names its own log, so an idle stream has only a token to check.
+  // Each request names its own log, so an idle stream has only a credential to check.
   const stopWatch = accessWatcher.watch(call.peer, {
     authorize: () => checkToken(call.peer),
     onDenied: (error) => pipeline.rejectNext(error),

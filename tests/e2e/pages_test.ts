@@ -108,7 +108,7 @@ const PAGES: readonly Page[] = [
     },
     // Both contexts name the same cluster, so the mirror needs another name.
     replacements: { "/var/log/nginx/": "", "backup/orders": "backup/mirror" },
-    expected: [/nginx/, /^0\n/m, /1 record/, /mirror/],
+    expected: [/^$/, /0/, /removed/, /nginx/, /^0\n/m, /1 record/, /mirror/],
   },
   {
     page: "docs/storage.md",
@@ -134,16 +134,37 @@ const PAGES: readonly Page[] = [
   },
   {
     page: "docs/security.md",
-    before: [...START, "cp ~/.proglog/gossip.key old.key"],
+    before: [
+      ...START,
+      "cp ~/.proglog/gossip.key old.key",
+      "proglog topics create orders",
+      "proglog produce --topic orders plums",
+      "proglog tokens issue bob",
+    ],
     expected: [
-      /alice-client\.pem/,
       /^$/,
+      /plums/,
+      /is allowed/,
+      /disabled/,
+      // Grants and roles
+      /group:billing/,
+      /role analysts/,
+      /bob/,
+      /deny/,
+      /EFFECT/,
+      // Export and import
+      /^$/,
+      /would apply 0/,
+      /applied 0/,
+      /token \w+ of bob/,
+      // Gossip key
+      /^$/,
+      /./,
+      /./,
+      // Tokens
       /\w{20}/,
       /serving/,
       /alice/,
-      /^$/,
-      /./,
-      /./,
     ],
   },
   {

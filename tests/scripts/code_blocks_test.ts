@@ -48,7 +48,10 @@ const RUN_BY: Readonly<Record<string, readonly string[]>> = {
     "e2e/forced_election_test.ts",
     "e2e/three_machines_test.ts",
   ],
-  "docs/security.md": ["e2e/pages_test.ts"],
+  "docs/security.md": [
+    "e2e/pages_test.ts",
+    "cli/commands/access/rules_test.ts",
+  ],
   "docs/storage.md": ["e2e/runbook_test.ts", "e2e/pages_test.ts"],
   "docs/transactions.md": ["e2e/transactions_page_test.ts"],
   "docs/tutorial.md": ["interop/tutorial_test.ts"],

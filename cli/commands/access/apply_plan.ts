@@ -1,7 +1,14 @@
 /** Computes the changes of `access apply`, and splits them into batches in a safe order. */
+import { canReserve } from "../../../core/cluster/access/grant_index.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
-import { findSubject, formatRule, type Rule, ruleKey } from "./rules_file.ts";
+import {
+  findRole,
+  findSubject,
+  formatRule,
+  type Rule,
+  ruleKey,
+} from "./rules_file.ts";
 
 /** A change of one rule. */
 export interface RuleChange {
@@ -69,7 +76,8 @@ export function diffRules(
  * batch, a subject has at most its old access or at most its new access.
  *
  * Grants first narrow to what both ends allow, and widen last. Memberships change in
- * between, all at once for each subject, because a role can both allow and deny.
+ * between, all at once for each subject, because a role can both allow and deny. So do
+ * reservations, which allow a name to some subjects and withhold it from the others.
  */
 export function toBatches(
   changes: readonly RuleChange[],
@@ -78,12 +86,19 @@ export function toBatches(
   const phases = Map.groupBy(changes, findPhase);
   const singly = (...names: Phase[]): RuleChange[][] =>
     names.flatMap((name) => phases.get(name) ?? []).map((change) => [change]);
-  const middle = [
-    ...singly("narrow_broad"),
+  const mixed = [
+    ...singly("reserve"),
     ...Map.groupBy(
       phases.get("membership") ?? [],
       ({ entry }) => findSubject(entry),
     ).values(),
+    ...singly("release"),
+  ];
+  const isCoupled = (phases.has("reserve") || phases.has("release")) &&
+    mayNarrowByMembership(changes);
+  const middle = [
+    ...singly("narrow_broad"),
+    ...isCoupled ? [mixed.flat()] : mixed,
     ...singly("widen_broad"),
   ];
   const groups = [
@@ -97,7 +112,7 @@ export function toBatches(
     if (group.length > sizeMax) {
       throw new ProglogError(
         "invalid_argument",
-        `Cannot change ${group.length} roles of one user at once: the limit is ${sizeMax}`,
+        `Cannot change ${group.length} memberships and reservations that depend on each other: the limit is ${sizeMax}; apply them in several steps`,
       );
     }
     const last = batches.at(-1);
@@ -112,13 +127,18 @@ type Phase =
   | "declare"
   | "default_quota"
   | `${"narrow" | "widen"}${"" | "_broad"}`
+  | "reserve"
   | "membership"
+  | "release"
   | "remove";
 
 function findPhase({ operation, entry }: RuleChange): Phase {
   const isRemoval = operation === "remove";
   if (entry.kind === "membership") return "membership";
   if (entry.kind === "grant") {
+    if (entry.effect === "allow" && canReserve(entry)) {
+      return isRemoval ? "release" : "reserve";
+    }
     const direction = isRemoval === (entry.effect === "allow")
       ? "narrow"
       : "widen";
@@ -127,4 +147,22 @@ function findPhase({ operation, entry }: RuleChange): Phase {
   // A subject gets its own quota before the default changes, and loses it afterwards.
   if (entry.kind === "quota" && entry.subject === "*") return "default_quota";
   return isRemoval ? "remove" : "declare";
+}
+
+/** Reports whether any membership changes, other than joining a new role without denials. */
+function mayNarrowByMembership(changes: readonly RuleChange[]): boolean {
+  const added = changes.filter(({ operation }) => operation === "create").map((
+    { entry },
+  ) => entry);
+  const roles = new Set(
+    added.flatMap((entry) => entry.kind === "role" ? entry.name : []),
+  );
+  for (const entry of added) {
+    if (entry.kind === "grant" && entry.effect === "deny") {
+      roles.delete(findRole(entry) ?? "");
+    }
+  }
+  return changes.some(({ entry }) =>
+    entry.kind === "membership" && !roles.has(entry.role)
+  );
 }

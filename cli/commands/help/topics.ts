@@ -85,12 +85,32 @@ all other bytes; --file appends a whole file as one record.
   $ proglog consume --json | proglog produce --json-input --addr other:8400
   $ proglog consume --format '%k=%v\\n'`,
   }],
+  ["permissions", {
+    summary: "users, grants and roles, and the form ACTION:RESOURCE",
+    text: `
+A grant or denial applies to a user, to role:NAME, or to * for everyone. Its
+permission has the form ACTION:RESOURCE, and a name that ends in * is a prefix.
+
+  actions     produce, consume, create, describe, delete, alter,
+              describe-configs, alter-configs, admin, all
+  resources   a log or topic, group:NAME, transaction:ID, cursor:LOG:NAME,
+              queue:LOG:NAME, cluster
+
+  $ proglog users create shop --grant consume:orders > shop.token
+  $ proglog consume --topic orders --token-file shop.token
+  $ proglog access grant shop 'produce,create:shop-*'
+  $ proglog access explain shop produce:shop-eu
+  $ proglog users disable shop
+
+Changes apply on every node. A denial, a disabled user and a revoked credential
+override the agents' files.`,
+  }],
   ["certificates", {
     summary: "certificates of agents and clients, and how to renew them",
     text: `
 \`proglog certs init\` creates a CA (ca.pem) and certificates for agents (server,
 peer) and clients (root, nobody), in ~/.proglog or $CONFIG_DIR. The common name
-of a client certificate is its subject in policy.csv.
+of a client certificate is its subject: see \`proglog help permissions\`.
 
   $ proglog certs issue alice        # create a certificate for alice
   $ proglog produce hi --as alice    # use it
@@ -148,7 +168,8 @@ orders, and partition 1 is the log orders/1. --topic covers all partitions.
   0          success
   1          failure; stderr has the reason and a suggested fix
   2          usage error: an unknown option, or an invalid value
-  3          health, doctor: the cluster works, but something needs attention
+  3          health, doctor: the cluster works, but something needs attention;
+             access explain: denied; a revocation: a node has not confirmed it
   130, 143   interrupted by Ctrl-C or SIGTERM; everything reported until then
              was completed
 

@@ -228,7 +228,8 @@ function getResourceKey(grant: Grant): string {
     principal;
 }
 
-function canReserve({ resource, action }: Grant): boolean {
+/** Reports whether a grant that allows its action also reserves names. */
+export function canReserve({ resource, action }: Grant): boolean {
   // "all" reserves no group, so that a broad grant cannot lock other subjects out.
   if (resource.kind !== "log") return action === "create";
   return (action === "create" || action === "all") &&

@@ -10,11 +10,19 @@ import {
   parseRules,
   ruleKey,
 } from "../../../../cli/commands/access/rules_file.ts";
+import { readCodeBlocks } from "../../../support/code_blocks.ts";
 import { fc } from "../../../support/property.ts";
 
 const toFile = (lines: string[]) =>
   `proglog-access 1\n${lines.join("\n")}\nend`;
 const parse = (text: string) => parseRules({ text, path: "f" });
+
+Deno.test("parseRules() reads the example of docs/security.md", async () => {
+  const { code } = (await readCodeBlocks("docs/security.md")).find((
+    { language },
+  ) => language === "text");
+  assert.equal(parse(code).length, 6);
+});
 
 Deno.test("parseRules() reads every grant that formatRules() writes", () => {
   const name = fc.array(
@@ -140,5 +148,24 @@ Deno.test("toBatches() never allows what both ends deny, or uses a third quota",
       assert.equal(formatRules([...stored.values()]), formatRules(wanted));
     }),
     { numRuns: 1_000 },
+  );
+});
+
+Deno.test("toBatches() keeps a name reserved while it moves to another user", () => {
+  const split = (...files: string[][]) => {
+    const [current, wanted] = files.map((lines) =>
+      parse(toFile(["role r", ...lines]))
+    );
+    return toBatches(diffRules({ current, wanted }).changes, 1).map((
+      [{ operation }],
+    ) => operation);
+  };
+  assert.deepEqual(
+    split(["allow a create:group:g"], ["allow b create:group:g"]),
+    ["create", "remove"],
+  );
+  assert.throws(
+    () => split(["member r a"], ["allow role:r create:group:g"]),
+    /depend on each other/,
   );
 });

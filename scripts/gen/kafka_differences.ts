@@ -136,15 +136,16 @@ export const DIFFERENCES: readonly IntendedDifference[] = [
   },
   {
     apis: ["AlterClientQuotas"],
-    cases: ["one user"],
-    fields: { errorCode: [0, 44] },
-    reason: "Quotas are options of the agents.",
+    cases: ["unenforced *"],
+    fields: { errorCode: [0, 42] },
+    reason:
+      "Quotas for client IDs and IP addresses, `request_percentage` and `controller_mutation_rate` are rejected, because proglog cannot enforce them.",
   },
   {
     apis: ["AlterUserScramCredentials"],
-    cases: ["unknown user"],
-    fields: { errorCode: [91, 33] },
-    reason: "SCRAM is not supported.",
+    cases: ["both mechanisms"],
+    fields: { errorCode: [92, 0] },
+    reason: "One request can change both mechanisms of a user.",
   },
   {
     apis: ["SaslHandshake"],

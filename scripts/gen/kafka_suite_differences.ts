@@ -30,7 +30,8 @@ export const SUITE_DIFFERENCES: readonly SuiteDifference[] = [
   {
     suite: "kafka-go",
     tests: /^Test\w+(UserScramCredentials|ClientQuotas)$/,
-    reason: "SCRAM and Kafka's quotas are not supported.",
+    reason:
+      "The suite runs with `--insecure`, which stores no passwords or quotas. Its quota also names a client ID, and quotas apply only to users.",
   },
   {
     suite: "kafka-go",

@@ -128,6 +128,20 @@ const KCAT_STEPS: Record<string, (cluster: KafkaCluster) => Promise<void>> = {
     assert.match(stderr, /SASL authentication error/);
   },
 
+  async "logs in with a password and each mechanism"(cluster) {
+    const password = "p,=ä";
+    await using client = clusterClient(cluster.nodes);
+    await client.access.setPassword({ subject: "alice", password });
+    await cluster.nodes.run("logs", "create", "alice-login");
+    for (const mechanism of ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"]) {
+      const settings = {
+        ...cluster.withToken(password),
+        "sasl.mechanism": mechanism,
+      };
+      assert.match(await runKcat(cluster, ["-L"], { settings }), /alice-login/);
+    }
+  },
+
   async "is denied a topic that the policy does not grant"(cluster) {
     await cluster.nodes.run("logs", "create", "secret");
     const options = {

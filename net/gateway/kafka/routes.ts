@@ -18,7 +18,8 @@ import { transactionListingRoutes } from "./transaction_listing.ts";
 import { transactionRoutes } from "./transactions.ts";
 import { replicaRoutes } from "./replicas.ts";
 import { unsupportedRoutes } from "./unsupported.ts";
-import { userRoutes } from "./users.ts";
+import { quotaRoutes } from "./quotas.ts";
+import { scramCredentialRoutes } from "./scram_credentials.ts";
 
 /** The functions that return the routes of each group of APIs. */
 const ROUTE_GROUPS: readonly ((context: KafkaContext) => readonly Route[])[] = [
@@ -30,7 +31,8 @@ const ROUTE_GROUPS: readonly ((context: KafkaContext) => readonly Route[])[] = [
   logDirRoutes,
   aclRoutes,
   replicaRoutes,
-  userRoutes,
+  quotaRoutes,
+  scramCredentialRoutes,
   unsupportedRoutes,
   produceRoutes,
   fetchRoutes,

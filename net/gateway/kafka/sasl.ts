@@ -67,6 +67,11 @@ export class SaslExchange {
     );
   }
 
+  /** Extends the session by a quota's delay, during which the client cannot re-authenticate. */
+  extendLifetime(delayMs: number): void {
+    this.#expiresAtMs += delayMs;
+  }
+
   /** Serves a SaslHandshake request. */
   handshake(
     apiVersion: number,

@@ -211,7 +211,9 @@ export class Session implements RequestHandler, OpenConnection {
     const apiKey = peekApiKey(received);
     if (apiKey === undefined || !routes.has(apiKey)) return undefined;
     const bytes = apiKey === PRODUCE.key ? sizeBytes : undefined;
-    return service.partitions.quota.prepay(this.caller, bytes);
+    const delay = service.partitions.quota.prepay(this.caller, bytes);
+    if (delay !== undefined) this.#sasl.extendLifetime(delay.getRemainingMs());
+    return delay;
   }
 
   handle(

@@ -32,17 +32,9 @@ const ERRORS = {
     "POLICY_VIOLATION",
     "Cannot change the members with a Kafka request: start an agent, or use `proglog remove`",
   ],
-  quotas: [
-    "POLICY_VIOLATION",
-    "Cannot change quotas with a Kafka request: use the agents' --limit option",
-  ],
   reassignment: [
     "POLICY_VIOLATION",
     "Cannot move replicas: every node stores every partition in one directory",
-  ],
-  scram: [
-    "UNSUPPORTED_SASL_MECHANISM",
-    "SCRAM is not supported: use a client certificate, or a token with SASL PLAIN",
   ],
   shareGroups: [
     "UNSUPPORTED_VERSION",
@@ -105,14 +97,6 @@ const REJECTIONS: readonly Rejection[] = [
       })),
     }),
   ),
-  reject(messages.ALTER_CLIENT_QUOTAS, "quotas", ({ entries }, error) => ({
-    entries: entries.map(({ entity }) => ({ entity, ...error })),
-  })),
-  reject(messages.ALTER_USER_SCRAM_CREDENTIALS, "scram", (request, error) => {
-    const changes = [...request.deletions, ...request.upsertions];
-    const users = new Set(changes.map(({ name }) => name));
-    return { results: [...users].map((user) => ({ user, ...error })) };
-  }),
   reject(messages.SHARE_GROUP_DESCRIBE, "shareGroups", failGroups),
   reject(messages.STREAMS_GROUP_DESCRIBE, "streamsGroups", failGroups),
   reject(

@@ -1,97 +1,45 @@
-/**
- * Serves DescribeClientQuotas and DescribeUserScramCredentials. A Kafka user is a
- * subject. Its quotas are this node's rate limits, and it has no SCRAM credentials.
- */
-import { quoteName } from "../../../core/names.ts";
-import { KAFKA_ERROR } from "../../protocol/kafka/error_codes.ts";
-import {
-  DESCRIBE_CLIENT_QUOTAS,
-  DESCRIBE_USER_SCRAM_CREDENTIALS,
-} from "../../protocol/kafka/messages/admin.ts";
-import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
-import {
-  DEFAULT_SUBJECT,
-  findLimit,
-  type LimitRule,
-} from "../../service/limits/limit_rules.ts";
-import { CLUSTER_ERROR_CODES, invalidRequest } from "./admin_results.ts";
-import { type ErrorFields, reportError } from "./errors.ts";
-import { type KafkaContext, type Route, route } from "./route.ts";
+/** The functions that the APIs for credentials and quotas share. A Kafka user is a subject. */
+import type { EntryOf } from "../../../core/cluster/access/types.ts";
+import { sleep } from "../../../core/timing/time.ts";
+import { normalizeName, quoteName } from "../../../core/names.ts";
+import type { Service } from "../../service/service.ts";
+import type { KafkaCall, KafkaContext } from "./route.ts";
 
-type Filter = RequestOf<typeof DESCRIBE_CLIENT_QUOTAS>;
+/** A change of a password or a quota. */
+export type UserChange = Parameters<
+  Service["access"]["change"]
+>[1]["changes"][number];
 
-const MATCH = { exact: 0, default: 1, any: 2 } as const;
-const ENTITY_TYPES: readonly string[] = ["user", "client-id", "ip"];
-/** The quota keys and their resources. Kafka has no key for a rate of requests. */
-const QUOTAS = [["consumer_byte_rate", "bytes"], [
-  "producer_byte_rate",
-  "bytes",
-], ["request_rate", "requests"]] as const;
+/** The number of entries that are decoded in one turn of the event loop. */
+const TURN_ENTRIES_MAX = 1_000;
 
-/** Returns the routes that describe users. */
-export function userRoutes({ service }: KafkaContext): readonly Route[] {
-  return [
-    route(DESCRIBE_CLIENT_QUOTAS, async (call, filter) => {
-      try {
-        const rules = await service.cluster.limitRules(call);
-        return checkFilter(filter) ?? describeQuotas(rules, filter);
-      } catch (error) {
-        return reportError(call, error, CLUSTER_ERROR_CODES);
-      }
-    }),
-    route(DESCRIBE_USER_SCRAM_CREDENTIALS, (_call, { users }) => ({
-      results: [...new Set(users.map(({ name }) => name))].map((user) => ({
-        user,
-        errorCode: KAFKA_ERROR.RESOURCE_NOT_FOUND,
-        errorMessage: "The user has no credentials: SCRAM is not supported",
-      })),
-    })),
-  ];
-}
-
-function checkFilter({ components }: Filter): ErrorFields | undefined {
-  const types = new Set<string>();
-  for (const { entityType, matchType, match } of components) {
-    if (!ENTITY_TYPES.includes(entityType)) {
-      return {
-        errorCode: KAFKA_ERROR.UNSUPPORTED_VERSION,
-        errorMessage: `Unknown entity type ${quoteName(entityType)}`,
-      };
-    }
-    if (types.has(entityType)) {
-      return invalidRequest(`The filter has the type "${entityType}" twice`);
-    }
-    types.add(entityType);
-    if (matchType < MATCH.exact || matchType > MATCH.any) {
-      return invalidRequest(`Unknown match type ${matchType}`);
-    }
-    if ((matchType === MATCH.exact) !== (match !== null)) {
-      return invalidRequest(
-        "An exact match needs a name, and other matches take none",
-      );
-    }
+/** Returns the entries of a kind for one subject, or for all, if the caller may see them. */
+export async function listEntries<Kind extends "password" | "quota">(
+  { service, scheduler }: KafkaContext,
+  call: KafkaCall,
+  { kind, subject }: {
+    readonly kind: Kind;
+    readonly subject: string | undefined;
+  },
+): Promise<EntryOf<Kind>[]> {
+  const view = await service.access.view(
+    call,
+    kind === "quota" ? "describe-configs" : "describe",
+  );
+  if (subject !== undefined) return [...view.listOf(kind, subject)];
+  const entries: EntryOf<Kind>[] = [];
+  for (const [entry] of view.scan(kind)) {
+    if (entries.push(entry) % TURN_ENTRIES_MAX === 0) await sleep(scheduler, 0);
   }
-  return undefined;
+  return entries;
 }
 
-function describeQuotas(
-  rules: readonly LimitRule[],
-  { components, strict }: Filter,
-): ResponseOf<typeof DESCRIBE_CLIENT_QUOTAS> {
-  // A strict filter excludes the entity types that it does not name.
-  if (strict && components.length === 0) return { entries: [] };
-  const bySubject = Map.groupBy(rules, ({ subject }) => subject);
-  const entries = [...bySubject].flatMap(([subject, ownRules]) => {
-    const entityName = subject === DEFAULT_SUBJECT ? null : subject;
-    const matches = components.every(({ entityType, matchType, match }) =>
-      entityType === "user" && (matchType === MATCH.any || match === entityName)
-    );
-    const values = QUOTAS.map(([key, resource]) => ({
-      key,
-      value: findLimit({ rules: ownRules }, subject, resource),
-    })).filter(({ value }) => value < Infinity);
-    if (!matches || values.length === 0) return [];
-    return { entity: [{ entityType: "user", entityName }], values };
-  });
-  return { entries };
+/** Returns the reason why a user name would not be stored as given, if there is one. */
+export function findNameProblem(name: string): string | undefined {
+  if (name === "") return "The user name is empty";
+  if (name.includes("*")) return 'A user name cannot contain "*"';
+  if (normalizeName(name) === name) return undefined;
+  return `The user name ${
+    quoteName(name)
+  } must be in Unicode form NFC, with single ASCII spaces`;
 }

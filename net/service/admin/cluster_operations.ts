@@ -16,7 +16,6 @@ import {
   unlessDryRun,
 } from "../dispatcher.ts";
 import { parseLogName, parseName } from "../guard.ts";
-import type { LimitRule } from "../limits/limit_rules.ts";
 import type { Node } from "../node.ts";
 import { planReport } from "../plan_report.ts";
 import type { Call } from "../types.ts";
@@ -42,8 +41,6 @@ export interface ClusterOperations {
   readonly members: ApiOperation<unknown, api.MembersResponse>;
   /** Returns the Raft status of the leader, which knows the progress of all members. */
   readonly quorum: UnaryOperation<void, QuorumStatus>;
-  /** Returns the limits on subjects that the receiving node applies. */
-  readonly limitRules: UnaryOperation<void, readonly LimitRule[]>;
   readonly transferLeader: ApiOperation<
     api.TransferLeaderRequest,
     api.TransferLeaderResponse
@@ -81,11 +78,6 @@ export function clusterOperations(dispatcher: Dispatcher): ClusterOperations {
       () => listMembers(node),
     ),
     quorum: quorumOperation(dispatcher),
-    limitRules: adminOperation(
-      dispatcher,
-      { method: method.getStatus },
-      () => dispatcher.quota.rules,
-    ),
     transferLeader: dispatcher.onLeader(transferSpec(node)),
     removeNode: dispatcher.onLeader(removalSpec(node)),
     forceElection: adminOperation(

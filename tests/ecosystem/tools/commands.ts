@@ -95,13 +95,20 @@ export const COMMANDS: readonly Command[] = [
     1,
   ],
   [
-    "configs @ --alter --user alice --add-config producer_byte_rate=1",
-    /--limit/,
-    1,
+    "configs @ --alter --user alice --add-config producer_byte_rate=1000000",
+    /Completed updating config for user alice/,
   ],
   [
     "configs @ --alter --user alice --add-config SCRAM-SHA-256=[password=example]",
-    /SCRAM is not supported/,
+    /Completed updating config for user alice/,
+  ],
+  [
+    "configs @ --describe --user alice",
+    /producer_byte_rate=1000000[^]*SCRAM-SHA-256=iterations=4096/,
+  ],
+  [
+    "configs @ --alter --client app --add-config producer_byte_rate=1",
+    /only to users/,
     1,
   ],
   [

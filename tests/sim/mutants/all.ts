@@ -19,6 +19,7 @@ import { INVITATION_MUTANTS } from "./invitation_mutants.ts";
 import { KAFKA_DEFAULTS_MUTANTS } from "./kafka_defaults_mutants.ts";
 import { TOPIC_CONFIG_MUTANTS } from "./topic_config_mutants.ts";
 import { KAFKA_PRESSURE_MUTANTS } from "./kafka_pressure_mutants.ts";
+import { SASL_MUTANTS } from "./sasl_mutants.ts";
 import { LEADER_EPOCH_MUTANTS } from "./leader_epoch_mutants.ts";
 import { KEY_CONDITION_MUTANTS } from "./key_condition_mutants.ts";
 import { KEY_MUTANTS } from "./key_mutants.ts";
@@ -85,6 +86,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...FETCH_MUTANTS,
   ...TOPIC_CONFIG_MUTANTS,
   ...KAFKA_PRESSURE_MUTANTS,
+  ...SASL_MUTANTS,
   ...LEADER_EPOCH_MUTANTS,
   ...MANY_LOGS_MUTANTS,
   ...DELETION_MUTANTS,

@@ -1,9 +1,10 @@
-/** The messages with which administrative tools inspect a cluster. */
+/** The messages with which administrative tools inspect a cluster and manage its users. */
 import {
   type Api,
   array,
   arrayOf,
   boolean,
+  bytes,
   float64,
   int16,
   int32,
@@ -24,6 +25,7 @@ import {
 } from "../schema.ts";
 
 const ERROR = { errorCode: int16, errorMessage: nullableString } as const;
+const ENTITY = arrayOf({ entityType: string, entityName: nullableString });
 /** A selection of partitions. Null selects all. */
 const SELECTION = nullableArray(
   struct({ name: string, partitions: array(int32) }),
@@ -102,7 +104,7 @@ export const DESCRIBE_CLIENT_QUOTAS = {
     throttleTimeMs: int32,
     ...ERROR,
     entries: nullableArray(struct({
-      entity: arrayOf({ entityType: string, entityName: nullableString }),
+      entity: ENTITY,
       values: arrayOf({ key: string, value: float64 }),
     })),
   }),
@@ -124,6 +126,49 @@ export const DESCRIBE_USER_SCRAM_CREDENTIALS = {
       ...ERROR,
       credentials: arrayOf({ mechanism: int8, iterations: int32 }),
     }),
+  }),
+} as const satisfies Api;
+
+/** Changes quotas. */
+export const ALTER_CLIENT_QUOTAS = {
+  key: 49,
+  name: "AlterClientQuotas",
+  versionMin: 0,
+  versionMax: 1,
+  flexibleVersionMin: 1,
+  request: struct({
+    entries: arrayOf({
+      entity: ENTITY,
+      changes: arrayOf({ key: string, value: float64, remove: boolean }),
+    }),
+    validateOnly: boolean,
+  }),
+  response: struct({
+    throttleTimeMs: int32,
+    entries: arrayOf({ ...ERROR, entity: ENTITY }),
+  }),
+} as const satisfies Api;
+
+/** Changes SCRAM credentials. */
+export const ALTER_USER_SCRAM_CREDENTIALS = {
+  key: 51,
+  name: "AlterUserScramCredentials",
+  versionMin: 0,
+  versionMax: 0,
+  flexibleVersionMin: 0,
+  request: struct({
+    deletions: arrayOf({ name: string, mechanism: int8 }),
+    upsertions: arrayOf({
+      name: string,
+      mechanism: int8,
+      iterations: int32,
+      salt: bytes,
+      saltedPassword: bytes,
+    }),
+  }),
+  response: struct({
+    throttleTimeMs: int32,
+    results: arrayOf({ user: string, ...ERROR }),
   }),
 } as const satisfies Api;
 

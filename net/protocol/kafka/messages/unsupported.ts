@@ -8,7 +8,6 @@ import {
   arrayOf,
   boolean,
   bytes,
-  float64,
   id64,
   int16,
   int32,
@@ -47,7 +46,6 @@ const TOPIC_CODES = arrayOf({
   name: string,
   partitions: arrayOf({ partitionIndex: int32, errorCode: int16 }),
 });
-const ENTITY = arrayOf({ entityType: string, entityName: nullableString });
 const TOKEN_EXPIRY = {
   errorCode: int16,
   expiryTimestampMs: int64,
@@ -232,41 +230,6 @@ export const ALTER_PARTITION_REASSIGNMENTS = {
       name: string,
       partitions: arrayOf({ partitionIndex: int32, ...ERROR }),
     }),
-  }),
-} as const satisfies Api;
-
-/** Changes quotas. */
-export const ALTER_CLIENT_QUOTAS = {
-  ...identify([49, "AlterClientQuotas", 0, 1, 1]),
-  request: struct({
-    entries: arrayOf({
-      entity: ENTITY,
-      changes: arrayOf({ key: string, value: float64, remove: boolean }),
-    }),
-    validateOnly: boolean,
-  }),
-  response: struct({
-    throttleTimeMs: int32,
-    entries: arrayOf({ ...ERROR, entity: ENTITY }),
-  }),
-} as const satisfies Api;
-
-/** Changes SCRAM credentials. */
-export const ALTER_USER_SCRAM_CREDENTIALS = {
-  ...identify([51, "AlterUserScramCredentials", 0, 0]),
-  request: struct({
-    deletions: arrayOf({ name: string, mechanism: int8 }),
-    upsertions: arrayOf({
-      name: string,
-      mechanism: int8,
-      iterations: int32,
-      salt: bytes,
-      saltedPassword: bytes,
-    }),
-  }),
-  response: struct({
-    throttleTimeMs: int32,
-    results: arrayOf({ user: string, ...ERROR }),
   }),
 } as const satisfies Api;
 

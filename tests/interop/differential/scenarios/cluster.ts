@@ -96,22 +96,6 @@ const CASES: Readonly<Record<string, Readonly<Record<string, Message>>>> = {
     "all": {},
     "one topic": { topics: { name: "$t", partitionIndexes: [0, 9] } },
   },
-  DescribeClientQuotas: {
-    "one user": { components: { entityType: "user", match: "$u" } },
-  },
-  AlterClientQuotas: {
-    "one user": {
-      validateOnly: true,
-      entries: {
-        entity: { entityType: "user", entityName: "$u" },
-        ops: { key: "producer_byte_rate", value: 1000 },
-      },
-    },
-  },
-  DescribeUserScramCredentials: { "unknown user": { users: { name: "$u" } } },
-  AlterUserScramCredentials: {
-    "unknown user": { deletions: { name: "$u", mechanism: 1 } },
-  },
   DescribeQuorum: {
     "metadata log": {
       topics: { topicName: "__cluster_metadata", partitions: {} },

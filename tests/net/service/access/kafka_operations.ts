@@ -97,11 +97,30 @@ function adminOperations(): Operation[] {
   const quorum = { topics: [{ name: "__cluster_metadata", partitions: [{}] }] };
   return [
     row(kafka(admin.DESCRIBE_QUORUM, quorum), CLUSTER_ADMIN, "leader"),
-    row(kafka(admin.DESCRIBE_CLIENT_QUOTAS, {}), CLUSTER_ADMIN, "any node"),
     ...[
-      admin.LIST_PARTITION_REASSIGNMENTS,
-      admin.DESCRIBE_USER_SCRAM_CREDENTIALS,
-    ].map((api) => row(kafka(api, {}), AUTHENTICATED, "any node")),
+      kafka(admin.DESCRIBE_CLIENT_QUOTAS, {}),
+      kafka(admin.DESCRIBE_USER_SCRAM_CREDENTIALS, {}),
+      kafka(admin.ALTER_CLIENT_QUOTAS, {
+        entries: [{
+          entity: [{ entityType: "user", entityName: "carol" }],
+          changes: [{ key: "producer_byte_rate", value: 1_000 }],
+        }],
+      }),
+      kafka(admin.ALTER_USER_SCRAM_CREDENTIALS, {
+        upsertions: [{
+          name: "carol",
+          mechanism: 1,
+          iterations: 4096,
+          salt: new Uint8Array(16),
+          saltedPassword: new Uint8Array(32),
+        }],
+      }),
+    ].map((request) => row(request, CLUSTER_ADMIN, "leader")),
+    row(
+      kafka(admin.LIST_PARTITION_REASSIGNMENTS, {}),
+      AUTHENTICATED,
+      "any node",
+    ),
     row(
       kafka(admin.ELECT_LEADERS, partition(0)),
       canSee("orders"),

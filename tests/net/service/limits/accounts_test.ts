@@ -52,6 +52,9 @@ Deno.test("findLimit() prefers a subject's limit to the default, and then a quot
   assert.deepEqual(find(), [2, 3]);
   set("alice", "logs", 4);
   assert.deepEqual(find(), [4, 3]);
+  set("bob", "logs", 5);
+  set("bob", "logs", 0);
+  assert.deepEqual(find(), [4, 3]);
 });
 
 Deno.test("a write counts against its direction and the shared rate, also after an unrelated change", () => {

@@ -9,8 +9,6 @@ const FIELDS = {
   markers: [{ topics }],
   dirs: [{ topics }],
   topics: [{ name: "some-topic", partitions: [{ replicas: [1] }] }],
-  entries: [{ changes: [{ key: "producer_byte_rate", value: 1.5 }] }],
-  deletions: [{ name: "some-user" }],
   groupIds: ["some-group"],
   groups: [{ groupId: "some-group" }],
 };
@@ -28,9 +26,7 @@ const APIS_BY_STATUS: Record<string, readonly Api[]> = {
     messages.WRITE_TXN_MARKERS,
     messages.ALTER_REPLICA_LOG_DIRS,
     messages.ALTER_PARTITION_REASSIGNMENTS,
-    messages.ALTER_CLIENT_QUOTAS,
   ],
-  UNSUPPORTED_SASL_MECHANISM: [messages.ALTER_USER_SCRAM_CREDENTIALS],
   UNSUPPORTED_VERSION: [
     ...APIS.shareGroups,
     ...APIS.streamsGroups,

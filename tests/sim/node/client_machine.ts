@@ -166,11 +166,12 @@ export class ClientMachine {
     return name === undefined ? address : `${name}:${RPC_PORT}`;
   }
 
-  /** Opens a gRPC connection to "host:port". */
-  dial(address: string, subject = "root") {
+  /** Opens a gRPC connection to "host:port". A token replaces the certificate. */
+  dial(address: string, subject = "root", token?: string) {
     const [host = "", port] = address.split(":");
     this.addTrace(`dials ${address}`);
-    return dialOver(this.world.tcp, this.#identify(subject), {
+    return dialOver(this.world.tcp, this.#identify(subject, token), {
+      getToken: () => token,
       ...this.#clock(),
       host: this.world.resolve(host) ?? host,
       port: Number(port),
@@ -182,15 +183,17 @@ export class ClientMachine {
 
   /** Opens a connection for another protocol. Rejects with `unavailable`. */
   connect(
-    { host, port, protocol, subject }: {
+    { host, port, protocol, subject, token }: {
       readonly host: string;
       readonly port: number;
       readonly protocol: string;
       readonly subject: string;
+      /** The token that the caller will present instead of a certificate. */
+      readonly token?: string | undefined;
     },
   ): Promise<SimSocket> {
     return this.world.tcp.dial({
-      ...this.#identify(subject),
+      ...this.#identify(subject, token),
       address: this.world.resolve(host) ?? host,
       port,
       protocol,
@@ -198,8 +201,10 @@ export class ClientMachine {
     });
   }
 
-  #identify(subject: string) {
-    const identity = { ok: true, subject, role: "client" } as const;
+  #identify(subject: string, token: string | undefined) {
+    const identity = token === undefined
+      ? { ok: true, subject, role: "client" } as const
+      : { ok: false, message: "no certificate" } as const;
     return { instance: this.#instance, identity };
   }
 }

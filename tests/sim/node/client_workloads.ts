@@ -6,12 +6,19 @@ import { Clients } from "../replica/clients.ts";
 import { fail } from "../world/fail.ts";
 import { SeededRandom } from "../world/random.ts";
 import { ClientMachine } from "./client_machine.ts";
+import { AccessModel } from "./model/access_model.ts";
 import { ClusterModel } from "./model/cluster_model.ts";
 import { CounterModel } from "./model/counter_model.ts";
 import { EnqueueModel } from "./model/enqueue_model.ts";
 import { Register } from "./model/register.ts";
 import type { NodeWorld } from "./node_world.ts";
-import type { NodeSimOptions, WorkloadName } from "./options.ts";
+import {
+  ACCESS_AGE_MAX_MS,
+  type NodeSimOptions,
+  type WorkloadName,
+} from "./options.ts";
+import { AccessOperator } from "./workloads/access/operator.ts";
+import { AccessClient, MarkerWriter } from "./workloads/access/sessions.ts";
 import { AppendTimeClient } from "./workloads/append_times.ts";
 import {
   CursorChecker,
@@ -161,6 +168,7 @@ export class ClientWorkloads {
       stream_reader: () => this.#startOne(StreamReader),
       group_operator: () => this.#startOne(GroupOperator),
       guest: () => this.#startOne(Guest),
+      access: () => this.#startAccess(),
       topic_settings: () => this.#startOne(TopicSettingsClient),
       topic_writer: () => this.#startOne(TopicWriter),
       topic_readers: () => {
@@ -201,6 +209,18 @@ export class ClientWorkloads {
     };
     this.#startOne(TopicOperator);
     for (const name of this.#options.workloads) starters[name]();
+  }
+
+  #startAccess(): void {
+    const access = new AccessModel(this.#world, ACCESS_AGE_MAX_MS);
+    const [machine] = this.#machines;
+    for (const Type of [AccessOperator, MarkerWriter]) {
+      this.#runner.start(
+        machine,
+        new Type({ machine, model: this.model }, access),
+      );
+    }
+    this.#startPair(AccessClient, access);
   }
 
   /** Starts a workload on a random machine. */

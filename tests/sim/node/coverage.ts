@@ -156,3 +156,16 @@ export const TRANSACTION_EVENTS: readonly string[] = [
   "transaction_zombie_fenced",
   "transform_handled",
 ];
+
+/** Events that about twenty seeds with changes of access cover. */
+export const ACCESS_EVENTS: readonly string[] = [
+  "access_bound_confirmation",
+  "access_changed",
+  "access_marker_allowed",
+  "access_rules_expired",
+  "access_sasl_refused",
+  "access_unconfirmed",
+  ...["consumeStream", "http", "kafka", "produceStream"].flatMap((
+    name,
+  ) => [`access_${name}_allowed`, `access_${name}_refused`]),
+];

@@ -6,6 +6,7 @@ import { runCommand } from "../world/command.ts";
 import { simulateNodes } from "./node_simulation.ts";
 import { drawOptions } from "./options.ts";
 import {
+  ACCESS_EVENTS,
   ARCHIVE_EVENTS,
   COMMON_EVENTS,
   RARE_EVENTS,
@@ -42,7 +43,12 @@ await runCommand({
     converged.record(seed, result.convergedAfterMs);
     return result;
   },
-  requiredEvents: [...COMMON_EVENTS, ...RARE_EVENTS, ...TRANSACTION_EVENTS],
+  requiredEvents: [
+    ...COMMON_EVENTS,
+    ...RARE_EVENTS,
+    ...TRANSACTION_EVENTS,
+    ...ACCESS_EVENTS,
+  ],
   archiveEvents: ARCHIVE_EVENTS,
   summary: () => [
     `all live nodes are caught-up voters after ${serving.text}`,

@@ -57,6 +57,7 @@ export const TRANSACTION_WORKLOADS = {
 /** The name of a workload. */
 export type WorkloadName =
   | typeof WORKLOADS[number]
+  | "access"
   | "key_conditions"
   | "kafka_consumer_protocol"
   | keyof typeof TRANSACTION_WORKLOADS;
@@ -268,9 +269,33 @@ export function drawOptions(seed: number, mode?: StorageMode): NodeSimOptions {
     // The quota would delay the reader of a large record for hours.
     ...(options.limits.length > 0 && { largeRecordEveryMs: Infinity }),
     ...withThrottledProducer(options),
+    ...withAccess(options),
     ...(isRestored && { restoreAtMs: 0.6 * safetyMs }),
     ...(random.chance(0.3) && options.machineCount >= 3 && LIVENESS_MODE),
     ...(seed % DEPARTURE_PERIOD === DEPARTURE_PERIOD - 1 && DEPARTURE_MODE),
+  };
+}
+
+/** The --access-max-age of all nodes. It is short, so that rules expire during a fault. */
+export const ACCESS_AGE_MAX_MS = 5_000;
+
+/**
+ * Replaces most workloads with changes of access, in a third of the seeds that could
+ * have transactions but do not. Their nodes are isolated until their rules expire.
+ */
+function withAccess(options: NodeSimOptions): Partial<NodeSimOptions> {
+  const { seed, workloads, safetyMs } = options;
+  if (
+    seed < TRANSACTION_SEED_MIN || seed % 3 !== 2 || hasTransactions(options)
+  ) return {};
+  const random = new SeededRandom(seed ^ 0xacce55);
+  const kept = workloads.filter((name) =>
+    name !== "kafka_throttled" && random.chance(0.25)
+  );
+  return {
+    workloads: [...kept, "access"],
+    safetyMs: Math.max(safetyMs, 18_000),
+    isolateEveryMs: 8_000,
   };
 }
 

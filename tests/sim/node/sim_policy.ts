@@ -25,7 +25,12 @@ export const SHARED_NAME = "team-shared";
 /** The name of a queue, and of a topic's partitions, that are reserved for another subject. */
 export const RESERVED_NAME = "reserved";
 
+/** A subject that has permissions in the file, and whose replicated access changes. */
+export const FILE_SUBJECT = "bob";
+
 const COMMON_RULES = [
+  `p, ${FILE_SUBJECT}, default, produce`,
+  `p, ${FILE_SUBJECT}, default, consume`,
   "p, root, *, *",
   "p, kafka, *, *",
   "p, throttled, *, *",

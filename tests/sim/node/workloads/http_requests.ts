@@ -16,6 +16,10 @@ const text = new TextDecoder();
 /** An HTTP request with a body in ASCII. */
 export interface SimHttpRequest {
   readonly subject: string;
+  /** A token that replaces the certificate of the subject. */
+  readonly token?: string | undefined;
+  /** The node that receives the request. Defaults to a random one. */
+  readonly host?: string;
   readonly method: string;
   readonly path: string;
   readonly contentType?: string;
@@ -33,21 +37,23 @@ export interface SimHttpResponse {
 /** Sends a request. Resolves to undefined if no complete response arrives in time. */
 export async function sendHttp(
   machine: ClientMachine,
-  { subject, method, path, contentType, body = "" }: SimHttpRequest,
+  request: SimHttpRequest,
 ): Promise<SimHttpResponse | undefined> {
+  const { subject, token, method, path, contentType, body = "" } = request;
   const { world, random } = machine;
   const names = [...world.nodes.keys()];
   const others = names.filter((name) => !machine.failedHosts.has(name));
   if (others.length === 0) machine.failedHosts.clear();
-  const host = random.pick(others.length > 0 ? others : names);
+  const host = request.host ?? random.pick(others.length > 0 ? others : names);
   const socket = await machine.connect(
-    { host, port: RPC_PORT, protocol: PROTOCOL_HTTP1, subject },
+    { host, port: RPC_PORT, protocol: PROTOCOL_HTTP1, subject, token },
   ).catch((error) => {
     if (!isProglogError(error, "unavailable")) throw error;
   });
   if (socket === undefined) return void machine.failedHosts.add(host);
   const fields = [`host: ${host}`, `content-length: ${body.length}`];
   if (contentType !== undefined) fields.push(`content-type: ${contentType}`);
+  if (token !== undefined) fields.push(`authorization: Bearer ${token}`);
   const head = [`${method} ${path} HTTP/1.1`, ...fields].join("\r\n");
   socket.write(utf8.encode(`${head}\r\n\r\n${body}`));
   const { promise, resolve } = Promise.withResolvers<

@@ -83,7 +83,7 @@ const sha256: Layout<string> = {
   write: (writer, value) => writer.raw(Uint8Array.fromHex(value)),
 };
 
-/** A number as decimal text, because a rate may have a fraction. */
+/** A number as decimal text, because a limit may exceed 2^53. */
 const decimal: Layout<number> = convert(name, {
   toStored: String,
   fromStored: Number,

@@ -160,10 +160,12 @@ export const TRANSACTION_EVENTS: readonly string[] = [
 /** Events that about twenty seeds with changes of access cover. */
 export const ACCESS_EVENTS: readonly string[] = [
   "access_bound_confirmation",
+  "access_bound_restart",
   "access_changed",
   "access_marker_allowed",
   "access_rules_expired",
   "access_sasl_refused",
+  "access_sse_allowed",
   "access_unconfirmed",
   ...["consumeStream", "http", "kafka", "produceStream"].flatMap((
     name,

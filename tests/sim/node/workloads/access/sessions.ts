@@ -17,6 +17,7 @@ import {
   encodeProduceRequest,
 } from "../../../../../net/rpc/log_messages.ts";
 import { encode } from "../../../../../net/rpc/protobuf.ts";
+import { PROTOCOL_HTTP1 } from "../../../../../net/transport/types.ts";
 import {
   ConnectionClosedError,
   KafkaClient,
@@ -46,6 +47,7 @@ const KINDS = [
   "consumeStream",
   "http",
   "http",
+  "sse",
   "kafka",
 ] as const;
 
@@ -70,7 +72,7 @@ export class MarkerWriter implements Workload {
 /** Starts overlapping sessions. After the faults, one of them must get a decision. */
 export class AccessClient implements Workload {
   readonly name = "the access client";
-  readonly pauseMaxMs = 700;
+  readonly pauseMaxMs = 1_000;
   readonly #running: Promise<void>[] = [];
 
   constructor(
@@ -166,10 +168,7 @@ class Session {
       const bytes of client.serverStream("/log.v1.Log/ConsumeStream", request)
     ) {
       this.#check("consumeStream", "consume", { isAllowed: true });
-      for (const [marker] of new TextDecoder().decode(bytes).matchAll(MARKER)) {
-        const bounds = this.#access.markers.get(marker);
-        this.#check("marker", "consume", { bounds, isAllowed: true });
-      }
+      this.#checkMarkers("marker", new TextDecoder().decode(bytes));
     }
   }
 
@@ -201,6 +200,40 @@ class Session {
         Number(JSON.parse(response.body).offset ?? 0),
       );
     } else this.#log.reject(write);
+  }
+
+  async sse(): Promise<void> {
+    const { world } = this.#machine;
+    const { token } = this.#login;
+    const socket = await this.#machine.connect({
+      ...this.#login,
+      host: this.#host,
+      port: RPC_PORT,
+      protocol: PROTOCOL_HTTP1,
+    });
+    const head = [
+      "GET /v1/stream/default?offset=now&live=sse HTTP/1.1",
+      `host: ${this.#host}`,
+    ];
+    if (token !== undefined) head.push(`authorization: Bearer ${token}`);
+    socket.write(new TextEncoder().encode(`${head.join("\r\n")}\r\n\r\n`));
+    let unparsed = "";
+    socket.on("data", (bytes) => {
+      const lines = (unparsed + new TextDecoder().decode(bytes)).split("\n");
+      unparsed = lines.pop()!;
+      for (const line of lines) {
+        // The data is in base64 unless the log has become a text stream.
+        const encoded = /^data: ?((?:[\w+/=]{4}){1,1000})$/.exec(line)?.[1];
+        world.check(() =>
+          this.#checkMarkers("sse", encoded ? atob(encoded) : line)
+        );
+      }
+    });
+    await new Promise<void>((resolve) => {
+      socket.on("error", () => resolve());
+      world.events.after(SESSION_MAX_MS, resolve);
+    });
+    socket.destroy();
   }
 
   async kafka(): Promise<void> {
@@ -247,6 +280,13 @@ class Session {
     if (write === undefined || !("baseOffset" in result)) return;
     if (isAllowed) log.acknowledge(write, result.baseOffset);
     else log.reject(write);
+  }
+
+  #checkMarkers(operation: string, text: string): void {
+    for (const [marker] of text.matchAll(MARKER)) {
+      const bounds = this.#access.markers.get(marker);
+      this.#check(operation, "consume", { bounds, isAllowed: true });
+    }
   }
 
   async #dial(): Promise<GrpcLink> {

@@ -1,0 +1,126 @@
+/** Tests which access a backup contains, and which a restore brings back. */
+import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
+import type { ProglogClient } from "../../../../net/client/mod.ts";
+import {
+  agentOptions,
+  certificateFiles,
+  tlsSecurity,
+  withAgent,
+} from "../../../support/agent_in_process.ts";
+import { proglog } from "../../support/proglog.ts";
+
+Deno.test("backups and restores handle the cluster's access", async (t) => {
+  const directory = Deno.makeTempDirSync();
+  using _ = {
+    [Symbol.dispose]: () => Deno.removeSync(directory, { recursive: true }),
+  };
+  const env: Record<string, string> = { PROGLOG_CONFIG_DIR: directory };
+  const run = async (...args: string[]): Promise<string> => {
+    const { code, out, err } = await proglog(args, { env });
+    assert.equal(code, 0, err);
+    return out;
+  };
+  const withCluster = (
+    name: string,
+    test: (client: ProglogClient) => Promise<void>,
+  ) =>
+    withAgent(
+      agentOptions(`${directory}/${name}`, tlsSecurity(directory)),
+      ({ address, client }) => {
+        env.PROGLOG_ADDR = address;
+        return test(client(certificateFiles(directory, "root-client")));
+      },
+    );
+  const listUsers = (client: ProglogClient) =>
+    Array.fromAsync(
+      client.access.list({ kinds: ["user"] }),
+      ({ subject }) => subject,
+    );
+  const [whole, partial, locked] = ["whole", "partial", "locked"].map((name) =>
+    `${directory}/${name}.backup`
+  );
+  const tokenFile = `${directory}/token`;
+  let hash = "";
+  await run("certs", "init");
+
+  await t.step(
+    "only a backup of the whole cluster has access",
+    () =>
+      withCluster("source", async (client) => {
+        const grants = [
+          { resource: { kind: "cluster" }, action: "all" },
+          { resource: { kind: "log", isPrefix: true }, action: "all" },
+        ];
+        const { token } = await client.access.createUser({
+          subject: "app",
+          token: {},
+          grants,
+        });
+        Deno.writeTextFileSync(tokenFile, token);
+        hash = createHash("sha256").update(token).digest("hex");
+        await client.produce(["record"]);
+        assert.match(await run("usage"), /access_bytes/);
+        assert.match(await run("backup", whole), /with the hashes/);
+        await run("backup", partial, "--log", "default");
+        assert.doesNotMatch(await run("backup", "verify", partial), /access/);
+        assert.match(
+          await run("restore", whole, "--log", "default=copy"),
+          /keeps its own access/,
+        );
+        await client.access.disableUser("root", { force: true });
+        await run("backup", locked, "--token-file", tokenFile);
+      }),
+  );
+
+  await t.step(
+    "a new cluster gets the access of the backup",
+    () =>
+      withCluster("new", async (client) => {
+        const report =
+          /1 user, 2 grants, 1 token\nenabled users: app\n.*later revocations/;
+        assert.match(await run("restore", whole, "--dry-run"), report);
+        assert.deepEqual(await listUsers(client), []);
+        assert.match(await run("restore", whole), report);
+        assert.match(await run("consume", "--token-file", tokenFile), /record/);
+      }),
+  );
+
+  await t.step(
+    "a cluster with access keeps it",
+    () =>
+      withCluster("used", async (client) => {
+        await client.access.createUser({ subject: "own" });
+        assert.equal(
+          JSON.parse(await run("restore", whole, "--json")).access.restored,
+          false,
+        );
+        assert.deepEqual(await listUsers(client), ["own"]);
+      }),
+  );
+
+  await t.step(
+    "an administrator of the backup resumes a restore that rejects its caller",
+    () =>
+      withCluster("locked", async () => {
+        assert.match(
+          (await proglog(["restore", locked], { env })).err,
+          /resume as one of its administrators/,
+        );
+        assert.match(
+          await run("restore", locked, "--token-file", tokenFile),
+          /later revocations/,
+        );
+      }),
+  );
+
+  await t.step("offline commands describe access without hashes", async () => {
+    for (const name of ["source", "new"]) {
+      const dump = await run("log", "dump", `${directory}/${name}/data`);
+      assert.match(dump, name === "source" ? /a token of/ : /"redacted"/);
+      assert(!dump.includes(hash));
+    }
+    const { out } = await proglog(["recover", `${directory}/new/data`]);
+    assert.match(out, /enabled users: app/);
+  });
+});

@@ -6,6 +6,7 @@ import { ProglogError } from "../../core/errors.ts";
 import type { ProglogClient } from "../../net/client/client.ts";
 import type { MethodHandler, Methods } from "../../net/protocol/grpc/types.ts";
 import { Log } from "../../net/rpc/gen/log/v1/log_pb.ts";
+import { Access } from "../../net/rpc/gen/proglog/v1/access_pb.ts";
 import { Admin } from "../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { Consumers } from "../../net/rpc/gen/proglog/v1/consumers_pb.ts";
 import { Groups } from "../../net/rpc/gen/proglog/v1/groups_pb.ts";
@@ -28,7 +29,8 @@ import {
 /** The header with which the page directs a call to a specific node. */
 const NODE_HEADER = "proglog-node";
 /** Matches the methods that only read, and are therefore safe to retry. */
-const READ_METHOD_PATTERN = /\/(Get|List|Describe|Members|Consume|Fetch)\w*$/;
+const READ_METHOD_PATTERN =
+  /\/(Get|List|Describe|Members|Consume|Fetch|Explain)\w*$/;
 const DESCRIBE_PATH = methodPath(Logs.method.describe);
 /** The methods that a read-only console allows. */
 const READ_ONLY_METHODS: ReadonlySet<string> = new Set([
@@ -36,6 +38,8 @@ const READ_ONLY_METHODS: ReadonlySet<string> = new Set([
   methodPath(Log.method.consumeStream),
   methodPath(Admin.method.getStatus),
   methodPath(Admin.method.getRates),
+  methodPath(Access.method.list),
+  methodPath(Access.method.explain),
   methodPath(Logs.method.list),
   DESCRIBE_PATH,
   methodPath(Consumers.method.listCursors),

@@ -69,7 +69,7 @@ export async function listAll<Item>(
 
 /** Matches the error with which the proxy reports a call that an agent lacks. */
 const UNKNOWN_CALL_PATTERN =
-  /^The agent does not have the call \S+\.(Topics|Groups)\//;
+  /^The agent does not have the call \S+\.(Topics|Groups|Access)\//;
 
 /** The message for a call or a field that the agents do not have yet. */
 export const OLDER_AGENT_MESSAGE =

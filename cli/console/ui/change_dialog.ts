@@ -53,7 +53,7 @@ interface Props extends Change {
   /** Throws if a successful response says that the change is not made. */
   readonly checkResult?: (result: Result) => void;
   readonly onClose: () => void;
-  readonly onDone?: () => void;
+  readonly onDone?: (result: Result) => void;
   /** The form fields of the dialog. */
   readonly children?: ComponentChildren;
 }
@@ -113,9 +113,9 @@ export function ChangeDialog(props: Props) {
     event.preventDefault();
     setApplying(true);
     try {
-      await send(isForced ? { force: true } : {});
+      const result = await send(isForced ? { force: true } : {});
       dialog.current?.close();
-      props.onDone?.();
+      props.onDone?.(result);
     } catch (error) {
       setPreview({ kind: "failed", message: errorMessage(error) });
     }

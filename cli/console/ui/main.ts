@@ -4,6 +4,7 @@
  */
 import { render } from "preact";
 import { useEffect, useState } from "preact/hooks";
+import { AccessView } from "./access_view.ts";
 import { type Cluster, useCluster } from "./cluster_state.ts";
 import { ClusterView, RestrictedClusterView } from "./cluster_view.ts";
 import { CursorsView } from "./cursors_view.ts";
@@ -27,6 +28,7 @@ const VIEWS = [
   ["#groups", "Groups"],
   ["#queues", "Queues"],
   ["#history", "History"],
+  ["#access", "Access"],
 ] as const;
 
 function App() {
@@ -88,6 +90,8 @@ function renderView({ view, path }: Route, cluster: Cluster) {
       return path === "" || path.startsWith(":")
         ? html`<${QueuesView} key=${path} name=${path.slice(1)} />`
         : html`<${QueueView} path=${path} />`;
+    case "#access":
+      return html`<${AccessView} path=${path} />`;
     case "#history":
       return html`<${HistoryView} />`;
     default:

@@ -1,0 +1,233 @@
+/** The Access page: the users, credentials, roles, grants and quotas that the cluster stores. */
+import { useState } from "preact/hooks";
+import {
+  formatPermission,
+  parsePermissions,
+} from "../../../core/cluster/access/notation.ts";
+import { AccessDialog, type AccessResult } from "./access_dialog.ts";
+import {
+  type AccessForm,
+  type Entry,
+  formatEntry,
+  FORMS,
+  listActions,
+  unwrap,
+} from "./access_forms.ts";
+import { call } from "./api.ts";
+import { capitalize, errorMessage, formatCount, formatTime } from "./format.ts";
+import { usePolling } from "./polling.ts";
+import { type Column, renderHiddenHeading, renderTable } from "./table.ts";
+import { getInputValue, html, isReadOnly, renderPollStatus } from "./view.ts";
+
+const POLL_INTERVAL_MS = 5_000;
+/** The number of entries after which a listing stops. */
+const ENTRIES_MAX = 2_000;
+
+interface Tab {
+  readonly name: string;
+  readonly kinds: readonly string[];
+  readonly forms: readonly AccessForm[];
+}
+
+const TABS: readonly Tab[] = [
+  { name: "users", kinds: ["user"], forms: [FORMS.user] },
+  {
+    name: "credentials",
+    kinds: ["token", "password", "certificate"],
+    forms: [FORMS.token, FORMS.password, FORMS.certificate],
+  },
+  {
+    name: "roles",
+    kinds: ["role", "membership"],
+    forms: [FORMS.role, FORMS.membership],
+  },
+  { name: "grants", kinds: ["grant"], forms: [FORMS.grant, FORMS.denial] },
+  { name: "quotas", kinds: ["quota"], forms: [FORMS.quota] },
+];
+
+/** Renders the Access page. `path` is the name of a tab. */
+export function AccessView({ path }: { readonly path: string }) {
+  const tab = TABS.find(({ name }) => name === path) ?? TABS[0]!;
+  const [search, setSearch] = useState("");
+  const [form, setForm] = useState<AccessForm>();
+  const [result, setResult] = useState<AccessResult>();
+  const links = TABS.map(({ name }) =>
+    html`<a href="#access/${name}" aria-current=${
+      name === tab.name ? "page" : undefined
+    }>${capitalize(name)}</a>`
+  );
+  const buttons = tab.forms.map((form) =>
+    html`<button onClick=${() => setForm(form)}>${form.title}…</button>`
+  );
+  return html`
+    <div class="head">
+      <h2>Access</h2>
+      <input type="search" placeholder="Exact user, or role:NAME" data-find
+        aria-label="Filter by user or role" value=${search}
+        onInput=${(event: Event) => setSearch(getInputValue(event))} />
+    </div>
+    <nav class="card tabs" aria-label="Kinds of entries">${links}</nav>
+    ${!isReadOnly() && html`<p class="bar">${buttons}</p>`}
+    ${result && renderNotices(result)}
+    <${EntryTable} key="${tab.name} ${search}" tab=${tab} search=${search
+      .trim()}
+      lastResult=${result} onAction=${setForm} />
+    <${ExplainForm} />
+    ${form && html`
+      <${AccessDialog} key=${form.title} form=${form} onDone=${setResult}
+        onClose=${() => setForm(undefined)} />
+    `}
+  `;
+}
+
+function renderNotices({ token, unconfirmed, issued }: AccessResult) {
+  const warnings = issued.map((entry) =>
+    `${entry.createdBy} created and may still know the ${formatEntry(entry)}.`
+  );
+  if (unconfirmed.length > 0) {
+    warnings.unshift(
+      `The change is committed, but not confirmed by ${
+        unconfirmed.join(", ")
+      }.`,
+    );
+  }
+  return html`
+    ${token && html`
+      <label class="field">Copy the new token now. It cannot be shown again.
+        <input class="code" readonly value=${token} /></label>
+    `}
+    ${warnings.map((text) =>
+      html`<p class="notice warn" role="alert">${text}</p>`
+    )}
+  `;
+}
+
+interface TableProps {
+  readonly tab: Tab;
+  readonly search: string;
+  /** The result of the latest change. A new one reloads the table. */
+  readonly lastResult: AccessResult | undefined;
+  readonly onAction: (form: AccessForm) => void;
+}
+
+function EntryTable({ tab, search, lastResult, onAction }: TableProps) {
+  const state = usePolling(() => loadEntries(tab, search), POLL_INTERVAL_MS, [
+    lastResult,
+  ]);
+  if (state.data === undefined) return renderPollStatus(state);
+  const { entries, nextPage } = state.data;
+  const renderActions = (entry: Entry) =>
+    listActions(entry).map(([label, form]) =>
+      html`
+        <button aria-label=${form.title}
+          onClick=${() => onAction(form)}>${label}…</button>${" "}
+      `
+    );
+  const columns: Column<Entry>[] = [["Entry", "rule", formatEntry]];
+  if (entries.some(formatState)) {
+    columns.push(["State", "rule", formatState], [
+      "Creator",
+      "wide",
+      ({ createdBy }) => createdBy,
+    ]);
+  }
+  if (!isReadOnly()) {
+    columns.push([
+      renderHiddenHeading("Actions"),
+      "number rule",
+      renderActions,
+    ]);
+  }
+  const table = entries.length === 0
+    ? html`
+      <p
+        class="card empty">No ${tab
+          .name} found. The rules of the agents' files are not listed.</p>
+    `
+    : renderTable({
+      label: `List of ${tab.name}`,
+      noun: "row",
+      columns,
+      items: entries,
+      getKey: formatEntry,
+    });
+  return html`
+    ${renderPollStatus(state)}
+    ${nextPage && html`
+      <p
+        class="notice">Only the first ${formatCount(
+          entries.length,
+        )} entries are loaded. Enter a user or role to find others.</p>
+    `}
+    ${table}
+  `;
+}
+
+interface Listing {
+  readonly entries: readonly Entry[];
+  readonly nextPage: string;
+}
+
+async function loadEntries({ kinds }: Tab, search: string): Promise<Listing> {
+  const role = /^role:(.*)/.exec(search)?.[1];
+  const filter = role === undefined ? { subject: search } : { role };
+  const entries: Entry[] = [];
+  let page = "";
+  do {
+    const response = await call<Listing>("proglog.v1.Access/List", {
+      kinds,
+      ...filter,
+      page,
+    });
+    entries.push(...response.entries);
+    page = response.nextPage;
+  } while (page !== "" && entries.length < ENTRIES_MAX);
+  return { entries, nextPage: page };
+}
+
+function formatState({ kind, state, isRevoked, untilMs }: Entry): string {
+  if (isRevoked) return "revoked";
+  if (kind === "password" || kind === "certificate") return "valid";
+  if (kind !== "token") return state;
+  return Number(untilMs) <= Date.now()
+    ? "expired"
+    : `until ${formatTime(Number(untilMs))}`;
+}
+
+function ExplainForm() {
+  const [lines, setLines] = useState<readonly string[]>([]);
+  const handleSubmit = async (event: Event) => {
+    event.preventDefault();
+    setLines(
+      await explain(new FormData(event.target as HTMLFormElement)).catch((
+        error,
+      ) => [errorMessage(error)]),
+    );
+  };
+  return html`
+    <h3>Explain a decision</h3>
+    <form class="bar" onSubmit=${handleSubmit}>
+      <label>Subject <input name="subject" required /></label>
+      <label>Permission <input name="permission" required placeholder="consume:orders" /></label>
+      <button>Explain</button>
+    </form>
+    <div role="status">${lines.map((line) =>
+      html`<p class="rule">${line}</p>`
+    )}</div>
+  `;
+}
+
+async function explain(form: FormData): Promise<string[]> {
+  const subject = `${form.get("subject")}`.trim();
+  const permissions = unwrap(
+    parsePermissions(`${form.get("permission")}`.trim()),
+  );
+  return await Promise.all(permissions.map(async (permission) => {
+    const { isAllowed, reason } = await call<
+      { isAllowed: boolean; reason: string }
+    >("proglog.v1.Access/Explain", { subject, ...permission });
+    return `${formatPermission(permission)} is ${
+      isAllowed ? "allowed" : "denied"
+    }: ${reason}`;
+  }));
+}

@@ -1,0 +1,249 @@
+/** Runs the commands that manage access against an agent with TLS. */
+import assert from "node:assert/strict";
+import { sendBatches } from "../../../../cli/commands/access/apply.ts";
+import { hashToken } from "../../../../net/auth/tokens.ts";
+import {
+  type SecureCluster,
+  withSecureCluster,
+} from "../../support/secure_cluster.ts";
+
+const FAILS = { code: 1 };
+const FILES = {
+  "policy.csv":
+    "\np, old, default, produce\np, team, default, consume\ng, old, team\np, gone, default, produce\n",
+  tokens: ["old", "leaked", "gone"].map((name) =>
+    `${hashToken(`secret-${name}`)}, ${name}, 2099-01-01T00:00:00Z\n`
+  ).join(""),
+};
+const withToken = (token: string, code = 0) => ({
+  env: { PROGLOG_TOKEN: token },
+  code,
+});
+
+const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
+  async "a dry run creates no user and prints no token"({ expect }) {
+    assert.doesNotMatch(
+      await expect("users create shop --dry-run", /would add: user shop/),
+      /proglog_/,
+    );
+    await expect("users", /^no users/);
+  },
+
+  async "a new user's token works until it is disabled or revoked"({ expect }) {
+    const token = await expect(
+      "users create shop --grant produce:default",
+      /^proglog_\S+\n.*added: user shop/,
+    );
+    await expect("produce x", /^0/, withToken(token));
+    await expect("consume", /shop/, withToken(token, 1));
+    await expect("users create shop", /already exists/, FAILS);
+    assert.equal(
+      await expect("users create shop --if-not-exists", /keeps/),
+      "",
+    );
+    await expect("users disable shop", /user shop disabled/);
+    await expect("produce x", /disabled/, withToken(token, 1));
+    await expect("users enable shop", /changed/);
+    const second = JSON.parse(
+      await expect(
+        "users token create shop --expires 1h --json",
+        /"done":true/,
+      ),
+    );
+    await expect(
+      `users token revoke ${second.results[0].entry.id}`,
+      /removed: token/,
+    );
+    await expect("produce x", /token/, withToken(second.token, 1));
+    await expect("produce x", /^1/, withToken(token));
+    await expect("users token revoke shop", /removed: token/);
+    await expect("users token list shop", /revoked.*revoked/s);
+    await expect("users token revoke 000000000000", /token/, FAILS);
+    await expect("users token create shpo", /does not exist/, FAILS);
+    await expect("users delete shpo", /does not exist/, FAILS);
+  },
+
+  async "a password comes only from stdin"({ expect }) {
+    await expect("users password set shop", /empty/, FAILS);
+    await expect("users password set shop", /one line/, {
+      input: "a\nb\n",
+      ...FAILS,
+    });
+    await expect("users password set shop", /SHA-256.*SHA-512/s, {
+      input: "correct horse\r\n",
+    });
+    await expect("users list", /shop +enabled +password/);
+    await expect("users password remove shop", /removed: password/);
+  },
+
+  async "a revocation names the role or file that still allows the action"(
+    { expect },
+  ) {
+    await expect(
+      "access roles create staff --grant produce:def*",
+      /added: role/,
+    );
+    await expect("access roles assign staff shop old", /member staff shop/);
+    await expect("access roles", /staff +old, shop/);
+    await expect(
+      "access revoke shop produce:default",
+      /shop still has .*staff/,
+    );
+    await expect("access deny shop produce:default", /added: deny/);
+    await expect("access explain shop produce:default", /is denied/, {
+      code: 3,
+    });
+    await expect(
+      "access revoke shop produce:default",
+      /does not contain/,
+      FAILS,
+    );
+    await expect(
+      "access revoke shop produce:default --denial",
+      /removed: deny/,
+    );
+    await expect("access list role:staff", /allow +role:staff +produce:def\*/);
+    await expect("access roles unassign staff shop", /removed/);
+    await expect("access roles delete staff", /removed/);
+    await expect(
+      "access revoke old produce:default",
+      /old still has .*policy/,
+      FAILS,
+    );
+    await expect("access quotas set shop bytes=1MB logs=5", /bytes=1000000/);
+    await expect("access quotas remove shop bytes", /removed/);
+    await expect("access quotas", /LIMIT\nshop +logs +5\n$/);
+  },
+
+  async "a recreated user needs a registered certificate, which can be revoked"(
+    { expect },
+  ) {
+    await expect("users create nobody --credential none", /added/);
+    await expect("users delete nobody", /removed/);
+    await expect(
+      "users create nobody --certificate $D/root-client.pem",
+      /common name/,
+      FAILS,
+    );
+    await expect(
+      "users create nobody --credential none --grant consume:default",
+      /added/,
+    );
+    await expect("consume --as nobody", /certs register/, FAILS);
+    await expect("certs register nobody", /added: certificate/);
+    await expect("consume --as nobody", /^x/);
+    await expect("certs revoke $D/nobody-client.pem", /certificate/);
+    await expect("consume --as nobody", /revoked/, FAILS);
+    await expect("certs revoke $D/peer.pem", /rotate-ca/, FAILS);
+    await expect("certs revoke root", /force/, FAILS);
+  },
+
+  async "an import revives no revoked token or deleted user"({ expect }) {
+    await expect("users token revoke leaked --tokens-file $D/tokens", /token/);
+    await expect("users disable gone", /no user had/);
+    await expect("users delete gone", /removed/);
+    await expect("users create gone --credential none", /added/);
+    const line =
+      "access import --tokens-file $D/tokens --limit *:logs=9 --limit shop:logs=7";
+    await expect(
+      line,
+      /quota \* logs=9.*token \w{12} of old.*skipping "gone".*keeps its quota/s,
+    );
+    await expect(line, /applied 0 changes/);
+    await expect("users show old", /allow old produce:default/);
+    await expect("consume", /^x/, withToken("secret-old"));
+    for (const token of ["secret-leaked", "secret-gone"]) {
+      await expect("servers", /./, withToken(token, 1));
+    }
+  },
+
+  async "an exported file is previewed and applied"({ expect, directory }) {
+    const write = (text: string) =>
+      Deno.writeTextFileSync(`${directory}/rules`, text);
+    const exported = await expect("access export", /^proglog-access 1/);
+    assert.doesNotMatch(exported, /token|[0-9a-f]{12}/);
+    const added = Array.from(
+      { length: 1_100 },
+      (_, n) => `allow role:r consume:t${n}\n`,
+    );
+    write(exported.replace(/end\n$/, `role r\n${added.join("")}end`));
+    const { revision } = JSON.parse(
+      await expect("access apply $D/rules --dry-run --json", /2 requests/),
+    );
+    await expect("users disable shop", /changed/);
+    await expect(
+      `access apply $D/rules --expect-revision ${revision}`,
+      /has revision/,
+      FAILS,
+    );
+    await expect(
+      "access apply $D/rules",
+      /applied 1101 changes.*shop stays disabled/s,
+    );
+    await expect("users enable shop", /changed/);
+    write("proglog-access 1\nend");
+    await expect("access apply $D/rules", /no rules/, FAILS);
+    write(exported);
+    await expect("access apply $D/rules", /- role r\napplied 1101/);
+    assert.equal(await expect("access export", /end/), exported);
+    await expect("users delete shop", /removed/);
+    await expect("access apply $D/rules", /"shop" was deleted/, FAILS);
+  },
+
+  async "a concurrent change stops the remaining batches"({ root, expect }) {
+    const batches = ["first", "second"].map((
+      name,
+    ) => [{ operation: "create", entry: { kind: "role", name } }]);
+    const change = async (...args) => {
+      const result = await root.access.change(...args);
+      await root.access.disableUser("old");
+      return result;
+    };
+    const { revision } = await root.access.listPage();
+    await assert.rejects(
+      sendBatches({ access: { change } }, { batches, revision }),
+      /after 1 of 2 changes/,
+    );
+    assert.doesNotMatch(await expect("access roles", /first/), /second/);
+  },
+
+  async "commands that open connections of their own need only a token and the CA"(
+    { expect, run, directory, address },
+  ) {
+    const token = await expect(
+      "users create ops --grant all:cluster --grant all:*",
+      /added/,
+    );
+    Deno.mkdirSync(`${directory}/laptop`);
+    Deno.copyFileSync(`${directory}/ca.pem`, `${directory}/laptop/ca.pem`);
+    const options = {
+      env: { PROGLOG_TOKEN: token, PROGLOG_CONFIG_DIR: `${directory}/laptop` },
+    };
+    for (
+      const line of [
+        "status",
+        "usage",
+        "backup $D/b",
+        `copy --from ${address}/default --to copied`,
+      ]
+    ) {
+      await expect(line, /./, options);
+    }
+    assert.match(
+      (await run("doctor --dir $D", options)).out,
+      /ok +a stock gRPC client/,
+    );
+    assert.ok(
+      !(await expect("config show status", /token-file/, options)).includes(
+        token.trim(),
+      ),
+    );
+  },
+};
+
+Deno.test("the commands users and access", (t) =>
+  withSecureCluster(async (cluster) => {
+    for (const [name, step] of Object.entries(STEPS)) {
+      await t.step(name, () => step(cluster));
+    }
+  }, FILES));

@@ -47,6 +47,12 @@ export const ACCESS_STATE_MUTANTS: readonly Mutant[] = [
     find: "tag === ACCESS && this.access.revision > 0",
     replace: "false",
   }),
+  seedMutant("access_seed_restart_trusts_rules", {
+    file: "net/service/access_age.ts",
+    find: "    this.#options = options;",
+    replace:
+      "this.#options = options; this.#confirmedAtMs = options.clock.monotonicMs();",
+  }),
   seedMutant("access_seed_rules_never_expire", {
     file: "net/service/access_age.ts",
     find: "this.#ageMs > this.#options.ageMaxMs",

@@ -1,5 +1,6 @@
 /** Collects the mutants of all subsystems. */
 import { ACCESS_MUTANTS } from "./access_mutants.ts";
+import { ACCESS_STATE_MUTANTS } from "./access_state_mutants.ts";
 import { ARCHIVE_MUTANTS } from "./archive_mutants.ts";
 import { CLIENT_MUTANTS } from "./client_mutants.ts";
 import { CLOCK_MUTANTS } from "./clock_mutants.ts";
@@ -124,6 +125,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...KAFKA_DEFAULTS_MUTANTS,
   ...RECOVERY_FENCE_MUTANTS,
   ...FEATURE_LEVEL_MUTANTS,
+  ...ACCESS_STATE_MUTANTS,
   ...SEED_MUTANTS,
   ...TRANSACTIONAL_ID_MUTANTS,
   ...TRANSACTION_SEED_MUTANTS,

@@ -66,6 +66,7 @@ async function recordTrace(seed: number): Promise<readonly string[]> {
   const trace = new Trace({ mode: "keep" });
   const workloads = [
     ...WORKLOADS,
+    "access" as const,
     ...Object.keys(TRANSACTION_WORKLOADS) as WorkloadName[],
   ];
   const options = { ...drawOptions(seed, "archive"), workloads };

@@ -26,6 +26,7 @@ const RUN_BY: Readonly<Record<string, readonly string[]>> = {
     "net/client/resumable/store_test.ts",
   ],
   "docs/clients.md": [
+    "e2e/access_api_test.ts",
     "e2e/pages_test.ts",
     "interop/clients_page_test.ts",
     "interop/npm_package_test.ts",

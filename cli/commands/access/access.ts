@@ -11,6 +11,7 @@ import {
 } from "./grants.ts";
 import { importCommand } from "./import.ts";
 import { quotasCommand } from "./quotas.ts";
+import { recoverCommand } from "./recover.ts";
 import { rolesCommand } from "./roles.ts";
 
 /** Creates the `proglog access` command. */
@@ -32,5 +33,5 @@ export function accessCommand(): AnyCommand {
     .addCommand(quotasCommand())
     .addCommand(importCommand())
     .addCommand(exportCommand())
-    .addCommand(applyCommand());
+    .addCommand(applyCommand()).addCommand(recoverCommand());
 }

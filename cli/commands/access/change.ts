@@ -125,8 +125,9 @@ function send(
   );
 }
 
-function printResult(
-  command: ChangeCommand,
+/** Prints the result of a change, with the new token and notes, if any. */
+export function printResult(
+  command: CommandWith<Omit<OptionsOf<typeof defineChange>, "force">>,
   result: AccessChangeResult,
   { token, notes = [] }: {
     readonly token?: string | undefined;

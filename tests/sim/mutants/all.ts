@@ -47,6 +47,7 @@ import { REPLICA_MUTANTS } from "./replica_mutants.ts";
 import { RESTORE_MUTANTS } from "./restore_mutants.ts";
 import { RESTORED_DATA_MUTANTS } from "./restored_data_mutants.ts";
 import { LAG_MUTANTS } from "./lag_mutants.ts";
+import { ACCESS_CHANGE_MUTANTS } from "./access_changes.ts";
 import { SHIFT_MUTANTS } from "./shift_mutants.ts";
 import { REVOCATION_MUTANTS } from "./revocation_mutants.ts";
 import { SCOPE_MUTANTS } from "./scope_mutants.ts";
@@ -118,6 +119,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...STORE_MUTANTS,
   ...REVOCATION_MUTANTS,
   ...SCOPE_MUTANTS,
+  ...ACCESS_CHANGE_MUTANTS,
   ...SHIFT_MUTANTS,
   ...LAG_MUTANTS,
   ...SECOND_ITEM_MUTANTS,

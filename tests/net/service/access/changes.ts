@@ -46,8 +46,9 @@ export function callAs(subject: string) {
 /** Runs a test with a cluster, and a function that sends changes to a follower as "bob". */
 export async function withChanges(
   test: (change, cluster: AccessCluster) => Promise<void>,
+  options = {},
 ): Promise<void> {
-  const cluster = await AccessCluster.start();
+  const cluster = await AccessCluster.start(options);
   const change = (changes, { as = "bob", ...options } = {}) =>
     cluster.settled(
       cluster.follower.service.access.change(callAs(as), {

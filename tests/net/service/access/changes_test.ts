@@ -102,7 +102,7 @@ Deno.test("change() serializes concurrent callers, and authorizes each in its tu
     assert.equal(replica.access.count("user"), 50);
     const [first, second] = await cluster.settled(Promise.allSettled([
       send("bob", rule("deny alice alter:cluster")),
-      send("alice", rule("deny bob alter:cluster")),
+      send("alice", put(role("late"))),
     ]));
     assert.deepEqual([first.status, second.reason?.code], [
       "fulfilled",
@@ -279,3 +279,17 @@ Deno.test("list() pages through every selection", () =>
     }
     assert.equal((await list({ subject: "big" })).length, batchCount * 1_000);
   }));
+
+Deno.test("change() disables a user while every disk is full", () =>
+  withChanges(async (change, { world }) => {
+    await world.time.run(3_000);
+    for (const { disk } of world.nodes.values()) disk.setFreeBytes(0);
+    const produce = async () =>
+      world.produce(await world.leader(), ["x".repeat(2_000)]);
+    // The first append is already in the Raft log when its write fails.
+    await Promise.allSettled([produce()]);
+    await assert.rejects(produce(), { code: "disk_full" });
+    assert.deepEqual(outcomes(await change([put(user("alice", "disabled"))])), [
+      "created",
+    ]);
+  }, { reserveBytes: 1024 * 1024 }));

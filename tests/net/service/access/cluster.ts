@@ -94,8 +94,10 @@ export class AccessCluster {
     });
   }
 
-  static async start({ ageMaxMs = Infinity } = {}): Promise<AccessCluster> {
-    const world = await ReplicaWorld.create(["a", "b", "c"]);
+  static async start(
+    { ageMaxMs = Infinity, reserveBytes = 0 } = {},
+  ): Promise<AccessCluster> {
+    const world = await ReplicaWorld.create(["a", "b", "c"], { reserveBytes });
     await world.leader();
     const cluster = new AccessCluster(world);
     cluster.ageMaxMs = ageMaxMs;

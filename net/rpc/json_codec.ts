@@ -77,6 +77,7 @@ export class JsonCodec {
       return toBinary(input, fromJson(input, value, { registry }));
     } catch (cause) {
       const reason = cause instanceof Error ? cause.message : String(cause);
+      if (SECRET_METHOD.test(path)) throw redactedError(reason);
       throw new ProglogError(
         "invalid_argument",
         `Cannot read the request as JSON: ${reason}`,
@@ -200,6 +201,8 @@ export class JsonCodec {
  * Matches a run of digits that a JavaScript number may not represent exactly.
  */
 const LONG_NUMBER = /\d{16}/;
+/** Matches the paths of the methods whose requests contain credentials. */
+const SECRET_METHOD = /^\/proglog\.v1\.Access\/(Change|Recover)$/;
 /** Matches standard and URL-safe base64, with or without padding. */
 const BASE64 = /^[A-Za-z0-9+/_-]*={0,2}$/;
 /** Maximum length of an input that an error message repeats. */
@@ -221,4 +224,18 @@ function formatBase64Error(field: string, text: string): string {
   return `${field} is base64: for the text ${
     JSON.stringify(example)
   } write "${base64}"`;
+}
+
+/** Returns the error for a malformed request. It names the field, but quotes no value. */
+function redactedError(reason: string): ProglogError {
+  const field = /^[\w.]+(?= is base64)|(?<=^cannot decode field )[\w.]+/.exec(
+    reason,
+  )?.[0];
+  const problem = field === undefined
+    ? /key "\w+" is unknown$/.exec(reason)?.[0] ?? "it is malformed"
+    : `${field} has an invalid value`;
+  return new ProglogError(
+    "invalid_argument",
+    `Cannot read the request as JSON: ${problem}`,
+  );
 }

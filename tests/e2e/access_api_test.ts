@@ -204,14 +204,14 @@ Deno.test("access recover gives a working credential after root is revoked and d
     const keyId = computeKeyId(new X509Certificate(tls.cert).raw);
     const entry = { kind: "certificate", subject, keyId };
     await assert.rejects(old.access.remove(entry), /lock itself out/);
-    // A quota does not delay an administrator's next changes.
+    // Under the quota, most of these requests would time out.
     await old.access.put({
       kind: "quota",
       subject,
       resource: "requests",
-      max: 0.001,
+      max: 1,
     });
-    for (const name of ["a", "b"]) await old.access.put({ kind: "role", name });
+    await Promise.all(Array.from({ length: 60 }, () => old.access.change([])));
     await old.access.change([
       { operation: "remove", entry },
       { operation: "put", entry: { kind: "user", subject, state: "deleted" } },

@@ -27,6 +27,8 @@ import { describeEntry } from "./validation.ts";
 export const EXPIRED_TOKEN_KEPT_MS = 7 * DAY_MS;
 /** The number of expired tokens that a command may remove beyond one per change. */
 const PRUNED_TOKENS_MAX = 256;
+/** The number of entries that a recovery adds: a user, a credential and six grants. */
+const RECOVERY_ENTRIES_MAX = 8;
 
 const OWNED_KINDS = [
   "membership",
@@ -43,6 +45,8 @@ export class Draft {
   readonly effects: AccessEffect[] = [];
   readonly #initialBytes: number;
   readonly #nowMs: number;
+  /** Whether a change grants everything on the cluster, as a recovery does. */
+  #grantsCluster = false;
 
   constructor(source: EntryStore, nowMs: number) {
     this.store = new EntryStore(source);
@@ -87,10 +91,12 @@ export class Draft {
     }
   }
 
-  /** Throws if the entries have outgrown the limit. Revocations are exempt. */
+  /** Throws if the entries have outgrown the limit. Revocations and recoveries are exempt. */
   checkSize(bytesMax: number): void {
     const { usedBytes } = this.store;
     if (usedBytes <= Math.max(bytesMax, this.#initialBytes)) return;
+    const added = this.effects.filter(({ before }) => before === undefined);
+    if (this.#grantsCluster && added.length <= RECOVERY_ENTRIES_MAX) return;
     const hasHeadroom = usedBytes <= bytesMax + getHeadroom(bytesMax);
     for (const effect of this.effects) {
       // A later change of the command may have replaced the new entry.
@@ -121,6 +127,8 @@ export class Draft {
         break;
       case "grant":
         this.#checkPrincipal(entry, entry.principal);
+        this.#grantsCluster ||= entry.resource.kind === "cluster" &&
+          entry.action === "all" && entry.effect === "allow";
         break;
       case "membership":
         this.#checkPrincipal(entry, { kind: "role", name: entry.role });

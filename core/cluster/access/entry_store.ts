@@ -17,8 +17,8 @@ import { GrantIndex } from "./grant_index.ts";
 
 /** The least that an entry counts toward the limit, which thereby bounds their number. */
 const ENTRY_BYTES_MIN = 64;
-/** The number of hexadecimal digits by which a position identifies a token. */
-const POSITION_DIGITS = 32;
+/** The number of hexadecimal digits in a position: those of the token's ID. */
+const POSITION_DIGITS = 12;
 
 type Kind = AccessEntry["kind"];
 

@@ -21,11 +21,13 @@ import type {
 } from "../../../core/cluster/access/types.ts";
 import { describeEntry } from "../../../core/cluster/access/validation.ts";
 import { ProglogError } from "../../../core/errors.ts";
+import { ACCESS_BYTES_MAX } from "../../../core/limits.ts";
 import { quoteName } from "../../../core/names.ts";
 import { type Credential, findRejection } from "../credentials.ts";
 import { ANY_LOG } from "../guard.ts";
 import type { AccessRules } from "../rules/access_rules.ts";
 import { holds } from "../rules/holds.ts";
+import { toTokenId } from "./entries.ts";
 import { type AccessPlan, isRemoved } from "./plan.ts";
 import { ALL_PERMISSIONS, EVERYONE, listDenials } from "./recovery.ts";
 import type { ResolveContext } from "./resolve.ts";
@@ -64,6 +66,28 @@ export function checkNames(plan: AccessPlan, { rules }: ChangeContext): void {
           : "the certificates of nodes have this name"
       }`,
       { details: { change: plan.findChange(effect) } },
+    );
+  }
+}
+
+/** Throws `already_exists` if a user gets two tokens with one ID, which could not be revoked. */
+export function checkTokenIds({ effects, view }: AccessPlan): void {
+  const subjects = new Set(
+    effects.flatMap(({ before, after }) =>
+      before === undefined && after?.kind === "token" ? [after.subject] : []
+    ),
+  );
+  for (const subject of subjects) {
+    const ids = Array.from(
+      view.listOf("token", subject),
+      ({ hash }) => toTokenId(hash),
+    );
+    if (new Set(ids).size === ids.length) continue;
+    throw new ProglogError(
+      "already_exists",
+      `Cannot add a token of ${
+        quoteName(subject)
+      }: another one has the same ID`,
     );
   }
 }
@@ -173,6 +197,13 @@ class Authority {
     ) return undefined;
     if (!this.#isAdministrator && await this.#includesAdministrator(target)) {
       return "only an administrator may make a change that affects an administrator";
+    }
+    // The exemptions from the limit would let a manager grow the state without bound.
+    if (
+      !this.#isAdministrator && effect.before === undefined &&
+      this.#after.usedBytes > ACCESS_BYTES_MAX
+    ) {
+      return "the cluster's access is full, so only an administrator may add to it";
     }
     // The effect of the grants through which the change gives access.
     const widening = effect.after === undefined ? "deny" : "allow";

@@ -29,6 +29,7 @@ import {
   checkAuthority,
   checkLockout,
   checkNames,
+  checkTokenIds,
 } from "./authority.ts";
 import { toInfo } from "./entries.ts";
 import { listIssued, planChanges, toKey } from "./plan.ts";
@@ -150,6 +151,7 @@ export class AccessWriter {
     }
     const plan = planChanges({ requested: request.changes, resolved }, context);
     checkNames(plan, context);
+    checkTokenIds(plan);
     if (task.authority === "caller") {
       await checkAuthority(plan, context);
       if (!request.force) checkLockout(plan, context);

@@ -2,6 +2,9 @@
 import assert from "node:assert/strict";
 import { MODEL_TEMPLATE } from "../../../../certs/acl_templates.ts";
 import { Authorizer } from "../../../../net/auth/authorizer.ts";
+import { AccessState } from "../../../../core/cluster/access/access_state.ts";
+import { listRecoveryChanges } from "../../../../net/service/access/recovery.ts";
+import { resolveChanges } from "../../../../net/service/access/resolve.ts";
 import { createTestCall } from "../../../support/test_service.ts";
 import {
   callAs,
@@ -68,6 +71,11 @@ Deno.test("change() reports each result, and checks the expected revision", () =
     await assert.rejects(change([{ operation: "update", entry: user("v") }]), {
       code: "not_found",
     });
+    const twin = {
+      ...token("u"),
+      hash: first.results[1].entry.id.padEnd(64, "0"),
+    };
+    await assert.rejects(change([put(twin)]), /same ID/);
     const revocation = remove({ kind: "token", id: first.results[1].entry.id });
     assert.deepEqual(outcomes(await change([revocation, put(token("u"))])), [
       "removed",
@@ -293,3 +301,14 @@ Deno.test("change() disables a user while every disk is full", () =>
       "created",
     ]);
   }, { reserveBytes: 1024 * 1024 }));
+
+Deno.test("the changes of a recovery apply to a full state", async () => {
+  const view = new AccessState({ bytesMax: 0 });
+  const context = { view, fileTokens: new Map(), subject: "peer", nowMs: 0 };
+  const request = { subject: "root", credential: token("root") };
+  view.change(
+    await resolveChanges(listRecoveryChanges(view, request), context),
+  );
+  assert.equal(view.count("token"), 1);
+  assert.throws(() => view.change([put(role("r"))]), { code: "too_large" });
+});

@@ -3,6 +3,7 @@
  * and HTTP streams are adapters: they decode a request, call `admit`, run operations,
  * call `finish`, and encode the result. Records stay opaque bytes throughout.
  */
+import type { Action } from "../../core/actions.ts";
 import type { Scheduler } from "../../core/env.ts";
 import type { ProglogError } from "../../core/errors.ts";
 import {
@@ -57,6 +58,8 @@ import {
 } from "./dispatcher.ts";
 import type { Authenticator } from "./authenticator.ts";
 import { type ClientRequest, Gate, type GateOptions } from "./gate.ts";
+import { ANY_LOG } from "./guard.ts";
+import { denialError } from "./rules/denial_errors.ts";
 import type { LiveReaders } from "./limits/live_readers.ts";
 import { type LogOperations, logOperations } from "./logs/log_operations.ts";
 import {
@@ -223,6 +226,23 @@ export class Service {
       resource,
       action,
     });
+  }
+
+  /** Returns the error for a denial of an action, or undefined if none applies. */
+  findDenial(
+    { peer }: Pick<IncomingCall, "peer">,
+    { kind, name }: Question["resource"],
+    action: Action,
+  ): ProglogError | undefined {
+    const { subject = "" } = peer;
+    const object = kind === "cluster"
+      ? ANY_LOG
+      : kind === "log"
+      ? name
+      : { kind, name };
+    const { rules } = this.#dispatcher.node.raftGroup.guard;
+    const denial = rules?.findDenial(subject, object, action);
+    return denial && denialError(`${subject} is denied ${action}`, denial);
   }
 
   /** Reports the expected error with which a call fails. */

@@ -258,8 +258,8 @@ export const DIFFERENCES: readonly IntendedDifference[] = [
   {
     apis: ["Metadata", "DescribeCluster"],
     cases: ["authorized operations"],
-    fields: { clusterAuthorizedOperations: [8096, 5536] },
-    reason: "No client may change broker settings or act as a broker.",
+    fields: { clusterAuthorizedOperations: [8096, 7584] },
+    reason: "No client may act as a broker.",
   },
   {
     apis: ["DescribeConfigs"],

@@ -11,7 +11,11 @@ import {
   FIND_COORDINATOR,
 } from "../../protocol/kafka/messages/cluster.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
-import { clusterOperations } from "./metadata.ts";
+import {
+  checkDenial,
+  CLUSTER,
+  getAuthorizedOperations,
+} from "./authorization.ts";
 import {
   type KafkaCall,
   type KafkaContext,
@@ -33,11 +37,15 @@ export function clusterRoutes(context: KafkaContext): readonly Route[] {
   return [
     route(FIND_COORDINATOR, async (call, request) => {
       const coordinator = await findCoordinator(context, call, request);
+      const kind = request.keyType === KEY_TYPE_GROUP ? "group" : "transaction";
+      const locate = (name: string): Coordinator =>
+        checkDenial(context, call, { kind, name, action: "describe" }) ??
+          coordinator;
       return {
-        ...coordinator,
+        ...(request.coordinatorKeys.length === 0 && locate(request.key)),
         coordinators: request.coordinatorKeys.map((key) => ({
           key,
-          ...coordinator,
+          ...locate(key),
         })),
       };
     }),
@@ -98,7 +106,7 @@ async function describeCluster(
     controllerId: view.leader?.id,
     brokers: request.includeFencedBrokers ? [...running, ...fenced] : running,
     clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
-      ? clusterOperations(context, call)
+      ? getAuthorizedOperations(context, call, CLUSTER)
       : undefined,
   };
 }

@@ -26,6 +26,7 @@ import {
   reportAdminError,
   runDistinct,
 } from "./admin_results.ts";
+import { checkDenial, CLUSTER } from "./authorization.ts";
 import type { ErrorFields } from "./errors.ts";
 import {
   type KafkaCall,
@@ -96,7 +97,11 @@ export function configRoutes(context: KafkaContext): readonly Route[] {
   return [
     route(
       LIST_CONFIG_RESOURCES,
-      (call, request) => listResources(context, call, request),
+      (call, request) =>
+        checkDenial(context, call, {
+          ...CLUSTER,
+          action: "describe-configs",
+        }) ?? listResources(context, call, request),
     ),
     route(
       DESCRIBE_CONFIGS,
@@ -126,7 +131,8 @@ async function describe(
     .map(([first]) => first!);
   const names = distinct.filter((item) => item.resourceType === RESOURCE.topic)
     .map(({ resourceName }) => resourceName);
-  const topics = (await context.service.topics.find(call, names)).values();
+  const topics = (await context.service.topics.findConfigs(call, names))
+    .values();
   const describeNextTopic = () => {
     const topic = topics.next().value!;
     if (!isProglogError(topic)) return describeTopicConfigs(context, topic);
@@ -134,10 +140,15 @@ async function describe(
     return reportAdminError(call, topic, overrides);
   };
   const describeStatic = async (resource: Resource) => {
-    const configs = await readStaticConfigs(context, call, {
-      ...resource,
-      view,
-    });
+    const target = resource.resourceType === RESOURCE.group
+      ? { kind: "group", name: resource.resourceName } as const
+      : CLUSTER;
+    const configs =
+      checkDenial(context, call, { ...target, action: "describe-configs" }) ??
+        await readStaticConfigs(context, call, {
+          ...resource,
+          view,
+        });
     return "errorCode" in configs
       ? configs
       : configs.map((config) => describeStaticConfig(resource, config));

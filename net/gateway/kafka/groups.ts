@@ -18,6 +18,7 @@ import type {
   ConsumerGroupOperations,
   DescribedGroup,
 } from "../../service/consumer_groups/group_operations.ts";
+import { getAuthorizedOperations } from "./authorization.ts";
 import { reportGroupError } from "./group_errors.ts";
 import {
   type KafkaCall,
@@ -27,9 +28,6 @@ import {
 } from "./route.ts";
 import { TopicIds } from "./topic_ids.ts";
 
-/** The bits of READ, DESCRIBE and DESCRIBE_CONFIGS, which every user of a group has. */
-const USE_OPERATIONS = (1 << 3) | (1 << 8) | (1 << 10);
-const DELETE_OPERATION = 1 << 6;
 /** The first version of DescribeGroups in which a missing group is an error. */
 const NOT_FOUND_VERSION = 6;
 
@@ -51,11 +49,11 @@ export function groupRoutes(context: KafkaContext): readonly Route[] {
   const operations = context.service.consumerGroups;
   return [
     route(DESCRIBE_GROUPS, async (call, request) => {
-      const found = await findGroups(operations, call, request);
+      const found = await findGroups(context, call, request);
       return { groups: found.map((group) => toClassicGroup(group, call)) };
     }),
     route(CONSUMER_GROUP_DESCRIBE, async (call, request) => {
-      const found = await findGroups(operations, call, request);
+      const found = await findGroups(context, call, request);
       const ids = new TopicIds(context.getClusterId());
       return { groups: found.map((group) => toConsumerGroup(group, ids)) };
     }),
@@ -69,7 +67,7 @@ export function groupRoutes(context: KafkaContext): readonly Route[] {
 
 /** Looks up the groups of either kind of describe request. */
 async function findGroups(
-  operations: ConsumerGroupOperations,
+  context: KafkaContext,
   call: KafkaCall,
   request: RequestOf<typeof DESCRIBE_GROUPS>,
 ): Promise<FoundGroup[]> {
@@ -77,7 +75,7 @@ async function findGroups(
   const groupIds = [...new Set(request.groupIds)];
   let results: readonly DescribedGroup[];
   try {
-    results = await operations.describe(call, groupIds);
+    results = await context.service.consumerGroups.describe(call, groupIds);
   } catch (error) {
     const errorCode = reportGroupError(call, error);
     return groupIds.map((groupId) => ({ groupId, errorCode }));
@@ -88,8 +86,7 @@ async function findGroups(
       return { groupId, errorCode: reportGroupError(call, description) };
     }
     const authorizedOperations = request.includeAuthorizedOperations
-      ? USE_OPERATIONS |
-        (operations.mayDelete(call, groupId) ? DELETE_OPERATION : 0)
+      ? getAuthorizedOperations(context, call, { kind: "group", name: groupId })
       : undefined;
     return { groupId, description, authorizedOperations };
   });

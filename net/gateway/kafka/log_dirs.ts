@@ -2,7 +2,7 @@
 import { isProglogError } from "../../../core/errors.ts";
 import { DESCRIBE_LOG_DIRS } from "../../protocol/kafka/messages/topics.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
-import { ANY_LOG } from "../../service/node.ts";
+import { checkDenial, CLUSTER } from "./authorization.ts";
 import {
   type KafkaCall,
   type KafkaContext,
@@ -18,7 +18,9 @@ export function logDirRoutes(context: KafkaContext): readonly Route[] {
   return [
     route(
       DESCRIBE_LOG_DIRS,
-      (call, request) => describeLogDirs(context, call, request),
+      (call, request) =>
+        checkDenial(context, call, { ...CLUSTER, action: "describe" }) ??
+          describeLogDirs(context, call, request),
     ),
   ];
 }
@@ -44,10 +46,8 @@ async function describeLogDirs(
       .map((index) => ({ partitionIndex: index, sizeBytes: sizes[index] }));
     return partitions.length === 0 ? [] : { name, partitions };
   });
-  // Like `proglog status`, the figures of the volume need "admin" on all logs.
-  const isAdmin = service.topics.permittedActions(call, ANY_LOG).includes(
-    "admin",
-  );
+  // Like `proglog status`, the figures of the volume need "admin" on the cluster.
+  const isAdmin = service.permits(call, CLUSTER, "admin");
   const space = isAdmin ? getStorageSpace() : undefined;
   return {
     results: [{

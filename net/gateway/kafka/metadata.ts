@@ -3,7 +3,6 @@
  * replicas. The leader epoch is that of the topic. An election does not change it:
  * readers see only committed records, so there is no truncation for them to detect.
  */
-import type { PolicyAction } from "../../../core/actions.ts";
 import { isProglogError, type ProglogError } from "../../../core/errors.ts";
 import {
   KAFKA_ERROR,
@@ -11,10 +10,10 @@ import {
 } from "../../protocol/kafka/error_codes.ts";
 import { METADATA } from "../../protocol/kafka/messages/cluster.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
-import { ANY_LOG } from "../../service/node.ts";
 import type { TopicInfo } from "../../service/topics/topic_changes.ts";
 import type { LookupResult } from "../../service/topics/topic_lookup.ts";
 import { mapItems } from "./admin_results.ts";
+import { CLUSTER, getAuthorizedOperations } from "./authorization.ts";
 import {
   type ClusterView,
   type KafkaCall,
@@ -32,25 +31,6 @@ type RequestedTopic = NonNullable<Request["topics"]>[number];
 /** A topic of the response, before the cluster's view is added. */
 type Found = { readonly info: TopicInfo } | { readonly failure: TopicResponse };
 
-/** The bits of Kafka's ACL operations. */
-const READ = 1 << 3;
-const WRITE = 1 << 4;
-const CREATE = 1 << 5;
-const DELETE = 1 << 6;
-const ALTER = 1 << 7;
-const DESCRIBE = 1 << 8;
-const DESCRIBE_CONFIGS = 1 << 10;
-const ALTER_CONFIGS = 1 << 11;
-const IDEMPOTENT_WRITE = 1 << 12;
-
-/** The operations on a topic that each permission allows. */
-const TOPIC_OPERATIONS: Readonly<Record<PolicyAction, number>> = {
-  consume: READ | DESCRIBE | DESCRIBE_CONFIGS,
-  produce: WRITE | DESCRIBE | DESCRIBE_CONFIGS,
-  create: CREATE,
-  admin: DELETE | ALTER | ALTER_CONFIGS | DESCRIBE | DESCRIBE_CONFIGS,
-};
-
 /** The maximum number of topics that one request creates. Clients retry for the rest. */
 const CREATIONS_MAX = 64;
 /** Kafka's internal topics. A lookup must not create an empty topic in their place. */
@@ -63,29 +43,6 @@ const INTERNAL_TOPICS: readonly string[] = [
 /** Returns the route of Metadata. */
 export function metadataRoutes(context: KafkaContext): readonly Route[] {
   return [route(METADATA, (call, request) => describe(context, call, request))];
-}
-
-/** Returns the bit set of the operations that the caller may perform on the cluster. */
-export function clusterOperations(
-  { service }: KafkaContext,
-  call: KafkaCall,
-): number {
-  const actions = service.topics.permittedActions(call, ANY_LOG);
-  return DESCRIBE | DESCRIBE_CONFIGS | IDEMPOTENT_WRITE |
-    (actions.includes("create") ? CREATE : 0) |
-    (actions.includes("admin") ? ALTER : 0);
-}
-
-/** Returns the bit set of the operations that the caller may perform on a topic. */
-export function topicOperations(
-  { service }: KafkaContext,
-  call: KafkaCall,
-  name: string,
-): number {
-  return service.topics.permittedActions(call, name).reduce(
-    (bits, action) => bits | TOPIC_OPERATIONS[action],
-    0,
-  );
 }
 
 async function describe(
@@ -112,7 +69,7 @@ async function describe(
       (_, partitionIndex) => ({ partitionIndex, leaderEpoch, ...placement }),
     ),
     topicAuthorizedOperations: request.includeTopicAuthorizedOperations
-      ? topicOperations(context, call, name)
+      ? getAuthorizedOperations(context, call, { kind: "log", name })
       : undefined,
   });
   return {
@@ -125,7 +82,7 @@ async function describe(
         : topic.failure
     ),
     clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
-      ? clusterOperations(context, call)
+      ? getAuthorizedOperations(context, call, CLUSTER)
       : undefined,
   };
 }

@@ -12,6 +12,7 @@ import {
 import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
 import type { QuorumStatus } from "../../service/admin/cluster_operations.ts";
 import { CLUSTER_ERROR_CODES, reportAdminError } from "./admin_results.ts";
+import { checkDenial, CLUSTER } from "./authorization.ts";
 import { type ErrorFields, reportError } from "./errors.ts";
 import {
   type KafkaCall,
@@ -38,9 +39,19 @@ export function replicaRoutes(context: KafkaContext): readonly Route[] {
       DESCRIBE_QUORUM,
       (call, request) => describeQuorum(context, call, request),
     ),
-    route(ELECT_LEADERS, (call, request) => elect(context, call, request)),
+    route(
+      ELECT_LEADERS,
+      (call, request) =>
+        checkDenial(context, call, { ...CLUSTER, action: "alter" }) ??
+          elect(context, call, request),
+    ),
     // Partitions are never reassigned.
-    route(LIST_PARTITION_REASSIGNMENTS, () => ({ topics: [] })),
+    route(
+      LIST_PARTITION_REASSIGNMENTS,
+      (call) =>
+        checkDenial(context, call, { ...CLUSTER, action: "describe" }) ??
+          { topics: [] },
+    ),
   ];
 }
 

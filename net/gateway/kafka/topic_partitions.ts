@@ -8,11 +8,8 @@ import {
   uuid,
 } from "../../protocol/kafka/schema.ts";
 import type { LookupResult } from "../../service/topics/topic_lookup.ts";
-import {
-  describeFailure,
-  describePlacement,
-  topicOperations,
-} from "./metadata.ts";
+import { getAuthorizedOperations } from "./authorization.ts";
+import { describeFailure, describePlacement } from "./metadata.ts";
 import {
   type KafkaCall,
   type KafkaContext,
@@ -65,7 +62,10 @@ async function describePage(
       topics.push(
         {
           ...describeFailure(call, { name, topicId: uuid.defaultValue }, topic),
-          topicAuthorizedOperations: topicOperations(context, call, name),
+          topicAuthorizedOperations: getAuthorizedOperations(context, call, {
+            kind: "log",
+            name,
+          }),
         },
       );
       continue;
@@ -83,7 +83,10 @@ async function describePage(
         { length },
         (_, n) => ({ partitionIndex: start + n, leaderEpoch, ...placement }),
       ),
-      topicAuthorizedOperations: topicOperations(context, call, name),
+      topicAuthorizedOperations: getAuthorizedOperations(context, call, {
+        kind: "log",
+        name,
+      }),
     });
     remaining -= length;
     if (start + length < topic.partitionCount) {

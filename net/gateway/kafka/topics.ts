@@ -15,6 +15,7 @@ import {
   reportAdminError,
   runDistinct,
 } from "./admin_results.ts";
+import { checkDenial } from "./authorization.ts";
 import {
   changeWithLagCheck,
   checkConfigEntries,
@@ -210,6 +211,12 @@ async function remove(
       ? (await topics.find(call, [ids.toLogId(topicId)]))[0]!
       : { name, id: 0 };
     if (isProglogError(target)) throw target;
+    const denial = checkDenial(context, call, {
+      kind: "log",
+      name: target.name,
+      action: "describe",
+    });
+    if (denial !== undefined) return denial;
     const request = { name: target.name, expectId: target.id, dryRun: false };
     const info = await topics.delete(call, request);
     return { name: info.name, topicId: ids.fromLogId(info.id) };

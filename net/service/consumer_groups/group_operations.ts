@@ -5,7 +5,6 @@
 import { isProglogError, type ProglogError } from "../../../core/errors.ts";
 import type { GroupDescription } from "../../../core/kafka/types.ts";
 import type { Dispatcher, UnaryOperation } from "../dispatcher.ts";
-import { createAccessPredicate } from "../ownership.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Call } from "../types.ts";
 import {
@@ -26,7 +25,7 @@ import {
 } from "./fetch_offsets.ts";
 import { groupBarrier } from "./group_access.ts";
 import { listUsableGroups } from "./group_filter.ts";
-import { authorizeGroup, toGroupResource } from "./group_store.ts";
+import { authorizeGroup } from "./group_store.ts";
 
 /** A group, undefined if it does not exist, or why the caller cannot see it. */
 export type DescribedGroup = GroupDescription | ProglogError | undefined;
@@ -61,8 +60,6 @@ export interface ConsumerGroupOperations {
   /** Lists the groups that the caller may use. A follower lists none. */
   readonly list: UnaryOperation<undefined, readonly GroupSummary[]>;
   readonly delete: UnaryOperation<{ readonly groupId: string }, void>;
-  /** Reports whether the caller is permitted to delete a group that it may use. */
-  mayDelete(call: Call, groupId: string): boolean;
 }
 
 /** Returns the operations on consumer groups. */
@@ -96,11 +93,6 @@ export function consumerGroupOperations(
       spec,
       (call) => listGroups(raftGroup(), call),
     ),
-    mayDelete: ({ peer }, groupId) =>
-      createAccessPredicate(raftGroup().guard, peer)(
-        toGroupResource(raftGroup(), groupId),
-        "delete",
-      ),
     delete: dispatcher.audited(
       "ConsumerGroups.Delete",
       dispatcher.withoutMethod(

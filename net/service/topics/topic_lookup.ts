@@ -2,7 +2,7 @@
  * Describes topics from the local replica, so that every node can tell clients
  * where the partitions are, even during an election.
  */
-import { ACTIONS, type PolicyAction } from "../../../core/actions.ts";
+import type { Action } from "../../../core/actions.ts";
 import type { Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
@@ -48,14 +48,18 @@ export class TopicLookup {
    * Returns one result for each topic. A missing topic is `not_found` only if this
    * node is known to be up to date, and `unavailable` otherwise.
    */
-  async find(call: Call, refs: readonly TopicRef[]): Promise<LookupResult[]> {
+  async find(
+    call: Call,
+    refs: readonly TopicRef[],
+    actions: readonly Action[] = VIEW_ACTIONS,
+  ): Promise<LookupResult[]> {
     const group = this.#node.raftGroup;
     const isCurrent = refs.length > 0 && await this.catchUp(group);
     const results: LookupResult[] = [];
     for (const ref of refs) {
       await this.#budget.take(1);
       try {
-        results.push(describeRef(group, call, ref));
+        results.push(describeRef(group, call, ref, actions));
       } catch (error) {
         if (!isProglogError(error)) throw error;
         const isUncertain = error.code === "not_found" && !isCurrent;
@@ -94,13 +98,6 @@ export class TopicLookup {
     return getTopicEpoch(this.#node.raftGroup.replica, id as LogId);
   }
 
-  /** Returns the actions that the caller may perform on a topic. */
-  permittedActions({ peer }: Call, log: string): PolicyAction[] {
-    return ACTIONS.filter((action) =>
-      isPermitted(this.#node.guard, peer, { log, actions: [action] })
-    );
-  }
-
   /**
    * Waits at a read barrier, and reports whether the local state is current. It
    * does so for known topics too, because a stale partition count would make a
@@ -125,10 +122,15 @@ export class TopicLookup {
   }
 }
 
-function describeRef(group: RaftGroup, call: Call, ref: TopicRef): TopicInfo {
+function describeRef(
+  group: RaftGroup,
+  call: Call,
+  ref: TopicRef,
+  actions: readonly Action[],
+): TopicInfo {
   const name = typeof ref === "string" ? ref : findName(group, ref);
   checkTopicName(name);
-  authorizeAny(group.guard, call.peer, { log: name, actions: VIEW_ACTIONS });
+  authorizeAny(group.guard, call.peer, { log: name, actions });
   const topic = findLiveTopic(group, name);
   if (topic === undefined) throw noSuchTopicError(name);
   return describeTopic(group, topic);

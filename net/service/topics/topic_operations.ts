@@ -1,5 +1,5 @@
 /** The operations that manage topics, and the permissions that they need. */
-import type { Action, PolicyAction } from "../../../core/actions.ts";
+import type { Action } from "../../../core/actions.ts";
 import type { RetentionLimits } from "../../../core/cluster/retention.ts";
 import type { Scheduler } from "../../../core/env.ts";
 import * as api from "../../rpc/gen/proglog/v1/topics_pb.ts";
@@ -57,8 +57,8 @@ export interface TopicOperations {
   getPartitionSizes(topic: TopicInfo): readonly number[];
   /** Returns the epoch of such a topic. */
   getEpoch(topic: Pick<TopicInfo, "id">): number;
-  /** Returns the caller's permissions on a topic, or on the cluster for `ANY_LOG`. */
-  permittedActions(call: Call, name: string): readonly PolicyAction[];
+  /** Like `find`, with the permission to read settings. */
+  readonly findConfigs: TopicOperations["find"];
   /** Returns the retention limits of the topics that have none of their own. */
   defaultRetention(): RetentionLimits;
 }
@@ -140,7 +140,10 @@ export function topicOperations(
     catchUp: () => lookup.catchUp(node.raftGroup),
     getPartitionSizes: (topic) => lookup.getPartitionSizes(topic),
     getEpoch: (topic) => lookup.getEpoch(topic),
-    permittedActions: (call, name) => lookup.permittedActions(call, name),
+    findConfigs: dispatcher.unary(
+      read,
+      (call, refs) => lookup.find(call, refs, ["describe-configs"]),
+    ),
     defaultRetention: () => node.raftGroup.replica.retention,
   };
 }

@@ -158,7 +158,38 @@ export const COMMANDS: readonly Command[] = [
   ],
   ["reassign-partitions @ --list", /No partition reassignments found/],
   ["client-metrics @ --list", NOTHING],
-  ["acls @ --list", /policy.csv/, 1],
+  ["acls @ --list", NOTHING],
+  [
+    "acls @ --add --allow-principal User:app --producer --topic orders --idempotent --transactional-id pay",
+    /Adding ACLs/,
+  ],
+  [
+    "acls @ --add --allow-principal User:app --consumer --topic ord --group bill --resource-pattern-type prefixed",
+    /Adding ACLs/,
+  ],
+  [
+    "acls @ --add --allow-principal User:* --deny-principal User:guest --operation Describe --topic *",
+    /Adding ACLs/,
+  ],
+  [
+    "acls @ --add --allow-principal User:guest --deny-principal User:guest --deny-host 127.0.0.1 --topic orders",
+    /the host must be "\*"/,
+    1,
+  ],
+  ["acls @ --list --principal User:app", /^([^]*?principal=User:app){9}.*\s*$/],
+  [
+    "acls @ --list --topic orders --resource-pattern-type match",
+    /^(?=.*name=orders,)(?=.*name=ord, patternType=PREFIXED)(?=.*name=\*,).*=DENY/s,
+  ],
+  [
+    "acls @ --remove --force --allow-principal User:app --producer --topic orders --idempotent --transactional-id pay",
+    NOTHING,
+  ],
+  [
+    "acls @ --remove --force --topic orders --group billing --resource-pattern-type match",
+    NOTHING,
+  ],
+  ["acls @ --list", NOTHING],
   ["delegation-tokens @ --describe", /not enabled/, 1],
   ["share-groups @ --list", NOTHING],
   ["streams-groups @ --list", NOTHING],

@@ -12,16 +12,21 @@ export const HANG_TIMEOUT_MS = 60_000;
 
 const CLIENT_ID = Buffer.from("differential");
 
+/** A client's certificate and key, and the CAs that it trusts, as PEM. */
+export type ClientTls = Deno.TlsCertifiedKeyPem & { caCerts: string[] };
+
 /** A connection that opens on first use, and again after it has closed. */
 export class Connection implements Disposable {
   readonly #schemas: Schemas;
   readonly #port: number;
-  #socket: Deno.TcpConn | undefined;
+  readonly #tls: ClientTls | undefined;
+  #socket: Deno.Conn | undefined;
   #correlationId = 0;
 
-  constructor(schemas: Schemas, port: number) {
+  constructor(schemas: Schemas, port: number, tls?: ClientTls) {
     this.#schemas = schemas;
     this.#port = port;
+    this.#tls = tls;
   }
 
   /** Sends a request, and returns its response or `CLOSED`. */
@@ -68,10 +73,10 @@ export class Connection implements Disposable {
     request: Buffer,
     { hasResponse }: { readonly hasResponse: boolean },
   ): Promise<Buffer | undefined> {
-    const socket = this.#socket ??= await Deno.connect({
-      hostname: "127.0.0.1",
-      port: this.#port,
-    });
+    const address = { hostname: "127.0.0.1", port: this.#port };
+    const socket = this.#socket ??= this.#tls
+      ? await Deno.connectTls({ ...address, ...this.#tls })
+      : await Deno.connect(address);
     const timer = setTimeout(() => this[Symbol.dispose](), HANG_TIMEOUT_MS);
     try {
       let rest = Buffer.concat([int(4, request.length), request]);

@@ -12,13 +12,7 @@ import { testWith } from "../../support/requirements.ts";
 import { REPLAY_HINT } from "../../support/seed.ts";
 import { startKafkaBroker } from "../jvm/kafka_broker.ts";
 import { KAFKA_VERSION, kafkaJars } from "../jvm/maven.ts";
-import {
-  getApiName,
-  includesVersion,
-  loadSchemas,
-  type Message,
-  type Schemas,
-} from "./codec.ts";
+import { loadSchemas } from "./codec.ts";
 import {
   compare,
   type Difference,
@@ -26,7 +20,6 @@ import {
   listClaims,
   matchRow,
 } from "./compare.ts";
-import { Connection } from "./connection.ts";
 import { DIFFERENCES } from "../../../scripts/gen/kafka_differences.ts";
 import { CLUSTER_SCENARIOS } from "./scenarios/cluster.ts";
 import { CONSUMER_SCENARIOS } from "./scenarios/consumer_groups.ts";
@@ -35,6 +28,7 @@ import { RECORD_SCENARIOS } from "./scenarios/records.ts";
 import { TOPIC_SCENARIOS } from "./scenarios/topics.ts";
 import { TRANSACTION_SCENARIOS } from "./scenarios/transactions.ts";
 import {
+  listVersions,
   type Observation,
   type Scenario,
   Session,
@@ -129,30 +123,6 @@ async function withKafkaPort(
   } finally {
     await Deno.remove(directory, { recursive: true });
   }
-}
-
-/**
- * Returns the versions that proglog advertises, without those that Kafka has
- * removed. The comparison of ApiVersions requires a row for those.
- */
-async function listVersions(
-  schemas: Schemas,
-  port: number,
-): Promise<Target["versions"]> {
-  using connection = new Connection(schemas, port);
-  const { apiKeys } = await connection.send("ApiVersions", 0, {});
-  return new Map(apiKeys.map(({ apiKey, minVersion, maxVersion }: Message) => {
-    const api = getApiName(schemas, apiKey);
-    const { validVersions } = schemas.get(`${api}Request`)!;
-    const versions = Array.from(
-      { length: maxVersion - minVersion + 1 },
-      (_, index) => maxVersion - index,
-    );
-    return [
-      api,
-      versions.filter((version) => includesVersion(validVersions, version)),
-    ];
-  }));
 }
 
 function isSelected(api: string): boolean {

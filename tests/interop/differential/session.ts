@@ -8,8 +8,13 @@ import { setTimeout as delay } from "node:timers/promises";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { SEED } from "../../support/seed.ts";
 import { decodeRecords } from "./batches.ts";
-import type { Message, Schemas } from "./codec.ts";
-import { Connection, HANG_TIMEOUT_MS } from "./connection.ts";
+import {
+  getApiName,
+  includesVersion,
+  type Message,
+  type Schemas,
+} from "./codec.ts";
+import { type ClientTls, Connection, HANG_TIMEOUT_MS } from "./connection.ts";
 import { mapLeaves, Normalizer } from "./normalize.ts";
 
 /** A sequence of requests. */
@@ -26,6 +31,7 @@ export interface Scenario {
 export interface Target {
   readonly kind: "kafka" | "proglog" | "proglog --kafka-defaults";
   readonly port: number;
+  readonly tls?: ClientTls;
   readonly schemas: Schemas;
   /** The versions of each API that both brokers support, newest first. */
   readonly versions: ReadonlyMap<string, readonly number[]>;
@@ -110,7 +116,7 @@ export class Session implements AsyncDisposable {
 
   /** Returns a new connection, which the caller must dispose of. */
   connect(): Connection {
-    return new Connection(this.schemas, this.#target.port);
+    return new Connection(this.schemas, this.#target.port, this.#target.tls);
   }
 
   /** Returns a seeded choice, which is the same for both brokers. */
@@ -297,6 +303,31 @@ export class Session implements AsyncDisposable {
       await this.send("DeleteTopics", { topics, timeoutMs: HANG_TIMEOUT_MS });
     }
   }
+}
+
+/**
+ * Returns the versions that proglog advertises, without those that Kafka has
+ * removed. The comparison of ApiVersions requires a row for those.
+ */
+export async function listVersions(
+  schemas: Schemas,
+  port: number,
+  tls?: ClientTls,
+): Promise<Target["versions"]> {
+  using connection = new Connection(schemas, port, tls);
+  const { apiKeys } = await connection.send("ApiVersions", 0, {});
+  return new Map(apiKeys.map(({ apiKey, minVersion, maxVersion }: Message) => {
+    const api = getApiName(schemas, apiKey);
+    const { validVersions } = schemas.get(`${api}Request`)!;
+    const versions = Array.from(
+      { length: maxVersion - minVersion + 1 },
+      (_, index) => maxVersion - index,
+    );
+    return [
+      api,
+      versions.filter((version) => includesVersion(validVersions, version)),
+    ];
+  }));
 }
 
 let lastExclusive: Promise<unknown> = Promise.resolve();

@@ -31,6 +31,8 @@ export interface KafkaBroker extends AsyncDisposable {
 /** Options for `startKafkaBroker()`. */
 export interface KafkaBrokerOptions {
   readonly port?: number;
+  /** The port of an additional listener with TLS, which `settings` must configure. */
+  readonly tlsPort?: number;
   /** Additional broker properties. */
   readonly settings?: Readonly<Record<string, string | number | boolean>>;
 }
@@ -50,7 +52,8 @@ export async function startKafkaBroker(
   const properties = join(directory, "server.properties");
   const settings = Object.entries({
     ...SINGLE_NODE,
-    "listeners": `PLAINTEXT://${address},CONTROLLER://${controller}`,
+    "listeners": `PLAINTEXT://${address},CONTROLLER://${controller}` +
+      (options.tlsPort ? `,SSL://127.0.0.1:${options.tlsPort}` : ""),
     "controller.quorum.voters": `1@${controller}`,
     "log.dirs": join(directory, "data"),
     ...options.settings,

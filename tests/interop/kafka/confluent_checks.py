@@ -24,6 +24,7 @@ from confluent_kafka import (
     TopicPartition,
 )
 from confluent_kafka.admin import (
+    AclBinding,
     AclBindingFilter,
     AdminClient,
     AlterConfigOpType,
@@ -334,12 +335,12 @@ def a_consumer_reads_a_recreated_topic_from_its_start():
 
 
 @check
-def acl_requests_report_that_acls_are_disabled():
-    everything = AclBindingFilter("ANY", None, "ANY", None, None, "ANY", "ANY")
-    disabled = KafkaError.SECURITY_DISABLED
-    # librdkafka ignores the error code of DescribeAcls.
-    equal(ADMIN.describe_acls(everything).result(TIMEOUT_SECONDS), [])
-    fails(disabled, lambda: result(ADMIN.delete_acls([everything])))
+def an_acl_is_described_and_deleted_as_it_was_created():
+    acl = AclBinding("TOPIC", "acl-", "PREFIXED", "User:carol", "*", "READ", "DENY")
+    selection = AclBindingFilter("ANY", None, "ANY", "User:carol", None, "ANY", "ANY")
+    result(ADMIN.create_acls([acl]))
+    equal(ADMIN.describe_acls(selection).result(TIMEOUT_SECONDS), [acl])
+    equal(result(ADMIN.delete_acls([selection])), [acl])
 
 
 @check

@@ -120,8 +120,8 @@ Deno.test("a Kafka client discovers the broker", (t) =>
         const described = await client.request(DESCRIBE_CLUSTER, 0, {
           includeClusterAuthorizedOperations: true,
         });
-        // CREATE, ALTER, DESCRIBE, DESCRIBE_CONFIGS and IDEMPOTENT_WRITE.
-        assert.equal(described.clusterAuthorizedOperations, 0b1_0101_1010_0000);
+        // Every operation on the cluster except CLUSTER_ACTION.
+        assert.equal(described.clusterAuthorizedOperations, 0b1_1101_1010_0000);
         const single = await client.request(FIND_COORDINATOR, 0, { key: "g" });
         assert.deepEqual([single.errorCode, single.nodeId], [0, controllerId]);
         const batch = await client.request(FIND_COORDINATOR, 4, {

@@ -1,4 +1,5 @@
 /** The messages that administer Kafka's access control lists. */
+import { longArray } from "../long_array.ts";
 import {
   type Api,
   arrayOf,
@@ -8,13 +9,16 @@ import {
   nullableString,
   since,
   struct,
+  withDefault,
 } from "../schema.ts";
 
+/** The type of a name's pattern. Version 0 has only literal names. */
+const PATTERN_TYPE = since(1, withDefault(int8, 3));
 /** The fields of an ACL, and of a filter for ACLs. */
 const ACL = {
   resourceType: int8,
   resourceName: nullableString,
-  patternType: since(1, int8),
+  patternType: PATTERN_TYPE,
   principal: nullableString,
   host: nullableString,
   operation: int8,
@@ -27,6 +31,19 @@ const VERSIONS = {
   flexibleVersionMin: 2,
 } as const;
 
+/** The ACLs of one resource in a listing. */
+export const RESOURCE_ACLS = struct({
+  resourceType: int8,
+  resourceName: nullableString,
+  patternType: PATTERN_TYPE,
+  acls: arrayOf({
+    principal: nullableString,
+    host: nullableString,
+    operation: int8,
+    permissionType: int8,
+  }),
+});
+
 /** Lists the ACLs that match a filter. */
 export const DESCRIBE_ACLS = {
   key: 29,
@@ -36,17 +53,7 @@ export const DESCRIBE_ACLS = {
   response: struct({
     throttleTimeMs: int32,
     ...ERROR,
-    resources: arrayOf({
-      resourceType: int8,
-      resourceName: nullableString,
-      patternType: since(1, int8),
-      acls: arrayOf({
-        principal: nullableString,
-        host: nullableString,
-        operation: int8,
-        permissionType: int8,
-      }),
-    }),
+    resources: longArray(RESOURCE_ACLS),
   }),
 } as const satisfies Api;
 

@@ -36,6 +36,15 @@ import { kafka } from "./requests.ts";
 const CONSUME = has("consume", "orders");
 /** The resource type of a topic in requests for settings. */
 const TOPIC_RESOURCE = 2;
+/** The ACL that allows carol to describe the cluster. */
+const ACL = {
+  resourceType: 4,
+  resourceName: "kafka-cluster",
+  principal: "User:carol",
+  host: "*",
+  operation: 8,
+  permissionType: 3,
+};
 
 /** Returns the `topics` field of a request for one partition of "orders". */
 function partition(fields: object | number) {
@@ -82,14 +91,11 @@ function clusterOperations(): Operation[] {
         },
       )
     ),
-    ...Object.values(acls).map((api) =>
-      row(
-        kafka(api, { creations: [{}], filters: [{}] }),
-        AUTHENTICATED,
-        "any node",
-        { status: "SECURITY_DISABLED" },
-      )
-    ),
+    row(kafka(acls.DESCRIBE_ACLS, ACL), CLUSTER_ADMIN, "leader", {
+      deniedStatus: "SECURITY_DISABLED",
+    }),
+    row(kafka(acls.CREATE_ACLS, { creations: [ACL] }), CLUSTER_ADMIN, "leader"),
+    row(kafka(acls.DELETE_ACLS, { filters: [ACL] }), CLUSTER_ADMIN, "leader"),
   ];
 }
 

@@ -1,0 +1,113 @@
+/** Finds and encodes the bindings that match filters, a bounded number per turn. */
+import type { AccessView, Grant } from "../../../core/cluster/access/types.ts";
+import type { Scheduler } from "../../../core/env.ts";
+import type { EncodedElements } from "../../protocol/kafka/long_array.ts";
+import { MessageWriter } from "../../protocol/kafka/message_writer.ts";
+import {
+  DESCRIBE_ACLS,
+  RESOURCE_ACLS,
+} from "../../protocol/kafka/messages/acls.ts";
+import { listPage } from "../../service/access/listing.ts";
+import { TurnBudget } from "../../service/limits/turn_budget.ts";
+import {
+  type AclFilter,
+  type Binding,
+  findPrincipal,
+  matchesFilter,
+  toBinding,
+} from "./acl_bindings.ts";
+import type { KafkaCall } from "./route.ts";
+
+/** The number of bindings that all requests together convert or encode in one turn. */
+const BINDINGS_PER_TURN = 1_000;
+/** The cost of evaluating a filter, relative to converting a binding. */
+const FILTER_COST = 0.01;
+
+/** A stored grant that a filter selects. */
+export interface AclMatch {
+  readonly grant: Grant;
+  readonly binding: Binding;
+  readonly filter: AclFilter;
+}
+
+/** The reader of bindings for all connections of a node. */
+export class AclListing {
+  readonly #budget: TurnBudget;
+
+  constructor(scheduler: Scheduler) {
+    this.#budget = new TurnBudget(scheduler, BINDINGS_PER_TURN);
+  }
+
+  /** Visits each match of each filter. `view` must be a snapshot. */
+  async scan(
+    call: KafkaCall,
+    { view, filters }: {
+      readonly view: AccessView;
+      readonly filters: readonly AclFilter[];
+    },
+    visit: (match: AclMatch) => void,
+  ): Promise<void> {
+    for (const grant of readGrants(view, findPrincipal(filters)?.name)) {
+      const pause = this.#budget.take(1 + filters.length * FILTER_COST);
+      if (pause !== undefined) {
+        await pause;
+        call.signal.throwIfAborted();
+      }
+      const binding = toBinding(grant);
+      if (binding === undefined) continue;
+      for (const filter of filters) {
+        if (matchesFilter(filter, binding)) visit({ grant, binding, filter });
+      }
+    }
+  }
+
+  /** Returns the resources of a DescribeAcls response. One with many ACLs is repeated. */
+  async describe(
+    call: KafkaCall,
+    view: AccessView,
+    filter: AclFilter,
+  ): Promise<EncodedElements> {
+    const resources = new Map<string, Binding[]>();
+    await this.scan(call, { view, filters: [filter] }, ({ binding }) => {
+      const key =
+        `${binding.resourceType} ${binding.patternType} ${binding.resourceName}`;
+      const bindings = resources.get(key);
+      if (bindings === undefined) resources.set(key, [binding]);
+      else bindings.push(binding);
+    });
+    const version = call.apiVersion;
+    const isFlexible = version >= DESCRIBE_ACLS.flexibleVersionMin;
+    const writer = new MessageWriter({ version, isFlexible });
+    let count = 0;
+    for (const bindings of resources.values()) {
+      for (let start = 0; start < bindings.length; start += BINDINGS_PER_TURN) {
+        const acls = bindings.slice(start, start + BINDINGS_PER_TURN);
+        const pause = this.#budget.take(acls.length);
+        if (pause !== undefined) await pause;
+        const { resourceType, resourceName, patternType } = acls[0]!;
+        RESOURCE_ACLS.write(writer, {
+          resourceType,
+          resourceName,
+          patternType,
+          acls,
+        });
+        count += 1;
+      }
+    }
+    return { count, chunks: writer.finish() };
+  }
+}
+
+/** Yields the grants of a subject, or all grants. */
+function* readGrants(view: AccessView, subject = ""): Generator<Grant> {
+  let page = "";
+  do {
+    const { entries, nextPage } = listPage(view, {
+      kinds: ["grant"],
+      subject,
+      page,
+    });
+    yield* entries.filter((entry) => entry.kind === "grant");
+    page = nextPage;
+  } while (page !== "");
+}

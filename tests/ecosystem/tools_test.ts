@@ -1,5 +1,9 @@
 /** Tests agents with Kafka's own tools, codecs and list of topic settings. */
 import assert from "node:assert/strict";
+import {
+  CREATE_ACLS,
+  DESCRIBE_ACLS,
+} from "../../net/protocol/kafka/messages/acls.ts";
 import { DESCRIBE_QUORUM } from "../../net/protocol/kafka/messages/admin.ts";
 import { CREATE_TOPICS } from "../../net/protocol/kafka/messages/topics.ts";
 import { Workspace } from "../e2e/support/process.ts";
@@ -85,6 +89,32 @@ testWith(
           assert.equal(result.status, status, result.output);
         });
       }
+      await t.step(
+        "every node describes an ACL as soon as any node has created it",
+        async () => {
+          await using stack = new AsyncDisposableStack();
+          const tls = workspace.readCredentials("root");
+          const clients = await Array.fromAsync(
+            cluster.ports.values(),
+            async (port) => stack.use(await KafkaClient.connect(port, { tls })),
+          );
+          for (const [index, writer] of clients.entries()) {
+            const acl = {
+              resourceType: 2,
+              resourceName: `t${index}`,
+              principal: "User:app",
+              host: "*",
+              operation: 3,
+              permissionType: 3,
+            };
+            await writer.request(CREATE_ACLS, 3, { creations: [acl] });
+            for (const reader of clients) {
+              const { resources } = await reader.request(DESCRIBE_ACLS, 3, acl);
+              assert.equal(resources.length, 1);
+            }
+          }
+        },
+      );
       await t.step(
         "every node reports the progress of all voters",
         async () => {

@@ -17,6 +17,7 @@ import { GAP_MUTANTS } from "./gap_mutants.ts";
 import { IDENTITY_MUTANTS } from "./identity_mutants.ts";
 import { FETCH_MUTANTS } from "./fetch_mutants.ts";
 import { INVITATION_MUTANTS } from "./invitation_mutants.ts";
+import { KAFKA_ACL_MUTANTS } from "./kafka_acls.ts";
 import { KAFKA_DEFAULTS_MUTANTS } from "./kafka_defaults_mutants.ts";
 import { TOPIC_CONFIG_MUTANTS } from "./topic_config_mutants.ts";
 import { KAFKA_PRESSURE_MUTANTS } from "./kafka_pressure_mutants.ts";
@@ -124,6 +125,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LAG_MUTANTS,
   ...SECOND_ITEM_MUTANTS,
   ...TRANSACTION_TOOL_MUTANTS,
+  ...KAFKA_ACL_MUTANTS,
   ...KAFKA_DEFAULTS_MUTANTS,
   ...RECOVERY_FENCE_MUTANTS,
   ...FEATURE_LEVEL_MUTANTS,

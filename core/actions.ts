@@ -1,5 +1,4 @@
 /** The actions that an ACL policy can permit, and the resources that it can grant. */
-import type { Grant } from "./cluster/access/types.ts";
 
 /**
  * The actions of policy.csv. "create" is checked against the name of the log to be
@@ -14,7 +13,15 @@ export type PolicyAction = (typeof ACTIONS)[number];
  * An operation that requires permission. "describe-offsets" needs a grant of
  * "describe", as in Kafka, or "consume" in policy.csv.
  */
-export type Action = Exclude<Grant["action"], "all"> | "describe-offsets";
+export type Action =
+  | PolicyAction
+  | "describe"
+  | "delete"
+  | "alter"
+  | "describe-configs"
+  | "alter-configs"
+  | "idempotent-write"
+  | "describe-offsets";
 
 /** The identity of a cursor, queue, consumer group, transactional ID or partition in a policy. */
 export interface ResourceName {
@@ -59,3 +66,39 @@ export interface PolicySource {
     action: PolicyAction,
   ): { readonly number: number; readonly text: string } | undefined;
 }
+
+/**
+ * The log name that permissions and routing use for requests that do not
+ * concern a specific log.
+ */
+export const ANY_LOG = "*";
+
+/** An access control list. net/auth implements it. */
+export interface AccessPolicy {
+  /** A counter that increases with each reload of the policy. */
+  readonly generation: number;
+  readonly resources: ResourcePolicy;
+  authorize(request: AccessRequest): AccessDecision;
+  /** Reports whether any rule grants a subject a permission. */
+  hasAnyPermission(subject: string): boolean;
+}
+
+/** A subject's request to perform an action on a log. */
+export interface AccessRequest {
+  /**
+   * The authenticated subject: the common name of a certificate, or the subject
+   * of a token.
+   */
+  readonly subject: string;
+  /** The name of the log, or "*" for the cluster as a whole. */
+  readonly object: string;
+  readonly action: PolicyAction;
+}
+
+/**
+ * The result of an authorization check, with an error message if access is
+ * denied.
+ */
+export type AccessDecision =
+  | { readonly ok: true }
+  | { readonly ok: false; readonly message: string };

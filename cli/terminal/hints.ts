@@ -25,11 +25,31 @@ export function findHint(error: ProglogError, commandName = ""): string {
   if (error.code === "corrupt" && "pack" in error.details) {
     return "`proglog storage` shows the damaged packs, and what to do";
   }
+  if (error.code === "permission_denied") {
+    const hint = findAccessHint(error);
+    if (hint !== undefined) return hint;
+  }
   const { kind = "", directory = "DIR", flags = "" } = error.details;
   const hint = HINTS_BY_KIND[`${kind} ${error.code}`] ?? HINTS_BY_KIND[kind] ??
     HINTS_BY_COMMAND[`${commandName} ${error.code}`] ??
     HINTS_BY_CODE[error.code];
   return hint.replace("DIR", `${directory}`).replace("FLAGS", `${flags}`);
+}
+
+/** Returns the hint for a denial whose details name the rule or the missing grant. */
+function findAccessHint(
+  { message, details }: ProglogError,
+): string | undefined {
+  const { rule, grant, node } = details;
+  if (rule !== undefined) {
+    return "A denial overrides all grants. An administrator can remove it with `proglog access revoke --denial`";
+  }
+  if (grant === undefined) return undefined;
+  const command = `\`proglog access grant ${grant}\``;
+  if (message.includes(command)) return "";
+  return `As an administrator, run ${command}, or add a line to policy.csv on ${
+    node ? `node ${node} and all others` : "all nodes"
+  }`;
 }
 
 /**

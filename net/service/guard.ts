@@ -3,6 +3,9 @@
  * validation. topic_guard.ts combines the file with the replicated grants.
  */
 import type {
+  AccessDecision,
+  AccessPolicy,
+  AccessRequest,
   Action,
   PolicyAction,
   ResourcePolicy,
@@ -19,11 +22,7 @@ import {
 import type { Caller } from "./types.ts";
 import type { AccessRules } from "./rules/access_rules.ts";
 
-/**
- * The log name that permissions and routing use for requests that do not
- * concern a specific log.
- */
-export const ANY_LOG = "*";
+export { ANY_LOG } from "../../core/actions.ts";
 
 /** Decides whether a caller may perform an action. */
 export interface Guard {
@@ -47,26 +46,6 @@ export interface Guard {
    */
   readonly generation: number;
 }
-
-/** An access control list. net/auth implements it. */
-export interface AccessPolicy {
-  /** A counter that increases with each reload of the policy. */
-  readonly generation: number;
-  readonly resources: ResourcePolicy;
-  authorize(request: AccessRequest): AccessDecision;
-  /** Reports whether any rule grants a subject a permission. */
-  hasAnyPermission(subject: string): boolean;
-}
-
-interface AccessRequest {
-  readonly subject: string;
-  readonly object: string;
-  readonly action: PolicyAction;
-}
-
-type AccessDecision =
-  | { readonly ok: true }
-  | { readonly ok: false; readonly message: string };
 
 /** The decisions for one subject and object that have been made so far. */
 type Decisions = Map<PolicyAction, AccessDecision>;

@@ -7,14 +7,9 @@
  * operation that waits before it finds its log must therefore authorize again,
  * as `findLog` and `runOnLeader` do.
  */
-import type { Action } from "../../core/actions.ts";
+import type { AccessPolicy, Action } from "../../core/actions.ts";
 import { ProglogError } from "../../core/errors.ts";
-import {
-  type AccessPolicy,
-  ANY_LOG,
-  type Guard,
-  requireSubject,
-} from "./guard.ts";
+import { ANY_LOG, type Guard, requireSubject } from "./guard.ts";
 import type { GroupReplica } from "./replica.ts";
 import { AccessRules } from "./rules/access_rules.ts";
 import { listPolicyActions, toGrantAction } from "./rules/action_rules.ts";

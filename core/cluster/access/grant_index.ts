@@ -6,9 +6,12 @@ import { getEntryKey, joinKey } from "./codec.ts";
 import { SortedTable } from "./sorted_table.ts";
 import type {
   Grant,
+  GrantLookup,
+  GrantQuery,
+  GrantSet,
   NamePattern,
   Principal,
-  ResourceSelector,
+  PrincipalGrants,
 } from "./types.ts";
 
 /** Matches a name or prefix that selects partitions, and captures their topic. */
@@ -18,16 +21,6 @@ const PARTITION_NAME = /^(.+)\/(?:[1-9]\d*)?$/;
 const CACHED_LOOKUPS_MAX = 100_000;
 const CACHED_NAME_CHARS_MAX = 256;
 const NO_GRANTS: readonly Grant[] = [];
-
-/** The resource for which grants are looked up. Only cursors and queues have a log. */
-export interface GrantQuery {
-  readonly kind: ResourceSelector["kind"];
-  readonly name: string;
-  readonly log?: string | undefined;
-}
-
-/** The grants of one principal, by effect. */
-export type PrincipalGrants = Readonly<Record<Grant["effect"], GrantSet>>;
 
 /** Reports whether a pattern selects a name. */
 export function matchesPattern(pattern: NamePattern, name: string): boolean {
@@ -48,16 +41,14 @@ export function covers(outer: NamePattern, inner: NamePattern): boolean {
 }
 
 /** The index of one version of the grants. It must not be read before its last change. */
-export class GrantIndex {
+export class GrantIndex implements GrantLookup {
   readonly #grants: SortedTable<Grant>;
   readonly #denialsByPrincipal: SortedTable<Grant>;
   /** The denials and the reservations, by effect and resource. */
   readonly #byResource: SortedTable<Grant>;
   readonly #principals = new Map<string, PrincipalGrants>();
   readonly #cache = new LookupCache();
-  /** The denials of all principals. */
   readonly denials: GrantSet;
-  /** The grants that can reserve the name of a resource or partition. */
   readonly reservations: GrantSet;
 
   /** Creates the index of an empty table, or of a copy of the table of `source`. */
@@ -77,7 +68,6 @@ export class GrantIndex {
     );
   }
 
-  /** Returns the grants of a principal, or undefined if it has none. */
   get({ kind, name }: Principal): PrincipalGrants | undefined {
     const prefix = joinKey(kind, name);
     let grants = this.#principals.get(prefix);
@@ -103,7 +93,7 @@ export class GrantIndex {
     prefix: string,
     effect: Grant["effect"],
   ): GrantSet {
-    return new GrantSet({ table, prefix, effect, cache: this.#cache });
+    return new RangeSet({ table, prefix, effect, cache: this.#cache });
   }
 }
 
@@ -117,29 +107,27 @@ interface GrantRange {
 
 type Lookups = Map<string, readonly Grant[]>;
 
-/** A set of grants with one effect, which can be searched by resource. */
-export class GrantSet {
+/** The grants of a range. */
+class RangeSet implements GrantSet {
   readonly #range: GrantRange;
   /** The results for logs, which every append needs. */
   readonly #logs: Lookups = new Map();
+  readonly #partitions: Lookups = new Map();
   #isStandalone: boolean | undefined;
 
   constructor(range: GrantRange) {
     this.#range = range;
   }
 
-  /** Whether the set may have a grant. */
   get isUsed(): boolean {
     return this.#range.table.findFirstKey(this.#range.prefix) !== undefined;
   }
 
-  /** Whether a grant is useful by itself, unlike one for a cursor or queue. */
   get isStandalone(): boolean {
     return this.#isStandalone ??= ["cluster", "group", "log", "transaction"]
       .some((kind) => !this.scan(joinKey(kind)).next().done);
   }
 
-  /** Yields the grants, or those whose resource's key starts with `start`. */
   *scan(start = ""): Generator<Grant> {
     const { table, prefix, effect } = this.#range;
     if (table.findFirstKey(prefix + start) === undefined) return;
@@ -149,7 +137,6 @@ export class GrantSet {
     }
   }
 
-  /** Returns a grant that selects a resource and satisfies `predicate`. */
   find(
     query: GrantQuery,
     predicate: (grant: Grant) => boolean,
@@ -160,11 +147,13 @@ export class GrantSet {
     return grants.find(predicate);
   }
 
-  /** Returns the grants that select names like "TOPIC/1", but not the topic. */
   listForPartitions(topic: string): readonly Grant[] {
-    return this.scan(`${joinKey("log")}${topic}/`).filter(({ resource }) =>
-      PARTITION_NAME.exec(resource.name)?.[1] === topic
-    ).toArray();
+    const cached = this.#partitions.get(topic);
+    if (cached !== undefined) return cached;
+    const grants = this.scan(`${joinKey("log")}${topic}/`).filter((
+      { resource },
+    ) => PARTITION_NAME.exec(resource.name)?.[1] === topic).toArray();
+    return this.#range.cache.add(this.#partitions, topic, grants);
   }
 
   #search({ kind, name, log }: GrantQuery): readonly Grant[] {

@@ -1,5 +1,4 @@
 /** The data model of the access that a cluster stores. docs/access.md defines its meaning. */
-import type { GrantIndex } from "./grant_index.ts";
 
 /** The recipient of a grant. The name is empty for "everyone". */
 export interface Principal {
@@ -179,7 +178,7 @@ export interface AccessView {
   /** The size that counts toward `ACCESS_BYTES_MAX`. */
   readonly usedBytes: number;
   /** The grants by resource. It is valid until the next change. */
-  readonly grantIndex: GrantIndex;
+  readonly grantIndex: GrantLookup;
   findUser(subject: string): User | undefined;
   findToken(hash: string): Token | undefined;
   /** Reports whether a certificate with this public key is revoked, for any subject. */
@@ -203,4 +202,41 @@ export interface AccessView {
   count(kind: AccessEntry["kind"]): number;
   /** Applies changes to a copy of the state. Throws the error that their command would cause. */
   preview(changes: readonly AccessChange[], nowMs?: number): AccessPreview;
+}
+
+/** The resource for which grants are looked up. Only cursors and queues have a log. */
+export interface GrantQuery {
+  readonly kind: ResourceSelector["kind"];
+  readonly name: string;
+  readonly log?: string | undefined;
+}
+
+/** The grants of one principal, by effect. */
+export type PrincipalGrants = Readonly<Record<Grant["effect"], GrantSet>>;
+
+/** The grants of a state, arranged for decisions. */
+export interface GrantLookup {
+  /** The denials of all principals. */
+  readonly denials: GrantSet;
+  /** The grants that can reserve the name of a resource or partition. */
+  readonly reservations: GrantSet;
+  /** Returns the grants of a principal, or undefined if it has none. */
+  get(principal: Principal): PrincipalGrants | undefined;
+}
+
+/** A set of grants with one effect, which can be searched by resource. */
+export interface GrantSet {
+  /** Whether the set may have a grant. */
+  readonly isUsed: boolean;
+  /** Whether a grant is useful by itself, unlike one for a cursor or queue. */
+  readonly isStandalone: boolean;
+  /** Yields the grants, or those whose resource's key starts with `start`. */
+  scan(start?: string): Generator<Grant>;
+  /** Returns a grant that selects a resource and satisfies `predicate`. */
+  find(
+    query: GrantQuery,
+    predicate: (grant: Grant) => boolean,
+  ): Grant | undefined;
+  /** Returns the grants that select names like "TOPIC/1", but not the topic. */
+  listForPartitions(topic: string): readonly Grant[];
 }

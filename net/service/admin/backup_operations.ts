@@ -33,6 +33,7 @@ import type { ServedLog } from "../replica.ts";
 import type { Call, RecordBatch, Sink } from "../types.ts";
 import { authorizeAdmin } from "./admin_access.ts";
 import type { AgentProcess } from "./agent_process.ts";
+import { authorizeExport, checkNoneDenied } from "../rules/indirect_access.ts";
 
 /** The size of one response with replicated state. */
 const STATE_PART_BYTES = 256 * 1024;
@@ -69,6 +70,10 @@ export function backupOperations(
       { method: method.readState, isUnlimited: true },
       async (call, { featureLevel }, sink) => {
         authorizeAdmin(node, call);
+        checkNoneDenied(node.guard, call.peer, [
+          "describe",
+          "describe-configs",
+        ]);
         const group = node.raftGroup;
         // The heartbeat round of the barrier tells the leader of the lease.
         let isNeeded = hasCompactedLogs(group);
@@ -220,6 +225,7 @@ async function sendRange(
       { log, bytesMax: RECORDS_PART_BYTES, call },
       (bytesMax) => {
         authorizeAdmin(node, call);
+        authorizeExport(node.guard, call.peer, name);
         checkTransactionsIntact(group, { log, name, range });
         end = updateEnd();
         const limits = { bytesMax, endOffset: end, includesOpen: true };

@@ -24,6 +24,7 @@ import { type RunProposal, toRunProposals } from "../records/sparse_append.ts";
 import { executeCommand, type ServedLog } from "../replica.ts";
 import type { Call } from "../types.ts";
 import { authorizeAdmin } from "./admin_access.ts";
+import { checkNoneDenied } from "../rules/indirect_access.ts";
 
 /** The steps of a restore, in their order. All of them run on the leader. */
 export interface RestoreOperations {
@@ -45,7 +46,15 @@ export function restoreOperations(dispatcher: Dispatcher): RestoreOperations {
   const spec = {
     isUnlimited: true,
     isRepeatable: "yes",
-    authorize: (call: Call) => authorizeAdmin(dispatcher.node, call),
+    authorize: (call: Call) => {
+      const { guard, replica } = dispatcher.node.raftGroup;
+      const log = authorizeAdmin(dispatcher.node, call);
+      // The denials that a restore brings back must not interrupt it.
+      if (!replica.restored.isInProgress) {
+        checkNoneDenied(guard, call.peer, ["create", "produce"]);
+      }
+      return log;
+    },
   } as const;
   return {
     loadState: dispatcher.onLeader({

@@ -27,6 +27,7 @@ import {
 } from "./enable_archive.ts";
 import { rethrowStoreError } from "./archive_probe.ts";
 import { verifyArchive } from "./verify_archive.ts";
+import { authorizeExport } from "../rules/indirect_access.ts";
 
 /** Maximum number of lost ranges in a response. */
 const LOST_RANGES_MAX = 1_000;
@@ -85,6 +86,11 @@ export function storageOperations(
     enableArchive: dispatcher.onLeader({
       ...change,
       method: method.enableArchive,
+      authorize: (call) => {
+        const log = authorizeAdmin(node, call);
+        authorizeExport(node.guard, call.peer, log);
+        return log;
+      },
       execute: (_, call, request: Plain<api.EnableArchiveRequest>) =>
         enableArchive(getContext(call), request),
     }),

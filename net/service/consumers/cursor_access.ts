@@ -5,6 +5,7 @@ import { findOwningGroup } from "../consumer_groups/native_access.ts";
 import { type Access, authorizeResource, type Resource } from "../ownership.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Caller } from "../types.ts";
+import { checkNotDenied } from "../rules/indirect_access.ts";
 
 /**
  * Throws `permission_denied` unless a caller may access a cursor, or create it if it
@@ -38,6 +39,31 @@ export function authorizeNewQueue(
     },
     access: "use",
   });
+}
+
+/** Throws `permission_denied` if an action that is open to all readers is denied on a cursor. */
+export function checkCursorNotDenied(
+  group: RaftGroup,
+  caller: Caller,
+  cursor: CursorRef,
+  action: "describe" | "consume",
+): void {
+  for (const resource of resolveResources(group, cursor)) {
+    checkNotDenied(group.guard, caller, resource, action);
+  }
+}
+
+/** Reports whether a denial hides a cursor or queue from a caller's listings. */
+export function isCursorHidden(
+  group: RaftGroup,
+  { subject = "" }: Caller,
+  cursor: CursorRef,
+): boolean {
+  const { rules } = group.guard;
+  if (!rules?.getSubject(subject).deny.length) return false;
+  return resolveResources(group, cursor).some((resource) =>
+    rules.findDenial(subject, resource, "describe")
+  );
 }
 
 /** Returns the resources whose rules apply to a cursor. */

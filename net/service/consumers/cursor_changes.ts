@@ -37,7 +37,7 @@ import { planReport } from "../plan_report.ts";
 import { executeCommand } from "../replica.ts";
 import type { Call } from "../types.ts";
 import { commitError } from "./commit_queue.ts";
-import { authorizeCursor } from "./cursor_access.ts";
+import { authorizeCursor, checkCursorNotDenied } from "./cursor_access.ts";
 import { computeLag } from "./cursor_lag.ts";
 import {
   describeClamps,
@@ -87,9 +87,10 @@ export async function putCursor(
   // A hold can fill the disk, so setting one requires "admin".
   if (holdBytesMax) group.guard.authorize(call.peer, openedLog.name, "admin");
   const existing = group.replica.cursors.get(ref);
+  checkCursorNotDenied(group, call.peer, ref, "consume");
   // Removing a hold lets retention delete records that the cursor's owner has
   // not processed.
-  if (holdBytesMax === 0 && existing?.holdBytesMax) {
+  if (holdBytesMax === 0 ? existing?.holdBytesMax : holdBytesMax && existing) {
     authorizeCursor(group, call.peer, { cursor: ref, access: "manage" });
   } else if (existing === undefined) {
     authorizeCursor(group, call.peer, { cursor: ref, access: "use" });

@@ -34,6 +34,7 @@ import {
 import { type CursorPage, listCursors } from "./list_cursors.ts";
 import { authorizeRead, openLog } from "./open_cursor.ts";
 import { subscribe, type SubscribeEvent } from "./subscribe.ts";
+import { checkCursorNotDenied } from "./cursor_access.ts";
 
 /** The operations on cursors. All of them run on the leader. */
 export interface CursorOperations {
@@ -71,8 +72,16 @@ export function cursorOperations(dispatcher: Dispatcher): CursorOperations {
       method: method.getCursor,
       // A reader resumes from the returned position, so it must not be stale.
       servesRecords: true,
-      execute: (group, call, { log, name }: Plain<GetCursorRequest>) =>
-        describeCursor(group, openLog(group, log, call), name),
+      execute: (group, call, { log, name }: Plain<GetCursorRequest>) => {
+        const opened = openLog(group, log, call);
+        checkCursorNotDenied(
+          group,
+          call.peer,
+          { logId: opened.state.id, name },
+          "describe",
+        );
+        return describeCursor(group, opened, name);
+      },
     }),
     list: dispatcher.onLeader({
       ...repeatable,

@@ -15,6 +15,7 @@ import { isLogExpired } from "../logs/live_logs.ts";
 import type { Call } from "../types.ts";
 import { type CursorInfo, describeCursor } from "./cursor_changes.ts";
 import { openLog } from "./open_cursor.ts";
+import { isCursorHidden } from "./cursor_access.ts";
 
 const PAGE_SIZE_MAX = 1_000;
 /**
@@ -98,6 +99,7 @@ async function findMatches(
     const log = visibleName(cursor.logId);
     const key = `${log} ${cursor.name}`;
     if (log === "" || key <= page) continue;
+    if (isCursorHidden(group, call.peer, cursor)) continue;
     matches.push({ key, cursor });
     if (matches.length === MATCHES_MAX) {
       matches = sortAndTruncate(matches, limit);

@@ -10,7 +10,7 @@ import {
 import type { Plain } from "../../rpc/types.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Call } from "../types.ts";
-import { isPermitted, VIEW_ACTIONS } from "./log_access.ts";
+import { isPermitted, redactLog, VIEW_ACTIONS } from "./log_access.ts";
 import { describeLog, type LogInfo } from "./log_info.ts";
 import { findLogState } from "./live_logs.ts";
 import { createPartitionMerger } from "./merge_partitions.ts";
@@ -45,7 +45,9 @@ export async function listLogs(
     let labelCount = 0;
     const logs = topLogs
       .filter(({ labels }) => (labelCount += labels.size) <= PAGE_LABELS_MAX)
-      .map((log) => describeLog(group.replica, log));
+      .map((log) =>
+        redactLog(group.guard, call.peer, describeLog(group.replica, log))
+      );
     return { logs, nextPage: "", omittedCount: topLogs.length - logs.length };
   }
   const logs: LogInfo[] = [];
@@ -57,7 +59,9 @@ export async function listLogs(
     if (logs.length === limit || labelCount >= PAGE_LABELS_MAX) {
       return { logs, nextPage: logs.at(-1)?.name ?? "" };
     }
-    logs.push(describeLog(group.replica, log));
+    logs.push(
+      redactLog(group.guard, call.peer, describeLog(group.replica, log)),
+    );
     labelCount += log.labels.size;
   }
   return { logs, nextPage: "" };

@@ -3,6 +3,8 @@ import type { Action } from "../../../core/actions.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type { Guard } from "../guard.ts";
 import type { Caller } from "../types.ts";
+import { maySeeSettings } from "../rules/indirect_access.ts";
+import { isStateLabel, type LogInfo } from "./log_info.ts";
 
 /** The permission that lets a caller see that a log exists. */
 export const VIEW_ACTIONS: readonly Action[] = ["describe"];
@@ -42,4 +44,28 @@ export function isPermitted(
     if (isProglogError(error, "permission_denied")) return false;
     throw error;
   }
+}
+
+/** Removes the settings that a caller may not see, except those that define the kind of log. */
+export function redactLog(guard: Guard, caller: Caller, log: LogInfo): LogInfo {
+  if (maySeeSettings(guard, caller, log.name)) return log;
+  const { labels = {}, compaction } = log.settings ?? {};
+  const settings = {
+    labels: Object.fromEntries(
+      Object.entries(labels).filter(([key]) => isStateLabel(key)),
+    ),
+    compaction: compaction && { enabled: compaction.enabled },
+  };
+  return { ...log, settings };
+}
+
+/** Removes the configuration of a topic unless a caller may see it. */
+export function redactTopic<Info extends { readonly name: string }>(
+  guard: Guard,
+  caller: Caller,
+  topic: Info,
+): Info {
+  return maySeeSettings(guard, caller, topic.name)
+    ? topic
+    : { ...topic, configs: {} };
 }

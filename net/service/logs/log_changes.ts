@@ -44,6 +44,7 @@ import {
 import { planAlteration, planWholeTopic, withCursors } from "./log_plans.ts";
 import { completeDeadLetterLogRename, renameLog } from "./rename_log.ts";
 import { addTransactionRemarks } from "./transaction_remarks.ts";
+import { redactLog } from "./log_access.ts";
 
 /** Maximum number of partitions that one request alters concurrently. */
 const EXTENSIONS_IN_FLIGHT_MAX = 256;
@@ -134,7 +135,7 @@ export async function getLog(
     const labels = new Map([[LIFETIME_LABELS.lastUsedAtMs, `${usedMs}`]]);
     await execute(group, { kind: "alter", id: log.id, change: { labels } });
   }
-  return describeById(group, log.id);
+  return redactLog(group.guard, call.peer, describeById(group, log.id));
 }
 
 /** Changes the settings of a log. Throws `not_found` or `invalid_argument`. */
@@ -164,7 +165,10 @@ export async function alterLog(
       await group.replica.restoredLogs.check(log.id);
     }
   }
-  return { ...describeById(group, log.id), plan: planReport(plan, request) };
+  return {
+    ...redactLog(group.guard, call.peer, describeById(group, log.id)),
+    plan: planReport(plan, request),
+  };
 }
 
 /** Alters the other partitions of a topic. A repeated request completes a failed one. */
@@ -189,14 +193,16 @@ export async function deleteLog(
   request: DeleteLogRequest,
 ): Promise<DeletedLog> {
   const log = requireLog(group, call, request);
-  if (request.wholeTopic) return await deleteWholeTopic(group, log, request);
+  if (request.wholeTopic) {
+    return await deleteWholeTopic(group, call, log, request);
+  }
   checkRules(group, { kind: "delete", id: log.id });
   const view = withCursors(group, log);
   const plan = addTransactionRemarks(group, planDeletion(view), [{
     logId: log.id,
   }]);
   const response = {
-    log: describeLog(group.replica, log),
+    log: redactLog(group.guard, call.peer, describeLog(group.replica, log)),
     plan: planReport(plan, request),
   };
   if (request.dryRun) return response;
@@ -210,12 +216,17 @@ export async function deleteLog(
 
 async function deleteWholeTopic(
   group: RaftGroup,
+  call: Call,
   log: LogState,
   request: DeleteLogRequest,
 ): Promise<DeletedLog> {
   const topic = requireTopic(group, log.name);
   const plan = planWholeTopic(group, topic);
-  const info = describeLog(group.replica, log);
+  const info = redactLog(
+    group.guard,
+    call.peer,
+    describeLog(group.replica, log),
+  );
   if (!request.dryRun) {
     throwIfRejected(plan);
     await removeTopic(group, topic);

@@ -17,6 +17,7 @@ import {
   mapCompactionDurations,
 } from "../../../core/cluster/setting_table.ts";
 import type { GroupReplica } from "../replica.ts";
+import { isProducerChange } from "../../../core/cluster/setting_rules.ts";
 
 /**
  * The settings of a log. A retention limit of 0 means unlimited, and undefined
@@ -76,6 +77,11 @@ export function describeLog(
   if (found === undefined || found.topic.logIds.length === 1) return info;
   const { topic: { name, logIds }, partition } = found;
   return { ...info, topic: name, partition, partitionCount: logIds.length };
+}
+
+/** Reports whether a label holds the state of an HTTP stream or of a copy. */
+export function isStateLabel(key: string): boolean {
+  return key.startsWith("stream.") || isProducerChange({ labels: [[key, ""]] });
 }
 
 function describeState(log: LogState): LogInfo {

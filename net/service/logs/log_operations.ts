@@ -12,7 +12,7 @@ import {
   type UnaryOperation,
   unlessDryRun,
 } from "../dispatcher.ts";
-import { parseLogName } from "../guard.ts";
+import { type Guard, parseLogName } from "../guard.ts";
 import { ANY_LOG } from "../node.ts";
 import type { Call } from "../types.ts";
 import { listLogs, type LogPage } from "./list_logs.ts";
@@ -31,7 +31,8 @@ import {
   handleRename,
   type RenameLogRequest,
 } from "./log_changes.ts";
-import { type LogInfo, toLogChange } from "./log_info.ts";
+import { isStateLabel, type LogInfo, toLogChange } from "./log_info.ts";
+import { authorizeRename, checkNotDenied } from "../rules/indirect_access.ts";
 
 /** The operations on logs. All of them run on the leader. */
 export interface LogOperations {
@@ -76,7 +77,7 @@ export function logOperations(dispatcher: Dispatcher): LogOperations {
       isAudited: unlessDryRun,
       isRepeatable: "yes",
       authorize: (call, request) =>
-        authorize(call, request.name, alterActions(request)),
+        authorizeAlter(dispatcher.node.guard, call, request),
       execute: alterLog,
     }),
     delete: dispatcher.onLeader<DeleteLogRequest, DeletedLog>({
@@ -91,8 +92,12 @@ export function logOperations(dispatcher: Dispatcher): LogOperations {
       changesName: true,
       isAudited: always,
       authorize: (call, { name, newName }) => {
-        authorize(call, newName, ["create"]);
-        return authorize(call, name, ["admin"]);
+        const names = {
+          newName: authorize(call, newName, ["create"]),
+          name: authorize(call, name, ["admin"]),
+        };
+        authorizeRename(dispatcher.node.guard, call.peer, names);
+        return names.name;
       },
       execute: handleRename,
     }),
@@ -100,13 +105,27 @@ export function logOperations(dispatcher: Dispatcher): LogOperations {
 }
 
 /**
- * Returns the permissions that allow a change. A producer may set only the labels in
- * which HTTP streams and `proglog copy` keep their state.
+ * Authorizes a change, and returns the name of its log. A producer may set only the
+ * labels in which HTTP streams and `proglog copy` keep their state.
  */
-function alterActions(request: AlterLogRequest): readonly Action[] {
+function authorizeAlter(
+  guard: Guard,
+  { peer }: Call,
+  request: AlterLogRequest,
+): string {
   const { settings, defaultBytes, defaultMs } = request;
   const needsAdmin = defaultBytes || defaultMs || settings?.compaction;
-  return !needsAdmin && isProducerChange(toLogChange(settings))
-    ? ["produce", "admin"]
-    : ["admin"];
+  const keys = Object.keys(settings?.labels ?? {});
+  const log = parseLogName(request.name);
+  // Unlike a topic's configuration, the state of a stream can close or delete its log.
+  const action = keys.some(isStateLabel) ? "admin" : "alter-configs";
+  const actions: Action[] =
+    !needsAdmin && isProducerChange(toLogChange(settings))
+      ? ["produce", action]
+      : [action];
+  authorizeAny(guard, peer, { log, actions });
+  if (keys.some((key) => isProducerChange({ labels: [[key, ""]] }))) {
+    checkNotDenied(guard, peer, log, "produce");
+  }
+  return log;
 }

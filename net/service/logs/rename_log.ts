@@ -27,6 +27,7 @@ import { readUnlessLost } from "../../../core/pack/lost_records.ts";
 import { executeCommand, readNextRecord } from "../replica.ts";
 import type { Caller } from "../types.ts";
 import type { RaftGroup } from "../raft_group.ts";
+import { authorizeRename } from "../rules/indirect_access.ts";
 
 const FORMER_NAME_LABEL = LOG_SETTINGS.formerName.label;
 
@@ -115,6 +116,7 @@ export async function completeDeadLetterLogRename(
   for (const log of logs.labeledLogs()) {
     if (hadRequestedName(log)) {
       group.guard.authorize(caller, log.name, "admin");
+      authorizeRename(group.guard, caller, { name: log.name, newName });
       await renameAndLabel(group, log.id, { name: newName, formerName: "" });
       return log.id;
     }
@@ -145,6 +147,10 @@ function findDeadLetterLogToRename(
   try {
     group.guard.authorize(caller, deadLetterLog.name, "admin");
     group.guard.authorize(caller, deadLetterLogName(newName), "create");
+    authorizeRename(group.guard, caller, {
+      name: deadLetterLog.name,
+      newName: deadLetterLogName(newName),
+    });
     return deadLetterLog;
   } catch (error) {
     if (isProglogError(error, "permission_denied")) return undefined;

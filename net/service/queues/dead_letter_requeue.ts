@@ -32,6 +32,7 @@ import { startsWithDeadLetter } from "../logs/rename_log.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { PageRange } from "./job_inspector.ts";
 import { DeadLetterLog, type StoredDeadLetter } from "./dead_letter_log.ts";
+import { checkCursorNotDenied } from "../consumers/cursor_access.ts";
 
 /** The size at which a batch of jobs is appended. */
 export const BATCH_THRESHOLD_BYTES = 1024 * 1024;
@@ -205,6 +206,15 @@ async function requeueBatch(
     if (entry.isForeign) skipped += 1;
     if (letter === undefined || targetLog === undefined) continue;
     batch ??= new JobBatch(group, targetLog, call);
+    const logId = group.replica.logs.findId(targetLog);
+    if (logId !== undefined) {
+      checkCursorNotDenied(
+        group,
+        call.peer,
+        { logId, name: letter.queue },
+        "consume",
+      );
+    }
     const job = await deadLetterLog.readJob(letter);
     const rejectionReason = batch.add(job);
     if (job === undefined) skipped += 1;

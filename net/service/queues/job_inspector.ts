@@ -26,6 +26,7 @@ import {
   type ScannedRecord,
   scanRecords,
 } from "./record_scan.ts";
+import { checkCursorNotDenied } from "../consumers/cursor_access.ts";
 
 /** Maximum number of bytes read for one page, even if the page is not full. */
 const PAGE_READ_BYTES_MAX = 4 * 1024 * 1024;
@@ -88,6 +89,7 @@ export class JobInspector {
         { details: { log: this.openedLog.name, queue: name.queue } },
       );
     }
+    checkCursorNotDenied(group, call.peer, queue, "consume");
     this.queue = queue;
     this.#group = group;
     this.#call = call;

@@ -7,7 +7,7 @@ import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { readWhenWarm } from "../cold_reads.ts";
 import { leaderContext } from "../leader_reads.ts";
 import type { Call } from "../types.ts";
-import { authorizeCursor } from "../consumers/cursor_access.ts";
+import { authorizeCursor, isCursorHidden } from "../consumers/cursor_access.ts";
 import {
   authorizeRead,
   cursorRef,
@@ -244,6 +244,7 @@ function findListedLog(
   if (logFilter !== undefined && (logFilter || "default") !== name) {
     return undefined;
   }
+  if (isCursorHidden(group, call.peer, state)) return undefined;
   try {
     return openLog(group, name, call);
   } catch (error) {

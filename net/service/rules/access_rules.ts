@@ -3,22 +3,21 @@
  * grants, as docs/access.md defines. ownership.ts adds the rules for owners.
  */
 import {
+  type AccessPolicy,
   type Action,
   ACTIONS,
+  ANY_LOG,
   type PolicyAction,
   type ResourceName,
 } from "../../../core/actions.ts";
-import {
-  type GrantQuery,
-  type GrantSet,
-  matchesPattern,
-} from "../../../core/cluster/access/grant_index.ts";
+import { matchesPattern } from "../../../core/cluster/access/grant_index.ts";
 import type {
   AccessView,
   Grant,
+  GrantQuery,
+  GrantSet,
   Principal,
 } from "../../../core/cluster/access/types.ts";
-import { type AccessPolicy, ANY_LOG } from "../guard.ts";
 import {
   allowsAction,
   deniesAction,
@@ -269,8 +268,8 @@ export class AccessRules {
     const inherited = this.findLogDenial(denials, source, action, denies);
     if (inherited || findShortenedSource(name) === undefined) return inherited;
     return denials.scan().find((grant) =>
-      grant.resource.kind === "log" && denies(grant) &&
-      maySelectSource(grant.resource, name)
+      grant.resource.kind === "log" && maySelectSource(grant.resource, name) &&
+      denies(grant)
     );
   }
 }

@@ -1,8 +1,7 @@
 /** Explains a decision, with the code that makes it for a request. */
 import { type Action, getUseAction } from "../../../core/actions.ts";
-import type { GrantQuery } from "../../../core/cluster/access/grant_index.ts";
 import { formatGrant } from "../../../core/cluster/access/notation.ts";
-import type { Grant } from "../../../core/cluster/access/types.ts";
+import type { Grant, GrantQuery } from "../../../core/cluster/access/types.ts";
 import { toGroupResource } from "../consumer_groups/group_store.ts";
 import { resolveResources } from "../consumers/cursor_access.ts";
 import { ANY_LOG } from "../guard.ts";

@@ -20,7 +20,8 @@ import { ADMIN_PARTS, allowsAction, deniesAction } from "./action_rules.ts";
 import { maySelectSource } from "./log_relations.ts";
 
 const EVERY_NAME: NamePattern = { name: "", isPrefix: true };
-const ALL_LOGS: ResourceSelector = { kind: "log", ...EVERY_NAME };
+/** The selector of every log and topic. */
+export const ALL_LOGS: ResourceSelector = { kind: "log", ...EVERY_NAME };
 const EVERY_ACTION: readonly Action[] = [
   "produce",
   "consume",

@@ -1,12 +1,15 @@
 /** Finds the topic of a partition, and the log from which a dead-letter log gets its records. */
-import type { Grant, NamePattern } from "../../../core/cluster/access/types.ts";
+import type {
+  Grant,
+  GrantSet,
+  NamePattern,
+} from "../../../core/cluster/access/types.ts";
 import {
   DEAD_LETTER_LOG_SUFFIX,
   deadLetterLogName,
 } from "../../../core/cluster/dead_letter_log.ts";
 import { SHORT_NAME_BYTES_MAX } from "../../../core/names.ts";
 import type { GroupReplica } from "../replica.ts";
-import type { GrantSet } from "../../../core/cluster/access/grant_index.ts";
 
 /** The logs and topics of a cluster. */
 export type Catalog = Pick<GroupReplica, "logs" | "topics">;

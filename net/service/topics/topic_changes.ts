@@ -43,6 +43,7 @@ import {
 } from "./config_mapping.ts";
 import { authorizeNewPartitions } from "./partition_access.ts";
 import { findTopicClaims } from "../limits/table_claims.ts";
+import { redactTopic } from "../logs/log_access.ts";
 
 /** The description of a topic, without its records. */
 export type TopicInfo = Pick<
@@ -183,7 +184,10 @@ export async function growTopic(
     from: topic.logIds.length,
     end: partitionCount,
   });
-  const info = { ...describeTopic(group, topic), partitionCount };
+  const info = {
+    ...redactTopic(group.guard, call.peer, describeTopic(group, topic)),
+    partitionCount,
+  };
   const command = {
     kind: "grow",
     id: topic.logIds[0]!,
@@ -234,11 +238,11 @@ export async function configureTopic(
         );
         warnOfIgnoredConfigs(group, { name, configs, keys: changed });
       }
-      return {
+      return redactTopic(group.guard, call.peer, {
         ...info,
         configs: Object.fromEntries(configs),
         ...(plan && { plan: planReport(plan, { dryRun }) }),
-      };
+      });
     } catch (error) {
       const isOvertaken = isProglogError(error, "conflict");
       if (!isOvertaken || attempt === CONFIGURE_ATTEMPTS_MAX) throw error;
@@ -249,11 +253,11 @@ export async function configureTopic(
 /** Deletes a topic. Throws `not_found`. */
 export async function deleteTopic(
   group: RaftGroup,
-  _call: Call,
+  call: Call,
   { name, expectId, dryRun }: Plain<api.DeleteTopicRequest>,
 ): Promise<TopicInfo> {
   const topic = requireTopic(group, name);
-  const info = describeTopic(group, topic);
+  const info = redactTopic(group.guard, call.peer, describeTopic(group, topic));
   if (expectId !== 0 && expectId !== info.id) throw noSuchTopicError(name);
   check(group, { kind: "delete", logIds: topic.logIds });
   if (dryRun) return info;

@@ -5,7 +5,7 @@ import type { Topic } from "../../../core/cluster/topics.ts";
 import type * as api from "../../rpc/gen/proglog/v1/topics_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
 import { scanLogs } from "../logs/list_logs.ts";
-import { isPermitted, VIEW_ACTIONS } from "../logs/log_access.ts";
+import { isPermitted, redactTopic, VIEW_ACTIONS } from "../logs/log_access.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Call } from "../types.ts";
 import {
@@ -35,7 +35,11 @@ export async function listTopics(
     if (topics.length === limit || configCount >= PAGE_CONFIGS_MAX) {
       return { topics, nextPage: topics.at(-1)!.name };
     }
-    const info = describeTopic(group, topic);
+    const info = redactTopic(
+      group.guard,
+      call.peer,
+      describeTopic(group, topic),
+    );
     topics.push({ ...info, ...sumPartitions(partitionLogs(group, topic)) });
     configCount += Object.keys(info.configs).length;
   }
@@ -45,7 +49,7 @@ export async function listTopics(
 /** Describes a topic with its totals, and on request its partitions. Throws `not_found`. */
 export function inspectTopic(
   group: RaftGroup,
-  _call: Call,
+  call: Call,
   { name, includePartitions }: Plain<api.DescribeTopicRequest>,
 ): TopicInfo & Fields<api.TopicInfo> {
   const topic = requireTopic(group, name);
@@ -55,7 +59,7 @@ export function inspectTopic(
     0,
   );
   return {
-    ...describeTopic(group, topic),
+    ...redactTopic(group.guard, call.peer, describeTopic(group, topic)),
     ...sumPartitions(logs),
     withheldCount,
     partitions: includePartitions

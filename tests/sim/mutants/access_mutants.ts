@@ -2,9 +2,87 @@
 import type { Edit, Mutant } from "./mutant.ts";
 
 export const ACCESS_MUTANTS: readonly Mutant[] = [
+  {
+    name: "let_owners_ignore_denials",
+    edits: [{
+      file: "net/service/ownership.ts",
+      find: "denial !== undefined",
+      replace: "false",
+    }],
+    killers: [{
+      kind: "test",
+      file: "tests/net/service/access/operations_test.ts",
+      filter: "Kafka JoinGroup",
+    }],
+  },
+  {
+    name: "give_a_recreated_user_the_file",
+    edits: [{
+      file: "net/service/rules/access_rules.ts",
+      find: "!user?.isRecreated",
+      replace: "true",
+    }],
+    killers: [{
+      kind: "test",
+      file: "tests/net/service/access/decisions_test.ts",
+      filter: "recreated",
+    }],
+  },
+  {
+    name: "read_the_dead_letters_of_a_denied_log",
+    edits: [{
+      file: "net/service/rules/access_rules.ts",
+      find: 'action !== "consume"',
+      replace: "true",
+    }],
+    killers: [{
+      kind: "test",
+      file: "tests/net/service/access/decisions_test.ts",
+      filter: "decides as",
+    }],
+  },
+  {
+    name: "keep_admin_despite_a_denied_part",
+    edits: [{
+      file: "net/service/rules/action_rules.ts",
+      find: 'wanted === "admin" &&',
+      replace: "false &&",
+    }],
+    killers: [{
+      kind: "test",
+      file: "tests/net/service/access/decisions_test.ts",
+      filter: "decides as",
+    }],
+  },
+  {
+    name: "rename_a_log_out_of_a_denial",
+    edits: [{
+      file: "net/service/rules/indirect_access.ts",
+      find: "lost === undefined",
+      replace: "true",
+    }],
+    killers: [{
+      kind: "test",
+      file: "tests/net/service/access/indirect_access_test.ts",
+      filter: "a rename",
+    }],
+  },
+  {
+    name: "back_up_a_denied_log",
+    edits: [{
+      file: "net/service/admin/backup_operations.ts",
+      find: "authorizeExport(node.guard, call.peer, name);",
+      replace: "",
+    }],
+    killers: [{
+      kind: "test",
+      file: "tests/net/service/access/indirect_access_test.ts",
+      filter: "a backup",
+    }],
+  },
   killedByRow("delete_records_with_the_permission_produce", "DeleteRecords", {
     file: "net/service/partitions/partition_offsets.ts",
-    find: '{ action: "admin", names }',
+    find: '{ action: "delete", names }',
     replace: '{ action: "produce", names }',
   }),
   killedByRow("fetch_offsets_without_a_barrier", "OffsetFetch", {

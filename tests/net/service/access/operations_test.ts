@@ -16,6 +16,7 @@ import { KAFKA_OPERATIONS } from "./kafka_operations.ts";
 import { type Operation, SECRET, startCluster } from "./operation.ts";
 import {
   FULL_ACCESS,
+  listDenials,
   NO_CLIENT,
   permitsMore,
   POLICIES,
@@ -28,6 +29,10 @@ import {
   toHttpRoute,
 } from "./requests.ts";
 import { RPC_OPERATIONS } from "./rpc_operations.ts";
+import { setGrants } from "./grants.ts";
+import { MODEL_TEMPLATE } from "../../../../certs/acl_templates.ts";
+import { formatGrant } from "../../../../core/cluster/access/notation.ts";
+import { convertPolicy } from "../../../../net/auth/policy_import.ts";
 
 const OPERATIONS = [
   ...RPC_OPERATIONS,
@@ -77,8 +82,10 @@ for (const operation of OPERATIONS) {
     const cluster = await startCluster(setup);
     await checkDenied(cluster, operation);
     if (operation.needs !== NO_CLIENT) {
+      await checkDenials(cluster, operation);
       if (servedBy === "leader") await checkDeposed(cluster, operation);
       await checkPermitted(cluster, operation);
+      await checkImported(cluster, operation);
     }
     await cluster.stop();
   });
@@ -125,6 +132,40 @@ async function checkDenied(
   assert.deepEqual(await cluster.observe(), before);
 }
 
+/** Checks that each replicated denial overrides the file, the grants and ownership. */
+async function checkDenials(
+  cluster: AccessCluster,
+  operation: Operation,
+): Promise<void> {
+  const { request: { forms, route }, needs, mayAllow = needs } = operation;
+  const denials = listDenials(
+    (grants) => needs(grants) || mayAllow(grants),
+    operation,
+  );
+  if (denials.length === 0) return;
+  cluster.setPolicy(FULL_ACCESS);
+  for (const denial of denials) {
+    await setGrants(
+      cluster,
+      "allow alice all:* all:cluster all:group:*",
+      `deny alice ${denial}`,
+    );
+    const before = await cluster.observe();
+    for (const form of denial === denials[0] ? forms : forms.slice(0, 1)) {
+      const result = await send(cluster, form, "alice");
+      const context = `${form.name}, deny ${denial}: ${describe(result)}`;
+      // The listings of a readable log omit the denied cursors and queues.
+      const lists = /List(Cursors|Queues)$/.test(route)
+        ? "own"
+        : operation.lists;
+      assert.ok(isDenied({ ...operation, lists }, result), context);
+      assert.ok(!result.body.includes(SECRET), context);
+    }
+    assert.deepEqual(await cluster.observe(), before);
+  }
+  await setGrants(cluster);
+}
+
 /**
  * Checks that no caller with the permissions is denied. Only the first request
  * has a known status, because it may change the cluster.
@@ -148,6 +189,25 @@ async function checkPermitted(
       }
     }
   }
+}
+
+/** Checks that the smallest sufficient policy still suffices as replicated grants. */
+async function checkImported(
+  cluster: AccessCluster,
+  operation: Operation,
+): Promise<void> {
+  const { grants } = POLICIES.find(({ grants }) => operation.needs(grants))!;
+  if (grants.length === 0) return;
+  const policy = grants.map(([action, name]) => `p, alice, ${name}, ${action}`)
+    .join("\n");
+  const { entries } = await convertPolicy({ model: MODEL_TEMPLATE, policy });
+  cluster.setPolicy(POLICIES[0]);
+  await setGrants(cluster, ...entries.map(formatGrant));
+  const result = await send(cluster, operation.request.forms[0], "alice");
+  assert.ok(
+    !isDenied(operation, result),
+    `imported ${policy}: ${describe(result)}`,
+  );
 }
 
 /** Checks that a leader that does not know of its successor serves no form. */

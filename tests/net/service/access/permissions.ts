@@ -3,7 +3,10 @@
  * docs/security.md that says what each of them permits.
  */
 import { MODEL_TEMPLATE } from "../../../../certs/acl_templates.ts";
-import { type Action, ACTIONS } from "../../../../core/actions.ts";
+import {
+  ACTIONS,
+  type PolicyAction as Action,
+} from "../../../../core/actions.ts";
 import { Authorizer } from "../../../../net/auth/authorizer.ts";
 
 /** One line of a policy: an action on a name, or on a prefix followed by "*". */
@@ -92,6 +95,59 @@ export const POLICIES: readonly Policy[] = await Promise.all([
 
 /** The policy that permits everything. */
 export const FULL_ACCESS: Policy = POLICIES.at(-1)!;
+
+/** The denials of the resources that each setup of an operation creates. */
+const RESOURCE_DENIALS: Readonly<Record<string, string>> = {
+  withCursors: "all:cursor:orders:*",
+  withQueues: "all:queue:orders:*",
+  withGroups: "all:group:*",
+  withMembers: "all:group:*",
+  withTransactionalIds: "all:transaction:*",
+};
+/** The routes that need "consume" in the file, but only "describe" in grants. */
+const OFFSET_ROUTES =
+  /ListOffsets|OffsetForLeaderEpoch|OffsetFetch|ConsumerGroup(Heartbeat|Describe)/;
+
+/**
+ * Returns the permissions whose denial must fail an operation: those without which
+ * no policy meets its requirement, and those on the resources that it uses.
+ */
+export function listDenials(
+  isMet: Requirement,
+  { request: { route }, setup }: {
+    readonly request: { readonly route: string };
+    readonly setup?: { readonly name: string };
+  },
+): string[] {
+  // A client's RelayProducer has no effect, and a node's passes the checks of its Kafka API.
+  if (isMet([]) || route.endsWith("/RelayProducer")) return [];
+  if (/\/(List|Abort)Transaction/.test(route)) return ["all:transaction:*"];
+  if (route === "Kafka DescribeProducers") return ["consume:*"];
+  const isMetBy = (actions: readonly Action[], ...patterns: string[]) =>
+    isMet(
+      actions.flatMap((action) =>
+        patterns.map((name): Grant => [action, name])
+      ),
+    );
+  const resources = ["group:*", "transaction:*", "cursor:*", "queue:*"];
+  const denials = [RESOURCE_DENIALS[setup?.name ?? ""] ?? []].flat();
+  if (!isMetBy(ACTIONS, "orders*", "default", ...resources)) {
+    return denials.length > 0 ? denials : ["admin:cluster"];
+  }
+  if (isMetBy(ACTIONS, ...resources)) {
+    return denials.length > 0 ? denials : ["all:group:* all:transaction:*"];
+  }
+  // A grant on the resource can take the place of "admin" on its log.
+  const needed = ACTIONS.filter((action) =>
+    action !== "admin" || denials.length === 0
+  ).filter((action) =>
+    !isMetBy(ACTIONS.filter((other) => other !== action), "*", ...resources)
+  ).map((action) => OFFSET_ROUTES.test(route) ? "describe" : action);
+  return [
+    ...(needed.length > 0 ? needed : ["all"]).map((action) => `${action}:*`),
+    ...denials,
+  ];
+}
 
 /** Reports whether `a` permits all that `b` does, and more. */
 export function permitsMore(a: Policy, b: Policy): boolean {

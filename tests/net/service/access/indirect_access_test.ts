@@ -1,0 +1,130 @@
+/** Tests that no operation gives more than a grant, or a way around a denial. */
+import assert from "node:assert/strict";
+import { Log } from "../../../../net/rpc/gen/log/v1/log_pb.ts";
+import { Backups } from "../../../../net/rpc/gen/proglog/v1/backups_pb.ts";
+import { Logs } from "../../../../net/rpc/gen/proglog/v1/logs_pb.ts";
+import { Storage } from "../../../../net/rpc/gen/proglog/v1/storage_pb.ts";
+import { Topics } from "../../../../net/rpc/gen/proglog/v1/topics_pb.ts";
+import type { AccessCluster } from "./cluster.ts";
+import { setGrants } from "./grants.ts";
+import {
+  run,
+  SECRET,
+  startCluster,
+  withQueues,
+  withTopic,
+} from "./operation.ts";
+import { POLICIES } from "./permissions.ts";
+import { type Request, rpc } from "./requests.ts";
+
+const name = "orders";
+
+async function assertDenied(cluster: AccessCluster, ...requests: Request[]) {
+  for (const { route, forms: [form] } of requests) {
+    const { status } = await cluster.settled(
+      form.send(cluster.leader, "alice"),
+    );
+    assert.equal(status, "PERMISSION_DENIED", route);
+  }
+}
+
+Deno.test("a rename cannot free a log from a denial", async () => {
+  const cluster = await startCluster(withQueues);
+  const rename = rpc(Logs.method.rename, { name, newName: "open" });
+  for (
+    const rule of [
+      "alice produce:open",
+      "alice all:queue:orders:own",
+      "carol consume:ord*",
+      "alice consume:orders",
+    ]
+  ) {
+    await setGrants(cluster, `deny ${rule}`);
+    await assertDenied(cluster, rename);
+  }
+  await assertDenied(
+    cluster,
+    rpc(Logs.method.rename, { name: "orders.dead", newName: "open" }),
+  );
+  await setGrants(
+    cluster,
+    "deny carol consume:orders consume:open",
+    "deny alice consume:orders.dead",
+  );
+  await run(cluster, rename, "alice");
+  assert.equal(
+    cluster.leader.group.replica.logs.findId("open.dead"),
+    undefined,
+  );
+  await cluster.stop();
+});
+
+Deno.test("a backup needs access to the records", async () => {
+  const cluster = await startCluster();
+  const logId = cluster.leader.group.replica.logs.findId(name);
+  const read = rpc(Backups.method.readRecords, {
+    ranges: [{ logId, endOffset: 3 }],
+  });
+  const archive = rpc(Storage.method.enableArchive, {});
+  await setGrants(cluster, "deny alice consume,produce:orders");
+  await assertDenied(
+    cluster,
+    read,
+    archive,
+    rpc(Backups.method.beginRestore, {}),
+  );
+  cluster.setPolicy(POLICIES[0]);
+  await setGrants(cluster, "allow alice all:cluster");
+  await assertDenied(cluster, read, archive);
+  await setGrants(cluster, "allow alice admin:cluster consume:*");
+  assert.ok((await run(cluster, read, "alice")).includes(SECRET));
+  await cluster.stop();
+});
+
+Deno.test("a denial of a partition covers requests for its topic", async () => {
+  const cluster = await startCluster(withTopic);
+  const request = rpc(Topics.method.delete, {
+    name: "orders-topic",
+    dryRun: true,
+  });
+  await setGrants(cluster, "deny alice delete:orders-topic/1");
+  await assertDenied(cluster, request);
+  await setGrants(cluster, "deny alice delete:orders-topic/2");
+  await run(cluster, request, "alice");
+  await cluster.stop();
+});
+
+Deno.test("the parts of admin permit only their own operations", async () => {
+  const cluster = await startCluster();
+  const name = "plain";
+  await run(cluster, rpc(Logs.method.create, { name }));
+  cluster.setPolicy(POLICIES[0]);
+  const label = (labels: object) =>
+    rpc(Logs.method.alter, { name, settings: { labels } });
+  const requests = {
+    "alter-configs": label({ note: SECRET }),
+    "alter": rpc(Topics.method.grow, { name, partitionCount: 2, dryRun: true }),
+    "delete": rpc(Logs.method.delete, { name, dryRun: true }),
+  };
+  for (const [action, own] of Object.entries(requests)) {
+    await setGrants(cluster, `allow alice describe,${action}:${name} create:*`);
+    for (
+      const request of [
+        own,
+        rpc(Logs.method.list, {}),
+        rpc(Logs.method.describe, { name }),
+      ]
+    ) {
+      const body = await run(cluster, request, "alice");
+      assert.equal(body.includes(SECRET), action === "alter-configs");
+    }
+    await assertDenied(
+      cluster,
+      ...Object.values(requests).filter((request) => request !== own),
+      label({ "stream.ttl": "1" }),
+      rpc(Logs.method.rename, { name, newName: "open" }),
+      rpc(Log.method.consume, { log: name }),
+    );
+  }
+  await cluster.stop();
+});

@@ -54,6 +54,12 @@ function createPicker(seed: number) {
 Deno.test("explain() decides as the access model defines", async () => {
   const cases = [
     [
+      ["allow al consume:foobar* consume:fooa* produce:f*"],
+      "produce:foobar consume:foobar",
+      "consume:foob",
+    ],
+    [["allow al all:%2A* all:b"], "delete:b", "describe:a"],
+    [
       ["allow al all:*"],
       "admin:a consume:a/1",
       "describe:cluster create:cluster",

@@ -6,7 +6,12 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { RECORD_BYTES_DEFAULT } from "../../../core/limits.ts";
-import { agentOptions, withAgent } from "../../support/agent_in_process.ts";
+import { initSecurityFiles } from "../../../net/auth/pki.ts";
+import {
+  agentOptions,
+  tlsSecurity,
+  withAgent,
+} from "../../support/agent_in_process.ts";
 import { KAFKA_LOOPBACK } from "../../support/kafka_client.ts";
 import { testWith } from "../../support/requirements.ts";
 import { REPLAY_HINT } from "../../support/seed.ts";
@@ -27,6 +32,7 @@ import { GROUP_SCENARIOS } from "./scenarios/groups.ts";
 import { RECORD_SCENARIOS } from "./scenarios/records.ts";
 import { TOPIC_SCENARIOS } from "./scenarios/topics.ts";
 import { TRANSACTION_SCENARIOS } from "./scenarios/transactions.ts";
+import { USER_SCENARIOS } from "./scenarios/users.ts";
 import {
   listVersions,
   type Observation,
@@ -41,6 +47,7 @@ const SCENARIOS = [
   ...TRANSACTION_SCENARIOS,
   ...RECORD_SCENARIOS,
   ...TOPIC_SCENARIOS,
+  ...USER_SCENARIOS,
   ...CLUSTER_SCENARIOS,
 ];
 const JARS = kafkaJars();
@@ -72,36 +79,41 @@ testWith(
     await withKafkaPort(
       {},
       (port) =>
-        withKafkaPort({ kafkaDefaults: true }, async (defaultsPort) => {
-          const versions = await listVersions(schemas, port);
-          for (const api of SELECTED_APIS ?? []) {
-            assert(versions.has(api), `${api} is not advertised`);
-          }
-          const { comparisons, failures } = await runScenarios([
-            { kind: "kafka", port: kafkaPort, schemas, versions },
-            { kind: "proglog", port, schemas, versions },
-            {
-              kind: "proglog --kafka-defaults",
-              port: defaultsPort,
-              schemas,
-              versions,
-            },
-          ]);
-          console.log(summarize(comparisons));
-          const problems = [
-            ...failures,
-            ...checkCoverage(versions, comparisons),
-            ...checkTable(
-              comparisons.flatMap(({ differences }) => differences),
-            ),
-          ];
-          assert(
-            problems.length === 0,
-            ["Values are Kafka / proglog.", ...problems, REPLAY_HINT].join(
-              "\n",
-            ),
-          );
-        }),
+        withKafkaPort(
+          { kafkaDefaults: true },
+          (defaultsPort) =>
+            withTlsPort(async (secure) => {
+              const versions = await listVersions(schemas, port);
+              for (const api of SELECTED_APIS ?? []) {
+                assert(versions.has(api), `${api} is not advertised`);
+              }
+              const { comparisons, failures } = await runScenarios([
+                { kind: "kafka", port: kafkaPort, schemas, versions },
+                { kind: "proglog", port, schemas, versions },
+                {
+                  kind: "proglog --kafka-defaults",
+                  port: defaultsPort,
+                  schemas,
+                  versions,
+                },
+                { kind: "proglog", ...secure, schemas, versions },
+              ]);
+              console.log(summarize(comparisons));
+              const problems = [
+                ...failures,
+                ...checkCoverage(versions, comparisons),
+                ...checkTable(
+                  comparisons.flatMap(({ differences }) => differences),
+                ),
+              ];
+              assert(
+                problems.length === 0,
+                ["Values are Kafka / proglog.", ...problems, REPLAY_HINT].join(
+                  "\n",
+                ),
+              );
+            }),
+        ),
     );
   },
 );
@@ -120,6 +132,25 @@ async function withKafkaPort(
   };
   try {
     await withAgent(options, ({ agent }) => run(agent.kafkaPort!));
+  } finally {
+    await Deno.remove(directory, { recursive: true });
+  }
+}
+
+/** Runs an agent with TLS, and passes the credentials of `root`. */
+async function withTlsPort(
+  run: (target: Pick<Target, "port" | "tls">) => Promise<void>,
+): Promise<void> {
+  const directory = await Deno.makeTempDir({ prefix: "proglog-differential-" });
+  try {
+    initSecurityFiles({ directory });
+    const [ca, cert, key] = ["ca", "root-client", "root-client-key"].map((
+      name,
+    ) => Deno.readTextFileSync(join(directory, `${name}.pem`)));
+    await withKafkaPort(
+      agentOptions(directory, tlsSecurity(directory)),
+      (port) => run({ port, tls: { caCerts: [ca], cert, key } }),
+    );
   } finally {
     await Deno.remove(directory, { recursive: true });
   }
@@ -149,9 +180,10 @@ async function runScenarios(
       if (failures.has(scenario)) continue;
       try {
         const expected = await observe(scenario, round, targets[0]!);
-        for (
-          const target of targets.slice(1, scenario.dependsOnDefaults ? 3 : 2)
-        ) {
+        const agents = scenario.needsTls
+          ? targets.filter(({ tls }) => tls)
+          : targets.slice(1, scenario.dependsOnDefaults ? 3 : 2);
+        for (const target of agents) {
           comparisons.push(
             ...compareRuns(
               expected,

@@ -24,6 +24,8 @@ export interface Scenario {
   readonly apis: readonly string[];
   /** Whether the scenario also runs against an agent with `--kafka-defaults`. */
   readonly dependsOnDefaults?: boolean;
+  /** Whether the scenario changes access, which an agent without TLS refuses. */
+  readonly needsTls?: boolean;
   run(session: Session): Promise<void>;
 }
 

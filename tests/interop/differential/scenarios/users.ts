@@ -85,6 +85,7 @@ const QUOTA_CHANGES: Record<string, Message> = {
 export const USER_SCENARIOS: readonly Scenario[] = [{
   name: "SCRAM credentials",
   apis: ["AlterUserScramCredentials", "DescribeUserScramCredentials"],
+  needsTls: true,
   async run(session) {
     const user = { name: "$u" };
     const adjust = ({ results }: Message) => {
@@ -109,6 +110,7 @@ export const USER_SCENARIOS: readonly Scenario[] = [{
 }, {
   name: "quotas",
   apis: ["AlterClientQuotas", "DescribeClientQuotas"],
+  needsTls: true,
   async run(session) {
     const filter = { components: { entityType: "user", match: "$u" } };
     const adjust = ({ entries }: Message) =>

@@ -100,6 +100,7 @@ export class InputCheck {
       ...problems.map(({ message }) => message),
       ...findOverriddenOptions(this.#occurrences),
       ...findIneffectiveOptions(command),
+      ...findEmptyToken(command, variables),
       ...findMisreadSubcommand(command),
     ];
   }
@@ -266,6 +267,19 @@ function findEmptyAddress(
     "the config file",
     config?.context.get("addr") ?? config?.topLevel.get("addr"),
   );
+}
+
+/** Finds an empty token, which makes a command fall back to the default certificate. */
+function findEmptyToken(command: AnyCommand, { values }: Variables): string[] {
+  if (!isClientCommand(command)) return [];
+  const { bearer, insecure, as: name } = command.opts();
+  if (bearer || insecure || name) return [];
+  return ["token", "token-file"].map(toVariableName).filter((variable) =>
+    values[variable] === ""
+  )
+    .map((variable) =>
+      `the environment variable ${variable} is empty, so the command uses a certificate`
+    );
 }
 
 /** Returns the items of one or more comma-separated lists. */

@@ -63,7 +63,7 @@ export interface ClientOptions {
    */
   readonly tls?: CertificateFiles | CertificatePems | CaOnlyTls | undefined;
   /**
-   * A bearer token from `proglog tokens issue`, used instead of a client
+   * A bearer token from `proglog users create`, used instead of a client
    * certificate. It is ignored, with a warning, without TLS or with a client
    * certificate.
    */

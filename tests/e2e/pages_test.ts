@@ -108,7 +108,15 @@ const PAGES: readonly Page[] = [
     },
     // Both contexts name the same cluster, so the mirror needs another name.
     replacements: { "/var/log/nginx/": "", "backup/orders": "backup/mirror" },
-    expected: [/^$/, /0/, /removed/, /nginx/, /^0\n/m, /1 record/, /mirror/],
+    expected: [
+      /added: user/,
+      /0/,
+      /removed/,
+      /nginx/,
+      /^0\n/m,
+      /1 record/,
+      /mirror/,
+    ],
   },
   {
     page: "docs/storage.md",
@@ -142,7 +150,7 @@ const PAGES: readonly Page[] = [
       "proglog tokens issue bob",
     ],
     expected: [
-      /^$/,
+      /added: user/,
       /plums/,
       /is allowed/,
       /disabled/,

@@ -176,7 +176,7 @@ export function warnOfRemainingAccess(
   printNotice(
     `the change is committed, but not confirmed by ${
       unconfirmed.join(", ")
-    }. A node that is cut off uses its old rules for --access-max-age, or until it reconnects if it has never received a change of access`,
+    }. A node that is cut off uses its old rules for --access-max-age; stop it if it has missed the cluster's first change of access`,
   );
 }
 

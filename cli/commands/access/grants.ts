@@ -29,6 +29,7 @@ import {
   ExitError,
   printEscaped,
   printJson,
+  printNotice,
   toPlainJson,
 } from "../../terminal/output.ts";
 import {
@@ -107,13 +108,14 @@ export function grantCommand(): AnyCommand {
     ],
   })
     .argument("<principal>", PRINCIPAL_HELP, readPrincipal)
-    .argument("<permissions...>", PERMISSION_HELP, collectPermissions)
-    .action((principal, permissions, _, command) =>
-      runChange(
+    .argument("<permission...>", PERMISSION_HELP, collectPermissions)
+    .action(async (principal, permissions, _, command) => {
+      await warnOfUnknownSubject(command, principal);
+      await runChange(
         command,
         toChanges("put", buildGrants("allow", principal, permissions)),
-      )
-    );
+      );
+    });
 }
 
 /** Creates the `access deny` command. */
@@ -123,13 +125,31 @@ export function denyCommand(): AnyCommand {
     examples: ["proglog access deny role:analysts consume:salaries"],
   })
     .argument("<principal>", PRINCIPAL_HELP, readPrincipal)
-    .argument("<permissions...>", PERMISSION_HELP, collectPermissions)
-    .action((principal, permissions, _, command) =>
-      runRemoval(
+    .argument("<permission...>", PERMISSION_HELP, collectPermissions)
+    .action(async (principal, permissions, _, command) => {
+      await warnOfUnknownSubject(command, principal);
+      await runRemoval(
         command,
         toChanges("put", buildGrants("deny", principal, permissions)),
-      )
-    );
+      );
+    });
+}
+
+/** Warns about a name that may be mistyped. It is no error, because a certificate needs no user. */
+async function warnOfUnknownSubject(
+  command: ClientCommand,
+  { kind, name }: Principal,
+): Promise<void> {
+  if (kind !== "user") return;
+  const users = await listEntries(command, { kinds: ["user"], subject: name })
+    .catch((error) => {
+      // The change itself reports the permission that it needs.
+      if (!isProglogError(error, "permission_denied")) throw error;
+    });
+  if (users?.length !== 0) return;
+  printNotice(
+    `${name} is not a user: the rule applies to certificates and tokens with this subject. For a role, write role:${name}`,
+  );
 }
 
 /** Creates the `access revoke` command. */
@@ -143,7 +163,7 @@ export function revokeCommand(): AnyCommand {
     ],
   })
     .argument("<principal>", PRINCIPAL_HELP, readPrincipal)
-    .argument("<permissions...>", PERMISSION_HELP, collectPermissions)
+    .argument("<permission...>", PERMISSION_HELP, collectPermissions)
     .addOption(
       commandLineOnly(
         new Option("--denial", "remove denials instead of grants"),
@@ -242,7 +262,7 @@ export function explainCommand(): AnyCommand {
       "name of a user, or the subject of a certificate or token",
     )
     .argument(
-      "<permissions...>",
+      "<permission...>",
       "ACTION:RESOURCE without *, such as consume:orders",
       collectPermissions,
     )

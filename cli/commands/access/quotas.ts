@@ -54,7 +54,7 @@ function setCommand(): AnyCommand {
   })
     .argument("<subject>", SUBJECT_HELP)
     .argument(
-      "<limits...>",
+      "<limit...>",
       `RESOURCE=N; the resources are ${LIMITED_RESOURCES.join(", ")}`,
       (
         text: string,

@@ -159,10 +159,13 @@ function parseLine(
   const invalid = (): Parsed<never> => ({
     ok: false,
     message: form
-      ? `expected "${keyword} ${form}"`
+      ? `expected "${keyword} ${form}", with %20 for a space in a name`
       : `${quoteName(keyword)} is not one of ${[...FORMS.keys()].join(", ")}`,
   });
   const valid = (...value: Rule[]): Parsed<Rule[]> => ({ ok: true, value });
+  if (form !== undefined && `${first}${second}`.includes('"')) {
+    return { ok: false, message: "names take no quotes; write a space as %20" };
+  }
   if (rest.length > 0) return invalid();
   if (keyword === "allow" || keyword === "deny") {
     const [principal, permissions] = [

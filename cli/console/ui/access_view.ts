@@ -62,7 +62,7 @@ export function AccessView({ path }: { readonly path: string }) {
   return html`
     <div class="head">
       <h2>Access</h2>
-      <input type="search" placeholder="Exact user, or role:NAME" data-find
+      <input type="search" placeholder="User or role:NAME" data-find
         aria-label="Filter by user or role" value=${search}
         onInput=${(event: Event) => setSearch(getInputValue(event))} />
     </div>
@@ -125,7 +125,7 @@ function EntryTable({ tab, search, lastResult, onAction }: TableProps) {
     );
   const columns: Column<Entry>[] = [["Entry", "rule", formatEntry]];
   if (entries.some(formatState)) {
-    columns.push(["State", "rule", formatState], [
+    columns.push(["State", "", formatState], [
       "Creator",
       "wide",
       ({ createdBy }) => createdBy,
@@ -191,7 +191,7 @@ function formatState({ kind, state, isRevoked, untilMs }: Entry): string {
   if (kind !== "token") return state;
   return Number(untilMs) <= Date.now()
     ? "expired"
-    : `until ${formatTime(Number(untilMs))}`;
+    : `until ${formatTime(Number(untilMs)).slice(0, 10)}`;
 }
 
 function ExplainForm() {

@@ -62,6 +62,7 @@ Deno.test("a read-only console allows reads and rejects changes", () =>
       ["/proglog.v1.Topics/Describe", { name: "default" }],
       ["/proglog.v1.TopicRecords/Fetch", { topic: "default" }],
       ["/proglog.v1.Groups/List", {}],
+      ["/proglog.v1.Access/List", {}],
     ];
     for (const [path, request] of reads) {
       const response = await visit(path, request);
@@ -78,6 +79,7 @@ Deno.test("a read-only console allows reads and rejects changes", () =>
       ["/proglog.v1.Admin/Drain", {}],
       ["/proglog.v1.Consumers/PutCursor", { name: "a" }],
       ["/proglog.v1.Backups/ReadState", {}],
+      ["/proglog.v1.Access/Change", {}],
     ];
     for (const [path, request] of calls) {
       const response = await visit(path, request);

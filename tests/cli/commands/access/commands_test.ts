@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { sendBatches } from "../../../../cli/commands/access/apply.ts";
 import { hashToken } from "../../../../net/auth/tokens.ts";
+import { discoverCluster } from "../../../../net/settings/discover.ts";
 import {
   type SecureCluster,
   withSecureCluster,
@@ -84,6 +85,7 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
       /added: role/,
     );
     await expect("access roles assign staff shop old", /member staff shop/);
+    await expect("access deny staff all:* --dry-run", /write role:staff/);
     await expect("access roles", /staff +old, shop/);
     await expect(
       "access revoke shop produce:default",
@@ -238,6 +240,33 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
         token.trim(),
       ),
     );
+  },
+
+  async "the command line and the library prefer the credential of a context"(
+    { expect, directory, address },
+  ) {
+    const path = `${directory}/app.token`;
+    Deno.writeTextFileSync(path, await expect("users create app", /added/));
+    await expect("users", /PROGLOG_TOKEN is empty/, withToken(""));
+    Deno.writeTextFileSync(
+      `${directory}/config.yaml`,
+      `token-file: ${path}\naddr: ${address}\ncontexts: { admin: { as: root } }`,
+    );
+    await expect("users", /app/, FAILS);
+    await expect("users --context admin", /USER/);
+    for (
+      const [PROGLOG_CONTEXT, expected] of [["", { tokenFile: path }], [
+        "admin",
+        undefined,
+      ]]
+    ) {
+      const env = (name: string) =>
+        ({ PROGLOG_CONFIG_DIR: directory, PROGLOG_CONTEXT })[name];
+      assert.deepEqual(
+        (await discoverCluster({ needs: "certificate", env })).bearer,
+        expected,
+      );
+    }
   },
 };
 

@@ -81,6 +81,7 @@ Deno.test("parseRules() names the line of a mistake", () => {
       "<<<<<<< HEAD",
       "user a disabled",
       "user b off",
+      'deny "a" all:*',
       "member missing a",
       "allow a read:x",
       "allow a consume:",

@@ -63,6 +63,8 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
   },
   // A real client's timeouts. Unit tests and the simulator cover follower fetches.
   { tier: "soak", pattern: "tests/interop/kafka_rack_test.ts" },
+  // Less common networks. The tier "ci" follows the invitations of the manual.
+  { tier: "soak", pattern: "tests/e2e/invite_networks_test.ts" },
   // Repeated builds. The tier "ci" installs and runs the executable and the npm
   // packages once.
   { tier: "soak", pattern: "tests/interop/{npm_git,release}_test.ts" },

@@ -11,6 +11,7 @@ import { isLoopback } from "../../../net/auth/loopback.ts";
 import { dnsResolver } from "../../../net/gossip/dns_resolver.ts";
 import { getHostName } from "../../../net/os/process.ts";
 import { findSourceAddress } from "../../../net/os/routes.ts";
+import { printNotice } from "../../terminal/output.ts";
 import { formatCommand } from "../../text/command_line.ts";
 import { inviteError, type Survey, type SurveyedNode } from "./survey.ts";
 
@@ -60,7 +61,7 @@ async function resolveNames(names: readonly string[]): Promise<string[]> {
  * Returns the address at which the invited machine reaches this one: `via`, the source
  * of the route to one of `destinations`, or else this machine's only address.
  */
-export function chooseLocalAddress(
+function chooseLocalAddress(
   via: string | undefined,
   destinations: readonly string[],
 ): string {
@@ -94,18 +95,21 @@ export function chooseLocalAddress(
 
 /**
  * Returns the live nodes with the addresses that they have after the returned steps.
- * It calls `chooseHost` only if a node advertises nothing but loopback addresses.
+ * `destinations` are the addresses of the invited machine, if they are known.
  */
 export function planRestarts(
   { nodes, connection }: Pick<Survey, "nodes" | "connection">,
-  chooseHost: () => string,
+  { via, destinations }: {
+    readonly via: string | undefined;
+    readonly destinations: readonly string[];
+  },
 ): { readonly nodes: SurveyedNode[]; readonly steps: Step[] } {
   const steps: Step[] = [];
   const moved = nodes.filter(({ isAlive }) => isAlive).map((node) => {
     const routable = [node.gossip, node.rpc].find(({ host }) =>
       !isLoopback(host)
     );
-    const host = routable?.host ?? chooseHost();
+    const host = routable?.host ?? chooseLocalAddress(via, destinations);
     const move = (endpoint: Endpoint): Endpoint =>
       isLoopback(endpoint.host) && !isLoopback(host)
         ? { ...endpoint, host }
@@ -129,6 +133,9 @@ export function planRestarts(
     }
     return { ...node, gossip, rpc, kafka };
   });
+  if (via !== undefined && !moved.some(({ rpc }) => rpc.host === via)) {
+    printNotice("--via has no effect: the agents keep their addresses");
+  }
   return { nodes: moved, steps };
 }
 

@@ -1,4 +1,5 @@
 /** `proglog invite`: creates and accepts the files that set up nodes and clients. */
+import { isIP } from "node:net";
 import {
   VALIDITY_DAYS_DEFAULT,
   VALIDITY_DAYS_MAX,
@@ -23,13 +24,14 @@ import { chooseDataDirectory } from "../../options/data_directory.ts";
 import { grantOption, toGrants } from "../../options/grant_option.ts";
 import {
   addClientOptions,
+  commandLineOnly,
   defineCommand,
   textOption,
   valueOption,
 } from "../../options/options.ts";
 import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import { formatCommand } from "../../text/command_line.ts";
-import { parseWholeNumber } from "../../text/units.ts";
+import { type Parsed, parseWholeNumber } from "../../text/units.ts";
 import { acceptClient } from "./accept_client.ts";
 import { acceptNode } from "./accept_node.ts";
 import { readServerHosts } from "./certificates.ts";
@@ -112,10 +114,11 @@ function inviteOptions() {
       textOption("--out <path>", "file to create (default: NAME.invite)"),
     )
     .addOption(
-      textOption(
+      commandLineOnly(valueOption(
         "--via <address>",
         "IP address of this machine to which an agent on loopback should move",
-      ),
+        parseIpAddress,
+      )),
     )
     .addOption(
       valueOption(
@@ -124,6 +127,12 @@ function inviteOptions() {
         (text) => parseWholeNumber(text, { min: 1, max: VALIDITY_DAYS_MAX }),
       ).default(VALIDITY_DAYS_DEFAULT),
     );
+}
+
+function parseIpAddress(text: string): Parsed<string> {
+  return isIP(text) !== 0
+    ? { ok: true, value: text }
+    : { ok: false, message: `"${text}" is not an IP address` };
 }
 
 function writeInvitation({ invitation, path }: Prepared): void {

@@ -20,7 +20,6 @@ import { findSourceAddress } from "../../../net/os/routes.ts";
 import type { ClientCommand, ClientOptions } from "../../options/options.ts";
 import { formatCommand, quoteForShell } from "../../text/command_line.ts";
 import {
-  chooseLocalAddress,
   formatWildcard,
   planRestarts,
   resolveMachine,
@@ -76,7 +75,7 @@ export async function prepareNode(
   const others = survey.nodes.filter((node) => node !== member);
   const { nodes, steps } = planRestarts(
     survey,
-    () => chooseLocalAddress(options.via, addresses),
+    { via: options.via, destinations: addresses },
   );
   const address = chooseNodeAddress(addresses, nodes);
   const name = chooseName(options.name ?? member?.name, { hosts, others });
@@ -233,7 +232,7 @@ export async function prepareClient(
   const survey = await surveyCluster(command);
   const { nodes, steps } = planRestarts(
     survey,
-    () => chooseLocalAddress(via, []),
+    { via, destinations: [] },
   );
   for (const { rpc } of nodes) await coverAddress(command, rpc.host);
   const nowMs = Date.now();

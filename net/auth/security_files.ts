@@ -22,6 +22,9 @@ export const SECURITY_FILES = {
   gossipKey: "gossip.key",
 } as const;
 
+/** The subdirectory with the files of invited clients, one directory per context. */
+export const CONTEXTS_DIRECTORY = "contexts";
+
 /** Returns the file names of a client's certificate and key. */
 export function clientFileNames(name: string) {
   return { certificate: `${name}-client.pem`, key: `${name}-client-key.pem` };

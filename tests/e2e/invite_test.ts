@@ -23,9 +23,6 @@ testWith(
       const page = await readShellBlocks("deployment.md");
       const [second, third] = page.get("Add machines");
       const [client, useClient] = page.get("Connect an application");
-      const readLevel = async () =>
-        (await machines.run("log1", "proglog feature-level")).match(/\d+/)[0];
-      const level = await readLevel();
 
       const output = await follow(machines, second);
       assert.match(
@@ -66,7 +63,6 @@ testWith(
       );
       const voters = [1, 2, 3].map((n) => `log${n} 10.0.0.${n}:8400`);
       await untilVoters(machines, voters);
-      assert.equal(await readLevel(), level);
 
       assert.match(await follow(machines, second), /renew the certificates/);
       await untilLogged(machines, "log2", /reloaded the certificates/);

@@ -13,6 +13,12 @@ testWith(
   "invite client gives a recreated user properties for Java and librdkafka",
   () =>
     Workspace.use(async (workspace) => {
+      // A new cluster starts at the level of its pin.
+      const pinned = await workspace.agent({
+        args: ["--feature-level-pin", "11"],
+      });
+      await pinned.untilLogged("ready");
+      await pinned.stop("SIGTERM");
       const agent = await workspace.agent({
         args: ["--kafka-addr", "127.0.0.1:0"],
       });
@@ -28,6 +34,8 @@ testWith(
         `invite client shop --via 127.0.0.1 --out ${workspace.path(file)}`;
       await run("topics create orders --partitions 1");
       assert.match(await run(invite("a")), /No access was granted/);
+      await run(`invite node 127.0.0.2 --out ${workspace.path("node")}`);
+      assert.match(await run("status"), /feature level 11 .*not pinned/);
       assert.match(
         await run(`${invite("b")} --grant consume:x`),
         /Created the user/,
@@ -35,7 +43,8 @@ testWith(
       await run("users delete shop --yes");
       assert.match(await run(invite("c"), 1), /was deleted/);
       await run(`${invite("c")} --grant produce,consume:orders`);
-      assert.match(await run(invite("d")), /Registered another certificate/);
+      const output = await run(invite("d"));
+      assert.match(output, /Registered another certificate/);
       assert.equal(Deno.statSync(workspace.path("d")).mode & 0o777, 0o600);
 
       const accepted = await workspace.run(
@@ -59,5 +68,11 @@ testWith(
         execFileSync("kcat", [...common, "-C", "-e"], options),
         "java\nkcat\n",
       );
+
+      await run(`${/certs revoke [^`]+/.exec(output)[0]} --yes`);
+      const rejected = await workspace.run(["consume", "--log", "orders"], {
+        env: { CONFIG_DIR: workspace.path("Zoë laptop") },
+      });
+      assert.match(rejected.stderr, /revoked/);
     }),
 );

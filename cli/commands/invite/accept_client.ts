@@ -4,6 +4,7 @@
  */
 import { join, resolve } from "node:path";
 import {
+  CONTEXTS_DIRECTORY,
   PRIVATE_MODE,
   SECURITY_FILES,
 } from "../../../net/auth/security_files.ts";
@@ -47,7 +48,7 @@ export async function acceptClient(
   },
 ): Promise<{ readonly paths: ClientPaths; readonly isDefault: boolean }> {
   checkValidity(parseInvited(invitation));
-  const directory = resolve(configDirectory, "contexts", name);
+  const directory = resolve(configDirectory, CONTEXTS_DIRECTORY, name);
   const paths: ClientPaths = {
     ca: join(directory, "ca.pem"),
     cert: join(directory, "client.pem"),
@@ -91,13 +92,13 @@ function checkReplaceable(
 ): void {
   const certificate = parseInvited(invitation);
   const [installed] = readInstalled(paths.cert);
-  const conflict = (reason: string): Error =>
-    acceptError(`${reason}. Choose another context with --name`);
   if (installed !== undefined) {
     const isSameIdentity = installed.subject === certificate.subject &&
       isSignedBy(certificate, paths.ca);
     if (!isSameIdentity) {
-      throw conflict(`${paths.cert} belongs to another user or CA`);
+      throw acceptError(
+        `${paths.cert} belongs to another user or CA. Choose another context with --name, or, after a rotation of the CA, delete that file on this machine`,
+      );
     }
     if (isSuperseded(certificate, paths.cert)) {
       throw acceptError(`${paths.cert} is from a later invitation`);
@@ -107,7 +108,9 @@ function checkReplaceable(
   const sharesAddress = `${context.get("addr")}`.split(",")
     .some((address) => invitation.rpcAddresses.includes(address));
   if (!sharesAddress || context.get("tls-cert-file") !== paths.cert) {
-    throw conflict(`the context ${name} has other addresses or certificates`);
+    throw acceptError(
+      `the context ${name} has other addresses or certificates. Choose another context with --name`,
+    );
   }
 }
 

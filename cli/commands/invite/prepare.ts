@@ -107,7 +107,7 @@ export async function prepareNode(
   const path = options.out ?? `${name}.invite`;
   const machine = hosts.find((host) => isIP(host) !== 0) ?? hosts[0]!;
   const isRunning = member?.isAlive === true;
-  steps.push(...planNodeSteps({ path, machine, isRunning }));
+  steps.push(...planNodeSteps({ path, machine, isRunning }), planCheck(nodes));
   const notes = isRunning ? [] : listNodeNotes(nodes.length + 1);
   return { invitation, path, steps, notes };
 }
@@ -191,12 +191,22 @@ function planNodeSteps(
         action: "start the agent, and then delete the file",
         command: formatCommand("agent", [], { join: seed }),
       },
-    {
-      machine: getHostName(),
-      action: "check the cluster",
-      command: "proglog status",
-    },
   ];
+}
+
+function planCheck(nodes: readonly SurveyedNode[]): Step {
+  // Without --addr, a command finds an agent only if exactly one runs on its machine.
+  const local = nodes.filter(({ gossip: { host } }) =>
+    findSourceAddress(host) === host
+  );
+  const flags = local.length === 1
+    ? {}
+    : { addr: formatEndpoint(nodes[0]!.rpc) };
+  return {
+    machine: getHostName(),
+    action: "check the cluster",
+    command: formatCommand("status", [], flags),
+  };
 }
 
 function formatAccept(path: string): string {

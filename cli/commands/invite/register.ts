@@ -26,6 +26,9 @@ export async function registerClient(
       "no agent is running on this machine to look up the user. Start it with `proglog agent`, or select another machine's agent with --addr",
     );
   }
+  const keyId = computeKeyId(new X509Certificate(cert).raw);
+  const revocation =
+    `To withdraw the invitation, run \`proglog certs revoke ${subject} --key-id ${keyId}\` on this machine.`;
   return await withClient(connection, async ({ access }) => {
     const { entries } = await access.listPage({ kinds: ["user"], subject });
     const state = entries.find((entry) => entry.kind === "user")?.state;
@@ -42,9 +45,9 @@ export async function registerClient(
     if (grants.length === 0 && state === undefined) {
       return [
         `No access was granted. To add some, run \`proglog access grant ${subject} consume:LOG\` on this machine.`,
+        revocation,
       ];
     }
-    const keyId = computeKeyId(new X509Certificate(cert).raw);
     const changes: AccessChange[] = [
       { operation: "put", entry: { kind: "certificate", subject, keyId } },
       ...grants.map((entry) => ({ operation: "put", entry } as const)),
@@ -65,6 +68,7 @@ export async function registerClient(
       ...unconfirmed.map((name) =>
         `The node ${name} has not confirmed the change.`
       ),
+      revocation,
     ];
   });
 }

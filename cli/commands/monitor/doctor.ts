@@ -3,9 +3,13 @@
  * problems, and suggests fixes. Exits with 3 if it finds a problem, and with 1
  * if no agent responds.
  */
+import { dirname, resolve } from "node:path";
 import type { AnyCommand } from "../../options/commander.ts";
 import { isProglogError } from "../../../core/errors.ts";
-import { configDirectory } from "../../../net/auth/security_files.ts";
+import {
+  configDirectory,
+  CONTEXTS_DIRECTORY,
+} from "../../../net/auth/security_files.ts";
 import { getEnv } from "../../../net/os/process.ts";
 import { findProblems } from "./cluster_findings.ts";
 import { takeClusterSnapshot } from "./cluster_snapshot.ts";
@@ -53,7 +57,7 @@ export function doctorCommand(): AnyCommand {
       const options = readClientOptions(cmd);
       const localDiagnoses = [
         ...(options.tls && !options.bearer
-          ? checkCertificates(configDirectory(getEnv))
+          ? checkCertificates(findCertificateDirectory(options.tls.caFile))
           : []),
         checkOpenFiles(),
         await checkDisk(cmd.opts().dir),
@@ -147,4 +151,12 @@ function formatDiagnosis(
     { text: `${isHistorical ? "--" : "!!"}  ${observation}`, color: "yellow" },
     { text: `    ${remedy}` },
   ];
+}
+
+/** Returns the directory of an invited client's context, or else the config directory. */
+function findCertificateDirectory(caFile: string): string {
+  const directory = configDirectory(getEnv);
+  const isInvited =
+    dirname(dirname(caFile)) === resolve(directory, CONTEXTS_DIRECTORY);
+  return isInvited ? dirname(caFile) : directory;
 }

@@ -35,8 +35,12 @@ class TestPolicy {
     this.generation += 1;
   }
 
+  permits(action: Action): boolean {
+    return !this.#forbidden.has(action);
+  }
+
   authorize(_call: unknown, object: string, action: Action): void {
-    if (!this.#forbidden.has(action)) return;
+    if (this.permits(action)) return;
     throw new ProglogError(
       "permission_denied",
       `root not permitted to ${action} to ${object}`,

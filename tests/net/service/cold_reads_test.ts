@@ -25,6 +25,7 @@ import {
   createTestService,
 } from "../../support/test_service.ts";
 import { settle } from "../../support/virtual_time.ts";
+import { AclGuard } from "../../../net/service/guard.ts";
 
 const LOG = "events";
 const DEAD_LETTER_LOG = `${LOG}.dead`;
@@ -146,7 +147,17 @@ async function createFixture(disk) {
       isLeader: { get: () => f.isLeader },
     }),
     log: f.findLog,
-    guard: policy,
+    guard: new AclGuard({
+      get generation() {
+        return policy.generation;
+      },
+      resources: { source: {}, grants: () => false, isReserved: () => false },
+      hasAnyPermission: () => true,
+      authorize: ({ action }) => ({
+        ok: policy.permits(action),
+        message: "Denied",
+      }),
+    }),
   });
   const group = node.raftGroup;
   const service = createTestService(node, { clock, scheduler: time });

@@ -2,6 +2,7 @@
 import type {
   Dispatcher,
   OperationSpec,
+  StreamOperation,
   UnaryOperation,
 } from "../dispatcher.ts";
 import { ANY_LOG, type Node } from "../node.ts";
@@ -26,4 +27,25 @@ export function adminOperation<Request, Response>(
     authorizeAdmin(dispatcher.node, call);
     return execute(call, request);
   });
+}
+
+/** Like `adminOperation`, for a stream. It ends when the caller loses the permission. */
+export function adminStream<Request, Response>(
+  dispatcher: Dispatcher,
+  spec: OperationSpec<Request, Response>,
+  execute: StreamOperation<Request, Response>,
+): StreamOperation<Request, Response> {
+  const { node } = dispatcher;
+  return dispatcher.stream(
+    { ...spec, isUnlimited: true },
+    (call, request, sink) => {
+      const authorize = (): void => void authorizeAdmin(node, call);
+      authorize();
+      return node.raftGroup.accessWatcher.race(
+        call.peer,
+        authorize,
+        execute(call, request, sink),
+      );
+    },
+  );
 }

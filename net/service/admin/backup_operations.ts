@@ -31,7 +31,7 @@ import { extendEnd, hasGaps } from "../records/gaps.ts";
 import { batchRecords } from "../records/record_batch.ts";
 import type { ServedLog } from "../replica.ts";
 import type { Call, RecordBatch, Sink } from "../types.ts";
-import { authorizeAdmin } from "./admin_access.ts";
+import { adminStream, authorizeAdmin } from "./admin_access.ts";
 import type { AgentProcess } from "./agent_process.ts";
 import { authorizeExport, checkNoneDenied } from "../rules/indirect_access.ts";
 
@@ -66,10 +66,10 @@ export function backupOperations(
   const { node } = dispatcher;
   const { method } = api.Backups;
   return {
-    readState: dispatcher.stream(
-      { method: method.readState, isUnlimited: true },
+    readState: adminStream(
+      dispatcher,
+      { method: method.readState },
       async (call, { featureLevel }, sink) => {
-        authorizeAdmin(node, call);
         checkNoneDenied(node.guard, call.peer, [
           "describe",
           "describe-configs",
@@ -101,10 +101,10 @@ export function backupOperations(
         }
       },
     ),
-    readRecords: dispatcher.stream(
-      { method: method.readRecords, isUnlimited: true },
+    readRecords: adminStream(
+      dispatcher,
+      { method: method.readRecords },
       async (call, { ranges }, sink) => {
-        authorizeAdmin(node, call);
         const group = node.raftGroup;
         if (ranges.length > RANGES_MAX) throw tooManyRangesError();
         // After a full request, the next one may have more compacted logs.

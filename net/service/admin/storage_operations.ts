@@ -17,7 +17,7 @@ import {
 import type { RaftGroup } from "../raft_group.ts";
 import { executeCommand } from "../replica.ts";
 import type { Call } from "../types.ts";
-import { adminOperation, authorizeAdmin } from "./admin_access.ts";
+import { adminOperation, adminStream, authorizeAdmin } from "./admin_access.ts";
 import type { AgentProcess, NodeStorage } from "./agent_process.ts";
 import {
   checkArchive,
@@ -153,10 +153,10 @@ export function storageOperations(
         return { erasureIndex: requireStorage(agent).state.erasure.index };
       },
     }),
-    verify: dispatcher.stream(
-      { method: method.verify, isUnlimited: true },
+    verify: adminStream(
+      dispatcher,
+      { method: method.verify },
       async (call, request, sink) => {
-        authorizeAdmin(node, call);
         await verifyArchive(getContext(call), request, sink);
       },
     ),

@@ -20,6 +20,7 @@ import { AccessWatcher } from "../../../../net/service/access_watcher.ts";
 import { executeCommand } from "../../../../net/service/replica.ts";
 import { hashToken } from "../../../../net/token_hash.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
+import { findUnconfirmedMembers } from "../../../../net/service/access_confirmations.ts";
 
 const log = "orders";
 const record = { value: btoa(SECRET) };
@@ -420,4 +421,33 @@ Deno.test("AccessWatcher checks 20,000 calls in time while the rules keep changi
   await time.run(NOTICE_MS);
   assert.equal(checked.size, 20_000);
   watcher.close();
+});
+
+Deno.test("findUnconfirmedMembers() names silent, damaged and replaced members", async () => {
+  const time = new VirtualTime();
+  const responses = {
+    current: { nodeId: "current", isCurrent: true },
+    damaged: { nodeId: "damaged", isCurrent: false },
+    replaced: { nodeId: "another", isCurrent: true },
+    silent: new Promise(() => undefined),
+  };
+  const members = ["self", ...Object.keys(responses)].map((id) => ({
+    id,
+    name: id,
+    address: id,
+  }));
+  const forwarder = {
+    callNode: (_method, _call, { address }) => responses[address],
+  };
+  const names = findUnconfirmedMembers({
+    nodeId: "self",
+    raftGroup: { clock: time, scheduler: time, forwarder },
+    raftStatus: () => ({ configuration: { members } }),
+    servers: () => [],
+  });
+  assert.deepEqual(await time.settled(names, 1_100), [
+    "damaged",
+    "replaced",
+    "silent",
+  ]);
 });

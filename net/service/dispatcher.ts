@@ -14,7 +14,7 @@ import type { ApiMethod, Fields, Plain } from "../rpc/types.ts";
 import { confirmCallerIsWaiting } from "./abandoned_calls.ts";
 import { leaderBarrier } from "./barriers.ts";
 import { waitForRead } from "./cold_reads.ts";
-import { checkToken } from "./guard.ts";
+import { checkCredential } from "./guard.ts";
 import type { RaftGroup } from "./raft_group.ts";
 import type { OpenStreams } from "./limits/open_streams.ts";
 import type { Account, Direction } from "./limits/accounts.ts";
@@ -359,7 +359,7 @@ export function runOnLeader<Request, Response>(
   const authorize = (): void => {
     if (node.guard.generation === generation) return;
     // A listing has no permission of its own to check.
-    checkToken(call.peer);
+    checkCredential(call.peer);
     spec.authorize(call, request);
   };
   const run = (): Promise<Response> =>

@@ -34,6 +34,7 @@ const REPAIR_PATHS: ReadonlySet<string> = new Set([
   "/proglog.v1.Admin/GetRates",
   "/proglog.v1.Logs/List",
   "/proglog.v1.Logs/Describe",
+  "/proglog.v1.Queues/ListQueues",
   "/proglog.v1.Admin/ForceElection",
   "/proglog.v1.Admin/TransferLeader",
   "/proglog.v1.Admin/RemoveNode",

@@ -140,12 +140,12 @@ export function requireSubject(caller: Caller): string {
       "Authentication required: no client certificate was presented",
     );
   }
-  checkToken(caller);
+  checkCredential(caller);
   return subject;
 }
 
 /** Throws like `Caller.verify` if the caller's credential is no longer accepted. */
-export function checkToken(caller: Caller): void {
+export function checkCredential(caller: Caller): void {
   caller.verify?.();
 }
 

@@ -11,7 +11,7 @@ import {
 } from "../../core/actions.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { quoteName } from "../../core/names.ts";
-import { ANY_LOG, checkToken, type Guard } from "./guard.ts";
+import { ANY_LOG, checkCredential, type Guard } from "./guard.ts";
 import {
   type AccessRules,
   decideBy,
@@ -53,7 +53,7 @@ export function authorizeResource(
   const { rules } = guard;
   const { subject = "" } = caller;
   if (rules === undefined) return;
-  checkToken(caller);
+  checkCredential(caller);
   const decision = decideAccess(rules, subject, resource, access);
   if (decision.isAllowed) return;
   const { kind, name, log, topic = log } = resource;

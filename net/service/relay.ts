@@ -2,7 +2,7 @@
 import { ProglogError } from "../../core/errors.ts";
 import type { ApiMethod } from "../rpc/types.ts";
 import { leaderBarrier } from "./barriers.ts";
-import { checkToken } from "./guard.ts";
+import { checkCredential } from "./guard.ts";
 import type { RaftGroup } from "./raft_group.ts";
 import type { ForwardedStream } from "./leader_transport.ts";
 import { ReadAccess } from "./read_access.ts";
@@ -75,7 +75,7 @@ async function copyRequests<Request>(
   for (;;) {
     const { done, value } = await remainingRequests.next();
     if (done) return upstream.end();
-    checkToken(caller);
+    checkCredential(caller);
     if (upstream.send(value)) continue;
     try {
       await upstream.drained();

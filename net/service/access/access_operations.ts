@@ -23,7 +23,7 @@ import {
 } from "../dispatcher.ts";
 import {
   ANY_LOG,
-  checkToken,
+  checkCredential,
   type Guard,
   parseLogName,
   parseName,
@@ -155,7 +155,7 @@ function authorizeRead(
   { peer }: Call,
   { subject, kinds = [] }: AccessPageRequest,
 ): string {
-  if (subject && normalizeName(subject) === peer.subject) checkToken(peer);
+  if (subject && normalizeName(subject) === peer.subject) checkCredential(peer);
   else {
     const isQuotas = kinds.length === 1 && kinds[0] === "quota";
     guard.authorize(peer, ANY_LOG, isQuotas ? "describe-configs" : "describe");

@@ -71,7 +71,7 @@ export function checkNames(plan: AccessPlan, { rules }: ChangeContext): void {
 }
 
 /** Throws `already_exists` if a user gets two tokens with one ID, which could not be revoked. */
-export function checkTokenIds({ effects, view }: AccessPlan): void {
+export function checkCredentialIds({ effects, view }: AccessPlan): void {
   const subjects = new Set(
     effects.flatMap(({ before, after }) =>
       before === undefined && after?.kind === "token" ? [after.subject] : []

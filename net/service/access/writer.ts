@@ -27,9 +27,9 @@ import type { Call, Caller } from "../types.ts";
 import {
   type ChangeContext,
   checkAuthority,
+  checkCredentialIds,
   checkLockout,
   checkNames,
-  checkTokenIds,
 } from "./authority.ts";
 import { toInfo } from "./entries.ts";
 import { listIssued, planChanges, toKey } from "./plan.ts";
@@ -151,7 +151,7 @@ export class AccessWriter {
     }
     const plan = planChanges({ requested: request.changes, resolved }, context);
     checkNames(plan, context);
-    checkTokenIds(plan);
+    checkCredentialIds(plan);
     if (task.authority === "caller") {
       await checkAuthority(plan, context);
       if (!request.force) checkLockout(plan, context);

@@ -6,7 +6,7 @@
 import { isProglogError } from "../../../core/errors.ts";
 import { STREAM_IN_FLIGHT_BYTES_MAX } from "../../../core/limits.ts";
 import { withChildSpan } from "../../../core/trace.ts";
-import { checkToken } from "../guard.ts";
+import { checkCredential } from "../guard.ts";
 import type { Node } from "../node.ts";
 import type {
   Call,
@@ -44,7 +44,7 @@ export async function produceStream(
   const reader = new RequestReader(node, call, pipeline);
   // Each request names its own log, so an idle stream has only a credential to check.
   const stopWatch = accessWatcher.watch(call.peer, {
-    authorize: () => checkToken(call.peer),
+    authorize: () => checkCredential(call.peer),
     onDenied: (error) => pipeline.rejectNext(error),
   });
   try {

@@ -8,13 +8,13 @@
 import { assert } from "../../core/assert.ts";
 import { CLUSTER_ID } from "../../core/call_headers.ts";
 import { type Cold, isCold } from "../../core/cold_read.ts";
-import { isProglogError, ProglogError } from "../../core/errors.ts";
+import { ProglogError } from "../../core/errors.ts";
 import type { Repeatable } from "../../core/outcomes.ts";
 import type { ApiMethod, Fields, Plain } from "../rpc/types.ts";
 import { confirmCallerIsWaiting } from "./abandoned_calls.ts";
 import { leaderBarrier } from "./barriers.ts";
 import { waitForRead } from "./cold_reads.ts";
-import { checkCredential } from "./guard.ts";
+import { checkCredential, isDenial } from "./guard.ts";
 import type { RaftGroup } from "./raft_group.ts";
 import type { OpenStreams } from "./limits/open_streams.ts";
 import type { Account, Direction } from "./limits/accounts.ts";
@@ -382,10 +382,4 @@ export function runOnLeader<Request, Response>(
   return spec.changesName
     ? confirmCallerIsWaiting(call, group.scheduler).then(run)
     : run();
-}
-
-/** Reports whether an error means that the caller is unknown or lacks a permission. */
-export function isDenial(error: unknown): boolean {
-  return isProglogError(error, "permission_denied") ||
-    isProglogError(error, "unauthenticated");
 }

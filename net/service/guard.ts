@@ -185,3 +185,9 @@ export function parseName(name: string, options: { kind: string }): string {
     }: expected up to ${NAME_CHARS_MAX} visible characters`,
   );
 }
+
+/** Reports whether an error means that the caller is unknown or lacks a permission. */
+export function isDenial(error: unknown): error is ProglogError {
+  return error instanceof ProglogError &&
+    (error.code === "permission_denied" || error.code === "unauthenticated");
+}

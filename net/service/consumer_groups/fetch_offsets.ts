@@ -1,7 +1,7 @@
 /** Reads the committed offsets of consumer groups on the leader. */
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { GroupError, MemberClaim } from "../../../core/kafka/types.ts";
-import { isDenial } from "../dispatcher.ts";
+import { isDenial } from "../guard.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { getTopicEpoch } from "../topics/topic_epochs.ts";
 import type { Call, Caller } from "../types.ts";

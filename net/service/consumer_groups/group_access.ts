@@ -11,7 +11,7 @@ import { checkStateComplete } from "../replica.ts";
 import { findLiveTopic } from "../topics/topic_changes.ts";
 import type { Call, Caller } from "../types.ts";
 import type { Action } from "../../../core/actions.ts";
-import { isDenial } from "../dispatcher.ts";
+import { isDenial } from "../guard.ts";
 
 /** A partition of a topic. */
 export interface PartitionRef {

@@ -5,11 +5,10 @@
  */
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
-import type { Guard } from "../guard.ts";
 import type { GroupReplica } from "../replica.ts";
 import type { Caller } from "../types.ts";
 import { compileTopicPattern, type TopicPattern } from "./topic_pattern.ts";
-import { isDenial } from "../dispatcher.ts";
+import { type Guard, isDenial } from "../guard.ts";
 
 /** The sorted names that match a pattern, or the reason why there is no result. */
 export type MatchResult =

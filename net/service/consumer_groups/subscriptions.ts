@@ -14,7 +14,7 @@ import { isLogName } from "../../../core/names.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Caller } from "../types.ts";
 import { type MatchResult, mayConsume } from "./pattern_matches.ts";
-import { isDenial } from "../dispatcher.ts";
+import { isDenial } from "../guard.ts";
 
 /** The time after which a heartbeat stops resolving the subscriptions of other members. */
 const REFRESH_MAX_MS = 1_000;

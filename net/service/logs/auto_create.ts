@@ -11,10 +11,9 @@ import {
 } from "../../../core/errors.ts";
 import { isLogName } from "../../../core/names.ts";
 import { executeCommand, type GroupReplica } from "../replica.ts";
-import type { Guard } from "../guard.ts";
 import type { Caller } from "../types.ts";
 import { isLogExpired } from "./live_logs.ts";
-import { isDenial } from "../dispatcher.ts";
+import { type Guard, isDenial } from "../guard.ts";
 
 /** Creates missing logs. Concurrent appends to one log share one creation. */
 export class AutoCreator {

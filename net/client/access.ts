@@ -14,14 +14,13 @@ import {
   uint32,
   wholeNumber,
 } from "../../core/text/arguments.ts";
+import { ACCESS_ENUMS, createRequestId } from "../access_fields.ts";
 import { createToken, hashToken } from "../auth/tokens.ts";
 import { readOptions } from "../os/options.ts";
 import { derivePassword, SCRAM_MECHANISMS } from "../passwords.ts";
 import {
-  ACCESS_ENUMS,
   type AccessMethod,
   CHANGE_ACCESS,
-  createRequestId,
   EXPLAIN_ACCESS,
   LIST_ACCESS,
   RECOVER_ACCESS,
@@ -38,7 +37,7 @@ import type {
   AccessQuery,
   AccessRule,
   TokenInfo,
-} from "../rpc/access_types.ts";
+} from "../access_types.ts";
 import {
   type DescMessage,
   encode,

@@ -97,7 +97,7 @@ export type {
   TokenInfo,
   TokenInput,
   UserInfo,
-} from "../rpc/access_types.ts";
+} from "../access_types.ts";
 export { OpenTransactions } from "./open_transactions.ts";
 export type {
   AbortedTransaction,

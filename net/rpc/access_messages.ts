@@ -1,13 +1,7 @@
 /** Converts between the messages of access.proto and the types of access_types.ts. */
-import {
-  GRANT_ACTIONS,
-  RESOURCE_KINDS,
-} from "../../core/cluster/access/types.ts";
-import type { Random } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
-import { oneOf } from "../../core/text/arguments.ts";
+import { ACCESS_ENUMS, forChange, toResource } from "../access_fields.ts";
 import type {
-  AccessChange,
   AccessChangeRequest,
   AccessChangeResult,
   AccessExplanation,
@@ -18,42 +12,12 @@ import type {
   AccessPageRequest,
   AccessQuery,
   AccessRecoveryRequest,
-  AccessResource,
   GrantInfo,
-} from "./access_types.ts";
+} from "../access_types.ts";
 import { type Codec, plainCodec, type TypedMethod } from "./codec.ts";
 import * as api from "./gen/proglog/v1/access_pb.ts";
 import type { DescMessage, MessageShape } from "./protobuf.ts";
 import type { Fields, Plain } from "./types.ts";
-
-/** The kinds of entries, in the order of listings. An entry refers only to earlier kinds. */
-export const ACCESS_KINDS: readonly AccessInfo["kind"][] = [
-  "user",
-  "role",
-  "membership",
-  "grant",
-  "quota",
-  "token",
-  "password",
-  "certificate",
-];
-
-/** The checks of the fields that have a fixed set of values. */
-export const ACCESS_ENUMS = {
-  kind: oneOf(ACCESS_KINDS),
-  operation: oneOf<AccessChange["operation"]>([
-    "create",
-    "update",
-    "put",
-    "remove",
-  ]),
-  state: oneOf(["enabled", "disabled", "deleted"] as const),
-  mechanism: oneOf(["SCRAM-SHA-256", "SCRAM-SHA-512"] as const),
-  principal: oneOf(["user", "role", "everyone"] as const),
-  resource: oneOf(RESOURCE_KINDS),
-  action: oneOf(GRANT_ACTIONS),
-  effect: oneOf(["allow", "deny"] as const),
-};
 
 /** The conversions of the request and the response of a method. */
 export interface AccessMethod<
@@ -201,39 +165,6 @@ export function accessCodec<
     decodeResponse: (bytes) =>
       fromResponse(codec.decodeResponse(bytes) as Plain<MessageShape<O>>),
     encodeResponse: (response) => codec.encodeResponse(toResponse(response)),
-  };
-}
-
-/** Returns a random ID for a request that changes access. */
-export function createRequestId(random: Random): string {
-  return Array.from({ length: 4 }, () => random.nextU32().toString(36)).join(
-    "-",
-  );
-}
-
-/** Runs a step for the change at `index`, and adds that position to its error. */
-export function forChange<T>(index: number, step: () => T): T {
-  try {
-    return step();
-  } catch (error) {
-    if (!(error instanceof ProglogError)) throw error;
-    throw new ProglogError(error.code, error.message, {
-      details: { ...error.details, change: index },
-      outcome: "not_done",
-    });
-  }
-}
-
-/** Returns a resource with its defaults. Throws `invalid_argument` for an unknown kind. */
-export function toResource(
-  { kind, name = "", isPrefix = false, log }: Fields<api.AccessResource> = {},
-): AccessResource {
-  return {
-    kind: ACCESS_ENUMS.resource(kind, "resource kind"),
-    name,
-    isPrefix: isPrefix || kind === "cluster",
-    ...log &&
-      { log: { name: log.name ?? "", isPrefix: log.isPrefix ?? false } },
   };
 }
 

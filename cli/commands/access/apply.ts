@@ -7,7 +7,7 @@ import {
   type AccessChangeResult,
   type AccessInfo,
   type TokenInfo,
-} from "../../../net/rpc/access_types.ts";
+} from "../../../net/access_types.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import {
   addClientOptions,

@@ -6,7 +6,7 @@ import { normalizeName, quoteName } from "../../../core/names.ts";
 import { readPem } from "../../../net/auth/pem_file.ts";
 import { configDirectory } from "../../../net/auth/security_files.ts";
 import { getEnv } from "../../../net/os/process.ts";
-import type { AccessInput } from "../../../net/rpc/access_types.ts";
+import type { AccessInput } from "../../../net/access_types.ts";
 import { clientCertificatePaths } from "../../../net/settings/connection.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import { textOption } from "../../options/options.ts";

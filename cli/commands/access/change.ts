@@ -5,7 +5,7 @@ import type {
   AccessChangeResult,
   AccessInput,
   AccessOutcome,
-} from "../../../net/rpc/access_types.ts";
+} from "../../../net/access_types.ts";
 import {
   type CommandWith,
   Option,

@@ -7,7 +7,7 @@ import {
   readTokens,
 } from "../../../net/auth/tokens.ts";
 import { derivePassword, SCRAM_MECHANISMS } from "../../../net/passwords.ts";
-import type { AccessInput } from "../../../net/rpc/access_types.ts";
+import type { AccessInput } from "../../../net/access_types.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import {
   addClientOptions,

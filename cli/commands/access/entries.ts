@@ -2,10 +2,7 @@
 import { encodeName } from "../../../core/cluster/access/notation.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
-import type {
-  AccessFilter,
-  AccessInfo,
-} from "../../../net/rpc/access_types.ts";
+import type { AccessFilter, AccessInfo } from "../../../net/access_types.ts";
 import {
   type ClientCommand,
   readClientOptions,

@@ -9,7 +9,7 @@ import {
 import { readTokens, type TokenEntry } from "../../../net/auth/tokens.ts";
 import { pathExists, readText } from "../../../net/os/files.ts";
 import { getEnv } from "../../../net/os/process.ts";
-import { ACCESS_CHANGES_MAX } from "../../../net/rpc/access_types.ts";
+import { ACCESS_CHANGES_MAX } from "../../../net/access_types.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import { parseLimitRule } from "../../options/limit_options.ts";
 import { listOption, readClientOptions } from "../../options/options.ts";

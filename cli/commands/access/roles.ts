@@ -1,5 +1,5 @@
 /** `proglog access roles`: manages roles and their members. */
-import type { AccessInput } from "../../../net/rpc/access_types.ts";
+import type { AccessInput } from "../../../net/access_types.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import { grantOption, toGrants } from "../../options/grant_option.ts";
 import { addClientOptions, defineCommand } from "../../options/options.ts";

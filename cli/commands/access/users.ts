@@ -1,7 +1,7 @@
 /** `proglog users`: manages the users that the cluster stores. */
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
-import type { AccessInfo, AccessInput } from "../../../net/rpc/access_types.ts";
+import type { AccessInfo, AccessInput } from "../../../net/access_types.ts";
 import { type AnyCommand, Option } from "../../options/commander.ts";
 import { grantOption, toGrants } from "../../options/grant_option.ts";
 import { ifNotExistsOption } from "../../options/if_not_exists.ts";

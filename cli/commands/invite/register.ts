@@ -3,7 +3,7 @@ import { X509Certificate } from "node:crypto";
 import { computeKeyId } from "../../../certs/subject.ts";
 import { formatGrant } from "../../../core/cluster/access/notation.ts";
 import type { Grant } from "../../../core/cluster/access/types.ts";
-import type { AccessChange } from "../../../net/rpc/access_types.ts";
+import type { AccessChange } from "../../../net/access_types.ts";
 import type { ClientOptions } from "../../options/options.ts";
 import { withClient } from "../../shared/connection.ts";
 import type { ClientInvitation } from "./invitation.ts";

@@ -3,7 +3,7 @@ import { FEATURES } from "../../../core/cluster/feature_levels.ts";
 import type { EvictionBound } from "../../../core/cluster/tables.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { escapeInvisible } from "../../../core/names.ts";
-import type { QuotaInfo } from "../../../net/rpc/access_types.ts";
+import type { QuotaInfo } from "../../../net/access_types.ts";
 import { withClient } from "../../shared/connection.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import {

@@ -11,7 +11,7 @@ import {
   DESCRIBE_ACLS,
 } from "../../protocol/kafka/messages/acls.ts";
 import type { ResponseOf } from "../../protocol/kafka/schema.ts";
-import { ACCESS_CHANGES_MAX } from "../../rpc/access_types.ts";
+import { ACCESS_CHANGES_MAX } from "../../access_types.ts";
 import { type AclFilter, isValidFilter, toGrant } from "./acl_bindings.ts";
 import { AclListing, type AclMatch } from "./acl_listing.ts";
 import {

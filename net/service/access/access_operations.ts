@@ -2,7 +2,7 @@
 import type { AccessView } from "../../../core/cluster/access/types.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { normalizeName } from "../../../core/names.ts";
-import { createRequestId, toResource } from "../../rpc/access_messages.ts";
+import { createRequestId, toResource } from "../../access_fields.ts";
 import type {
   AccessChangeRequest,
   AccessChangeResult,
@@ -11,7 +11,7 @@ import type {
   AccessPageRequest,
   AccessQuery,
   AccessRecoveryRequest,
-} from "../../rpc/access_types.ts";
+} from "../../access_types.ts";
 import { Access } from "../../rpc/gen/proglog/v1/access_pb.ts";
 import { leaderBarrier, logNameBarrier } from "../barriers.ts";
 import {

@@ -4,8 +4,8 @@ import {
   formatGrant,
 } from "../../../core/cluster/access/notation.ts";
 import type { AccessEntry } from "../../../core/cluster/access/types.ts";
-import { toResource } from "../../rpc/access_messages.ts";
-import type { AccessInfo, AccessInput } from "../../rpc/access_types.ts";
+import { toResource } from "../../access_fields.ts";
+import type { AccessInfo, AccessInput } from "../../access_types.ts";
 
 /** The form of a token's ID. */
 export const TOKEN_ID_PATTERN = /^[0-9a-f]{12}$/;

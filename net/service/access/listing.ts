@@ -7,13 +7,13 @@ import type {
 } from "../../../core/cluster/access/types.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { normalizeName, quoteName } from "../../../core/names.ts";
-import { ACCESS_KINDS } from "../../rpc/access_messages.ts";
+import { ACCESS_KINDS } from "../../access_fields.ts";
 import type {
   AccessFilter,
   AccessInfo,
   AccessPage,
   AccessPageRequest,
-} from "../../rpc/access_types.ts";
+} from "../../access_types.ts";
 import { toInfo, toTokenId } from "./entries.ts";
 
 const PAGE_ENTRIES_MAX = 1_000;

@@ -12,7 +12,7 @@ import type {
   AccessChange as RequestedChange,
   AccessInfo,
   AccessOutcome,
-} from "../../rpc/access_types.ts";
+} from "../../access_types.ts";
 import { toInfo } from "./entries.ts";
 import type { ResolveContext } from "./resolve.ts";
 

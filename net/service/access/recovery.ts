@@ -12,7 +12,7 @@ import type {
   AccessChange,
   AccessInput,
   AccessRecoveryRequest,
-} from "../../rpc/access_types.ts";
+} from "../../access_types.ts";
 import type { Caller } from "../types.ts";
 
 /** The principal of the grants to everyone. */

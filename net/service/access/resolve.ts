@@ -15,13 +15,13 @@ import { normalizeName } from "../../../core/names.ts";
 import { DAY_MS } from "../../../core/timing/time.ts";
 import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import { derivePassword } from "../../passwords.ts";
-import { forChange, toResource } from "../../rpc/access_messages.ts";
+import { forChange, toResource } from "../../access_fields.ts";
 import {
   ACCESS_CHANGES_MAX,
   type AccessChange as RequestedChange,
   type AccessInput,
   type TokenInput,
-} from "../../rpc/access_types.ts";
+} from "../../access_types.ts";
 import { hashToken } from "../../token_hash.ts";
 import { TOKEN_ID_PATTERN, toTokenId } from "./entries.ts";
 

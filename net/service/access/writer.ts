@@ -17,7 +17,7 @@ import type {
   AccessChangeRequest,
   AccessChangeResult,
   AccessRecoveryRequest,
-} from "../../rpc/access_types.ts";
+} from "../../access_types.ts";
 import { findUnconfirmedMembers } from "../access_confirmations.ts";
 import { logNameBarrier } from "../barriers.ts";
 import { ANY_LOG, type Guard } from "../guard.ts";

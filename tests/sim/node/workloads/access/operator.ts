@@ -8,7 +8,7 @@ import { isProglogError } from "../../../../../core/errors.ts";
 import type {
   AccessChange,
   AccessInput,
-} from "../../../../../net/rpc/access_types.ts";
+} from "../../../../../net/access_types.ts";
 import { fail } from "../../../world/fail.ts";
 import type { ClientMachine } from "../../client_machine.ts";
 import {

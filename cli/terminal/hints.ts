@@ -57,6 +57,8 @@ function findAccessHint(
  * from the error's details.
  */
 const HINTS_BY_KIND: Readonly<Record<string, string>> = {
+  access_unconfirmed:
+    "Use another node, or run `proglog health` for the cause and the remedy",
   access_change: "Ask an administrator who has this access to make the change",
   access_lockout:
     "Nothing was changed. After a forced change, `proglog access recover` restores access",

@@ -88,6 +88,7 @@ export interface AgentNodeOptions extends NodeParts {
   readonly host: Host;
   readonly authenticator: Authenticator | undefined;
   readonly guard: GuardSource;
+  readonly nodeName: string;
   readonly recordBytesMax?: number | undefined;
   /** Maximum size of a gRPC request. */
   readonly messageBytesMax?: number | undefined;
@@ -144,7 +145,7 @@ export class AgentNode implements Node, LeaderFinder {
       log: groupZero.findLog,
       guard,
       authenticator: options.authenticator,
-      nodeId: this.nodeId,
+      nodeName: options.nodeName,
       leaders: this,
       transport: new GrpcTransport(dial),
       recordBytesMax: options.recordBytesMax,

@@ -39,7 +39,7 @@ export interface Guard {
   /** The rules from which the guard decides. Undefined if there is no policy. */
   readonly rules?: AccessRules | undefined;
   /** The node whose policy file the guard evaluates. */
-  readonly nodeId?: string | undefined;
+  readonly nodeName?: string | undefined;
   /**
    * A counter that increases whenever the results of `authorize` may have
    * changed.

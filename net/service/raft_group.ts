@@ -39,7 +39,7 @@ export interface RaftGroupOptions {
   readonly authenticator?: Authenticator | undefined;
   readonly guard: GuardSource;
   /** The name of this node, for denials. */
-  readonly nodeId?: string | undefined;
+  readonly nodeName?: string | undefined;
   readonly leaders: LeaderFinder;
   readonly transport: LeaderTransport;
   readonly clock: Clock;

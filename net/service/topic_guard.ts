@@ -24,20 +24,20 @@ export { hasPartitionName } from "./rules/log_relations.ts";
  */
 export class TopicGuard implements Guard {
   readonly rules: AccessRules;
-  readonly nodeId: string | undefined;
+  readonly nodeName: string | undefined;
   readonly #credentials: Pick<Guard, "generation"> | undefined;
 
   constructor(
     policy: AccessPolicy,
     replica: Pick<GroupReplica, "logs" | "topics" | "access">,
-    { nodeId, authenticator }: {
-      readonly nodeId?: string | undefined;
+    { nodeName, authenticator }: {
+      readonly nodeName?: string | undefined;
       readonly authenticator?: Pick<Guard, "generation"> | undefined;
     } = {},
   ) {
     this.#credentials = authenticator;
     this.rules = new AccessRules(policy, replica);
-    this.nodeId = nodeId;
+    this.nodeName = nodeName;
   }
 
   get generation(): number {

@@ -27,7 +27,7 @@ export function denialError(summary: string, denial: Grant): ProglogError {
  * the advice is only in the details, because clients may compare the message.
  */
 export function missingGrantError(
-  { rules, nodeId: node = "" }: Guard,
+  { rules, nodeName: node = "" }: Guard,
   summary: string,
   missing: Permission & { readonly subject: string },
 ): ProglogError {

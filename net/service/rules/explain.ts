@@ -39,14 +39,14 @@ export function permits(group: RaftGroup, question: Question): boolean {
 
 /** Returns whether a subject may perform an action, and why. */
 export function explain(group: RaftGroup, question: Question): Explanation {
-  const { rules, nodeId } = group.guard;
+  const { rules, nodeName } = group.guard;
   if (rules === undefined) {
     const reason = "the agent runs without access control";
     return { isAllowed: true, source: "none", reason };
   }
   const { subject } = question;
   const decision = decide(group, rules, question);
-  const file = nodeId ? `policy.csv on node ${nodeId}` : "policy.csv";
+  const file = nodeName ? `policy.csv on node ${nodeName}` : "policy.csv";
   if (decision.source === "grant") {
     return { ...decision, reason: `the rule "${formatGrant(decision.grant)}"` };
   }

@@ -31,7 +31,7 @@ async function build(lines: readonly string[], model = MODEL_TEMPLATE) {
   ]));
   const replica = { ...fakeGroup(), access };
   const file = new AclGuard(await Authorizer.create({ model, policy }));
-  const guard = new TopicGuard(file, replica, { nodeId: "n1" });
+  const guard = new TopicGuard(file, replica, { nodeName: "n1" });
   const ask = (permission: string) => {
     const [{ resource, action }] = parseRule(`allow al ${permission}`);
     return explain({ guard, replica }, {

@@ -117,6 +117,23 @@ export class AccessModel {
     );
   }
 
+  /**
+   * Returns the nodes that have not confirmed the last revision, each with the logins
+   * whose reads would show that it still uses the revision that it confirmed last.
+   */
+  listStaleTargets(logins: readonly Login[]): { host: string; login: Login }[] {
+    return [...this.#world.nodes.keys()].flatMap((host) => {
+      const confirmed = this.#marks.findLastIndex((byName) =>
+        byName.get(host)?.hasConfirmed
+      );
+      if (confirmed < 0) return [];
+      return logins.filter((login) =>
+        permits(this.revisions[confirmed], login, "consume") !==
+          permits(this.revisions[this.revision], login, "consume")
+      ).map((login) => ({ host, login }));
+    });
+  }
+
   /** Fails unless a revision within the bounds explains a decision. */
   check(
     bounds: Bounds,

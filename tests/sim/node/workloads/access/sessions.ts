@@ -108,14 +108,21 @@ class Session {
     this.#machine = machine;
     this.#access = access;
     this.#log = model.logs[0];
-    this.#host = random.pick(
+    const certificates = SUBJECTS.map((subject) => ({ subject }));
+    const stale = world.isSafetyPhase
+      ? access.listStaleTargets([...certificates, ...access.tokens])
+      : [];
+    const target = stale.length > 0 && random.chance(0.7)
+      ? random.pick(stale)
+      : undefined;
+    this.#host = target?.host ?? random.pick(
       [...world.nodes.keys()].filter((name) =>
         world.isSafetyPhase ||
         !(world.departed.has(name) || world.outsiders.has(name))
       ),
     );
-    this.#login = random.pick([
-      ...SUBJECTS.map((subject) => ({ subject })),
+    this.#login = target?.login ?? random.pick([
+      ...certificates,
       ...access.tokens.slice(-3),
     ]);
     this.#initialBounds = access.getBounds();

@@ -23,15 +23,18 @@ export class ReadAccess {
    * creation.
    */
   #logId: number | undefined;
-  #generation: number;
+  /**
+   * The generation at the last check. The first check always consults the rules,
+   * because they may have changed while the call waited at a read barrier.
+   */
+  #generation: number | undefined;
 
-  /** @param name A log that the caller has just been authorized to read. */
+  /** @param name A log that the caller was authorized to read. */
   constructor(group: RaftGroup, name: string, call: Call) {
     this.#group = group;
     this.#name = name;
     this.#call = call;
     this.#logId = group.replica.logs.findId(name);
-    this.#generation = this.#currentGeneration;
   }
 
   /**

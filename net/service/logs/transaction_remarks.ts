@@ -17,7 +17,7 @@ export interface LogDeletion {
  * ID, because the caller may not be permitted to see it.
  */
 export function addTransactionRemarks(
-  { replica: { transactions, logs, isSkippingCommands } }: Pick<
+  { replica: { transactions, logs, access, isSkippingCommands } }: Pick<
     RaftGroup,
     "replica"
   >,
@@ -52,6 +52,11 @@ export function addTransactionRemarks(
   if (isSkippingCommands) {
     remarks.push(
       "damaged entries may hold commits or aborts: if this drops them, input can be repeated and uncommitted records can appear; stop the consumers first, and check the agent's warnings afterwards",
+    );
+  }
+  if (isSkippingCommands && access.revision > 0) {
+    remarks.push(
+      "they may also hold a revocation of access, which you must then repeat",
     );
   }
   return { ...plan, remarks };

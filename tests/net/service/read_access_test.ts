@@ -65,3 +65,15 @@ Deno.test("confirmLogId() lets a lagging node catch up before it rejects an ID",
     message: 'The log "a" was deleted',
   });
 });
+
+Deno.test("ReadAccess detects a revocation that was applied during the read barrier", () => {
+  const authorize = () => {
+    throw new ProglogError("permission_denied", "No");
+  };
+  const group = {
+    guard: { generation: 2, authorize },
+    replica: { logs: { nameChangeCount: 0, findId: () => 7 } },
+  } as unknown as RaftGroup;
+  const access = new ReadAccess(group, "a", createTestCall());
+  assert.throws(() => access.check(), { code: "permission_denied" });
+});

@@ -3,6 +3,7 @@ import { type Edit, type Mutant, mutant } from "./mutant.ts";
 
 const STATE_TEST = "tests/core/cluster/access/access_state_test.ts";
 const LOSS_TEST = "tests/core/replica/repair/lost_access_test.ts";
+const STALE_TEST = "tests/sim/node/stale_access_test.ts";
 const BACKUP_TEST = "tests/cli/commands/backup/access_test.ts";
 
 /** The mutants of replicated access. */
@@ -47,22 +48,31 @@ export const ACCESS_STATE_MUTANTS: readonly Mutant[] = [
     find: "tag === ACCESS && this.access.revision > 0",
     replace: "false",
   }),
-  seedMutant("access_seed_restart_trusts_rules", {
+  mutant("access_model_restart_trusts_rules", STALE_TEST, {
     file: "net/service/access_age.ts",
     find: "    this.#options = options;",
     replace:
       "this.#options = options; this.#confirmedAtMs = options.clock.monotonicMs();",
   }),
-  seedMutant("access_seed_rules_never_expire", {
+  mutant("access_model_rules_never_expire", STALE_TEST, {
     file: "net/service/access_age.ts",
     find: "this.#ageMs > this.#options.ageMaxMs",
     replace: "this.#ageMs === Infinity",
   }),
-  seedMutant("access_seed_unconfirmed_not_named", {
+  mutant("access_model_unconfirmed_not_named", STALE_TEST, {
     file: "net/service/access_confirmations.ts",
     find: "[...pending].map(({ name }) => name).sort()",
     replace: "[]",
   }),
+  mutant(
+    "access_read_misses_change_at_barrier",
+    "tests/net/service/read_access_test.ts",
+    {
+      file: "net/service/read_access.ts",
+      find: "generation === this.#generation",
+      replace: "generation === (this.#generation ??= generation)",
+    },
+  ),
   seedMutant("access_seed_credential_checked_once", {
     file: "net/service/authenticator.ts",
     find: "access.generation !== verifiedGeneration",

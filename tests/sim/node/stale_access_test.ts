@@ -19,7 +19,11 @@ Deno.test("an isolated node keeps the bounds on stale access, also after a resta
   ) {
     runner.start(machine, new Type(context, access));
   }
-  await runFor(world, 5_000, () => access.revision > 0);
+  await runFor(
+    world,
+    5_000,
+    () => access.revision > 0 && world.history.knownEnd > 1,
+  );
   world.network.split({
     from: [isolated.name],
     to: [leader.name, other.name],

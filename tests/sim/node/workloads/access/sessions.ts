@@ -11,7 +11,10 @@ import {
   PRODUCE,
 } from "../../../../../net/protocol/kafka/messages/records.ts";
 import { asProglogError } from "../../../../../net/rpc/error_status.ts";
-import { ConsumeRequestSchema } from "../../../../../net/rpc/gen/log/v1/log_pb.ts";
+import {
+  ConsumeRequestSchema,
+  Start,
+} from "../../../../../net/rpc/gen/log/v1/log_pb.ts";
 import {
   decodeProduceResponse,
   encodeProduceRequest,
@@ -169,8 +172,11 @@ class Session {
 
   async consumeStream(): Promise<void> {
     const { client } = await this.#dial();
-    const offset = Math.max(0, this.#log.history.knownEnd - 3);
-    const request = encode(ConsumeRequestSchema, { offset });
+    // A node that is cut off can serve its own tail without a read barrier.
+    const request = encode(ConsumeRequestSchema, {
+      start: Start.TAIL,
+      offset: 2,
+    });
     for await (
       const bytes of client.serverStream("/log.v1.Log/ConsumeStream", request)
     ) {

@@ -234,9 +234,7 @@ export class Replica {
     return this.#parts.reader.countRecords(DEFAULT_LOG_ID, from);
   }
 
-  /**
-   * Returns a handle to the log with the given ID, whether or not it exists.
-   */
+  /** Returns a handle to the log with the given ID, whether or not it exists. */
   log(logId: LogId): ReplicaLog {
     return new ReplicaLog(this, this.#parts.reader, logId);
   }

@@ -28,6 +28,7 @@ import { ProglogError } from "../../errors.ts";
 import { type LogIndex, logIndex } from "../../ids.ts";
 import type { DamagedRange } from "../../log/damage.ts";
 import type { Log } from "../../log/log.ts";
+import { formatIsoTime } from "../../text/iso_time.ts";
 import { sleep } from "../../timing/time.ts";
 import { toPendingEntry } from "./entries.ts";
 import type { PendingEntries } from "./pending_entries.ts";
@@ -258,7 +259,7 @@ export class LossCorrector implements ReplayObserver {
       return;
     }
     const [from, to] = [this.#period.fromMs, this.#period.toMs].map((timeMs) =>
-      timeMs === Infinity ? "now" : new Date(timeMs).toISOString()
+      timeMs === Infinity ? "now" : formatIsoTime(timeMs)
     );
     this.warnings.push(
       `a revocation may be lost: repeat any change of access from ${from} to ${to}`,

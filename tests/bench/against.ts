@@ -6,6 +6,7 @@
  * Both versions receive the same load from the Go client. The table also shows
  * the agents' CPU time per record, which is less noisy than the rate.
  */
+import { withManyUsers } from "./compare/many_users.ts";
 import {
   CLOUD,
   ONE_NODE,
@@ -45,6 +46,14 @@ const ROWS: Readonly<Record<string, readonly [Row, Metric]>> = {
   "single": rate(ONE_NODE, "stream -in-flight 8000"),
   "live": latency(ONE_NODE, 1_000),
   "read": [readBack({ sizeBytes: 128, records: 500_000 }), "records_per_s"],
+  "many-with-users": [
+    withManyUsers(timed(ONE_NODE, MANY, BURST_MS)),
+    "records_per_s",
+  ],
+  "stream-with-users": [
+    withManyUsers(timed(ONE_NODE, STREAM, BURST_MS)),
+    "records_per_s",
+  ],
   "rest": [timed(THREE_NODES, "idle", 2 * BURST_MS), "cpu_percent"],
   "one-of-three": rate(THREE_NODES, "write"),
   "many-of-three": rate(THREE_NODES, MANY),
@@ -76,7 +85,14 @@ export function benchAgainst(): Promise<void> {
   return withRig(build, async (rig, programs) => {
     const runner = new Runner(rig, options);
     const contenders = Object.entries(programs).map(([name, program]) => (
-      { name, system: { kind: "proglog", program } as const }
+      {
+        name,
+        system: {
+          kind: "proglog",
+          program,
+          isBaseline: name === "before",
+        } as const,
+      }
     ));
     console.log(
       `| row | now | ${commit} | ratio (range) | CPU per record now | ${commit} | ratio (range) |`,

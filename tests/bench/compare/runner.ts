@@ -29,6 +29,7 @@ export interface Contender {
 /** The context in which a row prepares its data or runs a burst. */
 export interface Context {
   readonly rig: Rig;
+  readonly system: System;
   readonly deployment: Deployment;
   /** The factor for durations and record counts. */
   readonly scale: number;
@@ -219,7 +220,7 @@ export class Runner {
 
   #context(system: System): Context {
     const deployment = this.#deployments.get(system)!;
-    return { rig: this.#rig, deployment, scale: this.#options.scale };
+    return { rig: this.#rig, system, deployment, scale: this.#options.scale };
   }
 
   #record(row: string, contender: Contender, reports: readonly Report[]): void {

@@ -22,6 +22,8 @@ export interface System {
   readonly kind: "proglog" | "NATS" | "Redis";
   /** The executable of its server. */
   readonly program: string;
+  /** Whether it is the earlier commit of a comparison. */
+  readonly isBaseline?: boolean;
 }
 
 export const NATS: System = { kind: "NATS", program: "nats-server" };

@@ -15,6 +15,7 @@ import {
  * variables passed to `--exec` commands.
  */
 const NON_OPTION_VARIABLES: readonly string[] = [
+  "PROGLOG_AUTH_TOKEN",
   "PROGLOG_CACHE_DIR",
   "PROGLOG_CONFIG_DIR",
   "PROGLOG_RECORD_ATTEMPT",
@@ -22,7 +23,6 @@ const NON_OPTION_VARIABLES: readonly string[] = [
   "PROGLOG_RECORD_KEY",
   "PROGLOG_RECORD_OFFSET",
   "PROGLOG_RUNTIME_DIR",
-  "PROGLOG_TOKEN",
 ];
 
 /**

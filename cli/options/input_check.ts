@@ -274,7 +274,7 @@ function findEmptyToken(command: AnyCommand, { values }: Variables): string[] {
   if (!isClientCommand(command)) return [];
   const { bearer, insecure, as: name } = command.opts();
   if (bearer || insecure || name) return [];
-  return ["token", "token-file"].map(toVariableName).filter((variable) =>
+  return ["auth-token", "token-file"].map(toVariableName).filter((variable) =>
     values[variable] === ""
   )
     .map((variable) =>

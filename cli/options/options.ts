@@ -210,7 +210,7 @@ function connectionOptions() {
     )
     .option(
       "--token-file <path>",
-      "file with a token to use instead of a client certificate; or set PROGLOG_TOKEN to the token",
+      "file with a token to use instead of a client certificate; or set PROGLOG_AUTH_TOKEN to the token",
     )
     .option(
       "--context <name>",

@@ -295,7 +295,7 @@ const HINTS_BY_CODE: Readonly<Record<ProglogError["code"], string>> = {
   too_large:
     "Send smaller requests, or raise --message-bytes-max or --record-bytes-max on the agents",
   unauthenticated:
-    "Use a certificate of this cluster with --tls-cert-file, --tls-key-file and --tls-ca-file, or a valid token with --token-file or PROGLOG_TOKEN",
+    "Use a certificate of this cluster with --tls-cert-file, --tls-key-file and --tls-ca-file, or a valid token with --token-file or PROGLOG_AUTH_TOKEN",
   unavailable:
     "Start an agent with `proglog agent`, or point --addr at a running one",
   wrong_cluster:

@@ -2,8 +2,11 @@
 import type { ConfigValues } from "./config_file.ts";
 import { type Environment, toVariableName } from "./sources.ts";
 
-/** The variable that holds a token. It has no flag, which other users could read. */
-export const TOKEN_VARIABLE = "PROGLOG_TOKEN";
+/**
+ * The variable that holds a token. There is no flag, because other users can read a command
+ * line. PROGLOG_TOKEN belongs to applications, such as examples/worker.py, and is ignored.
+ */
+const TOKEN_VARIABLE = "PROGLOG_AUTH_TOKEN";
 
 /** A token, or the path of a file that contains one. */
 export type TokenSetting = { readonly token: string } | {

@@ -226,7 +226,9 @@ Deno.test("access recover gives a working credential after root is revoked and d
       Deno.removeSync(workspace.path(`config/${name}.pem`));
     }
     const { stdout } = await run("access recover rescue");
-    await run("access grant shop all:*", 0, { PROGLOG_TOKEN: stdout.trim() });
+    await run("access grant shop all:*", 0, {
+      PROGLOG_AUTH_TOKEN: stdout.trim(),
+    });
     assert.match(agent.log, /Access\.Recover.*created user rescue/);
     Deno.removeSync(workspace.path("config/peer-key.pem"));
     assert.match((await run("access recover", 1)).stderr, /has neither/);

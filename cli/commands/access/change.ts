@@ -154,7 +154,7 @@ export function printResult(
     // Only the token goes to stdout, so that it can be redirected to a file.
     lines.forEach(printNotice);
     printNotice(
-      "the token is shown only once; use it with --token-file or PROGLOG_TOKEN",
+      "the token is shown only once; use it with --token-file or PROGLOG_AUTH_TOKEN",
     );
     printLine(token);
   } else lines.forEach(printEscaped);

@@ -429,7 +429,7 @@ Deno.test("every client command uses a token instead of a certificate", async ()
   for (const command of LEAVES.filter(isClientCommand)) {
     const read = async (words: string[], env: Record<string, string>) =>
       readClientOptions((await parse(toLine(command, words), env)).parsed);
-    const env = { PROGLOG_TOKEN: "secret" };
+    const env = { PROGLOG_AUTH_TOKEN: "secret" };
     const { bearer, tls } = await read([], env);
     assert.deepEqual([bearer, Object.keys(tls)], [{ token: "secret" }, [
       "caFile",

@@ -17,7 +17,7 @@ const FILES = {
   ).join(""),
 };
 const withToken = (token: string, code = 0) => ({
-  env: { PROGLOG_TOKEN: token },
+  env: { PROGLOG_AUTH_TOKEN: token },
   code,
 });
 
@@ -62,6 +62,25 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
     await expect("users token revoke 000000000000", /token/, FAILS);
     await expect("users token create shpo", /does not exist/, FAILS);
     await expect("users delete shpo", /does not exist/, FAILS);
+  },
+
+  async "an application's PROGLOG_TOKEN does not replace the certificate"(
+    { expect, directory, address },
+  ) {
+    const env = {
+      PROGLOG_TOKEN: "other",
+      PROGLOG_CONFIG_DIR: directory,
+      PROGLOG_ADDR: address,
+    };
+    await expect("users", /^USER/, { env });
+    const { bearer, tls } = await discoverCluster({
+      needs: "certificate",
+      env: (name) => env[name],
+    });
+    assert.deepEqual([bearer, tls.certFile], [
+      undefined,
+      `${directory}/root-client.pem`,
+    ]);
   },
 
   async "a password comes only from stdin"({ expect }) {
@@ -219,7 +238,10 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
     Deno.mkdirSync(`${directory}/laptop`);
     Deno.copyFileSync(`${directory}/ca.pem`, `${directory}/laptop/ca.pem`);
     const options = {
-      env: { PROGLOG_TOKEN: token, PROGLOG_CONFIG_DIR: `${directory}/laptop` },
+      env: {
+        PROGLOG_AUTH_TOKEN: token,
+        PROGLOG_CONFIG_DIR: `${directory}/laptop`,
+      },
     };
     for (
       const line of [
@@ -247,7 +269,7 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
   ) {
     const path = `${directory}/app.token`;
     Deno.writeTextFileSync(path, await expect("users create app", /added/));
-    await expect("users", /PROGLOG_TOKEN is empty/, withToken(""));
+    await expect("users", /PROGLOG_AUTH_TOKEN is empty/, withToken(""));
     Deno.writeTextFileSync(
       `${directory}/config.yaml`,
       `token-file: ${path}\naddr: ${address}\ncontexts: { admin: { as: root } }`,

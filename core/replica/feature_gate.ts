@@ -280,7 +280,7 @@ export class FeatureGate {
    * level.
    */
   async #restore(command: Command): Promise<CommandResult> {
-    const { sections, proposals } = this.#parts;
+    const { sections, proposals, options } = this.#parts;
     const preview = sections.restored.preview(command.bytes);
     if (preview === undefined) return await proposals.execute(command);
     if ("ok" in preview) return preview;
@@ -289,6 +289,15 @@ export class FeatureGate {
     const { pin } = sections.features;
     if (pin !== undefined && backup.features.pin !== pin) {
       throw pinLossError(pin);
+    }
+    const installsAccess = backup.access.revision > 0 &&
+      sections.access.revision === 0;
+    // Anyone could otherwise store a credential that becomes valid when TLS is enabled.
+    if (installsAccess && options.featureGate?.isInsecure?.()) {
+      throw new ProglogError(
+        "invalid_argument",
+        "Cannot restore the backup: it contains access, which an agent with --insecure cannot enforce; run the agent with TLS, or restore the logs with --log",
+      );
     }
     await this.#raiseLevel(backup.features.restoreRequirement);
     const parts = createPartCommands(missingBytes, {

@@ -77,6 +77,8 @@ export interface ExpiredRecords {
 export interface FeatureGateOptions {
   /** The value of this node's --feature-level-pin, if it has that flag. */
   readonly pinnedLevel?: number | undefined;
+  /** Reports whether the node lacks access control. A restore must not install access then. */
+  readonly isInsecure?: () => boolean;
   /**
    * Returns what gossip reports about a node, or undefined if the node is
    * unknown.

@@ -20,6 +20,7 @@ import type { Platform } from "./platform.ts";
 import { RateHistory } from "./rate_history.ts";
 import { Readiness } from "./readiness.ts";
 import { RpcPart } from "./rpc_part.ts";
+import { AclGuard } from "../service/guard.ts";
 import type { Security } from "./security_part.ts";
 import { StallMonitor } from "./stall_monitor.ts";
 import { reportTables, type TableReport } from "./table_usage.ts";
@@ -69,6 +70,7 @@ export function assembleAgent(
   const shared = { security, sockets, limits, drain, onBytes, tables };
   const node = assembleNode(options, host, {
     security,
+    isInsecure: () => !(security.guard instanceof AclGuard),
     openLinks: (links) => platform.openLinks({ ...links, onBytes }),
     gossipNetwork: platform.createGossipNetwork(memory),
     appendGate,

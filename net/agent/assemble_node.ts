@@ -40,6 +40,7 @@ export interface NodeParts {
 /** The network, the storage and the RPC server of a node. */
 export interface NodeEnvironment<Rpc extends RpcServerPart>
   extends Pick<ClusterPartOptions, "security" | "openLinks"> {
+  readonly isInsecure: GroupPartOptions["isInsecure"];
   readonly gossipNetwork: Pick<GossipEnvironment, "resolver" | "listen">;
   readonly openRpc: (parts: NodeParts) => Rpc;
   readonly appendGate?: GroupPartOptions["appendGate"];
@@ -67,6 +68,7 @@ export function assembleNode<Rpc extends RpcServerPart>(
     identity,
     reserve: environment.reserve,
     packs: environment.packs,
+    isInsecure: environment.isInsecure,
     ...(environment.appendGate && { appendGate: environment.appendGate }),
     network: createRaftNetwork({
       ...host,

@@ -26,6 +26,7 @@ import { quoteName } from "../../../core/names.ts";
 import { type Credential, findRejection } from "../credentials.ts";
 import { ANY_LOG } from "../guard.ts";
 import type { AccessRules } from "../rules/access_rules.ts";
+import { appliesToResource } from "../rules/action_rules.ts";
 import { holds } from "../rules/holds.ts";
 import { toTokenId } from "./entries.ts";
 import { type AccessPlan, isRemoved } from "./plan.ts";
@@ -65,6 +66,22 @@ export function checkNames(plan: AccessPlan, { rules }: ChangeContext): void {
           ? "policy.csv has a role with this name"
           : "the certificates of nodes have this name"
       }`,
+      { details: { change: plan.findChange(effect) } },
+    );
+  }
+}
+
+/** Throws `invalid_argument` if a plan adds a denial of an action that its resource lacks. */
+export function checkDenials(plan: AccessPlan): void {
+  for (const effect of plan.effects) {
+    const { after } = effect;
+    if (after?.kind !== "grant" || after.effect !== "deny") continue;
+    if (appliesToResource(after)) continue;
+    throw new ProglogError(
+      "invalid_argument",
+      `Cannot deny ${
+        formatPermission(after)
+      }: a ${after.resource.kind} has no such action, so the denial would have no effect`,
       { details: { change: plan.findChange(effect) } },
     );
   }
@@ -159,6 +176,7 @@ function findLoss(
 class Authority {
   readonly #context: ChangeContext;
   readonly #after: AccessView;
+  readonly #rulesAfter: AccessRules;
   /** The rules without the denials for everyone, which also bind every recipient. */
   readonly #rules: AccessRules;
   readonly #isAdministrator: boolean;
@@ -176,6 +194,7 @@ class Authority {
     }));
     this.#context = context;
     this.#after = plan.view;
+    this.#rulesAfter = rules.over(plan.view);
     this.#rules = removals.length === 0
       ? rules
       : rules.over(view.preview(removals).view);
@@ -355,16 +374,11 @@ class Authority {
     return false;
   }
 
-  /** Reports whether a subject is an administrator, or would be one if it were enabled. */
+  /** Reports whether a subject is an administrator before or after the plan. */
   #isProtected(subject: string): boolean {
-    const { rules, view } = this.#context;
-    const user = view.findUser(subject);
-    if (user?.state !== "disabled") return isAdministrator(rules, subject);
-    const entry = { ...user, state: "enabled" } as const;
-    return isAdministrator(
-      rules.over(view.preview([{ operation: "put", entry }]).view),
-      subject,
-    );
+    // Lifting the denial of one part of "admin" can restore all of it.
+    return isAdministratorIfEnabled(this.#context.rules, subject) ||
+      isAdministratorIfEnabled(this.#rulesAfter, subject);
   }
 
   /** Reports whether a check has yet to run. A refusal ends the request, so one run suffices. */
@@ -373,6 +387,18 @@ class Authority {
     this.#checked.add(check);
     return isFirst;
   }
+}
+
+/** Reports whether a subject is an administrator, or would be one if it were enabled. */
+function isAdministratorIfEnabled(
+  rules: AccessRules,
+  subject: string,
+): boolean {
+  const user = rules.view.findUser(subject);
+  if (user?.state !== "disabled") return isAdministrator(rules, subject);
+  const entry = { ...user, state: "enabled" } as const;
+  const { view } = rules.view.preview([{ operation: "put", entry }]);
+  return isAdministrator(rules.over(view), subject);
 }
 
 /** Returns the principal that an entry affects. */

@@ -28,6 +28,7 @@ import {
   type ChangeContext,
   checkAuthority,
   checkCredentialIds,
+  checkDenials,
   checkLockout,
   checkNames,
 } from "./authority.ts";
@@ -151,6 +152,7 @@ export class AccessWriter {
     }
     const plan = planChanges({ requested: request.changes, resolved }, context);
     checkNames(plan, context);
+    checkDenials(plan);
     checkCredentialIds(plan);
     if (task.authority === "caller") {
       await checkAuthority(plan, context);

@@ -24,7 +24,10 @@ import { type RunProposal, toRunProposals } from "../records/sparse_append.ts";
 import { executeCommand, type ServedLog } from "../replica.ts";
 import type { Call } from "../types.ts";
 import { authorizeAdmin } from "./admin_access.ts";
-import { checkNoneDenied } from "../rules/indirect_access.ts";
+import {
+  authorizeRestoredRecords,
+  checkNoneDenied,
+} from "../rules/indirect_access.ts";
 
 /** The steps of a restore, in their order. All of them run on the leader. */
 export interface RestoreOperations {
@@ -49,7 +52,7 @@ export function restoreOperations(dispatcher: Dispatcher): RestoreOperations {
     authorize: (call: Call) => {
       const { guard, replica } = dispatcher.node.raftGroup;
       const log = authorizeAdmin(dispatcher.node, call);
-      // The denials that a restore brings back must not interrupt it.
+      // Once the logs exist, `restoreRecords` checks each of them.
       if (!replica.restored.isInProgress) {
         checkNoneDenied(guard, call.peer, ["create", "produce"]);
       }
@@ -73,7 +76,7 @@ export function restoreOperations(dispatcher: Dispatcher): RestoreOperations {
     appendRecords: dispatcher.onLeader({
       ...spec,
       method: method.restoreRecords,
-      execute: (group, _, request) => restoreRecords(group, request),
+      execute: restoreRecords,
     }),
     end: dispatcher.onLeader({
       ...spec,
@@ -123,6 +126,7 @@ async function endRestore(
 
 async function restoreRecords(
   group: RaftGroup,
+  call: Call,
   { backupId, records }: Plain<api.RestoreRecordsRequest>,
 ): Promise<Fields<api.RestoreRecordsResponse>> {
   const { restored, logs } = group.replica;
@@ -135,12 +139,13 @@ async function restoreRecords(
   }
   const name = logs.get(records.logId as LogId)?.name;
   const log = name === undefined ? undefined : group.log(name);
-  if (log === undefined) {
+  if (name === undefined || log === undefined) {
     throw new ProglogError(
       "not_found",
       `The backup has no log ${records.logId}`,
     );
   }
+  authorizeRestoredRecords(group.guard, call.peer, name);
   const proposals = toProposals(records);
   for (let start = 0; start < proposals.length; start += APPEND_RUNS_MAX) {
     await appendMissing(log, proposals.slice(start, start + APPEND_RUNS_MAX));

@@ -44,6 +44,16 @@ export function toGrantAction(action: Action): Action & Grant["action"] {
   return action === "describe-offsets" ? "describe" : action;
 }
 
+/** Reports whether a grant's kind of resource has its action. */
+export function appliesToResource(
+  { action, resource: { kind } }: Grant,
+): boolean {
+  if (action === "idempotent-write") return kind === "cluster";
+  if (action !== "produce" && action !== "consume") return true;
+  return kind === "log" ||
+    (kind !== "cluster" && action === getUseAction(kind));
+}
+
 /** Reports whether allowing a grant's action allows `wanted`. */
 export function allowsAction(
   { action, resource: { kind } }: Pick<Grant, "action" | "resource">,

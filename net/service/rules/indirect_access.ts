@@ -76,6 +76,25 @@ export function authorizeExport(
 }
 
 /**
+ * Throws `permission_denied` if a caller must not append the records of a backup to a log.
+ * A denial for everyone does not apply, because nobody could then restore the log.
+ */
+export function authorizeRestoredRecords(
+  { rules }: Guard,
+  { subject = "" }: Caller,
+  log: string,
+): void {
+  if (rules === undefined) return;
+  const denies = (grant: Grant): boolean =>
+    grant.principal.kind !== "everyone" && deniesAction(grant, "produce");
+  for (const denials of rules.getSubject(subject).deny) {
+    const denial = rules.findLogDenial(denials, log, "produce", denies);
+    if (denial === undefined) continue;
+    throw denialError(`${subject} not permitted to restore ${log}`, denial);
+  }
+}
+
+/**
  * Throws `permission_denied` if a rename would free a log from anyone's denial, or
  * put records under a name to which the caller must not append.
  */

@@ -3,6 +3,7 @@ import { type Mutant, mutant } from "./mutant.ts";
 
 const CHANGES = "tests/net/service/access/changes_test.ts";
 const ESCALATION = "tests/net/service/access/escalation_test.ts";
+const RESTORES = "tests/cli/commands/backup/access_test.ts";
 const AUTHORITY = "net/service/access/authority.ts";
 const WRITER = "net/service/access/writer.ts";
 
@@ -20,6 +21,21 @@ export const ACCESS_CHANGE_MUTANTS: readonly Mutant[] = [
   mutant("access-change-affects-administrator", CHANGES, {
     file: AUTHORITY,
     find: "await this.#includesAdministrator(target)",
+    replace: "false",
+  }),
+  mutant("access-change-restores-administrator", CHANGES, {
+    file: AUTHORITY,
+    find: "isAdministratorIfEnabled(this.#rulesAfter, subject)",
+    replace: "false",
+  }),
+  mutant("access-restore-ignores-denial", RESTORES, {
+    file: "net/service/admin/restore_operations.ts",
+    find: "authorizeRestoredRecords(group.guard, call.peer, name);",
+    replace: "",
+  }),
+  mutant("access-restore-runs-insecure", RESTORES, {
+    file: "core/replica/feature_gate.ts",
+    find: "options.featureGate?.isInsecure?.()",
     replace: "false",
   }),
   mutant("access-change-repeats-retry", CHANGES, {

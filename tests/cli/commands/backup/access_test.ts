@@ -37,9 +37,12 @@ Deno.test("backups and restores handle the cluster's access", async (t) => {
       client.access.list({ kinds: ["user"] }),
       ({ subject }) => subject,
     );
-  const [whole, partial, locked] = ["whole", "partial", "locked"].map((name) =>
-    `${directory}/${name}.backup`
-  );
+  const [whole, partial, denied, locked] = [
+    "whole",
+    "partial",
+    "denied",
+    "locked",
+  ].map((name) => `${directory}/${name}.backup`);
   const tokenFile = `${directory}/token`;
   let hash = "";
   await run("certs", "init");
@@ -68,6 +71,17 @@ Deno.test("backups and restores handle the cluster's access", async (t) => {
           await run("restore", whole, "--log", "default=copy"),
           /keeps its own access/,
         );
+        for (const name of ["*", "root"]) {
+          await run(
+            "access",
+            "deny",
+            name,
+            "produce:default",
+            "--token-file",
+            tokenFile,
+          );
+        }
+        await run("backup", denied);
         await client.access.disableUser("root", { force: true });
         await run("backup", locked, "--token-file", tokenFile);
       }),
@@ -112,6 +126,33 @@ Deno.test("backups and restores handle the cluster's access", async (t) => {
           /later revocations/,
         );
       }),
+  );
+
+  await t.step(
+    "only a denial for everyone is ignored during a restore",
+    () =>
+      withCluster("denied", async () => {
+        assert.match(
+          (await proglog(["restore", denied], { env })).err,
+          /deny root produce:default/,
+        );
+        await run("restore", denied, "--token-file", tokenFile);
+        assert.match(await run("consume"), /record/);
+      }),
+  );
+
+  await t.step(
+    "an insecure agent refuses to restore access",
+    () =>
+      withAgent(
+        agentOptions(`${directory}/insecure`, { kind: "insecure" }),
+        async ({ address }) => {
+          const target = ["--insecure", "--addr", address];
+          const { err } = await proglog(["restore", whole, ...target], { env });
+          assert.match(err, /contains access/);
+          await run("restore", whole, "--log", "default=copy", ...target);
+        },
+      ),
   );
 
   await t.step("offline commands describe access without hashes", async () => {

@@ -127,8 +127,9 @@ Deno.test("the ACL requests manage the grants of an agent with TLS", async (t) =
   stack.defer(() => Deno.removeSync(directory, { recursive: true }));
   initSecurityFiles({ directory });
   const options = agentOptions(directory, tlsSecurity(directory));
+  const auditFile = `${directory}/audit.log`;
   await withAgent(
-    { ...options, kafkaAddress: KAFKA_LOOPBACK },
+    { ...options, kafkaAddress: KAFKA_LOOPBACK, auditFile },
     async ({ agent, client }) => {
       const connect = (name: string, clientId?: string) => {
         const [cert, key, ca] = Object.values(
@@ -189,6 +190,20 @@ Deno.test("the ACL requests manage the grants of an agent with TLS", async (t) =
         });
         assert.equal(results[1].errorCode, INVALID_REQUEST);
         assert.equal(await deleteAll(root), 1);
+      });
+      await t.step("the audit file has each change and its caller", () => {
+        const changes = Deno.readTextFileSync(auditFile).trim().split("\n")
+          .map((line) => JSON.parse(line))
+          .filter(({ act, outcome }) =>
+            act === "Access.Change" && outcome === "done"
+          )
+          .flatMap(({ subject, changes }) =>
+            changes.map((change) => `${subject} ${change}`)
+          );
+        assert.deepEqual(changes, [
+          "root created allow alice consume:orders",
+          "root removed allow alice consume:orders",
+        ]);
       });
       await t.step("version 0 has only literal names", async () => {
         const prefixed = { ...ALLOW, patternType: 4 };

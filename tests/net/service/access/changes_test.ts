@@ -143,7 +143,7 @@ Deno.test("change() limits a manager to its own access and users", () =>
       const [refused, reason] of [
         [rule("allow app produce:ab"), /does not have produce:ab/],
         [rule("allow app consume:a*"), /does not have consume:a\*/],
-        [rule("allow m admin:cluster"), /does not have admin:cluster/],
+        [rule("allow m admin:cluster"), /affects an administrator/],
         [remove(grant("deny m consume:ax")), /does not have/],
         [put(member("app", "wide")), /does not have/],
         [put(token("promoted")), /does not have produce:b/],
@@ -312,3 +312,49 @@ Deno.test("the changes of a recovery apply to a full state", async () => {
   assert.equal(view.count("token"), 1);
   assert.throws(() => view.change([put(role("r"))]), { code: "too_large" });
 });
+
+Deno.test("a manager cannot make an administrator by lifting a denial", () =>
+  withChanges(async (change) => {
+    const denial = grant("deny carol alter:cluster");
+    const membership = member("dave", "suspended");
+    await change([
+      rule("allow manager alter:cluster"),
+      rule("allow carol admin:cluster"),
+      put(denial),
+      rule("allow dave admin:cluster"),
+      put(role("suspended")),
+      rule("deny role:suspended describe:cluster"),
+      put(membership),
+    ]);
+    for (const entry of [denial, membership, role("suspended")]) {
+      await assert.rejects(
+        change([remove(entry)], { as: "manager" }),
+        /affects an administrator/,
+      );
+    }
+    await change([remove(denial), remove(membership)]);
+  }));
+
+Deno.test("change() refuses a denial that would have no effect", () =>
+  withChanges(async (change) => {
+    for (
+      const permission of [
+        "produce:cluster",
+        "consume:cluster",
+        "produce:group:g",
+        "produce:queue:orders:q",
+        "consume:transaction:t",
+        "idempotent-write:orders",
+      ]
+    ) {
+      await assert.rejects(change([rule(`deny carol ${permission}`)]), {
+        code: "invalid_argument",
+        message: /would have no effect/,
+      });
+    }
+    await change([
+      rule("deny carol produce:transaction:t"),
+      rule("deny carol consume:queue:orders:q"),
+      rule("deny carol idempotent-write:cluster"),
+    ]);
+  }));

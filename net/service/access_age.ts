@@ -5,7 +5,12 @@
  */
 import type { AccessView } from "../../core/cluster/access/types.ts";
 import type { Clock, Scheduler } from "../../core/env.ts";
-import { isProglogError, ProglogError } from "../../core/errors.ts";
+import {
+  isProglogError,
+  outcomeOf,
+  ProglogError,
+  withOutcome,
+} from "../../core/errors.ts";
 
 /** The default of --access-max-age. */
 export const ACCESS_AGE_MAX_DEFAULT_MS = 60_000;
@@ -68,6 +73,15 @@ export class AccessAge {
   /** Throws `unavailable` if the rules are too old to be used. */
   check(): void {
     if (this.isExpired) throw this.#unconfirmedError();
+  }
+
+  /**
+   * Returns the error to send to a client. A denial by expired rules becomes
+   * `unavailable`, because they may lack the client's grant.
+   */
+  toClientError(error: ProglogError): ProglogError {
+    if (error.code !== "permission_denied" || !this.isExpired) return error;
+    return withOutcome(this.#unconfirmedError(), outcomeOf(error));
   }
 
   /** Performs a read barrier, and records its success. The agent calls it periodically. */

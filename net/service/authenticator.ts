@@ -117,15 +117,6 @@ export class Authenticator {
     return this.#admitClient(peer, { subject, credential }, rules);
   }
 
-  /** Returns the stored password of a subject, if it has one for the mechanism. */
-  findPassword(
-    subject: string,
-    mechanism: Password["mechanism"],
-  ): Password | undefined {
-    return [...this.#options.replica.access.listOf("password", subject)]
-      .find((password) => password.mechanism === mechanism);
-  }
-
   /** Returns the caller of a connection that has proved its knowledge of a password. */
   admitPassword(peer: Caller, password: Password): Caller {
     const { subject } = password;

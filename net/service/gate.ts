@@ -34,12 +34,15 @@ const REPAIR_PATHS: ReadonlySet<string> = new Set([
   "/proglog.v1.Admin/GetRates",
   "/proglog.v1.Logs/List",
   "/proglog.v1.Logs/Describe",
+  "/proglog.v1.Topics/List",
+  "/proglog.v1.Topics/Describe",
   "/proglog.v1.Queues/ListQueues",
   "/proglog.v1.Admin/ForceElection",
   "/proglog.v1.Admin/TransferLeader",
   "/proglog.v1.Admin/RemoveNode",
   "/proglog.v1.Admin/Drain",
   "/proglog.v1.Admin/Trim",
+  "/proglog.v1.TopicRecords/Trim",
   "/proglog.v1.Storage/Verify",
 ]);
 const NODE_CREDENTIAL: Credential = { kind: "node", id: "" };

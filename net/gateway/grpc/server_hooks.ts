@@ -22,9 +22,10 @@ export function serviceHooks(
   const statuses = new WeakMap<ProglogError, StatusError>();
   return {
     intercept: (call) => service.admitOrWait(call),
-    mapError: (error, call) => {
-      if (!isProglogError(error)) return undefined;
-      service.reject(call, error);
+    mapError: (cause, call) => {
+      if (!isProglogError(cause)) return undefined;
+      service.reject(call, cause);
+      const error = service.authenticator?.age.toClientError(cause) ?? cause;
       const status = statuses.get(error) ?? toStatusError(error);
       statuses.set(error, status);
       return status;

@@ -36,6 +36,8 @@ async function describeLogDirs(
   const found = requested === null
     ? await service.topics.list(call)
     : await service.topics.find(call, [...requested.keys()]);
+  // If the rules have expired meanwhile, every topic would appear to be missing.
+  call.peer.verify?.();
   const topics = found.flatMap((info) => {
     if (isProglogError(info)) return [];
     const { name } = info;

@@ -78,13 +78,10 @@ async function logInPlain(
   const staleError = await tryRefresh(context);
   const added = tryToken(context, secret);
   if (added !== undefined) return added;
-  const password = await passwords.checkText({
-    address: peer.address,
-    user,
-    signal,
-  }, secret)
+  const attempt = { address: peer.address, user, signal };
+  return await passwords.checkText(attempt, secret)
+    .then((password) => authenticator.admitPassword(peer, password))
     .catch((error) => Promise.reject(explainFailure(error, staleError)));
-  return authenticator.admitPassword(peer, password);
 }
 
 async function challengeClient(
@@ -101,17 +98,12 @@ async function challengeClient(
   const challenge = createChallenge(first, password, randomUUID());
   const next: Step = async (message, signal) => {
     const proof = parseClientFinal(message, challenge);
-    await passwords.checkProof(
-      { address: peer.address, user: first.user, signal },
-      password,
-      proof,
-    )
+    const attempt = { address: peer.address, user: first.user, signal };
+    const caller = await passwords.checkProof(attempt, password, proof)
+      .then(() => authenticator?.admitPassword(peer, password) ?? peer)
       .catch((error) => Promise.reject(explainFailure(error, staleError)));
     const signature = hmac(mechanism, password.serverKey, proof.authMessage);
-    return {
-      reply: formatServerFinal(signature),
-      caller: authenticator?.admitPassword(peer, password) ?? peer,
-    };
+    return { reply: formatServerFinal(signature), caller };
   };
   return { reply: challenge.text, next };
 }
@@ -155,7 +147,7 @@ async function tryRefresh(
   }
 }
 
-/** Makes a failure retriable if the node may lack the client's credential. */
+/** Makes a failure retriable if the node may have missed a change to the user. */
 function explainFailure(
   error: unknown,
   staleError: ProglogError | undefined,

@@ -28,13 +28,13 @@ import {
   requireFeature,
 } from "../consumer_groups/group_store.ts";
 import { splitOffsets } from "../consumer_groups/offset_writer.ts";
+import { isDenial } from "../guard.ts";
 import { type Claim, findGroupClaims } from "../limits/table_claims.ts";
 import { createTransactionPredicate } from "../ownership.ts";
 import {
   findPartitions,
   type Outcome,
   type PartitionName,
-  toFailure,
 } from "../partitions/partition_lookup.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Call } from "../types.ts";
@@ -407,10 +407,8 @@ export function authorizeProducer(
   try {
     guard.authorizeSubject?.(peer);
   } catch (error) {
-    throw transactionError("not_owner", {
-      id,
-      explanation: toFailure(error).message,
-    });
+    if (!isDenial(error)) throw error;
+    throw transactionError("not_owner", { id, explanation: error.message });
   }
 }
 

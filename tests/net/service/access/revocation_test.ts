@@ -10,7 +10,12 @@ import { Logs } from "../../../../net/rpc/gen/proglog/v1/logs_pb.ts";
 import { Queues } from "../../../../net/rpc/gen/proglog/v1/queues_pb.ts";
 import { TopicRecords } from "../../../../net/rpc/gen/proglog/v1/topic_records_pb.ts";
 import { methodPath } from "../../../../net/rpc/protobuf.ts";
-import { type AccessCluster, type AccessNode, TOKEN } from "./cluster.ts";
+import {
+  type AccessCluster,
+  type AccessNode,
+  TOKEN,
+  toPeer,
+} from "./cluster.ts";
 import { run, SECRET, startCluster, withCursors } from "./operation.ts";
 import { createPolicy } from "./permissions.ts";
 import { rpc } from "./requests.ts";
@@ -19,6 +24,7 @@ import { Admin } from "../../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { AccessWatcher } from "../../../../net/service/access_watcher.ts";
 import { executeCommand } from "../../../../net/service/replica.ts";
 import { hashToken } from "../../../../net/token_hash.ts";
+import { createTestCall } from "../../../support/test_service.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
 import { findUnconfirmedMembers } from "../../../../net/service/access_confirmations.ts";
 
@@ -304,6 +310,38 @@ for (const role of ["leader", "follower"] as const) {
     await cluster.stop();
   });
 }
+
+Deno.test("backup streams that the client does not read end after a revocation", async () => {
+  const cluster = await startCluster();
+  const { service: { backups, authenticator }, replica } = cluster.leader;
+  const peer = authenticator.admitToken(toPeer(undefined), TOKEN, "current");
+  const sink = {
+    send: () => false,
+    hasCapacity: () => false,
+    drained: () => new Promise(() => undefined),
+  };
+  const ranges = [{
+    logId: replica.sections.logs.findId(log),
+    fromOffset: 0,
+    endOffset: 3,
+  }];
+  const calls = [
+    backups.readState(createTestCall({ peer }), { featureLevel: 12 }, sink),
+    backups.readRecords(createTestCall({ peer }), { ranges }, sink),
+  ].map((stream) => {
+    const call: OpenCall = { status: "open", responses: [] };
+    stream.then(
+      () => call.status = "ok",
+      (error) => call.status = error.code ?? error.stack,
+    );
+    return call;
+  });
+  await assertEnded(cluster, calls, {
+    revoke: () => change(cluster, [user("disabled")]),
+    status: "unauthenticated",
+  });
+  await cluster.stop();
+});
 
 Deno.test("a new user with a deleted user's name inherits no token of a file", async () => {
   const cluster = await startCluster();

@@ -33,6 +33,15 @@ groups:
           summary: "{{ $labels.instance }} has no leader"
           description: "Nothing can be written through this node. `proglog health` lists the missing voters, and `proglog explain` shows why the last leader stepped down."
 
+      - alert: ProglogAccessRulesExpired
+        expr: proglog_access_rules_expired == 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The access rules of {{ $labels.instance }} have expired"
+          description: "It rejects reads, writes and logins until a leader confirms its rules. `proglog health` shows whether it lacks a leader or has damaged entries."
+
       - alert: ProglogHighNumberOfLeaderChanges
         expr: max by (job) (increase(proglog_server_leader_changes_seen_total[15m])) > 3
         for: 5m

@@ -313,6 +313,22 @@ tests:
         eval_time: 35m
         exp_alerts: []
 
+  - name: access rules stay expired on one node while another restarts
+    interval: 1m
+    input_series:
+      - series: 'proglog_access_rules_expired{job="proglog", instance="a"}'
+        values: "0 1x5"
+      - series: 'proglog_access_rules_expired{job="proglog", instance="b"}'
+        values: "0 0 0 1 1 0"
+    alert_rule_test:
+      - alertname: ProglogAccessRulesExpired
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: { job: proglog, instance: a, severity: critical }
+            exp_annotations:
+              summary: "The access rules of a have expired"
+              description: "It rejects reads, writes and logins until a leader confirms its rules. `proglog health` shows whether it lacks a leader or has damaged entries."
+
   - name: the leader and other nodes are lost
     interval: 1m
     input_series:

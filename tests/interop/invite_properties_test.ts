@@ -10,7 +10,7 @@ const JARS = kafkaJars();
 
 testWith(
   allOf(JARS, kcat()),
-  "invite client gives a recreated user properties for Java and librdkafka",
+  "invite client gives a recreated user properties for Java and librdkafka, and a password works too",
   () =>
     Workspace.use(async (workspace) => {
       // A new cluster starts at the level of its pin.
@@ -34,7 +34,10 @@ testWith(
         `invite client shop --via 127.0.0.1 --out ${workspace.path(file)}`;
       await run("topics create orders --partitions 1");
       assert.match(await run(invite("a")), /No access was granted/);
-      await run(`invite node 127.0.0.2 --out ${workspace.path("node")}`);
+      assert.match(
+        await run(`invite node 127.0.0.2 --out ${workspace.path("node")}`),
+        /no tokens file or --limit/,
+      );
       assert.match(await run("status"), /feature level 11 .*not pinned/);
       assert.match(
         await run(`${invite("b")} --grant consume:x`),
@@ -74,5 +77,39 @@ testWith(
         env: { CONFIG_DIR: workspace.path("Zoë laptop") },
       });
       assert.match(rejected.stderr, /revoked/);
+
+      const password = "correct hörse,=";
+      const changed = await workspace.run([
+        "users",
+        "password",
+        "set",
+        "shop",
+        ...agent.address,
+      ], { stdin: `${password}\n` });
+      assert.equal(changed.code, 0, changed.stderr);
+      const [caSetting] = /ssl.ca.location=.*/.exec(
+        Deno.readTextFileSync(librdkafka),
+      );
+      for (const mechanism of ["SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN"]) {
+        const settings = [
+          caSetting,
+          "security.protocol=SASL_SSL",
+          `sasl.mechanism=${mechanism}`,
+          "sasl.username=shop",
+          `sasl.password=${password}`,
+        ].flatMap((setting) => ["-X", setting]);
+        assert.equal(
+          execFileSync("kcat", [
+            "-b",
+            servers,
+            ...settings,
+            "-t",
+            "orders",
+            "-C",
+            "-e",
+          ], options),
+          "java\nkcat\n",
+        );
+      }
     }),
 );

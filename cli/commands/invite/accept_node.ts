@@ -26,6 +26,7 @@ import {
   readConfigOrEmpty,
 } from "../../../net/settings/config_writer.ts";
 import { checkCertificateHost } from "../../../net/transport/connector.ts";
+import { GOSSIP_PORT_DEFAULT } from "../agent/agent_options.ts";
 import {
   acceptError,
   checkValidity,
@@ -37,7 +38,6 @@ import {
 import { isInvitationPath, type NodeInvitation } from "./invitation.ts";
 
 const { ca, server, aclModel, aclPolicy } = SECURITY_FILES;
-const GOSSIP_PORT = 8401;
 
 /** The paths and options of the agent for which an invitation is installed. */
 export interface NodeTarget {
@@ -137,16 +137,22 @@ function chooseSettings(
   const host = local.find((address) => isIP(address) === isIP(seedHost)) ??
     local[0];
   if (host === undefined) {
-    const address = formatEndpoint({ host: addresses[0]!, port: GOSSIP_PORT });
+    const address = formatEndpoint({
+      host: addresses[0]!,
+      port: GOSSIP_PORT_DEFAULT,
+    });
     throw acceptError(
       `it is for ${name} at ${
         addresses.join(", ")
-      }, and this machine has no such address. Run this command on ${name}. If this is ${name} behind NAT, start its agent with --bind-addr 0.0.0.0:${GOSSIP_PORT} --advertise-addr ${address}`,
+      }, and this machine has no such address. Run this command on ${name}. If this is ${name} behind NAT, start its agent with --bind-addr 0.0.0.0:${GOSSIP_PORT_DEFAULT} --advertise-addr ${address}`,
     );
   }
   // By default, the agent listens on the address that routes to a seed.
   if (findSourceAddress(seedHost) !== host) {
-    settings["bind-addr"] ??= formatEndpoint({ host, port: GOSSIP_PORT });
+    settings["bind-addr"] ??= formatEndpoint({
+      host,
+      port: GOSSIP_PORT_DEFAULT,
+    });
   }
   return settings;
 }

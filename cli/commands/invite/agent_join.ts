@@ -1,6 +1,10 @@
 /** `proglog agent --join FILE`: installs an invitation before the agent starts. */
 import { join, resolve } from "node:path";
-import { formatEndpoint, requireEndpoint } from "../../../core/address.ts";
+import {
+  formatEndpoint,
+  parseEndpoint,
+  requireEndpoint,
+} from "../../../core/address.ts";
 import {
   configDirectory,
   SECURITY_FILES,
@@ -12,7 +16,10 @@ import { defaultConfigFile } from "../../../net/settings/sources.ts";
 import type { Logger } from "../../../net/telemetry/logger.ts";
 import { optionSource, setOption } from "../../options/commander.ts";
 import { formatCommand } from "../../text/command_line.ts";
-import type { AgentCommand } from "../agent/agent_options.ts";
+import {
+  type AgentCommand,
+  GOSSIP_PORT_DEFAULT,
+} from "../agent/agent_options.ts";
 import { acceptNode, readSavedSeeds } from "./accept_node.ts";
 import { acceptError } from "./certificates.ts";
 import { isInvitationPath, readInvitation } from "./invitation.ts";
@@ -30,14 +37,19 @@ export async function joinByInvitation(
 ): Promise<void> {
   const values = command.opts();
   const given = [...values.join, ...values.startJoinAddrs];
-  const [file, another] = given.filter(isInvitationPath);
-  if (file === undefined) return;
+  if (!given.some(isInvitationPath)) return;
+  const configFile = values.configFile ?? defaultConfigFile(getEnv);
+  const [file, another] = given.filter((seed) =>
+    isInvitationPath(seed) && !isHostName(seed, command, configFile)
+  );
+  const seeds = given.filter((seed) => seed !== file).map((seed) =>
+    isInvitationPath(seed) ? `${seed}:${GOSSIP_PORT_DEFAULT}` : seed
+  );
+  if (file === undefined) return setSeeds(command, seeds);
   if (another !== undefined) command.error("--join takes only one invitation");
   const directory = configDirectory(getEnv);
   const certFile = join(directory, SECURITY_FILES.server.certificate);
   rejectConflicts(command, certFile);
-  const configFile = values.configFile ?? defaultConfigFile(getEnv);
-  const seeds = given.filter((seed) => seed !== file);
   const isInstalled = pathExists(certFile) &&
     readSavedSeeds(configFile).length > 0;
   if (isInstalled && !pathExists(file)) {
@@ -65,10 +77,33 @@ export async function joinByInvitation(
       certificates: result,
     });
   }
-  const value = [...new Set([...seeds, ...readSavedSeeds(configFile)])];
-  setOption(command, "join", { value, source: "cli" });
-  setOption(command, "startJoinAddrs", { value: [], source: "cli" });
+  setSeeds(command, [...seeds, ...readSavedSeeds(configFile)]);
   applySavedSettings(command, configFile);
+}
+
+/**
+ * Reports whether a value such as "log.invite" names a host: there is no such file, and
+ * the agent neither needs an invitation nor has the settings that one saves.
+ */
+function isHostName(
+  seed: string,
+  command: AgentCommand,
+  configFile: string,
+): boolean {
+  if (pathExists(seed) || !parseEndpoint(`${seed}:${GOSSIP_PORT_DEFAULT}`)) {
+    return false;
+  }
+  const { insecure, serverTlsCertFile } = command.opts();
+  if (insecure) return true;
+  if (!pathExists(serverTlsCertFile)) return false;
+  return optionSource(command, "join") === "config" ||
+    !readConfigOrEmpty(configFile).values.has("node-name") ||
+    readSavedSeeds(configFile).length === 0;
+}
+
+function setSeeds(command: AgentCommand, seeds: readonly string[]): void {
+  setOption(command, "join", { value: [...new Set(seeds)], source: "cli" });
+  setOption(command, "startJoinAddrs", { value: [], source: "cli" });
 }
 
 function rejectConflicts(command: AgentCommand, certFile: string): void {

@@ -55,7 +55,7 @@ export interface ClientInvitation {
 /** The contents of an invitation file. */
 export type Invitation = NodeInvitation | ClientInvitation;
 
-/** Reports whether a value of --join is the path of a file rather than a seed. */
+/** Reports whether a value of --join has the form of an invitation's path. */
 export function isInvitationPath(text: string): boolean {
   return !/^\w+:/.test(text) && /\/|\.(invite|txt|eml)$/i.test(text);
 }

@@ -219,6 +219,7 @@ function formatAccept(path: string): string {
 function listNodeNotes(nodeCount: number): string[] {
   return [
     "The machines must reach each other's ports, by default 8400 (TCP) and 8401 (TCP and UDP).",
+    "The invitation has the policy, but no tokens file or --limit. If the other nodes use them, set them on the new node too.",
     ...nodeCount === 2
       ? [
         "Two nodes tolerate no failure: writes stop if either is down. Invite a third.",

@@ -4,6 +4,8 @@ import { Buffer } from "node:buffer";
 import * as fs from "node:fs";
 import { join } from "node:path";
 import { issueLeaf } from "../../../../certs/issue.ts";
+import { agentCommand } from "../../../../cli/commands/agent/agent.ts";
+import { joinByInvitation } from "../../../../cli/commands/invite/agent_join.ts";
 import {
   encodeInvitation,
   readInvitation,
@@ -103,6 +105,33 @@ class Site {
     Deno.removeSync(this.root, { recursive: true });
   }
 }
+
+Deno.test("--join still accepts a host whose name looks like a file", async () => {
+  using site = new Site();
+  const configFile = site.path("config.yaml");
+  fs.writeFileSync(configFile, "{}");
+  for (
+    const flags of [["--insecure"], [
+      "--server-tls-cert-file",
+      site.path("ca/server.pem"),
+    ]]
+  ) {
+    const command = agentCommand();
+    command.parseOptions([
+      "--join",
+      "log.invite,log.txt,log3",
+      "--config-file",
+      configFile,
+      ...flags,
+    ]);
+    await joinByInvitation(command, { dataDirectory: site.path("data") });
+    assert.deepEqual(command.opts().join, [
+      "log.invite:8401",
+      "log.txt:8401",
+      "log3:8401",
+    ]);
+  }
+});
 
 Deno.test("readInvitation() accepts a mailed file, and rejects a damaged one", () => {
   using site = new Site();

@@ -54,6 +54,21 @@ export interface LeafRequest {
   readonly notAfterMs: number;
 }
 
+/**
+ * Issues a peer certificate for one command of the CA's holder, which must not store it.
+ * Unlike a client certificate, it is accepted whatever the state of the users.
+ */
+export function issueTemporaryPeer(
+  issuer: Issuer,
+  nowMs: number,
+): { readonly cert: string; readonly key: string } {
+  const { certificatePem, keyPem } = issueLeaf(
+    { name: "peer", role: "peer", nowMs, notAfterMs: nowMs + DAY_MS },
+    issuer,
+  );
+  return { cert: certificatePem, key: keyPem };
+}
+
 /** Issues a server, peer or client certificate with a new key. */
 export function issueLeaf(
   request: LeafRequest,

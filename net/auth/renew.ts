@@ -10,17 +10,13 @@ import {
   checkHosts,
   VALIDITY_DAYS_DEFAULT,
 } from "../../certs/validation.ts";
+import type { Issuer } from "../../certs/x509.ts";
 import { DAY_MS } from "../../core/timing/time.ts";
-import { writeAtomically } from "../os/files.ts";
 import { describeCertificates } from "./certificate_report.ts";
 import { planKeyPairFiles, readCa } from "./pki.ts";
-import {
-  type PlannedFile,
-  toWrittenFile,
-  type WrittenFile,
-} from "./security_files.ts";
+import type { PlannedFile } from "./security_files.ts";
 
-/** The options of {@link renewCertificates}. */
+/** The options of {@link planRenewal}. */
 export interface RenewOptions {
   readonly directory: string;
   /**
@@ -29,21 +25,23 @@ export interface RenewOptions {
   readonly hosts?: readonly string[];
   readonly validityDays?: number;
   readonly nowMs?: number;
+  /** The signing CA. Defaults to that of the directory. */
+  readonly issuer?: Issuer;
 }
 
 const CLIENT_FILE_PATTERN = /^(.+)-client\.pem$/;
 
 /**
- * Reissues server.pem, peer.pem and all client certificates with new keys.
+ * Returns replacements, with new keys, for server.pem, peer.pem and all client certificates.
  * Throws `not_found` if there are no certificates or the CA key is missing.
  */
-export function renewCertificates(options: RenewOptions): WrittenFile[] {
+export function planRenewal(options: RenewOptions): PlannedFile[] {
   const nowMs = options.nowMs ?? Date.now();
   const days = checkDays(options.validityDays ?? VALIDITY_DAYS_DEFAULT);
   checkHosts(options.hosts ?? []);
-  const issuer = readCa(options.directory);
+  const issuer = options.issuer ?? readCa(options.directory);
   const notAfterMs = nowMs + days * DAY_MS;
-  const files = describeCertificates(options.directory, nowMs)
+  return describeCertificates(options.directory, nowMs)
     .flatMap((current): PlannedFile[] => {
       const request = toRenewalRequest(current, options.hosts ?? []);
       if (request === undefined) return [];
@@ -58,8 +56,6 @@ export function renewCertificates(options: RenewOptions): WrittenFile[] {
         },
       );
     });
-  writeAtomically(...files);
-  return files.map(toWrittenFile);
 }
 
 /**

@@ -8,19 +8,19 @@
  * 3. finish: the old CA is removed from ca.pem.
  */
 import { join } from "node:path";
-import { createCa, issueLeaf } from "../../certs/issue.ts";
+import { createCa, issueTemporaryPeer } from "../../certs/issue.ts";
 import { concatPem, removePem } from "../../certs/pem.ts";
 import { VALIDITY_DAYS_DEFAULT } from "../../certs/validation.ts";
-import { DAY_MS } from "../../core/timing/time.ts";
+import type { Issuer } from "../../certs/x509.ts";
 import { pathExists, removeFile, writeAtomically } from "../os/files.ts";
 import { readPem } from "./pem_file.ts";
-import { planKeyPairFiles } from "./pki.ts";
-import { renewCertificates } from "./renew.ts";
+import { planKeyPairFiles, readCa } from "./pki.ts";
+import { planRenewal } from "./renew.ts";
 import {
+  type PlannedFile,
   PRIVATE_MODE,
   PUBLIC_MODE,
   SECURITY_FILES,
-  type WrittenFile,
 } from "./security_files.ts";
 
 /** The file names of the new CA until it becomes the signer. */
@@ -66,29 +66,31 @@ export function beginRotation(directory: string): void {
 }
 
 /**
- * Returns a client certificate issued by the new CA. If a node accepts it, that
+ * Returns a certificate issued by the new CA. If a node accepts it, that
  * node trusts the new CA.
  */
 export function createTrustProbe(directory: string): ProbeMaterial {
-  const nowMs = Date.now();
-  const issuer = {
+  const ca = readPemText(directory, SECURITY_FILES.ca.certificate);
+  return { ...issueTemporaryPeer(readNextCa(directory), Date.now()), ca };
+}
+
+function readNextCa(directory: string): Issuer {
+  return {
     certificatePem: readPemText(directory, NEXT_CA_FILES.certificate),
     keyPem: readPemText(directory, NEXT_CA_FILES.key),
   };
-  const request = { name: "root", role: "client", nowMs } as const;
-  const { certificatePem, keyPem } = issueLeaf(
-    { ...request, notAfterMs: nowMs + DAY_MS },
-    issuer,
-  );
-  const ca = readPemText(directory, SECURITY_FILES.ca.certificate);
-  return { cert: certificatePem, key: keyPem, ca };
 }
 
-/**
- * Makes the new CA the signer, reissues all certificates, and returns their
- * files.
- */
-export function signWithNextCa(directory: string): WrittenFile[] {
+/** Returns replacements for all certificates, signed by the new CA. */
+export function planSigning(directory: string): PlannedFile[] {
+  return planRenewal({ directory, issuer: readNextCa(directory) });
+}
+
+/** Makes the new CA the signer, and writes the certificates that it has signed. */
+export function signWithNextCa(
+  directory: string,
+  files: readonly PlannedFile[] = planSigning(directory),
+): void {
   const { certificate, key } = SECURITY_FILES.ca;
   const nextCaPem = readPemText(directory, NEXT_CA_FILES.certificate);
   const oldCaPem = removePem(readPemText(directory, certificate), nextCaPem);
@@ -100,11 +102,10 @@ export function signWithNextCa(directory: string): WrittenFile[] {
     readPemText(directory, NEXT_CA_FILES.key),
     PRIVATE_MODE,
   );
-  const files = renewCertificates({ directory });
+  writeAtomically(...files);
   // Remove the key first, because its absence marks this step as complete.
   removeFile(join(directory, NEXT_CA_FILES.key));
   removeFile(join(directory, NEXT_CA_FILES.certificate));
-  return files;
 }
 
 /**
@@ -120,10 +121,9 @@ export function writeGossipKey(directory: string, key: string): void {
  * can connect to a node, the node has loaded its reissued certificate.
  */
 export function createSigningProbe(directory: string): ProbeMaterial {
-  const { rootClient, ca } = SECURITY_FILES;
+  const { ca } = SECURITY_FILES;
   return {
-    cert: readPemText(directory, rootClient.certificate),
-    key: readPemText(directory, rootClient.key),
+    ...issueTemporaryPeer(readCa(directory), Date.now()),
     ca: removePem(
       readPemText(directory, ca.certificate),
       readPemText(directory, FORMER_CA_FILE),

@@ -1,7 +1,7 @@
 /** `proglog access recover`: regains access with the key of the CA or of a node. */
 import { X509Certificate } from "node:crypto";
 import { dirname, join } from "node:path";
-import { issueLeaf } from "../../../certs/issue.ts";
+import { issueLeaf, issueTemporaryPeer } from "../../../certs/issue.ts";
 import { computeKeyId } from "../../../certs/subject.ts";
 import {
   checkClientName,
@@ -10,7 +10,7 @@ import {
 import type { Issuer } from "../../../certs/x509.ts";
 import { formatEndpoint } from "../../../core/address.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { DAY_MS, HOUR_MS } from "../../../core/timing/time.ts";
+import { DAY_MS } from "../../../core/timing/time.ts";
 import type {
   CertificateFiles,
   CertificateTexts,
@@ -105,14 +105,7 @@ function getNodeCertificate(
   issuer: Issuer | undefined,
 ): CertificateTexts | CertificateFiles {
   if (issuer !== undefined) {
-    const nowMs = Date.now();
-    const { certificatePem, keyPem } = issueLeaf({
-      name: "peer",
-      role: "peer",
-      nowMs,
-      notAfterMs: nowMs + HOUR_MS,
-    }, issuer);
-    return { cert: certificatePem, key: keyPem, ca: readFile(caFile) };
+    return { ...issueTemporaryPeer(issuer, Date.now()), ca: readFile(caFile) };
   }
   const directory = dirname(caFile);
   const { ca, peer } = SECURITY_FILES;

@@ -2,6 +2,8 @@
  * `proglog certs`: creates, shows and renews the certificates and other
  * security files of a cluster. This file only handles arguments and output.
  */
+import { X509Certificate } from "node:crypto";
+import { writeAtomically } from "../../../net/os/files.ts";
 import { getEnv } from "../../../net/os/process.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
@@ -24,6 +26,7 @@ import {
   revokeCertificateCommand,
 } from "../access/certificates.ts";
 import { rotateCommand } from "./certs_rotate.ts";
+import { reconcileWithDefaultCluster } from "./renewed_keys.ts";
 import {
   defineCommand,
   listOption,
@@ -192,17 +195,34 @@ function renewCommand(): AnyCommand {
     .option("--json", "print JSON", false)
     .action((options, command) =>
       withUsageErrors(command, async () => {
-        const { renewCertificates } = await import(
-          "../../../net/auth/renew.ts"
+        const { planRenewal } = await import("../../../net/auth/renew.ts");
+        const directory = resolveConfigDirectory();
+        const { host: hosts, validityDays } = options;
+        const files = await reconcileWithDefaultCluster(
+          directory,
+          planRenewal({ directory, hosts, validityDays }),
         );
-        const files = renewCertificates({
-          directory: resolveConfigDirectory(),
-          hosts: options.host,
-          validityDays: options.validityDays,
-        });
+        writeAtomically(...files);
         printWritten(files, options);
+        await warnIfCaExpiresFirst(directory, files);
       })
     );
+}
+
+async function warnIfCaExpiresFirst(
+  directory: string,
+  files: readonly WrittenFile[],
+): Promise<void> {
+  const { readCa } = await loadPki();
+  const expiryMs = Date.parse(
+    new X509Certificate(readCa(directory).certificatePem).validTo,
+  );
+  if (files.every(({ validUntilMs = 0 }) => validUntilMs <= expiryMs)) return;
+  printNotice(
+    `warning: the CA expires at ${
+      formatLocalSeconds(expiryMs)
+    }, and these certificates stop working then. Replace it with \`proglog certs rotate-ca\``,
+  );
 }
 
 /**

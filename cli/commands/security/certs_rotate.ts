@@ -11,6 +11,7 @@ import { createClient, type ProglogClient } from "../../../net/client/mod.ts";
 import { getEnv } from "../../../net/os/process.ts";
 import { withClient } from "../../shared/connection.ts";
 import { removeUnusedKeys, rotateGossipKey } from "./gossip_keys.ts";
+import { reconcileKeys } from "./renewed_keys.ts";
 import {
   addClientOptions,
   type ClientCommand,
@@ -46,7 +47,11 @@ export function rotateCommand(): AnyCommand {
         });
         const key = await withCommandClient(cmd, rotateGossipKey);
         if (key !== undefined) rotation.writeGossipKey(directory, key);
-        rotation.signWithNextCa(directory);
+        const files = await withCommandClient(
+          cmd,
+          (client) => reconcileKeys(client, rotation.planSigning(directory)),
+        );
+        rotation.signWithNextCa(directory, files);
         const gossipNote = key === undefined
           ? ""
           : ", and gossip has a new key";

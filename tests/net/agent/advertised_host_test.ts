@@ -10,7 +10,7 @@ import {
 } from "../../../net/agent/security_part.ts";
 import type { AgentOptions } from "../../../net/agent/agent_config.ts";
 import { initSecurityFiles } from "../../../net/auth/pki.ts";
-import { renewCertificates } from "../../../net/auth/renew.ts";
+import { renewCertificates } from "../../support/renewal.ts";
 import { createCertificate } from "../../../certs/x509.ts";
 import { createLogger } from "../../../net/telemetry/logger.ts";
 import { agentOptions, tlsSecurity } from "../../support/agent_in_process.ts";

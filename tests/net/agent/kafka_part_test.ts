@@ -5,7 +5,7 @@ import type { TLSSocket } from "node:tls";
 import { join } from "node:path";
 import type { AgentOptions } from "../../../net/agent/agent_config.ts";
 import { initSecurityFiles } from "../../../net/auth/pki.ts";
-import { renewCertificates } from "../../../net/auth/renew.ts";
+import { renewCertificates } from "../../support/renewal.ts";
 import { SECURITY_FILES } from "../../../net/auth/security_files.ts";
 import { issueToken, revokeTokens } from "../../../net/auth/tokens.ts";
 import { MessageReader } from "../../../net/protocol/kafka/message_reader.ts";

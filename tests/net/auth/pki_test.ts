@@ -14,7 +14,7 @@ import {
   initSecurityFiles,
   issueClientCertificate,
 } from "../../../net/auth/pki.ts";
-import { renewCertificates } from "../../../net/auth/renew.ts";
+import { renewCertificates } from "../../support/renewal.ts";
 import { configDirectory } from "../../../net/auth/security_files.ts";
 
 const NOW_MS = Date.UTC(2030, 0, 15);
@@ -226,7 +226,7 @@ Deno.test("issueClientCertificate() rejects names that are paths or patterns", (
     }
   }));
 
-Deno.test("renewCertificates() keeps the CA, names and roles, and generates new keys", () =>
+Deno.test("a renewal keeps the CA, names and roles, and generates new keys", () =>
   withDirectory((directory) => {
     initSecurityFiles({
       directory,

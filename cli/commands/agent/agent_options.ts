@@ -61,6 +61,7 @@ type Environment = (name: string) => string | undefined;
 
 /** The value that disables an option which takes a path or an address. */
 const NONE = "none";
+/** The gossip port of an address that names none. */
 export const GOSSIP_PORT_DEFAULT = 8401;
 const FSYNC_INTERVAL_MAX_MS = 3_600_000;
 

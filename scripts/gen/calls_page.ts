@@ -128,6 +128,7 @@ const PROTO_FILES = [
   "topic_records",
   "groups",
   "transactions",
+  "access",
 ];
 
 const PAGE_HEADER = `# Calls and errors

@@ -23,6 +23,7 @@ import {
   tlsSecurity,
   withAgent,
 } from "../../../support/agent_in_process.ts";
+import { ACCESS_OPERATIONS } from "./access_operations.ts";
 import { SECRET } from "./operation.ts";
 import { RPC_OPERATIONS } from "./rpc_operations.ts";
 
@@ -90,7 +91,9 @@ Deno.test("an agent with tokens", async (t) => {
       const served = metrics
         .matchAll(/grpc_service="([^_].*?)",grpc_method="(.*?)"/g)
         .map(([, service, method]) => `/${service}/${method}`);
-      const rows = RPC_OPERATIONS.map(({ request }) => request.route)
+      const rows = [...RPC_OPERATIONS, ...ACCESS_OPERATIONS].map((
+        { request },
+      ) => request.route)
         .concat(Object.keys(GRPC_METHODS));
       assert.deepEqual(new Set(rows), new Set(served));
     });

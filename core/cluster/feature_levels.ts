@@ -141,6 +141,7 @@ export const FEATURES = {
     name: "replicated access",
     section: ACCESS,
   },
+  packedBatches: { level: 13, version: "0.7.0", name: "batches in packs" },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 /** The highest level that this version supports. */

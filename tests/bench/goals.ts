@@ -11,7 +11,7 @@ import {
   type RowName,
 } from "./compare/peer_rows.ts";
 import {
-  buildCurrent,
+  buildWithPeers,
   measurementName,
   type Metric,
   parseOptions,
@@ -50,7 +50,7 @@ const GOALS: readonly Goal[] = [{
   label: "64 writes in flight, cloud, against NATS",
   metric: "records_per_s",
   relativeTo: "NATS",
-  bound: ["at least", 1.3],
+  bound: ["at least", 1.5],
 }, {
   row: "fan-out",
   label: "CPU per SSE delivery, 1,000 readers, against gRPC",
@@ -116,7 +116,7 @@ const ROWS = [...new Set(GOALS.map(({ row }) => row))];
 const OPTIONAL_ROW = "many-logs-50m";
 
 const options = parseOptions(ROWS);
-await withRig(buildCurrent, async (rig, program) => {
+await withRig(buildWithPeers, async (rig, program) => {
   const runner = new Runner(rig, options);
   const contenders = contendersOf(program);
   const selected = ROWS.filter((name) =>

@@ -8,7 +8,7 @@
  */
 import { join } from "node:path";
 import { contendersOf, PEER_ROWS } from "./compare/peer_rows.ts";
-import { buildCurrent, parseOptions, Runner } from "./compare/runner.ts";
+import { buildWithPeers, parseOptions, Runner } from "./compare/runner.ts";
 import { drawChart } from "./page/chart.ts";
 import {
   CHART,
@@ -25,7 +25,7 @@ import { withRig } from "./rig/rig.ts";
 const ROOT = new URL("../..", import.meta.url).pathname;
 
 const options = parseOptions([...PUBLISHED_ROWS]);
-await withRig(buildCurrent, async (rig, program) => {
+await withRig(buildWithPeers, async (rig, program) => {
   const runner = new Runner(rig, options);
   const contenders = contendersOf(program);
   const { results } = runner.recorder;

@@ -8,7 +8,7 @@ import { parseArgs } from "node:util";
 import { dirname, join, resolve } from "node:path";
 import { compile } from "../../../scripts/release/compile.ts";
 import { type Measurement, Recorder } from "../results.ts";
-import { buildClient } from "../rig/builds.ts";
+import { buildClient, installNats } from "../rig/builds.ts";
 import type { Rig } from "../rig/rig.ts";
 import {
   Deployment,
@@ -121,6 +121,12 @@ export async function buildCurrent(directory: string): Promise<string> {
   const output = join(directory, "proglog");
   await compile({ output });
   return output;
+}
+
+/** Installs the peers, and returns the result of `buildCurrent`. */
+export async function buildWithPeers(directory: string): Promise<string> {
+  await installNats();
+  return await buildCurrent(directory);
 }
 
 /** Returns the name under which a value of a row is recorded. */

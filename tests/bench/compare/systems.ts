@@ -8,7 +8,7 @@ import { createClient, type ProglogClient } from "../../../net/client/mod.ts";
 import { fetchLogStatus } from "../../e2e/support/cluster.ts";
 import { until } from "../../e2e/support/process.ts";
 import { freePort } from "../../support/free_port.ts";
-import { buildClient } from "../rig/builds.ts";
+import { buildClient, NATS_SERVER } from "../rig/builds.ts";
 import { Daemon, run } from "../rig/processes.ts";
 import {
   type Conditions,
@@ -26,7 +26,7 @@ export interface System {
   readonly isBaseline?: boolean;
 }
 
-export const NATS: System = { kind: "NATS", program: "nats-server" };
+export const NATS: System = { kind: "NATS", program: NATS_SERVER };
 export const REDIS: System = { kind: "Redis", program: "redis-server" };
 
 /** The environment and the durability of the servers. */
@@ -53,13 +53,7 @@ export async function describeSystem(
   { kind, program }: System,
 ): Promise<string> {
   const output = await run([program, "--version"]);
-  const [version, major, minor] = /(\d+)\.(\d+)\.\d+/.exec(output) ?? [];
-  if (kind === "NATS" && Number(major) === 2 && Number(minor) < 10) {
-    throw new Error(
-      `Cannot compare with NATS ${version}: syncing every write requires 2.10`,
-    );
-  }
-  return `${kind} ${version}`;
+  return `${kind} ${/\d+\.\d+\.\d+/.exec(output)?.[0]}`;
 }
 
 /** The servers of one system. */

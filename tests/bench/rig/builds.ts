@@ -1,22 +1,40 @@
 /**
- * Builds the load client, the simulators and earlier versions of proglog. Each
- * is built once for each version of its sources, and kept in
+ * Builds the load clients, the simulators and earlier versions of proglog, and
+ * installs NATS. Each is built once for each version of its sources, and kept in
  * ~/.cache/proglog-bench, or in the directory that `PROGLOG_BENCH_CACHE` names.
  */
 import { createHash } from "node:crypto";
 import { cpSync, existsSync, readdirSync, readFileSync } from "node:fs";
 import { homedir } from "node:os";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { KAFKA_PYTHON } from "../../interop/programs.ts";
 import { run } from "./processes.ts";
 
 const ROOT = new URL("../../..", import.meta.url).pathname;
+const CACHE = Deno.env.get("PROGLOG_BENCH_CACHE") ??
+  join(homedir(), ".cache/proglog-bench");
 const CLIENT_SOURCES = join(ROOT, "tests/bench/client");
 const PROTOS = join(ROOT, "net/rpc/proto");
 const LOG_PROTO = "log/v1/log.proto";
 const CLIENT_PACKAGES = "golang-go protobuf-compiler protoc-gen-go-1-3 " +
   "golang-google-grpc-dev golang-goprotobuf-dev " +
   "golang-github-nats-io-go-nats-dev";
+
+/** The release of NATS that the benchmarks compare with. */
+const NATS_VERSION = "2.15.3";
+
+/** The path of the NATS server, once `installNats` has returned. */
+export const NATS_SERVER = join(CACHE, `nats-server-${NATS_VERSION}`);
+
+/** Installs the NATS server from the Go module proxy, unless it is cached. */
+export async function installNats(): Promise<void> {
+  const module = `github.com/nats-io/nats-server/v2@v${NATS_VERSION}`;
+  const packages = "golang-go (1.26 or later)";
+  await cached(basename(NATS_SERVER), packages, async (output, cwd) => {
+    await run(["go", "install", module], { cwd, env: { GOBIN: cwd } });
+    await Deno.rename(join(cwd, "nats-server"), output);
+  });
+}
 
 /** Returns the path of the Go client in tests/bench/client. */
 export function buildClient(): Promise<string> {
@@ -93,12 +111,10 @@ async function cached(
   packages: string,
   build: (output: string, directory: string) => Promise<void>,
 ): Promise<string> {
-  const cache = Deno.env.get("PROGLOG_BENCH_CACHE") ??
-    join(homedir(), ".cache/proglog-bench");
-  const path = join(cache, name);
+  const path = join(CACHE, name);
   if (existsSync(path)) return path;
-  await Deno.mkdir(cache, { recursive: true });
-  const directory = await Deno.makeTempDir({ dir: cache });
+  await Deno.mkdir(CACHE, { recursive: true });
+  const directory = await Deno.makeTempDir({ dir: CACHE });
   try {
     await build(join(directory, name), directory);
     await Deno.rename(join(directory, name), path);

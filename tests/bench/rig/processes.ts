@@ -9,7 +9,6 @@ const PACKAGES: Readonly<Record<string, string>> = {
   "ip": "iproute2",
   "losetup": "mount",
   "mkfs.ext4": "e2fsprogs",
-  "nats-server": "nats-server",
   "protoc": "protobuf-compiler",
   "redis-server": "redis-server",
   "ss": "iproute2",

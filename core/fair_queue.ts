@@ -1,9 +1,10 @@
 /** A queue that serves its keys round-robin, so that no key can crowd out another. */
+import { LinkedMap } from "./linked_map.ts";
 
 /** Distinct items, grouped by key. The items of one key are first in, first out. */
 export class FairQueue<T> {
   /** The items by key, in the order in which the keys are served. No set is empty. */
-  readonly #items = new Map<string, Set<T>>();
+  readonly #items = new LinkedMap<string, Set<T>>();
 
   get isEmpty(): boolean {
     return this.#items.size === 0;
@@ -19,8 +20,8 @@ export class FairQueue<T> {
     for (const [key, items] of this.#items) {
       const item = items.values().next().value!;
       items.delete(item);
-      this.#items.delete(key);
-      if (items.size > 0) this.#items.set(key, items);
+      if (items.size > 0) this.#items.setLast(key, items);
+      else this.#items.delete(key);
       return item;
     }
     return undefined;

@@ -7,6 +7,7 @@
  * cannot cause a duplicate. It only leaves the producer's next sequence unchecked.
  */
 import { decode, encode, id64, list, struct, varint } from "../bytes/layout.ts";
+import { LinkedMap } from "../linked_map.ts";
 import { LOG_ID } from "./log_commands.ts";
 import {
   extractLogId,
@@ -37,7 +38,9 @@ const SECTION = struct({
 export class FinishedProducers implements ReplicatedState {
   readonly #countMax: number;
   /** The histories, oldest first. */
-  readonly #histories = new Map<ProducerKey, ProducerHistory>();
+  readonly #histories = new LinkedMap<ProducerKey, ProducerHistory>({
+    reinsertsKeys: true,
+  });
   /** The highest producer ID that has lost a history, or 0. IDs increase with time. */
   #evictedIdMax = 0n;
 

@@ -10,6 +10,7 @@ import {
   FETCHES_QUEUED_MAX,
   FETCHES_RUNNING_MAX,
 } from "../limits.ts";
+import { LinkedSet } from "../linked_map.ts";
 
 /** An open file from which ranges can be fetched. */
 export interface BlockSource {
@@ -79,7 +80,7 @@ export class BlockCache {
   readonly #running = new Set<Block>();
   #runningBytes = 0;
   /** The settled blocks, least recently used first. */
-  readonly #cached = new Set<Block>();
+  readonly #cached = new LinkedSet<Block>();
   #cachedBytes = 0;
 
   /**
@@ -136,7 +137,7 @@ export class BlockCache {
 
   /** Marks a settled block as the most recently used. */
   touch(block: Block): void {
-    if (this.#cached.delete(block)) this.#cached.add(block);
+    if (this.#cached.has(block)) this.#cached.addLast(block);
   }
 
   /**
@@ -225,8 +226,8 @@ export class BlockCache {
 
   #insert(block: Block): void {
     if (!block.source.blocks.has(block)) return;
-    if (!this.#cached.delete(block)) this.#cachedBytes += block.bytes.length;
-    this.#cached.add(block);
+    if (!this.#cached.has(block)) this.#cachedBytes += block.bytes.length;
+    this.#cached.addLast(block);
   }
 
   #evict(block: Block): void {

@@ -1,4 +1,5 @@
 /** A size-bounded cache with least-recently-used eviction. */
+import { LinkedMap } from "../linked_map.ts";
 
 /**
  * A map that evicts its least recently used values when their total size
@@ -9,10 +10,8 @@ export class LruCache<Key, Value> {
   readonly #release: (value: Value) => void;
   readonly #getSize: (value: Value) => number;
   #totalSize = 0;
-  /**
-   * The values, least recently used first. A Map iterates in insertion order.
-   */
-  readonly #values = new Map<Key, Value>();
+  /** The values, least recently used first. */
+  readonly #values = new LinkedMap<Key, Value>();
 
   /**
    * Creates a cache. `release` is called for every value that leaves it.
@@ -43,16 +42,19 @@ export class LruCache<Key, Value> {
   get(key: Key): Value | undefined {
     const value = this.#values.get(key);
     if (value === undefined) return undefined;
-    this.#values.delete(key);
-    this.#values.set(key, value);
+    this.#values.setLast(key, value);
     return value;
   }
 
   /** Stores a value and evicts others as needed. */
   set(key: Key, value: Value): void {
-    this.delete(key);
-    this.#values.set(key, value);
+    const replaced = this.#values.get(key);
+    this.#values.setLast(key, value);
     this.#totalSize += this.#getSize(value);
+    if (replaced !== undefined) {
+      this.#totalSize -= this.#getSize(replaced);
+      this.#release(replaced);
+    }
     for (const oldestKey of this.#values.keys()) {
       if (this.#totalSize <= this.#sizeMax || oldestKey === key) return;
       this.delete(oldestKey);

@@ -5,6 +5,7 @@
 import type { Transaction } from "../../core/cluster/transactions/types.ts";
 import type { Clock } from "../../core/env.ts";
 import type { LogId } from "../../core/ids.ts";
+import { LinkedMap } from "../../core/linked_map.ts";
 import { escapeInvisible } from "../../core/names.ts";
 import { getWaitRemedy, type KafkaWait } from "../../core/text/kafka_waits.ts";
 import { MINUTE_MS } from "../../core/timing/time.ts";
@@ -62,7 +63,7 @@ interface Entry {
 export class WaitTracker implements WaitObserver {
   readonly #options: WaitTrackerOptions;
   /** The entries of each client, with the least recently active client first. */
-  readonly #clients = new Map<string, Entry[]>();
+  readonly #clients = new LinkedMap<string, Entry[]>();
 
   constructor(options: WaitTrackerOptions) {
     this.#options = options;
@@ -163,13 +164,12 @@ export class WaitTracker implements WaitObserver {
     const clients = this.#clients;
     const entries = (clients.get(key) ?? [])
       .filter((entry) => isCurrent(entry, nowMs));
-    clients.delete(key);
-    if (clients.size >= CLIENTS_MAX) {
-      const [oldestKey, oldest] = clients.entries().next().value!;
-      if (oldest.some((entry) => isCurrent(entry, nowMs))) return undefined;
-      clients.delete(oldestKey);
+    const isFull = !clients.has(key) && clients.size >= CLIENTS_MAX;
+    if (isFull && clients.first!.some((entry) => isCurrent(entry, nowMs))) {
+      return undefined;
     }
-    clients.set(key, entries);
+    clients.setLast(key, entries);
+    clients.trim(CLIENTS_MAX);
     return entries;
   }
 

@@ -6,6 +6,7 @@
  */
 import type { Clock } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
+import { LinkedMap } from "../../core/linked_map.ts";
 import { DEFAULT_LOG } from "../../core/names.ts";
 
 /** Maximum number of logs that are tracked. The least recently read one is dropped. */
@@ -27,7 +28,7 @@ interface IncompleteRead {
 /** The logs whose latest read by one client stopped at an open transaction. */
 export class IncompleteReads {
   readonly #clock: Clock;
-  readonly #reads = new Map<string, IncompleteRead>();
+  readonly #reads = new LinkedMap<string, IncompleteRead>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -36,12 +37,9 @@ export class IncompleteReads {
   /** Records a read. `endOffset` follows the records that it omitted, or is 0 if none. */
   record(log: string, endOffset: number): void {
     const name = log || DEFAULT_LOG;
-    this.#reads.delete(name);
-    if (endOffset === 0) return;
-    this.#reads.set(name, { endOffset });
-    if (this.#reads.size > LOGS_MAX) {
-      this.#reads.delete(this.#reads.keys().next().value!);
-    }
+    if (endOffset === 0) this.#reads.delete(name);
+    else this.#reads.setLast(name, { endOffset });
+    this.#reads.trim(LOGS_MAX);
   }
 
   /** Records that a reader that follows a log has reached an offset. */

@@ -14,6 +14,7 @@ import {
   PRODUCER_AGE_MAX_MS,
   PRODUCER_COUNT_MAX,
 } from "../../limits.ts";
+import { LinkedMap } from "../../linked_map.ts";
 import type { Cursors } from "../cursors.ts";
 import { LOG_ID } from "../log_commands.ts";
 import type { Logs } from "../logs.ts";
@@ -89,7 +90,7 @@ export class AtomicWrites implements ReplicatedState {
   readonly #sections: AtomicWriteSections;
   readonly #backlogs = new Map<LogId, Backlog>();
   /** The requests by producer, oldest first. */
-  readonly #requests = new Map<bigint, LastRequest>();
+  readonly #requests = new LinkedMap<bigint, LastRequest>();
   /** The early evictions that this instance has applied. */
   readonly #evictions = { producers: 0, results: 0 };
   #resultBytes = 0;
@@ -305,9 +306,9 @@ export class AtomicWrites implements ReplicatedState {
   }
 
   #store(request: LastRequest): void {
-    this.#forget(request.producerId);
-    this.#requests.set(request.producerId, request);
-    this.#resultBytes += request.result.length;
+    const replaced = this.#requests.get(request.producerId);
+    this.#requests.setLast(request.producerId, request);
+    this.#resultBytes += request.result.length - (replaced?.result.length ?? 0);
   }
 
   #forget(producerId: bigint): void {

@@ -5,6 +5,7 @@
  */
 import type { LogId } from "../../ids.ts";
 import { TRANSACTIONAL_ID_COUNT_MAX } from "../../limits.ts";
+import { LinkedSet, type ReadonlyLinkedSet } from "../../linked_map.ts";
 import { OWNER_SHARE } from "../consumer_group_quota.ts";
 import { SubjectCounts } from "../subject_counts.ts";
 import type { EvictionBound } from "../tables.ts";
@@ -30,8 +31,8 @@ export class IdTable {
   readonly #byId = new Map<string, MutableTransaction>();
   readonly #byProducer = new Map<bigint, MutableTransaction>();
   readonly #open = new Set<MutableTransaction>();
-  readonly #idle = new Set<MutableTransaction>();
-  readonly #idleByOwner = new Map<string, Set<MutableTransaction>>();
+  readonly #idle = new LinkedSet<MutableTransaction>({ reinsertsKeys: true });
+  readonly #idleByOwner = new Map<string, LinkedSet<MutableTransaction>>();
   readonly #counts = new SubjectCounts();
   #evictions = 0;
 
@@ -61,7 +62,7 @@ export class IdTable {
   }
 
   /** The idle IDs, least recently used first. */
-  get idle(): ReadonlySet<MutableTransaction> {
+  get idle(): ReadonlyLinkedSet<MutableTransaction> {
     return this.#idle;
   }
 
@@ -84,7 +85,9 @@ export class IdTable {
     this.#byId.set(id, transaction);
     this.#byProducer.set(producerId, transaction);
     this.#byProducer.set(retiredProducerId ?? producerId, transaction);
-    if (this.#counts.get(owner) === 0) this.#idleByOwner.set(owner, new Set());
+    if (this.#counts.get(owner) === 0) {
+      this.#idleByOwner.set(owner, new LinkedSet({ reinsertsKeys: true }));
+    }
     this.#counts.add(owner, 1);
     this.#link(transaction);
     return transaction;

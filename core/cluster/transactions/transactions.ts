@@ -16,6 +16,7 @@ import {
   TRANSACTION_RANGE_COUNT_MAX,
   TRANSACTIONAL_ID_BYTES_MAX,
 } from "../../limits.ts";
+import type { ReadonlyLinkedSet } from "../../linked_map.ts";
 import { COMPACTION_LABELS } from "../compaction_settings.ts";
 import { type GroupCommit, utf8Bytes } from "../consumer_group_codec.ts";
 import type { ConsumerGroups } from "../consumer_groups.ts";
@@ -123,7 +124,7 @@ export class Transactions implements ReplicatedState {
   }
 
   /** The idle IDs that are not compacted, least recently used first. */
-  get idle(): ReadonlySet<Transaction> {
+  get idle(): ReadonlyLinkedSet<Transaction> {
     return this.#ids.idle;
   }
 

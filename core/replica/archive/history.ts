@@ -3,6 +3,7 @@ import {
   describeLastEntry,
   type EntryIdentity,
 } from "../../archive/objects.ts";
+import { LinkedMap } from "../../linked_map.ts";
 import type { Log } from "../../log/log.ts";
 import { NO_PAUSE } from "../../pack/run.ts";
 import type { PendingEntries } from "../stored/pending_entries.ts";
@@ -28,7 +29,7 @@ export interface HistoryParts {
 export class History {
   readonly #parts: HistoryParts;
   /** The latest conclusive results. They outlast the segments of their entries. */
-  readonly #results = new Map<string, Kinship>();
+  readonly #results = new LinkedMap<string, Kinship>();
 
   constructor(parts: HistoryParts) {
     this.#parts = parts;
@@ -95,9 +96,8 @@ export class History {
   }
 
   #remember(entry: EntryIdentity, kinship: Kinship): Kinship {
-    const results = this.#results;
-    results.set(toKey(entry), kinship);
-    if (results.size > CACHED_MAX) results.delete(results.keys().next().value!);
+    this.#results.set(toKey(entry), kinship);
+    this.#results.trim(CACHED_MAX);
     return kinship;
   }
 }

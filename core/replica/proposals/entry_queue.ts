@@ -3,6 +3,7 @@
  * Raft.
  */
 import type { LogId } from "../../ids.ts";
+import { LinkedMap } from "../../linked_map.ts";
 import type { LocalEntry } from "./local_entry.ts";
 
 /**
@@ -12,7 +13,7 @@ import type { LocalEntry } from "./local_entry.ts";
  */
 export class EntryQueue {
   /** The non-empty queues, in the order in which they are served. */
-  readonly #queues = new Map<LogId, LocalEntry[]>();
+  readonly #queues = new LinkedMap<LogId, LocalEntry[]>();
   #first: LocalEntry | undefined;
 
   /** The entry to submit next. */
@@ -48,9 +49,9 @@ export class EntryQueue {
     if (first === undefined) return undefined;
     const queue = this.#queues.get(first.queueKey)!;
     queue.shift();
-    this.#queues.delete(first.queueKey);
-    if (queue.length > 0) this.#queues.set(first.queueKey, queue);
-    this.#first = this.#queues.values().next().value?.[0];
+    if (queue.length > 0) this.#queues.setLast(first.queueKey, queue);
+    else this.#queues.delete(first.queueKey);
+    this.#first = this.#queues.first?.[0];
     return first;
   }
 

@@ -4,6 +4,7 @@
  * permissions have changed.
  */
 import type { Clock, Scheduler } from "../../../core/env.ts";
+import { LinkedMap } from "../../../core/linked_map.ts";
 import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import type { GroupReplica } from "../replica.ts";
 import type { Caller } from "../types.ts";
@@ -51,7 +52,7 @@ const NAMES_MAX = 1_000_000;
 export class PatternMatches {
   readonly #host: Host;
   /** The entries by subject and pattern, least recently used first. */
-  readonly #entries = new Map<string, Entry>();
+  readonly #entries = new LinkedMap<string, Entry>();
   /** The subject of each scan in flight. */
   readonly #scans = new Map<Entry, string | undefined>();
 
@@ -85,8 +86,7 @@ export class PatternMatches {
       this.#startScan(entry, { subject, role, address }, compiled.pattern);
     }
     if (entry.ready === undefined) return { kind: "pending" };
-    this.#entries.delete(key);
-    this.#entries.set(key, entry);
+    this.#entries.setLast(key, entry);
     await entry.ready;
     const { topics } = entry;
     return topics === undefined

@@ -7,6 +7,7 @@ import {
   type Holdings,
   SubjectCounts,
 } from "../../../core/cluster/subject_counts.ts";
+import { LinkedMap } from "../../../core/linked_map.ts";
 import { HOUR_MS } from "../../../core/timing/time.ts";
 
 /** The time after its last append for which a producer counts as active. */
@@ -23,7 +24,7 @@ interface ActiveProducer {
 export class ActiveProducers {
   readonly #countMax: number;
   /** The producers, least recently used first. */
-  readonly #producers = new Map<ProducerKey, ActiveProducer>();
+  readonly #producers = new LinkedMap<ProducerKey, ActiveProducer>();
   readonly #counts = new SubjectCounts();
 
   constructor(countMax: number) {
@@ -35,8 +36,10 @@ export class ActiveProducers {
     const producer = this.#producers.get(key);
     if (producer === undefined) return false;
     if (Math.abs(nowMs - producer.usedMs) >= REFRESH_INTERVAL_MS) {
-      this.#producers.delete(key);
-      this.#producers.set(key, { subject: producer.subject, usedMs: nowMs });
+      this.#producers.setLast(key, {
+        subject: producer.subject,
+        usedMs: nowMs,
+      });
     }
     return true;
   }

@@ -5,6 +5,7 @@
  */
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
+import { LinkedMap } from "../../../core/linked_map.ts";
 import { MINUTE_MS } from "../../../core/timing/time.ts";
 import { NO_EPOCH } from "../topics/topic_epochs.ts";
 import type { Outcome, Partition } from "./partition_lookup.ts";
@@ -53,7 +54,7 @@ export function deferErrorsToLeader<T>(
 /** The recent redirects of one connection. */
 export class Redirects {
   /** The time of each partition's redirect, oldest first. */
-  readonly #timesMs = new Map<LogId, number>();
+  readonly #timesMs = new LinkedMap<LogId, number>();
 
   /** Records a redirect. Returns false instead if the partition has had one recently. */
   tryAdd(logId: LogId, nowMs: number): boolean {

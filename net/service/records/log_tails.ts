@@ -6,6 +6,7 @@
  */
 import type { Scheduler } from "../../../core/env.ts";
 import { type Offset, offset } from "../../../core/ids.ts";
+import { LinkedMap } from "../../../core/linked_map.ts";
 import { CHECK_INTERVAL_MS } from "../access_watcher.ts";
 import { TurnBudget } from "../limits/turn_budget.ts";
 import type { Node } from "../node.ts";
@@ -239,7 +240,7 @@ interface CacheSlot {
 /** Bounds the batches that all tails cache, by evicting the oldest. */
 class BatchCache {
   /** The batches, oldest first. */
-  readonly #slots = new Map<RecordBatch, CacheSlot>();
+  readonly #slots = new LinkedMap<RecordBatch, CacheSlot>();
   #bytes = 0;
 
   add(batch: RecordBatch, slot: CacheSlot): void {

@@ -1,11 +1,12 @@
 /** A bounded cache for the state of recently used streams. */
+import { LinkedMap } from "../../../core/linked_map.ts";
 
 const ENTRIES_MAX = 1_000;
 
 /** An LRU cache with one entry per stream. */
 export class StateCache<Entry> {
   /** The entries by stream name, least recently updated first. */
-  readonly #entries = new Map<string, Entry & { readonly id: number }>();
+  readonly #entries = new LinkedMap<string, Entry & { readonly id: number }>();
 
   /**
    * Returns the entry of a stream if it belongs to the log with this ID. Another log
@@ -18,12 +19,7 @@ export class StateCache<Entry> {
 
   /** Stores the entry of a stream, and evicts the oldest one if the cache is full. */
   set(name: string, entry: Entry & { readonly id: number }): void {
-    this.#entries.delete(name);
-    this.#entries.set(name, entry);
-    if (this.#entries.size <= ENTRIES_MAX) return;
-    for (const oldest of this.#entries.keys()) {
-      this.#entries.delete(oldest);
-      break;
-    }
+    this.#entries.setLast(name, entry);
+    this.#entries.trim(ENTRIES_MAX);
   }
 }

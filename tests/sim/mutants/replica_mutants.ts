@@ -87,7 +87,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "producers_in_order_of_arrival",
     edits: [{
       file: "core/cluster/producer_table.ts",
-      find: "    this.#producers.delete(key);\n    this.#producers.set(",
+      find: "    this.#producers.setLast(",
       replace: "    this.#producers.set(",
     }],
     killers: [

@@ -11,7 +11,9 @@
  *   a full collection frees them.
  * - No memory reducer. After 20 s of idleness it collects the whole heap,
  *   including optimized code, which makes the next requests about 20% slower.
+ * - A heap that may double between full collections. V8 otherwise gives a small
+ *   heap so little room that the buffers in flight cause constant collections.
  * - An exposed `gc`, which net/os/memory.ts calls to free buffers early.
  */
 export const V8_FLAGS =
-  "--v8-flags=--min-semi-space-size=16,--max-semi-space-size=16,--no-allocation-site-pretenuring,--no-memory-reducer,--expose-gc";
+  "--v8-flags=--min-semi-space-size=16,--max-semi-space-size=16,--no-allocation-site-pretenuring,--no-memory-reducer,--heap-growing-percent=100,--expose-gc";

@@ -20,7 +20,7 @@ import { stripPort, type ThrottledLogger } from "./throttled_logger.ts";
 
 /** How long a client must request a topic, or a transaction be open, before a report. */
 const REPORT_AFTER_MS = 10_000;
-/** The same delay for a `read_committed` consumer, which expects to wait for commits. */
+/** How long a transaction must block a `read_committed` consumer before a report. */
 const COMMITTED_REPORT_AFTER_MS = 5 * MINUTE_MS;
 /** The number of requests that distinguishes a wait from a check for a topic. */
 const LOOKUPS_MIN = 3;

@@ -290,6 +290,7 @@ async function groupStates(session: Session): Promise<void> {
     groups: groupId,
   });
   await sync(session, "leader", leader);
+  await commit(session, "follower before its sync", follower);
   await sync(session, "follower without an assignment", follower);
   await join(session, "unchanged follower", { memberId: follower.memberId });
   await leave(session, "unknown member", { memberId: "unknown" });

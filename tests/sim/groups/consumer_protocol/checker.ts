@@ -48,7 +48,11 @@ export class Checker {
       const names = list.map(({ process }) => process.name).join(" and ");
       assert.ok(!world.options.isStrict, `${names} own ${key}`);
       world.note("stale_owner");
+      // Exemption: a classic group checks only the generation, as in Kafka, so
+      // a client must not commit between JoinGroup and SyncGroup.
+      const isClassic = !cluster.coordinator.describe(GROUP_ID)?.consumer;
       const committers = list.filter(({ process }) =>
+        !(isClassic && process.awaitsAssignment) &&
         mayCommit(cluster, process.claim, [partition])
       );
       assert.ok(committers.length < 2, `${names} may commit ${key}`);

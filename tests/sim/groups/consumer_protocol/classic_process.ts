@@ -78,6 +78,7 @@ export class ClassicProcess extends Process {
     const { memberId, generationId, skipsAssignment } = joined;
     const { cluster, partialGenerations } = this.environment;
     this.claim = { ...this.claim, memberId, generationId };
+    this.awaitsAssignment = true;
     // The previous process of a static leader may have missed a change of topics.
     if (skipsAssignment) this.#joinedWith = "";
     const assignments = skipsAssignment ? [] : this.#assign(joined);

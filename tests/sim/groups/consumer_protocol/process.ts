@@ -70,6 +70,8 @@ export abstract class Process {
   owned: readonly Partition[] = [];
   /** The number of partitions that the process has given up or lost. */
   revokedCount = 0;
+  /** Whether the process has joined a generation whose assignment it lacks. */
+  awaitsAssignment = false;
   isRunning = true;
   /** Until this time the process is frozen. */
   pausedUntilMs = 0;
@@ -115,6 +117,7 @@ export abstract class Process {
     this.revokedCount += this.owned.length -
       intersect(this.owned, owned).length;
     this.owned = owned;
+    this.awaitsAssignment = false;
     this.environment.world.note(
       "owns",
       () => `${this.name} ${JSON.stringify(this.claim)} [${owned.map(toKey)}]`,

@@ -1,7 +1,7 @@
 /**
  * The limits of proglog, grouped by the component that enforces them. Formats
  * and protocols must not exceed them, and configuration can only lower a
- * maximum.
+ * maximum. The limits that depend on a node's memory are in node_budget.ts.
  */
 import { DAY_MS, HOUR_MS } from "./timing/time.ts";
 
@@ -29,13 +29,6 @@ export const INDEX_INTERVAL_BYTES = 16 * 1024;
  * entries of different named logs are interleaved.
  */
 export const SEGMENT_SAMPLES_MAX = 250_000;
-/**
- * Maximum total number of samples in the in-memory indexes of sealed segments.
- * Such an index is kept in memory if it was rebuilt or could not be written.
- */
-export const INDEX_SAMPLES_CACHED_MAX = 1_000_000;
-/** Maximum number of cached blocks of index files, at 4 KiB each. */
-export const INDEX_BLOCKS_CACHED_MAX = 4_096;
 /** Maximum number of index files kept open. */
 export const INDEX_FILES_OPEN_MAX = 16;
 /**
@@ -62,9 +55,7 @@ export const LARGE_ENTRY_CACHE_BYTES = 8 * 1024 * 1024;
  * work of reading one record. A larger batch is stored decompressed.
  */
 export const COMPRESSED_BATCH_BYTES_MAX = 4 * 1024 * 1024;
-/** Maximum total size of the compressed batches that are cached in decoded form. */
-export const DECODED_BYTES_CACHED_MAX = 32 * 1024 * 1024;
-/** Maximum number of such batches. */
+/** Maximum number of compressed batches that are cached in decoded form. */
 export const DECODED_ENTRIES_CACHED_MAX = 2_048;
 /**
  * Maximum number of cached file positions at which sequential reads can resume.
@@ -129,21 +120,6 @@ export const BATCH_BYTES_TARGET = 256 * 1024;
  * the number of tiny requests.
  */
 export const REQUEST_OVERHEAD_BYTES = 256;
-/**
- * Maximum size of the records waiting to be written, across all groups. Further
- * requests fail with `overloaded`.
- */
-export const PENDING_BYTES_MAX = 128 * 1024 * 1024;
-/**
- * Maximum pending bytes of one named log once half of `PENDING_BYTES_MAX` is in
- * use, so that one log cannot starve the others.
- */
-export const LOG_PENDING_BYTES_MAX = 32 * 1024 * 1024;
-/**
- * Maximum total payload of the queued Raft messages, across all groups. Further
- * messages are dropped.
- */
-export const QUEUED_MESSAGE_BYTES_MAX = 64 * 1024 * 1024;
 /** Maximum size of an AppendToStream request, which a follower sends to the leader. */
 export const APPEND_TO_STREAM_BYTES_MAX = 64 * 1024 * 1024;
 

@@ -4,10 +4,8 @@
  */
 import { releaseBytes } from "../bytes/releasable_bytes.ts";
 import type { LogId, LogIndex, Offset } from "../ids.ts";
-import {
-  DECODED_BYTES_CACHED_MAX,
-  DECODED_ENTRIES_CACHED_MAX,
-} from "../limits.ts";
+import { DECODED_ENTRIES_CACHED_MAX } from "../limits.ts";
+import type { NodeBudget } from "../node_budget.ts";
 import { decodeEntryRecords } from "./compressed_batch.ts";
 import { type EntryHeader, getEntrySourceBytes } from "./entry.ts";
 import { LruCache } from "./lru_cache.ts";
@@ -37,15 +35,21 @@ interface DecodedEntry {
 /** Decodes compressed batches for a `RecordReader`. */
 export class BatchReader {
   readonly #entriesByLog = new Map<LogId, Set<DecodedEntry>>();
-  readonly #entries = new LruCache<LogIndex, DecodedEntry>(
-    DECODED_BYTES_CACHED_MAX,
-    (entry) => this.#release(entry),
-    ({ header, positions }) =>
-      Math.max(
-        getEntrySourceBytes(header) + positions.byteLength,
-        DECODED_BYTES_CACHED_MAX / DECODED_ENTRIES_CACHED_MAX,
-      ),
-  );
+  readonly #entries: LruCache<LogIndex, DecodedEntry>;
+
+  constructor(budget: NodeBudget) {
+    const bytesMax = budget.limits.batch_cache;
+    this.#entries = new LruCache(
+      bytesMax,
+      (entry) => this.#release(entry),
+      ({ header, positions }) =>
+        Math.max(
+          getEntrySourceBytes(header) + positions.byteLength,
+          bytesMax / DECODED_ENTRIES_CACHED_MAX,
+        ),
+    );
+    budget.track("batch_cache", () => this.#entries.totalSize);
+  }
 
   /** Serves a request for part of a cached batch. Returns undefined for any other. */
   readCached(request: BoundedRequest): SuccessfulRead | undefined {

@@ -6,7 +6,6 @@ import { allocateWindow } from "../bytes/bytes.ts";
 import type { DiskFile } from "../env.ts";
 import { isProglogError } from "../errors.ts";
 import type { LogId } from "../ids.ts";
-import { INDEX_BLOCKS_CACHED_MAX } from "../limits.ts";
 import {
   BLOCK_BYTES,
   computeBlockChecksum,
@@ -42,11 +41,20 @@ const BLOCKS_PER_FILE_MAX = 2 ** 20;
  * are never reused, so the blocks of a discarded file need no invalidation.
  */
 export class IndexBlockCache {
-  readonly #blocks = new LruCache<number, DataView>(INDEX_BLOCKS_CACHED_MAX);
+  readonly #blocks: LruCache<number, DataView>;
   #fileCount = 0;
   /** The last block used. A binary search mostly stays within one block. */
   #lastKey = -1;
   #lastBlock: DataView | undefined;
+
+  constructor(bytesMax: number) {
+    this.#blocks = new LruCache(Math.ceil(bytesMax / BLOCK_BYTES));
+  }
+
+  /** The size of the cached blocks. */
+  get sizeBytes(): number {
+    return this.#blocks.size * BLOCK_BYTES;
+  }
 
   /** Reserves the keys for one file and returns the key of its block 0. */
   reserveKeys(): number {

@@ -6,7 +6,8 @@
 import type { Disk, DiskFile } from "../env.ts";
 import { isProglogError } from "../errors.ts";
 import type { LogIndex } from "../ids.ts";
-import { INDEX_FILES_OPEN_MAX, INDEX_SAMPLES_CACHED_MAX } from "../limits.ts";
+import { INDEX_FILES_OPEN_MAX } from "../limits.ts";
+import { NodeBudget } from "../node_budget.ts";
 import { logFilePath } from "./file_names.ts";
 import {
   IndexBlockCache,
@@ -26,11 +27,16 @@ import { LruCache } from "./lru_cache.ts";
 import { getFirstIndex, type SegmentInfo } from "./segment.ts";
 import { SegmentIndex } from "./segment_index.ts";
 
+/** The part of the index cache that holds blocks of index files. */
+const BLOCKS_FRACTION = 2 / 7;
+/** The approximate size of one sample of an in-memory index. */
+const SAMPLE_MEMORY_BYTES = 40;
+
 /** Provides the index of each sealed segment, from its file or from memory. */
 export class IndexStore {
   readonly #disk: Disk;
   readonly #directory: string;
-  readonly #blocks = new IndexBlockCache();
+  readonly #blocks: IndexBlockCache;
   /**
    * The index files whose footers have been read. An `IndexFile` is small and
    * holds no open file.
@@ -41,15 +47,26 @@ export class IndexStore {
     (file) => file.close(),
   );
   /** The indexes that were rebuilt, or whose files could not be written. */
-  readonly #inMemory = new LruCache<LogIndex, SegmentIndex>(
-    INDEX_SAMPLES_CACHED_MAX,
-    () => {},
-    (index) => index.sampleCount,
-  );
+  readonly #inMemory: LruCache<LogIndex, SegmentIndex>;
 
-  constructor(disk: Disk, directory: string) {
+  constructor(
+    disk: Disk,
+    directory: string,
+    budget: NodeBudget = new NodeBudget(),
+  ) {
     this.#disk = disk;
     this.#directory = directory;
+    const bytesMax = budget.limits.index_cache;
+    this.#blocks = new IndexBlockCache(bytesMax * BLOCKS_FRACTION);
+    this.#inMemory = new LruCache(
+      bytesMax * (1 - BLOCKS_FRACTION),
+      () => {},
+      (index) => index.sampleCount * SAMPLE_MEMORY_BYTES,
+    );
+    budget.track(
+      "index_cache",
+      () => this.#blocks.sizeBytes + this.#inMemory.totalSize,
+    );
   }
 
   /**

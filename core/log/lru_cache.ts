@@ -28,6 +28,11 @@ export class LruCache<Key, Value> {
     this.#getSize = getSize;
   }
 
+  /** The sum of the sizes of the values. */
+  get totalSize(): number {
+    return this.#totalSize;
+  }
+
   /** The number of values. */
   get size(): number {
     return this.#values.size;

@@ -17,8 +17,9 @@ import type { Logs } from "../cluster/logs.ts";
 import type { Clock, Disk } from "../env.ts";
 import { isProglogError, ProglogError } from "../errors.ts";
 import { isStoreFull, type ObjectStore } from "../object_store.ts";
+import { POOL_LIMITS_MAX } from "../node_budget.ts";
 import { PackBlockCache, type PackSource } from "../pack/block_cache.ts";
-import { PACK_CACHE_DEFAULT_BYTES, PACK_LIMITS } from "../pack/limits.ts";
+import { PACK_LIMITS } from "../pack/limits.ts";
 import { getLiveRange, type Manifest, type Pack } from "../pack/manifest.ts";
 import { ManifestEditor } from "../pack/manifest_editor.ts";
 import { isArchived, type NameSequence, packKey } from "../pack/names.ts";
@@ -198,7 +199,7 @@ export class RestoredPacks {
           ? Promise.resolve(bytes.slice(position, position + length))
           : Promise.reject(damagedPackError(pack, "it is truncated")),
     };
-    const bytesMax = PACK_CACHE_DEFAULT_BYTES;
+    const bytesMax = POOL_LIMITS_MAX.pack_cache;
     return new PackReader(
       new PackBlockCache({ source, compression, clock: this.#clock, bytesMax }),
     );

@@ -106,6 +106,11 @@ export class PackBlockCache {
     );
   }
 
+  /** The size of the cached blocks and indexes. */
+  get sizeBytes(): number {
+    return this.#blocks.totalSize + this.#indexes.totalSize;
+  }
+
   /** Returns the index of a pack. */
   getIndex(pack: Pack): PackIndex | Cold {
     const key = pack.name;

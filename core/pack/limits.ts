@@ -48,6 +48,3 @@ export const PACK_LIMITS: PackLimits = {
 export function getKeyBytes({ keyBytes, sortBytes }: PackLimits): number {
   return keyBytes ?? sortBytes;
 }
-
-/** The default size of the cache of decompressed blocks. */
-export const PACK_CACHE_DEFAULT_BYTES = 64 * MIB;

@@ -3,6 +3,7 @@
  * memory limits do not grow with the number of groups.
  */
 import { Batch } from "./proposals/local_entry.ts";
+import { NodeBudget } from "../node_budget.ts";
 
 /** Maximum buffer size of a batch in the small pool. */
 const SMALL_BATCH_BYTES_MAX = 4 * 1024;
@@ -14,15 +15,19 @@ const SMALL_POOL_SIZE_MAX = 1_024;
  */
 const LARGE_POOL_BYTES_MAX = 8 * 1024 * 1024;
 
+/** The size and the limit of a queue that all replicas share. */
+export interface MemoryAccount {
+  usedBytes: number;
+  readonly bytesMax: number;
+}
+
 /** The memory accounting and batch pools of a node. */
 export class NodeMemory {
-  /** The memory used by pending proposals, limited to `PENDING_BYTES_MAX`. */
-  readonly proposals = { usedBytes: 0 };
-  /**
-   * The memory used by queued Raft messages, limited to
-   * `QUEUED_MESSAGE_BYTES_MAX`.
-   */
-  readonly messages = { usedBytes: 0 };
+  readonly budget: NodeBudget;
+  /** The memory of pending proposals. At its limit, requests fail with `overloaded`. */
+  readonly proposals: MemoryAccount;
+  /** The memory of queued Raft messages. At its limit, messages are dropped. */
+  readonly messages: MemoryAccount;
   /**
    * Pools of unused batches. Mostly idle logs need one small batch each, while
    * a busy log needs large ones.
@@ -30,6 +35,14 @@ export class NodeMemory {
   readonly #smallPool: Batch[] = [];
   readonly #largePool: Batch[] = [];
   #largePoolBytes = 0;
+
+  constructor(budget: NodeBudget = new NodeBudget()) {
+    this.budget = budget;
+    this.proposals = { usedBytes: 0, bytesMax: budget.limits.proposals };
+    this.messages = { usedBytes: 0, bytesMax: budget.limits.raft_messages };
+    budget.track("proposals", () => this.proposals.usedBytes);
+    budget.track("raft_messages", () => this.messages.usedBytes);
+  }
 
   /** Returns an empty batch, from a pool if possible. */
   acquireBatch(): Batch {

@@ -173,7 +173,9 @@ export interface AgentOptions {
    * depends on whether the cluster has an archive.
    */
   readonly localBytes?: number | undefined;
-  /** The size of the cache of decompressed blocks of packs. */
+  /** The memory budget. The default is the limit of the cgroup, or the machine's memory. */
+  readonly memoryBudgetBytes?: number | undefined;
+  /** The size of the cache of decompressed blocks of packs. It overrides the budget. */
   readonly packCacheBytes?: number | undefined;
   /** The settings with which this agent accesses the archive. */
   readonly storeSettings?: StoreSettings;

@@ -4,6 +4,7 @@
  */
 import { CoalescingScheduler } from "../../core/timing/coalescing_scheduler.ts";
 import type { Clock, Disk, Random, Scheduler } from "../../core/env.ts";
+import { NodeBudget } from "../../core/node_budget.ts";
 import { createClock, createScheduler } from "../os/clock.ts";
 import { createDisk } from "../os/disk.ts";
 import { createRandom } from "../os/random.ts";
@@ -11,7 +12,7 @@ import type { Reserve } from "../../core/disk/reserve.ts";
 import type { Logger } from "../telemetry/logger.ts";
 import { EventCounts } from "./metrics/event_counts.ts";
 
-/** The clock, timers, randomness, disk, logger and event counters of a node. */
+/** The clock, timers, randomness, disk, logger, event counters and memory budget of a node. */
 export interface Host {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
@@ -19,6 +20,7 @@ export interface Host {
   readonly disk: Disk;
   readonly logger: Logger;
   readonly events: EventCounts;
+  readonly nodeBudget: NodeBudget;
   /**
    * Reports a fatal error. The agent stops with the cause from the first call.
    */
@@ -33,6 +35,7 @@ export function createHost(
   logger: Logger,
   fail: (cause: unknown) => void,
   reserve?: Reserve,
+  nodeBudget: NodeBudget = new NodeBudget(),
 ): Host {
   const clock = createClock();
   return {
@@ -42,6 +45,7 @@ export function createHost(
     disk: createDisk(reserve),
     logger,
     events: new EventCounts(),
+    nodeBudget,
     fail,
   };
 }

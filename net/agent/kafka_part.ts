@@ -221,6 +221,7 @@ export class KafkaPart implements Part {
     const server: KafkaServer = new KafkaServer({
       ...context,
       routes: this.#workarounds.wrap(kafkaRoutes(context)),
+      nodeBudget: this.#options.host.nodeBudget,
       stats: this.stats,
       passwords,
       sessionLifetimeMs: options.kafkaSessionLifetimeMs,

@@ -8,6 +8,7 @@ import { dnsResolver } from "../gossip/dns_resolver.ts";
 import { createGossipListener } from "../gossip/socket_transport.ts";
 import { createMemory, type ProcessMemory } from "../os/memory.ts";
 import { type StorageSpace, tryGetStorageSpace } from "../os/storage.ts";
+import { findMemoryLimit } from "../os/memory_limit.ts";
 import { dialGrpc } from "../protocol/grpc/dial.ts";
 import type { Logger } from "../telemetry/logger.ts";
 import {
@@ -23,6 +24,12 @@ import { openReserve } from "./disk_reserve.ts";
 import { createHost, type Host } from "./host.ts";
 import type { MemoryManager } from "./memory_manager.ts";
 import { type Security, SecurityPart } from "./security_part.ts";
+import {
+  type BudgetSize,
+  computePoolLimits,
+  NodeBudget,
+  POOL_LIMITS_MAX,
+} from "../../core/node_budget.ts";
 
 /** A listening port and its connections. A simulated one has no admission control. */
 export type OpenPort =
@@ -62,7 +69,7 @@ export function createPlatform(
   fail: (cause: unknown) => void,
 ): Platform {
   const reserve = openReserve(options.dataDirectory);
-  const host = createHost(logger, fail, reserve);
+  const host = createHost(logger, fail, reserve, createBudget(options));
   return {
     ...SYSTEM_STORES,
     host,
@@ -82,4 +89,22 @@ export function createPlatform(
       }),
     }),
   };
+}
+
+/** Returns the node's budget. The option cannot raise it above the limit of the process. */
+function createBudget(options: AgentOptions): NodeBudget {
+  const { memoryBudgetBytes: bytes = Infinity } = options;
+  const limit = findMemoryLimit();
+  const size: BudgetSize = bytes <= limit.bytes
+    ? { bytes, source: "option" }
+    : limit;
+  const limits = computePoolLimits(size.bytes);
+  return new NodeBudget(size, {
+    pack_cache: options.packCacheBytes ?? limits.pack_cache,
+    // A small budget must not reject a request that the operator has allowed.
+    rpc_requests: Math.min(
+      Math.max(limits.rpc_requests, 3 * options.messageBytesMax),
+      POOL_LIMITS_MAX.rpc_requests,
+    ),
+  });
 }

@@ -8,6 +8,7 @@ import {
   TRANSACTION_TIMEOUT_MAX_DEFAULT_MS,
   TRANSACTIONAL_ID_EXPIRY_DEFAULT_MS,
 } from "../../core/limits.ts";
+import { NodeBudget } from "../../core/node_budget.ts";
 import { TimeSlicer } from "../../core/timing/time_slicer.ts";
 import { AccessWatcher } from "./access_watcher.ts";
 import type { Authenticator } from "./authenticator.ts";
@@ -45,6 +46,8 @@ export interface RaftGroupOptions {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly random: Random;
+  /** The memory budget of the node. By default, memory is ample. */
+  readonly nodeBudget?: NodeBudget | undefined;
   /** Maximum size of a record, including its tag and length. */
   readonly recordBytesMax?: number | undefined;
   /** Maximum size of a gRPC request. The default is no limit. */
@@ -75,6 +78,7 @@ export class RaftGroup {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly random: Random;
+  readonly nodeBudget: NodeBudget;
   readonly warn: RaftGroupOptions["warn"];
   /** Lets long scans yield to the event loop. */
   readonly timeSlicer: TimeSlicer;
@@ -115,6 +119,7 @@ export class RaftGroup {
       : options.guard;
     this.clock = options.clock;
     this.random = options.random;
+    this.nodeBudget = options.nodeBudget ?? new NodeBudget();
     this.warn = options.warn;
     this.scheduler = options.scheduler;
     this.timeSlicer = new TimeSlicer(options);

@@ -21,6 +21,10 @@ import {
 } from "../../../core/limits.ts";
 import { SUPPORTED_LEVEL } from "../../../core/cluster/feature_levels.ts";
 import { type Endpoint, formatEndpoint } from "../../../core/address.ts";
+import {
+  BUDGET_BYTES_MIN,
+  POOL_LIMITS_MAX,
+} from "../../../core/node_budget.ts";
 import type {
   AgentOptions,
   AgentSecurity,
@@ -54,7 +58,6 @@ import {
   parseSizeBytes,
   parseWholeNumber,
 } from "../../text/units.ts";
-import { PACK_CACHE_DEFAULT_BYTES } from "../../../core/pack/limits.ts";
 import { SCRUB_DEFAULT } from "../../../core/replica/repair/scrubber.ts";
 
 type Environment = (name: string) => string | undefined;
@@ -415,11 +418,18 @@ function storageOptions() {
     )
     .addOption(
       valueOption(
+        "--memory-budget <size>",
+        "memory from which the limits of caches, queues and buffers follow (default: the limit of the cgroup, or else the machine's memory)",
+        parseMemoryBudget,
+      ),
+    )
+    .addOption(
+      valueOption(
         "--pack-cache <size>",
-        "memory for decompressed blocks of packs",
+        "memory for decompressed blocks of packs; the default is lower with a memory budget below 2 GiB",
         parseSizeBytes,
       )
-        .default(PACK_CACHE_DEFAULT_BYTES, "64MiB"),
+        .default(POOL_LIMITS_MAX.pack_cache, "64MiB"),
     )
     .addOption(
       valueOption(
@@ -490,6 +500,16 @@ function parseAccessAge(text: string): Parsed<number> {
   return !parsed.ok || parsed.value >= 5_000 ? parsed : {
     ok: false,
     message: `"${text}" is too short: use at least 5s, or "never" for no limit`,
+  };
+}
+
+function parseMemoryBudget(text: string): Parsed<number> {
+  const size = parseSizeBytes(text);
+  return !size.ok || size.value >= BUDGET_BYTES_MIN ? size : {
+    ok: false,
+    message: `Invalid memory budget "${text}": an agent needs at least ${
+      BUDGET_BYTES_MIN / 2 ** 20
+    }MiB`,
   };
 }
 
@@ -573,7 +593,10 @@ export function readAgentOptions(command: AgentCommand): AgentOptions {
     retentionBytes: agentRetentionLimit(values.retentionBytes),
     retentionAgeMs: agentRetentionLimit(values.retentionAge),
     localBytes: values.localBytes,
-    packCacheBytes: values.packCache,
+    memoryBudgetBytes: values.memoryBudget,
+    packCacheBytes: optionSource(command, "packCache") === "default"
+      ? undefined
+      : values.packCache,
     storeSettings: readStoreSettings(command, values),
     scrubBytesPerSecond: values.scrubRate,
     autoCreate: values.autoCreate,

@@ -12,11 +12,10 @@
  */
 import { isProglogError } from "../../errors.ts";
 import type { Term } from "../../ids.ts";
-import { QUEUED_MESSAGE_BYTES_MAX } from "../../limits.ts";
 import type { Message } from "../../raft/messages.ts";
 import { stoppingError } from "../errors.ts";
 import type { RaftCall, ReadyWorker, ReplicaRaft } from "./ready_worker.ts";
-import type { NodeMemory } from "../node_memory.ts";
+import type { MemoryAccount, NodeMemory } from "../node_memory.ts";
 import type { PendingRequests } from "../pending_requests.ts";
 import type { ReplicaReader } from "../reader.ts";
 import type { PendingEntries } from "../stored/pending_entries.ts";
@@ -346,7 +345,7 @@ const NO_MESSAGES: readonly Message[] = [];
  * snapshot blocks the loop, messages are dropped, which Raft tolerates.
  */
 class MessageQueue {
-  readonly #budget: { usedBytes: number };
+  readonly #budget: MemoryAccount;
   #messages: Message[] = [];
   #bytes = 0;
 
@@ -354,16 +353,18 @@ class MessageQueue {
    * Creates a queue that charges message payloads to `budget`, which all
    * replicas of the node share.
    */
-  constructor(budget: { usedBytes: number }) {
+  constructor(budget: MemoryAccount) {
     this.#budget = budget;
   }
 
   add(message: Message): void {
     const bytes = payloadSize(message);
     // Messages without a payload always fit, so one group cannot starve another
-    // of heartbeats.
-    const fits = bytes === 0 ||
-      this.#budget.usedBytes + bytes <= QUEUED_MESSAGE_BYTES_MAX;
+    // of heartbeats. An empty queue accepts an entry of any size, because the
+    // leader may have a larger budget.
+    const { usedBytes, bytesMax } = this.#budget;
+    const fits = bytes === 0 || usedBytes === 0 ||
+      usedBytes + bytes <= bytesMax;
     if (this.#messages.length >= QUEUED_MESSAGES_MAX || !fits) return;
     this.#messages.push(message);
     this.#bytes += bytes;

@@ -10,12 +10,9 @@ import {
   isSameAddress,
   type ObjectStore,
 } from "../../object_store.ts";
+import { NodeBudget } from "../../node_budget.ts";
 import { PackBlockCache, type PackSource } from "../../pack/block_cache.ts";
-import {
-  PACK_CACHE_DEFAULT_BYTES,
-  PACK_LIMITS,
-  type PackLimits,
-} from "../../pack/limits.ts";
+import { PACK_LIMITS, type PackLimits } from "../../pack/limits.ts";
 import type { Pack } from "../../pack/manifest.ts";
 import { type Home, LOCAL } from "../../pack/names.ts";
 import type { Compression } from "../../pack/pack_format.ts";
@@ -87,10 +84,13 @@ export class PackStorage {
     this.#archiveReads = new ArchiveReads({ clock, storage: this });
     this.limits = packs?.limits ?? PACK_LIMITS;
     this.compression = packs?.compression ?? NO_COMPRESSION;
-    this.reader = this.#createReader(
+    const budget = parts.options.memory?.budget ?? new NodeBudget();
+    const cache = this.#createCache(
       this.#toSource((pack, range) => this.#readForConsumer(pack, range)),
-      packs?.cacheBytes ?? PACK_CACHE_DEFAULT_BYTES,
+      packs?.cacheBytes ?? budget.limits.pack_cache,
     );
+    budget.track("pack_cache", () => cache.sizeBytes);
+    this.reader = new PackReader(cache);
   }
 
   /** Returns a source for one job or check, which retries failed reads of the archive. */
@@ -113,7 +113,9 @@ export class PackStorage {
 
   /** Returns a reader for one task with its own cache. */
   createReaderOf(source: PackSource): PackReader {
-    return this.#createReader(source, JOB_CACHE_PACKS * this.limits.packBytes);
+    return new PackReader(
+      this.#createCache(source, JOB_CACHE_PACKS * this.limits.packBytes),
+    );
   }
 
   #toSource(read: PackSource["read"]): PackSource {
@@ -123,12 +125,10 @@ export class PackStorage {
     };
   }
 
-  #createReader(source: PackSource, bytesMax: number): PackReader {
+  #createCache(source: PackSource, bytesMax: number): PackBlockCache {
     const { compression } = this;
     const { clock } = this.#parts.options;
-    return new PackReader(
-      new PackBlockCache({ source, compression, clock, bytesMax }),
-    );
+    return new PackBlockCache({ source, compression, clock, bytesMax });
   }
 
   /** The cluster's prefix in the archive, or "" while its ID is unknown. */

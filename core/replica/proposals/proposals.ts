@@ -32,8 +32,6 @@ import {
 } from "../../ids.ts";
 import {
   BATCH_BYTES_TARGET,
-  LOG_PENDING_BYTES_MAX,
-  PENDING_BYTES_MAX,
   PROPOSAL_BYTES_MAX,
   REQUEST_OVERHEAD_BYTES,
   SKIPPED_OFFSET_MAX,
@@ -43,7 +41,7 @@ import { notLeaderError, rejectedError } from "../errors.ts";
 import type { ReadBarriers } from "../loop/read_barriers.ts";
 import type { DiskSpace } from "../disk_space.ts";
 import type { StorageReports } from "../storage_reports.ts";
-import type { NodeMemory } from "../node_memory.ts";
+import type { MemoryAccount, NodeMemory } from "../node_memory.ts";
 import type { PendingEntries } from "../stored/pending_entries.ts";
 import type { Leadership, ReplicaOptions } from "../types.ts";
 import { AppendThrottle } from "./append_throttle.ts";
@@ -296,17 +294,18 @@ export class Proposals {
   checkCapacity(logId: LogId, size: number): ProglogError | undefined {
     const error = checkProposalSize(size);
     if (error !== undefined) return error;
-    const pendingBytes = this.#parts.options.memory.proposals.usedBytes;
-    if (pendingBytes + size + REQUEST_OVERHEAD_BYTES > PENDING_BYTES_MAX) {
+    const { usedBytes: pendingBytes, bytesMax } =
+      this.#parts.options.memory.proposals;
+    if (pendingBytes + size + REQUEST_OVERHEAD_BYTES > bytesMax) {
       return overloadedError(pendingBytes);
     }
-    if (pendingBytes < PENDING_BYTES_MAX / 2) return undefined;
+    if (pendingBytes < bytesMax / 2) return undefined;
     // Apply back-pressure to a log that takes an unfair share of the memory.
     const bytes = this.#queue.listByLog(logId).reduce(
       (sum, entry) => sum + entry.payloadBytes,
       0,
     );
-    if (bytes < LOG_PENDING_BYTES_MAX) return undefined;
+    if (bytes < bytesMax / 4) return undefined;
     return new ProglogError(
       "overloaded",
       `Cannot append to this log now: ${bytes} bytes are already queued for it`,
@@ -436,7 +435,8 @@ export class Proposals {
   execute(command: Command): Promise<CommandResult> {
     const error = this.#parts.fence.error ?? this.#checkSpace(command) ??
       this.#parts.sections.checkCommand(command) ??
-      checkCommandCapacity(command, this.pendingBytes) ?? this.#leadershipError;
+      checkCommandCapacity(command, this.#parts.options.memory.proposals) ??
+      this.#leadershipError;
     if (error !== undefined) return Promise.reject(error);
     const result = this.enqueueCommand(new CommandEntry(command, this));
     this.limitChanges.track(command, result);
@@ -555,7 +555,7 @@ function checkProposalSize(size: number): ProglogError | undefined {
 
 function checkCommandCapacity(
   { section, bytes: { length: size } }: Command,
-  pendingBytes: number,
+  pending: MemoryAccount,
 ): ProglogError | undefined {
   const bytesMax = getCommandBytesMax(section);
   if (size > bytesMax) {
@@ -564,8 +564,8 @@ function checkCommandCapacity(
       `Cannot propose a command of ${size} bytes: the limit is ${bytesMax} bytes`,
     );
   }
-  return pendingBytes + size + REQUEST_OVERHEAD_BYTES > PENDING_BYTES_MAX
-    ? overloadedError(pendingBytes)
+  return pending.usedBytes + size + REQUEST_OVERHEAD_BYTES > pending.bytesMax
+    ? overloadedError(pending.usedBytes)
     : undefined;
 }
 

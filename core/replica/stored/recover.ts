@@ -76,6 +76,7 @@ export async function recover(options: ReplicaOptions): Promise<Recovered> {
     directory: `${directory}/log`,
     random: options.random,
     config: options.config,
+    nodeBudget: options.memory?.budget,
     durableIndexMin: found?.commitHint ?? logIndex(0),
     canRepair: () => hasPeers(options),
     beforeTruncate: async (tail) => {

@@ -4,6 +4,7 @@
  */
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { NodeBudget } from "../../../core/node_budget.ts";
 import {
   IDLE_TIMEOUT_MS,
   ServerConnection,
@@ -21,15 +22,8 @@ import { ResponseMemory } from "./response_memory.ts";
 import type { Route } from "./route.ts";
 import { Session, type SessionHost } from "./session.ts";
 
-/** The size of the large requests of all connections at which the next one waits. */
-const LARGE_REQUESTS_BYTES = 48 * 1024 * 1024;
-/**
- * The size of the small requests of all connections at which the next one waits.
- * They never wait behind large ones.
- */
-const SMALL_REQUESTS_BYTES = 32 * 1024 * 1024;
-/** Maximum size of the responses that clients have not read. */
-const RESPONSES_BYTES_MAX = 48 * 1024 * 1024;
+/** The part of the request memory for small requests, which never wait behind large ones. */
+const SMALL_REQUESTS_FRACTION = 0.4;
 /** How long a client without a certificate has to present a token. */
 const LOGIN_TIMEOUT_MS = 30_000;
 /**
@@ -48,6 +42,8 @@ export interface KafkaServerOptions
   readonly routes: readonly Route[];
   readonly clock: Clock;
   readonly scheduler: Scheduler;
+  /** The memory budget of the node. By default, memory is ample. */
+  readonly nodeBudget?: NodeBudget | undefined;
   /** Called with the size of each read and write. */
   readonly onBytes?: (count: number) => void;
   /** Called for each connection. The result is called when it closes. */
@@ -59,14 +55,21 @@ export class KafkaServer {
   readonly #options: KafkaServerOptions;
   readonly #host: SessionHost;
   readonly #sessions = new Set<Session>();
-  readonly #requestMemory = {
-    large: new RequestMemory(LARGE_REQUESTS_BYTES),
-    small: new RequestMemory(SMALL_REQUESTS_BYTES),
-  };
-  readonly #responseBudget = new MemoryBudget(RESPONSES_BYTES_MAX);
+  readonly #requestMemory: Record<"large" | "small", RequestMemory>;
+  readonly #responseBudget: MemoryBudget;
 
   constructor(options: KafkaServerOptions) {
     this.#options = options;
+    const { nodeBudget = new NodeBudget() } = options;
+    const requestBytes = nodeBudget.limits.kafka_requests;
+    const small = new RequestMemory(requestBytes * SMALL_REQUESTS_FRACTION);
+    const large = new RequestMemory(
+      requestBytes * (1 - SMALL_REQUESTS_FRACTION),
+    );
+    this.#requestMemory = { large, small };
+    this.#responseBudget = new MemoryBudget(nodeBudget.limits.kafka_responses);
+    nodeBudget.track("kafka_requests", () => large.heldBytes + small.heldBytes);
+    nodeBudget.track("kafka_responses", () => this.#responseBudget.heldBytes);
     const responseMemory = new ResponseMemory(this.#responseBudget);
     this.#host = {
       ...options,

@@ -4,6 +4,7 @@
  */
 import { BufferPool } from "../../../core/bytes/buffer_pool.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
+import { NodeBudget } from "../../../core/node_budget.ts";
 import {
   createServerConnection,
   defaultHttp2Limits,
@@ -53,11 +54,6 @@ const SERVER_HTTP2_LIMITS: Http2Limits = {
   windowGrowthMaxBytes: 14 * 1024 * 1024,
 };
 
-/**
- * Default limit on the memory of unfinished requests, across all connections.
- */
-export const INBOUND_MAX_BYTES = 96 * 1024 * 1024;
-
 /** Options for a `GrpcServer`. */
 export interface GrpcServerOptions extends ServerHooks {
   readonly methods: Methods;
@@ -65,8 +61,8 @@ export interface GrpcServerOptions extends ServerHooks {
   readonly scheduler: Scheduler;
   /** Maximum size of a request message. Defaults to 4 MiB. */
   readonly messageSizeMaxBytes?: number;
-  /** Maximum memory of unfinished requests, across all connections. */
-  readonly inboundMaxBytes?: number;
+  /** The memory budget of the node. By default, memory is ample. */
+  readonly nodeBudget?: NodeBudget | undefined;
   /**
    * The compression for responses, if the client accepts it. Defaults to
    * "identity".
@@ -96,9 +92,9 @@ export class GrpcServer {
     this.#clock = options.clock;
     this.#onConnection = options.onConnection;
     this.#deadlines = new DeadlineQueue(options.clock, options.scheduler);
-    this.#inboundBudget = new MemoryBudget(
-      options.inboundMaxBytes ?? INBOUND_MAX_BYTES,
-    );
+    const { nodeBudget = new NodeBudget() } = options;
+    this.#inboundBudget = new MemoryBudget(nodeBudget.limits.rpc_requests);
+    nodeBudget.track("rpc_requests", () => this.#inboundBudget.heldBytes);
     const turnClock = new TurnClock(options.clock);
     this.#unknownMethodCounts = new CallCounts(turnClock);
     const { messageSizeMaxBytes = MESSAGE_SIZE_MAX_DEFAULT_BYTES } = options;
@@ -218,15 +214,14 @@ export class GrpcServer {
   }
 }
 
-/** Maximum output held for clients that do not read, across all connections. */
-const OUTPUT_MAX_BYTES = 48 * 1024 * 1024;
-
 /** Options for `createGrpcHandler`. */
 export interface ServeOptions {
   readonly server: GrpcServer;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly limits?: PumpLimits;
+  /** The memory budget of the node. By default, memory is ample. */
+  readonly nodeBudget?: NodeBudget | undefined;
   /** Called with the size of each socket read and write. */
   readonly onBytes?: (count: number) => void;
   /** Creates the session for a connection. Defaults to HTTP/2. */
@@ -238,7 +233,10 @@ export interface ServeOptions {
  * `options.createSession`, for "http/1.1".
  */
 export function createGrpcHandler(options: ServeOptions): ConnectionHandler {
-  const budget = new MemoryBudget(OUTPUT_MAX_BYTES);
+  const { nodeBudget = new NodeBudget() } = options;
+  // A node has one handler for each of the two versions of HTTP.
+  const budget = new MemoryBudget(nodeBudget.limits.rpc_responses / 2);
+  nodeBudget.track("rpc_responses", () => budget.heldBytes);
   const buffers = new BufferPool();
   return ({ socket, identity, address, firstBytes }) => {
     const peer = toPeer(identity, address);

@@ -10,6 +10,7 @@ import {
   LIVE_READERS_MAX,
   LIVE_READERS_PER_SUBJECT_MAX,
 } from "../../../core/limits.ts";
+import { NodeBudget } from "../../../core/node_budget.ts";
 import type { Call } from "../types.ts";
 import { TurnBudget } from "./turn_budget.ts";
 
@@ -27,10 +28,13 @@ export interface LiveReaderLimits {
   readonly perSubject: number;
 }
 
-const DEFAULT_LIMITS: LiveReaderLimits = {
-  perNode: LIVE_READERS_MAX,
-  perSubject: LIVE_READERS_PER_SUBJECT_MAX,
-};
+/** Returns the numbers of live readers that fit a memory budget. */
+export function getLiveReaderLimits(budget: NodeBudget): LiveReaderLimits {
+  return {
+    perNode: budget.scaleCount(LIVE_READERS_MAX),
+    perSubject: budget.scaleCount(LIVE_READERS_PER_SUBJECT_MAX),
+  };
+}
 
 /** Counts the live readers of each subject, and paces their start. */
 export class LiveReaders {
@@ -42,7 +46,10 @@ export class LiveReaders {
   readonly #nodeError: ProglogError;
   #count = 0;
 
-  constructor(scheduler: Scheduler, limits: LiveReaderLimits = DEFAULT_LIMITS) {
+  constructor(
+    scheduler: Scheduler,
+    limits: LiveReaderLimits = getLiveReaderLimits(new NodeBudget()),
+  ) {
     this.#limits = limits;
     this.#startBudget = new TurnBudget(scheduler, STARTS_PER_TURN_MAX);
     this.#subjectError = tooManyReadersError(

@@ -5,6 +5,7 @@
  */
 import { ProglogError } from "../../../core/errors.ts";
 import { STREAMS_MAX, STREAMS_PER_SUBJECT_MAX } from "../../../core/limits.ts";
+import { NodeBudget } from "../../../core/node_budget.ts";
 import type { Call } from "../types.ts";
 
 /** The retry delay that a rejection suggests. */
@@ -20,20 +21,29 @@ export class OpenStreams {
   /** The slots in use by each subject, including those of forwarded streams. */
   readonly #slotsBySubject = new Map<string, number>();
   #slots = 0;
+  readonly #slotsMax: number;
+  readonly #subjectSlotsMax: number;
   // The errors are created once, so that rejections stay cheap under overload.
-  readonly #subjectError = tooManyStreamsError(
-    `the limit per subject is ${STREAMS_PER_SUBJECT_MAX}`,
-  );
-  readonly #nodeError = tooManyStreamsError(
-    `the limit per node is ${STREAMS_MAX}`,
-  );
+  readonly #subjectError: ProglogError;
+  readonly #nodeError: ProglogError;
   readonly #onGarbage: (bytes: number) => void;
 
   /**
    * @param onGarbage Called for each attempt to open a stream, with an estimate
    *   of the bytes that it leaves to the garbage collector.
    */
-  constructor(onGarbage: (bytes: number) => void = () => undefined) {
+  constructor(
+    onGarbage: (bytes: number) => void = () => undefined,
+    budget: NodeBudget = new NodeBudget(),
+  ) {
+    this.#slotsMax = budget.scaleCount(STREAMS_MAX);
+    this.#subjectSlotsMax = budget.scaleCount(STREAMS_PER_SUBJECT_MAX);
+    this.#subjectError = tooManyStreamsError(
+      `the limit per subject is ${this.#subjectSlotsMax}`,
+    );
+    this.#nodeError = tooManyStreamsError(
+      `the limit per node is ${this.#slotsMax}`,
+    );
     this.#onGarbage = onGarbage;
   }
 
@@ -59,8 +69,8 @@ export class OpenStreams {
 
   #acquire(subject: string, slots: number): void {
     const usedSlots = (this.#slotsBySubject.get(subject) ?? 0) + slots;
-    if (usedSlots > STREAMS_PER_SUBJECT_MAX) throw this.#subjectError;
-    if (this.#slots + slots > STREAMS_MAX) throw this.#nodeError;
+    if (usedSlots > this.#subjectSlotsMax) throw this.#subjectError;
+    if (this.#slots + slots > this.#slotsMax) throw this.#nodeError;
     this.#slotsBySubject.set(subject, usedSlots);
     this.#slots += slots;
   }

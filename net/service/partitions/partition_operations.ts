@@ -106,7 +106,7 @@ function writeOperation(
   lanes: WeakMap<object, WriteLane>,
 ): PartitionOperations["write"] {
   const { quota } = dispatcher;
-  const window = new WriteWindow();
+  const window = new WriteWindow(dispatcher.node.raftGroup.nodeBudget.limits);
   const meter = new WorkMeter();
   const compression = new CompressionGate();
   const propose = dispatcher.unary<WriteTask, PendingWrite[]>(

@@ -5,16 +5,8 @@
  */
 import { assert } from "../../../core/assert.ts";
 import { FairQueue } from "../../../core/fair_queue.ts";
-import {
-  PENDING_BYTES_MAX,
-  REQUEST_OVERHEAD_BYTES,
-} from "../../../core/limits.ts";
-
-/**
- * The size of the uncommitted batches at which the next one waits. It leaves most
- * of the proposal queue to commands and to the other protocols.
- */
-export const WRITE_WINDOW_BYTES = PENDING_BYTES_MAX / 4;
+import { REQUEST_OVERHEAD_BYTES } from "../../../core/limits.ts";
+import type { PoolLimits } from "../../../core/node_budget.ts";
 
 /**
  * A lock that is granted only while the window has space. Subjects are served
@@ -26,6 +18,13 @@ export class WriteWindow {
   #isLocked = false;
   #inFlightBytes = 0;
   #reopenCount = 0;
+  /** The size of the uncommitted batches at which the next one waits. */
+  readonly #bytesMax: number;
+
+  constructor(limits: PoolLimits) {
+    // Leave most of the proposal queue to commands and to the other protocols.
+    this.#bytesMax = limits.proposals / 4;
+  }
 
   /**
    * The number of times that the window was full and has opened again. A change
@@ -36,7 +35,7 @@ export class WriteWindow {
   }
 
   get #isFull(): boolean {
-    return this.#inFlightBytes >= WRITE_WINDOW_BYTES;
+    return this.#inFlightBytes >= this.#bytesMax;
   }
 
   /** Takes the lock. Returns a promise to await if it cannot be granted now. */
@@ -57,13 +56,13 @@ export class WriteWindow {
   /** Adds a batch to the window. The caller must hold the lock. */
   add(sizeBytes: number): void {
     assert(this.#isLocked, "A batch entered the window without its lock");
-    this.#inFlightBytes += getWeightBytes(sizeBytes);
+    this.#inFlightBytes += this.#getWeightBytes(sizeBytes);
   }
 
   /** Removes a batch that was committed or has failed. */
   remove(sizeBytes: number): void {
     const wasFull = this.#isFull;
-    this.#inFlightBytes -= getWeightBytes(sizeBytes);
+    this.#inFlightBytes -= this.#getWeightBytes(sizeBytes);
     assert(this.#inFlightBytes >= 0, "A batch left the window twice");
     if (wasFull && !this.#isFull) this.#reopenCount += 1;
     this.#grantNext();
@@ -75,14 +74,14 @@ export class WriteWindow {
     this.#isLocked = next !== undefined;
     next?.();
   }
-}
 
-/**
- * Returns the part of the window that a batch takes. One of more than half the
- * window fills it, because a second one would nearly double the memory in use.
- */
-function getWeightBytes(sizeBytes: number): number {
-  return sizeBytes > WRITE_WINDOW_BYTES / 2
-    ? WRITE_WINDOW_BYTES
-    : sizeBytes + REQUEST_OVERHEAD_BYTES;
+  /**
+   * Returns the part of the window that a batch takes. One of more than half the
+   * window fills it, because a second one would nearly double the memory in use.
+   */
+  #getWeightBytes(sizeBytes: number): number {
+    return sizeBytes > this.#bytesMax / 2
+      ? this.#bytesMax
+      : sizeBytes + REQUEST_OVERHEAD_BYTES;
+  }
 }

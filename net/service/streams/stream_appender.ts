@@ -52,11 +52,6 @@ import type { StreamAppendRequest, StreamAppendResponse } from "./types.ts";
 
 /** Maximum number of appends that wait for one stream. */
 export const STREAM_QUEUE_APPENDS_MAX = 4_096;
-/**
- * Maximum total size of the appends in progress on all streams. A single append
- * may exceed it.
- */
-export const STREAM_QUEUES_BYTES_MAX = 64 * 1024 * 1024;
 /** The limits of a batch. A larger append forms a batch of its own. */
 const BATCH_APPENDS_MAX = 512;
 const BATCH_BYTES_MAX = 1024 * 1024;
@@ -106,6 +101,7 @@ export class StreamAppender {
 
   constructor(group: RaftGroup) {
     this.#group = group;
+    group.nodeBudget.track("stream_appends", () => this.#bytes);
   }
 
   /**
@@ -147,7 +143,8 @@ export class StreamAppender {
         `${queue.length} appends are already queued for it`,
       );
     }
-    if (this.#bytes > 0 && this.#bytes + bytes > STREAM_QUEUES_BYTES_MAX) {
+    const bytesMax = this.#group.nodeBudget.limits.stream_appends;
+    if (this.#bytes > 0 && this.#bytes + bytes > bytesMax) {
       throw overloadedError(
         name,
         `${this.#bytes} bytes are already queued for streams`,

@@ -222,6 +222,7 @@ Deno.test("applySettings() reads every agent option from the environment and fro
     "retention-age": "1h",
     "scrub-rate": "2MiB",
     "local-bytes": "64MiB",
+    "memory-budget": "1GiB",
     "pack-cache": "16MiB",
     "s3-credentials": "ec2",
     "s3-encryption": "AES256",

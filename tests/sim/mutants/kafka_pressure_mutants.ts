@@ -22,7 +22,7 @@ export const KAFKA_PRESSURE_MUTANTS: readonly Mutant[] = [
   }),
   killedBy(ORDER_TEST, "decode_kafka_batches_without_a_limit", {
     file: "net/service/partitions/write_window.ts",
-    find: "this.#inFlightBytes >= WRITE_WINDOW_BYTES",
+    find: "this.#inFlightBytes >= this.#bytesMax",
     replace: "false",
   }),
   killedBy(ORDER_TEST, "append_a_kafka_batch_after_a_failed_one", {

@@ -9,10 +9,8 @@ import {
   logIndex,
   term,
 } from "../../../../core/ids.ts";
-import {
-  PENDING_BYTES_MAX,
-  REQUEST_OVERHEAD_BYTES,
-} from "../../../../core/limits.ts";
+import { REQUEST_OVERHEAD_BYTES } from "../../../../core/limits.ts";
+import { POOL_LIMITS_MAX } from "../../../../core/node_budget.ts";
 import { createClock } from "../../../../net/os/clock.ts";
 import { NodeMemory } from "../../../../core/replica/node_memory.ts";
 import { Proposals } from "../../../../core/replica/proposals/proposals.ts";
@@ -62,7 +60,7 @@ async function fill(proposals: Proposals, size: number): Promise<number> {
 Deno.test("propose() limits the number of pending requests, however small they are", async () => {
   const proposals = makeProposals();
   const count = await fill(proposals, 2);
-  assert.ok(count <= PENDING_BYTES_MAX / REQUEST_OVERHEAD_BYTES);
+  assert.ok(count <= POOL_LIMITS_MAX.proposals / REQUEST_OVERHEAD_BYTES);
   proposals.rejectAll(new ProglogError("unavailable", "over"));
   assert.equal(proposals.checkCapacity(DEFAULT_LOG_ID, 2), undefined);
 });
@@ -71,7 +69,10 @@ Deno.test("propose() keeps capacity for other logs when one log is busy", async 
   const proposals = makeProposals();
   const size = 1024 * 1024;
   const bytes = await fill(proposals, size) * size;
-  assert.ok(bytes > PENDING_BYTES_MAX / 4 && bytes < PENDING_BYTES_MAX * 0.6);
+  assert.ok(
+    bytes > POOL_LIMITS_MAX.proposals / 4 &&
+      bytes < POOL_LIMITS_MAX.proposals * 0.6,
+  );
   assert.equal(proposals.checkCapacity(7 as LogId, size), undefined);
   proposals.rejectAll(new ProglogError("unavailable", "over"));
 });

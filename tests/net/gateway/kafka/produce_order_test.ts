@@ -4,10 +4,9 @@
  */
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
-import { PENDING_BYTES_MAX } from "../../../../core/limits.ts";
+import { POOL_LIMITS_MAX } from "../../../../core/node_budget.ts";
 import { NodeMemory } from "../../../../core/replica/node_memory.ts";
 import { BLOCK_MAX_MS } from "../../../../net/service/partitions/partition_blocks.ts";
-import { WRITE_WINDOW_BYTES } from "../../../../net/service/partitions/write_window.ts";
 import { ReplicaWorld } from "../../../core/replica/support/replica_world.ts";
 import { compressBatch } from "../../../support/kafka_compression.ts";
 import { createTestCall } from "../../../support/test_service.ts";
@@ -25,6 +24,7 @@ function compressedBatch(sizeBytes: number): Uint8Array {
 }
 
 const LARGE_BATCH = compressedBatch(MIB - 100);
+const WRITE_WINDOW_BYTES = POOL_LIMITS_MAX.proposals / 4;
 const BATCHES_PER_WINDOW = WRITE_WINDOW_BYTES / MIB;
 
 /** The parts of a replica through which a test applies pressure. */
@@ -148,7 +148,7 @@ for (const codec of ["none", "gzip"]) {
 }
 
 testSingle("a full proposal queue rejects no batch", async (b, { memory }) => {
-  memory.proposals.usedBytes += PENDING_BYTES_MAX;
+  memory.proposals.usedBytes += POOL_LIMITS_MAX.proposals;
   await assert.rejects(b.world.produce(b.node, ["x"]), { code: "overloaded" });
   assert.deepEqual(await b.produce("a", batchOf(["x"])), [0, 0]);
 });

@@ -4,12 +4,12 @@
  */
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
+import { NodeBudget, POOL_LIMITS_MAX } from "../../../../core/node_budget.ts";
 import { compress } from "../../../../net/protocol/grpc/compression.ts";
 import { frameMessage } from "../../../../net/protocol/grpc/framing.ts";
 import {
   GrpcServer,
   type GrpcServerOptions,
-  INBOUND_MAX_BYTES,
 } from "../../../../net/protocol/grpc/server.ts";
 import type { Methods } from "../../../../net/protocol/grpc/types.ts";
 import {
@@ -92,7 +92,7 @@ class RawClient {
 
 function makeServer(
   methods: Methods,
-  options: Pick<GrpcServerOptions, "inboundMaxBytes" | "onInflate"> = {},
+  options: Pick<GrpcServerOptions, "nodeBudget" | "onInflate"> = {},
 ): { server: GrpcServer; time: VirtualTime; dial: () => RawClient } {
   const time = new VirtualTime();
   const server = new GrpcServer({
@@ -127,7 +127,7 @@ function partialMessage(size: number, count: number): Uint8Array {
 
 Deno.test("incomplete messages stay within the server's memory budget", () => {
   const { server, dial } = makeServer(STALLED_METHODS, {
-    inboundMaxBytes: 24 * MIB,
+    nodeBudget: new NodeBudget(undefined, { rpc_requests: 24 * MIB }),
   });
   for (const client of [dial(), dial()]) {
     for (let n = 0; n < 6; n++) {
@@ -150,7 +150,7 @@ Deno.test("a small request succeeds while another client fills the memory budget
       kind: "unary",
       handle: (request) => request,
     }]]),
-    { inboundMaxBytes: 8 * MIB },
+    { nodeBudget: new NodeBudget(undefined, { rpc_requests: 8 * MIB }) },
   );
   const greedy = dial();
   for (let n = 0; n < 20; n++) {
@@ -310,7 +310,7 @@ Deno.test("handlers stop building responses while the client does not read", asy
 });
 
 Deno.test("MemoryBudget bounds the total of a thousand connections that cannot be evicted", () => {
-  const budget = new MemoryBudget(INBOUND_MAX_BYTES);
+  const budget = new MemoryBudget(POOL_LIMITS_MAX.rpc_requests);
   // Eviction frees nothing, as with running calls.
   const join = () => budget.join(() => undefined);
   const shares = Array.from({ length: 1_000 }, join);
@@ -318,7 +318,10 @@ Deno.test("MemoryBudget bounds the total of a thousand connections that cannot b
     for (const share of shares) if (!share.isExhausted) share.add(8 * 1024);
   }
   const heldMib = budget.heldBytes / MIB;
-  assert.ok(heldMib < 2.2 * INBOUND_MAX_BYTES / MIB, `${heldMib} MiB`);
+  assert.ok(
+    heldMib < 2.2 * POOL_LIMITS_MAX.rpc_requests / MIB,
+    `${heldMib} MiB`,
+  );
   const late = join();
   assert.ok(!late.isExhausted, "a new connection gets its guaranteed share");
   late.add(32 * 1024);

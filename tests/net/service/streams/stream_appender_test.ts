@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
 import { offset } from "../../../../core/ids.ts";
+import { POOL_LIMITS_MAX } from "../../../../core/node_budget.ts";
 import { encodeRecords } from "../../../../core/log/record.ts";
 import { decodeRecords } from "../../../../core/log/record_walk.ts";
 import {
   STREAM_QUEUE_APPENDS_MAX,
-  STREAM_QUEUES_BYTES_MAX,
 } from "../../../../net/service/streams/stream_appender.ts";
 import {
   encodeValues,
@@ -389,7 +389,7 @@ Deno.test("the memory limit of the queues includes the conditions of an append",
   const store = cluster.store(leader.id);
   const append = {
     ...texts("x"),
-    generation: "g".repeat(STREAM_QUEUES_BYTES_MAX / 2),
+    generation: "g".repeat(POOL_LIMITS_MAX.stream_appends / 2),
   };
   const results = range(2).map(() => summarize(store.append("s", append)));
   assert.deepEqual(await time.settled(Promise.all(results)), [

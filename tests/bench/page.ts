@@ -1,14 +1,16 @@
 // deno-lint-ignore-file no-console
 /**
  * Measures the rows of docs/performance.md, and writes the page, its chart and
- * the README's figures: `deno task bench:page [--out FILE] [--rounds N] [ROW...]`.
+ * the README's figures: `deno task bench:page [OPTION...] [ROW...]`.
  *
- * Without names, it measures the rows that FILE lacks or that failed, so it can
- * continue a run of `bench:goals`. With `--scale`, it only prints the tables.
+ * Without names, it measures the rows for which the file of `--out` has no valid
+ * result, so it can continue a run. `bench:page --from FILE` measures nothing. With
+ * `--scale`, `--aged` or `--broker`, it only prints the tables.
  */
+import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { contendersOf, PEER_ROWS } from "./compare/peer_rows.ts";
-import { buildWithPeers, parseOptions, Runner } from "./compare/runner.ts";
+import { BASELINE_SUFFIX } from "./compare/catalog.ts";
+import { parseOptions, runComparison } from "./compare/command.ts";
 import { drawChart } from "./page/chart.ts";
 import {
   CHART,
@@ -17,35 +19,41 @@ import {
   PUBLISHED_RESULTS,
   replaceFigures,
 } from "./page/documents.ts";
-import { PUBLISHED_ROWS, selectTables } from "./page/tables.ts";
-import type { Results } from "./results.ts";
+import {
+  listMissingRows,
+  PUBLISHED_ROWS,
+  selectTables,
+} from "./page/tables.ts";
+import { readResults, type Results } from "./results.ts";
 import { run } from "./rig/processes.ts";
-import { withRig } from "./rig/rig.ts";
 
 const ROOT = new URL("../..", import.meta.url).pathname;
 
-const options = parseOptions([...PUBLISHED_ROWS]);
-await withRig(buildWithPeers, async (rig, program) => {
-  const runner = new Runner(rig, options);
-  const contenders = contendersOf(program);
-  const { results } = runner.recorder;
-  const measured = new Set<string>(
-    selectTables(results).flatMap(({ lines }) => lines.map(({ row }) => row)),
-  );
-  for (const [name, row] of Object.entries(PEER_ROWS)) {
-    const isSelected = options.names.length > 0
-      ? options.names.includes(name)
-      : PUBLISHED_ROWS.has(name) && !measured.has(name);
-    if (!isSelected) continue;
-    console.log(`Measuring ${name}`);
-    await runner.measure(name, row, contenders(row));
-  }
-  await runner.close();
-  console.log(`\n${formatPage(results)}`);
-  if (options.scale === 1) await publish(results);
-});
+if (Deno.args.length === 2 && Deno.args[0] === "--from") {
+  await publish(readResults(Deno.args[1]!));
+} else {
+  const options = parseOptions(PUBLISHED_ROWS);
+  const { names, out, scale, isAged, broker } = options;
+  const saved = out !== undefined && existsSync(out)
+    ? readResults(out)
+    : undefined;
+  const missing = saved ? listMissingRows(saved) : PUBLISHED_ROWS;
+  const finish = async (results: Results) => {
+    console.log(`\n${formatPage(results)}`);
+    if (scale === 1 && !isAged && broker === undefined) await publish(results);
+  };
+  if (saved && names.length === 0 && missing.length === 0) await finish(saved);
+  else await runComparison(options, missing, finish);
+}
 
-async function publish(results: Results): Promise<void> {
+async function publish(all: Results): Promise<void> {
+  const isCurrent = ({ system }: { readonly system: string }) =>
+    !system.endsWith(BASELINE_SUFFIX);
+  const results = {
+    ...all,
+    figures: all.figures.filter(isCurrent),
+    failures: all.failures?.filter(isCurrent) ?? [],
+  };
   const files: Record<string, string> = {
     [PUBLISHED_RESULTS]: JSON.stringify(results),
     [CHART]: drawChart(selectTables(results)),
@@ -60,4 +68,6 @@ async function publish(results: Results): Promise<void> {
   const paths = Object.keys(files);
   await run([Deno.execPath(), "fmt", "--quiet", ...paths], { cwd: ROOT });
   console.log(`\nWrote ${paths.join(", ")}`);
+  const missing = listMissingRows(results);
+  if (missing.length > 0) console.log(`Missing rows: ${missing.join(" ")}`);
 }

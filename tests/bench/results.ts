@@ -18,11 +18,14 @@ export interface Measurement {
     | "ms"
     | "µs"
     | "MB"
+    | "bytes"
     | "x"
     | "% of a core"
     | "elections";
   /** The value of each run, in order. */
   readonly runs: readonly number[];
+  /** Whether the system was still warming up, so that no comparison with it is valid. */
+  readonly isWarmingUp?: true;
 }
 
 /** A row that could not be measured for one system. */
@@ -191,7 +194,7 @@ export function describeChanges(old: Results, now: Results): string[] {
 }
 
 /** Reports whether a measurement is a rate, for which higher is better. */
-export function isRate({ unit }: Measurement): boolean {
+export function isRate({ unit }: Pick<Measurement, "unit">): boolean {
   return unit === "/s" || unit === "MB/s";
 }
 
@@ -219,14 +222,16 @@ export function ratios(
   return numerator.runs.map((value, n) => value / (denominator.runs[n] ?? NaN));
 }
 
-/** Formats the median and the range of ratios. */
-export function formatRatios(values: readonly number[]): string {
+/** Formats the median and the range of the ratios, unless the peer was warming up. */
+export function formatRatio(ours: Measurement, peer: Measurement): string {
+  if (peer.isWarmingUp) return "none: still warming up";
+  const values = ratios(ours, peer);
   const [middle, least, most] = [
     median(values),
     Math.min(...values),
     Math.max(...values),
   ].map((value) => value.toFixed(2));
-  return `**${middle}** (${least} to ${most})`;
+  return `${middle} (${least} to ${most})`;
 }
 
 type MeasurementKey = Pick<Measurement, "name" | "system">;

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import type { ProglogClient } from "../../net/client/mod.ts";
 import { CLOUD } from "./compare/rows.ts";
-import { buildCurrent } from "./compare/runner.ts";
+import { buildCurrent } from "./rig/builds.ts";
 import { Deployment } from "./compare/systems.ts";
 import { runGoalTable } from "./goal_table.ts";
 import { withRig } from "./rig/rig.ts";

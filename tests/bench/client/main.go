@@ -16,9 +16,9 @@ import (
 var (
 	protocol    = flag.String("protocol", "grpc", "grpc or http (proglog), nats, or redis")
 	addresses   = flag.String("addrs", "", "addresses of all servers, separated by commas")
-	certs       = flag.String("certs", "", "directory of proglog's certificates")
+	certs       = flag.String("certs", "", "directory of proglog's certificates, or empty for plaintext")
 	serverPIDs  = flag.String("pids", "", "process IDs of all servers, separated by commas")
-	workload    = flag.String("workload", "", "probe, idle, write, paced, stream, live, fill or read")
+	workload    = flag.String("workload", "", "probe, idle, write, paced, stream, live, fill, read or read-numbered")
 	recordSize  = flag.Int("size", 128, "record size in bytes")
 	duration    = flag.Duration("duration", time.Second, "duration of the burst")
 	inFlight    = flag.Int("in-flight", 1, "records in flight (write, stream, fill)")

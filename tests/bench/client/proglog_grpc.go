@@ -20,7 +20,7 @@ import (
 
 const readBatchBytes = 1 << 20
 
-// grpcDriver drives proglog through the log.v1.Log service, with mutual TLS.
+// grpcDriver drives proglog through the log.v1.Log service.
 type grpcDriver struct {
 	leader  string
 	writers []pb.LogClient
@@ -46,7 +46,11 @@ func newGRPCDriver(servers []string) *grpcDriver {
 	return d
 }
 
+// newTLSConfig returns the configuration for mutual TLS, or nil without -certs.
 func newTLSConfig() *tls.Config {
+	if *certs == "" {
+		return nil
+	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(must(os.ReadFile(*certs + "/ca.pem"))) {
 		check(fmt.Errorf("no certificate in %s/ca.pem", *certs))
@@ -57,16 +61,24 @@ func newTLSConfig() *tls.Config {
 
 // dial returns a client whose connection is established.
 func dial(address string) pb.LogClient {
+	security := grpc.WithInsecure()
+	if config := newTLSConfig(); config != nil {
+		security = grpc.WithTransportCredentials(credentials.NewTLS(config))
+	}
 	return pb.NewLogClient(must(grpc.Dial(address,
 		grpc.WithBlock(),
-		grpc.WithTransportCredentials(credentials.NewTLS(newTLSConfig())),
+		security,
 		grpc.WithInitialWindowSize(4<<20), grpc.WithInitialConnWindowSize(16<<20),
 		grpc.WithWriteBufferSize(256<<10), grpc.WithReadBufferSize(256<<10))))
 }
 
 // request sends an HTTP/1.1 request to the leader and discards the response.
 func (d *grpcDriver) request(method, path, contentType string, body io.Reader) error {
-	request := must(http.NewRequest(method, "https://"+d.leader+path, body))
+	scheme := "https://"
+	if *certs == "" {
+		scheme = "http://"
+	}
+	request := must(http.NewRequest(method, scheme+d.leader+path, body))
 	request.Header.Set("Content-Type", contentType)
 	response, err := d.web.Do(request)
 	if err != nil {

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,6 +18,8 @@ var workloads = map[string]func(driver) report{
 	"live":   onNewLog(live),
 	"fill":   fill,
 	"read":   read,
+
+	"read-numbered": readNumbered,
 }
 
 // onNewLog runs a workload on an empty log. The workload returns the number of
@@ -185,6 +188,24 @@ func read(d driver) report {
 	return measure(func() int {
 		verifyLog(d, *storedLog, *recordCount, payload)
 		return *recordCount
+	})
+}
+
+// readNumbered reads a partition that the Kafka load client has written. Each value
+// must have the expected size, and start with its offset in 16 hexadecimal digits.
+func readNumbered(d driver) report {
+	return measure(func() int {
+		count := 0
+		check(d.Read(*storedLog, func(value []byte) {
+			if len(value) != *recordSize || must(strconv.ParseInt(string(value[:16]), 16, 64)) != int64(count) {
+				check(fmt.Errorf("read a wrong record at offset %d: %.64q", count, value))
+			}
+			count++
+		}))
+		if count != *recordCount {
+			check(fmt.Errorf("read %d records from %s, expected %d", count, *storedLog, *recordCount))
+		}
+		return count
 	})
 }
 

@@ -18,7 +18,8 @@ const FILL_FLAGS = "-in-flight 4000 -batch 500";
 export function timed(setup: Setup, load: string, durationMs: number): Row {
   return {
     setup,
-    burst: ({ deployment, flags, scale }) =>
+    metric: "records_per_s",
+    burst: ({ deployment, flags = "", scale }) =>
       deployment.load(
         `${load} -duration ${durationMs * scale}ms ${flags}`.trim(),
       ),
@@ -36,6 +37,7 @@ export function readBack(
     `-size ${sizeBytes} -records ${Math.ceil(records * scale)}`;
   return {
     setup: { nodes: 1, skipsSyncs: true },
+    metric: "records_per_s",
     isExclusive: true,
     prepare: ({ deployment, scale }) =>
       deployment.load(`fill -log stored ${data(scale)} ${FILL_FLAGS}`),
@@ -56,6 +58,7 @@ export function coldReader(): Row {
   const records = (scale: number) => `-records ${Math.ceil(2_000 * scale)}`;
   return {
     setup: { nodes: 3, syncMs: 1, roundTripMs: 1, volumeMs: 1 },
+    metric: "p99_ms",
     isExclusive: true,
     prepare: ({ deployment, scale }) =>
       deployment.load(
@@ -85,6 +88,7 @@ export function manyLogs(totalRecords: number): Row {
   const perLog = (scale: number) => Math.ceil(totalRecords * scale / logs);
   return {
     setup: ONE_NODE,
+    metric: "cpu_ms",
     isExclusive: true,
     prepare: async ({ deployment, scale }) => {
       await deployment.stop();

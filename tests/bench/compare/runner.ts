@@ -2,14 +2,15 @@
 /**
  * Measures rows of a comparison. The contenders of a row run at the same time
  * and receive alternating bursts of the same load, so that other activity on the
- * machine affects all of them. The Go client verifies every burst.
+ * machine affects all of them.
  */
-import { parseArgs } from "node:util";
-import { dirname, join, resolve } from "node:path";
-import { compile } from "../../../scripts/release/compile.ts";
-import { type Measurement, Recorder } from "../results.ts";
-import { buildClient, installNats } from "../rig/builds.ts";
+import { dirname } from "node:path";
+import { Recorder } from "../results.ts";
 import type { Rig } from "../rig/rig.ts";
+import { JavaTools } from "../versus_kafka/apache_kafka.ts";
+import type { LoadOptions } from "../versus_kafka/brokers.ts";
+import { addHistory } from "./history.ts";
+import { measurementName, type Metric, UNITS } from "./metrics.ts";
 import {
   Deployment,
   describeSystem,
@@ -17,6 +18,7 @@ import {
   type Setup,
   type System,
 } from "./systems.ts";
+import { isWarmingUp, warmUp } from "./warm_up.ts";
 
 /** One column of a row: a system, and how it is used. */
 export interface Contender {
@@ -24,126 +26,73 @@ export interface Contender {
   readonly system: System;
   /** Extra flags for the Go client. */
   readonly flags?: string;
+  /** Extra settings for its Kafka topics. */
+  readonly topicOptions?: LoadOptions;
 }
 
-/** The context in which a row prepares its data or runs a burst. */
+/** The context in which a row prepares the data of one system. */
 export interface Context {
   readonly rig: Rig;
   readonly system: System;
   readonly deployment: Deployment;
+  readonly tools: JavaTools;
+  /** The resources that are disposed of after the row. */
+  readonly resources: AsyncDisposableStack;
   /** The factor for durations and record counts. */
   readonly scale: number;
 }
 
+/** The context of one burst. Round 0 is the warm-up. */
+export type Burst = Context & Contender & { readonly round: number };
+
 /** One workload under one setup. */
-export interface Row {
+export interface Row<Data = unknown> {
   readonly setup: Setup;
+  /** The main result, which also shows whether a peer is warming up. */
+  readonly metric: Metric;
+  /** The default number of bursts, if it is not `ROUNDS_DEFAULT`. */
+  readonly rounds?: number;
   /**
    * Whether the row needs servers of its own, because it measures memory or
    * leaves data behind. Otherwise, consecutive rows of one setup share servers.
+   * Consecutive rows always share a Kafka broker, which warms up slowly.
    */
   readonly isExclusive?: true;
+  /** Whether each burst gets new servers. The row then has no warm-up round. */
+  readonly startsEachBurstAnew?: true;
   /** Writes the data that the bursts read. It runs without simulated delays. */
-  readonly prepare?: (context: Context) => Promise<unknown>;
-  /** Runs one burst. `flags` are the contender's, and round 0 is the warm-up. */
-  readonly burst: (
-    context: Context & { readonly flags: string; readonly round: number },
-  ) => Promise<Report>;
+  prepare?(context: Context): Promise<Data>;
+  /** Runs one burst. `data` is the result of `prepare`. */
+  burst(burst: Burst, data: Data): Promise<Report>;
 }
 
-/** The values that are recorded, by their key in a report. */
-const UNITS = {
-  records_per_s: "/s",
-  megabytes_per_s: "MB/s",
-  p50_ms: "ms",
-  p99_ms: "ms",
-  cpu_ms: "ms",
-  cpu_us_per_record: "µs",
-  cpu_percent: "% of a core",
-  peak_memory_in_mb: "MB",
-  elections: "elections",
-} as const satisfies Record<string, Measurement["unit"]>;
-
-/** The name of a recorded value. */
-export type Metric = keyof typeof UNITS;
-
-/** The load that every new server receives first, so that its code is warm. */
-const WARM_UP = { load: "write -in-flight 64", ms: 1_500 };
-
-/** The command-line options that all comparisons share. */
-export interface Options {
-  /** The names of the selected rows, or none to run the default rows. */
-  readonly names: readonly string[];
-  readonly rounds: number;
+/** The options of a `Runner`. */
+export interface RunnerOptions {
+  /** The number of bursts of every row, instead of its default. */
+  readonly rounds: number | undefined;
   readonly scale: number;
   /** The JSON file of the results. An existing file is extended. */
   readonly out: string | undefined;
-  /** The commit to compare with. */
-  readonly against: string | undefined;
 }
 
-/** Parses the command line, and exits if an option or a row is unknown. */
-export function parseOptions(rowNames: readonly string[]): Options {
-  try {
-    const { values, positionals: names } = parseArgs({
-      args: Deno.args,
-      allowPositionals: true,
-      options: {
-        rounds: { type: "string", default: "5" },
-        scale: { type: "string", default: "1" },
-        out: { type: "string" },
-        against: { type: "string" },
-      },
-    });
-    const [rounds, scale] = [Number(values.rounds), Number(values.scale)];
-    if (!Number.isInteger(rounds) || rounds < 1 || !(scale > 0)) {
-      throw new Error("--rounds and --scale must be positive numbers");
-    }
-    const unknown = names.filter((name) => !rowNames.includes(name));
-    if (unknown.length > 0) {
-      throw new Error(`Unknown row ${unknown}; expected ${rowNames.join(" ")}`);
-    }
-    return { names, rounds, scale, out: values.out, against: values.against };
-  } catch (error) {
-    console.error((error as Error).message);
-    Deno.exit(2);
-  }
-}
+const ROUNDS_DEFAULT = 5;
 
-/**
- * Builds the Go client, and returns the executable of this tree: `PROGLOG_BIN`
- * if it is set, and otherwise a new build in `directory`.
- */
-export async function buildCurrent(directory: string): Promise<string> {
-  await buildClient();
-  const prebuilt = Deno.env.get("PROGLOG_BIN");
-  if (prebuilt !== undefined) return resolve(prebuilt);
-  const output = join(directory, "proglog");
-  await compile({ output });
-  return output;
-}
-
-/** Installs the peers, and returns the result of `buildCurrent`. */
-export async function buildWithPeers(directory: string): Promise<string> {
-  await installNats();
-  return await buildCurrent(directory);
-}
-
-/** Returns the name under which a value of a row is recorded. */
-export function measurementName(row: string, metric: Metric): string {
-  return `${row}: ${metric}`;
+/** Reports whether a contender is another product. */
+export function isPeer({ system }: Contender): boolean {
+  return system.kind !== "proglog";
 }
 
 /** Measures rows and saves the results after each of them. */
 export class Runner {
   readonly recorder: Recorder;
   readonly #rig: Rig;
-  readonly #options: Options;
+  readonly #options: RunnerOptions;
   readonly #deployments = new Map<System, Deployment>();
+  readonly #tools = new JavaTools();
   /** The setup of the running servers, if the next row may share them. */
   #sharedSetup: Setup | undefined;
 
-  constructor(rig: Rig, options: Options) {
+  constructor(rig: Rig, options: RunnerOptions) {
     this.#rig = rig;
     this.#options = options;
     const file = options.out ?? `dist/bench-${Date.now()}.json`;
@@ -161,80 +110,154 @@ export class Runner {
     row: Row,
     contenders: readonly Contender[],
   ): Promise<void> {
-    if (row.isExclusive || row.setup !== this.#sharedSetup) await this.close();
-    this.#sharedSetup = row.isExclusive ? undefined : row.setup;
-    const reports = new Map(contenders.map((one) => [one, [] as Report[]]));
+    const systems = new Set(contenders.map(({ system }) => system));
+    await this.#destroyUnshared(row, systems);
     this.recorder.forget(name);
+    const reports = new Map(contenders.map((one) => [one, [] as Report[]]));
     const fail = (contender: Contender, error: unknown) => {
-      console.error(`${name} failed for ${contender.name}: ${error}`);
-      this.recorder.addFailure({
-        name,
-        system: contender.name,
-        error: `${error}`,
-      });
+      this.#recordFailure(name, contender, error);
       reports.delete(contender);
-      this.#sharedSetup = undefined;
-      Deno.exitCode = 1;
     };
-    this.#rig.setDelays({});
-    for (const system of new Set(contenders.map(({ system }) => system))) {
-      await this.#prepare(row, system).catch((error) => {
-        for (const one of contenders) {
-          if (one.system === system) fail(one, error);
-        }
+    const resources = new AsyncDisposableStack();
+    const prepared = new Map<System, { context: Context; data: unknown }>();
+    const prepare = async ({ system }: Contender) => {
+      if (prepared.has(system)) return;
+      const deployment = await this.#deploy(system, row.setup);
+      const { scale } = this.#options;
+      const context = {
+        rig: this.#rig,
+        tools: this.#tools,
+        system,
+        deployment,
+        resources,
+        scale,
+      };
+      prepared.set(system, { context, data: await row.prepare?.(context) });
+      if (row.setup.kafka) await deployment.settle();
+    };
+    const burst = async (contender: Contender, round: number) => {
+      await prepare(contender);
+      const { context, data } = prepared.get(contender.system)!;
+      try {
+        return await row.burst({ ...context, ...contender, round }, data);
+      } finally {
+        if (row.startsEachBurstAnew) {
+          prepared.delete(contender.system);
+          await this.#destroy(contender.system);
+        } else if (row.setup.kafka) await context.deployment.settle();
+      }
+    };
+    const forEach = async (
+      round: number,
+      step: (one: Contender) => Promise<unknown>,
+    ) => {
+      const order = [...reports.keys()];
+      for (const one of round % 2 === 0 ? order : order.reverse()) {
+        await step(one).catch((error) => fail(one, error));
+      }
+    };
+    if (!row.startsEachBurstAnew) {
+      await forEach(0, prepare);
+      this.#rig.setDelays(row.setup);
+      await forEach(
+        0,
+        (one) => warmUp(() => burst(one, 0), this.#options.scale),
+      );
+    }
+    // While a peer is warming up, each further round replaces the oldest one.
+    const rounds = this.#options.rounds ?? row.rounds ?? ROUNDS_DEFAULT;
+    const getLatest = (one: Contender) => reports.get(one)!.slice(-rounds);
+    const isCold = (one: Contender) =>
+      isPeer(one) && isWarmingUp(getLatest(one), row.metric);
+    for (let round = 1; round <= 3 * rounds; round++) {
+      await forEach(
+        round,
+        async (one) => reports.get(one)!.push(await burst(one, round)),
+      );
+      if (round >= rounds && !reports.keys().some(isCold)) break;
+    }
+    for (const one of reports.keys()) {
+      this.#record(name, getLatest(one), {
+        system: one.name,
+        ...isCold(one) && { isWarmingUp: true },
       });
     }
-    this.#rig.setDelays(row.setup);
-    for (let round = 0; round <= this.#options.rounds; round++) {
-      const order = round % 2 === 0 ? [...reports] : [...reports].reverse();
-      for (const [contender, measured] of order) {
-        try {
-          const { system, flags = "" } = contender;
-          const context = { ...this.#context(system), flags, round };
-          const report = await row.burst(context);
-          if (round > 0) measured.push(report);
-        } catch (error) {
-          fail(contender, error);
-        }
-      }
-    }
-    for (const [contender, measured] of reports) {
-      this.#record(name, contender, measured);
-    }
+    await resources.disposeAsync().catch((error) =>
+      fail(contenders[0]!, error)
+    );
   }
 
   /** Stops all servers and deletes their data. */
   async close(): Promise<void> {
     this.#rig.setDelays({});
-    for (const deployment of this.#deployments.values()) {
-      await deployment.destroy();
-    }
-    this.#deployments.clear();
+    this.#tools.stop();
+    for (const system of this.#deployments.keys()) await this.#destroy(system);
   }
 
-  async #prepare(row: Row, system: System): Promise<void> {
-    if (!this.#deployments.has(system)) {
+  /** Destroys the servers that a row cannot reuse. */
+  async #destroyUnshared(
+    row: Row,
+    systems: ReadonlySet<System>,
+  ): Promise<void> {
+    this.#rig.setDelays({});
+    const isShared = !row.isExclusive && row.setup === this.#sharedSetup;
+    this.#sharedSetup = row.isExclusive ? undefined : row.setup;
+    for (const system of this.#deployments.keys()) {
+      const isKept = system.kind === "Kafka" ? systems.has(system) : isShared;
+      if (!isKept) await this.#destroy(system);
+    }
+  }
+
+  async #destroy(system: System): Promise<void> {
+    await this.#deployments.get(system)!.destroy();
+    this.#deployments.delete(system);
+  }
+
+  /** Returns the servers of a system, which it starts and warms up if necessary. */
+  async #deploy(system: System, setup: Setup): Promise<Deployment> {
+    const running = this.#deployments.get(system);
+    if (running !== undefined) return running;
+    if (!system.isBaseline) {
       this.recorder.addVersion(await describeSystem(system));
-      const deployment = await Deployment.create(this.#rig, system, row.setup);
-      this.#deployments.set(system, deployment);
-      await deployment.start();
-      const durationMs = WARM_UP.ms * this.#options.scale;
-      await deployment.load(`${WARM_UP.load} -duration ${durationMs}ms`);
     }
-    await row.prepare?.(this.#context(system));
+    const { scale } = this.#options;
+    const flags = [...system.flags ?? [], ...setup.flags?.(scale) ?? []];
+    const deployment = await Deployment.create(
+      this.#rig,
+      { ...system, flags },
+      setup,
+    );
+    try {
+      await deployment.start();
+      if (system.history) {
+        await addHistory(deployment, system.history, Math.min(1, scale));
+      }
+      await deployment.warmUp(Math.min(1, scale));
+    } catch (error) {
+      await deployment.destroy();
+      throw error;
+    }
+    this.#deployments.set(system, deployment);
+    return deployment;
   }
 
-  #context(system: System): Context {
-    const deployment = this.#deployments.get(system)!;
-    return { rig: this.#rig, system, deployment, scale: this.#options.scale };
-  }
-
-  #record(row: string, contender: Contender, reports: readonly Report[]): void {
+  #record(
+    row: string,
+    reports: readonly Report[],
+    source: { readonly system: string; readonly isWarmingUp?: true },
+  ): void {
     for (const [metric, unit] of Object.entries(UNITS)) {
       const runs = reports.flatMap((report) => report[metric] ?? []);
       if (runs.length === 0) continue;
       const name = measurementName(row, metric as Metric);
-      this.recorder.add({ name, system: contender.name, unit, runs });
+      this.recorder.add({ name, ...source, unit, runs });
     }
+  }
+
+  #recordFailure(row: string, { name }: Contender, error: unknown): void {
+    console.error(`${row} failed for ${name}: ${error}`);
+    this.recorder.addFailure({ name: row, system: name, error: `${error}` });
+    this.#sharedSetup = undefined;
+    Deno.exitCode = 1;
   }
 }

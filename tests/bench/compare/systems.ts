@@ -1,13 +1,19 @@
 /**
  * Starts the servers of the compared systems on the hosts of the rig, and runs
- * the Go client against them. proglog uses mutual TLS; the peers use no TLS.
+ * clients against them. proglog uses mutual TLS by default; the peers use no TLS.
  */
-import { existsSync } from "node:fs";
+import { once } from "node:events";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import net from "node:net";
+import tls from "node:tls";
 import { createClient, type ProglogClient } from "../../../net/client/mod.ts";
 import { fetchLogStatus } from "../../e2e/support/cluster.ts";
 import { until } from "../../e2e/support/process.ts";
+import { KAFKA_VERSION } from "../../interop/jvm/maven.ts";
+import { KafkaClient } from "../../support/kafka_client.ts";
 import { freePort } from "../../support/free_port.ts";
+import { canConnect } from "../peers/server_process.ts";
 import { buildClient, NATS_SERVER } from "../rig/builds.ts";
 import { Daemon, run } from "../rig/processes.ts";
 import {
@@ -16,14 +22,24 @@ import {
   type Host,
   type Rig,
 } from "../rig/rig.ts";
+import { type ApacheKafka, openKafka } from "../versus_kafka/apache_kafka.ts";
+import { type Broker, toBroker, Topic } from "../versus_kafka/brokers.ts";
+import type { History } from "./history.ts";
+import { waitUntilIdle } from "./meter.ts";
 
 /** A system to measure. */
 export interface System {
-  readonly kind: "proglog" | "NATS" | "Redis";
+  readonly kind: "proglog" | "NATS" | "Redis" | "Kafka";
   /** The executable of its server. */
   readonly program: string;
   /** Whether it is the earlier commit of a comparison. */
   readonly isBaseline?: boolean;
+  /** Additional flags of proglog's agents. */
+  readonly flags?: readonly string[];
+  /** The clients that a cluster of proglog has had before it is measured. */
+  readonly history?: History;
+  /** The address of a Kafka broker that is already running. */
+  readonly address?: string | undefined;
 }
 
 export const NATS: System = { kind: "NATS", program: NATS_SERVER };
@@ -33,9 +49,13 @@ export const REDIS: System = { kind: "Redis", program: "redis-server" };
 export interface Setup extends Conditions {
   /** Whether the servers skip syncs, so that data to read is written quickly. */
   readonly skipsSyncs?: true;
+  /** The security of all listeners, if the row uses the Kafka protocol. Three nodes need TLS. */
+  readonly kafka?: "plaintext" | "tls";
+  /** Returns additional flags of proglog's agents. */
+  readonly flags?: (scale: number) => readonly string[];
 }
 
-/** The measurements that the Go client prints, by key. */
+/** The measurements of a burst, by key. */
 export type Report = Readonly<Record<string, number>>;
 
 /** A host with the ports of its server. */
@@ -43,16 +63,26 @@ interface Node extends Host {
   readonly port: number;
   /** The port on which the server finds the other nodes. */
   readonly clusterPort: number;
+  readonly httpPort: number;
+  readonly kafkaPort: number;
 }
 
-const PROTOCOLS = { proglog: "grpc", NATS: "nats", Redis: "redis" };
+const PROTOCOLS: Partial<Record<System["kind"], string>> = {
+  proglog: "grpc",
+  NATS: "nats",
+  Redis: "redis",
+};
 const READY_TIMEOUT_MS = 40_000;
 
 /** Returns the name and version of a system, such as "NATS 2.15.1". */
 export async function describeSystem(
-  { kind, program }: System,
+  { kind, program, address }: System,
 ): Promise<string> {
+  if (address !== undefined) return `${kind} at ${address}`;
   const output = await run([program, "--version"]);
+  if (kind === "Kafka") {
+    return `Kafka ${KAFKA_VERSION} on Java ${/\d+/.exec(output)}`;
+  }
   return `${kind} ${/\d+\.\d+\.\d+/.exec(output)?.[0]}`;
 }
 
@@ -63,6 +93,7 @@ export class Deployment {
   readonly #nodes: readonly Node[];
   readonly #certificates: string;
   #servers: Daemon[] = [];
+  #kafka: ApacheKafka | undefined;
 
   /** Allocates the hosts and ports. It does not start the servers. */
   static async create(
@@ -80,8 +111,13 @@ export class Deployment {
     }
     const nodes: Node[] = [];
     for (const host of await rig.createHosts(setup)) {
-      const port = await freePort();
-      nodes.push({ ...host, port, clusterPort: await freePort() });
+      nodes.push({
+        ...host,
+        port: await freePort(),
+        clusterPort: await freePort(),
+        httpPort: await freePort(),
+        kafkaPort: await freePort(),
+      });
     }
     return new Deployment(system, setup, nodes, certificates);
   }
@@ -103,11 +139,42 @@ export class Deployment {
     return join(this.#nodes[0]!.directory, "data");
   }
 
+  /** The process IDs of the servers. */
+  get pids(): readonly number[] {
+    return this.#kafka?.pids ?? this.#servers.map(({ pid }) => pid);
+  }
+
+  /** The settings with which a Kafka client reaches the servers. */
+  get broker(): Broker {
+    const files = this.#tlsFiles;
+    return toBroker({
+      "bootstrap.servers": this.#kafka?.address ??
+        this.#nodes.map(kafkaAddress).join(),
+      ...files && {
+        "security.protocol": "ssl",
+        "ssl.ca.location": files.caFile,
+        "ssl.certificate.location": files.certFile,
+        "ssl.key.location": files.keyFile,
+      },
+    });
+  }
+
   /** Starts or restarts the servers, and waits until they can create a log. */
   async start(): Promise<void> {
+    const { kind, address } = this.#system;
+    if (kind === "Kafka") {
+      this.#kafka = await openKafka(address, {
+        "log.dirs": this.dataDirectory,
+      });
+      return;
+    }
     this.#servers = this.#nodes.map((node) =>
       new Daemon(
-        [...node.launcher, this.#system.program, ...this.#arguments(node)],
+        [
+          ...node.launcher,
+          this.#system.program,
+          ...this.#arguments(kind, node),
+        ],
         {
           logPath: join(node.directory, "server.log"),
           env: {
@@ -141,25 +208,95 @@ export class Deployment {
     return JSON.parse(
       await run([
         await buildClient(),
-        ...["-protocol", PROTOCOLS[this.#system.kind]],
-        ...["-addrs", addresses.join(), "-certs", this.#certificates],
-        ...["-pids", this.#servers.map(({ pid }) => pid).join()],
+        ...["-protocol", PROTOCOLS[this.#system.kind]!],
+        ...[
+          "-addrs",
+          addresses.join(),
+          "-certs",
+          this.#tlsFiles ? this.#certificates : "",
+        ],
+        ...["-pids", this.pids.join()],
         ...["-workload", ...load.split(" ")],
       ]),
     );
   }
 
+  /** Sends many small requests, so that the code of new servers is compiled. */
+  async warmUp(scale: number): Promise<void> {
+    if (this.#setup.kafka === undefined) {
+      await this.load(`write -in-flight 64 -duration ${1_500 * scale}ms`);
+      return;
+    }
+    await using topic = await Topic.create(this.broker, {
+      "size": 512,
+      "client.batch.num.messages": 10,
+      "client.max.partition.fetch.bytes": 16_384,
+    });
+    const { count } = await topic.run("write", {
+      seconds: (this.#kafka ? 8 : 0.7) * scale,
+    });
+    await topic.run("read", { count });
+  }
+
+  /** Waits for background work and dirty pages, which would slow down the next burst. */
+  async settle(): Promise<void> {
+    await waitUntilIdle(this.pids);
+    await run(["sync", "--file-system", this.#nodes[0]!.directory]);
+  }
+
   /** Returns a TypeScript client of proglog's nodes. */
   connect(): ProglogClient {
-    const path = (name: string) => join(this.#certificates, `${name}.pem`);
     return createClient({
       addrs: this.#nodes.map(({ address, port }) => `${address}:${port}`),
-      tls: {
-        certFile: path("root-client"),
-        keyFile: path("root-client-key"),
-        caFile: path("ca"),
-      },
+      ...this.#tlsFiles ? { tls: this.#tlsFiles } : { insecure: true },
     });
+  }
+
+  /** Opens a Kafka connection to proglog's leader. */
+  async connectKafka(): Promise<KafkaClient> {
+    const leader = await this.#findLeader();
+    const target = { host: leader.address, port: leader.kafkaPort };
+    const files = this.#tlsFiles;
+    const socket = files === undefined ? net.connect(target) : tls.connect({
+      ...target,
+      ca: readFileSync(files.caFile),
+      cert: readFileSync(files.certFile),
+      key: readFileSync(files.keyFile),
+    });
+    await once(socket, files === undefined ? "connect" : "secureConnect");
+    return KafkaClient.over(socket.setNoDelay(true));
+  }
+
+  /** Packs all records of proglog, and waits for the merges that follow. */
+  async pack(): Promise<void> {
+    await this.#runStorage("pack");
+    await waitUntilIdle(this.pids);
+  }
+
+  /** Gives proglog an archive on the disk of its data. */
+  async enableArchive(): Promise<void> {
+    const path = join(this.#nodes[0]!.directory, "archive");
+    await Deno.mkdir(path);
+    await this.#runStorage("enable", "--archive", `file://${path}`);
+    await this.#runStorage("set", "--archive-keep", "30s");
+  }
+
+  /** Returns the response of each node's monitoring port. The nodes must be on loopback. */
+  get(path: string): Promise<string[]> {
+    return Promise.all(
+      this.#nodes.map(async ({ httpPort }) =>
+        await (await fetch(`http://127.0.0.1:${httpPort}${path}`)).text()
+      ),
+    );
+  }
+
+  /** Returns the sum of a time series over proglog's nodes. */
+  async readMetric(series: string): Promise<number> {
+    return (await this.get("/metrics")).reduce((sum, text) => {
+      const [, rest] = text.split(`\n${series} `);
+      if (rest === undefined) throw new Error(`Unknown metric ${series}`);
+      return sum + parseFloat(rest);
+    }, 0);
   }
 
   /** Returns the highest Raft term among proglog's nodes. */
@@ -178,13 +315,42 @@ export class Deployment {
 
   /** Kills the servers and deletes their data. */
   async destroy(): Promise<void> {
+    await this.#kafka?.[Symbol.asyncDispose]();
     await Promise.all(this.#servers.map((server) => server.stop()));
     for (const { directory } of this.#nodes) {
       await Deno.remove(directory, { recursive: true });
     }
   }
 
+  get #tlsFiles() {
+    if (this.#setup.kafka === "plaintext") return undefined;
+    const path = (name: string) => join(this.#certificates, `${name}.pem`);
+    return {
+      certFile: path("root-client"),
+      keyFile: path("root-client-key"),
+      caFile: path("ca"),
+    };
+  }
+
+  async #runStorage(...args: string[]): Promise<void> {
+    const { address, port } = this.#nodes[0]!;
+    await run([
+      ...[this.#system.program, "storage", ...args],
+      ...["--addr", `${address}:${port}`, "--timeout", "200s"],
+      ...this.#tlsFiles ? [] : ["--insecure"],
+    ], { env: { CONFIG_DIR: this.#certificates } });
+  }
+
+  async #findLeader(): Promise<Node> {
+    if (this.#nodes.length === 1) return this.#nodes[0]!;
+    const statuses = await this.#raftStatuses();
+    const leader = this.#nodes.find((_, n) => statuses[n]?.is_leader);
+    if (leader === undefined) throw new Error("The cluster has no leader");
+    return leader;
+  }
+
   async #hasAllVoters(): Promise<boolean> {
+    if (this.#nodes.length === 1) return await canConnect(this.#nodes[0]!.port);
     const leader = (await this.#raftStatuses()).find((raft) => raft?.is_leader);
     const voters = leader?.replicas.filter(({ role }) => role === "voter");
     return voters?.length === this.#nodes.length;
@@ -199,20 +365,21 @@ export class Deployment {
     );
   }
 
-  #arguments(node: Node): string[] {
+  #arguments(kind: Exclude<System["kind"], "Kafka">, node: Node): string[] {
     const build = {
       proglog: proglogArguments,
       NATS: natsArguments,
       Redis: redisArguments,
-    }[this.#system.kind];
-    return build(node, this.#nodes, this.#setup);
+    }[kind];
+    return build(node, this.#nodes, this.#setup, this.#system);
   }
 }
 
 function proglogArguments(
   node: Node,
   nodes: readonly Node[],
-  { skipsSyncs }: Setup,
+  { skipsSyncs, kafka }: Setup,
+  { flags = [], history }: System,
 ): string[] {
   const seeds = nodes.filter((other) => other !== node)
     .flatMap((other) => ["--join", clusterAddress(other)]);
@@ -220,7 +387,10 @@ function proglogArguments(
     ...["agent", "--node-name", `node-${nodes.indexOf(node) + 1}`],
     ...["--data-dir", join(node.directory, "data")],
     ...["--bind-addr", clusterAddress(node), "--rpc-port", `${node.port}`],
-    ...["--http-addr", "127.0.0.1:0"],
+    ...["--http-addr", `127.0.0.1:${node.httpPort}`],
+    ...kafka || history ? ["--kafka-addr", kafkaAddress(node)] : [],
+    ...kafka === "plaintext" ? ["--insecure"] : [],
+    ...flags,
     ...["--fsync", skipsSyncs ? "never" : "always"],
     ...nodes.length === 1
       ? ["--bootstrap"]
@@ -268,6 +438,10 @@ function redisArguments(
     ...["--appendfsync", skipsSyncs ? "no" : "always"],
     ...["--auto-aof-rewrite-percentage", "0"],
   ];
+}
+
+function kafkaAddress({ address, kafkaPort }: Node): string {
+  return `${address}:${kafkaPort}`;
 }
 
 function clusterAddress({ address, clusterPort }: Node): string {

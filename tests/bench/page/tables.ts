@@ -1,6 +1,7 @@
 /** Selects the published figures from the results of a run. */
-import type { ContenderName, RowName } from "../compare/peer_rows.ts";
-import { measurementName, type Metric } from "../compare/runner.ts";
+import { type ContenderName, type RowName, ROWS } from "../compare/catalog.ts";
+import { GOAL_ROWS } from "../compare/goals.ts";
+import { measurementName, type Metric } from "../compare/metrics.ts";
 import {
   findMeasurement,
   isRate,
@@ -71,10 +72,24 @@ const SOURCES: Readonly<Record<string, readonly LineSource[]>> = {
   ],
 };
 
-/** The rows that the tables need. */
-export const PUBLISHED_ROWS: ReadonlySet<string> = new Set(
-  Object.values(SOURCES).flat().map(({ row }) => row),
-);
+/** The rows that the tables and the goals need. */
+export const PUBLISHED_ROWS: readonly RowName[] = [
+  ...new Set([
+    ...Object.values(SOURCES).flat().map(({ row }) => row),
+    ...GOAL_ROWS,
+  ]),
+];
+
+/** Returns the published rows in which a contender has no result or was warming up. */
+export function listMissingRows(results: Results): RowName[] {
+  return PUBLISHED_ROWS.filter((row) =>
+    ROWS[row].contenders.some((system) => {
+      const name = measurementName(row, ROWS[row].metric);
+      const measurement = findMeasurement(results, { name, system });
+      return measurement === undefined || measurement.isWarmingUp;
+    })
+  );
+}
 
 function line(
   label: string,

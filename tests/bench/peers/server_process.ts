@@ -66,7 +66,8 @@ export class ServerProcess {
   }
 }
 
-async function canConnect(port: number): Promise<boolean> {
+/** Reports whether a loopback port accepts connections. */
+export async function canConnect(port: number): Promise<boolean> {
   try {
     (await Deno.connect({ hostname: "127.0.0.1", port })).close();
     return true;

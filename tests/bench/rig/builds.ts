@@ -6,7 +6,8 @@
 import { createHash } from "node:crypto";
 import { cpSync, existsSync, readdirSync, readFileSync } from "node:fs";
 import { homedir } from "node:os";
-import { basename, join } from "node:path";
+import { basename, join, resolve } from "node:path";
+import { compile } from "../../../scripts/release/compile.ts";
 import { KAFKA_PYTHON } from "../../interop/programs.ts";
 import { run } from "./processes.ts";
 
@@ -67,7 +68,16 @@ export function buildKafkaClient(): Promise<string> {
   ];
   const name = `kafka-load-${hashFiles([source])}`;
   return cached(name, "gcc libc6-dev librdkafka-dev", async (output) => {
-    await run(["gcc", "-O2", "-o", output, source, ...paths, "-lrdkafka"]);
+    await run([
+      "gcc",
+      "-O2",
+      "-o",
+      output,
+      source,
+      ...paths,
+      "-lrdkafka",
+      "-pthread",
+    ]);
   });
 }
 
@@ -83,6 +93,19 @@ export function buildSimulator(
   return cached(`${name}-${hash}`, packages, async (output) => {
     await run(["gcc", "-O2", "-o", output, source, ...libraries]);
   });
+}
+
+/**
+ * Builds the Go client, and returns the executable of this tree: `PROGLOG_BIN`
+ * if it is set, and otherwise a new build in `directory`.
+ */
+export async function buildCurrent(directory: string): Promise<string> {
+  await buildClient();
+  const prebuilt = Deno.env.get("PROGLOG_BIN");
+  if (prebuilt !== undefined) return resolve(prebuilt);
+  const output = join(directory, "proglog");
+  await compile({ output });
+  return output;
 }
 
 /** Returns the path of the executable that a commit's build script produces. */

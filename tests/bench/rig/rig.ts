@@ -50,21 +50,25 @@ interface Handoff<T> {
 /**
  * Calls `prepare`, and then runs the main module again in a child process, where
  * this function calls `use` with the result and exits. `prepare` has network
- * access and a temporary directory, and must return a JSON value.
+ * access and a temporary directory, and must return a JSON value. With
+ * `needsHostNetwork`, the child gets no namespaces.
  */
 export async function withRig<T>(
   prepare: (directory: string) => Promise<T>,
   use: (rig: Rig, prepared: T) => Promise<void>,
+  { needsHostNetwork = false } = {},
 ): Promise<void> {
   const text = Deno.env.get(HANDOFF_VARIABLE);
   if (text !== undefined) return await runAsChild(JSON.parse(text), use);
   const directory = await Deno.makeTempDir({ prefix: "proglog-bench-" });
   try {
     const prepared = await prepare(directory);
-    const isolation = await run([...UNSHARE, "true"]).then(
-      () => ({}),
-      (error) => ({ isolationError: error.message }),
-    );
+    const isolation = needsHostNetwork
+      ? { isolationError: "the benchmark needs the network of the host" }
+      : await run([...UNSHARE, "true"]).then(
+        () => ({}),
+        (error) => ({ isolationError: error.message }),
+      );
     Deno.exitCode = await spawnChild({ directory, prepared, ...isolation });
   } finally {
     await Deno.remove(directory, { recursive: true });
@@ -238,7 +242,7 @@ export class Rig {
   #requireIsolation(what: string): void {
     if (this.#isolationError === undefined) return;
     throw new Error(
-      `Cannot simulate ${what} without root on Linux: ${this.#isolationError}`,
+      `Cannot simulate ${what} without namespaces, which need root on Linux: ${this.#isolationError}`,
     );
   }
 

@@ -1,6 +1,8 @@
 /** The brokers that the comparison with Kafka measures, and the client that loads them. */
+import assert from "node:assert/strict";
 import { once } from "node:events";
 import net from "node:net";
+import { DESCRIBE_LOG_DIRS } from "../../../net/protocol/kafka/messages/topics.ts";
 import type {
   AgentProcessOptions,
   Workspace,
@@ -23,7 +25,12 @@ export type Broker = LoadOptions & {
 export interface LoadResult {
   /** Records per second. */
   readonly rate: number;
+  /** The rate of the first `start_count` records, or 0 if there were fewer. */
+  readonly startingRate: number;
+  /** The rate in the second half of `seconds`. */
+  readonly lateRate: number;
   readonly p50Ms: number;
+  readonly p99Ms: number;
   readonly receivedBytes: number;
   /** The number of records that were written. */
   readonly count: number;
@@ -36,6 +43,9 @@ export interface LoadResult {
 /** The options of a topic of JSON that its producer compresses. */
 export const LZ4: LoadOptions = { "json": 1, "client.compression.type": "lz4" };
 
+/** The options of a topic that Kafka syncs before it acknowledges a batch. */
+export const SYNCING: LoadOptions = { "topic.flush.messages": 1 };
+
 /** Returns the broker that a client with the given settings reaches. */
 export function toBroker(settings: ClientSettings): Broker {
   return Object.fromEntries(
@@ -47,7 +57,7 @@ export function toBroker(settings: ClientSettings): Broker {
 export function toSyncingKafka(address: string): Broker {
   return {
     "client.bootstrap.servers": address,
-    "topic.flush.messages": 1,
+    ...SYNCING,
     "topic.file.delete.delay.ms": 0,
   };
 }
@@ -73,6 +83,26 @@ export async function connect(broker: Broker): Promise<KafkaClient> {
   return KafkaClient.over(socket);
 }
 
+/** Returns the size of a topic's segments on a broker. */
+export async function getStoredBytes(
+  broker: Broker,
+  { name, partitionCount }: Topic,
+): Promise<number> {
+  await using client = await connect(broker);
+  const partitionIndexes = Array.from({ length: partitionCount }, (_, n) => n);
+  const { results } = await client.request(DESCRIBE_LOG_DIRS, 2, {
+    topics: [{ name, partitionIndexes }],
+  });
+  const partitions = results.flatMap(({ topics }) => topics)
+    .flatMap(({ partitions }) => partitions);
+  assert.equal(
+    partitions.length,
+    partitionCount,
+    "the broker must have all partitions",
+  );
+  return partitions.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+}
+
 /** A topic with a random name. Disposing of it deletes it. */
 export class Topic implements AsyncDisposable {
   readonly name = `proglog-bench-${crypto.randomUUID().slice(0, 8)}`;
@@ -89,6 +119,10 @@ export class Topic implements AsyncDisposable {
     this.#options = options;
   }
 
+  get partitionCount(): number {
+    return Number(this.#options["partitions"] ?? 1);
+  }
+
   /** Runs a command of load.c. */
   async run(
     command:
@@ -98,6 +132,7 @@ export class Topic implements AsyncDisposable {
       | "ping"
       | "commit"
       | "paced"
+      | "live"
       | "read",
     options: LoadOptions = {},
   ): Promise<LoadResult> {

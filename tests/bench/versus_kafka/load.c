@@ -9,14 +9,17 @@
 //   ping     writes one record at a time to an empty topic for seconds=S
 //   commit   commits transactions of one record per partition for seconds=S
 //   paced    writes a record every 5 ms, until the file until=PATH exists
+//   live     writes rate=N records a second for seconds=S, which readers=N consumers follow
 //   read     reads and verifies the first count=N records
 //
 // size=N is the size of a value, json=1 makes values compressible, and keys=N gives
 // the records N distinct keys. client.NAME=VALUE is a setting of librdkafka.
+// write also reports the rates of the first start_count=N records and of its second half.
 // With client.transactional.id, write and paced commit every commit_ms=N and at the
 // end. They fail if a transaction is aborted.
 #define _GNU_SOURCE
 #include <librdkafka/rdkafka.h>
+#include <pthread.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -36,7 +39,7 @@ enum {
 
 static char **arguments;
 static char error_text[512];
-static rd_kafka_t *client;
+static __thread rd_kafka_t *client;
 static rd_kafka_topic_t *topic;
 static long partition_count, value_bytes, key_count;
 static char *pool, *value;
@@ -200,6 +203,15 @@ static void create_topic(const char *topic_name) {
   rd_kafka_queue_t *queue = rd_kafka_queue_new(client);
   rd_kafka_CreateTopics(client, &request, 1, NULL, queue);
   await_admin_result(queue, "create the topic");
+  // Kafka responds before it has created the partitions.
+  double deadline = now_seconds() + TIMEOUT_MS / 1000;
+  for (int n = 0; n < partition_count; n++) {
+    int64_t low, high;
+    while (rd_kafka_query_watermark_offsets(client, topic_name, n, &low, &high, TIMEOUT_MS)) {
+      if (now_seconds() > deadline) fail("create the topic", "a partition has no leader");
+      usleep(20000);
+    }
+  }
 }
 
 static void delete_topic(const char *topic_name) {
@@ -266,16 +278,27 @@ static void write_records(const char *topic_name) {
   double count = atof(get_option("count=", "inf"));
   double seconds = atof(get_option("seconds=", "inf"));
   start_producer(topic_name);
-  double start = now_seconds();
+  long start_count = atol(get_option("start_count=", "0")), half_count = 0;
+  double start = now_seconds(), half = start, starting_rate = 0;
   while (sent_count < count && now_seconds() - start < seconds) {
     send_record();
     if (sent_count % 256 != 0) continue;
     rd_kafka_poll(client, 0);
     commit_if_due();
+    double now = now_seconds();
+    if (!starting_rate && acknowledged_count >= start_count) {
+      starting_rate = acknowledged_count / (now - start);
+    }
+    if (now - start < seconds / 2) {
+      half = now;
+      half_count = acknowledged_count;
+    }
   }
   finish_records();
+  double late_rate = (sent_count - half_count) / (now_seconds() - half);
   double rate = (sent_count - partition_count) / (now_seconds() - start);
-  printf("{\"rate\":%f,\"count\":%ld}\n", rate, sent_count);
+  printf("{\"rate\":%f,\"count\":%ld,\"startingRate\":%f,\"lateRate\":%f}\n", rate, sent_count,
+         starting_rate, late_rate);
 }
 
 static void write_paced(const char *topic_name) {
@@ -335,34 +358,95 @@ static void measure_commits(const char *topic_name) {
          compute_median_ms(transactions, count));
 }
 
-static void verify_record(const rd_kafka_message_t *message, long expected_offset) {
+// Reads and verifies the next record, and returns its number.
+static long read_record(long *next_offsets) {
+  rd_kafka_message_t *message = rd_kafka_consumer_poll(client, TIMEOUT_MS);
+  if (!message) fail("read a record", "the request timed out");
+  if (message->err) fail("read a record", rd_kafka_message_errstr(message));
+  long expected_offset = next_offsets[message->partition]++;
   long number = expected_offset * partition_count + message->partition;
   const char *bytes = message->payload;
-  write_hex(value, number);
+  char digits[DIGITS];
+  write_hex(digits, number);
   if (message->offset != expected_offset) fail("verify a record", "it has an unexpected offset");
-  if (message->len != (size_t)value_bytes || memcmp(bytes, value, DIGITS) ||
+  if (message->len != (size_t)value_bytes || memcmp(bytes, digits, DIGITS) ||
       memcmp(bytes + DIGITS, get_payload(number), value_bytes - DIGITS)) {
     fail("verify a record", "its value was altered");
   }
+  rd_kafka_message_destroy(message);
+  return number;
 }
 
-static void read_records(const char *topic_name) {
-  long count = atol(get_option("count=", "0"));
-  long *next_offsets = calloc(partition_count, sizeof(long));
-  fill_pool(atoi(get_option("json=", "0")));
+// Assigns all partitions from their start, and returns their next offsets.
+static long *start_consumer(const char *topic_name) {
   rd_kafka_topic_partition_list_t *partitions = rd_kafka_topic_partition_list_new(partition_count);
   for (int n = 0; n < partition_count; n++) {
     rd_kafka_topic_partition_list_add(partitions, topic_name, n)->offset = 0;
   }
   rd_kafka_assign(client, partitions);
+  return calloc(partition_count, sizeof(long));
+}
+
+// The schedule of the command live, which its producer and consumers share.
+static struct {
+  long count;
+  double rate;
+  _Atomic double start;
+  pthread_barrier_t connected;
+} live;
+
+// Returns the time at which a record is due. Latency counts from that time, so that
+// it includes back-pressure.
+static double get_due_time(long number) {
+  return live.start + (number - partition_count) / live.rate;
+}
+
+// Runs a consumer, and stores the latency of each record in an array of doubles.
+static void *follow_records(void *latencies) {
+  create_client(RD_KAFKA_CONSUMER);
+  long *next_offsets = start_consumer(get_option("topic=", ""));
+  for (int n = 0; n < partition_count; n++) read_record(next_offsets);
+  pthread_barrier_wait(&live.connected);
+  for (long n = 0; n < live.count; n++) {
+    double due = get_due_time(read_record(next_offsets));
+    ((double *)latencies)[n] = now_seconds() - due;
+  }
+  return NULL;
+}
+
+static void measure_deliveries(const char *topic_name) {
+  int reader_count = atoi(get_option("readers=", "1"));
+  live.rate = atof(get_option("rate=", "1000"));
+  live.count = 1 + live.rate * atof(get_option("seconds=", "1"));
+  long total = reader_count * live.count;
+  double *latencies = calloc(total, sizeof(double));
+  pthread_t readers[reader_count];
+  start_producer(topic_name);
+  pthread_barrier_init(&live.connected, NULL, reader_count + 1);
+  for (int n = 0; n < reader_count; n++) {
+    pthread_create(&readers[n], NULL, follow_records, latencies + n * live.count);
+  }
+  pthread_barrier_wait(&live.connected);
+  live.start = now_seconds();
+  while (sent_count < partition_count + live.count) {
+    while (now_seconds() < get_due_time(sent_count)) rd_kafka_poll(client, 1);
+    send_record();
+  }
+  finish_records();
+  for (int n = 0; n < reader_count; n++) pthread_join(readers[n], NULL);
+  double p50_ms = compute_median_ms(latencies, total);  // This sorts the latencies.
+  printf("{\"count\":%ld,\"p50Ms\":%f,\"p99Ms\":%f}\n", live.count, p50_ms,
+         1000 * latencies[total * 99 / 100]);
+}
+
+static void read_records(const char *topic_name) {
+  long count = atol(get_option("count=", "0"));
+  fill_pool(atoi(get_option("json=", "0")));
+  long *next_offsets = start_consumer(topic_name);
   double start = 0;
   for (long n = 0; n < count; n++) {
-    rd_kafka_message_t *message = rd_kafka_consumer_poll(client, TIMEOUT_MS);
-    if (!message) fail("read a record", "the request timed out");
-    if (message->err) fail("read a record", rd_kafka_message_errstr(message));
+    read_record(next_offsets);
     if (n == 0) start = now_seconds();
-    verify_record(message, next_offsets[message->partition]++);
-    rd_kafka_message_destroy(message);
   }
   double rate = count / (now_seconds() - start);
   // The statistics that are queued predate the last record.
@@ -388,6 +472,7 @@ int main(int argc, char **argv) {
   else if (strcmp(command, "ping") == 0) measure_latency(topic_name);
   else if (strcmp(command, "commit") == 0) measure_commits(topic_name);
   else if (strcmp(command, "paced") == 0) write_paced(topic_name);
+  else if (strcmp(command, "live") == 0) measure_deliveries(topic_name);
   else if (strcmp(command, "read") == 0) read_records(topic_name);
   else fail("start", "the command is unknown");
   fflush(stdout);

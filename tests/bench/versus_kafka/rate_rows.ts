@@ -1,4 +1,4 @@
-/** The rows that compare rates of 1 KiB records in alternating runs. */
+/** Compares rates in alternating runs, such as those of reads on several file systems. */
 import { mountTmpfs, unmount } from "../../e2e/support/small_disk.ts";
 import { median } from "../results.ts";
 import { run } from "../rig/processes.ts";
@@ -11,72 +11,14 @@ import {
 import {
   type Broker,
   type LoadOptions,
-  LZ4,
   startProglog,
   Topic,
 } from "./brokers.ts";
 
 /** The number of measured rounds. One more round warms the brokers up. */
 const ROUND_COUNT = 3;
-const BURST_SECONDS = 2;
 const BACKLOG_RECORDS = 400_000;
-const WARM_UP_RECORDS = 500_000;
 const TMPFS_BYTES = 2_048 * MIB;
-
-/** A row that compares an agent with a Kafka broker. */
-export type KafkaRow = (context: RowContext, kafka: Broker) => Promise<void>;
-
-/** Runs each kind of load, so that a JVM has compiled its code before any measurement. */
-export async function warmUp(kafka: Broker, scale: number): Promise<void> {
-  const count = Math.ceil(WARM_UP_RECORDS * scale);
-  // The compiler counts calls, so small requests warm a broker up soonest.
-  const smallRequests = {
-    "count": Math.ceil(count / 2),
-    "topic.flush.messages": 100,
-    "client.batch.num.messages": 10,
-    "client.max.partition.fetch.bytes": 16_384,
-  };
-  for (
-    const load of [smallRequests, { partitions: 16 }, {
-      partitions: 16,
-      ...LZ4,
-    }]
-  ) {
-    await using topic = await Topic.create(kafka, { count, ...load });
-    await topic.run("write");
-    await topic.run("read");
-  }
-}
-
-/** Returns a row that writes bursts to new topics. */
-export function writeRow(
-  work: string,
-  load: LoadOptions,
-  ratioMin: number,
-): KafkaRow {
-  return async ({ workspace, scale, report }, kafka) => {
-    const { broker: proglog } = await startProglog(workspace);
-    const seconds = BURST_SECONDS * scale;
-    const [ours, theirs] = await alternate([proglog, kafka], async (broker) => {
-      await using topic = await Topic.create(broker, { ...load, seconds });
-      return (await topic.run("write")).rate;
-    });
-    report({
-      work,
-      ...compareRates(ours!, theirs!),
-      goal: ["at least", ratioMin],
-    });
-  };
-}
-
-/** Returns a row that reads a backlog from the page cache. */
-export function readRow(work: string, load: LoadOptions): KafkaRow {
-  return async ({ workspace, scale, report }, kafka) => {
-    const { broker: proglog } = await startProglog(workspace);
-    const [ours, theirs] = await readBacklogs([proglog, kafka], load, scale);
-    report({ work, ...compareRates(ours!, theirs!), goal: ["at least", 0.8] });
-  };
-}
 
 /** Compares reads on tmpfs and overlayfs with reads in the temporary directory. */
 export async function measureFileSystems(

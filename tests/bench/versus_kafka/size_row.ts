@@ -2,14 +2,19 @@
  * The row that compares the bytes of a compressed topic. proglog runs on three nodes
  * with TLS. A Kafka follower fetches like a consumer, so one broker suffices.
  */
-import assert from "node:assert/strict";
-import { DESCRIBE_LOG_DIRS } from "../../../net/protocol/kafka/messages/topics.ts";
 import { until } from "../../e2e/support/process.ts";
 import { SEGMENTS, sumFileSizes } from "../../e2e/support/storage.ts";
 import { KafkaCluster } from "../../interop/kafka/cluster.ts";
+import { FULL_BATCHES } from "../compare/kafka_rows.ts";
 import { run } from "../rig/processes.ts";
 import { compareValues, type RowContext } from "../storage/row.ts";
-import { type Broker, connect, LZ4, toBroker, Topic } from "./brokers.ts";
+import {
+  type Broker,
+  getStoredBytes,
+  LZ4,
+  toBroker,
+  Topic,
+} from "./brokers.ts";
 
 const RECORD_COUNT = 200_000;
 const PARTITION_COUNT = 16;
@@ -20,12 +25,7 @@ export async function measureSizes(
   kafka: Broker,
 ): Promise<void> {
   const count = Math.ceil(RECORD_COUNT * scale);
-  // Batches of a fixed size compress equally well, however fast the broker is.
-  const batching = {
-    "client.linger.ms": 500,
-    "client.batch.num.messages": 250,
-  };
-  const load = { ...LZ4, ...batching, partitions: PARTITION_COUNT, count };
+  const load = { ...LZ4, ...FULL_BATCHES, partitions: PARTITION_COUNT, count };
   await using theirs = await Topic.create(kafka, load);
   await theirs.run("write");
   const { receivedBytes: fetchedBytes } = await theirs.run("read");
@@ -81,25 +81,4 @@ async function countReceivedBytes(pid: number): Promise<number> {
       (sum, line) => sum + Number(/bytes_received:(\d+)/.exec(line)?.[1] ?? 0),
       0,
     );
-}
-
-/** Returns the size of a topic's segments on a broker. */
-async function getStoredBytes(
-  broker: Broker,
-  { name }: Topic,
-): Promise<number> {
-  await using client = await connect(broker);
-  const partitionIndexes = Array.from({ length: PARTITION_COUNT }, (_, n) => n);
-  const { results } = await client.request(DESCRIBE_LOG_DIRS, 2, {
-    topics: [{ name, partitionIndexes }],
-  });
-  const partitions = results.flatMap(({ topics }) => topics).flatMap((
-    { partitions },
-  ) => partitions);
-  assert.equal(
-    partitions.length,
-    PARTITION_COUNT,
-    "the broker must have all partitions",
-  );
-  return partitions.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
 }

@@ -33,6 +33,8 @@ export interface KafkaBrokerOptions {
   readonly port?: number;
   /** The port of an additional listener with TLS, which `settings` must configure. */
   readonly tlsPort?: number;
+  /** The arguments of the broker's JVM, instead of those for a quick start. */
+  readonly java?: readonly string[];
   /** Additional broker properties. */
   readonly settings?: Readonly<Record<string, string | number | boolean>>;
 }
@@ -80,7 +82,7 @@ export async function startKafkaBroker(
   const child = new Deno.Command("java", {
     args: [
       `-Dorg.slf4j.simpleLogger.logFile=${log}`,
-      ...java,
+      ...options.java ?? java,
       "kafka.Kafka",
       properties,
     ],

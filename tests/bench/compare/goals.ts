@@ -1,0 +1,265 @@
+/** The performance goals, and whether a run has met them. */
+import { renderTable } from "../../../scripts/gen/markdown_table.ts";
+import {
+  findMeasurement,
+  formatMeasurement,
+  formatRatio,
+  median,
+  ratios,
+  type Results,
+} from "../results.ts";
+import type { ContenderName, RowName } from "./catalog.ts";
+import { measurementName, type Metric } from "./metrics.ts";
+
+/** A bound on a value, or on its ratio to the value of another contender. */
+interface Goal {
+  readonly row: RowName;
+  readonly label: string;
+  readonly metric: Metric;
+  /** Defaults to proglog. */
+  readonly subject?: ContenderName;
+  readonly relativeTo?: ContenderName;
+  /** The metric of `relativeTo`, if it differs. */
+  readonly relativeMetric?: Metric;
+  /** Whether the bound applies to the largest value instead of the median. */
+  readonly usesWorstBurst?: true;
+  readonly bound: readonly ["at least" | "at most", number];
+}
+
+const GOALS: readonly Goal[] = [{
+  row: "java-latency-1000",
+  label: "EndToEndLatency, 1,000 partitions, against Kafka",
+  metric: "mean_ms",
+  relativeTo: "Kafka",
+  bound: ["at most", 0.8],
+}, {
+  row: "java-consume-100",
+  label: "ConsumerPerformance, 100 B, against Kafka",
+  metric: "megabytes_per_s",
+  relativeTo: "Kafka",
+  bound: ["at least", 0.8],
+}, {
+  row: "java-consume-1k",
+  label: "ConsumerPerformance, 1 KiB, against Kafka",
+  metric: "megabytes_per_s",
+  relativeTo: "Kafka",
+  bound: ["at least", 0.8],
+}, {
+  row: "read-lz4-packs",
+  label: "LZ4 replay from packs, against Kafka",
+  metric: "records_per_s",
+  relativeTo: "Kafka",
+  bound: ["at least", 0.9],
+}, {
+  row: "java-produce-1k",
+  label: "ProducerPerformance, 1 KiB, against Kafka",
+  metric: "megabytes_per_s",
+  relativeTo: "Kafka",
+  bound: ["at least", 0.6],
+}, {
+  row: "write-1",
+  label: "writes to 1 partition, against syncing Kafka",
+  metric: "records_per_s",
+  relativeTo: "syncing Kafka",
+  bound: ["at least", 1],
+}, {
+  row: "write-16",
+  label: "writes to 16 partitions, against syncing Kafka",
+  metric: "records_per_s",
+  relativeTo: "syncing Kafka",
+  bound: ["at least", 1.3],
+}, {
+  row: "write-100",
+  label: "writes to 100 partitions, against syncing Kafka",
+  metric: "records_per_s",
+  relativeTo: "syncing Kafka",
+  bound: ["at least", 1.3],
+}, {
+  row: "write-lz4",
+  label: "LZ4 writes, against syncing Kafka",
+  metric: "records_per_s",
+  relativeTo: "syncing Kafka",
+  bound: ["at least", 0.9],
+}, {
+  row: "read-1",
+  label: "reading 1 partition, against Kafka",
+  metric: "records_per_s",
+  relativeTo: "Kafka",
+  bound: ["at least", 0.8],
+}, {
+  row: "read-16",
+  label: "reading 16 partitions, against Kafka",
+  metric: "records_per_s",
+  relativeTo: "Kafka",
+  bound: ["at least", 0.8],
+}, {
+  row: "read-lz4",
+  label: "reading LZ4, against Kafka",
+  metric: "records_per_s",
+  relativeTo: "Kafka",
+  bound: ["at least", 0.8],
+}, {
+  row: "sustained",
+  label: "sustained writes, against the start",
+  metric: "megabytes_per_s",
+  relativeTo: "proglog",
+  relativeMetric: "starting_megabytes_per_s",
+  bound: ["at least", 0.85],
+}, {
+  row: "sustained",
+  label: "sustained writes, peak memory",
+  metric: "peak_memory_in_mb",
+  usesWorstBurst: true,
+  bound: ["at most", 400],
+}, {
+  row: "sustained-archive",
+  label: "sustained LZ4 writes with an archive, against the start",
+  metric: "megabytes_per_s",
+  relativeTo: "proglog",
+  relativeMetric: "starting_megabytes_per_s",
+  bound: ["at least", 0.6],
+}, {
+  row: "sustained-archive",
+  label: "sustained LZ4 writes with an archive, peak memory",
+  metric: "peak_memory_in_mb",
+  usesWorstBurst: true,
+  bound: ["at most", 400],
+}, {
+  row: "packing",
+  label: "p99 while packing, against without",
+  metric: "p99_ms",
+  subject: "packing proglog",
+  relativeTo: "proglog",
+  bound: ["at most", 2],
+}, {
+  row: "aged-appends",
+  label: "CPU per append after 700 producers, against a new cluster",
+  metric: "cpu_us_per_record",
+  subject: "proglog after 700 producers",
+  relativeTo: "proglog",
+  bound: ["at most", 1.1],
+}, {
+  row: "aged-pause",
+  label: "longest pause of an aged cluster",
+  metric: "pause_ms",
+  subject: "aged proglog",
+  usesWorstBurst: true,
+  bound: ["at most", 50],
+}, {
+  row: "cloud-many",
+  label: "64 HTTP writers, cloud, against gRPC",
+  metric: "records_per_s",
+  subject: "proglog over HTTP",
+  relativeTo: "proglog",
+  bound: ["at least", 0.5],
+}, {
+  row: "cloud-many",
+  label: "64 writes in flight, cloud, against NATS",
+  metric: "records_per_s",
+  relativeTo: "NATS",
+  bound: ["at least", 1.5],
+}, {
+  row: "fan-out",
+  label: "CPU per SSE delivery, 1,000 readers, against gRPC",
+  metric: "cpu_us_per_record",
+  subject: "proglog over HTTP",
+  relativeTo: "proglog",
+  bound: ["at most", 2],
+}, {
+  row: "one",
+  label: "one write in flight, against NATS",
+  metric: "records_per_s",
+  relativeTo: "NATS",
+  bound: ["at least", 1],
+}, {
+  row: "volume",
+  label: "one write in flight, slow volume, against NATS",
+  metric: "records_per_s",
+  relativeTo: "NATS",
+  bound: ["at least", 2],
+}, {
+  row: "huge",
+  label: "stream of 1 MiB records, against NATS",
+  metric: "megabytes_per_s",
+  relativeTo: "NATS",
+  bound: ["at least", 1],
+}, {
+  row: "huge",
+  label: "stream of 1 MiB records, peak memory",
+  metric: "peak_memory_in_mb",
+  bound: ["at most", 250],
+}, {
+  row: "cold",
+  label: "writer's p99 with a cold reader, against without",
+  metric: "p99_ms",
+  subject: "proglog with a reader",
+  relativeTo: "proglog",
+  bound: ["at most", 4],
+}, {
+  row: "cold",
+  label: "elections with a cold reader, worst burst",
+  metric: "elections",
+  usesWorstBurst: true,
+  subject: "proglog with a reader",
+  bound: ["at most", 0],
+}, {
+  row: "many-logs",
+  label: "read one of 10,000 logs, 5 million records, CPU",
+  metric: "cpu_ms",
+  bound: ["at most", 30],
+}, {
+  row: "many-logs",
+  label: "read one of 10,000 logs, peak memory",
+  metric: "peak_memory_in_mb",
+  bound: ["at most", 300],
+}, {
+  row: "many-logs-50m",
+  label: "read one of 10,000 logs, 50 million records, CPU",
+  metric: "cpu_ms",
+  bound: ["at most", 300],
+}];
+
+/** The rows that the goals need, except for one that writes 8 GB. */
+export const GOAL_ROWS: readonly RowName[] = GOALS.map(({ row }) => row).filter(
+  (row) => row !== "many-logs-50m",
+);
+
+/** Formats the goals that were measured as a table, or returns "" if there are none. */
+export function formatGoals(results: Results): string {
+  const rows = GOALS.flatMap((goal) => {
+    const cells = evaluate(goal, results);
+    return cells === undefined ? [] : [[goal.label, ...cells]];
+  });
+  const header = ["work", "results", "ratio (range)", "goal", "met"];
+  return rows.length === 0 ? "" : renderTable([header, ...rows]).trimEnd();
+}
+
+/** Returns the results, the ratio, the bound and the verdict of a goal that was measured. */
+function evaluate(goal: Goal, results: Results): string[] | undefined {
+  const { subject = "proglog", relativeTo, bound: [relation, limit] } = goal;
+  const find = (system: string, metric = goal.metric) =>
+    findMeasurement(results, {
+      name: measurementName(goal.row, metric),
+      system,
+    });
+  const ours = find(subject);
+  const theirs = relativeTo && find(relativeTo, goal.relativeMetric);
+  const bound = `${relation} ${limit}`;
+  if (ours === undefined || (relativeTo && theirs === undefined)) {
+    const hasFailed = results.failures?.some(({ name }) => name === goal.row);
+    return hasFailed ? ["failed", "", bound, "unknown"] : undefined;
+  }
+  const verdict = (value: number) =>
+    (relation === "at least" ? value >= limit : value <= limit) ? "yes" : "NO";
+  if (theirs === undefined) {
+    const runs = goal.usesWorstBurst ? [Math.max(...ours.runs)] : ours.runs;
+    const text = formatMeasurement({ ...ours, runs });
+    return [text, "", bound, verdict(median(runs))];
+  }
+  const ratio = formatRatio(ours, theirs);
+  if (theirs.isWarmingUp) {
+    return [formatMeasurement(ours), ratio, bound, "unknown"];
+  }
+  const text = `${formatMeasurement(ours)}, ${formatMeasurement(theirs)}`;
+  return [text, ratio, bound, verdict(median(ratios(ours, theirs)))];
+}

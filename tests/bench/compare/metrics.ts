@@ -1,0 +1,29 @@
+/** The values that the comparisons record. */
+import type { Measurement } from "../results.ts";
+
+/** The unit of each recorded value, by its key in a report. */
+export const UNITS = {
+  records_per_s: "/s",
+  megabytes_per_s: "MB/s",
+  starting_megabytes_per_s: "MB/s",
+  mean_ms: "ms",
+  p50_ms: "ms",
+  p99_ms: "ms",
+  pause_ms: "ms",
+  cpu_ms: "ms",
+  cpu_us_per_record: "µs",
+  cpu_percent: "% of a core",
+  compiler_percent: "% of a core",
+  peak_memory_in_mb: "MB",
+  stored_bytes_per_record: "bytes",
+  fetched_bytes_per_record: "bytes",
+  elections: "elections",
+} as const satisfies Record<string, Measurement["unit"]>;
+
+/** The name of a recorded value. */
+export type Metric = keyof typeof UNITS;
+
+/** Returns the name under which a value of a row is recorded. */
+export function measurementName(row: string, metric: Metric): string {
+  return `${row}: ${metric}`;
+}

@@ -13,7 +13,9 @@
  *   including optimized code, which makes the next requests about 20% slower.
  * - A heap that may double between full collections. V8 otherwise gives a small
  *   heap so little room that the buffers in flight cause constant collections.
+ * - A fixed heap limit. Deno would derive it from the cgroup, and V8 would abort
+ *   with half of the memory budget unused.
  * - An exposed `gc`, which net/os/memory.ts calls to free buffers early.
  */
 export const V8_FLAGS =
-  "--v8-flags=--min-semi-space-size=16,--max-semi-space-size=16,--no-allocation-site-pretenuring,--no-memory-reducer,--heap-growing-percent=100,--expose-gc";
+  "--v8-flags=--min-semi-space-size=16,--max-semi-space-size=16,--no-allocation-site-pretenuring,--no-memory-reducer,--heap-growing-percent=100,--max-old-space-size=4096,--expose-gc";

@@ -57,7 +57,11 @@ export function assembleAgent(
   });
   const onWritten = (bytes: number): void => disk.recordWrite(bytes);
   const appendGate = { error: undefined, onWritten };
-  const memory = new MemoryManager(platform.memory, host.scheduler);
+  const memory = new MemoryManager(
+    platform.memory,
+    host.scheduler,
+    host.nodeBudget.size.bytes,
+  );
   const onBytes = memory.recordTraffic;
   const limits: SubjectLimits = new SubjectLimits({
     ...host,

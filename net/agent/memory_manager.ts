@@ -45,10 +45,14 @@ export class MemoryManager implements Part {
    */
   #cancelTimer: (() => void) | undefined;
 
-  constructor(memory: ProcessMemory, scheduler: Scheduler) {
+  constructor(
+    memory: ProcessMemory,
+    scheduler: Scheduler,
+    budgetBytes?: number,
+  ) {
     this.#memory = memory;
     this.#scheduler = scheduler;
-    this.#growthMonitor = new GrowthMonitor(memory, scheduler);
+    this.#growthMonitor = new GrowthMonitor(memory, scheduler, budgetBytes);
   }
 
   start(): Promise<void> {
@@ -122,6 +126,10 @@ export class MemoryManager implements Part {
 export const RESIDENT_THRESHOLD_BYTES = 168e6;
 /** The growth in resident size that triggers the next collection. */
 export const GROWTH_THRESHOLD_BYTES = 12e6;
+/** Maximum decrease of the baseline for growth in one check. */
+const BASELINE_DECAY_BYTES = 100e3;
+/** The fraction of the memory budget above which the baseline falls at once. */
+const TIGHT_BUDGET_FRACTION = 3 / 4;
 /** The resident size above which accumulated garbage also triggers collections. */
 export const GARBAGE_RESIDENT_THRESHOLD_BYTES = 200e6;
 /** Minimum growth in retained bytes that triggers a collection. */
@@ -153,11 +161,15 @@ type MonitoredMemory = Pick<
  * freed pages. With that trigger alone, each cycle would end one step higher
  * than the previous one. In a very large process, a collection therefore also
  * starts when garbage has accumulated in those pages.
+ *
+ * The pack thread makes the resident size oscillate by tens of megabytes. The
+ * baseline therefore decays slowly, so that a return to a recent peak is not growth.
  */
 export class GrowthMonitor {
   readonly #memory: MonitoredMemory;
   readonly #scheduler: Scheduler;
-  /** The lowest resident size since the last collection. */
+  readonly #tightBytes: number;
+  /** The resident size from which growth is measured. */
   #baselineBytes = 0;
   /** The lowest number of retained bytes since the last collection. */
   #liveBytes = Infinity;
@@ -170,7 +182,12 @@ export class GrowthMonitor {
    */
   #cancelTimer: (() => void) | undefined;
 
-  constructor(memory: MonitoredMemory, scheduler: Scheduler) {
+  constructor(
+    memory: MonitoredMemory,
+    scheduler: Scheduler,
+    budgetBytes = Infinity,
+  ) {
+    this.#tightBytes = TIGHT_BUDGET_FRACTION * budgetBytes;
     this.#memory = memory;
     this.#scheduler = scheduler;
   }
@@ -180,7 +197,13 @@ export class GrowthMonitor {
    */
   wake(): void {
     this.#checksLeft = CHECKS_AFTER_ACTIVITY;
-    if (this.#cancelTimer === undefined) this.#scheduleCheck();
+    if (this.#cancelTimer !== undefined) return;
+    // The baseline has not decayed while the agent was idle.
+    this.#baselineBytes = Math.min(
+      this.#baselineBytes,
+      this.#memory.residentBytes(),
+    );
+    this.#scheduleCheck();
   }
 
   stop(): void {
@@ -220,7 +243,13 @@ export class GrowthMonitor {
   }
 
   #detectGrowth(bytes: number): boolean {
-    this.#baselineBytes = Math.min(this.#baselineBytes, bytes);
+    if (bytes < this.#baselineBytes) {
+      const decayedBytes = this.#baselineBytes - BASELINE_DECAY_BYTES;
+      this.#baselineBytes = Math.max(
+        bytes,
+        Math.min(decayedBytes, this.#tightBytes),
+      );
+    }
     const thresholdBytes = Math.max(
       RESIDENT_THRESHOLD_BYTES,
       this.#baselineBytes + GROWTH_THRESHOLD_BYTES,

@@ -10,14 +10,18 @@ import {
 } from "../../../net/agent/memory_manager.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
 
-function createMonitor() {
+function createMonitor(budgetBytes?: number) {
   const time = new VirtualTime();
   const process = { bytes: RESIDENT_THRESHOLD_BYTES - 1, collections: 0 };
-  const monitor = new GrowthMonitor({
-    residentBytes: () => process.bytes,
-    retainedBytes: () => 0,
-    collectIncrementally: () => void (process.collections += 1),
-  }, time);
+  const monitor = new GrowthMonitor(
+    {
+      residentBytes: () => process.bytes,
+      retainedBytes: () => 0,
+      collectIncrementally: () => void (process.collections += 1),
+    },
+    time,
+    budgetBytes,
+  );
   /**
    * Sets the resident size and returns the number of collections that it
    * triggers.
@@ -51,14 +55,33 @@ Deno.test("GrowthMonitor collects once per growth step above the size threshold"
   );
 });
 
-Deno.test("GrowthMonitor lowers its baseline when memory is released", () => {
-  const { collectionsAt } = createMonitor();
+Deno.test("GrowthMonitor lowers its baseline when an idle agent has released memory", () => {
+  const { time, collectionsAt } = createMonitor();
   collectionsAt(2 * RESIDENT_THRESHOLD_BYTES);
+  time.advance(5_000);
   assert.equal(collectionsAt(RESIDENT_THRESHOLD_BYTES), 0);
   assert.equal(
     collectionsAt(RESIDENT_THRESHOLD_BYTES + GROWTH_THRESHOLD_BYTES),
     1,
   );
+});
+
+Deno.test("GrowthMonitor ignores a return to a recent peak, but not to an old one", () => {
+  const { collectionsAt } = createMonitor();
+  assert.deepEqual([350e6, 280e6, 350e6, 280e6, 350e6].map(collectionsAt), [
+    1,
+    0,
+    0,
+    0,
+    0,
+  ]);
+  for (let n = 0; n < 100; n++) collectionsAt(280e6);
+  assert.equal(collectionsAt(350e6), 1);
+});
+
+Deno.test("GrowthMonitor collects at each peak near the memory budget", () => {
+  const { collectionsAt } = createMonitor(400e6);
+  assert.deepEqual([350e6, 280e6, 350e6].map(collectionsAt), [1, 0, 1]);
 });
 
 Deno.test("GrowthMonitor leaves no timer when idle or stopped", () => {

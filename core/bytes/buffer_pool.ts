@@ -3,6 +3,7 @@
  * than reading into it, and V8 is slow to collect it. Returning a buffer is
  * optional: one that is never released is garbage collected.
  */
+import { allocateReleasable, releaseBytes } from "./releasable_bytes.ts";
 
 /**
  * The minimum size of a pooled buffer. Smaller buffers are cheap to allocate.
@@ -106,3 +107,9 @@ export class BufferPool {
     this.#freeBytes += buffer.byteLength;
   }
 }
+
+/** A source of buffers that their last user frees with `releaseBytes`. */
+export const RELEASABLE_BUFFERS: BufferSource = {
+  take: allocateReleasable,
+  giveBack: (buffer) => releaseBytes(new Uint8Array(buffer)),
+};

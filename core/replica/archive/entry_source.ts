@@ -3,7 +3,9 @@
  * pin segments, so any read may find that its entries have been dropped.
  */
 import { describeLastEntry, type IndexRange } from "../../archive/objects.ts";
+import { RELEASABLE_BUFFERS } from "../../bytes/buffer_pool.ts";
 import { concatBytes } from "../../bytes/bytes.ts";
+import { releaseBytes } from "../../bytes/releasable_bytes.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { isCold } from "../../cold_read.ts";
@@ -53,6 +55,7 @@ export async function readCommitted(
         from: logIndex(lastIndex + 1),
         countMax: range.lastIndex - lastIndex,
         bytesMax: Math.min(READ_BYTES_MAX, bytesMax - sizeBytes),
+        buffers: RELEASABLE_BUFFERS,
       })
     );
     if (read === undefined) return undefined;
@@ -67,7 +70,9 @@ export async function readCommitted(
   const timeMs = chunks.length === 0
     ? 0
     : describeLastEntry(chunks.at(-1)!).timeMs;
-  return { firstIndex, lastIndex, timeMs, bytes: concatBytes(chunks) };
+  const bytes = concatBytes(chunks);
+  chunks.forEach(releaseBytes);
+  return { firstIndex, lastIndex, timeMs, bytes };
 }
 
 /**

@@ -3,7 +3,9 @@
  * their headers; the pack worker decodes the records (entry_chunk.ts).
  */
 import { assert } from "../../assert.ts";
+import { RELEASABLE_BUFFERS } from "../../bytes/buffer_pool.ts";
 import { byteWindow, concatBytes } from "../../bytes/bytes.ts";
+import { releaseBytes } from "../../bytes/releasable_bytes.ts";
 import type { Logs } from "../../cluster/logs.ts";
 import type { Transactions } from "../../cluster/transactions/transactions.ts";
 import { whenWarm } from "../../cold_read.ts";
@@ -77,7 +79,10 @@ export class EntryScan {
       });
       if (result === undefined) return;
       fromIndex = result.lastIndex + 1;
-      if ("bytes" in result) yield this.#toChunk(result.bytes);
+      if (!("bytes" in result)) continue;
+      const chunk = this.#toChunk(result.bytes);
+      releaseBytes(result.bytes);
+      yield chunk;
     }
   }
 
@@ -92,6 +97,7 @@ export class EntryScan {
           from: logIndex(fromIndex),
           bytesMax: READ_BYTES_MAX,
           countMax: Math.min(READ_ENTRIES_MAX, toIndex - fromIndex + 1),
+          buffers: RELEASABLE_BUFFERS,
         });
         assert(entries !== undefined, `Entry ${fromIndex} is not in the log`);
         return entries;

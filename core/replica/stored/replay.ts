@@ -3,6 +3,9 @@
  * state by replaying entries on top of an earlier state.
  */
 import { assert } from "../../assert.ts";
+import { RELEASABLE_BUFFERS } from "../../bytes/buffer_pool.ts";
+import { byteWindow } from "../../bytes/bytes.ts";
+import { releaseBytes } from "../../bytes/releasable_bytes.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import type { CommittedEntry } from "../../cluster/replicated_state.ts";
 import type { Sections } from "../../cluster/sections.ts";
@@ -10,8 +13,8 @@ import { type Cold, isCold } from "../../cold_read.ts";
 import type { Scheduler } from "../../env.ts";
 import { type LogIndex, logIndex, type LogPoint } from "../../ids.ts";
 import type { DamagedRange } from "../../log/damage.ts";
-import { decodeEntries, type Entry } from "../../log/entry.ts";
-import type { EntryRange } from "../../log/log_reader.ts";
+import { type Entry, peekHeader, toEntry } from "../../log/entry.ts";
+import type { EntriesRequest, EntryRange } from "../../log/log_reader.ts";
 import type { Log } from "../../log/log.ts";
 import type { ConfigurationEntry } from "../../raft/configuration.ts";
 import { sleep } from "../../timing/time.ts";
@@ -81,9 +84,13 @@ export async function scanEntries(
 
 function visit(result: EntryRange | DamagedRange, visitor: EntryVisitor): void {
   if (!("bytes" in result)) return visitor.onDamage(result);
-  const decoded = decodeEntries(result.bytes);
-  assert(decoded.ok, "The log returned entries that it did not validate");
-  for (const entry of decoded.entries) visitor.onEntry(entry);
+  // The log has verified the checksums.
+  const window = byteWindow(result.bytes);
+  for (let at = 0; at < result.bytes.length;) {
+    const header = peekHeader(window, at);
+    visitor.onEntry(toEntry(window, at, header));
+    at += header.lengthBytes;
+  }
 }
 
 /**
@@ -92,7 +99,7 @@ function visit(result: EntryRange | DamagedRange, visitor: EntryVisitor): void {
  */
 export function readEntriesOrDamage(
   log: Log,
-  request: { readonly from: LogIndex; readonly countMax: number },
+  request: Omit<EntriesRequest, "bytesMax">,
 ): EntryRange | DamagedRange {
   try {
     const result = log.entriesFrom({ ...request, bytesMax: READ_BYTES_MAX });
@@ -181,10 +188,16 @@ export class Replay {
   advanceOneBatch(log: Log, to: LogIndex): Cold | undefined {
     const from = logIndex(this.#lastReplayed.index + 1);
     const result = log.withoutBlocking(() =>
-      readEntriesOrDamage(log, { from, countMax: to - from + 1 })
+      readEntriesOrDamage(log, {
+        from,
+        countMax: to - from + 1,
+        buffers: RELEASABLE_BUFFERS,
+      })
     );
     if (isCold(result)) return result;
     visit(result, this.#visitor);
+    // `toPendingEntry` copies all that the state keeps.
+    if ("bytes" in result) releaseBytes(result.bytes);
     return undefined;
   }
 

@@ -1,4 +1,5 @@
 /** The target sizes of packs and of the jobs that write them. */
+import { MINUTE_MS } from "../timing/time.ts";
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
@@ -31,6 +32,13 @@ export interface PackLimits {
   readonly chunkBytes: number;
   /** The size of one part of a manifest. */
   readonly partBytes: number;
+  /** A replacement for the default of `PackOptions.localBytes`. */
+  readonly localBytesDefault?: number;
+  /**
+   * The expected lifetime below which records are not worth packing or merging.
+   * By default, all records are.
+   */
+  readonly shortLifetimeMs?: number;
 }
 
 /** The sizes that agents use. */
@@ -42,6 +50,7 @@ export const PACK_LIMITS: PackLimits = {
   jobBytes: 256 * MIB,
   chunkBytes: 512 * KIB,
   partBytes: 64 * KIB,
+  shortLifetimeMs: 15 * MINUTE_MS,
 };
 
 /** Returns the memory limit for keys. */

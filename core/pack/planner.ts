@@ -1,6 +1,6 @@
 /**
- * Chooses the packs to rewrite next. It is a pure function of the manifest and
- * the replicated state, so a new leader continues where the last one stopped.
+ * Chooses the packs to rewrite next. It keeps no state of its own, so a new
+ * leader continues where the last one stopped.
  */
 import type { PackLimits } from "./limits.ts";
 import type { Pack } from "./manifest.ts";
@@ -11,6 +11,11 @@ import { listByHome, sumTotals, type Usages } from "./usage_tracker.ts";
 
 /** The number of shared packs of one level that are merged. */
 const MERGE_COUNT = 4;
+/**
+ * Maximum number of extents that one plan examines for short-lived records. Further
+ * packs are merged regardless, which bounds the growth of the manifest.
+ */
+const FORECAST_EXTENTS_MAX = 32_768;
 /** Maximum number of packs that one job rewrites, however small they are. */
 const JOB_PACKS_MAX = 1_024;
 /**
@@ -34,6 +39,8 @@ export interface RewriteInput {
   /** Maximum stored size of the live records that one job rewrites. */
   readonly jobBytes: number;
   readonly limits: PackLimits;
+  /** Reports whether retention is expected to delete most of a pack soon. */
+  readonly isShortLived?: (usage: PackUsage) => Promise<boolean>;
   readonly pause: Pause;
 }
 
@@ -119,20 +126,34 @@ function* listElsewhere({ usages, home }: RewriteInput): Generator<PackUsage> {
   }
 }
 
+/** Plans a merge of packs that are not short-lived. */
+async function planMerge(
+  input: RewriteInput,
+): Promise<RewritePlan | undefined> {
+  // A forecast examines extents, so it is made only if a merge is otherwise due.
+  return await findMerge(input) && await findMerge(input, input.isShortLived);
+}
+
 /**
  * Plans to merge shared or small packs of one level whose ranges of logs
  * overlap. A log then has only a few extents per level, and the size of an
  * extent grows by `MERGE_COUNT` with each level.
  */
-async function planMerge(
+async function findMerge(
   { usages, damaged, pause }: RewriteInput,
+  isSkipped?: RewriteInput["isShortLived"],
 ): Promise<RewritePlan | undefined> {
   const step = pausePeriodically(pause);
   let overlapping: PackUsage[] = [];
+  let extentCount = 0;
   for (const usage of usages.mergeable) {
     await step();
     const { name, level } = usage.pack;
     if (damaged.has(name)) continue;
+    extentCount += usage.extentCount;
+    if (extentCount <= FORECAST_EXTENTS_MAX && await isSkipped?.(usage)) {
+      continue;
+    }
     overlapping = overlapping.filter(({ pack, lastLogId }) =>
       pack.level === level && lastLogId >= usage.firstLogId
     );

@@ -391,6 +391,7 @@ export class PackManager {
     await this.#compactionDeadline.refresh(pause);
     const { dueIndex } = this.#compactionDeadline;
     if (dueIndex >= log.firstIndex) await this.#releaseSegments(dueIndex);
+    await this.#policy.forecast(pause);
     await pause();
     this.#policy.assess();
     // Segments that are dead need no job.

@@ -27,6 +27,7 @@ import type {
   PackJobRunnerParts,
 } from "./pack_job_runner.ts";
 import { isManifestDefect, planReplacement } from "./replacement.ts";
+import { RetentionForecast } from "./retention_forecast.ts";
 import { takeOldest } from "./segment_policy.ts";
 import type { SnapshotTransfers } from "./snapshot_transfers.ts";
 import type { PackJobReason } from "./types.ts";
@@ -265,6 +266,7 @@ export class Packer {
 
   async #planRewrite(pause: Pause): Promise<PackJob | undefined> {
     const { storage, sections, reports, localPacks } = this.#parts;
+    const forecast = new RetentionForecast(this.#parts, pause);
     const plan = await planRewrite({
       usages: await localPacks.measure(),
       damaged: storage.damaged,
@@ -273,6 +275,7 @@ export class Packer {
       isLowOnSpace: storage.home === LOCAL && reports.isLowOnSpace,
       jobBytes: this.#jobBytes,
       limits: storage.limits,
+      isShortLived: (usage) => forecast.isPackShortLived(usage),
       pause,
     });
     return plan && {

@@ -2,14 +2,18 @@
  * Decides how many of this node's segments should be packed, and how urgently.
  * Segments are packed when they exceed their size limit, when they take much of
  * the remaining disk, or when their live records keep many deleted ones on disk.
+ * Without an archive, short-lived records do not count toward the default limit.
  */
-import type { Sections } from "../../cluster/sections.ts";
 import type { Log, SegmentStats } from "../../log/log.ts";
 import { SEGMENT_HEADER_BYTES } from "../../log/segment_header.ts";
+import type { Pause } from "../../pack/run.ts";
 import type { SegmentPressure } from "../../raft/messages.ts";
 import type { StorageReports } from "../storage_reports.ts";
 import type { ReplicaOptions } from "../types.ts";
-import type { ManifestStore } from "./manifest_store.ts";
+import {
+  RetentionForecast,
+  type RetentionForecastParts,
+} from "./retention_forecast.ts";
 import type { ThrottleLimits } from "./types.ts";
 
 const MIB = 1024 * 1024;
@@ -19,6 +23,11 @@ export const LOCAL_BYTES_DEFAULT = 4096 * MIB;
 export const LOCAL_BYTES_WITH_ARCHIVE_DEFAULT = 1024 * MIB;
 /** Maximum size of the segments, as a fraction of their sum with the free space. */
 const ROOM_FRACTION_MAX = 1 / 4;
+/**
+ * The fraction up to which short-lived records stay in segments. It is below
+ * `ROOM_FRACTION_MAX`, so that deferred work never causes pressure.
+ */
+const ROOM_FRACTION_DEFERRED = 1 / 5;
 /** The fraction at which packing is no longer paced. */
 const ROOM_FRACTION_URGENT = 1 / 2;
 /**
@@ -44,11 +53,7 @@ const THROTTLE_LIMITS: ThrottleLimits = {
 };
 
 /** The dependencies of `SegmentPolicy`. */
-export interface SegmentPolicyParts {
-  readonly options: ReplicaOptions;
-  readonly log: Log;
-  readonly sections: Sections;
-  readonly manifests: ManifestStore;
+export interface SegmentPolicyParts extends RetentionForecastParts {
   readonly reports: StorageReports;
 }
 
@@ -70,9 +75,26 @@ export class SegmentPolicy {
   /** The sum of the segments and the free space, which appends do not change. */
   #roomBytes = Infinity;
   #wantedIndex = 0;
+  /** The size of the short-lived records in the segments, according to `forecast`. */
+  #shortLivedBytes = 0;
 
   constructor(parts: SegmentPolicyParts) {
     this.#parts = parts;
+  }
+
+  /** Measures the short-lived records, unless they cannot affect `assess`. */
+  async forecast(pause: Pause): Promise<void> {
+    const { log } = this.#parts;
+    // The margin covers the appends until the next call.
+    if (!this.#mayDefer || log.sizeBytes < this.#localBytes / 2) {
+      this.#shortLivedBytes = 0;
+      return;
+    }
+    const forecast = new RetentionForecast(this.#parts, pause);
+    this.#shortLivedBytes = toStoredBytes(
+      log,
+      await forecast.estimateUnpackedBytes(),
+    );
   }
 
   /** Updates `wantedIndex`. It makes a pass over all logs. */
@@ -155,11 +177,32 @@ export class SegmentPolicy {
     // On a full disk, local packs take space from the reserve. That is worthwhile
     // only if it frees deleted records.
     if (!this.#hasArchive && reports.fullError !== undefined) return 0;
-    return log.sizeBytes - Math.min(this.#localBytes, this.#roomLimitBytes);
+    return log.sizeBytes - Math.min(this.#sizeLimitBytes, this.#roomLimitBytes);
+  }
+
+  /** The limit on the size of the segments, including short-lived records. */
+  get #sizeLimitBytes(): number {
+    const localBytes = this.#localBytes;
+    if (!this.#mayDefer) return localBytes;
+    const bytesMax = Math.max(
+      localBytes,
+      ROOM_FRACTION_DEFERRED * this.#roomBytes,
+    );
+    return Math.min(localBytes + this.#shortLivedBytes, bytesMax);
+  }
+
+  /**
+   * Whether short-lived records may exceed the limit. An operator's limit is exact,
+   * and with an archive the limit bounds the entries that a restore replays.
+   */
+  get #mayDefer(): boolean {
+    return !this.#hasArchive &&
+      this.#parts.options.packs?.localBytes === undefined;
   }
 
   get #localBytes(): number {
-    return this.#parts.options.packs?.localBytes ??
+    const { options, storage } = this.#parts;
+    return options.packs?.localBytes ?? storage.limits.localBytesDefault ??
       (this.#hasArchive
         ? LOCAL_BYTES_WITH_ARCHIVE_DEFAULT
         : LOCAL_BYTES_DEFAULT);
@@ -233,9 +276,7 @@ function getExcessDeadBytes(parts: SegmentPolicyParts): number {
   const liveSourceBytes = manifest.logs.size === 0
     ? logs.sizeBytes
     : logs.estimateBytesFrom((id) => manifest.getEndOffset(id));
-  // The sizes of logs count compressed batches as decoded.
-  const liveBytes = liveSourceBytes *
-    (log.sizeBytes / log.estimateSourceBytes());
+  const liveBytes = toStoredBytes(log, liveSourceBytes);
   const allowance = reports.isLowOnSpace
     ? LOW_SPACE_DEAD_ALLOWANCE
     : DEAD_ALLOWANCE;
@@ -246,6 +287,11 @@ function getExcessDeadBytes(parts: SegmentPolicyParts): number {
   );
   const headerBytes = log.segmentStats().length * SEGMENT_HEADER_BYTES;
   return log.sizeBytes - headerBytes - liveBytes - allowedBytes;
+}
+
+/** Converts a size that counts compressed batches as decoded to a size in segments. */
+function toStoredBytes(log: Log, sourceBytes: number): number {
+  return sourceBytes * (log.sizeBytes / log.estimateSourceBytes());
 }
 
 function getAllowanceBytesMin({ config }: ReplicaOptions): number {

@@ -19,7 +19,8 @@ export interface PackOptions {
   readonly getClusterId: () => string;
   /**
    * The size of the segments above which the oldest are packed. The default
-   * depends on whether the cluster has an archive.
+   * depends on whether the cluster has an archive. Without one, short-lived
+   * records do not count toward the default.
    */
   readonly localBytes?: number | undefined;
   /** The size of the cache of decompressed blocks. */

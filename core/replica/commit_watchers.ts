@@ -7,17 +7,21 @@ import type { LogId } from "../ids.ts";
 
 /**
  * Observes commits. The change is "records" if a watched log may have changed, and
- * "names" if only some log was created, deleted or renamed. It must not call the
- * replica.
+ * "names" if only some log was created, deleted or renamed. `logId` is the watched log,
+ * unless any may have changed. The listener must not call the replica.
  */
-export type CommitListener = (change: "records" | "names") => void;
+export type CommitListener = (
+  change: "records" | "names",
+  logId?: LogId,
+) => void;
 
 /** The counters that reveal the creation, deletion or renaming of a log. */
 type NameCounters = Pick<Logs, "nameChangeCount" | "nextId">;
 
 /** The listeners of one replica. */
 export class CommitWatchers {
-  readonly #listeners = new Set<CommitListener>();
+  /** The number of registrations of each listener. */
+  readonly #listeners = new Map<CommitListener, number>();
   /** The listeners of each log. Most logs have only one, which needs no set. */
   readonly #byLog = new Map<LogId, CommitListener | Set<CommitListener>>();
   #names: NameCounters | undefined;
@@ -27,20 +31,29 @@ export class CommitWatchers {
     return this.#listeners.size === 0;
   }
 
-  /** Registers a listener until the returned function is called. */
+  /**
+   * Registers a listener until the returned function is called. A listener may have
+   * several registrations, which must not share a log.
+   */
   watch(logIds: readonly LogId[], listener: CommitListener): () => void {
-    this.#listeners.add(listener);
+    this.#listeners.set(listener, (this.#listeners.get(listener) ?? 0) + 1);
     for (const logId of logIds) {
       const existing = this.#byLog.get(logId);
       if (existing === undefined) this.#byLog.set(logId, listener);
       else if (existing instanceof Set) existing.add(listener);
       else this.#byLog.set(logId, new Set([existing, listener]));
     }
-    return () => this.#remove(logIds, listener);
+    let isRegistered = true;
+    return () => {
+      if (isRegistered) this.#remove(logIds, listener);
+      isRegistered = false;
+    };
   }
 
   #remove(logIds: readonly LogId[], listener: CommitListener): void {
-    if (!this.#listeners.delete(listener)) return;
+    const count = this.#listeners.get(listener)! - 1;
+    if (count === 0) this.#listeners.delete(listener);
+    else this.#listeners.set(listener, count);
     for (const logId of logIds) {
       const existing = this.#byLog.get(logId);
       const wasLast = existing instanceof Set
@@ -56,7 +69,7 @@ export class CommitWatchers {
     { nameChangeCount, nextId }: NameCounters,
   ): void {
     if (changed === undefined) {
-      for (const listener of this.#listeners) listener("records");
+      for (const listener of this.#listeners.keys()) listener("records");
     } else if (!this.isEmpty) {
       for (const logId of changed) this.#notifyLog(logId);
     }
@@ -65,12 +78,12 @@ export class CommitWatchers {
       return;
     }
     this.#names = { nameChangeCount, nextId };
-    for (const listener of this.#listeners) listener("names");
+    for (const listener of this.#listeners.keys()) listener("names");
   }
 
   #notifyLog(logId: LogId): void {
     const listeners = this.#byLog.get(logId);
-    if (!(listeners instanceof Set)) return listeners?.("records");
-    for (const listener of listeners) listener("records");
+    if (!(listeners instanceof Set)) return listeners?.("records", logId);
+    for (const listener of listeners) listener("records", logId);
   }
 }

@@ -382,9 +382,10 @@ export const DIFFERENCES: readonly IntendedDifference[] = [
   {
     apis: ["Fetch"],
     versions: "7+",
-    cases: ["sessionEpoch=0"],
-    fields: { sessionId: ["<set>", 0] },
-    reason: "Fetch sessions are not supported, so clients send full requests.",
+    cases: ["session, other connection"],
+    fields: { errorCode: [0, 70] },
+    reason:
+      "A fetch session belongs to its connection, so no other client can use or close it.",
   },
   {
     apis: ["Fetch"],

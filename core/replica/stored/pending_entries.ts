@@ -15,7 +15,7 @@ import type {
   CommandResult,
   SectionTag,
 } from "../../cluster/replicated_state.ts";
-import { LOGS } from "../../cluster/logs.ts";
+import { LOGS, tryDecodeLogCommand } from "../../cluster/logs.ts";
 import { TOPICS } from "../../cluster/topic_commands.ts";
 import { TRANSACTIONS } from "../../cluster/transactions/commands.ts";
 import { findLogWithChangedLimits } from "../../cluster/retention.ts";
@@ -248,6 +248,8 @@ export class PendingEntries {
       if (entry.command !== undefined) {
         const released = this.#sections.topics.findReleasedLogs(entry.command);
         for (const id of released) changedLogs.add(id);
+        const command = tryDecodeLogCommand(entry.command);
+        if (command?.kind === "trim") changedLogs.add(command.id);
       }
       const result = this.#apply(entry);
       if (entry.command?.section === TRANSACTIONS) {

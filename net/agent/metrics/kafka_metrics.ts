@@ -21,6 +21,8 @@ export function createKafkaMetrics(kafka: KafkaSources): readonly Metric[] {
       labels: { api },
       value: read(stats),
     }));
+  const readTotal = (read: (stats: RequestStats) => number) => () =>
+    kafka.connectionCount === undefined ? [] : [{ value: read(kafka.stats) }];
   return [{
     name: "proglog_kafka_connections",
     help: "Connections from Kafka clients.",
@@ -42,10 +44,18 @@ export function createKafkaMetrics(kafka: KafkaSources): readonly Metric[] {
     name: "proglog_kafka_failed_logins_total",
     help: "SASL logins that were rejected.",
     type: "counter",
-    read: () =>
-      kafka.connectionCount === undefined
-        ? []
-        : [{ value: kafka.stats.failedLoginCount }],
+    read: readTotal(({ failedLoginCount }) => failedLoginCount),
+  }, {
+    name: "proglog_kafka_fetch_sessions",
+    help: "Open fetch sessions of Kafka consumers.",
+    type: "gauge",
+    read: readTotal(({ fetchSessions }) => fetchSessions.openCount),
+  }, {
+    name: "proglog_kafka_refused_fetch_sessions_total",
+    help:
+      "Fetch sessions that were refused or closed for lack of memory. Their consumers send full fetches.",
+    type: "counter",
+    read: readTotal(({ fetchSessions }) => fetchSessions.refusedCount),
   }, {
     name: "proglog_kafka_requests_total",
     help: "Kafka requests started, by API.",

@@ -1,5 +1,5 @@
-/** Serves Fetch. Every fetch is a full one: fetch sessions are not supported. */
-import { isProglogError, type ProglogError } from "../../../core/errors.ts";
+/** Serves Fetch. */
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { CONSUME_BATCH_BYTES_MAX } from "../../../core/limits.ts";
 import { sleep } from "../../../core/timing/time.ts";
 import { KAFKA_ERROR } from "../../protocol/kafka/error_codes.ts";
@@ -13,19 +13,27 @@ import {
   canSendCompressed,
   encodeCompressed,
 } from "../../protocol/kafka/records/encode_compressed.ts";
-import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
+import type { ResponseOf } from "../../protocol/kafka/schema.ts";
 import type { QuotaDelay } from "../../service/limits/subject_limits.ts";
 import type {
   Fetched,
+  FetchResult,
   PartitionRead,
-} from "../../service/partitions/fetch_partitions.ts";
+} from "../../service/partitions/fetch_types.ts";
+import {
+  type Outcome,
+  toFailure,
+} from "../../service/partitions/partition_lookup.ts";
 import type { RecordEncoder } from "../../service/partitions/read_pass.ts";
 import type { ErrorTable } from "./errors.ts";
 import {
-  nestOutcomes,
-  type ResponseFormat,
-  settle,
-} from "./partition_lists.ts";
+  FetchSessions,
+  fromKey,
+  type IncomingFetch,
+  type OpenSession,
+  toReads,
+} from "./fetch_sessions.ts";
+import { createConverter, type ResponseFormat } from "./partition_lists.ts";
 import {
   type KafkaCall,
   type KafkaConnection,
@@ -77,17 +85,13 @@ type PartitionResponse = NonNullable<
 function createFormat(
   isolationLevel: number,
   errorCodes: ErrorTable,
-): ResponseFormat<
-  { readonly partitionIndex: number },
-  Fetched,
-  PartitionResponse
-> {
+): ResponseFormat<PartitionRead, Fetched, PartitionResponse> {
   const abortedTransactions = isolationLevel === READ_UNCOMMITTED ? null : [];
   return {
     errorCodes,
     succeeded: (
       { parts, epoch, lowestOffset, stableOffset, endOffset, followerId },
-      { partitionIndex },
+      { partition: partitionIndex },
     ) => ({
       partitionIndex,
       highWatermark: endOffset,
@@ -97,7 +101,11 @@ function createFormat(
       preferredReadReplica: followerId,
       records: parts.map((batches) => setLeaderEpoch(batches, epoch)),
     }),
-    failed: ({ errorCode }, { partitionIndex }, { code, details }) => ({
+    failed: (
+      { errorCode },
+      { partition: partitionIndex },
+      { code, details },
+    ) => ({
       partitionIndex,
       abortedTransactions: code === "not_found" ? [] : null,
       errorCode: details["kind"] === "unknown_topic_id"
@@ -110,18 +118,29 @@ function createFormat(
 /** Returns the route of Fetch. */
 export function fetchRoutes(context: KafkaContext): readonly Route[] {
   const delays: ReadDelays = new WeakMap();
-  let ids = new TopicIds("");
+  const sessions = new FetchSessions(context);
+  let clusterIds = new TopicIds("");
+  const getIds = (): TopicIds => {
+    const clusterId = context.getClusterId();
+    if (clusterId !== clusterIds.clusterId) {
+      clusterIds = new TopicIds(clusterId);
+    }
+    return clusterIds;
+  };
   return [
     route(FETCH, async (call, request) => {
+      const ids = call.apiVersion < TOPIC_ID_VERSION_MIN ? undefined : getIds();
+      const fetch = { call, request, ids };
+      const admission = sessions.admit(fetch);
+      if (!admission.ok) return { errorCode: admission.errorCode };
       const throttleTimeMs = await waitForQuota(context, call, delays);
-      if (throttleTimeMs > 0) return { throttleTimeMs };
-      if (call.apiVersion < TOPIC_ID_VERSION_MIN) {
-        return await fetchRecords(context, call, request);
+      const response = throttleTimeMs > 0
+        ? { throttleTimeMs }
+        : await fetchRecords(context, fetch, admission.session);
+      if (response.throttleTimeMs !== undefined) {
+        return { ...response, sessionId: sessions.throttle(fetch) };
       }
-      const clusterId = context.getClusterId();
-      if (clusterId !== ids.clusterId) ids = new TopicIds(clusterId);
-      const response = await fetchRecords(context, call, request, ids);
-      return call.apiVersion < LEADER_HINT_VERSION_MIN
+      return ids === undefined || call.apiVersion < LEADER_HINT_VERSION_MIN
         ? response
         : addLeaderHints(context, response, ids);
     }),
@@ -150,24 +169,23 @@ async function waitForQuota(
 
 async function fetchRecords(
   context: KafkaContext,
-  call: KafkaCall,
-  request: RequestOf<typeof FETCH>,
-  ids?: TopicIds,
+  fetch: IncomingFetch,
+  session: OpenSession | undefined,
 ): Promise<FetchResponse> {
-  // An incremental fetch omits partitions that only its session would know.
-  if (request.sessionEpoch > 0) {
-    return { errorCode: KAFKA_ERROR.FETCH_SESSION_ID_NOT_FOUND };
+  const { call, request, ids } = fetch;
+  const reads: PartitionRead[] = [];
+  for (const topic of session ? [] : request.topics) {
+    for (const read of toReads(topic, ids)) reads.push(read);
   }
-  const { topics } = request;
   const isUncommitted = request.isolationLevel === READ_UNCOMMITTED;
   const byteRate = context.service.partitions.quota.getByteRate(
     call.peer,
     "consume",
   );
   const quotaBytes = Math.max(byteRate, THROTTLED_BYTES_MIN);
-  const outcomes = await settle(context.service.partitions.fetch(call, {
+  const result = await context.service.partitions.fetch(call, {
     connection: call.connection,
-    reads: toReads(request, ids),
+    reads: session?.partitions ?? reads,
     bytesMin: request.minBytes,
     bytesMax: Math.min(request.maxBytes, quotaBytes),
     firstBatchBytesMax: Math.min(CONSUME_BATCH_BYTES_MAX, quotaBytes),
@@ -181,42 +199,37 @@ async function fetchRecords(
       }),
     rack: request.rackId ? context.viewRack(request.rackId) : undefined,
     encoder: createEncoder(call),
-  }));
-  if (isProglogError(outcomes, "overloaded")) {
-    return await throttle(context, call, outcomes);
+  }).catch(toFailure);
+  if (isProglogError(result, "overloaded")) {
+    return await throttle(context, call, result);
   }
-  const errorCodes = Array.isArray(outcomes)
-    ? READ_ERROR_CODES
-    : NODE_ERROR_CODES;
-  const format = createFormat(request.isolationLevel, errorCodes);
-  return {
-    topics: nestOutcomes(call, { topics, outcomes }, format).map((
-      { name, partitions },
-      index,
-    ) => ({ name, topicId: topics[index]!.topicId, partitions })),
+  const sessionId = session?.id ?? 0;
+  if (!(result instanceof ProglogError)) {
+    return { sessionId, topics: toTopics(fetch, result, READ_ERROR_CODES) };
+  }
+  const failed = {
+    reads: session?.partitions.reset() ?? reads,
+    outcomes: result,
   };
+  return { sessionId, topics: toTopics(fetch, failed, NODE_ERROR_CODES) };
 }
 
-/** Returns the reads of a request. `ids` is set if the request names topics by ID. */
-function toReads(
-  { topics }: RequestOf<typeof FETCH>,
-  ids: TopicIds | undefined,
-): PartitionRead[] {
-  const reads: PartitionRead[] = [];
-  for (const topic of topics) {
-    const topicId = ids?.toLogId(topic.topicId);
-    for (const entry of topic.partitions) {
-      reads.push({
-        topic: topic.name,
-        topicId,
-        partition: entry.partitionIndex,
-        epoch: entry.currentLeaderEpoch,
-        offset: entry.fetchOffset,
-        bytesMax: entry.partitionMaxBytes,
-      });
-    }
-  }
-  return reads;
+/** Returns the topics of a response. Each appears once, with all its partitions. */
+function toTopics(
+  { call, request, ids }: IncomingFetch,
+  { reads, outcomes }: {
+    readonly reads: FetchResult["reads"];
+    readonly outcomes: Outcome<FetchResult["outcomes"]>;
+  },
+  errorCodes: ErrorTable,
+): NonNullable<FetchResponse["topics"]> {
+  const format = createFormat(request.isolationLevel, errorCodes);
+  const responses = reads.map(createConverter(call, outcomes, format));
+  const byTopic = Map.groupBy(responses, (_, index) => reads[index]!.topicKey);
+  return [...byTopic].map(([key, partitions]) => ({
+    ...fromKey(key, ids),
+    partitions,
+  }));
 }
 
 /** Adds the leader and its address to the partitions that this node does not lead. */

@@ -51,10 +51,7 @@ export interface ResponseFormat<Partition, T, Response> {
   ): Response;
 }
 
-/**
- * Returns the topics of a response. An error that consecutive partitions share
- * is reported once.
- */
+/** Returns the topics of a response. */
 export function nestOutcomes<Partition, T, Response>(
   call: KafkaCall,
   { topics, outcomes }: {
@@ -63,9 +60,25 @@ export function nestOutcomes<Partition, T, Response>(
   },
   format: ResponseFormat<Partition, T, Response>,
 ): TopicEntry<Response>[] {
+  const convert = createConverter(call, outcomes, format);
+  return topics.map(({ name, partitions }) => ({
+    name,
+    partitions: partitions.map(convert),
+  }));
+}
+
+/**
+ * Returns a function that converts the next outcome with each call. An error that
+ * consecutive partitions share is reported once.
+ */
+export function createConverter<Partition, T, Response>(
+  call: KafkaCall,
+  outcomes: Outcomes<T>,
+  format: ResponseFormat<Partition, T, Response>,
+): (partition: Partition) => Response {
   let index = 0;
   let last: { error: ProglogError; fields: ErrorFields } | undefined;
-  const convert = (partition: Partition): Response => {
+  return (partition) => {
     const outcome = outcomes instanceof ProglogError
       ? outcomes
       : outcomes[index++] as Outcome<T>;
@@ -78,8 +91,4 @@ export function nestOutcomes<Partition, T, Response>(
     }
     return format.failed(last.fields, partition, outcome);
   };
-  return topics.map(({ name, partitions }) => ({
-    name,
-    partitions: partitions.map(convert),
-  }));
 }

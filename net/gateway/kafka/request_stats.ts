@@ -7,12 +7,23 @@ import type { Api } from "../../protocol/kafka/schema.ts";
 /** The first error of a request. "internal" means that its handler has a bug. */
 type Failure = ErrorCode | "internal";
 
+/** The counters of fetch sessions. */
+export interface FetchSessionStats {
+  openCount: number;
+  /** The number of requests that got no session, or lost it, for lack of memory. */
+  refusedCount: number;
+}
+
 /** The counters of the APIs that have been called. */
 export class RequestStats {
   /** The counters by the name of the API. */
   readonly byApi = new Map<string, ApiStats>();
   /** The number of SASL logins that were rejected. */
   failedLoginCount = 0;
+  readonly fetchSessions: FetchSessionStats = {
+    openCount: 0,
+    refusedCount: 0,
+  };
   readonly #clock: Pick<Clock, "monotonicMs">;
 
   constructor(clock: Pick<Clock, "monotonicMs">) {

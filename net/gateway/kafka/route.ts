@@ -1,6 +1,7 @@
 /** The interface between a Kafka connection and the handlers of its requests. */
 import type { Clock, Random, Scheduler } from "../../../core/env.ts";
 import type { LogId } from "../../../core/ids.ts";
+import type { NodeBudget } from "../../../core/node_budget.ts";
 import type {
   Api,
   RequestOf,
@@ -10,6 +11,7 @@ import type { ConnectionInput } from "../../service/partitions/partition_blocks.
 import type { RackReplicas } from "../../service/partitions/read_replicas.ts";
 import type { Service } from "../../service/service.ts";
 import type { Call } from "../../service/types.ts";
+import type { FetchSessionStats } from "./request_stats.ts";
 
 /** An admitted request. Its signal aborts when the connection closes. */
 export interface KafkaCall extends Call {
@@ -87,6 +89,7 @@ export interface KafkaContext {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly random: Random;
+  readonly nodeBudget: NodeBudget;
   /** The number of partitions of a topic whose creator does not choose one. */
   readonly partitionsDefault: number;
   /** Whether a Metadata request may create a topic. */
@@ -94,6 +97,7 @@ export interface KafkaContext {
   /** Whether a `read_uncommitted` fetch returns the records of open transactions. */
   readonly servesUncommitted: boolean;
   readonly waits?: WaitObserver;
+  readonly fetchSessionStats: FetchSessionStats;
   /** Maximum size of a stored record, including its tag and length. */
   readonly recordBytesMax: number;
   /** Called with the size of temporary buffers, so that they are collected early. */

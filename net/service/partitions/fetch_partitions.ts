@@ -8,13 +8,14 @@ import { offsetAfter } from "../../../core/log/batch_offsets.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { isOtherEpoch, replacedTopicError } from "../topics/topic_epochs.ts";
 import type { Call } from "../types.ts";
+import { FetchSession } from "./fetch_session.ts";
+import type { Fetched, FetchResult, PartitionRead } from "./fetch_types.ts";
 import {
   catchUp,
   confirmState,
   type Outcome,
   outOfRangeError,
   PartitionLookup,
-  type PartitionName,
 } from "./partition_lookup.ts";
 import {
   type FetchHistory,
@@ -45,19 +46,11 @@ const FOLLOWER_CHECK_INTERVAL_MS = 1_000;
 /** How long and how often a fetch delays other partitions for a cold one. */
 const WARM_UP = { waitMs: 100, intervalMs: 1_000 };
 
-/** The position and the limit of a read of one partition. */
-export interface PartitionRead extends PartitionName {
-  /** The epoch that the client last learned for the topic. */
-  readonly epoch?: number;
-  readonly offset: number;
-  readonly bytesMax: number;
-}
-
 /** A request to read partitions. Its sizes refer to the encoded records. */
 export interface FetchPartitionsRequest {
   /** The connection. Its fetches take turns among the partitions. */
   readonly connection: object;
-  readonly reads: readonly PartitionRead[];
+  readonly reads: readonly PartitionRead[] | FetchSession;
   /** The size below which the fetch waits, for up to `waitMaxMs`. */
   readonly bytesMin: number;
   readonly bytesMax: number;
@@ -73,19 +66,6 @@ export interface FetchPartitionsRequest {
   readonly rack?: RackReplicas | undefined;
 }
 
-/** The records and the bounds of one partition. */
-export interface Fetched {
-  readonly parts: readonly Uint8Array[];
-  readonly epoch: number;
-  readonly lowestOffset: number;
-  /** The stable offset, at which reads stop unless they include open records. */
-  readonly stableOffset: number;
-  /** The high watermark, which includes the records of open transactions. */
-  readonly endOffset: number;
-  /** The follower from which the consumer should fetch. If set, `parts` is empty. */
-  readonly followerId: number | undefined;
-}
-
 /** A fetch and its dependencies. */
 export interface FetchTask {
   readonly group: RaftGroup;
@@ -98,7 +78,7 @@ export interface FetchTask {
 
 /** The partitions of a request in the current state. */
 interface Opened {
-  /** One element per read of the request. */
+  /** One element per read. */
   readonly outcomes: readonly Outcome<PartitionCursor>[];
   /** The elements of `outcomes` that are not errors. */
   readonly cursors: readonly PartitionCursor[];
@@ -109,6 +89,7 @@ interface Opened {
 /** One fetch. After every wait, it authorizes and looks up its partitions again. */
 export class PartitionFetch {
   readonly #task: FetchTask;
+  readonly #session: FetchSession | undefined;
   readonly #startMs: number;
   readonly #deadlineMs: number;
   /** The reads of the current step, with the names of their topics. */
@@ -120,14 +101,16 @@ export class PartitionFetch {
   #isRouted = false;
 
   constructor(task: FetchTask) {
+    const { reads } = task.request;
     this.#task = task;
+    this.#session = reads instanceof FetchSession ? reads : undefined;
     this.#startMs = this.#nowMs;
     this.#deadlineMs = this.#startMs +
       Math.min(task.request.waitMaxMs, FETCH_WAIT_MAX_MS);
   }
 
-  /** Resolves to one outcome per read. Rejects with `not_leader` or `cancelled`. */
-  async run(): Promise<Outcome<Fetched>[]> {
+  /** Runs the fetch. Rejects with `not_leader` or `cancelled`. */
+  async run(): Promise<FetchResult> {
     const { group, call, request } = this.#task;
     const bytesMax = Math.max(
       request.firstBatchBytesMax,
@@ -150,14 +133,18 @@ export class PartitionFetch {
       } finally {
         reservation?.release();
       }
-      if (Array.isArray(step)) {
-        this.#forgetFailedNames(step);
-        if (isFollower) return deferErrorsToLeader(step);
-        this.#updateStaleOffsets(step);
-        return step;
-      }
+      if (Array.isArray(step)) return this.#complete(step);
       await step;
     }
+  }
+
+  #complete(step: readonly Outcome<Fetched>[]): FetchResult {
+    const { group, history } = this.#task;
+    this.#forgetFailedNames(step);
+    if (!this.#isFollower) this.#updateStaleOffsets(step);
+    const outcomes = this.#isFollower ? deferErrorsToLeader(step) : step;
+    return this.#session?.complete(group, outcomes, history.starvedLogId) ??
+      { reads: this.#reads, outcomes };
   }
 
   #forgetFailedNames(outcomes: readonly Outcome<Fetched>[]): void {
@@ -189,7 +176,8 @@ export class PartitionFetch {
       request.firstBatchBytesMax,
       grantedBytes,
     );
-    const opened = this.#open(bytesMax);
+    this.#reads = this.#listReads(0);
+    const opened = this.#open(this.#reads, bytesMax);
     return this.#confirmMisses(opened) ?? this.#warmUp(opened) ??
       meter.yieldIfDue(group.catchUpPacer) ??
       this.#attempt(opened, { bytesMax, firstBatchBytesMax });
@@ -212,16 +200,24 @@ export class PartitionFetch {
     return this.#task.group.clock.monotonicMs();
   }
 
-  #open(responseBytesMax: number): Opened {
+  /** Returns the reads to examine from an index on, with the names of their topics. */
+  #listReads(fromIndex: number): PartitionRead[] {
+    const { group, call, request: { reads }, history } = this.#task;
+    const all = reads instanceof FetchSession
+      ? reads.listActive(group, call)
+      : reads;
+    return all.slice(fromIndex).map((read) =>
+      history.topicNames.resolve(read, group.replica)
+    );
+  }
+
+  #open(reads: readonly PartitionRead[], responseBytesMax: number): Opened {
     const { group, call, request, history } = this.#task;
     const lookup = new PartitionLookup(group, call, "consume");
     const cursors: PartitionCursor[] = [];
     let rangeError: ProglogError | undefined;
     let epochError: ProglogError | undefined;
-    this.#reads = request.reads.map((read) =>
-      history.topicNames.resolve(read, group.replica)
-    );
-    const outcomes = this.#reads.map((read) => {
+    const outcomes = reads.map((read) => {
       const partition = lookup.find(read);
       if (partition instanceof ProglogError) return partition;
       if (isOtherEpoch(partition, read.epoch)) {
@@ -291,18 +287,18 @@ export class PartitionFetch {
     const read = probeRecords(cursor, cursor.bytesMax);
     if (!isCold(read)) return undefined;
     const untilMs = nowMs + WARM_UP.waitMs;
-    return this.#wait({ cursors: [], loads: [read.cold], untilMs });
+    return this.#wait({ loads: [read.cold], untilMs });
   }
 
   /** Redirects the partitions that followers should serve, and returns the others. */
   #route({ outcomes, cursors }: Opened): readonly PartitionCursor[] {
-    const { request: { rack, reads }, history: { redirects } } = this.#task;
+    const { request: { rack }, history: { redirects } } = this.#task;
     if (rack === undefined || this.#isRouted) return cursors;
     this.#isRouted = true;
     if (this.#isFollower) return cursors;
     outcomes.forEach((cursor, index) => {
       if (cursor instanceof ProglogError) return;
-      if (!hasCurrentEpoch(reads[index]!, cursor.partition)) return;
+      if (!hasCurrentEpoch(this.#reads[index]!, cursor.partition)) return;
       const { logId } = cursor.partition;
       const followerId = rack.chooseFollower(logId);
       if (followerId === undefined) return;
@@ -347,18 +343,19 @@ export class PartitionFetch {
     const untilMs = awaitsStorage
       ? Math.max(this.#deadlineMs, this.#startMs + LOAD_WAIT_MS)
       : this.#deadlineMs;
+    const isEmpty = cursors.length === 0 && !this.#session?.hasIdlePartitions;
     const isComplete = cursors.length < outcomes.length ||
-      cursors.length === 0 || pass.isLimited ||
+      isEmpty || pass.isLimited ||
       (bytes >= bytesMin && !awaitsStorage) || this.#nowMs >= untilMs ||
       cursors.some(({ error }) => error !== undefined);
     if (isComplete) return outcomes.map(toFetched);
     if (bytes > 0) { for (const { parts } of cursors) parts.length = 0; }
     return bytes === 0 || loads.length > 0
       ? this.#wait({ cursors, loads, untilMs })
-      : this.#accumulate(
-        cursors,
-        Math.max(1, Math.min(bytesMin, bytesMax) - bytes),
-      );
+      : this.#accumulate([...cursors], {
+        missingBytes: Math.max(1, Math.min(bytesMin, bytesMax) - bytes),
+        bytesMax,
+      });
   }
 
   /**
@@ -366,8 +363,8 @@ export class PartitionFetch {
    * the new records, so that the cost is linear in their number.
    */
   async #accumulate(
-    cursors: readonly PartitionCursor[],
-    missingBytes: number,
+    cursors: PartitionCursor[],
+    { missingBytes, bytesMax }: { missingBytes: number; bytesMax: number },
   ): Promise<void> {
     const { group: { replica }, call, meter } = this.#task;
     const { nameChangeCount } = replica.logs;
@@ -378,6 +375,11 @@ export class PartitionFetch {
       }
       if (call.isClosed || this.#hasLostRole) return;
       if (replica.logs.nameChangeCount !== nameChangeCount) return;
+      const activated = this.#open(this.#listReads(cursors.length), bytesMax);
+      for (const outcome of activated.outcomes) {
+        if (outcome instanceof ProglogError) return;
+        cursors.push(outcome);
+      }
       for (const cursor of cursors) {
         if (missingBytes <= 0 || !hasRecords(cursor)) continue;
         const batch = probeRecords(cursor, missingBytes);
@@ -395,7 +397,8 @@ export class PartitionFetch {
    * leadership or the call ends, or at `untilMs`. On a follower, it may resolve earlier.
    */
   #wait({ cursors, loads, untilMs }: {
-    readonly cursors: readonly PartitionCursor[];
+    /** If set, the wait also covers the idle partitions of the session. */
+    readonly cursors?: readonly PartitionCursor[];
     readonly loads: readonly Promise<void>[];
     readonly untilMs: number;
   }): Promise<void> {
@@ -404,10 +407,12 @@ export class PartitionFetch {
     if (this.#hasLostRole || call.isClosed) {
       return Promise.resolve();
     }
-    const logIds = cursors.map(({ partition }) => partition.logId);
+    const logIds = cursors?.map(({ partition }) => partition.logId) ?? [];
     const { nameChangeCount } = replica.logs;
+    const session = cursors && this.#session;
     return new Promise((resolve) => {
       const wake = (): void => {
+        if (session?.onActivated === wake) session.onActivated = undefined;
         cancelTimer();
         stopWatching();
         stopWatchingTerm?.();
@@ -427,6 +432,7 @@ export class PartitionFetch {
       const stopWatchingTerm = leaderTermSignal &&
         onAbort(leaderTermSignal, wake);
       const stopWatchingCall = onAbort(call.signal, wake);
+      if (session !== undefined) session.onActivated = wake;
       for (const load of loads) void load.then(wake);
     });
   }
@@ -434,9 +440,11 @@ export class PartitionFetch {
 
 function toFetched(outcome: Outcome<PartitionCursor>): Outcome<Fetched> {
   if (outcome instanceof ProglogError) return outcome;
-  const { error, parts, followerId, partition: { log, epoch } } = outcome;
+  const { error, parts, followerId, partition: { log, logId, epoch } } =
+    outcome;
   return error ??
     {
+      logId,
       parts,
       epoch,
       followerId,

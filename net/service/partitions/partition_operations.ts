@@ -13,10 +13,10 @@ import type { RaftGroup } from "../raft_group.ts";
 import type { PrepaidQuota } from "../limits/subject_limits.ts";
 import { CompressionGate } from "./compression_gate.ts";
 import {
-  type Fetched,
   type FetchPartitionsRequest,
   PartitionFetch,
 } from "./fetch_partitions.ts";
+import type { FetchResult } from "./fetch_types.ts";
 import { type Outcome, toFailure } from "./partition_lookup.ts";
 import {
   findOffsets,
@@ -56,7 +56,8 @@ export interface PartitionOperations {
   readonly waitForCharges: (connection: object) => Promise<void> | undefined;
   /** The rate limits, which apply before a request is read. */
   readonly quota: PrepaidQuota;
-  readonly fetch: UnaryOperation<FetchPartitionsRequest, Outcome<Fetched>[]>;
+  /** Reads partitions. With a session, it omits those that have not changed. */
+  readonly fetch: UnaryOperation<FetchPartitionsRequest, FetchResult>;
   readonly findOffsets: UnaryOperation<
     readonly OffsetQuery[],
     Outcome<FoundOffset | undefined>[]
@@ -155,7 +156,7 @@ function fetchOperation(dispatcher: Dispatcher): PartitionOperations["fetch"] {
   const histories = new WeakMap<object, FetchHistory>();
   const buffers = new ScratchBuffer();
   const meter = new WorkMeter();
-  return dispatcher.unary<FetchPartitionsRequest, Outcome<Fetched>[]>(
+  return dispatcher.unary<FetchPartitionsRequest, FetchResult>(
     { ...READ_SPEC, responseBytes: fetchedBytes },
     (call, request) => {
       const group = dispatcher.node.raftGroup;
@@ -167,7 +168,7 @@ function fetchOperation(dispatcher: Dispatcher): PartitionOperations["fetch"] {
   );
 }
 
-function fetchedBytes(outcomes: readonly Outcome<Fetched>[]): number {
+function fetchedBytes({ outcomes }: FetchResult): number {
   let bytes = 0;
   for (const outcome of outcomes) {
     if (!("parts" in outcome)) continue;

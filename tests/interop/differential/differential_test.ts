@@ -28,6 +28,7 @@ import {
 import { DIFFERENCES } from "../../../scripts/gen/kafka_differences.ts";
 import { CLUSTER_SCENARIOS } from "./scenarios/cluster.ts";
 import { CONSUMER_SCENARIOS } from "./scenarios/consumer_groups.ts";
+import { FETCH_SESSION_SCENARIOS } from "./scenarios/fetch_sessions.ts";
 import { GROUP_SCENARIOS } from "./scenarios/groups.ts";
 import { RECORD_SCENARIOS } from "./scenarios/records.ts";
 import { TOPIC_SCENARIOS } from "./scenarios/topics.ts";
@@ -46,6 +47,7 @@ const SCENARIOS = [
   ...GROUP_SCENARIOS,
   ...TRANSACTION_SCENARIOS,
   ...RECORD_SCENARIOS,
+  ...FETCH_SESSION_SCENARIOS,
   ...TOPIC_SCENARIOS,
   ...USER_SCENARIOS,
   ...CLUSTER_SCENARIOS,

@@ -1,15 +1,47 @@
-/** Mutants of follower fetches, and of the work that a fetch does. */
+/** Mutants of fetch sessions, of follower fetches, and of the work that a fetch does. */
 import type { Edit, Mutant } from "./mutant.ts";
 
 const FETCH = "net/service/partitions/fetch_partitions.ts";
 const REPLICAS = "net/service/partitions/read_replicas.ts";
+const SESSION = "net/service/partitions/fetch_session.ts";
+const SESSION_TEST = "tests/net/gateway/kafka/fetch_sessions_test.ts";
 const FOLLOWER_TEST = "tests/net/gateway/kafka/follower_fetch_test.ts";
 
 export const FETCH_MUTANTS: readonly Mutant[] = [
+  killedBy(SESSION_TEST, "miss_a_commit_to_an_idle_partition", {
+    file: SESSION,
+    find: "else this.#activate(this.#idle.get(logId)!);",
+    replace: "",
+  }),
+  killedBy(SESSION_TEST, "let_a_fetch_session_sleep_through_a_commit", {
+    file: SESSION,
+    find: "this.onActivated?.();",
+    replace: "",
+  }),
+  killedBy(SESSION_TEST, "treat_unread_records_as_idle", {
+    file: SESSION,
+    find: "read.offset === outcome.endOffset",
+    replace: "true",
+  }),
+  killedBy(SESSION_TEST, "hide_a_revocation_from_a_fetch_session", {
+    file: SESSION,
+    find: "guard.generation,",
+    replace: "",
+  }),
+  killedBy(SESSION_TEST, "starve_a_partition_of_a_fetch_session", {
+    file: SESSION,
+    find: "first = active.length;",
+    replace: "",
+  }),
+  killedBy(SESSION_TEST, "hide_a_trim_from_a_fetch_session", {
+    file: "core/replica/stored/pending_entries.ts",
+    find: "changedLogs.add(command.id)",
+    replace: "void 0",
+  }),
   killedBy(FOLLOWER_TEST, "reset_a_consumer_on_a_follower", {
     file: FETCH,
-    find: "return deferErrorsToLeader(step)",
-    replace: "return step",
+    find: "deferErrorsToLeader(step)",
+    replace: "step",
   }),
   killedBy(FOLLOWER_TEST, "serve_a_fetch_without_an_epoch_on_a_follower", {
     file: REPLICAS,

@@ -89,6 +89,7 @@ export const RARE_EVENTS: readonly string[] = [
   "kafka_fetch_1",
   "kafka_fetch_of_compressed_batches",
   "kafka_follower_fetch",
+  "kafka_incremental_fetch",
   "kafka_throttled",
   "kafka_fetch_compressed",
   "kafka_partitions_shared",

@@ -4,6 +4,7 @@
  * gossip are stubs, which record their calls.
  */
 import assert from "node:assert/strict";
+import { NodeBudget } from "../../../../core/node_budget.ts";
 import { NO_EFFECT } from "../../../../core/cluster/plan.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import {
@@ -234,6 +235,7 @@ export class AccessNode {
       routeStreams(head) ?? routeKeyLookup(head, options) ?? routeConnect(head);
     const broker = { id: 1, host: "localhost", port: 9092 };
     this.kafkaRoutes = kafkaRoutes({
+      nodeBudget: new NodeBudget(),
       ...timers,
       service,
       random: new SeededRandom(1),

@@ -9,10 +9,7 @@ import {
   OFFSET_COMMIT,
   OFFSET_FETCH,
 } from "../../../../net/protocol/kafka/messages/offsets.ts";
-import {
-  FETCH,
-  LIST_OFFSETS,
-} from "../../../../net/protocol/kafka/messages/records.ts";
+import { LIST_OFFSETS } from "../../../../net/protocol/kafka/messages/records.ts";
 import { fail } from "../../world/fail.ts";
 import { MAIN_TOPIC } from "../model/cluster_model.ts";
 import type { LogModel } from "../model/log_model.ts";
@@ -64,7 +61,7 @@ export class KafkaReader implements Workload {
     const goals = liveLogs.map(({ history }) => history.knownEnd);
     const positions = liveLogs.map((log) => [log, this.#getNext(log)] as const);
     const request = toFetchRequest(positions, world.isSafetyPhase ? 400 : 1e6);
-    const response = await this.#session.request(FETCH, 12, request);
+    const response = await this.#session.fetch(request);
     for (const { name, partitions } of response?.topics ?? []) {
       for (const result of partitions) {
         const log =

@@ -17,6 +17,11 @@ import {
 } from "../../../support/kafka_client.ts";
 import type { ClientMachine } from "../client_machine.ts";
 import { KAFKA_PORT, RACKS } from "../sim_sockets.ts";
+import {
+  type FetchFields,
+  type FetchResponse,
+  FetchSessionClient,
+} from "./kafka_fetch_session.ts";
 
 /** The time after which a client abandons a request and its connection. */
 export const REQUEST_TIMEOUT_MS = 8_000;
@@ -35,6 +40,7 @@ export class KafkaSession {
   readonly #hosts = new Map<number, string>();
   /** The replica that the leader prefers for this client's fetches. */
   #follower: KafkaClient | undefined;
+  readonly #fetchSessions = new WeakMap<KafkaClient, FetchSessionClient>();
 
   constructor(
     machine: ClientMachine,
@@ -84,15 +90,36 @@ export class KafkaSession {
     }
   }
 
+  /** Fetches from the leader in a fetch session. The result lists all partitions. */
+  async fetch(fields: FetchFields): Promise<FetchResponse | undefined> {
+    const leader = await this.connect();
+    return leader && await this.#fetchFrom(leader, fields);
+  }
+
+  async #fetchFrom(
+    connection: KafkaClient,
+    fields: FetchFields,
+  ): Promise<FetchResponse | undefined> {
+    const session = this.#fetchSessions.get(connection) ??
+      new FetchSessionClient();
+    this.#fetchSessions.set(connection, session);
+    const request = session.toIncremental(fields);
+    const response = await this.send(connection, FETCH, 12, request);
+    if (request.topics.length === 0 && response?.topics.length) {
+      this.#machine.world.countEvent("kafka_incremental_fetch");
+    }
+    return response && session.toFull(fields, response);
+  }
+
   /**
    * Fetches one partition as a consumer in a rack (KIP-392). It follows a redirect,
    * and stays with that replica until a fetch fails.
    */
-  async fetchInRack(fields: InputOf<typeof FETCH.request>) {
+  async fetchInRack(fields: FetchFields) {
     const { random, world } = this.#machine;
     if (this.#follower?.isClosed !== false) {
       this.#rackId = RACKS[random.below(RACKS.length)];
-      const response = await this.request(FETCH, 12, {
+      const response = await this.fetch({
         ...fields,
         rackId: this.#rackId,
       });
@@ -101,7 +128,7 @@ export class KafkaSession {
       this.#follower = host === undefined ? host : await this.#dial(host);
       if (this.#follower === undefined) return response;
     }
-    const response = await this.send(this.#follower, FETCH, 12, {
+    const response = await this.#fetchFrom(this.#follower, {
       ...fields,
       rackId: this.#rackId,
     });

@@ -6,6 +6,7 @@ import { concatBytes } from "../../../../../core/bytes/bytes.ts";
 import { ProglogError } from "../../../../../core/errors.ts";
 import { encodeRecords } from "../../../../../core/log/record.ts";
 import { decodeRecords } from "../../../../../core/log/record_walk.ts";
+import { NodeBudget } from "../../../../../core/node_budget.ts";
 import { toGroupReplica } from "../../../../../net/agent/group_part.ts";
 import { fetchRoutes } from "../../../../../net/gateway/kafka/fetch.ts";
 import { membershipRoutes } from "../../../../../net/gateway/kafka/membership.ts";
@@ -147,6 +148,7 @@ export class TestBroker {
         failed: () => undefined,
       },
     });
+    const stats = new RequestStats(world.time);
     const context = {
       ...timers,
       service: this.service,
@@ -156,6 +158,8 @@ export class TestBroker {
         replica.isLeader ? undefined : { id: 7, host: "leader", port: 9092 },
       warn: (_call, _message, reason: string) =>
         void this.warnings.push(reason),
+      nodeBudget: new NodeBudget(),
+      fetchSessionStats: stats.fetchSessions,
       viewRack: () => this.rack,
       recordBytesMax: MIB,
     } as never;
@@ -174,7 +178,7 @@ export class TestBroker {
       ...timers,
       service: this.service,
       routes: this.#routes,
-      stats: new RequestStats(world.time),
+      stats,
       getStatusName,
       onClientError: (_client, error) => {
         if (!(error instanceof ProglogError)) throw error;

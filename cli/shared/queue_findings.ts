@@ -74,8 +74,8 @@ export function findQueueProblems(info: QueueInfo): QueueFinding[] {
     const limit = formatCount(QUEUE_WAITING_JOBS_MAX, "job");
     addFinding(
       "at_limit",
-      `at its limit of ${limit} that are delayed, failed or blocked, so later jobs wait`,
-      `Move jobs with long delays to a separate log, or discard jobs: ${
+      `at its limit of ${limit} that are delayed, failed or blocked, or of the leader's memory for jobs, so later jobs wait`,
+      `Move jobs with long delays to a separate log, raise the memory budget, or discard jobs: ${
         suggest("queues jobs", [log], { queue })
       } lists them`,
     );

@@ -88,7 +88,7 @@ const ISOLATION_LOSS_THRESHOLD = 2;
 
 /** Dispatches the jobs of one work queue to its workers. */
 export class JobDispatcher {
-  /** The unfinished jobs, in offset order. */
+  /** The unfinished jobs by offset. */
   readonly #jobs = new Map<number, Job>();
   readonly #workers = new Map<string, Worker>();
   /** The workers that can accept a job, in round-robin order. */
@@ -157,9 +157,13 @@ export class JobDispatcher {
     return this.#jobs.get(offset);
   }
 
-  /** Returns the unfinished jobs in offset order. */
-  jobs(): Iterable<JobStatus> {
-    return this.#jobs.values();
+  /** Returns the offsets of the unfinished jobs below `end`, in no particular order. */
+  listOffsetsBelow(end: number): number[] {
+    const offsets: number[] = [];
+    for (const offset of this.#jobs.keys()) {
+      if (offset < end) offsets.push(offset);
+    }
+    return offsets;
   }
 
   /** Returns the jobs that a worker holds. */
@@ -198,7 +202,7 @@ export class JobDispatcher {
     this.#availableWorkers.delete(worker);
   }
 
-  /** Adds an unfinished job. Each job must be added once, in offset order. */
+  /** Adds an unfinished job. Each must be added once, and the due ones in offset order. */
   add({ offset, key, attempts, dueMs }: UnfinishedJob, nowMs: number): void {
     const job: Job = {
       offset,

@@ -2,12 +2,12 @@
  * The leader's in-memory state about consumers: pending commits, cursor leases,
  * and the jobs that workers hold. None of it is replicated.
  */
-import type { Clock, Scheduler } from "../../../core/env.ts";
-import type { GroupReplica, ServedLog } from "../replica.ts";
-import { LeaderQueues } from "../queues/leader_queues.ts";
+import {
+  LeaderQueues,
+  type LeaderQueuesOptions,
+} from "../queues/leader_queues.ts";
 import { CommitQueue } from "./commit_queue.ts";
 import { Leases } from "./leases.ts";
-import type { LetterErrorListener } from "../queues/dead_letter_writer.ts";
 
 /** The consumer state of one Raft group. */
 export class ConsumerState {
@@ -15,14 +15,7 @@ export class ConsumerState {
   readonly leases: Leases;
   readonly queues: LeaderQueues;
 
-  constructor(options: {
-    readonly replica: GroupReplica;
-    readonly log: (name: string) => ServedLog | undefined;
-    readonly clock: Clock;
-    readonly scheduler: Scheduler;
-    readonly recordBytesMax?: number | undefined;
-    readonly onLetterError?: LetterErrorListener | undefined;
-  }) {
+  constructor(options: LeaderQueuesOptions) {
     this.commits = new CommitQueue(options);
     this.leases = new Leases({ ...options, commits: this.commits });
     this.queues = new LeaderQueues(options);

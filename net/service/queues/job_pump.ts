@@ -24,10 +24,12 @@ import { sleep } from "../../../core/timing/time.ts";
 import { waitForRead } from "../cold_reads.ts";
 import { readSingleRecord, type ServedLog } from "../replica.ts";
 import type { RecordBatch } from "../types.ts";
-import { isUnreadable, JobScanner } from "./job_scanner.ts";
+import { isUnreadable, JobScanner, type ScanResult } from "./job_scanner.ts";
 import type { OutcomeWriter } from "./outcome_writer.ts";
 import type { WorkerLeases } from "./worker_leases.ts";
 import type { AssignedJob } from "./worker_link.ts";
+import type { DeferredJobs } from "./deferred_jobs.ts";
+import { type JobMemory, JobShare } from "./job_memory.ts";
 
 /**
  * Limits on the work of one turn. A job that exceeds the byte limit is sent
@@ -35,18 +37,23 @@ import type { AssignedJob } from "./worker_link.ts";
  */
 const SCAN_STEPS_MAX = 1;
 const MOVED_JOBS_MAX = 4_096;
+const LOADED_JOBS_MAX = 64;
 const ASSIGNED_JOBS_MAX = 1_000;
 const ASSIGNED_BYTES_MAX = 1024 * 1024;
 /** Maximum sleep, because the wall clock may jump. */
 const SLEEP_MAX_MS = 60_000;
 /** Delay before a record that was damaged or missing is read again. */
 const READ_RETRY_MS = 1_000;
+/** Delay before a queue checks whether other queues have released memory. */
+const MEMORY_RETRY_MS = 1_000;
 
 /** The dependencies of a `JobPump`. */
 export interface JobPumpOptions {
   readonly log: ServedLog;
   readonly state: QueueState;
   readonly dispatcher: JobDispatcher;
+  readonly deferred: DeferredJobs;
+  readonly memory: JobMemory;
   readonly leases: WorkerLeases;
   readonly writer: OutcomeWriter;
   readonly clock: Clock;
@@ -64,6 +71,7 @@ export interface JobPumpOptions {
 export class JobPump {
   readonly #options: JobPumpOptions;
   readonly #scanner: JobScanner;
+  readonly #share: JobShare;
   /**
    * The next offset of the log when this leader took over the queue. Jobs below
    * it may have been started under an earlier leader.
@@ -79,6 +87,8 @@ export class JobPump {
   #reportedDeletedOffset = 0;
   /** The lowest offset of the log in the previous turn. */
   #lastLowestOffset = 0;
+  /** The jobs below that offset that the dispatcher may still have. */
+  #deletedOffsets: number[] = [];
   /** The outcomes that are yet to be written: "deleted" for lost jobs, "done" for gaps. */
   readonly #skipped: {
     kind: "done" | "deleted";
@@ -88,8 +98,10 @@ export class JobPump {
 
   constructor(options: JobPumpOptions) {
     this.#options = options;
+    this.#share = new JobShare(options);
     this.#scanner = new JobScanner({
       ...options,
+      share: this.#share,
       onLost: (range) => this.#skip("deleted", range),
       onGap: (range) => this.#skip("done", range),
     });
@@ -99,11 +111,11 @@ export class JobPump {
     options.signal.addEventListener("abort", () => this.#cancelTimer());
   }
 
-  /** Whether the limit on waiting jobs prevents later ones from being read. */
+  /** Whether a limit on waiting jobs prevents later ones from being read. */
   get isAtLimit(): boolean {
-    return !this.#options.dispatcher.hasReadyJob &&
-      !this.#isBelowWaitingLimit(1) &&
-      !this.#scanner.isAtEnd;
+    const { dispatcher, deferred, clock } = this.#options;
+    if (dispatcher.hasReadyJob || this.#isBelowWaitingLimit(1)) return false;
+    return !this.#scanner.isAtEnd || deferred.firstDueMs <= clock.wallMs();
   }
 
   /** Schedules a turn to run as soon as possible. */
@@ -122,7 +134,10 @@ export class JobPump {
   /** Resolves when a job is ready, or when there is nothing more to read. */
   async waitForScan(): Promise<void> {
     this.run();
-    while (this.#needsScan && !this.#hasUnreadableRecord) {
+    while (
+      this.#needsScan(this.#options.clock.wallMs()) &&
+      !this.#hasUnreadableRecord
+    ) {
       await this.#pause(this.#coldRead);
     }
   }
@@ -140,22 +155,31 @@ export class JobPump {
   }
 
   /**
-   * Resolves when the jobs up to an offset have been scanned, unless they are
-   * so far ahead that no leader can have assigned them. Rejects with
-   * `unavailable`.
+   * Resolves when the dispatcher has the jobs that a worker claims, unless they
+   * are far beyond the leader's memory. Rejects with `unavailable`.
    */
-  async scanThrough(offset: number): Promise<void> {
-    while (this.#scanner.nextOffset <= offset && this.#isBelowWaitingLimit(2)) {
-      const result = this.#scanner.step(this.#options.clock.wallMs());
-      if (result === "at_end") return;
-      if (result === "unreadable") {
-        throw new ProglogError(
-          "unavailable",
-          "The leader cannot read the jobs now",
-        );
+  async loadJobs(offsets: readonly number[]): Promise<void> {
+    const { clock, dispatcher } = this.#options;
+    const last = offsets.reduce((max, offset) => Math.max(max, offset), -1);
+    while (this.#scanner.nextOffset <= last && this.#isBelowWaitingLimit(2)) {
+      const result = this.#scanner.step(
+        clock.wallMs(),
+        this.#share.countFree(),
+      );
+      if (result === "at_end" || this.#scanner.nextOffset > last) break;
+      await this.#pauseAfter(result);
+    }
+    // An earlier leader may have had more memory or a faster clock, so a job may be
+    // deferred or ahead of the scan.
+    let readCount = 0;
+    for (const offset of offsets) {
+      while (!dispatcher.get(offset) && this.#share.fitsClaimedJob()) {
+        const result = this.#scanner.load(offset, clock.wallMs());
+        if (result !== "read" || ++readCount % LOADED_JOBS_MAX === 0) {
+          await this.#pauseAfter(result);
+        }
+        if (result === "read") break;
       }
-      if (this.#scanner.nextOffset > offset) return;
-      await this.#pause(isCold(result) ? result : undefined);
     }
   }
 
@@ -173,21 +197,29 @@ export class JobPump {
       if (isCleanupComplete && waitMs === 0 && !this.#assignJobs()) {
         hasMoreWork = true;
       }
-      if (hasMoreWork || steps === SCAN_STEPS_MAX || !this.#needsScan) break;
+      if (hasMoreWork || steps === SCAN_STEPS_MAX || !this.#needsScan(nowMs)) {
+        break;
+      }
       if (this.#coldRead !== undefined) break;
-      const result = this.#scanner.step(nowMs);
+      const countMax = this.#share.countFree();
+      const result = this.#scanner.sweep(nowMs, countMax) ??
+        this.#scanner.step(nowMs, countMax);
       if (isCold(result)) this.#runWhenWarm(result);
       this.#hasUnreadableRecord = result === "unreadable";
       if (this.#hasUnreadableRecord) break;
     }
     if (waitMs === 0) this.#reportSkipped();
-    hasMoreWork ||= this.#needsScan && !this.#hasUnreadableRecord &&
+    this.#share.update();
+    hasMoreWork ||= this.#needsScan(nowMs) && !this.#hasUnreadableRecord &&
       this.#coldRead === undefined;
     this.#scheduleNextTurn(hasMoreWork ? 0 : waitMs || SLEEP_MAX_MS);
   }
 
-  get #needsScan(): boolean {
-    return this.#needsMoreJobs && !this.#scanner.isAtEnd;
+  #needsScan(nowMs: number): boolean {
+    if (this.#needsMoreJobs && !this.#scanner.isAtEnd) return true;
+    const { dispatcher, deferred } = this.#options;
+    return !dispatcher.hasReadyJob && deferred.getSweepDelayMs(nowMs) === 0 &&
+      this.#share.countFree() > 0;
   }
 
   get #needsMoreJobs(): boolean {
@@ -197,11 +229,14 @@ export class JobPump {
 
   /**
    * Reports whether the number of waiting jobs is below `factor` times the
-   * limit.
+   * limit, and there is memory for another.
    */
   #isBelowWaitingLimit(factor: number): boolean {
     const { unfinishedCount, runningCount } = this.#options.dispatcher;
-    return unfinishedCount - runningCount < factor * QUEUE_WAITING_JOBS_MAX;
+    const waitingCount = unfinishedCount - runningCount +
+      this.#options.deferred.count;
+    return waitingCount < factor * QUEUE_WAITING_JOBS_MAX &&
+      this.#share.countFree() > 0;
   }
 
   /** Assigns the jobs that can start. Returns false if more work remains. */
@@ -340,19 +375,33 @@ export class JobPump {
    */
   #dropDeleted({ mayReport }: { readonly mayReport: boolean }): boolean {
     const { log, state, dispatcher, leases, writer } = this.#options;
-    const end = this.#lastLowestOffset = log.lowestOffset;
+    const end = log.lowestOffset;
+    const isTrimmed = end !== this.#lastLowestOffset;
+    this.#lastLowestOffset = end;
     const { floor } = state.finished;
     if (end <= Math.max(floor, this.#reportedDeletedOffset)) return true;
-    let [droppedCount, isInUse] = [0, false];
-    for (const job of dispatcher.jobs()) {
-      if (job.offset >= end) break;
-      if (job.state === "running" || job.state === "settling") isInUse = true;
-      else if (droppedCount++ === MOVED_JOBS_MAX) return false;
-      else dispatcher.finish(job.offset);
+    if (isTrimmed) {
+      const { deferred, clock } = this.#options;
+      deferred.invalidate({ fromOffset: 0, endOffset: end }, clock.wallMs());
+      this.#deletedOffsets = dispatcher.listOffsetsBelow(end);
     }
+    const offsets = this.#deletedOffsets;
+    const inUse: number[] = [];
+    for (let count = 0; count < MOVED_JOBS_MAX && offsets.length > 0;) {
+      const offset = offsets.pop()!;
+      const jobState = dispatcher.get(offset)?.state;
+      if (jobState === "running" || jobState === "settling") inUse.push(offset);
+      else {
+        dispatcher.finish(offset);
+        count += 1;
+      }
+    }
+    const isComplete = offsets.length === 0;
+    for (const offset of inUse) offsets.push(offset);
+    if (!isComplete) return false;
     // Nothing is written before the first worker joins, so that inspecting a
     // queue has no side effects.
-    if (isInUse || !mayReport || !leases.hasHadWorker) return true;
+    if (inUse.length > 0 || !mayReport || !leases.hasHadWorker) return true;
     this.#reportedDeletedOffset = end;
     writer.write([{ kind: "deleted", offset: floor, count: end - floor }]);
     return true;
@@ -364,7 +413,9 @@ export class JobPump {
     const readRetryMs = this.#hasUnreadableRecord
       ? READ_RETRY_MS
       : SLEEP_MAX_MS;
-    this.#runAfter(Math.min(delayMaxMs, dueInMs, readRetryMs));
+    this.#runAfter(
+      Math.min(delayMaxMs, dueInMs, readRetryMs, this.#scanDelayMs),
+    );
     if (this.#isWaitingForRecords || !this.#needsMoreJobs) return;
     if (!this.#scanner.isAtEnd) return;
     this.#isWaitingForRecords = true;
@@ -372,6 +423,18 @@ export class JobPump {
       this.#isWaitingForRecords = false;
       this.run();
     }).catch(onFailure);
+  }
+
+  /** The time after which a scan may become possible without any event of this queue. */
+  get #scanDelayMs(): number {
+    const { dispatcher, deferred, clock } = this.#options;
+    if (
+      dispatcher.hasReadyJob || this.#hasUnreadableRecord ||
+      this.#coldRead !== undefined
+    ) return Infinity;
+    return this.#share.countFree() === 0
+      ? MEMORY_RETRY_MS
+      : deferred.getSweepDelayMs(clock.wallMs());
   }
 
   /** Suspends all reads until a cold one can be repeated, and then runs a turn. */
@@ -394,6 +457,18 @@ export class JobPump {
         onFailure(error);
       }
     });
+  }
+
+  /** Pauses between two steps of a scan. Rejects with `unavailable` if the last one failed. */
+  async #pauseAfter(result: ScanResult): Promise<void> {
+    if (result === "unreadable") {
+      throw new ProglogError(
+        "unavailable",
+        "The leader cannot read the jobs now",
+      );
+    }
+    this.#share.update();
+    await this.#pause(isCold(result) ? result : undefined);
   }
 
   /**

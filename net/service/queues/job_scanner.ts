@@ -1,8 +1,12 @@
 /**
  * Reads the open (unfinished) jobs of a queue from its log into the dispatcher,
- * in small steps.
+ * in small steps. Delayed jobs that do not fit into memory are deferred, and read
+ * again when they are due.
  */
-import type { JobDispatcher } from "../../../core/cluster/job_dispatcher.ts";
+import type {
+  JobDispatcher,
+  UnfinishedJob,
+} from "../../../core/cluster/job_dispatcher.ts";
 import type { QueueState } from "../../../core/cluster/queues.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import { crc32 } from "../../../core/bytes/crc32.ts";
@@ -15,10 +19,14 @@ import type { OffsetRange } from "../../../core/pack/run.ts";
 import { recordOffset } from "../../../core/log/batch_offsets.ts";
 import type { RecordBatch } from "../types.ts";
 import type { ServedLog } from "../replica.ts";
+import type { DeferredJobs } from "./deferred_jobs.ts";
+import type { JobShare } from "./job_memory.ts";
 
 /** The limits on the bytes and records that one step reads. */
 const STEP_BYTES_MAX = 256 * 1024;
 const STEP_RECORDS_MAX = 1_024;
+/** A sweep reads fewer records, because finished jobs may separate the deferred ones. */
+const SWEEP_RECORDS_MAX = 256;
 /** Steps start small, because most queues need only their first due job. */
 const STEP_RECORDS_INITIAL = 64;
 /**
@@ -38,6 +46,8 @@ export interface JobScannerOptions {
   readonly log: ServedLog;
   readonly state: QueueState;
   readonly dispatcher: JobDispatcher;
+  readonly deferred: DeferredJobs;
+  readonly share: JobShare;
   /** Called for jobs that the scan skips because their loss has been accepted. */
   readonly onLost: (range: OffsetRange) => void;
   /** Called for offsets without a record, such as those of an aborted transaction. */
@@ -56,10 +66,7 @@ export class JobScanner {
 
   /** The first offset that is still to be read. */
   get nextOffset(): number {
-    const { log, state } = this.#options;
-    return state.finished.nextOpenOffset(
-      Math.max(this.#nextOffset, log.lowestOffset),
-    );
+    return this.#findOpenOffset(this.#nextOffset);
   }
 
   /** Whether all records of the log have been read. */
@@ -67,55 +74,130 @@ export class JobScanner {
     return this.nextOffset >= this.#options.log.stableOffset;
   }
 
-  /** Reads the next records, and adds their open jobs to the dispatcher. */
-  step(nowMs: number): ScanResult {
+  /** Reads up to `countMax` new records, and adds or defers their open jobs. */
+  step(nowMs: number, countMax: number): ScanResult {
     if (this.isAtEnd) return "at_end";
-    this.#nextOffset = this.nextOffset;
-    const batch = this.#read(this.#nextOffset);
+    const { dispatcher, deferred } = this.#options;
+    const range = { fromOffset: this.nextOffset, endOffset: Infinity };
+    const next = this.#scan(
+      range,
+      Math.min(countMax, this.#recordsPerStep),
+      (job) => {
+        if (this.#mustDefer(job, nowMs)) deferred.add(job.offset, job.dueMs);
+        else dispatcher.add(job, nowMs);
+      },
+    );
+    if (typeof next !== "number") return next;
+    this.#nextOffset = next;
+    this.#recordsPerStep = Math.min(STEP_RECORDS_MAX, 2 * this.#recordsPerStep);
+    return "read";
+  }
+
+  /**
+   * Reads up to `countMax` records of deferred jobs, and adds those that are due soon.
+   * Returns undefined if no sweep is due.
+   */
+  sweep(nowMs: number, countMax: number): ScanResult | undefined {
+    const { dispatcher, deferred, share } = this.#options;
+    const range = deferred.sweep(nowMs);
+    if (range === undefined) return undefined;
+    const next = this.#scan(
+      range,
+      Math.min(countMax, SWEEP_RECORDS_MAX),
+      (job) => {
+        if (!share.fitsDelayedJob("soon")) deferred.stopLookahead(nowMs);
+        // Adding the job as delayed keeps it behind those that were due earlier.
+        if (deferred.take(job)) dispatcher.add(job, 0);
+      },
+    );
+    if (typeof next !== "number") return next;
+    deferred.advance(next, nowMs);
+    dispatcher.activateDueJobs(nowMs, SWEEP_RECORDS_MAX);
+    return "read";
+  }
+
+  /** Adds one open job, even if it is deferred or ahead of the scan. */
+  load(offset: number, nowMs: number): ScanResult {
+    const { dispatcher, deferred } = this.#options;
+    const range = { fromOffset: offset, endOffset: offset + 1 };
+    const next = this.#scan(range, 1, (job) => dispatcher.add(job, nowMs));
+    if (typeof next !== "number") return next;
+    deferred.invalidate(range, nowMs);
+    return "read";
+  }
+
+  #mustDefer({ offset, key, dueMs }: UnfinishedJob, nowMs: number): boolean {
+    const { state, deferred, share } = this.#options;
+    if (dueMs === 0 || state.failed.has(offset)) return false;
+    // The job must not overtake a deferred one, which may have the same key.
+    if (key !== undefined && dueMs >= deferred.firstDueMs) return true;
+    return dueMs > nowMs && !share.fitsDelayedJob("later");
+  }
+
+  /**
+   * Reads up to `countMax` records of a range, and visits the open jobs that the
+   * dispatcher does not have. Returns the offset at which to continue.
+   */
+  #scan(
+    { fromOffset, endOffset }: OffsetRange,
+    countMax: number,
+    visit: (job: UnfinishedJob) => void,
+  ): number | "unreadable" | Cold {
+    const { state, dispatcher, onLost, onGap } = this.#options;
+    let next = this.#findOpenOffset(fromOffset);
+    if (next >= endOffset) return endOffset;
+    const batch = this.#read(next, Math.min(countMax, endOffset - next));
     if (isCold(batch)) return batch;
     if (batch === undefined) return "unreadable";
-    const { state, dispatcher, onLost } = this.#options;
+    const skipTo = (offset: number, report: typeof onGap): void => {
+      const end = Math.min(offset, endOffset);
+      if (end <= next) return;
+      report({ fromOffset: next, endOffset: end });
+      next = end;
+    };
     if ("endOffset" in batch) {
-      this.#skipGapBefore(batch.fromOffset);
-      this.#nextOffset = batch.endOffset;
-      onLost(batch);
-      return "read";
+      skipTo(batch.fromOffset, onGap);
+      skipTo(batch.endOffset, onLost);
+      return next;
     }
     const { buffer, recordsStart } = batch;
     const cursor = new RecordCursor(buffer, {
       from: recordsStart,
       end: buffer.length,
     });
-    this.#skipGapBefore(batch.baseOffset);
+    skipTo(batch.baseOffset, onGap);
     for (let index = 0; cursor.next(); index++) {
       const offset = recordOffset(batch, index);
-      this.#skipGapBefore(offset);
-      this.#nextOffset = offset + 1;
+      skipTo(offset, onGap);
+      if (offset >= endOffset) break;
+      next = offset + 1;
       if (state.finished.has(offset) || state.deadOffsets.has(offset)) continue;
+      if (dispatcher.get(offset) !== undefined) continue;
       const { attempts = 0, dueMs = readDueTime(cursor) } =
         state.failed.get(offset) ?? {};
       const key = state.isByKey ? readKey(cursor) : undefined;
-      dispatcher.add({ offset, key, attempts, dueMs }, nowMs);
+      visit({ offset, key, attempts, dueMs });
     }
-    this.#recordsPerStep = Math.min(STEP_RECORDS_MAX, 2 * this.#recordsPerStep);
-    return "read";
+    return next;
   }
 
-  /** Advances the scan to an offset, and reports the gap before it, if any. */
-  #skipGapBefore(endOffset: number): void {
-    if (endOffset <= this.#nextOffset) return;
-    this.#options.onGap({ fromOffset: this.#nextOffset, endOffset });
-    this.#nextOffset = endOffset;
+  /** Returns the first offset from `from` on that is neither finished nor trimmed. */
+  #findOpenOffset(from: number): number {
+    const { log, state } = this.#options;
+    return state.finished.nextOpenOffset(Math.max(from, log.lowestOffset));
   }
 
   /** Returns the next records, the range if they are lost, or undefined if they are unreadable. */
-  #read(from: number): RecordBatch | OffsetRange | undefined | Cold {
+  #read(
+    from: number,
+    countMax: number,
+  ): RecordBatch | OffsetRange | undefined | Cold {
     const { log } = this.#options;
     try {
       const request = {
         offset: toOffset(from),
         endOffset: toOffset(
-          Math.min(log.stableOffset, from + this.#recordsPerStep),
+          Math.min(log.stableOffset, from + countMax),
         ),
         bytesMax: STEP_BYTES_MAX,
         headroomBytes: 0,

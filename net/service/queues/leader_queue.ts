@@ -37,6 +37,8 @@ import { JobPump } from "./job_pump.ts";
 import { OutcomeWriter, truncateReason } from "./outcome_writer.ts";
 import { WorkerLeases } from "./worker_leases.ts";
 import type { HeldJob, JobResult, WorkerLink } from "./worker_link.ts";
+import { DeferredJobs } from "./deferred_jobs.ts";
+import type { JobMemory } from "./job_memory.ts";
 
 const BACKOFF_MAX_MS = 3_600_000;
 
@@ -50,6 +52,7 @@ export interface LeaderQueueOptions {
   /** Finds a log by its name. */
   readonly findLog: (name: string) => ServedLog | undefined;
   readonly replica: GroupReplica;
+  readonly memory: JobMemory;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   /**
@@ -104,6 +107,7 @@ export class LeaderQueue {
   readonly #options: LeaderQueueOptions;
   readonly #state: QueueState;
   readonly #dispatcher = new JobDispatcher();
+  readonly #deferred = new DeferredJobs();
   readonly #leases: WorkerLeases;
   readonly #outcomeWriter: OutcomeWriter;
   readonly #pump: JobPump;
@@ -137,6 +141,7 @@ export class LeaderQueue {
     this.#pump = new JobPump({
       ...options,
       dispatcher: this.#dispatcher,
+      deferred: this.#deferred,
       leases: this.#leases,
       writer: this.#outcomeWriter,
       signal: this.#ended.signal,
@@ -179,7 +184,8 @@ export class LeaderQueue {
 
   /** Number of scanned jobs that are not due yet. */
   get delayedCount(): number {
-    return this.#dispatcher.delayedCount;
+    return this.#dispatcher.delayedCount +
+      this.#deferred.countDelayed(this.#options.clock.wallMs());
   }
 
   /** Whether the limit on waiting jobs prevents later ones from being read. */
@@ -197,9 +203,17 @@ export class LeaderQueue {
     return this.#leases.getLeaseMs(name) !== undefined;
   }
 
-  /** Returns the state of a job; undefined if it is finished or not scanned yet. */
+  /** Returns the state of a job; undefined if it is finished, deferred or not scanned yet. */
   describe(offset: number): JobStatus | undefined {
     return this.#dispatcher.get(offset);
+  }
+
+  /** Returns a lower bound on the time at which an open job first becomes due. */
+  estimateDueMs(offset: number): number {
+    const job = this.#dispatcher.get(offset);
+    if (job === undefined) return this.#deferred.findDueMs(offset) ?? 0;
+    // Until its first attempt, a job is due at the time in its header.
+    return job.attempts === 0 ? job.dueMs : 0;
   }
 
   /** Returns the jobs that one worker holds, or that all workers hold. */
@@ -228,7 +242,7 @@ export class LeaderQueue {
     if (call?.link.kind === "stream") {
       this.#streamNumbers.set(call.link, ++this.#streamCount);
     }
-    await this.#scanThrough(holding);
+    await this.#loadJobs(holding);
     while (
       this.#state.workers.get(name) !== leaseMs ||
       this.#leavingWorkers.has(name)
@@ -442,13 +456,11 @@ export class LeaderQueue {
     throw new ProglogError("unavailable", `Worker "${name}" has reconnected`);
   }
 
-  #scanThrough(jobs: readonly HeldJob[]): Promise<void> {
+  #loadJobs(jobs: readonly HeldJob[]): Promise<void> {
     const openJobs = jobs.filter((job) =>
       this.#isCurrentEpoch(job) && this.#isOpen(job.offset)
     );
-    return this.#pump.scanThrough(
-      openJobs.reduce((max, { offset }) => Math.max(max, offset), -1),
-    );
+    return this.#pump.loadJobs(openJobs.map(({ offset }) => offset));
   }
 
   /**
@@ -634,6 +646,11 @@ export class LeaderQueue {
   /** Updates the in-memory state after outcomes were committed. */
   #apply(outcomes: readonly Outcome[]): void {
     for (const outcome of outcomes) {
+      const { offset } = outcome;
+      if (this.#deferred.count > 0 && !this.#dispatcher.get(offset)) {
+        const range = { fromOffset: offset, endOffset: offset + 1 };
+        this.#deferred.invalidate(range, this.#options.clock.wallMs());
+      }
       // A job that an operator retried or discarded may have been assigned
       // while the outcome was being committed.
       if (outcome.kind !== "deleted") this.#revoke(outcome.offset);

@@ -8,9 +8,11 @@ import type { QueueState } from "../../../core/cluster/queues.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
+import { NodeBudget } from "../../../core/node_budget.ts";
 import type { GroupReplica, ServedLog } from "../replica.ts";
 import { LeaderQueue } from "./leader_queue.ts";
 import type { LetterErrorListener } from "./dead_letter_writer.ts";
+import type { JobMemory } from "./job_memory.ts";
 
 /** The dependencies of `LeaderQueues`. */
 export interface LeaderQueuesOptions {
@@ -19,6 +21,8 @@ export interface LeaderQueuesOptions {
   readonly log: (name: string) => ServedLog | undefined;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
+  /** The memory budget of the node. By default, memory is ample. */
+  readonly nodeBudget?: NodeBudget | undefined;
   /** Maximum size of a record. The default is `RECORD_BYTES_DEFAULT`. */
   readonly recordBytesMax?: number | undefined;
   readonly onLetterError?: LetterErrorListener | undefined;
@@ -28,6 +32,7 @@ export interface LeaderQueuesOptions {
 export class LeaderQueues {
   readonly #options: LeaderQueuesOptions;
   readonly #queues = new Map<string, LeaderQueue>();
+  readonly #memory: JobMemory;
   /**
    * Aborted when this node loses leadership. Undefined while it is not the
    * leader.
@@ -41,6 +46,9 @@ export class LeaderQueues {
 
   constructor(options: LeaderQueuesOptions) {
     this.#options = options;
+    const { nodeBudget = new NodeBudget() } = options;
+    this.#memory = { usedBytes: 0, bytesMax: nodeBudget.limits.jobs };
+    nodeBudget.track("jobs", () => this.#memory.usedBytes);
     this.leaderChanged();
   }
 
@@ -76,6 +84,7 @@ export class LeaderQueues {
     if (log === undefined) throw logDeletedError(state);
     const queue = new LeaderQueue({
       ...{ state, replica, log, findLog, logName, clock, scheduler },
+      memory: this.#memory,
       recordBytesMax: this.#options.recordBytesMax,
       onLetterError: this.#options.onLetterError,
       takeoverMs: this.#leadership ? this.#takeoverMs : clock.monotonicMs(),

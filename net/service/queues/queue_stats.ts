@@ -118,9 +118,7 @@ function readDueTime(
 ): number | undefined | Cold {
   const packedTimeMs = log.estimatePackedTimeMs(offset);
   if (packedTimeMs !== undefined) {
-    // Until its first attempt, a scanned job is due at the time in its header.
-    const job = queue?.describe(offset);
-    return Math.max(packedTimeMs, job?.attempts === 0 ? job.dueMs : 0);
+    return Math.max(packedTimeMs, queue?.estimateDueMs(offset) ?? 0);
   }
   const batch = readSingleRecord(log, offset);
   if (batch === undefined || isCold(batch)) return batch;

@@ -40,6 +40,7 @@ import { MANIFEST_MUTANTS } from "./manifest_mutants.ts";
 import { MANY_LOGS_MUTANTS } from "./many_logs_mutants.ts";
 import { OWNERSHIP_MUTANTS } from "./ownership_mutants.ts";
 import { PACK_MUTANTS } from "./pack_mutants.ts";
+import { MEMORY_MUTANTS } from "./memory_mutants.ts";
 import { QUEUE_MUTANTS } from "./queue_mutants.ts";
 import { RECOVERY_FENCE_MUTANTS } from "./recovery_fence_mutants.ts";
 import { RAFT_MUTANTS } from "./raft_mutants.ts";
@@ -114,6 +115,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TASK_MUTANTS,
   ...OWNERSHIP_MUTANTS,
   ...QUEUE_MUTANTS,
+  ...MEMORY_MUTANTS,
   ...CLOCK_MUTANTS,
   ...COLD_WAIT_MUTANTS,
   ...STREAM_MUTANTS,

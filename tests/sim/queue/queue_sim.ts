@@ -1,7 +1,8 @@
 /**
  * A deterministic simulator for one work queue. Workers crash, hang, and report
  * results late or twice, reads are cold at random, and the leader changes while
- * commands are in flight. An operator pauses and resumes the queue.
+ * commands are in flight. An operator pauses and resumes the queue. Some jobs are
+ * delayed, and some leaders have memory for only a few.
  * The queue, its replicated state and the log are production code.
  */
 import assert from "node:assert/strict";
@@ -10,7 +11,8 @@ import { encodePauseCommand } from "../../../core/cluster/queue_pauses.ts";
 import { QUEUES } from "../../../core/cluster/queues.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, offset as offsetOf } from "../../../core/ids.ts";
-import { DEAD_HEADERS } from "../../../core/log/job_headers.ts";
+import { NodeBudget } from "../../../core/node_budget.ts";
+import { DEAD_HEADERS, withNotBefore } from "../../../core/log/job_headers.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
 import { decodeRecords } from "../../../core/log/record_walk.ts";
 import { toGroupReplica } from "../../../net/agent/group_part.ts";
@@ -29,6 +31,8 @@ const JOBS = 300;
 const KEYS = 6;
 const WORKERS = 4;
 const ATTEMPTS_MAX = 2;
+/** The sizes from which each leader takes its memory for jobs. */
+const JOB_MEMORY_BYTES = [8_000, 30_000, 1e9];
 /** Duration of the safety phase, in which workers and leaders fail. */
 const SAFETY_MS = 15_000;
 /** Maximum duration of the liveness phase, in which all jobs must finish. */
@@ -85,6 +89,8 @@ export class QueueSim {
   readonly #log: Replica;
   /** The worker that is running a job, by job key. */
   readonly #running = new Map<number, string>();
+  /** The due time of each job, or 0 if it has no delay. */
+  readonly #dueTimes: number[] = [];
   readonly #done = new Set<number>();
   /** The number of attempts that each job has used by failing, by offset. */
   readonly #failures = new Map<number, number>();
@@ -142,11 +148,16 @@ export class QueueSim {
   }
 
   async #addJobs(): Promise<void> {
+    for (let n = 0; n < JOBS; n++) {
+      const dueMs = this.time.wallMs() + this.random.below(SAFETY_MS);
+      this.#dueTimes.push(this.random.chance(0.3) ? dueMs : 0);
+    }
     const value = new Uint8Array(1);
     const records = encodeRecords(
       Array.from({ length: JOBS }, (_, n) => ({
         value,
         key: new Uint8Array([this.getKey(n)]),
+        headers: this.#dueTimes[n] ? withNotBefore([], this.#dueTimes[n]) : [],
       })),
     );
     await this.time.settled(this.#log.propose({ records, count: JOBS }));
@@ -191,6 +202,9 @@ export class QueueSim {
     this.addTrace(`${worker} begins ${offset} of key ${key}`);
     if (other !== undefined) {
       this.#failure ??= `${other} and ${worker} run jobs of key ${key}`;
+    }
+    if (this.time.wallMs() < this.#dueTimes[offset]) {
+      this.#failure ??= `job ${offset} runs before it is due`;
     }
     this.#running.set(key, worker);
   }
@@ -255,6 +269,9 @@ export class QueueSim {
     const { sections } = this.#log;
     return new LeaderQueues({
       replica: this.#group(term),
+      nodeBudget: new NodeBudget(undefined, {
+        jobs: this.random.pick(JOB_MEMORY_BYTES),
+      }),
       log: (name) => {
         const id = sections.logs.findId(name);
         if (id === undefined) return undefined;

@@ -1,0 +1,231 @@
+/** Tests work queues whose jobs exceed the leader's memory for them. */
+import assert from "node:assert/strict";
+import { encodeQueueCommand } from "../../../../core/cluster/queue_commands.ts";
+import { QUEUES } from "../../../../core/cluster/queues.ts";
+import { NodeBudget } from "../../../../core/node_budget.ts";
+import { JOB_BYTES } from "../../../../net/service/queues/job_memory.ts";
+import { SeededRandom } from "../../../sim/world/random.ts";
+import { SEED } from "../../../support/seed.ts";
+import {
+  DAY_MS,
+  type Fixture,
+  formatJobs,
+  QUEUE,
+  testQueue,
+} from "./queue_fixture.ts";
+
+const BY_KEY = { isByKey: true };
+
+/** Starts a leader with memory for `count` jobs. The result returns the used fraction. */
+function leadWithMemory(fixture: Fixture, count: number): () => number {
+  const budget = new NodeBudget(undefined, { jobs: count * JOB_BYTES });
+  fixture.lead(budget);
+  return () =>
+    budget.measure().find(({ name }) => name === "jobs").usedBytes /
+    budget.limits.jobs;
+}
+
+/** Opens and scans another queue of the same log. */
+async function openQueue({ time, group, queues }: Fixture, settings) {
+  const ref = { ...QUEUE, ...settings };
+  const bytes = encodeQueueCommand({
+    kind: "open",
+    offset: 0,
+    createdBy: "",
+    ...ref,
+  });
+  await time.settled(group.execute({ section: QUEUES, bytes }));
+  return time.settled(queues.scan(group.queues.get(ref)));
+}
+
+testQueue(
+  "a due job runs behind more delayed jobs than fit into memory, under each leader",
+  async (fixture) => {
+    await fixture.add(3_000, { delayMs: DAY_MS });
+    await fixture.add(1);
+    for (let leader = 0; leader < 2; leader++) {
+      const getUsage = leadWithMemory(fixture, 400);
+      for (const name of ["a", "b", "c"]) {
+        const queue = await openQueue(fixture, { name });
+        assert.deepEqual([
+          queue.firstReady?.offset,
+          queue.delayedCount,
+          queue.isAtLimit,
+        ], [3_000, 3_000, false]);
+      }
+      assert.ok(getUsage() > 0 && getUsage() < 0.3, `${getUsage()}`);
+      fixture.queues.close();
+      assert.equal(getUsage(), 0);
+    }
+  },
+);
+
+testQueue("deferred jobs run once and on time", async (fixture) => {
+  const { time } = fixture;
+  const random = new SeededRandom(SEED);
+  const getUsage = leadWithMemory(fixture, 400);
+  const dueTimes: number[] = [];
+  for (let batch = 0; batch < 100; batch++) {
+    const delayMs = 5_000 + random.below(150_000);
+    dueTimes.push(...Array(30).fill(time.wallMs() + delayMs));
+    await fixture.add(30, { delayMs });
+  }
+  const worker = await fixture.join("w", { capacity: 1_000 });
+  const done = new Set<number>();
+  for (const endMs = time.wallMs() + 160_000; time.wallMs() < endMs;) {
+    await time.run(200);
+    assert.ok(getUsage() <= 1);
+    const jobs = worker.jobs.splice(0);
+    for (const { offset } of jobs) {
+      const lateMs = time.wallMs() - dueTimes[offset];
+      assert.ok(
+        lateMs >= 0 && lateMs < 3_000 && !done.has(offset),
+        `job ${offset}: ${lateMs} ms`,
+      );
+      done.add(offset);
+    }
+    assert.deepEqual(await fixture.settle("w", jobs, "done"), []);
+  }
+  assert.deepEqual([done.size, fixture.stats.delayed, getUsage()], [
+    3_000,
+    0,
+    0,
+  ]);
+});
+
+testQueue(
+  "deferred jobs that become due together are loaded gradually",
+  async (fixture) => {
+    const getUsage = leadWithMemory(fixture, 400);
+    await fixture.add(3_000, { delayMs: 5_000 });
+    const worker = await fixture.join("w", { capacity: 150 });
+    await fixture.time.run(6_000);
+    assert.equal(fixture.stats.delayed, 0);
+    while (worker.jobs.length > 0) {
+      assert.ok(getUsage() <= 1);
+      await fixture.settle("w", worker.jobs.splice(0), "done");
+    }
+    assert.equal(fixture.state.finished.floor, 3_000);
+  },
+);
+
+testQueue(
+  "a delayed job does not overtake a deferred job with the same key",
+  async (fixture) => {
+    leadWithMemory(fixture, 16);
+    await fixture.add(3, { delayMs: 1_000 });
+    await fixture.add(1, { key: "k", delayMs: 5_000 });
+    const worker = await fixture.join("w", { capacity: 10 });
+    await fixture.time.run(1_500);
+    await fixture.settle("w", worker.jobs.splice(0), "done");
+    await fixture.add(1, { key: "k", delayMs: 5_000 });
+    await worker.leave("done");
+    // A ready job without a worker postpones the sweep until both jobs are due.
+    await fixture.add(1);
+    await fixture.time.run(10_000);
+    const next = await fixture.join("w", { capacity: 10 });
+    assert.deepEqual(formatJobs(next).sort(), ["3/1", "5/1"]);
+  },
+  BY_KEY,
+);
+
+testQueue("a sweep does not assign a running job again", async (fixture) => {
+  leadWithMemory(fixture, 40);
+  await fixture.add(20, { delayMs: DAY_MS });
+  await fixture.add(1);
+  await fixture.add(1, { delayMs: 2_000 });
+  const worker = await fixture.join("w", { capacity: 10 });
+  await fixture.time.run(2_100);
+  assert.deepEqual([formatJobs(worker), fixture.stats.delayed], [[
+    "20/1",
+    "21/1",
+  ], 20]);
+});
+
+testQueue(
+  "queues at the memory limit do not starve another, and continue when memory is free",
+  async (fixture) => {
+    const getUsage = leadWithMemory(fixture, 1_000);
+    await fixture.add(300, { key: "k" });
+    await fixture.add(1, { key: "other" });
+    const full = [];
+    for (const name of ["a", "b", "c", "d"]) {
+      const queue = fixture.queue = await openQueue(fixture, {
+        name,
+        ...BY_KEY,
+      });
+      full.push({ queue, worker: await fixture.join("w", { capacity: 2 }) });
+    }
+    const last = full.pop();
+    assert.deepEqual([formatJobs(last.worker), last.queue.isAtLimit], [
+      ["0/1"],
+      true,
+    ]);
+    assert.ok(getUsage() <= 1);
+    fixture.queue = fixture.queues.open(fixture.state);
+    const worker = await fixture.join("w");
+    await fixture.settle("w", worker.jobs, "done");
+    assert.deepEqual(formatJobs(worker), ["0/1", "1/1"]);
+    for (const { queue } of full) fixture.queues.restart(queue.state);
+    await fixture.time.run(1_100);
+    assert.deepEqual([formatJobs(last.worker), last.queue.isAtLimit], [[
+      "0/1",
+      "300/1",
+    ], false]);
+  },
+);
+
+testQueue(
+  "deferred jobs can be retried, discarded and trimmed",
+  async (fixture) => {
+    const { time, log } = fixture;
+    leadWithMemory(fixture, 40);
+    await fixture.add(100, { delayMs: DAY_MS });
+    const worker = await fixture.join("w");
+    await time.settled(
+      fixture.queue.applyOperatorResults([{ offset: 70, outcome: "released" }, {
+        offset: 80,
+        outcome: "dead",
+      }]),
+    );
+    await time.run(1_100);
+    assert.deepEqual([formatJobs(worker), fixture.stats.delayed], [
+      ["70/1"],
+      98,
+    ]);
+    await time.settled(log.trim(50));
+    await time.run(1_500);
+    assert.deepEqual([fixture.state.deletedCount, fixture.stats.delayed], [
+      50,
+      48,
+    ]);
+    assert.ok(fixture.queue.estimateDueMs(50) > time.wallMs());
+  },
+);
+
+testQueue(
+  "a worker keeps a job that a leader with a slower clock has deferred",
+  async (fixture) => {
+    leadWithMemory(fixture, 40);
+    await fixture.add(100, { delayMs: 5_000 });
+    const holding = [{ offset: 90, attempt: 1, epoch: fixture.state.epoch }];
+    const worker = await fixture.join("w", { holding });
+    assert.deepEqual(worker.claims.lost, []);
+    assert.deepEqual(await fixture.settle("w", holding, "done"), []);
+  },
+);
+
+testQueue(
+  "a worker keeps its jobs under a leader with less memory",
+  async (fixture) => {
+    await fixture.add(500, { key: "k" });
+    await fixture.add(1, { key: "other" });
+    const { jobs } = await fixture.join("w", { capacity: 2 });
+    assert.deepEqual(formatJobs({ jobs }), ["0/1", "500/1"]);
+    leadWithMemory(fixture, 40);
+    const worker = await fixture.join("w", { capacity: 2, holding: jobs });
+    assert.deepEqual(worker.claims.lost, []);
+    assert.deepEqual(await fixture.settle("w", jobs, "done"), []);
+  },
+  BY_KEY,
+);

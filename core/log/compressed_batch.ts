@@ -1,10 +1,10 @@
 /**
  * Encodes and decodes the records of an entry with the codec "kafka": one record
- * batch, as its producer compressed it. Every reader that needs the records gets
- * them from `decodeEntryRecords`. The layout is permanent:
+ * batch, as its producer sent it, with or without compression. Packs store the same
+ * bytes. The layout is permanent:
  *
  *    0  4  magic "plk", version 1
- *    4  4  size of the decoded records (record.ts); it exceeds that of this layout
+ *    4  4  size of the decoded records (record.ts)
  *    8     the batch (kafka/batch_format.ts)
  *
  * The entry holds the offset, the append time and the producer. The batch therefore
@@ -60,11 +60,38 @@ export function decodeEntryRecords(
       `Cannot decode entry ${index}: its records are compressed in an unknown format`,
     );
   }
+  return decodeStoredBatch(records, recordCount, `entry ${index}`);
+}
+
+/** Reports whether bytes are a stored batch. No record starts with its magic number. */
+export function isStoredBatch(bytes: Uint8Array): boolean {
+  return bytes[0] === BATCH_MAGIC >>> 24 && readU32(bytes, 0) === BATCH_MAGIC;
+}
+
+/** Returns the size of the records of a stored batch after decoding. */
+export function getDecodedBytes(stored: Uint8Array): number {
+  return readU32(stored, 4);
+}
+
+function readU32(bytes: Uint8Array, at: number): number {
+  return bytes[at]! * 2 ** 24 +
+    (bytes[at + 1]! << 16 | bytes[at + 2]! << 8 | bytes[at + 3]!);
+}
+
+/**
+ * Returns the `count` records of a stored batch in the encoding of record.ts. If the
+ * batch is malformed, it throws `corrupt` with `name` in the message.
+ */
+export function decodeStoredBatch(
+  stored: Uint8Array,
+  count: number,
+  name: string,
+): Uint8Array<ArrayBuffer> {
   try {
-    return decodeBatch(records, recordCount);
+    return decodeBatch(stored, count);
   } catch (cause) {
     if (!(cause instanceof BatchError)) throw cause;
-    const message = `Cannot decode entry ${index}. ${cause.message}`;
+    const message = `Cannot decode ${name}. ${cause.message}`;
     throw new ProglogError("corrupt", message, { cause });
   }
 }
@@ -91,7 +118,7 @@ function decodeBatch(
     keepsTimestamps: !hasLogAppendTime(batch),
   });
   releaseDecompressed(codec, body);
-  const decodedBytes = byteWindow(stored).view.getUint32(4);
+  const decodedBytes = getDecodedBytes(stored);
   if (records.length === decodedBytes) return records;
   throw invalidBatchError(
     `it decodes to ${records.length} bytes, expected ${decodedBytes}`,

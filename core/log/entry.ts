@@ -111,7 +111,7 @@ export interface EntryHeader {
   readonly metaLengthBytes: number;
   /**
    * The number of bytes by which the records grow when they are decoded. It is set
-   * if, and only if, the codec is "kafka".
+   * if, and only if, the codec is "kafka". Without compression, it may be 0 or negative.
    */
   readonly expansionBytes?: number;
 }

@@ -46,6 +46,7 @@ export class ActiveSegment {
   #point: LogPoint;
   #endPosition: number = SEGMENT_HEADER_BYTES;
   #expansionBytes = 0;
+  #hasBatches = false;
   #timeMaxMs = 0;
   #firstTimeMs: number | undefined;
   #termStarts: { readonly index: LogIndex; readonly term: Term }[] = [];
@@ -74,6 +75,11 @@ export class ActiveSegment {
     return this.#expansionBytes;
   }
 
+  /** Whether a Kafka batch has been added to the segment. */
+  get hasBatches(): boolean {
+    return this.#hasBatches;
+  }
+
   /** The latest append time, or 0 if the segment is empty. */
   get timeMaxMs(): number {
     return this.#timeMaxMs;
@@ -99,6 +105,7 @@ export class ActiveSegment {
     this.#point = { index: header.index, term: header.term };
     this.#endPosition = position + header.lengthBytes;
     this.#expansionBytes += header.expansionBytes ?? 0;
+    this.#hasBatches ||= header.codec === "kafka";
   }
 
   /** Advances past a damaged range, whose entries cannot be indexed. */
@@ -135,6 +142,7 @@ export class ActiveSegment {
     if (sample === undefined) {
       this.#firstTimeMs = undefined;
       this.#expansionBytes = 0;
+      this.#hasBatches = false;
     } else this.#rescan(sample, { lastIndex: index - 1, end });
   }
 

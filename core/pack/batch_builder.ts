@@ -1,13 +1,21 @@
 /** Gathers runs from packs into the result of one read. */
+import { releaseBytes } from "../bytes/releasable_bytes.ts";
 import { type Offset, offset } from "../ids.ts";
+import { BATCH_PREFIX_BYTES } from "../log/entry.ts";
 import type {
   AppendTimeChange,
   CommittedReadRequest,
   KeptBatch,
+  ReadRequest,
 } from "../log/record_run.ts";
 import { recordEnd } from "../log/record_walk.ts";
 import { isAbortMarker } from "./abort_marker.ts";
-import type { Run } from "./run.ts";
+import { decodeRun, getRecordBytes, type Run } from "./run.ts";
+
+/** A request to read packed records. */
+export type PackReadRequest =
+  & CommittedReadRequest
+  & Pick<ReadRequest, "beforeDecode">;
 
 /** The result of a read. net/service/types.ts describes the fields. */
 export interface PackedBatch {
@@ -25,13 +33,18 @@ export interface PackedBatch {
 
 /** Accumulates the records of one read, up to the size that it requests. */
 export class BatchBuilder {
-  readonly #request: CommittedReadRequest;
+  readonly request: PackReadRequest;
   readonly #runs: Run[] = [];
+  /** The runs whose batches are returned as they are stored. */
+  readonly #kept = new Set<Run>();
   #sizeBytes = 0;
+  /** The part of `#sizeBytes` that `finish` must decode. */
+  #decodedBytes = 0;
+  #isFull = false;
   #markerEnd: number | undefined;
 
-  constructor(request: CommittedReadRequest) {
-    this.#request = request;
+  constructor(request: PackReadRequest) {
+    this.request = request;
   }
 
   /** Whether no records have been added. */
@@ -46,22 +59,15 @@ export class BatchBuilder {
 
   /**
    * Adds as much of the next run as fits, and reports whether more runs may be
-   * added. The first record is always added.
+   * added. The first record is always added. The run must not hold a batch.
    */
   add(run: Run): boolean {
     if (isAbortMarker(run)) {
       this.#markerEnd = run.baseOffset + run.count;
       return true;
     }
-    const { bytesMax, gaps } = this.#request;
-    const last = this.#runs.at(-1);
-    if (last !== undefined) {
-      const hasGap = run.baseOffset !== last.baseOffset + last.count;
-      // Offset deltas have 32 bits on the wire.
-      const isTooFar =
-        run.baseOffset + run.count - this.#request.offset >= 2 ** 32;
-      if (hasGap && (gaps !== "span" || isTooFar)) return false;
-    }
+    if (!this.#mayFollow(run)) return false;
+    const { bytesMax } = this.request;
     const freeBytes = bytesMax - this.#sizeBytes;
     if (run.records.length <= freeBytes) {
       this.#runs.push(run);
@@ -71,7 +77,7 @@ export class BatchBuilder {
     let [position, count] = [0, 0];
     while (count < run.count) {
       const end = recordEnd(run.records, position);
-      if (end > freeBytes && (count > 0 || last !== undefined)) break;
+      if (end > freeBytes && (count > 0 || !this.isEmpty)) break;
       [position, count] = [end, count + 1];
     }
     const records = run.records.subarray(0, position);
@@ -80,11 +86,49 @@ export class BatchBuilder {
     return false;
   }
 
+  /**
+   * Adds a run that holds a batch if all its records are requested and fit, and reports
+   * whether it did. A first batch that the request keeps may exceed its size.
+   */
+  addBatch(run: Run): boolean {
+    const { offset, endOffset, bytesMax, keepsBatch } = this.request;
+    const isRequested = offset <= run.baseOffset &&
+      run.baseOffset + run.count <= endOffset;
+    if (!isRequested || !this.#mayFollow(run)) return false;
+    const isKept = keepsBatch?.(run.records.subarray(BATCH_PREFIX_BYTES));
+    const sizeBytes = isKept ? run.records.length : getRecordBytes(run);
+    if (this.#sizeBytes + sizeBytes > bytesMax && !(isKept && this.isEmpty)) {
+      this.#isFull = true;
+      return false;
+    }
+    this.#runs.push(run);
+    this.#sizeBytes += sizeBytes;
+    if (isKept) this.#kept.add(run);
+    else this.#decodedBytes += sizeBytes;
+    return true;
+  }
+
+  /** Reports whether the result can represent the gap, if any, before a run. */
+  #mayFollow(run: Run): boolean {
+    const last = this.#runs.at(-1);
+    if (last === undefined || run.baseOffset === last.baseOffset + last.count) {
+      return true;
+    }
+    const { gaps, offset } = this.request;
+    // Offset deltas have 32 bits on the wire.
+    return gaps === "span" && run.baseOffset + run.count - offset < 2 ** 32;
+  }
+
   /** Copies the records into a new buffer, and returns the batch. */
   finish(): PackedBatch {
-    const { headroomBytes, endOffset, appendTimes } = this.#request;
+    const { headroomBytes, endOffset, appendTimes, buffers, beforeDecode } =
+      this.request;
     const { baseOffset = endOffset, appendTimeMs = 0 } = this.#runs[0] ?? {};
-    const buffer = new Uint8Array(headroomBytes + this.#sizeBytes);
+    if (this.#decodedBytes > 0) beforeDecode?.(this.#decodedBytes);
+    const length = headroomBytes + this.#sizeBytes;
+    const buffer = (this.isEmpty ? undefined : buffers?.take(length)) ??
+      new Uint8Array(length);
+    const keptBatches: KeptBatch[] = [];
     const laterTimes: AppendTimeChange[] = [];
     let [position, count, timeMs] = [headroomBytes, 0, appendTimeMs];
     let hasGaps = false;
@@ -94,8 +138,16 @@ export class BatchBuilder {
         laterTimes.push({ first: count, appendTimeMs: timeMs });
       }
       hasGaps ||= run.baseOffset !== baseOffset + count;
-      buffer.set(run.records, position);
-      position += run.records.length;
+      const isKept = this.#kept.has(run);
+      if (isKept) {
+        keptBatches.push(
+          toKeptBatch(run, { first: count, start: position - headroomBytes }),
+        );
+      }
+      const { records } = isKept ? run : decodeRun(run);
+      buffer.set(records, position);
+      position += records.length;
+      if (records !== run.records) releaseBytes(records);
       count += run.count;
     }
     return {
@@ -104,6 +156,8 @@ export class BatchBuilder {
       appendTimeMs,
       laterTimes,
       ...(hasGaps && { offsetDeltas: this.#listOffsetDeltas(baseOffset) }),
+      ...(keptBatches.length > 0 && { keptBatches }),
+      ...(this.#isFull && { isFull: true }),
       buffer,
       recordsStart: headroomBytes,
     };
@@ -117,4 +171,18 @@ export class BatchBuilder {
     }
     return deltas;
   }
+}
+
+function toKeptBatch(
+  run: Run,
+  { first, start }: Pick<KeptBatch, "first" | "start">,
+): KeptBatch {
+  const { baseOffset, count, appendTimeMs, records: { length } } = run;
+  const header = {
+    baseOffset: offset(baseOffset),
+    recordCount: count,
+    appendTimeMs,
+    expansionBytes: getRecordBytes(run) - length,
+  };
+  return { header, first, start, end: start + length };
 }

@@ -12,13 +12,18 @@
  * row. The offset is relative to the end of the previous row if that has the
  * same log. The append time is the difference to the previous row: 2n for n,
  * and 2n - 1 for -n. The search delay is added to the append time.
+ *
+ * The records of a run may be a Kafka batch, which its magic number identifies. The
+ * top bit of the run count is then set, so that earlier versions reject the block.
  */
 import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
 import { allocateWindow } from "../bytes/bytes.ts";
 import type { LogId } from "../ids.ts";
-import type { Run } from "./run.ts";
+import { isBatch, type Run } from "./run.ts";
 
 const HEADER_BYTES = 8;
+/** The bit of the run count that marks a block with Kafka batches. */
+const BATCHES_FLAG = 0x8000_0000;
 /** The number of fields in a row of the table, and its minimum size. */
 const ROW_FIELDS = 7;
 
@@ -27,6 +32,7 @@ export class BlockBuilder {
   readonly #table = new ByteWriter();
   readonly #records: Uint8Array[] = [];
   #recordBytes = 0;
+  #flags = 0;
   #previous: Run | undefined;
 
   /** The uncompressed size of the block. */
@@ -54,13 +60,14 @@ export class BlockBuilder {
     table.varint(run.records.length);
     this.#records.push(run.records);
     this.#recordBytes += run.records.length;
+    if (isBatch(run)) this.#flags = BATCHES_FLAG;
     this.#previous = run;
   }
 
   /** Returns the uncompressed block. */
   finish(): Uint8Array {
     const { bytes, view } = allocateWindow(this.sizeBytes);
-    view.setUint32(0, this.#records.length);
+    view.setUint32(0, this.#flags + this.#records.length);
     view.setUint32(4, this.#table.length);
     bytes.set(this.#table.finish(), HEADER_BYTES);
     let position = HEADER_BYTES + this.#table.length;
@@ -81,8 +88,16 @@ const SEARCH_TIME = 4;
 const OVERHEAD = 5;
 const END_POSITION = 6;
 
+/** Runs in memory, sorted by log and offset. */
+export interface RunTable {
+  /** The memory that the runs occupy. */
+  readonly sizeBytes: number;
+  /** Returns the runs of a log that end after `fromOffset`, in order. */
+  runs(logId: LogId, fromOffset: number): Iterable<Run>;
+}
+
 /** A decoded block. */
-export class Block {
+export class Block implements RunTable {
   readonly runCount: number;
   readonly #records: Uint8Array;
   readonly #rows: Float64Array;
@@ -90,7 +105,7 @@ export class Block {
   /** Decodes an uncompressed block. Throws `corrupt` if it is malformed. */
   constructor(bytes: Uint8Array) {
     const reader = new ByteReader(bytes, "a block of a pack");
-    this.runCount = reader.u32();
+    this.runCount = reader.u32() & ~BATCHES_FLAG;
     const table = reader.raw(reader.u32());
     if (this.runCount * ROW_FIELDS > table.length) {
       reader.fail("its table is too short");
@@ -102,12 +117,10 @@ export class Block {
     }
   }
 
-  /** The memory that the block occupies. */
   get sizeBytes(): number {
     return this.#records.length + this.#rows.byteLength;
   }
 
-  /** Yields the runs of a log that end after `fromOffset`, in order. */
   *runs(logId: LogId, fromOffset: number): Generator<Run> {
     const rows = this.#rows;
     const first = this.#findRun(logId, fromOffset) * ROW_FIELDS;

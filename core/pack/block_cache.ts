@@ -8,7 +8,8 @@ import type { Cold } from "../cold_read.ts";
 import type { Clock } from "../env.ts";
 import { LruCache } from "../log/lru_cache.ts";
 import type { ByteRange } from "../object_store.ts";
-import type { Block } from "./block.ts";
+import type { RunTable } from "./block.ts";
+import { DecodedBatch } from "./decoded_batch.ts";
 import type { Pack } from "./manifest.ts";
 import {
   type Compression,
@@ -17,6 +18,7 @@ import {
   getIndexRange,
   type PackIndex,
 } from "./pack_format.ts";
+import { getRecordBytes, type Run } from "./run.ts";
 
 /** Maximum number of loads in flight. Further loads wait. */
 const LOADS_MAX = 16;
@@ -62,7 +64,7 @@ export interface BlockRange {
 }
 
 interface CachedBlock {
-  readonly block: Block;
+  readonly block: RunTable;
   /** The size of the block if it was loaded ahead and has not been read, else 0. */
   unreadBytes: number;
 }
@@ -76,7 +78,7 @@ export class PackBlockCache {
    * The blocks that were loaded for a reader that has not resumed yet. Without
    * them, the readers of a small cache could evict each other's blocks for ever.
    */
-  readonly #awaited = new LruCache<string, Block>(LOADS_MAX);
+  readonly #awaited = new LruCache<string, RunTable>(LOADS_MAX);
   readonly #failures = new LruCache<
     string,
     { readonly error: unknown; readonly atMs: number }
@@ -125,7 +127,7 @@ export class PackBlockCache {
   }
 
   /** Returns the first block of a range, and may load the others ahead. */
-  getBlock(range: BlockRange): Block | Cold {
+  getBlock(range: BlockRange): RunTable | Cold {
     const { pack, first } = range;
     const key = blockKey(pack, first);
     const cached = this.#blocks.get(key);
@@ -146,6 +148,24 @@ export class PackBlockCache {
       this.#blocks.get(blockKey(pack, first - 1)) !== undefined;
     if (isSequential) this.#readAhead(range);
     return cold;
+  }
+
+  /**
+   * Returns the records of a run that holds a batch, and caches them like a block. On a
+   * miss, it first calls `beforeDecode` with their size.
+   */
+  getDecoded(
+    pack: Pack,
+    batch: Run,
+    beforeDecode?: (sizeBytes: number) => void,
+  ): RunTable {
+    const key = `${pack.name}/${batch.logId}/${batch.baseOffset}`;
+    const cached = this.#blocks.get(key);
+    if (cached !== undefined) return cached.block;
+    beforeDecode?.(getRecordBytes(batch));
+    const block = new DecodedBatch(batch);
+    this.#blocks.set(key, { block, unreadBytes: 0 });
+    return block;
   }
 
   /** Starts to load the first blocks of a range, unless the cache is busy. */

@@ -4,6 +4,9 @@
  * packs, reads the same ranges from the new packs, and compares them. The check
  * trusts nothing that the author of the manifest computed. If the digests of a
  * compacted log differ, compaction/verification.ts checks it record by record.
+ *
+ * Kafka batches are compared without being decoded. If the author has decoded one that
+ * this node would have kept, the check is repeated with all batches decoded.
  */
 import { crc32 } from "../bytes/crc32.ts";
 import { ProglogError } from "../errors.ts";
@@ -22,15 +25,18 @@ import {
 } from "./manifest.ts";
 import type { PackReader } from "./pack_reader.ts";
 import {
+  type BatchPolicy,
+  isBatch,
   type OffsetRange,
   type Pause,
   pausePeriodically,
   type Run,
+  toPackedForm,
 } from "./run.ts";
 import { notLostError, scanReadable } from "./salvage.ts";
 
 /** The input of `checkCoverage`. */
-export interface CoverageInput {
+export interface CoverageInput extends BatchPolicy {
   /** The manifest that this node has. */
   readonly current: Manifest;
   /** The manifest that is to replace it. */
@@ -63,6 +69,8 @@ interface Digest {
   checksum: number;
   /** A checksum of the gaps and the append times. */
   metadata: number;
+  /** Whether the checksums cover batches, and so depend on the form of the records. */
+  hasBatches: boolean;
 }
 
 /** The digests of each log. */
@@ -81,7 +89,7 @@ export async function checkCoverage(input: CoverageInput): Promise<void> {
   for (const extents of replaced.values()) {
     for (const extent of extents) await digestExtent(input, extent, digests);
   }
-  for await (const runs of input.scanEntries()) addRuns(digests, runs);
+  for await (const runs of input.scanEntries()) addRuns(digests, runs, input);
   const compacted = new Map<LogId, readonly Extent[]>();
   // Read in the order of the packs, so that each block is loaded once.
   for (const id of Uint32Array.from(digests.keys()).sort()) {
@@ -93,6 +101,9 @@ export async function checkCoverage(input: CoverageInput): Promise<void> {
       }
       if (compacted.has(logId) || await matches(input, logId, expected)) {
         continue;
+      }
+      if (expected.hasBatches) {
+        return await checkCoverage({ ...input, keepsBatch: undefined });
       }
       if (!starts.mayHaveGaps?.(logId)) {
         throw notCoveredError(next, logId, expected);
@@ -132,7 +143,7 @@ export async function listReplacedExtents(
 
 /** Adds the digests of the live records of an extent that this node can read. */
 async function digestExtent(
-  { next, starts, reader, pause }: CoverageInput,
+  { next, starts, reader, pause, keepsBatch }: CoverageInput,
   extent: Extent,
   digests: Digests,
 ): Promise<void> {
@@ -144,19 +155,23 @@ async function digestExtent(
   }
   for await (const runs of scanReadable([reader], extent, range)) {
     // Replacing the damaged blocks of a pack loses nothing.
-    if (Array.isArray(runs)) addRuns(digests, runs);
+    if (Array.isArray(runs)) addRuns(digests, runs, { keepsBatch });
     await pause();
   }
 }
 
-function addRuns(digests: Digests, runs: readonly Run[]): void {
+function addRuns(
+  digests: Digests,
+  runs: readonly Run[],
+  policy: BatchPolicy,
+): void {
   for (const run of runs) {
     let ranges = digests.get(run.logId);
     if (ranges === undefined) digests.set(run.logId, ranges = []);
     if (ranges.at(-1)?.endOffset !== run.fromOffset) {
       ranges.push(createDigest(run.fromOffset));
     }
-    addRun(ranges.at(-1)!, run);
+    addRun(ranges.at(-1)!, toPackedForm(run, policy));
   }
 }
 
@@ -168,6 +183,7 @@ function createDigest(fromOffset: number): Digest {
     count: 0,
     checksum: 0,
     metadata: 0,
+    hasBatches: false,
   };
 }
 
@@ -180,6 +196,11 @@ function addRun(digest: Digest, run: Run): void {
   const skippedCount = baseOffset - digest.fromOffset - digest.count;
   const perRecord = (appendTimeMs + Math.imul(skippedCount, 0x9e3779b1)) | 0;
   digest.metadata = (digest.metadata + Math.imul(perRecord, count)) | 0;
+  if (isBatch(run)) {
+    // The bytes of a batch do not tell at which offset it is served.
+    digest.metadata = (Math.imul(digest.metadata, 31) + digest.count) | 0;
+    digest.hasBatches = true;
+  }
   digest.checksum = crc32(run.records, digest.checksum);
   digest.count += count;
   digest.lastOffset = digest.endOffset - 1;
@@ -187,16 +208,17 @@ function addRun(digest: Digest, run: Run): void {
 
 /** Reports whether the records of `next` in a range have the expected digest. */
 async function matches(
-  { next, reader, pause }: CoverageInput,
+  { next, reader, pause, keepsBatch }: CoverageInput,
   logId: LogId,
   expected: Digest,
 ): Promise<boolean> {
   const actual = createDigest(expected.fromOffset);
+  const policy = expected.hasBatches ? { keepsBatch } : {};
   const extents = [...next.extentsIn(logId, expected)];
   for (const extent of reader.withPrefetch(extents, expected.fromOffset)) {
     if (isLost(extent)) return false;
-    for await (const runs of reader.scan(extent, expected)) {
-      for (const run of runs) addRun(actual, run);
+    for await (const runs of reader.scanStored(extent, expected)) {
+      for (const run of runs) addRun(actual, toPackedForm(run, policy));
       await pause();
     }
   }

@@ -18,7 +18,7 @@ import type { LogId } from "../ids.ts";
 import { RecordCursor } from "../log/record_walk.ts";
 import type { BlockRange, PackBlockCache } from "./block_cache.ts";
 import { findBlock } from "./pack_format.ts";
-import type { Run } from "./run.ts";
+import { decodeRun, type Run } from "./run.ts";
 
 /** The log under which pages are stored. It sorts after all real logs. */
 export const KEY_TABLE_LOG_ID = 2 ** 32 as LogId;
@@ -57,7 +57,7 @@ export class KeyTableBuilder {
 
   /** Adds the keys of a run that is stored in the given block. */
   add(run: Run, blockNumber: number): void {
-    const cursor = new RecordCursor(run.records);
+    const cursor = new RecordCursor(decodeRun(run).records);
     while (cursor.next()) {
       if (cursor.keyStart === cursor.keyEnd) continue;
       const hash = hashKey(run.logId, cursor);

@@ -8,6 +8,11 @@ const MIB = 1024 * KIB;
 export interface PackLimits {
   /** The uncompressed size of a block, which is the unit of reading. */
   readonly blockBytes: number;
+  /**
+   * The decoded size from which a Kafka batch is stored unchanged. Smaller batches
+   * take much less space if their records are compressed together.
+   */
+  readonly batchBytes: number;
   /** The stored size of a pack. */
   readonly packBytes: number;
   /**
@@ -44,6 +49,7 @@ export interface PackLimits {
 /** The sizes that agents use. */
 export const PACK_LIMITS: PackLimits = {
   blockBytes: 128 * KIB,
+  batchBytes: 8 * KIB,
   packBytes: 16 * MIB,
   dedicatedBytes: 4 * MIB,
   sortBytes: 32 * MIB,

@@ -6,6 +6,8 @@ import { assert } from "../assert.ts";
 import { allocateWindow } from "../bytes/bytes.ts";
 import { crc32 } from "../bytes/crc32.ts";
 import type { LogId } from "../ids.ts";
+import { BATCH_PREFIX_BYTES } from "../log/entry.ts";
+import { getCodec } from "../log/kafka/batch_format.ts";
 import { BlockBuilder } from "./block.ts";
 import type { BufferPool } from "./buffer_pool.ts";
 import { KeyTableBuilder } from "./key_table.ts";
@@ -18,15 +20,18 @@ import {
   PACK_MAGIC,
   PACK_TRAILER_BYTES,
 } from "./pack_format.ts";
-import { getSourceBytes, type Pause, type Run } from "./run.ts";
+import { getSourceBytes, isBatch, type Pause, type Run } from "./run.ts";
 
 /** Maximum number of blocks that are being compressed. */
 const COMPRESSIONS_MAX = 2;
 /**
  * Maximum size of a pack's records before compression, as a multiple of its
- * target size. It bounds the work of rewriting one pack.
+ * target size. It bounds the work of rewriting one pack. It also applies to the
+ * compressed batches of a block.
  */
 const EXPANSION_MAX = 4;
+/** The share of compressed batches from which a block is not compressed again. */
+const PRECOMPRESSED_FRACTION = 7 / 8;
 
 type Mutable<T> = { -readonly [Key in keyof T]: T[Key] };
 
@@ -60,6 +65,8 @@ interface OpenBlock extends
     Pick<BlockInfo, "logId" | "baseOffset" | "timeMaxMs" | "sourceBytes">
   > {
   readonly builder: BlockBuilder;
+  /** The total sizes of the batches that their producers have compressed. */
+  readonly precompressed: { storedBytes: number; sourceBytes: number };
 }
 
 /** A block that is being compressed. */
@@ -103,7 +110,11 @@ export class PackBuilder {
 
   /** The space that remains in the open block. It may be negative. */
   get blockFreeBytes(): number {
-    return this.#limits.blockBytes - (this.#openBlock?.builder.sizeBytes ?? 0);
+    const { blockBytes } = this.#limits;
+    if (this.#openBlock === undefined) return blockBytes;
+    const { builder, precompressed } = this.#openBlock;
+    return blockBytes -
+      Math.max(builder.sizeBytes, precompressed.sourceBytes / EXPANSION_MAX);
   }
 
   /** Reports whether a run sorts after all runs in the pack. */
@@ -122,6 +133,10 @@ export class PackBuilder {
     const sourceBytes = getSourceBytes(run);
     const block = this.#openBlock ??= createBlock(run);
     block.builder.add(run);
+    if (isCompressedBatch(run)) {
+      block.precompressed.storedBytes += run.records.length;
+      block.precompressed.sourceBytes += sourceBytes;
+    }
     block.timeMaxMs = Math.max(block.timeMaxMs, searchTimeMs);
     block.sourceBytes += sourceBytes;
     this.#sourceBytes += sourceBytes;
@@ -160,7 +175,11 @@ export class PackBuilder {
     if (block === undefined) return;
     this.#openBlock = undefined;
     const plain = block.builder.finish();
-    const compressed = this.#options.compression.compress(plain);
+    const isPrecompressed =
+      block.precompressed.storedBytes >= PRECOMPRESSED_FRACTION * plain.length;
+    const compressed = isPrecompressed
+      ? Promise.resolve(plain)
+      : this.#options.compression.compress(plain);
     // `#storeBlock` reports a failure, unless the job has been abandoned.
     compressed.catch(() => undefined);
     this.#sealedBlocks.push({ block, plain, compressed });
@@ -195,9 +214,12 @@ export class PackBuilder {
       readonly stored: Uint8Array;
     },
   ): void {
-    const { builder: _, ...summary } = block;
+    const { logId, baseOffset, timeMaxMs, sourceBytes } = block;
     this.#index.push({
-      ...summary,
+      logId,
+      baseOffset,
+      timeMaxMs,
+      sourceBytes,
       position: this.#sizeBytes,
       storedBytes: stored.length,
       plainBytes: plain.length,
@@ -254,5 +276,18 @@ export class PackBuilder {
 /** Returns an empty block that is to start with a run. */
 function createBlock({ logId, baseOffset }: Run): OpenBlock {
   const builder = new BlockBuilder();
-  return { builder, logId, baseOffset, timeMaxMs: 0, sourceBytes: 0 };
+  const precompressed = { storedBytes: 0, sourceBytes: 0 };
+  return {
+    builder,
+    precompressed,
+    logId,
+    baseOffset,
+    timeMaxMs: 0,
+    sourceBytes: 0,
+  };
+}
+
+function isCompressedBatch(run: Run): boolean {
+  return isBatch(run) &&
+    getCodec(run.records.subarray(BATCH_PREFIX_BYTES)) !== 0;
 }

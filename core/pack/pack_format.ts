@@ -5,7 +5,7 @@
  *   magic "plp", version 1 | blocks | key table | index |
  *   index size u32 | index crc u32
  *
- *   block   a Zstandard frame, or the plain block if that is not smaller
+ *   block   a Zstandard frame that is smaller than the plain block, or the latter
  *   index   count x { first log | first offset | stored size | plain size |
  *                     crc u32 | latest search time | source size }
  *
@@ -148,7 +148,9 @@ export async function decodeStoredBlock(
   if (crc32(stored) !== info.checksum) throw blockError("has a wrong checksum");
   // Copy a plain block, so that it does not retain the blocks read with it.
   if (info.storedBytes === info.plainBytes) {
-    return new Block(new Uint8Array(stored));
+    const { buffer, length } = stored;
+    const isAlone = length === buffer.byteLength;
+    return new Block(isAlone ? new Uint8Array(buffer) : new Uint8Array(stored));
   }
   const plain = await compression
     .decompress(stored, { bytesMax: info.plainBytes })

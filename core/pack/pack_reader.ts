@@ -8,12 +8,21 @@ import { type Cold, isCold, whenWarm } from "../cold_read.ts";
 import { isProglogError, ProglogError } from "../errors.ts";
 import type { Offset } from "../ids.ts";
 import { LruCache } from "../log/lru_cache.ts";
-import type { CommittedReadRequest } from "../log/record_run.ts";
-import { BatchBuilder, type PackedBatch } from "./batch_builder.ts";
+import {
+  BatchBuilder,
+  type PackedBatch,
+  type PackReadRequest,
+} from "./batch_builder.ts";
 import type { BlockRange, PackBlockCache } from "./block_cache.ts";
 import { type Extent, isLost } from "./manifest.ts";
 import { damagedPackError, findBlock } from "./pack_format.ts";
-import { clipRun, type OffsetRange, type Run } from "./run.ts";
+import {
+  clipRun,
+  decodeRun,
+  isBatch,
+  type OffsetRange,
+  type Run,
+} from "./run.ts";
 
 /** The number of extents that `withPrefetch` loads at a time. */
 const PREFETCH_EXTENTS = 3;
@@ -49,7 +58,7 @@ export class PackReader {
    * If the rest of the extent was aborted, the batch is empty and its `baseOffset`
    * is the end of the extent, which may be below `request.endOffset`.
    */
-  read(extent: Extent, request: CommittedReadRequest): PackedBatch | Cold {
+  read(extent: Extent, request: PackReadRequest): PackedBatch | Cold {
     const skipped = this.#skipped.size === 0
       ? undefined
       : this.#skipped.get(positionKey(extent, request.offset));
@@ -110,11 +119,31 @@ export class PackReader {
       const block = this.cache.getBlock({ ...blocks, first });
       if (isCold(block)) return block;
       for (const run of block.runs(extent.logId, range.fromOffset)) {
-        const clipped = clipRun(run, range);
-        if (clipped === undefined || !builder.add(clipped)) return undefined;
+        if (!this.#addRun(run, extent, range, builder)) return undefined;
       }
     }
     return undefined;
+  }
+
+  /** Adds the records of a run that are in `range`, and reports whether more may follow. */
+  #addRun(
+    run: Run,
+    extent: Extent,
+    range: OffsetRange,
+    builder: BatchBuilder,
+  ): boolean {
+    if (run.baseOffset >= range.endOffset) return false;
+    if (!isBatch(run)) return builder.add(clipRun(run, range)!);
+    if (builder.addBatch(run)) return true;
+    // Only the first batch of a read is split. The next read may take this one whole.
+    if (!builder.isEmpty) return false;
+    const { beforeDecode } = builder.request;
+    const decoded = this.cache.getDecoded(extent.pack, run, beforeDecode);
+    for (const part of decoded.runs(run.logId, range.fromOffset)) {
+      if (!this.#addRun(part, extent, range, builder)) break;
+    }
+    // A second call of `beforeDecode` could defer the read and discard this work.
+    return false;
   }
 
   /**
@@ -138,7 +167,7 @@ export class PackReader {
 
   /**
    * Reads the first block of `blocks`, and returns the extent's runs in it,
-   * clipped to `range`. Returns `Cold` if the block is not cached.
+   * clipped to `range`. They may hold batches. Returns `Cold` if the block is not cached.
    */
   readBlock(
     extent: Extent,
@@ -183,12 +212,19 @@ export class PackReader {
     }
   }
 
+  /** Yields runs like `scanStored`, with their batches decoded. */
+  async *scan(extent: Extent, range: OffsetRange): AsyncGenerator<Run[]> {
+    for await (const runs of this.scanStored(extent, range)) {
+      yield runs.map(decodeRun);
+    }
+  }
+
   /**
    * Yields the runs of an extent that are in `range`, one array per block. The
    * `fromOffset` of each run is the end of the previous run, so a gap in the
    * offsets belongs to the run that follows it.
    */
-  async *scan(extent: Extent, range: OffsetRange): AsyncGenerator<Run[]> {
+  async *scanStored(extent: Extent, range: OffsetRange): AsyncGenerator<Run[]> {
     let fromOffset = Math.max(range.fromOffset, extent.fromOffset);
     const endOffset = Math.min(range.endOffset, extent.endOffset);
     const blocks = await whenWarm(() => this.findBlocks(extent, fromOffset));

@@ -4,7 +4,6 @@
  * share packs.
  */
 import type { LogId } from "../ids.ts";
-import { recordEnd } from "../log/record_walk.ts";
 import { dropInnerMarkers } from "./abort_marker.ts";
 import type { PackLimits } from "./limits.ts";
 import type { Extent, Pack } from "./manifest.ts";
@@ -13,10 +12,10 @@ import {
   type PackBuilderOptions,
   type PackIdentity,
 } from "./pack_builder.ts";
-import type { Run } from "./run.ts";
+import { type BatchPolicy, type Run, splitRun, toPackedForm } from "./run.ts";
 
 /** The options of a `PackWriter`. */
-export interface PackWriterOptions extends PackBuilderOptions {
+export interface PackWriterOptions extends PackBuilderOptions, BatchPolicy {
   /** Returns the identity of the next pack. */
   readonly nextIdentity: () => PackIdentity | Promise<PackIdentity>;
   /**
@@ -61,7 +60,8 @@ export class PackWriter {
   async write(runs: Iterable<Run>): Promise<void> {
     for (const run of dropInnerMarkers(runs)) {
       if (this.#builder?.accepts(run) === false) await this.#endPack();
-      for (let rest: Run | undefined = run; rest !== undefined;) {
+      let rest: Run | undefined = toPackedForm(run, this.#options);
+      while (rest !== undefined) {
         const builder = this.#builder ??= new PackBuilder(this.#options);
         const [head, tail] = splitRun(rest, builder.blockFreeBytes);
         builder.add(head);
@@ -100,28 +100,4 @@ export class PackWriter {
     builder.release();
     for (const extent of extents) this.#extents.push(extent);
   }
-}
-
-/**
- * Splits a run after the first record that reaches `bytes`. The second part is
- * undefined if no record remains.
- */
-function splitRun(run: Run, bytes: number): [Run, Run | undefined] {
-  const { records } = run;
-  if (records.length <= bytes) return [run, undefined];
-  let [position, count] = [0, 0];
-  do {
-    position = recordEnd(records, position);
-    count += 1;
-  } while (position < bytes);
-  if (count === run.count) return [run, undefined];
-  const baseOffset = run.baseOffset + count;
-  return [{ ...run, count, records: records.subarray(0, position) }, {
-    ...run,
-    fromOffset: baseOffset,
-    baseOffset,
-    count: run.count - count,
-    overheadBytes: 0,
-    records: records.subarray(position),
-  }];
 }

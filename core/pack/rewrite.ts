@@ -43,7 +43,7 @@ export async function rewritePacks(
       replaced.add(extent);
       const range = getLiveRange(extent, starts);
       if (range === undefined) continue;
-      for await (const runs of reader.scan(extent, range)) {
+      for await (const runs of reader.scanStored(extent, range)) {
         await writer.write(runs);
         await context.pause();
       }

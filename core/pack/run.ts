@@ -3,7 +3,12 @@
  * packs: consecutive records of one log that were appended together.
  */
 import type { LogId } from "../ids.ts";
-import { skipRecords } from "../log/record_walk.ts";
+import {
+  decodeStoredBatch,
+  getDecodedBytes,
+  isStoredBatch,
+} from "../log/compressed_batch.ts";
+import { recordEnd, skipRecords } from "../log/record_walk.ts";
 
 /** A range of offsets in one log. */
 export interface OffsetRange {
@@ -33,7 +38,10 @@ export interface Run {
   readonly searchTimeMs: number;
   /** The size of the entry header and metadata that preceded the records. */
   readonly overheadBytes: number;
-  /** The encoded records (core/log/record.ts). */
+  /**
+   * The encoded records (core/log/record.ts), or one Kafka batch
+   * (core/log/compressed_batch.ts). `decodeRun` converts a batch to records.
+   */
   readonly records: Uint8Array;
 }
 
@@ -64,10 +72,41 @@ export function pausePeriodically(pause: Pause): Pause {
  * change what a log keeps.
  */
 export function getSourceBytes(run: Run): number {
-  return run.records.length + run.overheadBytes;
+  return getRecordBytes(run) + run.overheadBytes;
 }
 
-/** Returns the records of a run that are in a range, or undefined if none is. */
+/** Returns the size of a run's records after decoding. */
+export function getRecordBytes(run: Run): number {
+  return isBatch(run) ? getDecodedBytes(run.records) : run.records.length;
+}
+
+/** Reports whether a run holds a Kafka batch as its producer sent it. */
+export function isBatch(run: Run): boolean {
+  return isStoredBatch(run.records);
+}
+
+/** Returns a run with its batch, if any, decoded. Throws `corrupt` if that is malformed. */
+export function decodeRun(run: Run): Run {
+  if (!isBatch(run)) return run;
+  const name = `the batch at offset ${run.baseOffset} of log ${run.logId}`;
+  return { ...run, records: decodeStoredBatch(run.records, run.count, name) };
+}
+
+/** The choice of the Kafka batches that new packs store unchanged. */
+export interface BatchPolicy {
+  /** Reports whether a run keeps its batch. By default, all batches are decoded. */
+  readonly keepsBatch?: ((run: Run) => boolean) | undefined;
+}
+
+/** Returns a run in the form in which a new pack stores it. */
+export function toPackedForm(run: Run, { keepsBatch }: BatchPolicy): Run {
+  return isBatch(run) && !keepsBatch?.(run) ? decodeRun(run) : run;
+}
+
+/**
+ * Returns the records of a run that are in a range, or undefined if none is. A batch
+ * that loses records is decoded, so the result has none of their bytes.
+ */
 export function clipRun(run: Run, range: OffsetRange): Run | undefined {
   const runEndOffset = run.baseOffset + run.count;
   if (range.fromOffset <= run.fromOffset && runEndOffset <= range.endOffset) {
@@ -76,15 +115,42 @@ export function clipRun(run: Run, range: OffsetRange): Run | undefined {
   const baseOffset = Math.max(run.baseOffset, range.fromOffset);
   const count = Math.min(runEndOffset, range.endOffset) - baseOffset;
   if (count <= 0) return undefined;
-  const start = skipRecords(run.records, 0, baseOffset - run.baseOffset);
+  const fromOffset = Math.max(run.fromOffset, range.fromOffset);
+  if (count === run.count) return { ...run, fromOffset };
+  const { records } = decodeRun(run);
+  const start = skipRecords(records, 0, baseOffset - run.baseOffset);
   const end = runEndOffset <= range.endOffset
-    ? run.records.length
-    : skipRecords(run.records, start, count);
+    ? records.length
+    : skipRecords(records, start, count);
   return {
     ...run,
-    fromOffset: Math.max(run.fromOffset, range.fromOffset),
+    fromOffset,
     baseOffset,
     count,
-    records: run.records.subarray(start, end),
+    records: records.subarray(start, end),
   };
+}
+
+/**
+ * Splits a run after the first record that reaches `bytes`. The second part is
+ * undefined if no record remains. A batch is never split.
+ */
+export function splitRun(run: Run, bytes: number): [Run, Run | undefined] {
+  const { records } = run;
+  if (records.length <= bytes || isBatch(run)) return [run, undefined];
+  let [position, count] = [0, 0];
+  do {
+    position = recordEnd(records, position);
+    count += 1;
+  } while (position < bytes);
+  if (count === run.count) return [run, undefined];
+  const baseOffset = run.baseOffset + count;
+  return [{ ...run, count, records: records.subarray(0, position) }, {
+    ...run,
+    fromOffset: baseOffset,
+    baseOffset,
+    count: run.count - count,
+    overheadBytes: 0,
+    records: records.subarray(position),
+  }];
 }

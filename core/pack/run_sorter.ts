@@ -6,7 +6,7 @@
 import type { LogId } from "../ids.ts";
 import { BufferPool } from "./buffer_pool.ts";
 import type { PackWriter } from "./pack_writer.ts";
-import type { Run } from "./run.ts";
+import { getSourceBytes, type Run } from "./run.ts";
 
 // The columns of a buffered run.
 const FROM_OFFSET = 0;
@@ -88,7 +88,7 @@ export class RunSorter {
       this.#logs.set(run.logId, log = { rows: [], sourceBytes: 0 });
     }
     log.rows.push(at);
-    log.sourceBytes += records.length + run.overheadBytes;
+    log.sourceBytes += getSourceBytes(run);
   }
 
   /** Writes all buffered runs. */

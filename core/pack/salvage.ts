@@ -31,7 +31,7 @@ export interface LostRange extends OffsetRange {
 }
 
 /**
- * Yields the runs of an extent that are in `range`, like `PackReader.scan`, and
+ * Yields the runs of an extent that are in `range`, like `PackReader.scanStored`, and
  * the ranges between them that cannot be read. It takes each block from the first
  * reader that has an intact copy. It rejects if a reader fails for another reason
  * than damage.

@@ -309,7 +309,11 @@ export class ReplicaReader {
   ): PackedBatch | Cold {
     if (isLost(extent)) throw this.#lostError(extent, request.offset);
     try {
-      const batch = this.#parts.storage.reader.read(extent, request);
+      const { beforeDecode } = this.#decodePacer;
+      const batch = this.#parts.storage.reader.read(extent, {
+        ...request,
+        beforeDecode,
+      });
       if (isCold(batch)) return this.#withDeadline(batch);
       return batch;
     } catch (error) {

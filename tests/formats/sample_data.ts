@@ -45,6 +45,7 @@ const TOPICS = {
     },
   },
   special: { count: 1, configs: {} },
+  batches: { count: 1, configs: {} },
   compressed: { count: 1, configs: {} },
 } as const;
 
@@ -144,6 +145,7 @@ export class SampleData {
     await logs.produceToTopic(kafka, toBatch("special", 0, SPECIAL_RECORDS));
     await this.#produceIdempotently(1);
     await this.#produceCompressed();
+    await this.#produceLargeBatches();
     await this.#commit("billing", ["payments", 2, 30, "moved on"]);
     const assignment = Uint8Array.of(0, 0, 0, 0, 0, 0, 255, 255, 255, 255);
     const claim = await new GroupClient(kafka.connection, "live").join(
@@ -265,6 +267,7 @@ export class SampleData {
     });
     this.#kafkaProducerId = `${producerId}`;
     await this.#produceIdempotently(0);
+    await this.#produceLargeBatches();
     await this.#commit("billing", ["payments", 0, 31, "checkpoint ✓"]);
     await this.#commit("billing", ["profiles", 1, 5, ""]);
   }
@@ -286,6 +289,23 @@ export class SampleData {
       this.#batches.push({ ...batch, result: { errorCode: 0, baseOffset } });
     }
     await this.#logs.trim("compressed", 5);
+  }
+
+  /** Sends batches that entries and packs store unchanged, with each codec and with none. */
+  async #produceLargeBatches(): Promise<void> {
+    for (const codec of [...CODEC_NAMES, undefined]) {
+      const baseOffset = this.#logs.nextOffset("batches");
+      const records = range(4).map((n) => ({
+        key: hex(`key ${n}`),
+        value: hex(`${baseOffset + n}`.padEnd(4_000, "_")),
+        timeMs: SAMPLE_TIME_MS + baseOffset + n,
+        headers: [],
+      }));
+      await this.#logs.produceToTopic(this.#clients.kafka, {
+        ...toBatch("batches", 0, [...records, ...SPECIAL_RECORDS]),
+        codec,
+      });
+    }
   }
 
   /** Sends the first batch of the Kafka producer to a partition. The check repeats it. */

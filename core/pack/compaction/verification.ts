@@ -25,7 +25,7 @@ import {
   type Manifest,
 } from "../manifest.ts";
 import type { PackReader } from "../pack_reader.ts";
-import type { OffsetRange, Pause, Run } from "../run.ts";
+import { decodeRun, type OffsetRange, type Pause, type Run } from "../run.ts";
 import { notLostError, scanReadable } from "../salvage.ts";
 import {
   type ScratchSpace,
@@ -211,7 +211,7 @@ class Check {
         const range = getLiveRange(extent, starts);
         if (range === undefined) continue;
         for await (const runs of scanReadable([reader], extent, range)) {
-          if (Array.isArray(runs)) yield runs;
+          if (Array.isArray(runs)) yield runs.map(decodeRun);
           // Replacing the damaged blocks of a pack loses nothing.
           else if (!isLost(extent)) this.#damagedLogIds.add(logId);
         }
@@ -223,10 +223,10 @@ class Check {
     for await (const runs of this.#input.scanEntries()) {
       for (const run of runs) {
         if (!replaced.has(run.logId)) continue;
-        const copy = { ...run, records: run.records.slice() };
+        const copy = { ...run, records: decodeRun(run).records.slice() };
         if (!buffered.has(run.logId)) buffered.set(run.logId, []);
         buffered.get(run.logId)!.push(copy);
-        bufferedBytes += run.records.length + RUN_OVERHEAD_BYTES;
+        bufferedBytes += copy.records.length + RUN_OVERHEAD_BYTES;
       }
       if (bufferedBytes < this.#memoryBytes / 2) continue;
       yield* drain(buffered);

@@ -13,7 +13,7 @@ import { summarizeProgress } from "../../pack/compaction/progress.ts";
 import { findKeyBlocks, hashKey, type KeySlice } from "../../pack/key_table.ts";
 import { type Extent, isLost, type Manifest } from "../../pack/manifest.ts";
 import type { PackReader } from "../../pack/pack_reader.ts";
-import type { OffsetRange } from "../../pack/run.ts";
+import { decodeRun, type OffsetRange } from "../../pack/run.ts";
 import type { TimeSlicer } from "../../timing/time_slicer.ts";
 import {
   BATCH_BYTES,
@@ -201,7 +201,7 @@ class KeySearch {
       const runs = await this.#whenWarm(() =>
         packs.readBlock(extent, range, { ...blocks, first, last: first })
       );
-      for (const { records, baseOffset } of runs.reverse()) {
+      for (const { records, baseOffset } of runs.map(decodeRun).reverse()) {
         const found = this.#findInRecords(
           new RecordCursor(records),
           baseOffset,

@@ -1,6 +1,6 @@
 /**
- * Defines the form in which entries travel to the pack worker, and decodes their
- * records there. entry_scan.ts reads the entries on the replica's thread.
+ * Defines the form in which entries travel to the pack worker, and converts them
+ * to runs there. entry_scan.ts reads the entries on the replica's thread.
  */
 import { assert } from "../../assert.ts";
 import type { LogId } from "../../ids.ts";
@@ -8,7 +8,12 @@ import { decodeEntryRecords } from "../../log/compressed_batch.ts";
 import { decodeEntries, type Entry } from "../../log/entry.ts";
 import { decodeGapMarker } from "../../log/gap_marker.ts";
 import { replaceAborted } from "../../pack/abort_marker.ts";
-import { clipRun, type OffsetRange, type Run } from "../../pack/run.ts";
+import {
+  clipRun,
+  getRecordBytes,
+  type OffsetRange,
+  type Run,
+} from "../../pack/run.ts";
 
 /** Entries that have live records. */
 export interface EntryChunk {
@@ -23,7 +28,7 @@ export interface EntryChunk {
   readonly aborted: ReadonlyMap<number, readonly OffsetRange[]>;
 }
 
-/** The size of the records after which `decodeRuns` yields them. */
+/** The decoded size of the records after which `decodeRuns` yields them. */
 const STEP_BYTES = 512 * 1024;
 
 /** Yields the live records of a chunk, with markers in place of the aborted ones. */
@@ -37,7 +42,7 @@ export function* decodeRuns(chunk: EntryChunk): Generator<Run[]> {
     const [live, aborted] = [clipRun(run, range)!, chunk.aborted.get(n)];
     if (aborted === undefined) runs.push(live);
     else for (const part of replaceAborted(live, aborted)) runs.push(part);
-    sizeBytes += run.records.length;
+    sizeBytes += getRecordBytes(run);
     if (sizeBytes < STEP_BYTES) continue;
     yield runs;
     [runs, sizeBytes] = [[], 0];
@@ -55,6 +60,6 @@ function toRun(entry: Entry, searchTimeMs: number): Run {
     appendTimeMs: entry.appendTimeMs,
     searchTimeMs,
     overheadBytes: entry.lengthBytes - records.length,
-    records: decodeEntryRecords(entry),
+    records: entry.codec === "kafka" ? records : decodeEntryRecords(entry),
   };
 }

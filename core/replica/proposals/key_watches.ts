@@ -83,7 +83,7 @@ export class KeyWatches {
     if (byHash === undefined) return;
     const records = decodeEntryRecords({
       index: logIndex(0),
-      codec: proposal.expansionBytes ? "kafka" : "none",
+      codec: proposal.expansionBytes === undefined ? "none" : "kafka",
       recordCount: proposal.count,
       records: proposal.records as Uint8Array<ArrayBuffer>,
     });

@@ -154,7 +154,8 @@ interface BatchedRequest {
 export class Batch extends LocalEntry {
   readonly kind = "data";
   readonly command = undefined;
-  #expansionBytes = 0;
+  /** See `Proposal.expansionBytes`. */
+  #expansionBytes: number | undefined;
   #owner: EntryOwner | undefined;
   #logId = NO_LOG;
   #originalTimeMs: number | undefined;
@@ -172,11 +173,11 @@ export class Batch extends LocalEntry {
   #records: Uint8Array = EMPTY_BYTES;
 
   get codec(): Codec {
-    return this.#expansionBytes > 0 ? "kafka" : "none";
+    return this.#expansionBytes === undefined ? "none" : "kafka";
   }
 
   get expansionBytes(): number {
-    return this.#expansionBytes;
+    return this.#expansionBytes ?? 0;
   }
 
   get queueKey(): LogId {
@@ -251,11 +252,13 @@ export class Batch extends LocalEntry {
   /**
    * Reports whether a proposal fits in the batch and shares its append time. A
    * gap must precede all records of an entry, and its marker takes the place of
-   * the producer marks. A compressed batch takes an entry of its own.
+   * the producer marks. A Kafka batch takes an entry of its own.
    */
   canAdd(proposal: Proposal): boolean {
     const { appendTimeMs, records, skipCount, producer } = proposal;
-    if (proposal.expansionBytes || this.#expansionBytes > 0) return false;
+    if (proposal.expansionBytes !== undefined || this.codec === "kafka") {
+      return false;
+    }
     if (skipCount || (this.skipCount > 0 && producer !== undefined)) {
       return false;
     }
@@ -277,8 +280,8 @@ export class Batch extends LocalEntry {
       this.#traced = [...this.#traced, { request: trace, queue }];
     }
     const newSize = this.#payloadBytes + records.length;
-    this.#expansionBytes = proposal.expansionBytes ?? 0;
-    const isAlone = this.#expansionBytes > 0 ||
+    this.#expansionBytes = proposal.expansionBytes;
+    const isAlone = this.codec === "kafka" ||
       records.length > BATCH_BYTES_TARGET;
     if (proposal.isImmutable && isAlone) {
       // No other request fits in the batch, so the records need no copy.
@@ -359,7 +362,7 @@ export class Batch extends LocalEntry {
     this.unseal();
     this.#records = EMPTY_BYTES;
     this.#payloadBytes = 0;
-    this.#expansionBytes = 0;
+    this.#expansionBytes = undefined;
     this.#meta = undefined;
     this.#recordCount = 0;
     this.#requests = [];

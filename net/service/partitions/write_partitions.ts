@@ -1,5 +1,6 @@
 /** Appends one batch to each of several partitions, on the leader. */
 import { releaseBytes } from "../../../core/bytes/releasable_bytes.ts";
+import { FEATURES } from "../../../core/cluster/feature_levels.ts";
 import type {
   Accepted,
   ProducerRequest,
@@ -50,11 +51,13 @@ export interface RecordRules {
   readonly mayStayCompressed: (
     batch: { readonly hasKeylessRecords: boolean },
   ) => boolean;
+  /** Whether an uncompressed batch may be stored without being transcoded. */
+  readonly keepsUncompressed: boolean;
 }
 
 /** A valid batch, in the form in which it is stored. */
 export interface DecodedWrite extends ValidatedRecords {
-  /** Set if the batch stays compressed. See `Proposal.expansionBytes`. */
+  /** Set if the batch is not transcoded. See `Proposal.expansionBytes`. */
   readonly expansionBytes?: number;
   /** Whether the batch is part of its producer's open transaction. */
   readonly isTransactional?: boolean;
@@ -191,7 +194,7 @@ function startWrite(
   const error = admitAppend(group.replica, {
     logId,
     records,
-    areKeysChecked: expansionBytes > 0,
+    areKeysChecked: decoded.expansionBytes !== undefined,
     producerId: decoded.isTransactional ? undefined : write.producer?.id,
   });
   if (error !== undefined) return withKeylessIndexes(error, records);
@@ -277,6 +280,10 @@ function getRecordRules(
       settings.keepsCompression &&
       !(hasKeylessRecords && requiresKeys(group.replica, logId)) &&
       compression.tryUse(group),
+    // The key index and compaction would decode every batch of a compacted topic.
+    keepsUncompressed: settings.keepsCompression &&
+      group.replica.features.level >= FEATURES.packedBatches.level &&
+      !requiresKeys(group.replica, logId),
   };
 }
 

@@ -9,6 +9,10 @@ const LOG_TEST = {
   kind: "test",
   file: "tests/core/log/compressed_batch_test.ts",
 } as const;
+const PACK_TEST = {
+  kind: "test",
+  file: "tests/core/pack/batches_test.ts",
+} as const;
 const SEEDS = { kind: "seeds", simulator: "node", seedsMax: 40 } as const;
 
 export const COMPRESSED_BATCH_MUTANTS: readonly Mutant[] = [
@@ -29,8 +33,8 @@ export const COMPRESSED_BATCH_MUTANTS: readonly Mutant[] = [
   }),
   killedBy(KAFKA_TEST, "keep_an_unportable_batch", {
     file: "net/protocol/kafka/records/decode_batch.ts",
-    find: "codec !== 0 && isPortable",
-    replace: "codec !== 0",
+    find: ": isPortable;",
+    replace: ": true;",
   }),
   killedBy(KAFKA_TEST, "send_zstd_to_an_old_consumer", {
     file: "net/protocol/kafka/records/encode_compressed.ts",
@@ -81,6 +85,36 @@ export const COMPRESSED_BATCH_MUTANTS: readonly Mutant[] = [
       replace: "log.sizeBytes",
     },
   ),
+  killedBy(KAFKA_TEST, "pack_batches_below_the_feature_level", {
+    file: "core/replica/packs/worker/job_context.ts",
+    find: "log.allowsBatches",
+    replace: "true",
+  }),
+  killedBy(KAFKA_TEST, "keep_uncompressed_batches_below_the_feature_level", {
+    file: "net/service/partitions/write_partitions.ts",
+    find: "FEATURES.packedBatches.level",
+    replace: "0",
+  }),
+  killedBy(PACK_TEST, "pack_trimmed_records_in_a_batch", {
+    file: "core/pack/run.ts",
+    find: "(count === run.count) return { ...run",
+    replace: "(isBatch(run)) return { ...run",
+  }),
+  killedBy(PACK_TEST, "read_trimmed_records_in_a_packed_batch", {
+    file: "core/pack/batch_builder.ts",
+    find: "offset <= run.baseOffset",
+    replace: "true",
+  }),
+  killedBy(PACK_TEST, "accept_a_packed_batch_that_differs", {
+    file: "core/pack/coverage.ts",
+    find: "return await checkCoverage({ ...input, keepsBatch: undefined });",
+    replace: "return;",
+  }),
+  killedBy(PACK_TEST, "accept_a_packed_batch_at_another_offset", {
+    file: "core/pack/coverage.ts",
+    find: " + digest.count) | 0",
+    replace: ") | 0",
+  }),
   killedBy(SEEDS, "send_a_batch_without_its_offset", {
     file: "net/protocol/kafka/records/encode_compressed.ts",
     find: "BASE_OFFSET_AT, baseOffset)",

@@ -97,6 +97,7 @@ export function drawStorage(seed: number, mode?: StorageMode): StorageOptions {
       partBytes: laterRandom.pick([40, 40, 150, 64_000]),
       // The workloads have about a dozen keys, and 130 bytes hold four.
       keyBytes: laterRandom.pick([130, 130, 900, 20_000]),
+      batchBytes: laterRandom.pick([0, 0, 1_000]),
     },
     localBytes: random.pick([1_000, 4_000, 16_000, 1_000_000]),
     cacheBytes: random.pick([4_000, 64_000]),

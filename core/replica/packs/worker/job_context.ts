@@ -13,7 +13,7 @@ import type { LogStarts } from "../../../pack/manifest.ts";
 import type { Compression } from "../../../pack/pack_format.ts";
 import { PackReader } from "../../../pack/pack_reader.ts";
 import { PackWriter } from "../../../pack/pack_writer.ts";
-import type { Pause, Run } from "../../../pack/run.ts";
+import { getRecordBytes, type Pause, type Run } from "../../../pack/run.ts";
 import { decodeRuns } from "../entry_chunk.ts";
 import {
   encodeError,
@@ -84,6 +84,16 @@ export class JobContext implements LogStarts {
   mayHaveGaps(id: LogId): boolean {
     return this.#logs.get(id)?.mayHaveGaps ?? false;
   }
+
+  /**
+   * Reports whether new packs store the batch of a run unchanged. The batches of a
+   * compacted log are decoded, so that the lookup of a key reads only a small block.
+   */
+  readonly keepsBatch = (run: Run): boolean => {
+    const log = this.#logs.get(run.logId);
+    return log !== undefined && log.allowsBatches && !log.isCompacted &&
+      getRecordBytes(run) >= this.limits.batchBytes;
+  };
 
   /** Polls the host periodically, and rejects if the previous poll has failed. */
   readonly pause: Pause = () => {
@@ -167,6 +177,7 @@ export class JobContext implements LogStarts {
       limits: this.limits,
       buffers: this.buffers,
       needsKeyTable: (id) => this.#logs.get(id)?.isCompacted ?? false,
+      keepsBatch: this.keepsBatch,
       nextIdentity: () => this.call("nextIdentity", []),
       store: async (pack, bytes) => {
         await this.#storing;

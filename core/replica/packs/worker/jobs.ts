@@ -50,6 +50,7 @@ async function check(manifestName: string, job: JobContext): Promise<void> {
     next: manifest,
     scanEntries: () => job.scanEntries(),
     starts: job,
+    keepsBatch: job.keepsBatch,
     memoryBytes: getKeyBytes(job.limits),
     scratch: job.scratch,
     reader: job.createReader(),

@@ -1,6 +1,6 @@
 /**
  * Validates the record batch of a Produce request, and converts it to the records of
- * an entry: either it stays compressed, or it is transcoded to stored records.
+ * an entry: either it is kept as it is, or it is transcoded to stored records.
  */
 import { byteWindow } from "../../../../core/bytes/bytes.ts";
 import { COMPRESSED_BATCH_BYTES_MAX } from "../../../../core/limits.ts";
@@ -47,6 +47,8 @@ import { crc32c } from "./crc32c.ts";
  * a batch takes an entry of its own, whereas transcoded ones share an entry header.
  */
 const SAVED_BYTES_MIN = 128;
+/** The size from which an uncompressed batch is worth an entry of its own. */
+const UNCOMPRESSED_BYTES_MIN = 4 * 1024;
 
 /** The options of `decodeBatches`. */
 export interface DecodeOptions extends TranscodeOptions {
@@ -56,6 +58,8 @@ export interface DecodeOptions extends TranscodeOptions {
   readonly mayStayCompressed?: (
     batch: { readonly hasKeylessRecords: boolean },
   ) => boolean;
+  /** Whether a suitable uncompressed batch is kept. By default, it is transcoded. */
+  readonly keepsUncompressed?: boolean;
 }
 
 /** The idempotent producer of a batch. No field is negative. */
@@ -70,7 +74,7 @@ export interface DecodedBatch {
   readonly ok: true;
   /** The records in their stored encoding, in a buffer of their own. */
   readonly records: Uint8Array<ArrayBuffer>;
-  /** Set if `records` is a compressed batch. See `EntryHeader.expansionBytes`. */
+  /** Set if `records` is a Kafka batch. See `EntryHeader.expansionBytes`. */
   readonly expansionBytes?: number;
   /** The number of records, which is at least 1. */
   readonly count: number;
@@ -127,19 +131,20 @@ function decodeBatch(bytes: Uint8Array, options: DecodeOptions): DecodedBatch {
     options.budget,
   );
   const opened = { batch: bytes, body };
-  const compressed = codec !== 0 && isPortable
-    ? keepCompressed(opened, options)
-    : undefined;
-  const converted = compressed ?? transcodeRecords(opened, options);
+  const mayKeep = codec === 0
+    ? options.keepsUncompressed && bytes.length >= UNCOMPRESSED_BYTES_MIN
+    : isPortable;
+  const kept = mayKeep ? keepBatch(opened, options) : undefined;
+  const converted = kept ?? transcodeRecords(opened, options);
   releaseDecompressed(codec, body);
   return { ok: true, count, isTransactional, producer, ...converted };
 }
 
 /**
- * Validates a compressed batch and returns it as core/log/compressed_batch.ts stores
+ * Validates a batch and returns it as core/log/compressed_batch.ts stores
  * it. Returns undefined if the batch must be transcoded instead.
  */
-function keepCompressed(
+function keepBatch(
   opened: OpenedBatch,
   options: DecodeOptions,
 ):
@@ -150,8 +155,10 @@ function keepCompressed(
   const summary = summarizeRecords(opened, options);
   const { sizeBytes, longestBytes, timeMaxMs } = summary;
   const expansionBytes = sizeBytes - BATCH_PREFIX_BYTES - batch.length;
-  const isSuitable = summary.isPortable && expansionBytes >= SAVED_BYTES_MIN;
-  if (!isSuitable || !options.mayStayCompressed?.(summary)) return undefined;
+  if (!summary.isPortable) return undefined;
+  const isSuitable = getCodec(batch) === 0 ||
+    (expansionBytes >= SAVED_BYTES_MIN && options.mayStayCompressed?.(summary));
+  if (!isSuitable) return undefined;
   const records = encodeCompressedBatch(batch, sizeBytes);
   const { bytes, view } = byteWindow(records.subarray(BATCH_PREFIX_BYTES));
   const timestampType = options.keepsTimestamps ? 0 : LOG_APPEND_TIME_BIT;

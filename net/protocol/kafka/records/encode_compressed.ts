@@ -1,4 +1,4 @@
-/** Prepares stored, compressed batches for a Fetch response without decompressing them. */
+/** Prepares stored Kafka batches for a Fetch response without decoding them. */
 import { byteWindow, writeU64 } from "../../../../core/bytes/bytes.ts";
 import { allocateReleasable } from "../../../../core/bytes/releasable_bytes.ts";
 import {
@@ -49,7 +49,7 @@ export function canSendCompressed(
     return false;
   }
   const codec = getCodec(batch);
-  if (codec === GZIP_CODEC) return true;
+  if (codec === 0 || codec === GZIP_CODEC) return true;
   if (!SOFTWARE_WITH_ALL_CODECS.test(softwareName)) return false;
   return codec !== ZSTD_CODEC || fetchVersion >= ZSTD_FETCH_VERSION_MIN;
 }

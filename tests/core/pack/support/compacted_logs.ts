@@ -32,6 +32,7 @@ const decoder = new TextDecoder();
 
 export const LIMITS = {
   blockBytes: 80,
+  batchBytes: 0,
   packBytes: 300,
   dedicatedBytes: 400,
   sortBytes: 256,

@@ -17,6 +17,7 @@ import { SYNC_COMPRESSION } from "../../../support/sync_compression.ts";
 
 export const LIMITS: PackLimits = {
   blockBytes: 200,
+  batchBytes: 0,
   packBytes: 1_500,
   dedicatedBytes: 700,
   sortBytes: 4_000,
@@ -59,6 +60,7 @@ export class PackFixture {
   };
   manifest = new Manifest();
   readonly usage: UsageTracker;
+  keepsBatches = true;
   readCount = 0;
   nowMs = 0;
   readonly #names = new NameSequence(term(1), new SeededRandom(1));
@@ -103,6 +105,7 @@ export class PackFixture {
     const writer = new PackWriter({
       compression: SYNC_COMPRESSION,
       limits: this.#limits,
+      keepsBatch: () => this.keepsBatches,
       nextIdentity: () => ({
         name: this.#names.next(),
         home: "",

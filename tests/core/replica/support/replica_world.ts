@@ -54,6 +54,7 @@ export const PACK_OPTIONS: PackOptions = {
   getClusterId: () => "cluster",
   limits: {
     blockBytes: 1_000,
+    batchBytes: 8_000,
     packBytes: 8_000,
     dedicatedBytes: 2_000,
     sortBytes: 16_000,

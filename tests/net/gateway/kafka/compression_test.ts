@@ -2,7 +2,10 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { gzipSync } from "node:zlib";
-import { FEATURES } from "../../../../core/cluster/feature_levels.ts";
+import {
+  type Feature,
+  FEATURES,
+} from "../../../../core/cluster/feature_levels.ts";
 import { isCold, whenWarm } from "../../../../core/cold_read.ts";
 import { offset } from "../../../../core/ids.ts";
 import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
@@ -31,16 +34,19 @@ import { NODE_IDS, TOPIC, TopicWorld } from "./support/topic_world.ts";
 import { encodeStorageCommand } from "../../../../core/cluster/storage_state.ts";
 
 const VALUES = paddedValues(10);
+/** The values of a batch that is large enough to stay unchanged in a pack. */
+const MANY_VALUES = paddedValues(40);
 const HEADER_BYTES = 61;
 const MIB = 1024 * 1024;
 
 async function createCluster(
   configs: Record<string, string> = {},
+  feature: Feature = FEATURES.compressedBatches,
 ): Promise<TopicWorld> {
   const cluster = await TopicWorld.create(configs);
   const { broker } = cluster;
   await broker.settled(
-    broker.node.replica.featureGate.require(FEATURES.compressedBatches),
+    broker.node.replica.featureGate.require(feature),
   );
   return cluster;
 }
@@ -90,7 +96,7 @@ async function fetch(
 /** Returns a compressed batch with one record per key, a millisecond apart. */
 function keyedBatch(keys: (string | null)[], timeMs = 1_000): Uint8Array {
   return compressBatch(buildBatch(keys.map((key, n) => {
-    const value = Buffer.from(VALUES[n]!).toString("hex");
+    const value = Buffer.from(MANY_VALUES[n]!).toString("hex");
     return { offset: n, timeMs: timeMs + n, key, value, headers: [] };
   })));
 }
@@ -405,6 +411,147 @@ Deno.test("ReplicaReader.read() defers the reads that exceed the decoding budget
   }
   assert.equal(served.size, names.length);
 });
+
+Deno.test("Fetch returns the producer's batches from packs, and erasure rewrites a trimmed one", async () => {
+  await using cluster = await createCluster({}, FEATURES.packedBatches);
+  const { broker } = cluster;
+  const sent = [await produce(cluster, ["trimmed secret", ...MANY_VALUES])];
+  for (const codec of CODEC_NAMES) {
+    sent.push(await produce(cluster, MANY_VALUES, codec));
+  }
+  sent.push(batchOf(MANY_VALUES));
+  await broker.produce(TOPIC, sent.at(-1)!);
+  await pack(cluster);
+  const toBody = (batch: Uint8Array) => batch.subarray(HEADER_BYTES).toHex();
+  assert.deepEqual(
+    (await fetchAll(cluster)).batches.map(toBody),
+    sent.map(toBody),
+  );
+  assert.deepEqual((await fetch(cluster, { bytesMax: 1 })).codecs, ["lz4"]);
+  assert.deepEqual(cluster.findNodesWith("trimmed secret"), NODE_IDS);
+  const topics = [{ name: TOPIC, partitions: [{ offset: 1 }] }];
+  await broker.settled(broker.start(DELETE_RECORDS, { topics }));
+  const values = sent.flatMap(() => MANY_VALUES);
+  assert.deepEqual((await fetchAll(cluster)).values, values);
+  await eraseDeleted(cluster);
+  assert.deepEqual(cluster.findNodesWith("trimmed secret"), []);
+  assert.deepEqual(
+    (await fetchAll(cluster)).batches.slice(-5).map(toBody),
+    sent.slice(1).map(toBody),
+  );
+  broker.setSoftwareName("kafka-python");
+  const decoded = await fetchAll(cluster);
+  assert.deepEqual([decoded.codecs, decoded.values], [
+    new Set(["none", "gzip"]),
+    values,
+  ]);
+});
+
+Deno.test("packing decodes small batches, and all batches below the feature level", async () => {
+  for (
+    const [feature, values] of [[FEATURES.access, MANY_VALUES], [
+      FEATURES.packedBatches,
+      VALUES,
+    ]] as const
+  ) {
+    await using cluster = await createCluster({}, feature);
+    await produce(cluster, values);
+    await pack(cluster);
+    const fetched = await fetchAll(cluster);
+    assert.deepEqual([fetched.codecs, fetched.values], [
+      new Set(["none"]),
+      values,
+    ]);
+    assert.equal(
+      cluster.broker.node.replica.featureGate.status.level,
+      feature.level,
+    );
+  }
+});
+
+Deno.test("a topic whose packs hold batches serves lookups, and can become compacted", async () => {
+  await using cluster = await createCluster({}, FEATURES.packedBatches);
+  const { broker } = cluster;
+  await broker.produce(
+    TOPIC,
+    keyedBatch(MANY_VALUES.map((_, n) => n < 7 ? "aa" : "bb")),
+  );
+  await pack(cluster);
+  assert.deepEqual((await fetchAll(cluster)).codecs, new Set(["gzip"]));
+  const topics = [{ name: TOPIC, partitions: [{ timestamp: 1_005 }] }];
+  const response = await broker.settled(broker.start(LIST_OFFSETS, { topics }));
+  assert.equal(response.topics[0].partitions[0].offset, 5);
+  await cluster.configure("cleanup.policy", "compact");
+  const latest = getLog(cluster).findLatest(
+    Uint8Array.of(0xaa),
+    new AbortController().signal,
+  );
+  assert.equal((await broker.settled(latest))?.baseOffset, 6);
+  await cluster.configure("max.compaction.lag.ms", "30000");
+  await cluster.time.run(30_000);
+  assert.deepEqual(await cluster.fetchOffsets(), [6, 39]);
+});
+
+Deno.test("Produce keeps uncompressed batches at the feature level, whether they grow or shrink when decoded", async () => {
+  await using cluster = await createCluster({}, FEATURES.access);
+  const { broker } = cluster;
+  const read = (from: number) =>
+    getLog(cluster).read({
+      offset: offset(from),
+      endOffset: getLog(cluster).endOffset,
+      bytesMax: MIB,
+      headroomBytes: 0,
+      keepsBatch: () => true,
+    });
+  await broker.produce(TOPIC, batchOf(MANY_VALUES));
+  assert.equal(read(0).keptBatches, undefined);
+  await broker.settled(
+    broker.node.replica.featureGate.require(FEATURES.packedBatches),
+  );
+  // Each of these records grows by 3 bytes, and the batch has 69 bytes of headers.
+  const lists = [22, 23, 24].map((count) => MANY_VALUES.slice(0, count));
+  await Promise.all(
+    lists.map((values) =>
+      cluster.produce(values.map((value) => ({ value, timeMs: 2 ** 34 })))
+    ),
+  );
+  assert.deepEqual(
+    [40, 62, 85].map((from) => read(from).keptBatches[0].header.expansionBytes),
+    [-3, 0, 3],
+  );
+  const values = [MANY_VALUES, ...lists].flat();
+  for (const from of [0, 41, 63, 86]) {
+    assert.deepEqual(
+      (await fetch(cluster, { from })).values.slice(0, 20),
+      values.slice(from, from + 20),
+    );
+  }
+});
+
+/** Moves all records into packs. */
+async function pack(cluster: TopicWorld): Promise<void> {
+  const { broker, time } = cluster;
+  const { replica } = broker.node;
+  await broker.settled(
+    replica.execute(encodeStorageCommand({ kind: "erase" })),
+  );
+  await time.until(() => replica.packStatus.isErased, 60_000);
+  assert.equal(getLog(cluster).packedOffset, getLog(cluster).endOffset);
+}
+
+/** Fetches the whole topic. */
+async function fetchAll(cluster: TopicWorld) {
+  const { lowestOffset, endOffset } = getLog(cluster);
+  const all = { batches: [], values: [], codecs: new Set() };
+  for (let from = lowestOffset; from < endOffset;) {
+    const { batches, values, codecs } = await fetch(cluster, { from });
+    all.batches.push(...batches);
+    all.values.push(...values);
+    for (const codec of codecs) all.codecs.add(codec);
+    from += values.length;
+  }
+  return all;
+}
 
 /** Waits until the deleted records must have left all disks. */
 async function eraseDeleted({ broker, time }: TopicWorld): Promise<void> {

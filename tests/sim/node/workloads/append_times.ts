@@ -31,6 +31,8 @@ const CONFIGS = Object.entries({
 const TIMEOUT_MS = 2_000;
 const FETCH_BYTES_MAX = 100_000;
 const MAX_TIMESTAMP_AT = 35;
+/** A value with which an uncompressed batch is stored without being transcoded. */
+const LARGE_VALUE = "_".repeat(4_096);
 
 /** The first record of an acknowledged batch. */
 interface StampedRecord {
@@ -97,7 +99,7 @@ export class AppendTimeClient implements Workload {
         encodeKafkaBatch([value, PADDING, PADDING, PADDING]),
         random.pick(["gzip", "gzip", "lz4"]),
       )
-      : encodeKafkaBatch([value]);
+      : encodeKafkaBatch(random.chance(0.15) ? [value, LARGE_VALUE] : [value]);
     const response = await this.#session.request(PRODUCE, 8, {
       acks: -1,
       timeoutMs: TIMEOUT_MS,

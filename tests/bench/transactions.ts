@@ -1,8 +1,8 @@
 /**
  * Measures the goals of Kafka transactions, and prints a Markdown table:
- * `deno task bench transactions --broker HOST:PORT [ROW...] [--scale F]`.
+ * `deno task bench transactions [--broker HOST:PORT] [ROW...] [--scale F]`.
  *
- * Only the row "commit" uses the broker, which must accept plaintext and run with
+ * Only the row "commit" uses Kafka. The broker of `--broker` must run with
  * log.flush.interval.messages=1. It needs Linux, gcc and librdkafka 2.2 or later.
  */
 import assert from "node:assert/strict";
@@ -11,9 +11,12 @@ import { clusterClient } from "../e2e/support/cluster_client.ts";
 import { until } from "../e2e/support/process.ts";
 import { KafkaCluster } from "../interop/kafka/cluster.ts";
 import { TransactionalProducer } from "../support/transactional_producer.ts";
+import { meter } from "./compare/meter.ts";
+import { isWarmingUp, warmUp } from "./compare/warm_up.ts";
 import { runGoalTable } from "./goal_table.ts";
 import { median } from "./results.ts";
 import { compareValues, type RowContext } from "./storage/row.ts";
+import { openKafka } from "./versus_kafka/apache_kafka.ts";
 import {
   type Broker,
   connect,
@@ -109,38 +112,43 @@ async function countEntries({ workspace, report }: RowContext): Promise<void> {
 async function measureCommits(
   { workspace, scale, flags, report }: RowContext,
 ): Promise<void> {
-  const address = flags["broker"];
-  if (address === undefined) {
-    throw new Error("This row requires --broker HOST:PORT");
-  }
-  const kafka = toSyncingKafka(address);
-  // librdkafka would retry a wrong address for a minute.
-  await (await connect(kafka)).close();
-  const brokers = [(await startProglog(workspace)).broker, kafka];
+  await using kafka = await openKafka(flags["broker"], {
+    "log.flush.interval.messages": 1,
+  });
+  const brokers = [
+    (await startProglog(workspace)).broker,
+    toSyncingKafka(kafka.address),
+  ];
   for (const broker of brokers) {
     await runCommits(broker, { seconds: WARM_UP_SECONDS * scale });
   }
   for (const partitions of PARTITION_COUNTS) {
     const load = { partitions, seconds: BURST_SECONDS * scale };
-    const results = await alternate(
-      brokers,
-      (broker) => runCommits(broker, load),
-    );
-    const compare = (field: keyof LoadResult) => {
+    const burst = (broker: Broker) =>
+      meter(kafka.pids, async () => {
+        const { p50Ms, transactionP50Ms } = await runCommits(broker, load);
+        return { p50_ms: p50Ms, transaction_ms: transactionP50Ms };
+      });
+    await warmUp(() => burst(brokers[1]!), scale);
+    const results = await alternate(brokers, burst);
+    if (isWarmingUp(results[1]!, "p50_ms")) {
+      throw new Error("Cannot compare commits: Kafka is still warming up");
+    }
+    const compare = (field: string) => {
       const [ours, theirs] = results.map((rounds) =>
-        median(rounds.map((round) => round[field]))
+        median(rounds.map((round) => round[field]!))
       );
       return compareValues([ours!, theirs!], "ms");
     };
     const size = formatPartitions(partitions);
     report({
       work: `commit, ${size}`,
-      ...compare("p50Ms"),
+      ...compare("p50_ms"),
       goal: ["at most", 0.5],
     });
     report({
       work: `whole transaction, ${size}`,
-      ...compare("transactionP50Ms"),
+      ...compare("transaction_ms"),
     });
   }
 }

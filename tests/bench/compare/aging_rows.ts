@@ -25,38 +25,42 @@ export const PACKING_FLAGS = [
 
 /**
  * Returns a row that writes at full speed with retention. It reports the rate of the
- * first million records, which precede packing, and that of the second half of the
- * run. At scale 4, the agent's sizes are its defaults.
+ * first three million records, which precede packing, and that of the second half of
+ * the run. The agent has its default sizes, unless the run is scaled down.
  */
 export function sustainedWrites(
   storage: "local" | "archive",
   load: LoadOptions,
 ): Row {
-  const localMib = storage === "archive" ? 256 : 1_024;
+  const [localMib, seconds] = storage === "archive"
+    ? [1_024, 80]
+    : [4_096, 100];
   return {
     setup: {
       ...BROKER,
-      flags: (scale) => [
-        ...["--local-bytes", `${Math.ceil(localMib * scale)}MiB`],
-        ...["--segment-bytes-max", `${Math.ceil(64 * scale)}MiB`],
-      ],
+      flags: (scale) =>
+        scale >= 1 ? [] : [
+          ...["--local-bytes", `${Math.ceil(localMib * scale)}MiB`],
+          ...["--segment-bytes-max", `${Math.ceil(256 * scale)}MiB`],
+        ],
     },
     metric: "megabytes_per_s",
-    rounds: 3,
+    rounds: 2,
     startsEachBurstAnew: true,
     burst: async ({ deployment, scale }) => {
+      const share = Math.min(1, scale);
       if (storage === "archive") await deployment.enableArchive();
       const topic = await Topic.create(deployment.broker, {
         ...load,
         "partitions": PARTITION_COUNT,
         "topic.retention.bytes": Math.ceil(
-          2_048 * MIB * scale / PARTITION_COUNT,
+          8_192 * MIB * share / PARTITION_COUNT,
         ),
       });
       return await meter(deployment.pids, async () => {
         const { count, startingRate, lateRate } = await topic.run("write", {
-          seconds: 30 * scale,
-          start_count: Math.ceil(1_000_000 * scale),
+          seconds: seconds * scale,
+          start_count: Math.ceil(3_000_000 * share),
         });
         assert.ok(startingRate > 0, "The run ended before packing was due");
         return {

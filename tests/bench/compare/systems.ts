@@ -248,7 +248,7 @@ export class Deployment {
   connect(): ProglogClient {
     return createClient({
       addrs: this.#nodes.map(({ address, port }) => `${address}:${port}`),
-      ...this.#tlsFiles ? { tls: this.#tlsFiles } : { insecure: true },
+      ...this.#tlsFiles && { tls: this.#tlsFiles },
     });
   }
 

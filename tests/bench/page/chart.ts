@@ -26,6 +26,7 @@ export function drawChart(tables: readonly Table[]): string {
     text(AXIS_X + 8, y, "proglog is ahead"),
   ];
   for (const { title, lines } of tables) {
+    if (lines.every(({ peers }) => peers.length === 0)) continue;
     elements.push(text(8, y += 1.5 * BAR_PITCH, title, 'font-weight="bold"'));
     for (const { label, ours, peers } of lines) {
       for (const [n, peer] of peers.entries()) {
@@ -40,7 +41,7 @@ export function drawChart(tables: readonly Table[]): string {
   const height = y + BAR_PITCH;
   return [
     `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${height}" role="img" font-family="system-ui, sans-serif" font-size="13">`,
-    "<title>proglog compared with NATS and Redis</title>",
+    "<title>proglog compared with other systems</title>",
     STYLE,
     ...elements,
     `<line x1="${AXIS_X}" x2="${AXIS_X}" y1="6" y2="${height - 6}" />`,

@@ -1,6 +1,9 @@
 /** Formats the results of a run for docs/performance.md and the README. */
+import { renderTable } from "../../../scripts/gen/markdown_table.ts";
+import { formatGoals } from "../compare/goals.ts";
 import {
   formatMeasurement,
+  isRate,
   type Measurement,
   type Results,
 } from "../results.ts";
@@ -26,6 +29,8 @@ const HEADLINES: Readonly<Record<string, string>> = {
   "stream": "From one stream of 128-byte records, one node appends",
   "cloud-many":
     "With 64 writers, 3 ms syncs and 2 ms round trips, three nodes append",
+  "java-produce-1k": "Kafka's ProducerPerformance writes records of 1 KiB at",
+  "java-consume-1k": "Kafka's ConsumerPerformance reads them at",
 };
 
 /** How the README names a row in which a peer is ahead. The default is its label. */
@@ -39,6 +44,12 @@ const WORKLOADS: Readonly<Record<string, string>> = {
   "cloud-one": "single writes to a cluster",
   "cloud-many": "concurrent writes to a cluster",
   "cloud-stream": "streams to a cluster",
+  "java-produce-100": "ProducerPerformance with 100 B",
+  "java-produce-1k": "ProducerPerformance with 1 KiB",
+  "java-consume-100": "ConsumerPerformance with 100 B",
+  "java-consume-1k": "ConsumerPerformance with 1 KiB",
+  "java-latency": "latency with 1 partition",
+  "java-latency-1000": "latency with 1,000 partitions",
 };
 
 /** Returns a document with `figures` between its two marker comments. */
@@ -57,12 +68,14 @@ export function formatPage(results: Results): string {
   const burstsMin = Math.min(
     ...tables.flatMap(({ lines }) => lines.map(({ ours }) => ours.runs.length)),
   );
+  const goals = formatGoals(results);
   return [
     `Measured on ${date.slice(0, 10)} with ${
       versions.join(", ")
-    }; ${machine}. Each figure is the median of at least ${burstsMin} bursts, and the best of a comparison is bold.`,
+    }; ${machine}. Each figure of a comparison is the median of at least ${burstsMin} bursts, and the best is bold. [Method](#method) describes the work.`,
     "![The factor by which proglog or a peer is ahead in each row of the tables below](images/performance.svg)",
     ...tables.map(formatTable),
+    ...goals === "" ? [] : ["## Goals", goals],
   ].join("\n\n");
 }
 
@@ -70,30 +83,25 @@ function formatTable({ title, lines }: Table): string {
   const peers = peerNames(lines);
   const rows = [
     ["work", "proglog", ...peers],
-    ["---", "---", ...peers.map(() => "---")],
     ...lines.map((line) => formatCells(line, peers)),
   ];
-  const text = rows.map((cells) => `| ${cells.join(" | ")} |`).join("\n");
-  return `## ${title}\n\n${text}`;
+  return `## ${title}\n\n${renderTable(rows).trimEnd()}`;
 }
 
 function formatCells(
-  { label, ours, peers }: Line,
+  { label, ours, peers, coldPeers }: Line,
   columns: readonly string[],
 ): string[] {
   const best = peers.reduce((a, b) => advantage(a, b) < 1 ? b : a, ours);
-  const measurements = [
-    ours,
-    ...columns.map((name) => peers.find(({ system }) => system === name)),
-  ];
-  return [
-    label,
-    ...measurements.map((measurement) => {
-      if (measurement === undefined) return "";
-      const text = formatMeasurement(measurement);
-      return measurement === best && peers.length > 0 ? `**${text}**` : text;
-    }),
-  ];
+  const hasWinner = peers.length > 0 && coldPeers.length === 0;
+  const cells = [ours.system, ...columns].map((name) => {
+    if (coldPeers.includes(name)) return "still warming up";
+    const measurement = [ours, ...peers].find(({ system }) => system === name);
+    if (measurement === undefined) return "";
+    const text = formatMeasurement(measurement);
+    return hasWinner && text === formatMeasurement(best) ? `**${text}**` : text;
+  });
+  return [label, ...cells];
 }
 
 /** Formats the headline figures, and names the workloads in which a peer is ahead. */
@@ -102,13 +110,16 @@ export function formatHeadline(results: Results): string {
   if (tables.length === 0) return NO_FIGURES;
   const lines = tables.flatMap(({ lines }) => lines);
   const headlines = lines
-    .filter(({ row, variant }) => row in HEADLINES && variant === undefined)
+    .filter(({ row, variant, ours }) =>
+      row in HEADLINES && isRate(ours) && variant === undefined
+    )
     .map(({ row, ours, peers }) => {
       const others = peers.map((peer) =>
         `${withVersion(peer.system, results)}: ${formatRate(peer)}`
       )
         .join("; ");
-      return `- ${HEADLINES[row]} ${formatRate(ours)} records a second${
+      const unit = ours.unit === "/s" ? " records a second" : "";
+      return `- ${HEADLINES[row]} ${formatRate(ours)}${unit}${
         others && ` (${others})`
       }.`;
     });
@@ -120,29 +131,33 @@ export function formatHeadline(results: Results): string {
 
 /** Returns the name of a system with the version that was measured. */
 function withVersion(system: string, { versions = [] }: Results): string {
-  const name = versions.find((text) => text.startsWith(`${system} `));
-  if (name === undefined) {
+  const product = system.split(" ").at(-1);
+  const text = versions.find((text) => text.startsWith(`${product} `));
+  if (text === undefined) {
     throw new Error(`The results have no version of ${system}`);
   }
-  return name;
+  return `${system} ${text.split(" ")[1]}`;
 }
 
-/** Formats a rate without its unit. */
+/** Formats a rate. A rate of records has no unit. */
 function formatRate(rate: Measurement): string {
-  return formatMeasurement(rate).replace("/s", "");
+  return formatMeasurement(rate).replace(/(?<=\d)\/s/, "");
 }
 
 /** Returns a sentence about where a peer is ahead, or none if it never is. */
 function describeLeads(name: string, lines: readonly Line[]): string[] {
   const workloads = lines.filter(({ ours, peers }) =>
+    ours.unit !== "bytes" &&
     peers.some((peer) => peer.system === name && advantage(ours, peer) < 1)
   ).map(({ row, label }) => WORKLOADS[row] ?? label);
   if (workloads.length === 0) return [];
   const list = new Intl.ListFormat("en").format(new Set(workloads));
-  return [`${name} is ahead in ${list}.`];
+  return [`${name[0]!.toUpperCase()}${name.slice(1)} is ahead in ${list}.`];
 }
 
 function peerNames(lines: readonly Line[]): string[] {
-  const peers = lines.flatMap(({ peers }) => peers);
-  return [...new Set(peers.map(({ system }) => system))];
+  const names = lines.flatMap((
+    { peers, coldPeers },
+  ) => [...peers.map(({ system }) => system), ...coldPeers]);
+  return [...new Set(names)];
 }

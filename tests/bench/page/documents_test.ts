@@ -10,7 +10,7 @@ import {
   PUBLISHED_RESULTS,
   replaceFigures,
 } from "./documents.ts";
-import { selectTables } from "./tables.ts";
+import { listMissingRows, selectTables } from "./tables.ts";
 
 const ROOT = new URL("../../../", import.meta.url).pathname;
 const read = (path: string) => Deno.readTextFileSync(ROOT + path);
@@ -86,4 +86,38 @@ Deno.test("selectTables() omits a row that failed for a peer", () => {
 Deno.test("formatHeadline() rejects a peer's figure without its version", () => {
   const results = { ...RESULTS, versions: ["Redis 8.0"] };
   assert.throws(() => formatHeadline(results), /no version of NATS/);
+});
+
+const KAFKA_RESULTS: Results = {
+  ...RESULTS,
+  versions: ["Kafka 4.4.0 on Java 25"],
+  figures: measure("java-produce-1k: megabytes_per_s", "MB/s", {
+    "proglog": [30],
+    "Kafka": [60],
+    "syncing Kafka": [10],
+  }),
+};
+
+Deno.test("the documents show both configurations of Kafka, and a missed goal", () => {
+  assert.deepEqual(formatHeadline(KAFKA_RESULTS).split("\n\n"), [
+    "- Kafka's ProducerPerformance writes records of 1 KiB at 30 MB/s (Kafka 4.4.0: 60 MB/s; syncing Kafka 4.4.0: 10 MB/s).",
+    "Kafka is ahead in ProducerPerformance with 1 KiB.",
+  ]);
+  assert.match(
+    formatPage(KAFKA_RESULTS),
+    /\| 0\.50 .* at least 0\.6 \| NO \|$/,
+  );
+  assert.ok(!listMissingRows(KAFKA_RESULTS).includes("java-produce-1k"));
+});
+
+Deno.test("the documents show no figure or ratio of a peer that was warming up", () => {
+  const figures = KAFKA_RESULTS.figures.map((figure): Measurement =>
+    figure.system === "Kafka" ? { ...figure, isWarmingUp: true } : figure
+  );
+  const results = { ...KAFKA_RESULTS, figures };
+  const page = formatPage(results);
+  assert.match(page, /still warming up \| at least 0\.6 \| unknown \|$/);
+  const all = page + formatHeadline(results) + drawChart(selectTables(results));
+  assert.doesNotMatch(all, /60 MB|0\.50|2\.0×|\*\*/);
+  assert.ok(listMissingRows(results).includes("java-produce-1k"));
 });

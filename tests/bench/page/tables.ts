@@ -25,8 +25,10 @@ interface LineSource {
 /** One measured line of a table. */
 export interface Line extends LineSource {
   readonly ours: Measurement;
-  /** The measurements of the peers that ran this row. */
+  /** The measurements of the warm peers that ran this row. */
   readonly peers: readonly Measurement[];
+  /** The names of the peers that were still warming up. */
+  readonly coldPeers: readonly string[];
 }
 
 /** One table of docs/performance.md. */
@@ -35,7 +37,9 @@ export interface Table {
   readonly lines: readonly Line[];
 }
 
-const PEERS = ["NATS", "Redis"];
+const PEERS = ["NATS", "Redis", "Kafka", "syncing Kafka"];
+const BYTE_RATE = "megabytes_per_s";
+const STORED = "stored_bytes_per_record";
 const RATE = "records_per_s";
 const MEMORY = "peak_memory_in_mb";
 const HTTP = "proglog over HTTP";
@@ -47,7 +51,7 @@ const SOURCES: Readonly<Record<string, readonly LineSource[]>> = {
     line("p50 to a live reader", "live", "p50_ms"),
     line("p99 to a live reader", "live", "p99_ms"),
     line("stream of 128 B records", "stream", RATE),
-    line("stream of 1 MiB records", "huge", "megabytes_per_s"),
+    line("stream of 1 MiB records", "huge", BYTE_RATE),
     line("memory for 1 MiB records", "huge", MEMORY),
     line("reading 128 B records", "read-small", RATE),
     line("reading 1 KiB records", "read-large", RATE),
@@ -60,7 +64,7 @@ const SOURCES: Readonly<Record<string, readonly LineSource[]>> = {
     line("1 writer", "cloud-one", RATE),
     line("64 writers", "cloud-many", RATE),
     line("the same over HTTP", "cloud-many", RATE, HTTP),
-    line("stream of 1 KiB records", "cloud-stream", "megabytes_per_s"),
+    line("stream of 1 KiB records", "cloud-stream", BYTE_RATE),
     line("1 writer on a slow volume", "volume", RATE),
     line("p99 of writes, data on a slow volume", "cold", "p99_ms"),
     line(
@@ -69,6 +73,38 @@ const SOURCES: Readonly<Record<string, readonly LineSource[]>> = {
       "p99_ms",
       "proglog with a reader",
     ),
+  ],
+  "Kafka's Java tools": [
+    line("ProducerPerformance, 100 B", "java-produce-100", BYTE_RATE),
+    line("ProducerPerformance, 1 KiB", "java-produce-1k", BYTE_RATE),
+    line("memory for ProducerPerformance", "java-produce-1k", MEMORY),
+    line("ConsumerPerformance, 100 B", "java-consume-100", BYTE_RATE),
+    line("ConsumerPerformance, 1 KiB", "java-consume-1k", BYTE_RATE),
+    line("EndToEndLatency, 1 partition", "java-latency", "mean_ms"),
+    line("EndToEndLatency, 1,000 partitions", "java-latency-1000", "mean_ms"),
+  ],
+  "librdkafka": [
+    line("writes to 1 partition", "write-1", RATE),
+    line("writes to 16 partitions", "write-16", RATE),
+    line("writes to 100 partitions", "write-100", RATE),
+    line("LZ4 writes to 16 partitions", "write-lz4", RATE),
+    line("reading 1 partition", "read-1", RATE),
+    line("reading 16 partitions", "read-16", RATE),
+    line("reading LZ4 from segments", "read-lz4", RATE),
+    line("reading LZ4 from packs", "read-lz4-packs", RATE),
+    line("an LZ4 record in a segment", "read-lz4", STORED),
+    line("an LZ4 record in a pack", "read-lz4-packs", STORED),
+    line(
+      "the same, sent to a consumer",
+      "read-lz4-packs",
+      "fetched_bytes_per_record",
+    ),
+  ],
+  "Native reads of Kafka records": [
+    line("uncompressed, from segments", "native-plain", RATE),
+    line("uncompressed, from packs", "native-plain-packs", RATE),
+    line("LZ4, from segments", "native-lz4", RATE),
+    line("LZ4, from packs", "native-lz4-packs", RATE),
   ],
 };
 
@@ -112,9 +148,13 @@ export function selectTables(results: Results): Table[] {
       const name = measurementName(source.row, source.metric);
       const find = (system: string) =>
         findMeasurement(results, { name, system }) ?? [];
-      const peers = source.variant === undefined ? PEERS.flatMap(find) : [];
+      const all = source.variant === undefined ? PEERS.flatMap(find) : [];
+      const peers = all.filter((peer) => !peer.isWarmingUp);
+      const coldPeers = all.flatMap((peer) =>
+        peer.isWarmingUp ? [peer.system] : []
+      );
       return [source.variant ?? "proglog"].flatMap(find)
-        .map((ours) => ({ ...source, ours, peers }));
+        .map((ours) => ({ ...source, ours, peers, coldPeers }));
     }),
   })).filter(({ lines }) => lines.length > 0);
 }

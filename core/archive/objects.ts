@@ -16,11 +16,12 @@
  * receipts, and ignores them.
  */
 import { assert } from "../assert.ts";
-import { allocateWindow, byteWindow, concatBytes } from "../bytes/bytes.ts";
+import { concatInSteps, sumLengths } from "../bytes/byte_steps.ts";
+import { allocateWindow, byteWindow } from "../bytes/bytes.ts";
 import {
   type AppliedState,
   decodeState,
-  encodeState,
+  encodeStateParts,
 } from "../cluster/applied_state.ts";
 import { isProglogError, ProglogError } from "../errors.ts";
 import {
@@ -34,6 +35,7 @@ import {
   peekEntryLength,
 } from "../log/entry.ts";
 import { isPackName } from "../pack/names.ts";
+import type { Steps } from "../timing/steps.ts";
 
 const MAGIC = 0x706c7201;
 const HEADER_BYTES = 8;
@@ -179,14 +181,14 @@ export function parseRestorePoint(
 }
 
 /** Encodes a restore point. */
-export function encodeRestorePoint(
+export function* encodeRestorePoint(
   { state, entries }: RestorePointContents,
-): Uint8Array {
-  const snapshot = encodeState(state);
+): Steps<Uint8Array> {
+  const snapshot = yield* encodeStateParts(state);
   const header = allocateWindow(HEADER_BYTES);
   header.view.setUint32(0, MAGIC);
-  header.view.setUint32(4, snapshot.length);
-  return concatBytes([header.bytes, snapshot, entries]);
+  header.view.setUint32(4, sumLengths(snapshot));
+  return yield* concatInSteps([header.bytes, ...snapshot, entries]);
 }
 
 /** Decodes a restore point. Throws `corrupt` unless it is intact and matches its key. */

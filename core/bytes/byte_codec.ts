@@ -123,6 +123,13 @@ export class ByteWriter {
     return this.#bytes.subarray(0, this.#length);
   }
 
+  /** Returns a copy of the bytes written so far, and empties the writer. */
+  drain(): Uint8Array {
+    const bytes = this.#bytes.slice(0, this.#length);
+    this.#length = 0;
+    return bytes;
+  }
+
   #ensureCapacity(additionalBytes: number): void {
     const needed = this.#length + additionalBytes;
     if (needed <= this.#bytes.length) return;

@@ -19,6 +19,7 @@
  *
  * Numbers are big-endian. The layout is permanent.
  */
+import { crc32InSteps } from "../bytes/byte_steps.ts";
 import {
   allocateWindow,
   byteWindow,
@@ -38,6 +39,7 @@ import {
   decodeConfiguration,
   encodeConfiguration,
 } from "../raft/configuration_codec.ts";
+import { finishSteps, type Steps } from "../timing/steps.ts";
 
 const MAGIC = 0x706c6204;
 const HEADER_BYTES = 32;
@@ -85,6 +87,11 @@ export function emptyState(): AppliedState {
 
 /** Encodes a snapshot as the contents of a file. */
 export function encodeState(state: AppliedState): Uint8Array {
+  return concatBytes(finishSteps(encodeStateParts(state)));
+}
+
+/** Returns the consecutive parts of a snapshot file, without copying the sections. */
+export function* encodeStateParts(state: AppliedState): Steps<Uint8Array[]> {
   const header = allocateWindow(HEADER_BYTES);
   header.view.setUint32(0, MAGIC);
   header.view.setUint8(8, SNAPSHOT_REASONS.indexOf(state.reason));
@@ -98,11 +105,10 @@ export function encodeState(state: AppliedState): Uint8Array {
     entryHeader.view.setUint32(8, encoded.length);
     return [entryHeader.bytes, encoded];
   });
-  const { bytes, view } = byteWindow(
-    concatBytes([header.bytes, ...configurations, state.sections]),
-  );
-  view.setUint32(4, crc32(bytes.subarray(8)));
-  return bytes;
+  const body = [...configurations, state.sections];
+  const checksum = yield* crc32InSteps([header.bytes.subarray(8), ...body]);
+  header.view.setUint32(4, checksum);
+  return [header.bytes, ...body];
 }
 
 /**

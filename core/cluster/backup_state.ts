@@ -18,8 +18,10 @@
  * exempt, because a backup never contains it.
  */
 import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
+import { concatInSteps } from "../bytes/byte_steps.ts";
 import { concatBytes } from "../bytes/bytes.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../ids.ts";
+import type { Steps } from "../timing/steps.ts";
 import { hasQueueOrStreamWithGaps } from "./compaction_rules.ts";
 import { mayHaveGaps } from "./compaction_settings.ts";
 import {
@@ -34,7 +36,15 @@ import { LOGS, Logs } from "./logs.ts";
 import type { SectionTag } from "./replicated_state.ts";
 import { findStoredNameFeature } from "./name_features.ts";
 import { RESTORE, type RestoreState } from "./restore_state.ts";
-import { joinSections, splitSections } from "./section_codec.ts";
+import {
+  encodeSection,
+  joinSections,
+  joinSectionsInSteps,
+  loadSection,
+  readSection,
+  splitSections,
+  toSectionBytes,
+} from "./section_codec.ts";
 import { PRODUCERS, Sections } from "./sections.ts";
 import { STORAGE } from "./storage_state.ts";
 import { COMMAND_TABLES, TABLE_LIMITS } from "./tables.ts";
@@ -48,13 +58,13 @@ const UNATTACHED: readonly SectionTag[] = [PRODUCERS, RESTORE];
  * Returns a cluster's encoded state in a form that a client of `clientLevel` can
  * decode.
  */
-export function encodeStateForClient(
+export function* encodeStateForClient(
   state: Uint8Array,
   { clusterLevel, clientLevel }: {
     readonly clusterLevel: number;
     readonly clientLevel: number;
   },
-): Uint8Array {
+): Steps<Uint8Array> {
   if (clusterLevel <= clientLevel) return state;
   // Level 3 extended the queues section, so a client of level 2 cannot decode it.
   const level = clientLevel < FEATURES.jobHistory.level
@@ -70,13 +80,18 @@ export function encodeStateForClient(
     const writer = new ByteWriter();
     writer.varint(level);
     const attached = [...sections].filter(([tag]) => !UNATTACHED.includes(tag));
-    restored.attach(concatBytes([writer.finish(), joinSections(attached)]));
-    known.set(RESTORE, restored.encode());
+    restored.attach(
+      yield* concatInSteps([
+        writer.finish(),
+        yield* joinSectionsInSteps(attached),
+      ]),
+    );
+    known.set(RESTORE, yield* encodeSection(restored));
   }
   if (isKnown(FEATURE_LEVEL, level)) {
     known.set(FEATURE_LEVEL, encodeLevel(getLevelVersion(level)));
   }
-  return joinSections(known);
+  return yield* joinSectionsInSteps(known);
 }
 
 /**
@@ -88,16 +103,18 @@ export function encodeStateForClient(
 export const OPEN_LOG_END_OFFSET: number = 2 ** 52;
 
 /** Gives logs the end offset `OPEN_LOG_END_OFFSET` in the output of `encodeStateForClient`. */
-export function markOpenLogs(
+export function* markOpenLogs(
   state: Uint8Array,
   logIds: readonly LogId[],
-): Uint8Array {
+): Steps<Uint8Array> {
   if (logIds.length === 0) return state;
   const sections = splitSections(state);
   const logs = new Logs();
-  logs.reset(sections.get(LOGS)!);
+  yield* readSection(logs, sections.get(LOGS)!);
   for (const id of logIds) logs.raiseNextOffset(id, OPEN_LOG_END_OFFSET);
-  return joinSections(sections.set(LOGS, logs.encode()));
+  return yield* joinSectionsInSteps(
+    sections.set(LOGS, yield* encodeSection(logs)),
+  );
 }
 
 /**
@@ -114,7 +131,7 @@ export function reduceToBackup(
   // restoring the backup.
   const hasStoredTopics = topics.configChars > 0 ||
     [...topics.names()].length < logs.size;
-  if (!hasStoredTopics) topics.reset(NO_BYTES);
+  if (!hasStoredTopics) topics.adopt(sections.createEmpty().topics);
   features.reset(NO_BYTES);
   features.raiseTo(findContentLevel(sections));
 }
@@ -201,7 +218,7 @@ function createSelection(
 function findContentLevel(sections: Sections): LevelVersion {
   const { logs, queues } = sections;
   const used = ALL_FEATURES.filter(({ section }) =>
-    section !== undefined && sections.get(section)!.encode().length > 0
+    section !== undefined && toSectionBytes(sections.get(section)!).length > 0
   );
   const hasJobHistory = [...queues.values()].some(({ deletedCount, failed }) =>
     deletedCount > 0 || failed.values().some(({ reason }) => reason !== "")
@@ -234,6 +251,6 @@ function decodeRestoreSection(
   sections: ReadonlyMap<SectionTag, Uint8Array>,
 ): RestoreState {
   const { restored } = new Sections({});
-  restored.reset(sections.get(RESTORE) ?? NO_BYTES);
+  loadSection(restored, sections.get(RESTORE) ?? NO_BYTES);
   return restored;
 }

@@ -2,6 +2,8 @@
  * The commands and the stored state of the consumer groups section. The layouts
  * are permanent.
  */
+import type { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
+import { readList, writeList } from "../bytes/byte_steps.ts";
 import {
   convert,
   decode,
@@ -19,10 +21,13 @@ import {
   variant,
   varint,
 } from "../bytes/layout.ts";
+import type { LogId } from "../ids.ts";
+import type { Steps } from "../timing/steps.ts";
 import type {
   CommittedOffset,
   Generation,
   GroupIdentity,
+  OffsetDetails,
   StoredGroup,
   StoredMember,
 } from "./consumer_group_types.ts";
@@ -51,13 +56,6 @@ export interface GenerationPart {
 
 /** A command for the consumer groups section. */
 export type ConsumerGroupCommand = ValueOf<typeof COMMAND>;
-
-/** The contents of the section. */
-export interface SectionContents {
-  readonly groups: readonly StoredGroup[];
-  /** The parts of a generation whose "save" command has not been applied. */
-  readonly upload?: Omit<GenerationPart, "position"> | undefined;
-}
 
 const utf8Encoder = new TextEncoder();
 const utf8Decoder = new TextDecoder("utf-8", { ignoreBOM: true });
@@ -93,7 +91,8 @@ export const STRING: Layout<string> = {
     return length === 0 ? "" : utf8Decoder.decode(reader.raw(length));
   },
   write(writer, text) {
-    if (text === "") writer.varint(0);
+    // A length below 128 is one byte in both encodings, and `text` does not allocate.
+    if (3 * text.length < 128) writer.text(text);
     else BYTES.write(writer, utf8Encoder.encode(text));
   },
 };
@@ -120,14 +119,16 @@ const IDENTITY_FIELDS = {
   owner: STRING,
 } as const;
 
-const OFFSETS: Layout<readonly CommittedOffset[]> = list(
-  struct({ logId: LOG_ID, offset: SIGNED_OFFSET, metadata: STRING }),
-);
+const OFFSET: Layout<CommittedOffset> = struct({
+  logId: LOG_ID,
+  offset: SIGNED_OFFSET,
+  metadata: STRING,
+});
 
 /** The layout of a `GroupCommit`. */
 export const GROUP_COMMIT: Layout<GroupCommit> = struct({
   group: struct(IDENTITY_FIELDS),
-  offsets: OFFSETS,
+  offsets: list(OFFSET),
 });
 
 const MEMBER: Layout<StoredMember> = struct({
@@ -141,11 +142,15 @@ const MEMBER: Layout<StoredMember> = struct({
   assignment: BYTES,
 });
 
-const GENERATION: Layout<Generation> = struct({
+const GENERATION_FIELDS = {
   id: INT32,
   protocolType: STRING,
   protocolName: STRING,
   leaderId: STRING,
+} as const;
+
+const GENERATION: Layout<Generation> = struct({
+  ...GENERATION_FIELDS,
   members: list(MEMBER),
 });
 
@@ -177,29 +182,16 @@ const COMMAND = union({
   }),
 });
 
-/** The offsets of a stored group. Each is 0 unless it is negative, as cursors hold the others. */
-const OFFSET_DETAILS: Layout<StoredGroup["offsets"]> = convert(OFFSETS, {
-  toStored: (details: StoredGroup["offsets"]) =>
-    Array.from(details, ([logId, { negativeOffset, metadata }]) => (
-      { logId, offset: negativeOffset, metadata }
-    )),
-  fromStored: (offsets) =>
-    new Map(
-      offsets.map((
-        { logId, offset, metadata },
-      ) => [logId, { negativeOffset: offset, metadata }]),
-    ),
+/** The start of a stored group. The members of its generation and its offsets follow. */
+const GROUP_HEADER = struct({
+  ...IDENTITY_FIELDS,
+  activeMs: varint,
+  generation: optional(struct(GENERATION_FIELDS)),
 });
 
-const SECTION: Layout<SectionContents> = struct({
-  groups: list(struct({
-    ...IDENTITY_FIELDS,
-    activeMs: varint,
-    generation: optional(GENERATION),
-    offsets: OFFSET_DETAILS,
-  })),
-  upload: trailing(struct({ checksum: u32, bytes: REMAINING_BYTES })),
-});
+/** The end of the section, after the list of groups: an incomplete generation, if any. */
+export const UPLOAD: Layout<Omit<GenerationPart, "position"> | undefined> =
+  trailing(struct({ checksum: u32, bytes: REMAINING_BYTES }));
 
 /** Encodes a command. */
 export function encodeGroupCommand(command: ConsumerGroupCommand): Uint8Array {
@@ -221,14 +213,37 @@ export function decodeGeneration(bytes: Uint8Array): GroupGeneration {
   return decode(GROUP_GENERATION, bytes, "a generation of a consumer group");
 }
 
-/** Encodes the section. */
-export function encodeSection(contents: SectionContents): Uint8Array {
-  return encode(SECTION, contents);
+/** Writes a group of the section. */
+export function* writeGroup(writer: ByteWriter, group: StoredGroup): Steps {
+  const { generation, offsets } = group;
+  GROUP_HEADER.write(writer, group);
+  if (generation) yield* writeList(writer, MEMBER, generation.members);
+  writer.varint(offsets.size);
+  for (const [logId, { negativeOffset, metadata }] of offsets) {
+    OFFSET.write(writer, { logId, offset: negativeOffset, metadata });
+    yield;
+  }
 }
 
-/** Decodes the section. Throws `corrupt` if it is malformed. */
-export function decodeSection(bytes: Uint8Array): SectionContents {
-  return decode(SECTION, bytes, "the consumer groups");
+/** Reads the output of `writeGroup`. Throws `corrupt` if it is malformed. */
+export function* readGroup(reader: ByteReader): Steps<StoredGroup> {
+  const { id, cursorName, owner, activeMs, generation } = GROUP_HEADER.read(
+    reader,
+  );
+  const members: StoredMember[] = [];
+  if (generation) yield* readList(reader, MEMBER, (row) => members.push(row));
+  const offsets = new Map<LogId, OffsetDetails>();
+  yield* readList(reader, OFFSET, ({ logId, offset, metadata }) => {
+    offsets.set(logId, { negativeOffset: offset, metadata });
+  });
+  return {
+    id,
+    cursorName,
+    owner,
+    activeMs,
+    generation: generation && { ...generation, members },
+    offsets,
+  };
 }
 
 /** Returns the size of a string in UTF-8. */

@@ -35,8 +35,8 @@ const OWNER_LIMITS: Usage = {
 /** The amount of state that the consumer groups use. */
 export class GroupQuota {
   readonly #getCapacity: () => number;
-  readonly #groups = new SubjectCounts();
-  readonly #bytes = new SubjectCounts();
+  #groups = new SubjectCounts();
+  #bytes = new SubjectCounts();
 
   /** Creates an unused quota. `getCapacity` returns the maximum number of groups. */
   constructor(getCapacity: () => number) {
@@ -80,10 +80,10 @@ export class GroupQuota {
     this.#bytes.add(owner, bytes);
   }
 
-  /** Resets the usage to zero. */
-  clear(): void {
-    this.#groups.clear();
-    this.#bytes.clear();
+  /** Takes over the usage of `source`, which must not be used afterwards. */
+  adopt(source: GroupQuota): void {
+    this.#groups = source.#groups;
+    this.#bytes = source.#bytes;
   }
 }
 

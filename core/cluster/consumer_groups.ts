@@ -9,20 +9,23 @@
  * 2. No two groups have the same cursor name.
  * 3. A generation changes in one step, however many entries carry it.
  */
+import { ByteReader, type ByteWriter } from "../bytes/byte_codec.ts";
 import { concatBytes } from "../bytes/bytes.ts";
 import { type ErrorCode, isProglogError } from "../errors.ts";
 import type { LogId } from "../ids.ts";
 import { GENERATION_BYTES_MAX } from "../limits.ts";
 import { quoteName } from "../names.ts";
+import type { Steps } from "../timing/steps.ts";
 import {
   type ConsumerGroupCommand,
   decodeGeneration,
   decodeGroupCommand,
-  decodeSection,
-  encodeSection,
   type GenerationPart,
   type GroupCommit,
   type GroupGeneration,
+  readGroup,
+  UPLOAD,
+  writeGroup,
 } from "./consumer_group_codec.ts";
 import {
   generationGrowth,
@@ -46,7 +49,7 @@ import type { Queues } from "./queues.ts";
 import type {
   CommandResult,
   CommittedEntry,
-  ReplicatedState,
+  TableSection,
 } from "./replicated_state.ts";
 import type { Holdings } from "./subject_counts.ts";
 
@@ -96,11 +99,11 @@ const SUCCESS: CommandResult = { ok: true, response: new Uint8Array(0) };
 const NO_DETAILS: OffsetDetails = { negativeOffset: 0, metadata: "" };
 
 /** The consumer groups of a Raft group. */
-export class ConsumerGroups implements ReplicatedState, CursorObserver {
+export class ConsumerGroups implements TableSection, CursorObserver {
   readonly #parts: ConsumerGroupsParts;
   /** The groups by ID, in creation order. */
-  readonly #groups = new Map<string, MutableGroup>();
-  readonly #groupsByCursorName = new Map<string, MutableGroup>();
+  #groups = new Map<string, MutableGroup>();
+  #groupsByCursorName = new Map<string, MutableGroup>();
   readonly #quota: GroupQuota;
   #upload: Upload | undefined;
 
@@ -487,35 +490,42 @@ export class ConsumerGroups implements ReplicatedState, CursorObserver {
   }
 
   /** Encodes the section, which is empty while it is unused. */
-  encode(): Uint8Array {
-    if (this.size === 0 && this.#upload === undefined) return new Uint8Array(0);
-    const upload = this.#upload && {
-      checksum: this.#upload.checksum,
-      bytes: concatBytes(this.#upload.parts),
-    };
-    return encodeSection({ groups: [...this.#groups.values()], upload });
+  *write(writer: ByteWriter): Steps {
+    const upload = this.#upload;
+    if (this.size === 0 && upload === undefined) return;
+    writer.varint(this.size);
+    for (const group of this.#groups.values()) {
+      yield* writeGroup(writer, group);
+      yield;
+    }
+    UPLOAD.write(
+      writer,
+      upload && { checksum: upload.checksum, bytes: concatBytes(upload.parts) },
+    );
   }
 
-  /**
-   * Replaces the section with the output of `encode`. Throws `corrupt` if it is
-   * malformed.
-   */
-  reset(bytes: Uint8Array): void {
-    this.#groups.clear();
-    this.#groupsByCursorName.clear();
-    this.#quota.clear();
-    this.#upload = undefined;
-    if (bytes.length === 0) return;
-    const { groups, upload } = decodeSection(bytes);
-    for (const stored of groups) {
+  *read(bytes: Uint8Array): Steps {
+    const reader = new ByteReader(bytes, "the consumer groups");
+    for (let remaining = reader.varint(); remaining > 0; remaining--) {
+      const stored = yield* readGroup(reader);
       const group = this.#create(stored);
       group.activeMs = stored.activeMs;
       this.#setGeneration(group, stored.generation);
       for (const [logId, details] of stored.offsets) {
         this.#setDetails(group, logId, details);
+        yield;
       }
+      yield;
     }
+    const upload = UPLOAD.read(reader);
     if (upload !== undefined) this.#addPart({ ...upload, position: 0 });
+  }
+
+  adopt(source: ConsumerGroups): void {
+    this.#groups = source.#groups;
+    this.#groupsByCursorName = source.#groupsByCursorName;
+    this.#upload = source.#upload;
+    this.#quota.adopt(source.#quota);
   }
 }
 

@@ -6,8 +6,11 @@
  * No batch of an ended transaction is accepted, so an eviction from this section
  * cannot cause a duplicate. It only leaves the producer's next sequence unchecked.
  */
-import { decode, encode, id64, list, struct, varint } from "../bytes/layout.ts";
+import { ByteReader, type ByteWriter } from "../bytes/byte_codec.ts";
+import { readList } from "../bytes/byte_steps.ts";
+import { id64, list, struct, varint } from "../bytes/layout.ts";
 import { LinkedMap } from "../linked_map.ts";
+import type { Steps } from "../timing/steps.ts";
 import { LOG_ID } from "./log_commands.ts";
 import {
   extractLogId,
@@ -16,29 +19,29 @@ import {
   type ProducerKey,
   producerKey,
 } from "./producer_key.ts";
-import type { CommandResult, ReplicatedState } from "./replicated_state.ts";
+import type { CommandResult, TableSection } from "./replicated_state.ts";
 
 /** The tag of the section. It is permanent. */
 export const FINISHED_PRODUCERS = 21;
 
-/** The layout of the section. It is permanent. */
-const SECTION = struct({
-  evictedIdMax: id64,
-  histories: list(struct({
-    logId: LOG_ID,
-    producerId: id64,
-    epoch: varint,
-    recentRequests: list(
-      struct({ sequence: varint, offset: varint, count: varint }),
-    ),
-  })),
+/**
+ * The layout of a history. The section has the highest evicted ID, followed by a
+ * list of histories. The layout is permanent.
+ */
+const HISTORY = struct({
+  logId: LOG_ID,
+  producerId: id64,
+  epoch: varint,
+  recentRequests: list(
+    struct({ sequence: varint, offset: varint, count: varint }),
+  ),
 });
 
 /** The histories of transactional producers between their transactions. */
-export class FinishedProducers implements ReplicatedState {
+export class FinishedProducers implements TableSection {
   readonly #countMax: number;
   /** The histories, oldest first. */
-  readonly #histories = new LinkedMap<ProducerKey, ProducerHistory>({
+  #histories = new LinkedMap<ProducerKey, ProducerHistory>({
     reinsertsKeys: true,
   });
   /** The highest producer ID that has lost a history, or 0. IDs increase with time. */
@@ -85,39 +88,32 @@ export class FinishedProducers implements ReplicatedState {
     return { ok: false, reason: "invalid_argument", message };
   }
 
-  encode(): Uint8Array {
-    const evictedIdMax = this.#evictedIdMax;
-    if (this.#histories.size === 0 && evictedIdMax === 0n) {
-      return new Uint8Array(0);
-    }
-    const histories = Array.from(
-      this.#histories,
-      ([key, { epoch, recentRequests }]) => (
-        {
-          logId: extractLogId(key),
-          producerId: extractProducerId(key),
-          epoch,
-          recentRequests,
-        }
-      ),
-    );
-    return encode(SECTION, { evictedIdMax, histories });
-  }
-
-  reset(bytes: Uint8Array): void {
-    const stored = bytes.length > 0
-      ? decode(SECTION, bytes, "the finished producers")
-      : undefined;
-    this.#evictedIdMax = stored?.evictedIdMax ?? 0n;
-    this.#histories.clear();
-    for (
-      const { logId, producerId, epoch, recentRequests } of stored?.histories ??
-        []
-    ) {
-      this.#histories.set(producerKey(logId, producerId), {
+  *write(writer: ByteWriter): Steps {
+    if (this.#histories.size === 0 && this.#evictedIdMax === 0n) return;
+    writer.id64(this.#evictedIdMax);
+    writer.varint(this.#histories.size);
+    for (const [key, { epoch, recentRequests }] of this.#histories) {
+      HISTORY.write(writer, {
+        logId: extractLogId(key),
+        producerId: extractProducerId(key),
         epoch,
         recentRequests,
       });
+      yield;
     }
+  }
+
+  *read(bytes: Uint8Array): Steps {
+    const reader = new ByteReader(bytes, "the finished producers");
+    this.#evictedIdMax = reader.id64();
+    yield* readList(reader, HISTORY, ({ logId, producerId, ...history }) => {
+      this.#histories.set(producerKey(logId, producerId), history);
+    });
+    reader.end();
+  }
+
+  adopt(source: FinishedProducers): void {
+    this.#histories = source.#histories;
+    this.#evictedIdMax = source.#evictedIdMax;
   }
 }

@@ -20,6 +20,7 @@ import { ProglogError } from "../errors.ts";
 import { DEFAULT_LOG_ID, logIndex, term } from "../ids.ts";
 import { decodeConfiguration } from "../raft/configuration_codec.ts";
 import { type AppliedState, SNAPSHOT_REASONS } from "./applied_state.ts";
+import { loadSection } from "./section_codec.ts";
 import { Sections } from "./sections.ts";
 
 const MAGIC_V1 = 0x706c7301;
@@ -52,7 +53,7 @@ export function decodeStateV1(file: Uint8Array, path: string): AppliedState {
   }));
   const sections = new Sections({});
   sections.logs.raiseNextOffset(DEFAULT_LOG_ID, nextOffset);
-  sections.producers.reset(convertProducers(reader));
+  loadSection(sections.producers, convertProducers(reader));
   return {
     reason,
     lastIncluded,

@@ -11,6 +11,7 @@
  */
 import type { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../ids.ts";
+import { collectInSteps, sortInSteps, type Steps } from "../timing/steps.ts";
 import {
   countLabelChars,
   DEFAULT_LOG_SETTINGS,
@@ -453,11 +454,6 @@ export class RecordLocations {
     this.#extents.delete(id);
   }
 
-  /** Discards the extents of all logs. */
-  clear(): void {
-    this.#extents.clear();
-  }
-
   /**
    * Returns the extents of a log. A log whose entries are in order has at most
    * one.
@@ -509,22 +505,25 @@ export class RecordLocations {
    * ```
    * Numbers are varints. The layout is permanent.
    */
-  write(writer: ByteWriter): void {
+  *write(writer: ByteWriter): Steps {
     if (this.#extents.size === 0) return;
     writer.varint(this.#extents.size);
-    for (const [id, extents] of [...this.#extents].sort(([a], [b]) => a - b)) {
+    const unsorted = yield* collectInSteps(this.#extents, (entry) => entry);
+    const sorted = yield* sortInSteps(unsorted, ([a], [b]) => a - b);
+    for (const [id, extents] of sorted) {
       writer.varint(id);
       writer.varint(extents.length);
       for (const { offset, firstIndex, lastIndex } of extents) {
         writer.varint(offset);
         writer.varint(firstIndex);
         writer.varint(lastIndex);
+        yield;
       }
     }
   }
 
   /** Reads extents written by `write`. */
-  read(reader: ByteReader): void {
+  *read(reader: ByteReader): Steps {
     if (reader.isAtEnd) return;
     for (let logsLeft = reader.varint(); logsLeft > 0; logsLeft--) {
       const id = reader.varint() as LogId;
@@ -533,6 +532,7 @@ export class RecordLocations {
         const offset = reader.varint();
         const firstIndex = reader.varint();
         extents.push({ offset, firstIndex, lastIndex: reader.varint() });
+        yield;
       }
       this.#extents.set(id, extents);
     }

@@ -16,6 +16,7 @@ import { isProglogError } from "../errors.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../ids.ts";
 import { LOG_COUNT_MAX } from "../limits.ts";
 import { DEFAULT_LOG } from "../names.ts";
+import type { Steps } from "../timing/steps.ts";
 import { mayHaveGaps } from "./compaction_settings.ts";
 import {
   decodeLogCommand,
@@ -36,7 +37,7 @@ import type {
   Command,
   CommandResult,
   CommittedEntry,
-  ReplicatedState,
+  TableSection,
 } from "./replicated_state.ts";
 import type { Holdings } from "./subject_counts.ts";
 
@@ -87,10 +88,10 @@ export interface DeletionMark {
 }
 
 /** The logs of a Raft group. */
-export class Logs implements ReplicatedState {
-  readonly #table = new LogTable();
-  readonly #locations = new RecordLocations(this.#table);
-  #nextId = 0;
+export class Logs implements TableSection {
+  #table = new LogTable();
+  #locations = new RecordLocations(this.#table);
+  #nextId = DEFAULT_LOG_ID + 1;
   #nameChangeCount = 0;
   /**
    * Index of the first entry with records of a log that is not in the table.
@@ -109,7 +110,7 @@ export class Logs implements ReplicatedState {
   ) {
     this.exemptsClusterLabels = exemptsClusterLabels;
     this.#getCapacity = getCapacity;
-    this.#addDefaultLog();
+    this.#table.add(DEFAULT_LOG_ID, DEFAULT_LOG, DEFAULT_LOG_SETTINGS);
   }
 
   /** The number of logs by creator, without the default log. */
@@ -484,7 +485,8 @@ export class Logs implements ReplicatedState {
 
   /** Yields all log IDs in ascending order, which is creation order. */
   *ids(): Generator<LogId> {
-    for (const row of this.#table.rows()) yield this.#table.id(row);
+    const table = this.#table;
+    for (const row of table.rows()) yield table.id(row);
   }
 
   /**
@@ -692,35 +694,28 @@ export class Logs implements ReplicatedState {
   /**
    * Encodes the section: the next log ID, the table and the record locations.
    */
-  encode(): Uint8Array {
-    const writer = new ByteWriter();
+  *write(writer: ByteWriter): Steps {
     writer.varint(this.#nextId);
-    writeLogs(writer, this.#table);
-    this.#locations.write(writer);
-    return writer.finish().slice();
+    yield* writeLogs(writer, this.#table);
+    yield* this.#locations.write(writer);
   }
 
-  /**
-   * Replaces the section with the output of `encode`. Throws `corrupt` if it is
-   * malformed.
-   */
-  reset(bytes: Uint8Array): void {
-    this.#nameChangeCount += 1;
-    this.#firstUnknownIndex = Infinity;
-    this.#isCreateCommandLost = false;
-    this.#table.clear();
-    this.#locations.clear();
-    if (bytes.length === 0) return this.#addDefaultLog();
+  *read(bytes: Uint8Array): Steps {
     const reader = new ByteReader(bytes, "the logs of a group");
+    this.#table.clear();
     this.#nextId = reader.varint();
-    readLogs(reader, this.#table);
-    this.#locations.read(reader);
+    yield* readLogs(reader, this.#table);
+    yield* this.#locations.read(reader);
     reader.end();
   }
 
-  #addDefaultLog(): void {
-    this.#table.add(DEFAULT_LOG_ID, DEFAULT_LOG, DEFAULT_LOG_SETTINGS);
-    this.#nextId = DEFAULT_LOG_ID + 1;
+  adopt(source: Logs): void {
+    this.#table = source.#table;
+    this.#locations = source.#locations;
+    this.#nextId = source.#nextId;
+    this.#nameChangeCount += 1;
+    this.#firstUnknownIndex = Infinity;
+    this.#isCreateCommandLost = false;
   }
 }
 

@@ -4,6 +4,7 @@
  * use is proportional to the number of gaps.
  */
 import type { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
+import type { Steps } from "../timing/steps.ts";
 
 /** The half-open range of offsets `[start, end)`. */
 export interface OffsetRun {
@@ -122,7 +123,7 @@ export class OffsetRuns {
    * floor | count | count x { preceding gap | length }
    * ```
    */
-  write(writer: ByteWriter): void {
+  *write(writer: ByteWriter): Steps {
     writer.varint(this.#floor);
     writer.varint(this.#runs.length);
     let previousEnd = this.#floor;
@@ -130,11 +131,12 @@ export class OffsetRuns {
       writer.varint(start - previousEnd);
       writer.varint(end - start);
       previousEnd = end;
+      yield;
     }
   }
 
   /** Reads a set written by `write`. Throws `corrupt` if it is malformed. */
-  static read(reader: ByteReader): OffsetRuns {
+  static *read(reader: ByteReader): Steps<OffsetRuns> {
     const runs = new OffsetRuns(reader.varint());
     let previousEnd = runs.#floor;
     for (let remaining = reader.varint(); remaining > 0; remaining--) {
@@ -144,6 +146,7 @@ export class OffsetRuns {
       runs.#runs.push({ start, end });
       runs.#countAboveFloor += end - start;
       previousEnd = end;
+      yield;
     }
     return runs;
   }

@@ -4,8 +4,10 @@
  * derives the same state from the same entries. sections.ts combines the
  * sections.
  */
+import type { ByteWriter } from "../bytes/byte_codec.ts";
 import type { ErrorCode, ErrorDetails } from "../errors.ts";
 import type { LogId, LogIndex, Term } from "../ids.ts";
+import type { Steps } from "../timing/steps.ts";
 
 /**
  * The permanent number, from 1 to 255, that identifies a section on disk and on
@@ -85,7 +87,10 @@ export interface CommittedEntry {
  *    randomness or the order in which messages arrive.
  * 2. Equal states encode to equal bytes.
  */
-export interface ReplicatedState {
+export type Section = ReplicatedState | TableSection;
+
+/** The methods with which entries change a section. */
+interface StateMachine {
   /**
    * Applies a committed entry. It is called once per entry, in order, before
    * the entry's command is executed, and may reject the entry's records.
@@ -94,6 +99,10 @@ export interface ReplicatedState {
   apply?(entry: CommittedEntry): CommandResult | undefined | void;
   /** Executes a command for this section. An exception stops the node. */
   execute(command: Uint8Array, entry: CommittedEntry): CommandResult;
+}
+
+/** A section that is small enough to be encoded and decoded in one step. */
+export interface ReplicatedState extends StateMachine {
   /** Encodes the section's state. */
   encode(): Uint8Array;
   /**
@@ -101,6 +110,22 @@ export interface ReplicatedState {
    * initial state. Throws `corrupt` if the input is malformed.
    */
   reset(bytes: Uint8Array): void;
+}
+
+/** A section that can be large, and is encoded and decoded one row per step. */
+export interface TableSection extends StateMachine {
+  /** Encodes the state. The caller abandons the steps if the state changes. */
+  write(writer: ByteWriter): Steps;
+  /**
+   * Decodes the non-empty output of `write` into a section that is in its initial
+   * state. Throws `corrupt` if the input is malformed.
+   */
+  read(bytes: Uint8Array): Steps;
+  /**
+   * Replaces the state in constant time by taking over the tables of `source`,
+   * which must not be used afterwards.
+   */
+  adopt(source: this): void;
 }
 
 /** Describes a section that is registered in addition to the built-in ones. */

@@ -8,7 +8,8 @@
  * 1. A restore can begin only in a group without logs, records or cursors.
  * 2. New cursor epochs are higher than all epochs in the backup.
  */
-import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
+import { ByteReader, type ByteWriter } from "../bytes/byte_codec.ts";
+import { concatInSteps, writeBytes } from "../bytes/byte_steps.ts";
 import { concatBytes } from "../bytes/bytes.ts";
 import {
   encode,
@@ -21,10 +22,11 @@ import {
 } from "../bytes/layout.ts";
 import { isProglogError } from "../errors.ts";
 import { RESTORED_STATE_BYTES_MAX } from "../limits.ts";
+import type { Steps } from "../timing/steps.ts";
 import type {
   Command,
   CommandResult,
-  ReplicatedState,
+  TableSection,
 } from "./replicated_state.ts";
 
 /** The tag of this section. It is permanent. */
@@ -72,7 +74,7 @@ const PHASES = ["none", "loading", "open", "ended"] as const;
 const PART_BYTES = 48 * 1024;
 
 /** The progress of a restore in a Raft group. */
-export class RestoreState implements ReplicatedState {
+export class RestoreState implements TableSection {
   readonly #target: RestoreTarget;
   #phase: typeof PHASES[number] = "none";
   #backupId = "";
@@ -224,31 +226,30 @@ export class RestoreState implements ReplicatedState {
    * phase u8 | backup ID | highest epoch | parts to the end
    * ```
    */
-  encode(): Uint8Array {
-    if (this.#phase === "none") return new Uint8Array(0);
-    const writer = new ByteWriter();
+  *write(writer: ByteWriter): Steps {
+    if (this.#phase === "none") return;
     writer.u8(PHASES.indexOf(this.#phase));
     writer.text(this.#backupId);
     writer.varint(this.#restoredEpochMax);
-    return concatBytes([writer.finish(), ...this.#parts]);
+    yield* writeBytes(writer, this.#parts);
   }
 
-  /**
-   * Replaces the section with the output of `encode`. Throws `corrupt` if it is
-   * malformed.
-   */
-  reset(bytes: Uint8Array): void {
-    this.#phase = "none";
-    this.#backupId = "";
-    this.#restoredEpochMax = 0;
-    this.#clearParts();
-    if (bytes.length === 0) return;
+  *read(bytes: Uint8Array): Steps {
     const reader = new ByteReader(bytes, "the restore state of a group");
     this.#phase = PHASES[reader.u8()] ?? reader.fail("its phase is unknown");
     this.#backupId = reader.text();
     this.#restoredEpochMax = reader.varint();
-    this.#parts = [reader.rest().slice()];
-    this.#loadedBytes = this.#parts[0]?.length ?? 0;
+    const loaded = yield* concatInSteps([reader.rest()]);
+    this.#parts = [loaded];
+    this.#loadedBytes = loaded.length;
+  }
+
+  adopt(source: RestoreState): void {
+    this.#phase = source.#phase;
+    this.#backupId = source.#backupId;
+    this.#restoredEpochMax = source.#restoredEpochMax;
+    this.#parts = source.#parts;
+    this.#loadedBytes = source.#loadedBytes;
   }
 }
 

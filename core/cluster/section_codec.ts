@@ -6,9 +6,16 @@
  * ```
  * Numbers are big-endian, and the layout is permanent.
  */
-import { allocateWindow, byteWindow, concatBytes } from "../bytes/bytes.ts";
+import {
+  collectChunks,
+  concatInSteps,
+  sumLengths,
+  writeBytes,
+} from "../bytes/byte_steps.ts";
+import { allocateWindow, byteWindow } from "../bytes/bytes.ts";
 import { ProglogError } from "../errors.ts";
-import type { SectionTag } from "./replicated_state.ts";
+import { finishSteps, type Steps } from "../timing/steps.ts";
+import type { Section, SectionTag } from "./replicated_state.ts";
 
 const HEADER_BYTES = 5;
 
@@ -46,13 +53,65 @@ export function splitSections(
 
 /** Encodes a state from its sections, which may be in any order. */
 export function joinSections(sections: Iterable<EncodedSection>): Uint8Array {
+  return finishSteps(joinSectionsInSteps(sections));
+}
+
+/** Performs `joinSections` in steps. */
+export function joinSectionsInSteps(
+  sections: Iterable<EncodedSection>,
+): Steps<Uint8Array> {
   const ordered = [...sections].sort(([left], [right]) => left - right);
-  return concatBytes(ordered.flatMap(([tag, bytes]) => {
-    const header = allocateWindow(HEADER_BYTES);
-    header.view.setUint8(0, tag);
-    header.view.setUint32(1, bytes.length);
-    return [header.bytes, bytes];
-  }));
+  return concatInSteps(
+    ordered.flatMap(([tag, bytes]) => frameSection(tag, [bytes])),
+  );
+}
+
+/** Returns the header of a section, followed by the chunks of its content. */
+export function frameSection(
+  tag: SectionTag,
+  chunks: readonly Uint8Array[],
+): Uint8Array[] {
+  const header = allocateWindow(HEADER_BYTES);
+  header.view.setUint8(0, tag);
+  header.view.setUint32(1, sumLengths(chunks));
+  return [header.bytes, ...chunks];
+}
+
+/** Encodes the content of a section as chunks, none of which is empty. */
+export function writeSection(section: Section): Steps<Uint8Array[]> {
+  return collectChunks((writer) =>
+    "write" in section
+      ? section.write(writer)
+      : writeBytes(writer, [section.encode()])
+  );
+}
+
+/** Decodes content into a section that is in its initial state. */
+export function* readSection(
+  section: Section,
+  bytes: Uint8Array | undefined,
+): Steps {
+  if (bytes === undefined || bytes.length === 0) return;
+  if ("read" in section) yield* section.read(bytes);
+  else section.reset(bytes);
+}
+
+/** Encodes the content of a section. */
+export function* encodeSection(section: Section): Steps<Uint8Array> {
+  return yield* concatInSteps(yield* writeSection(section));
+}
+
+/** Performs `encodeSection` without yielding. */
+export function toSectionBytes(section: Section): Uint8Array {
+  return finishSteps(encodeSection(section));
+}
+
+/** Performs `readSection` without yielding. */
+export function loadSection(
+  section: Section,
+  bytes: Uint8Array | undefined,
+): void {
+  finishSteps(readSection(section, bytes));
 }
 
 function corruptError(problem: string): ProglogError {

@@ -13,8 +13,9 @@
  * 2. Partition 0 has the name of its topic, and partition n is named "TOPIC/n".
  */
 import { assert } from "../assert.ts";
-import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
+import { ByteReader, type ByteWriter } from "../bytes/byte_codec.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../ids.ts";
+import { collectInSteps, sortInSteps, type Steps } from "../timing/steps.ts";
 import type { Cursors } from "./cursors.ts";
 import type { LogChange } from "./log_commands.ts";
 import { findDeletedOrRenamedLog, type Logs } from "./logs.ts";
@@ -23,7 +24,7 @@ import type {
   Command,
   CommandResult,
   CommittedEntry,
-  ReplicatedState,
+  TableSection,
 } from "./replicated_state.ts";
 import {
   PARTITION_LOG_IDS,
@@ -72,13 +73,13 @@ const DEFAULT_SETTINGS = parseTopicSettings(NO_CONFIGS);
 const SUCCESS: CommandResult = { ok: true, response: new Uint8Array(0) };
 
 /** Maps topics and partitions to logs. */
-export class Topics implements ReplicatedState {
+export class Topics implements TableSection {
   readonly #sections: TopicDependencies;
   readonly #logs: Logs;
   /** The partitions of all stored topics. */
-  readonly #partitions = new Map<LogId, Partition>();
+  #partitions = new Map<LogId, Partition>();
   /** The stored topics that have a maximum compaction lag. */
-  readonly #lagLimitedTopics = new Set<Topic>();
+  #lagLimitedTopics = new Set<Topic>();
   #configChars = 0;
   #lastDeletionMs = 0;
 
@@ -312,33 +313,27 @@ export class Topics implements ReplicatedState {
   }
 
   /** Encodes the section. */
-  encode(): Uint8Array {
-    if (this.#partitions.size === 0 && this.#lastDeletionMs === 0) {
-      return new Uint8Array(0);
-    }
-    const topics = [...this.#partitions.values()]
-      .flatMap(({ topic, partition }) => partition === 0 ? [topic] : [])
-      .sort((a, b) => a.logIds[0]! - b.logIds[0]!);
-    const writer = new ByteWriter();
+  *write(writer: ByteWriter): Steps {
+    if (this.#partitions.size === 0 && this.#lastDeletionMs === 0) return;
+    const unsorted = yield* collectInSteps(
+      this.#partitions.values(),
+      ({ topic, partition }) => partition === 0 ? topic : undefined,
+    );
+    const topics = yield* sortInSteps(
+      unsorted,
+      (a, b) => a.logIds[0]! - b.logIds[0]!,
+    );
     writer.varint(this.#lastDeletionMs);
     writer.varint(topics.length);
     for (const { logIds, configs } of topics) {
       PARTITION_LOG_IDS.write(writer, logIds);
       TOPIC_CONFIGS.write(writer, configs);
+      yield;
     }
-    return writer.finish().slice();
   }
 
-  /**
-   * Replaces the section with the output of `encode`. The logs section must have
-   * been reset first. Throws `corrupt` if the input is malformed.
-   */
-  reset(bytes: Uint8Array): void {
-    this.#partitions.clear();
-    this.#lagLimitedTopics.clear();
-    this.#configChars = 0;
-    this.#lastDeletionMs = 0;
-    if (bytes.length === 0) return;
+  /** Decodes the section. The logs section must have been read first. */
+  *read(bytes: Uint8Array): Steps {
     const reader = new ByteReader(bytes, "the topics of a group");
     this.#lastDeletionMs = reader.varint();
     for (let remaining = reader.varint(); remaining > 0; remaining--) {
@@ -347,10 +342,18 @@ export class Topics implements ReplicatedState {
         if (this.#logs.name(id) === undefined || this.#partitions.has(id)) {
           reader.fail(`log ${id} is missing or belongs to two topics`);
         }
+        yield;
       }
       this.#store(logIds, TOPIC_CONFIGS.read(reader));
     }
     reader.end();
+  }
+
+  adopt(source: Topics): void {
+    this.#partitions = source.#partitions;
+    this.#lagLimitedTopics = source.#lagLimitedTopics;
+    this.#configChars = source.#configChars;
+    this.#lastDeletionMs = source.#lastDeletionMs;
   }
 }
 

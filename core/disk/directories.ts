@@ -3,7 +3,7 @@
  * entry is durable only after its parent directory is synced, and losing a
  * directory loses everything in it.
  */
-import type { Disk } from "../env.ts";
+import type { Disk, DiskFile } from "../env.ts";
 import { isProglogError } from "../errors.ts";
 
 /**
@@ -34,15 +34,24 @@ export async function makeDirectoryDurably(
  * Atomically creates or replaces a file. A crash leaves either the old or the
  * new content. The new content is durable when the promise resolves.
  */
-export async function replaceFileDurably(
+export function replaceFileDurably(
   disk: Disk,
   path: string,
   bytes: Uint8Array,
 ): Promise<void> {
+  return replaceFileWith(disk, path, (file) => void file.writeAt(bytes, 0));
+}
+
+/** Performs `replaceFileDurably` with the contents that `write` puts in an empty file. */
+export async function replaceFileWith(
+  disk: Disk,
+  path: string,
+  write: (file: DiskFile) => Promise<void> | undefined,
+): Promise<void> {
   const file = disk.open(`${path}.new`, "create_or_existing");
   try {
     file.truncate(0);
-    file.writeAt(bytes, 0);
+    await write(file);
     await file.sync();
   } catch (error) {
     // Remove the partial file, which would use up the remaining free space.

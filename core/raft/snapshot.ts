@@ -40,8 +40,10 @@ export function receiveSnapshot(
       position: role.incomingSnapshot?.position ?? 0,
     });
   }
+  const isValid = state.isStateValid(incoming.chunks, snapshot);
+  if (isValid === "pending") return;
   role.incomingSnapshot = undefined;
-  if (!state.isStateValid(incoming.chunks)) {
+  if (!isValid) {
     emit(state, { kind: "message_ignored", from, reason: "bad_state" });
     return;
   }
@@ -77,11 +79,13 @@ function bufferChunk(role: FollowerRole, snapshot: Snapshot): IncomingSnapshot {
     stateChecksum,
     chunks: [],
     position: 0,
+    checksum: 0,
   };
   role.incomingSnapshot = incoming;
   if (snapshot.position === incoming.position) {
     incoming.chunks.push(snapshot.chunk);
     incoming.position += snapshot.chunk.length;
+    incoming.checksum = crc32(snapshot.chunk, incoming.checksum);
   }
   return incoming;
 }
@@ -95,9 +99,7 @@ function verifyComplete(
   incoming: IncomingSnapshot,
 ): boolean {
   if (incoming.position < incoming.stateSizeBytes) return false;
-  let checksum = 0;
-  for (const chunk of incoming.chunks) checksum = crc32(chunk, checksum);
-  if (checksum === incoming.stateChecksum) return true;
+  if (incoming.checksum === incoming.stateChecksum) return true;
   role.incomingSnapshot = undefined;
   return false;
 }

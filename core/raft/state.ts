@@ -20,6 +20,7 @@ import type {
   Envelope,
   ForcedElection,
   Outgoing,
+  Snapshot,
   Vote,
   VoterReport,
 } from "./messages.ts";
@@ -44,6 +45,8 @@ export interface IncomingSnapshot {
   readonly chunks: Uint8Array[];
   /** The number of bytes received so far. */
   position: number;
+  /** The CRC-32 of those bytes. */
+  checksum: number;
 }
 
 /** The state specific to a candidate or pre-candidate. */
@@ -223,9 +226,13 @@ export interface RaftState {
 
 /**
  * Reports whether a complete snapshot, given as ordered chunks, can be
- * installed.
+ * installed. After "pending", Raft keeps the chunks and does not respond. The
+ * caller must pass it `message` again once the result is known.
  */
-export type SnapshotValidator = (state: readonly Uint8Array[]) => boolean;
+export type SnapshotValidator = (
+  state: readonly Uint8Array[],
+  message: Snapshot,
+) => boolean | "pending";
 
 /** Returns the voters of the latest configuration. */
 export function getVoters(state: RaftState): readonly NodeId[] {

@@ -117,7 +117,11 @@ function createStorageLayer(
     onFailure,
   });
   const space = new DiskSpace({ options, log, onChange });
+  const { decoder } = recovered;
+  decoder.onDecoded = (message) => loop.receive(message);
+  decoder.onFailure = onFailure;
   const installer = new SnapshotInstaller({
+    decoder,
     log,
     view,
     pendingEntries,
@@ -248,6 +252,8 @@ function addLogTaskLayer(
     sections: recovered.sections,
     pendingEntries,
     stateFile: recovered.stateFile,
+    capture: recovered.capture,
+    slicer: recovered.slicer,
     replayedFrom: recovered.replayedFrom,
     tasks,
     repair,

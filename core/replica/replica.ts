@@ -87,6 +87,10 @@ export class Replica {
   readonly expiryClock: ExpiryClock;
   readonly restoredLogs: RestoredLogs;
   readonly backupLeases: BackupLeases;
+  /** The replicated state as of the last applied entry. Callers must not modify it. */
+  readonly sections: Sections;
+  /** Takes snapshots of the replicated state. */
+  readonly capture: Recovered["capture"];
   /** Enables the archive, and resolves conflicts with copies of the cluster. */
   readonly archiveOwnership: Pick<
     Ownership,
@@ -145,6 +149,8 @@ export class Replica {
     this.leadership = leadership;
     this.nodeId = recovered.nodeId;
     this.recovery = recovered.report;
+    this.sections = recovered.sections;
+    this.capture = recovered.capture;
     this.#options = options;
     this.#recovered = recovered;
     this.#loop = new ReplicaLoop({ options, leadership, onFailure });
@@ -364,14 +370,6 @@ export class Replica {
   /** The component that proposes atomic writes. */
   get atomicWriter(): AtomicWriter {
     return this.#parts.requests.proposals.atomicWriter;
-  }
-
-  /**
-   * The replicated state as of the last applied entry. Callers must not modify
-   * it.
-   */
-  get sections(): Sections {
-    return this.#recovered.sections;
   }
 
   /** The cluster's users, credentials and rules as of the last applied entry. */
@@ -675,6 +673,7 @@ export class Replica {
     const hasFailed = this.#fence.failure !== undefined;
     const error = this.#fence.fail(stoppingError());
     this.#parts.space.cancelRetries();
+    this.capture.stop();
     const flushing = hasFailed ? undefined : this.#parts.archive.flush();
     if (flushing !== undefined) await flushing;
     this.#parts.archive.cancel();

@@ -172,8 +172,10 @@ export interface ReplicaOptions extends ReplicaEnvironment, SectionOptions {
    * packs, and frees only segments without live records.
    */
   readonly packs?: PackOptions;
-  /** The number of entry bytes between checkpoints. Defaults to 64 MiB. */
+  /** The number of entry bytes between checkpoints. Defaults to 64 MiB, or more for a large state. */
   readonly checkpointBytes?: number;
+  /** Limits the steps in a time slice, for simulators. See `TimeSlicer`. */
+  readonly stepsPerSliceMax?: number;
   /**
    * The limit on the entries that are saved after forced elections. Defaults to
    * 256 MiB.

@@ -19,16 +19,24 @@ const CONTENDED_GRACE_MS = 0.1;
 export class TimeSlicer {
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #scheduler: Scheduler;
+  readonly #graceMs: number;
+  readonly #stepsMax: number;
   #waitingCount = 0;
 
   constructor(
     options: {
       readonly clock: Pick<Clock, "monotonicMs">;
       readonly scheduler: Scheduler;
+      /** Replaces the time for which a new computation may run outside a slice. */
+      readonly graceMs?: number;
+      /** Limits the steps in a slice, for simulators, where steps take no time. */
+      readonly stepsPerSliceMax?: number;
     },
   ) {
     this.#clock = options.clock;
     this.#scheduler = options.scheduler;
+    this.#graceMs = options.graceMs ?? GRACE_MS;
+    this.#stepsMax = options.stepsPerSliceMax ?? Infinity;
   }
 
   /**
@@ -51,15 +59,16 @@ export class TimeSlicer {
     steps: Steps<T>,
     signal?: Pick<AbortSignal, "throwIfAborted">,
   ): Promise<T> {
-    const graceMs = this.#waitingCount > 0 ? CONTENDED_GRACE_MS : GRACE_MS;
+    const graceMs = this.#waitingCount > 0 ? CONTENDED_GRACE_MS : this.#graceMs;
     const startMs = this.#clock.monotonicMs();
     let endMs = Math.max(startMs + graceMs, getSliceEndMs(startMs));
     try {
-      for (;;) {
+      for (let count = 1;; count++) {
         const step = steps.next();
         if (step.done) return step.value;
         const nowMs = this.#clock.monotonicMs();
-        if (nowMs < endMs) continue;
+        if (nowMs < endMs && count < this.#stepsMax) continue;
+        count = 0;
         this.#waitingCount += 1;
         await sleep(this.#scheduler, PERIOD_MS - nowMs % PERIOD_MS);
         this.#waitingCount -= 1;

@@ -29,6 +29,7 @@ import { ProglogError } from "../../core/errors.ts";
 import { type LogId, type Offset, offset } from "../../core/ids.ts";
 import type { CommittedReadRequest } from "../../core/log/record_run.ts";
 import type { CommitListener } from "../../core/replica/commit_watchers.ts";
+import type { StateCapture } from "../../core/replica/stored/state_capture.ts";
 import type { Consistency, RecordBatch } from "./types.ts";
 import type { Origin, TableGate } from "./limits/table_gate.ts";
 import type { BackupLeases } from "../../core/replica/backup_leases.ts";
@@ -216,11 +217,8 @@ export interface GroupReplica {
   logById(id: LogId): ServedLog;
   /** Observes the commits to some logs, until the returned function is called. */
   watchCommits(logIds: readonly LogId[], listener: CommitListener): () => void;
-  /**
-   * Returns the encoded state and the index of the last entry that it includes.
-   * Throws `unavailable` if damaged entries make the state incomplete.
-   */
-  state(): { readonly index: number; readonly bytes: Uint8Array };
+  /** Takes snapshots of the replicated state. */
+  readonly capture: Pick<StateCapture, "take">;
   /**
    * Proposes a command, and resolves when this node has applied it. Rejects
    * like `ServedLog.propose`, and like `TableGate.run` if it adds entries to a table.

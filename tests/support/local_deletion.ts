@@ -12,6 +12,7 @@ import {
   loadState,
 } from "../../core/replica/stored/applied_state_file.ts";
 import { Replay } from "../../core/replica/stored/replay.ts";
+import { finishSteps } from "../../core/timing/steps.ts";
 import { SeededRandom } from "../sim/world/random.ts";
 import type { MemoryDisk } from "./memory_disk.ts";
 
@@ -40,7 +41,7 @@ export async function deleteLocally(
     .map(({ lastIndex }) => lastIndex)
     .filter((index) => index > base.lastIncluded.index && index <= commitIndex);
   if (lastIndexes.length === 0) return false;
-  const replay = new Replay(base, new Sections(sections));
+  const replay = finishSteps(Replay.start(base, new Sections(sections)));
   replay.advanceTo(log, pick(lastIndexes));
   const state = encodeState({
     reason: "trimmed",

@@ -18,6 +18,7 @@ import {
   PAUSE_ALL_LABEL,
   UNCHECKED,
 } from "../../../core/cluster/retention_pause.ts";
+import { toSectionBytes } from "../../../core/cluster/section_codec.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../../../core/ids.ts";
@@ -97,7 +98,7 @@ export async function hasOwnAccess(
 ): Promise<boolean> {
   const { access } = await readState(client);
   return access.revision > 0 &&
-    !equalBytes(access.encode(), sections.access.encode());
+    !equalBytes(toSectionBytes(access), toSectionBytes(sections.access));
 }
 
 async function readState(client: ProglogClient): Promise<Sections> {

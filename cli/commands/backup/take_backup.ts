@@ -4,6 +4,7 @@
  * any available agent.
  */
 import { dirname } from "node:path";
+import { AccessState } from "../../../core/cluster/access/access_state.ts";
 import {
   batchEndOffset,
   batchRecordCount,
@@ -214,7 +215,7 @@ function selectState(
   const stableOffsets = selected.map(({ id }) =>
     transactions.getStableOffset(id)
   );
-  if (!patterns.includes("*")) sections.access.reset(new Uint8Array(0));
+  if (!patterns.includes("*")) sections.access.adopt(new AccessState());
   reduceToBackup(sections, (id) => ids.has(id));
   const logs = selected.map((log, n) => ({
     ...log,

@@ -3,16 +3,17 @@
  * and quotas. It encodes to nothing until its first change. A command replaces the
  * entries with a changed copy, so it is atomic and never disturbs a running scan.
  */
-import { ByteReader } from "../../bytes/byte_codec.ts";
-import { concatBytes, EMPTY_BYTES } from "../../bytes/bytes.ts";
+import { ByteReader, type ByteWriter } from "../../bytes/byte_codec.ts";
+import { writeBytes } from "../../bytes/byte_steps.ts";
 import { decode, encode, varint } from "../../bytes/layout.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
 import { ACCESS_BYTES_MAX } from "../../limits.ts";
+import type { Steps } from "../../timing/steps.ts";
 import type {
   Command,
   CommandResult,
   CommittedEntry,
-  ReplicatedState,
+  TableSection,
 } from "../replicated_state.ts";
 import { Draft } from "./changes.ts";
 import { ACCESS, COMMAND, HEADER, joinKey } from "./codec.ts";
@@ -65,7 +66,7 @@ export interface AccessStateOptions {
 }
 
 /** The access of a cluster. `AccessView` documents the methods that read it. */
-export class AccessState implements ReplicatedState, AccessView {
+export class AccessState implements TableSection, AccessView {
   readonly #options: AccessStateOptions;
   #store = new EntryStore();
   #cache = new StoreCache();
@@ -235,30 +236,31 @@ export class AccessState implements ReplicatedState, AccessView {
   }
 
   /** Encodes the section. */
-  encode(): Uint8Array {
-    if (this.#revision === 0) return EMPTY_BYTES;
+  *write(writer: ByteWriter): Steps {
+    if (this.#revision === 0) return;
     if (this.#isTemporary) this.#cache.add(this.#store);
-    return concatBytes([
-      encode(HEADER, {
-        revision: this.#revision,
-        requestIds: this.#requestIds,
-        hasLostChanges: this.#hasLostChanges,
-      }),
-      ...this.#store.encode(),
-    ]);
+    HEADER.write(writer, {
+      revision: this.#revision,
+      requestIds: this.#requestIds,
+      hasLostChanges: this.#hasLostChanges,
+    });
+    yield* writeBytes(writer, this.#store.encode());
   }
 
-  /** Replaces the section with the output of `encode`. Throws `corrupt` if it is malformed. */
-  reset(bytes: Uint8Array): void {
-    this.#requestIds = [];
-    this.#hasLostChanges = false;
-    if (bytes.length === 0) return this.#install(new EntryStore(), 0);
+  *read(bytes: Uint8Array): Steps {
     const reader = new ByteReader(bytes, "the access section");
     const { revision, requestIds, hasLostChanges } = HEADER.read(reader);
     if (revision === 0) reader.fail("the revision is 0");
-    this.#install(this.#cache.decode(reader.rest()), revision);
+    this.#install(yield* this.#cache.decode(reader.rest()), revision);
     this.#requestIds = requestIds;
     this.#hasLostChanges = hasLostChanges;
+  }
+
+  /** Replaces the state. The entries are immutable, so `source` remains usable. */
+  adopt(source: AccessState): void {
+    this.#requestIds = source.#requestIds;
+    this.#hasLostChanges = source.#hasLostChanges;
+    this.#install(source.#store, source.#revision);
   }
 
   #install(store: EntryStore, revision: number): void {

@@ -4,6 +4,7 @@
  */
 import { ByteReader } from "../../bytes/byte_codec.ts";
 import { encode } from "../../bytes/layout.ts";
+import type { Steps } from "../../timing/steps.ts";
 import { ENTRY, ENTRY_KINDS, getEntryKey, joinKey } from "./codec.ts";
 import { BLOCK_ENTRIES_MAX, SortedTable } from "./sorted_table.ts";
 import type {
@@ -62,7 +63,7 @@ export class EntryStore {
   }
 
   /** Decodes the output of `encode`. Throws `corrupt` if it is malformed. */
-  static decode(bytes: Uint8Array): EntryStore {
+  static *decode(bytes: Uint8Array): Steps<EntryStore> {
     const store = new EntryStore();
     const reader = new ByteReader(bytes, "the access entries");
     for (const [index, kind] of ENTRY_KINDS.entries()) {
@@ -78,6 +79,7 @@ export class EntryStore {
           if (key <= lastKey) reader.fail("the keys are out of order");
           lastKey = key;
           store.#index("put", entry, reader.position - start);
+          yield;
         }
         const block = new Uint8Array(
           bytes.subarray(blockStart, reader.position),
@@ -89,9 +91,9 @@ export class EntryStore {
     return store;
   }
 
-  /** Returns the encoded entries in pieces, which the caller must not modify. */
-  encode(): Uint8Array[] {
-    return [...this.#tables.values()].flatMap((table) => table.encode());
+  /** Yields the encoded entries in blocks, which the caller must not modify. */
+  *encode(): Generator<Uint8Array> {
+    for (const table of this.#tables.values()) yield* table.encode();
   }
 
   /** The size that counts toward `ACCESS_BYTES_MAX`. */

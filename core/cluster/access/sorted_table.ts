@@ -120,14 +120,15 @@ export class SortedTable<Entry extends AccessEntry> {
     this.#size += count;
   }
 
-  /** Returns the encoded blocks. A changed block frees its rows until it is read again. */
-  encode(): Uint8Array[] {
-    return this.#blocks.map((block) => {
-      if (block.bytes !== undefined) return block.bytes;
-      block.bytes = encode(ENTRIES, block.rows!.entries).slice();
-      block.rows = undefined;
-      return block.bytes;
-    });
+  /** Yields the encoded blocks. A changed block frees its rows until it is read again. */
+  *encode(): Generator<Uint8Array> {
+    for (const block of this.#blocks) {
+      if (block.bytes === undefined) {
+        block.bytes = encode(ENTRIES, block.rows!.entries).slice();
+        block.rows = undefined;
+      }
+      yield block.bytes;
+    }
   }
 
   /** Edits the block to which `key` belongs, and then splits or drops it if necessary. */

@@ -1,8 +1,9 @@
 /**
  * Caches decoded access entries. A replica decodes its base whenever it drops a
- * segment, and decoding 100,000 grants blocks it for several hundred milliseconds.
+ * segment, and decoding 100,000 grants takes several hundred milliseconds.
  */
 import { equalBytes } from "../../bytes/bytes.ts";
+import type { Steps } from "../../timing/steps.ts";
 import { EntryStore } from "./entry_store.ts";
 
 /** Maximum number of cached versions. They share their unchanged blocks. */
@@ -19,21 +20,29 @@ export class StoreCache {
   }
 
   /** Returns the version with this encoding. Throws `corrupt` if it is malformed. */
-  decode(bytes: Uint8Array): EntryStore {
-    const store = this.#stores.find((cached) => hasEncoding(cached, bytes)) ??
-      EntryStore.decode(bytes);
+  *decode(bytes: Uint8Array): Steps<EntryStore> {
+    const store = (yield* this.#find(bytes)) ??
+      (yield* EntryStore.decode(bytes));
     this.add(store);
     return store;
   }
+
+  *#find(bytes: Uint8Array): Steps<EntryStore | undefined> {
+    for (const store of this.#stores) {
+      if (yield* hasEncoding(store, bytes)) return store;
+    }
+    return undefined;
+  }
 }
 
-function hasEncoding(store: EntryStore, bytes: Uint8Array): boolean {
+function* hasEncoding(store: EntryStore, bytes: Uint8Array): Steps<boolean> {
   let position = 0;
   for (const block of store.encode()) {
     if (!equalBytes(block, bytes.subarray(position, position + block.length))) {
       return false;
     }
     position += block.length;
+    yield;
   }
   return position === bytes.length;
 }

@@ -5,8 +5,9 @@
  * before any other records (core/replica/proposals/atomic_writer.ts), so the decision
  * also determines their offsets.
  */
-import { EMPTY_BYTES } from "../../bytes/bytes.ts";
-import { decode, encode, list, struct, varint } from "../../bytes/layout.ts";
+import { ByteReader, type ByteWriter } from "../../bytes/byte_codec.ts";
+import { readList, writeList } from "../../bytes/byte_steps.ts";
+import { struct, varint } from "../../bytes/layout.ts";
 import { isProglogError } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";
 import {
@@ -15,6 +16,7 @@ import {
   PRODUCER_COUNT_MAX,
 } from "../../limits.ts";
 import { LinkedMap } from "../../linked_map.ts";
+import type { Steps } from "../../timing/steps.ts";
 import type { Cursors } from "../cursors.ts";
 import { LOG_ID } from "../log_commands.ts";
 import type { Logs } from "../logs.ts";
@@ -23,7 +25,7 @@ import type { Queues } from "../queues.ts";
 import type {
   CommandResult,
   CommittedEntry,
-  ReplicatedState,
+  TableSection,
 } from "../replicated_state.ts";
 import type { EvictionBound } from "../tables.ts";
 import {
@@ -70,27 +72,25 @@ export interface AtomicWriteSections {
   readonly idempotencyKeys: IdempotencyKeys;
 }
 
-/** The layout of the section. It is permanent. */
-const STATE = struct({
-  backlogs: list(struct({
-    logId: LOG_ID,
-    parts: list(struct({ id: varint, count: varint, records: BYTES })),
-  })),
-  requests: list(
-    struct({ ...REQUEST_FIELDS, timeMs: varint, result: BYTES }),
-  ),
-});
+/**
+ * The rows of the section, whose layout is permanent:
+ * ```
+ * count x { log | count x PART } | count x REQUEST
+ * ```
+ */
+const PART = struct({ id: varint, count: varint, records: BYTES });
+const REQUEST = struct({ ...REQUEST_FIELDS, timeMs: varint, result: BYTES });
 
 /** The size up to which a result is too small to be worth discarding. */
 const SMALL_RESULT_BYTES_MAX = 32;
 const NO_PARTS: readonly Part[] = [];
 
 /** The unpublished parts of a Raft group, and the last result of each producer. */
-export class AtomicWrites implements ReplicatedState {
+export class AtomicWrites implements TableSection {
   readonly #sections: AtomicWriteSections;
-  readonly #backlogs = new Map<LogId, Backlog>();
+  #backlogs = new Map<LogId, Backlog>();
   /** The requests by producer, oldest first. */
-  readonly #requests = new LinkedMap<bigint, LastRequest>();
+  #requests = new LinkedMap<bigint, LastRequest>();
   /** The early evictions that this instance has applied. */
   readonly #evictions = { producers: 0, results: 0 };
   #resultBytes = 0;
@@ -372,33 +372,38 @@ export class AtomicWrites implements ReplicatedState {
   }
 
   /** Encodes the section. It is empty until it is first used. */
-  encode(): Uint8Array {
-    if (!this.#isInUse) return EMPTY_BYTES;
-    return encode(STATE, {
-      backlogs: [...this.#backlogs].map(([logId, { parts }]) => ({
-        logId,
-        parts,
-      })),
-      requests: [...this.#requests.values()],
-    });
+  *write(writer: ByteWriter): Steps {
+    if (!this.#isInUse) return;
+    writer.varint(this.#backlogs.size);
+    for (const [logId, { parts }] of this.#backlogs) {
+      LOG_ID.write(writer, logId);
+      yield* writeList(writer, PART, parts);
+    }
+    yield* writeList(writer, REQUEST, this.#requests);
   }
 
-  /** Replaces the section with the output of `encode`. Throws `corrupt`. */
-  reset(bytes: Uint8Array): void {
-    this.retainLogs(() => false);
-    this.#requests.clear();
-    this.#resultBytes = 0;
-    this.#isInUse = bytes.length > 0;
-    if (!this.#isInUse) return;
-    const { backlogs, requests } = decode(STATE, bytes, "the atomic writes");
+  *read(bytes: Uint8Array): Steps {
+    this.#isInUse = true;
+    const reader = new ByteReader(bytes, "the atomic writes");
     // Views would keep the whole snapshot in memory.
-    for (const { logId, parts } of backlogs) {
-      for (const part of parts) {
+    for (let remaining = reader.varint(); remaining > 0; remaining--) {
+      const logId = LOG_ID.read(reader);
+      yield* readList(reader, PART, (part) => {
         this.#add(logId, { ...part, records: new Uint8Array(part.records) });
-      }
+      });
     }
-    for (const request of requests) {
+    yield* readList(reader, REQUEST, (request) => {
       this.#store({ ...request, result: new Uint8Array(request.result) });
-    }
+    });
+    reader.end();
+  }
+
+  adopt(source: AtomicWrites): void {
+    this.#backlogs = source.#backlogs;
+    this.#requests = source.#requests;
+    this.#resultBytes = source.#resultBytes;
+    this.#unpublishedBytes = source.#unpublishedBytes;
+    this.#partCount = source.#partCount;
+    this.#isInUse = source.#isInUse;
   }
 }

@@ -3,19 +3,14 @@
  * atomic writes. A key is never evicted before it expires, because its write could
  * then be applied twice. A full table rejects new keys instead.
  */
-import { EMPTY_BYTES } from "../../bytes/bytes.ts";
-import {
-  decode,
-  encode,
-  list,
-  struct,
-  type ValueOf,
-  varint,
-} from "../../bytes/layout.ts";
+import { ByteReader, type ByteWriter } from "../../bytes/byte_codec.ts";
+import { readList, writeList } from "../../bytes/byte_steps.ts";
+import { list, struct, type ValueOf, varint } from "../../bytes/layout.ts";
 import { Heap, type HeapItem } from "../../heap.ts";
 import type { LogId } from "../../ids.ts";
 import { IDEMPOTENCY_KEY_COUNT_MAX } from "../../limits.ts";
-import type { CommandResult, ReplicatedState } from "../replicated_state.ts";
+import type { Steps } from "../../timing/steps.ts";
+import type { CommandResult, TableSection } from "../replicated_state.ts";
 import { fitsTable } from "../tables.ts";
 import {
   type AtomicResult,
@@ -33,19 +28,18 @@ const STORED_KEY = struct({
   expiresAtMs: varint,
   offsets: list(varint),
 });
-const STATE = list(STORED_KEY);
 
 type StoredKey = ValueOf<typeof STORED_KEY>;
 
 /** The unexpired idempotency keys of a Raft group. */
-export class IdempotencyKeys implements ReplicatedState {
+export class IdempotencyKeys implements TableSection {
   readonly #getClockMs: () => number;
   /** The keys by digest, in the order of their writes. */
-  readonly #keys = new Map<string, StoredKey & HeapItem>();
-  readonly #byExpiry = new Heap<StoredKey & HeapItem>((a, b) =>
+  #keys = new Map<string, StoredKey & HeapItem>();
+  #byExpiry = new Heap<StoredKey & HeapItem>((a, b) =>
     a.expiresAtMs < b.expiresAtMs
   );
-  readonly #usageByOwner = new Map<number, number>();
+  #usageByOwner = new Map<number, number>();
   #usage = 0;
 
   constructor(getClockMs: () => number) {
@@ -102,18 +96,21 @@ export class IdempotencyKeys implements ReplicatedState {
   }
 
   /** Encodes the section. It is empty if there are no keys. */
-  encode(): Uint8Array {
-    if (this.#keys.size === 0) return EMPTY_BYTES;
-    return encode(STATE, [...this.#keys.values()]);
+  *write(writer: ByteWriter): Steps {
+    if (this.#keys.size > 0) yield* writeList(writer, STORED_KEY, this.#keys);
   }
 
-  /** Replaces the section with the output of `encode`. Throws `corrupt`. */
-  reset(bytes: Uint8Array): void {
-    this.retainLogs(() => false);
-    if (bytes.length === 0) return;
-    for (const key of decode(STATE, bytes, "the idempotency keys")) {
-      this.#insert(key);
-    }
+  *read(bytes: Uint8Array): Steps {
+    const reader = new ByteReader(bytes, "the idempotency keys");
+    yield* readList(reader, STORED_KEY, (key) => this.#insert(key));
+    reader.end();
+  }
+
+  adopt(source: IdempotencyKeys): void {
+    this.#keys = source.#keys;
+    this.#byExpiry = source.#byExpiry;
+    this.#usageByOwner = source.#usageByOwner;
+    this.#usage = source.#usage;
   }
 
   #insert(key: StoredKey): void {

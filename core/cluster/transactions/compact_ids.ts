@@ -7,14 +7,10 @@
  * snapshot only copies them. The constants determine the replicated state, and are
  * permanent.
  */
-import type { ByteReader } from "../../bytes/byte_codec.ts";
-import {
-  encode,
-  list,
-  optionalVarint,
-  struct,
-  varint,
-} from "../../bytes/layout.ts";
+import type { ByteReader, ByteWriter } from "../../bytes/byte_codec.ts";
+import { readList, writeBytes } from "../../bytes/byte_steps.ts";
+import { optionalVarint, struct, varint } from "../../bytes/layout.ts";
+import type { Steps } from "../../timing/steps.ts";
 import { type Holdings, SubjectCounts } from "../subject_counts.ts";
 import {
   compareIds,
@@ -32,11 +28,10 @@ const BLOCK_BYTES_MIN = 512;
 /** Maximum number of blocks that one eviction rewrites. */
 const EVICTED_BLOCKS_MAX = 64;
 
-/** The start of the encoding. The blocks follow it. */
-const DIRECTORY = struct({
+/** The start of the encoding. A list of the blocks' sizes and the blocks follow it. */
+const HEADER = struct({
   generation: varint,
   restoredMs: optionalVarint,
-  blockSizes: list(varint),
 });
 
 /** The compacted transactional IDs of a Raft group. */
@@ -54,9 +49,11 @@ export class CompactIds {
     | { readonly block: IdBlock; readonly rows: readonly IdleId[] }
     | undefined;
 
-  /** Decodes the output of `encode`. Throws `corrupt` if it is malformed. */
-  static read(reader: ByteReader): CompactIds {
-    const { generation, restoredMs, blockSizes } = DIRECTORY.read(reader);
+  /** Decodes the output of `write`. Throws `corrupt` if it is malformed. */
+  static *read(reader: ByteReader): Steps<CompactIds> {
+    const { generation, restoredMs } = HEADER.read(reader);
+    const blockSizes: number[] = [];
+    yield* readList(reader, varint, (size) => blockSizes.push(size));
     const ids = new CompactIds();
     ids.#generation = generation;
     ids.#restoredMs = restoredMs;
@@ -65,19 +62,23 @@ export class CompactIds {
       const block = openBlock(new Uint8Array(reader.raw(sizeBytes)));
       ids.#blocks.push(block);
       ids.#count(block, 1);
+      yield;
     }
     return ids;
   }
 
-  /** Returns the consecutive parts of the encoding. */
-  encode(): Uint8Array[] {
-    const parts = this.#blocks.map(({ bytes }) => bytes);
-    const directory = encode(DIRECTORY, {
+  /** Encodes the table. */
+  *write(writer: ByteWriter): Steps {
+    HEADER.write(writer, {
       generation: this.#generation,
       restoredMs: this.#restoredMs,
-      blockSizes: parts.map(({ length }) => length),
     });
-    return [directory, ...parts];
+    writer.varint(this.#blocks.length);
+    for (const { bytes } of this.#blocks) {
+      writer.varint(bytes.length);
+      yield;
+    }
+    yield* writeBytes(writer, this.#blocks.values().map(({ bytes }) => bytes));
   }
 
   /** The number of IDs. */

@@ -5,18 +5,16 @@
  * count varint | count x uncompacted ID whose `isExpired` is set | `CompactIds`
  * ```
  */
-import { ByteReader } from "../../bytes/byte_codec.ts";
-import { concatBytes } from "../../bytes/bytes.ts";
-import { encode, list } from "../../bytes/layout.ts";
+import { ByteReader, type ByteWriter } from "../../bytes/byte_codec.ts";
+import { readList, writeList } from "../../bytes/byte_steps.ts";
+import { collectInSteps, type Steps } from "../../timing/steps.ts";
 import { STRING } from "../consumer_group_codec.ts";
-import type { CommandResult, ReplicatedState } from "../replicated_state.ts";
+import type { CommandResult, TableSection } from "../replicated_state.ts";
 import { CompactIds } from "./compact_ids.ts";
 import type { IdTable } from "./id_table.ts";
 
-const EXPIRED_IDS = list(STRING);
-
-/** The section of idle IDs. It must be reset after the transactions section. */
-export class IdleIdSection implements ReplicatedState {
+/** The section of idle IDs. It must be read after the transactions section. */
+export class IdleIdSection implements TableSection {
   readonly #getTable: () => IdTable;
 
   constructor(getTable: () => IdTable) {
@@ -30,25 +28,29 @@ export class IdleIdSection implements ReplicatedState {
     return { ok: false, reason: "invalid_argument", message };
   }
 
-  encode(): Uint8Array {
+  *write(writer: ByteWriter): Steps {
     const { idle, compacted } = this.#getTable();
-    const expired = [...idle].filter(({ isExpired }) => isExpired).map((
-      { id },
-    ) => id);
-    if (expired.length === 0 && compacted.size === 0) return new Uint8Array(0);
-    return concatBytes([encode(EXPIRED_IDS, expired), ...compacted.encode()]);
+    const expired = yield* collectInSteps(
+      idle,
+      ({ id, isExpired }) => isExpired ? id : undefined,
+    );
+    if (expired.length === 0 && compacted.size === 0) return;
+    yield* writeList(writer, STRING, expired);
+    yield* compacted.write(writer);
   }
 
-  reset(bytes: Uint8Array): void {
-    if (bytes.length === 0) return;
+  *read(bytes: Uint8Array): Steps {
     const table = this.#getTable();
     const reader = new ByteReader(bytes, "the idle transactional IDs");
-    for (const id of EXPIRED_IDS.read(reader)) {
+    yield* readList(reader, STRING, (id) => {
       const transaction = table.byId.get(id) ??
         reader.fail("an expired ID is unknown");
       transaction.isExpired = true;
-    }
-    table.compacted = CompactIds.read(reader);
+    });
+    table.compacted = yield* CompactIds.read(reader);
     reader.end();
   }
+
+  /** Does nothing, because the transactions section owns the table. */
+  adopt(): void {}
 }

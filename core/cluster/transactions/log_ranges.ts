@@ -4,9 +4,9 @@
  * log first has its first open offset, and no lookup scans the transactions.
  */
 import type { LogId } from "../../ids.ts";
+import { collectInSteps, sortInSteps, type Steps } from "../../timing/steps.ts";
 import type { MutableTransaction } from "./id_table.ts";
 import { RangeSet, type ReadonlyRangeSet } from "./range_set.ts";
-import type { SectionContents } from "./state_codec.ts";
 import type { Range, Transaction } from "./types.ts";
 
 /** The transactional state of one log. */
@@ -131,38 +131,43 @@ export class LogRanges {
     this.#logs.delete(logId);
   }
 
-  /** Returns the stored form of the logs. */
-  toStored(): SectionContents["logs"] {
-    return Array.from(this.#logs, ([logId, { forgottenOffset, aborted }]) => (
-      { logId, forgottenOffset, aborted: aborted.toArray() }
-    ));
+  /** Adds a decoded log. */
+  loadLog(logId: LogId, forgottenOffset: number): void {
+    this.#getOrAdd(logId).forgottenOffset = forgottenOffset;
   }
 
-  /** Fills an empty instance from the stored logs and the open transactions. */
-  load(
-    logs: SectionContents["logs"],
-    open: ReadonlySet<MutableTransaction>,
-  ): void {
-    for (const { logId, forgottenOffset, aborted } of logs) {
-      this.#getOrAdd(logId).forgottenOffset = forgottenOffset;
-      this.addAborted(logId, aborted);
-    }
-    for (
-      const member of [...open].sort((a, b) => a.firstIndex - b.firstIndex)
-    ) {
+  /** Builds the indexes of the decoded open transactions. */
+  *loadOpen(open: Iterable<MutableTransaction>): Steps {
+    const members = yield* sortInSteps(
+      yield* collectInSteps(open, (member) => member),
+      (a, b) => a.firstIndex - b.firstIndex,
+    );
+    for (const member of members) {
       if (member.firstIndex > 0) this.#writers.add(member);
       for (const [logId, ranges] of member.ranges) {
         this.#getOrAdd(logId).members.add(member);
         this.#counts.members += 1;
         this.#counts.open += ranges.length;
+        yield;
       }
+      yield;
     }
     for (const [logId, log] of this.#logs) {
-      const writers = [...log.members]
-        .filter((member) => getFirstOffset(member, logId) < Infinity)
-        .sort((a, b) => getFirstOffset(a, logId) - getFirstOffset(b, logId));
-      for (const writer of writers) log.writers.add(writer);
+      const unsorted = yield* collectInSteps(
+        log.members,
+        (member) =>
+          getFirstOffset(member, logId) < Infinity ? member : undefined,
+      );
+      const writers = yield* sortInSteps(
+        unsorted,
+        (a, b) => getFirstOffset(a, logId) - getFirstOffset(b, logId),
+      );
+      for (const writer of writers) {
+        log.writers.add(writer);
+        yield;
+      }
       if (writers[0]) log.firstOpenOffset = getFirstOffset(writers[0], logId);
+      yield;
     }
   }
 

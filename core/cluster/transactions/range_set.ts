@@ -39,6 +39,11 @@ export class RangeSet {
     return ([] as Range[]).concat(...this.#blocks.map(({ ranges }) => ranges));
   }
 
+  /** Yields the ranges in order. The set must not change meanwhile. */
+  *values(): Generator<Range> {
+    for (const { ranges } of this.#blocks) yield* ranges;
+  }
+
   /** Returns the number of offsets of the set that are within a range. */
   countOffsets(within: Range): number {
     let count = 0;

@@ -1,56 +1,31 @@
-/** The stored form of the transactions section. The layout is permanent. */
+/**
+ * The stored form of the transactions section. The layout is permanent:
+ * ```
+ * count x number of transactions with each of `TRANSACTION_OUTCOMES` |
+ * count x idle ID, least recently used first |
+ * count x { open ID | count x { log | ranges } | count x commit }, oldest first |
+ * count x { log | forgotten offset | aborted ranges }
+ * ```
+ */
+import { ByteReader, type ByteWriter } from "../../bytes/byte_codec.ts";
+import { readList, writeList } from "../../bytes/byte_steps.ts";
 import {
-  convert,
-  decode,
-  encode,
   enumeration,
   id64,
   type Layout,
   list,
   optional,
   struct,
-  type ValueOf,
   varint,
 } from "../../bytes/layout.ts";
+import type { Steps } from "../../timing/steps.ts";
 import { GROUP_COMMIT, STRING } from "../consumer_group_codec.ts";
 import { LOG_ID } from "../log_commands.ts";
 import { PRODUCER_EPOCH } from "./commands.ts";
+import type { IdTable } from "./id_table.ts";
+import type { LogRanges } from "./log_ranges.ts";
+import type { PendingOffsets } from "./pending_offsets.ts";
 import { type Range, TRANSACTION_STATES } from "./types.ts";
-
-/**
- * A varint count, followed by that many ascending ranges. Each is two varints: its
- * distance from the end of the previous range, and its length.
- */
-const RANGES: Layout<Range[]> = {
-  read(reader) {
-    const ranges: Range[] = [];
-    let end = 0;
-    for (let remaining = reader.varint(); remaining > 0; remaining--) {
-      const from = end + reader.varint();
-      end = from + reader.varint();
-      ranges.push({ from, end });
-    }
-    return ranges;
-  },
-  write(writer, ranges) {
-    writer.varint(ranges.length);
-    let previousEnd = 0;
-    for (const { from, end } of ranges) {
-      writer.varint(from - previousEnd);
-      writer.varint(end - from);
-      previousEnd = end;
-    }
-  },
-};
-
-const RANGES_BY_LOG: Layout<Map<ValueOf<typeof LOG_ID>, Range[]>> = convert(
-  list(struct({ logId: LOG_ID, ranges: RANGES })),
-  {
-    toStored: (byLog) =>
-      Array.from(byLog, ([logId, ranges]) => ({ logId, ranges })),
-    fromStored: (rows) => new Map(rows.map((row) => [row.logId, row.ranges])),
-  },
-);
 
 const ID_FIELDS = {
   id: STRING,
@@ -64,34 +39,114 @@ const ID_FIELDS = {
   updatedMs: varint,
 } as const;
 
-const SECTION = struct({
-  /** The number of transactions with each of `TRANSACTION_OUTCOMES`. */
-  outcomeCounts: list(varint),
-  /** The IDs without an open transaction, least recently used first. */
-  idle: list(struct(ID_FIELDS)),
-  /** The open transactions, oldest first. */
-  open: list(struct({
-    ...ID_FIELDS,
-    openedIndex: varint,
-    openedMs: varint,
-    firstIndex: varint,
-    ranges: RANGES_BY_LOG,
-    commits: list(GROUP_COMMIT),
-  })),
-  logs: list(
-    struct({ logId: LOG_ID, forgottenOffset: varint, aborted: RANGES }),
-  ),
+const OUTCOME_COUNTS = list(varint);
+const IDLE_ID = struct(ID_FIELDS);
+const OPEN_ID = struct({
+  ...ID_FIELDS,
+  openedIndex: varint,
+  openedMs: varint,
+  firstIndex: varint,
 });
 
-/** The contents of the section. */
-export type SectionContents = ValueOf<typeof SECTION>;
-
-/** Encodes the section. */
-export function encodeSection(contents: SectionContents): Uint8Array {
-  return encode(SECTION, contents);
+/** The tables of the section. */
+export interface TransactionTables {
+  readonly ids: IdTable;
+  readonly ranges: LogRanges;
+  readonly offsets: PendingOffsets;
 }
 
-/** Decodes the section. Throws `corrupt` if it is malformed. */
-export function decodeSection(bytes: Uint8Array): SectionContents {
-  return decode(SECTION, bytes, "the transactions");
+/** Encodes the section. */
+export function* writeTransactions(
+  writer: ByteWriter,
+  { ids, ranges, offsets }: TransactionTables,
+  outcomeCounts: readonly number[],
+): Steps {
+  OUTCOME_COUNTS.write(writer, outcomeCounts);
+  yield* writeList(writer, IDLE_ID, ids.idle);
+  writer.varint(ids.open.size);
+  for (const transaction of ids.open) {
+    OPEN_ID.write(writer, transaction);
+    writer.varint(transaction.ranges.size);
+    for (const [logId, open] of transaction.ranges) {
+      LOG_ID.write(writer, logId);
+      yield* writeList(writer, createRangeLayout(), open);
+      yield;
+    }
+    yield* writeList(writer, GROUP_COMMIT, offsets.list(transaction));
+    yield;
+  }
+  writer.varint(ranges.logs.size);
+  for (const [logId, { forgottenOffset, aborted }] of ranges.logs) {
+    LOG_ID.write(writer, logId);
+    writer.varint(forgottenOffset);
+    yield* writeList(writer, createRangeLayout(), aborted);
+    yield;
+  }
+}
+
+/**
+ * Decodes the section into empty tables, and returns the outcome counts. Throws
+ * `corrupt` if it is malformed.
+ */
+export function* readTransactions(
+  bytes: Uint8Array,
+  tables: TransactionTables,
+): Steps<readonly number[]> {
+  const { ids, ranges } = tables;
+  const reader = new ByteReader(bytes, "the transactions");
+  const outcomeCounts = OUTCOME_COUNTS.read(reader);
+  yield* readList(reader, IDLE_ID, (stored) => ids.add(stored));
+  for (let remaining = reader.varint(); remaining > 0; remaining--) {
+    yield* readOpenTransaction(reader, tables);
+    yield;
+  }
+  for (let remaining = reader.varint(); remaining > 0; remaining--) {
+    const logId = LOG_ID.read(reader);
+    ranges.loadLog(logId, reader.varint());
+    yield* readList(reader, createRangeLayout(), (range) => {
+      ranges.addAborted(logId, [range]);
+    });
+    yield;
+  }
+  reader.end();
+  yield* ranges.loadOpen(ids.open);
+  return outcomeCounts;
+}
+
+function* readOpenTransaction(
+  reader: ByteReader,
+  { ids, offsets }: TransactionTables,
+): Steps {
+  const stored = OPEN_ID.read(reader);
+  const transaction = Object.assign(ids.add(stored), stored);
+  transaction.ranges = new Map();
+  for (let remaining = reader.varint(); remaining > 0; remaining--) {
+    const open: Range[] = [];
+    transaction.ranges.set(LOG_ID.read(reader), open);
+    yield* readList(reader, createRangeLayout(), (range) => open.push(range));
+    yield;
+  }
+  yield* readList(reader, GROUP_COMMIT, (commit) => {
+    offsets.add(transaction, commit);
+  });
+}
+
+/**
+ * Returns the layout for the rows of one list of ascending ranges. A range is two
+ * varints: its distance from the end of the previous range, and its length.
+ */
+function createRangeLayout(): Layout<Range> {
+  let previousEnd = 0;
+  return {
+    read(reader) {
+      const from = previousEnd + reader.varint();
+      previousEnd = from + reader.varint();
+      return { from, end: previousEnd };
+    },
+    write(writer, { from, end }) {
+      writer.varint(from - previousEnd);
+      writer.varint(end - from);
+      previousEnd = end;
+    },
+  };
 }

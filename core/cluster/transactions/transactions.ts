@@ -9,6 +9,7 @@
  * 2. The outcome of a record below the first open offset of its log never changes.
  * 3. A commit stores all offsets of the transaction, except those of deleted logs.
  */
+import type { ByteWriter } from "../../bytes/byte_codec.ts";
 import type { LogId } from "../../ids.ts";
 import {
   OPEN_TRANSACTION_COUNT_MAX,
@@ -17,6 +18,7 @@ import {
   TRANSACTIONAL_ID_BYTES_MAX,
 } from "../../limits.ts";
 import type { ReadonlyLinkedSet } from "../../linked_map.ts";
+import type { Steps } from "../../timing/steps.ts";
 import { COMPACTION_LABELS } from "../compaction_settings.ts";
 import { type GroupCommit, utf8Bytes } from "../consumer_group_codec.ts";
 import type { ConsumerGroups } from "../consumer_groups.ts";
@@ -31,7 +33,7 @@ import { producerKey, type ProducerTable } from "../producer_table.ts";
 import type {
   CommandResult,
   CommittedEntry,
-  ReplicatedState,
+  TableSection,
 } from "../replicated_state.ts";
 import {
   encodeTransactionResult,
@@ -45,7 +47,11 @@ import { IdleIdSection } from "./idle_id_section.ts";
 import { IdTable, type MutableTransaction, NOT_OPEN } from "./id_table.ts";
 import { LogRanges, type TransactionalLog } from "./log_ranges.ts";
 import { PendingOffsets } from "./pending_offsets.ts";
-import { decodeSection, encodeSection } from "./state_codec.ts";
+import {
+  readTransactions,
+  type TransactionTables,
+  writeTransactions,
+} from "./state_codec.ts";
 import {
   EPOCH_MAX,
   type ProducerEpoch,
@@ -79,9 +85,9 @@ export interface TransactionsParts {
 }
 
 /** The Kafka transactions of a Raft group. */
-export class Transactions implements ReplicatedState {
+export class Transactions implements TableSection {
   /** The section that stores the compacted IDs. */
-  readonly idleSection: ReplicatedState = new IdleIdSection(() => this.#ids);
+  readonly idleSection: TableSection = new IdleIdSection(() => this.#ids);
   readonly #parts: TransactionsParts;
   #ids = new IdTable();
   #ranges = new LogRanges();
@@ -635,36 +641,28 @@ export class Transactions implements ReplicatedState {
   }
 
   /** Encodes the section, which is empty until it is first used. */
-  encode(): Uint8Array {
-    if (!this.#isInUse) return new Uint8Array(0);
-    return encodeSection({
-      outcomeCounts: Object.values(this.#outcomeCounts),
-      idle: [...this.#ids.idle],
-      open: Array.from(this.#ids.open, (transaction) => (
-        { ...transaction, commits: this.#offsets.list(transaction) }
-      )),
-      logs: this.#ranges.toStored(),
-    });
+  *write(writer: ByteWriter): Steps {
+    if (!this.#isInUse) return;
+    const counts = Object.values(this.#outcomeCounts);
+    yield* writeTransactions(writer, this.#tables, counts);
   }
 
-  /**
-   * Replaces the section with the output of `encode`. Throws `corrupt` if it is
-   * malformed.
-   */
-  reset(bytes: Uint8Array): void {
-    const contents = bytes.length > 0 ? decodeSection(bytes) : undefined;
-    this.#isInUse = contents !== undefined;
-    this.#ids = new IdTable();
-    this.#ranges = new LogRanges();
-    this.#offsets = new PendingOffsets();
-    this.#outcomeCounts = toOutcomeCounts(contents?.outcomeCounts ?? []);
-    if (contents === undefined) return;
-    for (const stored of contents.idle) this.#ids.add(stored);
-    for (const { commits, ...stored } of contents.open) {
-      const transaction = Object.assign(this.#ids.add(stored), stored);
-      for (const commit of commits) this.#offsets.add(transaction, commit);
-    }
-    this.#ranges.load(contents.logs, this.#ids.open);
+  *read(bytes: Uint8Array): Steps {
+    const counts = yield* readTransactions(bytes, this.#tables);
+    this.#outcomeCounts = toOutcomeCounts(counts);
+    this.#isInUse = true;
+  }
+
+  get #tables(): TransactionTables {
+    return { ids: this.#ids, ranges: this.#ranges, offsets: this.#offsets };
+  }
+
+  adopt(source: Transactions): void {
+    this.#ids = source.#ids;
+    this.#ranges = source.#ranges;
+    this.#offsets = source.#offsets;
+    this.#outcomeCounts = source.#outcomeCounts;
+    this.#isInUse = source.#isInUse;
   }
 }
 

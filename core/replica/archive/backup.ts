@@ -32,6 +32,7 @@ import type { Sections } from "../../cluster/sections.ts";
 import type { Log } from "../../log/log.ts";
 import { isStoreFull } from "../../object_store.ts";
 import type { EncodedManifest } from "../../pack/manifest_codec.ts";
+import { TimeSlicer } from "../../timing/time_slicer.ts";
 import type { MissingRecords } from "../missing_records.ts";
 import type { ManifestStore } from "../packs/manifest_store.ts";
 import type { PackManager } from "../packs/pack_manager.ts";
@@ -128,6 +129,7 @@ export class Backup {
     this.#source = {
       log,
       sections,
+      slicer: new TimeSlicer(parts.options),
       checkLeadership: term.check,
       pause: term.pause,
     };
@@ -306,7 +308,10 @@ export class Backup {
       bytesMax: Infinity,
     });
     if (state === undefined || entries === undefined) return undefined;
-    const bytes = encodeRestorePoint({ state, entries: entries.bytes });
+    const bytes = await this.#source.slicer.run(
+      encodeRestorePoint({ state, entries: entries.bytes }),
+      { throwIfAborted: parts.term.check },
+    );
     const manifestName = stored.manifest.name;
     const fields = { validIndex, baseIndex, endIndex, timeMs, manifestName };
     const key = restorePointKey(parts.term.prefix, fields);

@@ -13,6 +13,7 @@ import { logIndex } from "../../ids.ts";
 import type { Log } from "../../log/log.ts";
 import { damagedRangeError } from "../../log/log_errors.ts";
 import type { Pause } from "../../pack/run.ts";
+import type { TimeSlicer } from "../../timing/time_slicer.ts";
 import { Replay } from "../stored/replay.ts";
 
 /** Maximum size of one read from the log. */
@@ -23,6 +24,7 @@ const ENTRIES_PER_PAUSE = 256;
 /** The dependencies of the functions in this file. */
 export interface EntrySource {
   readonly log: Log;
+  readonly slicer: TimeSlicer;
   readonly sections: Sections;
   /** Throws once this node is no longer the leader. */
   readonly checkLeadership: () => void;
@@ -41,7 +43,7 @@ export interface EncodedEntries extends IndexRange {
  * Resolves to undefined if an entry has been dropped.
  */
 export async function readCommitted(
-  { log, checkLeadership, pause }: Omit<EntrySource, "sections">,
+  { log, checkLeadership, pause }: Omit<EntrySource, "sections" | "slicer">,
   range: IndexRange & { readonly bytesMax: number },
 ): Promise<EncodedEntries | undefined> {
   const { firstIndex, bytesMax } = range;
@@ -80,19 +82,21 @@ export async function readCommitted(
  * has been dropped, and rejects with `corrupt` if one is damaged.
  */
 export async function advanceSnapshot(
-  { log, sections, checkLeadership, pause }: EntrySource,
+  { log, sections, slicer, checkLeadership, pause }: EntrySource,
   base: AppliedState,
   index: number,
 ): Promise<AppliedState | undefined> {
   if (base.lastIncluded.index >= index) return base;
-  const replay = new Replay(base, sections.createEmpty());
+  const signal = { throwIfAborted: checkLeadership };
+  const replay = await slicer.run(Replay.start(base, sections), signal);
   while (replay.lastReplayed.index < index) {
     await pause();
     checkLeadership();
     const replayedIndex = replay.lastReplayed.index;
     if (replayedIndex + 1 < log.firstIndex) return undefined;
     const to = logIndex(Math.min(index, replayedIndex + ENTRIES_PER_PAUSE));
-    await replay.advanceOneBatch(log, to)?.cold;
+    const read = await slicer.run(replay.advanceOneBatch(log, to), signal);
+    await read?.cold;
     const [damaged] = replay.damagedRanges;
     if (damaged !== undefined) throw damagedRangeError(damaged);
   }
@@ -100,6 +104,6 @@ export async function advanceSnapshot(
     reason: "trimmed",
     lastIncluded: replay.lastReplayed,
     configurations: replay.configurations.slice(-1),
-    sections: replay.sections.encode(),
+    sections: await slicer.run(replay.sections.encodeInSteps(), signal),
   };
 }

@@ -1,5 +1,4 @@
 /** Creates the Raft state machine of a replica from its recovered state. */
-import { concatBytes } from "../../bytes/bytes.ts";
 import { Raft, type RaftOptions } from "../../raft/raft.ts";
 import type { ReplicaRaft } from "./ready_worker.ts";
 import type { Recovered } from "../stored/recover.ts";
@@ -18,7 +17,7 @@ export function createRaft(
   recovered: Recovered,
   startOptions: Pick<RaftOptions, "abstention" | "readyNumber">,
 ): ReplicaRaft {
-  const { nodeId, hardState, pendingEntries, sections, view } = recovered;
+  const { nodeId, hardState, pendingEntries, decoder, view } = recovered;
   return Raft.create({
     id: nodeId,
     group: options.group,
@@ -29,7 +28,7 @@ export function createRaft(
     appliedIndex: pendingEntries.applied.index,
     configurations: pendingEntries.configurations,
     ...startOptions,
-    isStateValid: (state) => sections.isReadable(concatBytes(state)),
+    isStateValid: (state, message) => decoder.validate(state, message),
     config: {
       commitsAwaitedForMs: COMMIT_NOTIFICATION_LINGER_MS,
       ...options.raft,

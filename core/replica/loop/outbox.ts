@@ -7,7 +7,6 @@
  */
 import { assert } from "../../assert.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
-import { crc32 } from "../../bytes/crc32.ts";
 import type { LogIndex } from "../../ids.ts";
 import type { Attachment } from "../../raft/codec.ts";
 import type { NodeId } from "../../raft/configuration.ts";
@@ -33,6 +32,8 @@ export interface OutboxParts {
    * sent.
    */
   readonly getSnapshot: (to: NodeId) => AppliedState | undefined;
+  /** The store of that snapshot, which has the CRC-32 of its sections. */
+  readonly snapshots: { readonly checksum: number };
   /** Returns the storage report to attach to heartbeats and their responses. */
   readonly getStorageReport: () => StorageReport;
 }
@@ -42,9 +43,6 @@ export class Outbox {
   readonly #parts: OutboxParts;
   /** The held messages, in order of `Ready` number. */
   #heldMessages: readonly HeldMessages[] = [];
-  #cachedChecksum:
-    | { readonly state: Uint8Array; readonly checksum: number }
-    | undefined;
 
   constructor(parts: OutboxParts) {
     this.#parts = parts;
@@ -120,7 +118,7 @@ export class Outbox {
     return {
       kind: "state",
       stateSizeBytes: sections.length,
-      stateChecksum: this.#getChecksum(sections),
+      stateChecksum: this.#parts.snapshots.checksum,
       chunk: sections.subarray(message.position, chunkEnd),
     };
   }
@@ -138,16 +136,5 @@ export class Outbox {
       if (!isDamageError(error)) throw error;
       return "unavailable";
     }
-  }
-
-  /**
-   * Returns the checksum of the snapshot data. It is cached because every chunk
-   * carries it.
-   */
-  #getChecksum(state: Uint8Array): number {
-    if (this.#cachedChecksum?.state !== state) {
-      this.#cachedChecksum = { state, checksum: crc32(state) };
-    }
-    return this.#cachedChecksum.checksum;
   }
 }

@@ -125,9 +125,11 @@ export class ReadyWorker {
   }
 
   /**
-   * Cancels the timer that fails pending requests after a loss of leadership.
+   * Cancels the timer that fails pending requests after a loss of leadership,
+   * and the decoding of a snapshot.
    */
   stop(): void {
+    this.#parts.recovered.decoder.cancel();
     this.#cancelOutcomeTimer?.();
   }
 

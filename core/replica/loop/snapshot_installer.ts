@@ -5,7 +5,6 @@
  * the installer waits for space, since the replica cannot proceed without it.
  */
 import { assert } from "../../assert.ts";
-import { concatBytes } from "../../bytes/bytes.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import type { Log } from "../../log/log.ts";
 import { SEGMENT_HEADER_BYTES } from "../../log/segment_header.ts";
@@ -15,10 +14,12 @@ import type { PendingEntries } from "../stored/pending_entries.ts";
 import type { SnapshotStore } from "../stored/snapshot_store.ts";
 import type { DiskSpace } from "../disk_space.ts";
 import type { ReplicaLogView } from "../stored/log_view.ts";
+import type { SnapshotDecoder } from "../stored/snapshot_decoder.ts";
 
 /** The dependencies of `SnapshotInstaller`. */
 export interface SnapshotInstallerParts {
   readonly log: Log;
+  readonly decoder: SnapshotDecoder;
   readonly view: ReplicaLogView;
   readonly pendingEntries: PendingEntries;
   readonly snapshots: SnapshotStore;
@@ -55,11 +56,12 @@ export class SnapshotInstaller {
       index > pendingEntries.applied.index,
       `The snapshot at ${index} is not ahead of the applied state`,
     );
+    const decoded = this.#parts.decoder.get(reset.state);
     const state: AppliedState = {
       reason: "reset",
       lastIncluded: reset.start,
       configurations: [{ index, configuration: reset.configuration }],
-      sections: concatBytes(reset.state),
+      sections: decoded.bytes,
     };
     this.#isResetting = true;
     await space.retryWhileFull(() => snapshots.reset(state, space));
@@ -71,7 +73,7 @@ export class SnapshotInstaller {
     );
     view.setBase(state);
     view.clearCache();
-    pendingEntries.reset(state);
+    pendingEntries.reset(state, decoded.sections);
     assert(log.lastIndex === index, "The log does not end at the snapshot");
     this.#isResetting = false;
   }

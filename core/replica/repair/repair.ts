@@ -108,6 +108,7 @@ export class Repair implements DamageRepair {
       log,
       pendingEntries: recovered.pendingEntries,
       sections: recovered.sections,
+      slicer: recovered.slicer,
       replayedFrom: recovered.replayedFrom,
       loop,
       onFailure: parts.onFailure,
@@ -340,6 +341,7 @@ export class RepairResponder {
 }
 
 function encodeBase(base: AppliedState): Uint8Array {
+  if (base.sections.length > SNAPSHOT_BYTES_MAX) return EMPTY_BYTES;
   const bytes = encodeState(base);
   return bytes.length > SNAPSHOT_BYTES_MAX ? EMPTY_BYTES : bytes;
 }

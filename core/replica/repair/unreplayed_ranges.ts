@@ -25,6 +25,7 @@ import type { Log } from "../../log/log.ts";
 import { voterIds } from "../../raft/configuration.ts";
 import type { Abstention } from "../../raft/state.ts";
 import { sleep } from "../../timing/time.ts";
+import type { TimeSlicer } from "../../timing/time_slicer.ts";
 import type { PendingEntries } from "../stored/pending_entries.ts";
 import { Replay } from "../stored/replay.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
@@ -35,6 +36,7 @@ const ENTRIES_PER_YIELD = 256;
 /** The dependencies of `UnreplayedRanges`. */
 export interface UnreplayedRangesParts {
   readonly log: Log;
+  readonly slicer: TimeSlicer;
   readonly pendingEntries: PendingEntries;
   readonly sections: Sections;
   readonly scheduler: Scheduler;
@@ -179,17 +181,22 @@ export class UnreplayedRanges {
    * Rebuilds the replicated state by replaying the log, yielding periodically.
    */
   async #rebuildState(): Promise<void> {
-    const { pendingEntries, loop } = this.#parts;
-    let replay = this.#createReplay();
+    const { pendingEntries, loop, slicer } = this.#parts;
+    let replay = await this.#createReplay();
     // Newly found damage ends the replay early, which `#finishReplay` detects.
     while (
       !replay.hasStoppedAtDamage &&
       pendingEntries.applied.index - replay.lastReplayed.index >
         ENTRIES_PER_YIELD
     ) {
-      if (!this.#canContinue(replay)) replay = this.#createReplay();
+      if (!this.#canContinue(replay)) {
+        replay = await this.#createReplay();
+        continue;
+      }
       const to = logIndex(replay.lastReplayed.index + ENTRIES_PER_YIELD);
-      const coldRead = replay.advanceOneBatch(this.#parts.log, to);
+      const coldRead = await slicer.run(
+        replay.advanceOneBatch(this.#parts.log, to),
+      );
       await (coldRead?.cold ?? sleep(this.#parts.scheduler, 0));
     }
     await loop.call((raft) => {
@@ -230,12 +237,12 @@ export class UnreplayedRanges {
     return true;
   }
 
-  #createReplay(): Replay {
-    const { replayedFrom, getBase, sections } = this.#parts;
+  async #createReplay(): Promise<Replay> {
+    const { replayedFrom, getBase, sections, slicer } = this.#parts;
     const isBaseNewer =
       replayedFrom.lastIncluded.index < getBase().lastIncluded.index;
     const from = isBaseNewer ? getBase() : replayedFrom;
-    const replay = new Replay(from, sections.createEmpty());
+    const replay = await slicer.run(Replay.start(from, sections));
     if (this.#needsFence) requestFence(replay.sections.logs);
     return replay;
   }

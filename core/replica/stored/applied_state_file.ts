@@ -3,14 +3,17 @@
  * the base snapshot and the checkpoint. core/cluster/applied_state.ts defines
  * their format.
  */
+import { splitIntoSteps } from "../../bytes/byte_steps.ts";
 import {
   type AppliedState,
   decodeState,
-  encodeState,
+  encodeStateParts,
 } from "../../cluster/applied_state.ts";
-import { replaceFileDurably } from "../../disk/directories.ts";
-import type { Disk } from "../../env.ts";
+import { replaceFileWith } from "../../disk/directories.ts";
+import type { Disk, DiskFile } from "../../env.ts";
 import { readFileTolerant } from "../../log/tolerant_read.ts";
+import { finishSteps, type Steps } from "../../timing/steps.ts";
+import type { TimeSlicer } from "../../timing/time_slicer.ts";
 
 /**
  * The file name of the base snapshot, which holds the state at the start of the
@@ -29,13 +32,28 @@ interface StateFileLocation {
   readonly name: string;
 }
 
-/** Atomically and durably replaces a state file. */
+/** Atomically and durably replaces a state file, in time slices if there is a `slicer`. */
 export function saveState(
   disk: Disk,
-  { directory, name }: StateFileLocation,
+  { directory, name, slicer }: StateFileLocation & {
+    readonly slicer?: TimeSlicer | undefined;
+  },
   state: AppliedState,
 ): Promise<void> {
-  return replaceFileDurably(disk, `${directory}/${name}`, encodeState(state));
+  return replaceFileWith(disk, `${directory}/${name}`, async (file) => {
+    const steps = writeState(file, state);
+    if (slicer === undefined) finishSteps(steps);
+    else await slicer.run(steps);
+  });
+}
+
+function* writeState(file: DiskFile, state: AppliedState): Steps {
+  let position = 0;
+  for (const piece of splitIntoSteps(yield* encodeStateParts(state))) {
+    file.writeAt(piece, position);
+    position += piece.length;
+    yield;
+  }
 }
 
 /**

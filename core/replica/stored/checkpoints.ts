@@ -8,9 +8,11 @@ import type { Sections } from "../../cluster/sections.ts";
 import { type LogIndex, logIndex } from "../../ids.ts";
 import { isProglogError } from "../../errors.ts";
 import type { Log } from "../../log/log.ts";
+import type { TimeSlicer } from "../../timing/time_slicer.ts";
 import type { Task, TaskScheduler } from "../tasks/scheduler.ts";
 import { CHECKPOINT_FILE_NAME, saveState } from "./applied_state_file.ts";
 import type { PendingEntries } from "./pending_entries.ts";
+import type { StateCapture } from "./state_capture.ts";
 import type { StateFile } from "./state_file.ts";
 import type { ReplicaOptions } from "../types.ts";
 
@@ -19,6 +21,12 @@ import type { ReplicaOptions } from "../types.ts";
  * also triggers a checkpoint, in case its entry is damaged later.
  */
 const CHECKPOINT_BYTES_DEFAULT = 64 * 1024 * 1024;
+/**
+ * The entry bytes that are replayed in the time of decoding one byte of the state,
+ * and the fixed cost of an entry in those bytes. Both are approximate.
+ */
+const STATE_BYTE_COST = 32;
+const ENTRY_COST = 2_048;
 /** The interval at which the hint, and a checkpoint if one is due, is written. */
 const INTERVAL_MS = 1_000;
 
@@ -26,6 +34,8 @@ const INTERVAL_MS = 1_000;
 export interface CheckpointsParts {
   readonly options: ReplicaOptions;
   readonly log: Log;
+  readonly slicer: TimeSlicer;
+  readonly capture: StateCapture;
   readonly sections: Sections;
   readonly pendingEntries: PendingEntries;
   readonly stateFile: StateFile;
@@ -44,6 +54,8 @@ export class Checkpoints {
   readonly #parts: CheckpointsParts;
   /** The total size of the applied entries at the last checkpoint. */
   #appliedBytesAtCheckpoint = 0;
+  /** The applied index at the last checkpoint. */
+  #indexAtCheckpoint: LogIndex;
   /**
    * The index of the latest configuration in the last checkpoint, or -1 if
    * there is no checkpoint.
@@ -62,6 +74,7 @@ export class Checkpoints {
     this.#configurationIndex = getCheckpointedConfigurationIndex(
       parts.replayedFrom,
     );
+    this.#indexAtCheckpoint = parts.replayedFrom.lastIncluded.index;
     this.#hintedIndex = parts.pendingEntries.applied.index;
     this.#hintTask = parts.tasks.add({
       name: "commit hint",
@@ -111,11 +124,24 @@ export class Checkpoints {
   }
 
   get #isCheckpointDue(): boolean {
-    const { pendingEntries, options } = this.#parts;
-    const intervalBytes = options.checkpointBytes ?? CHECKPOINT_BYTES_DEFAULT;
-    return pendingEntries.appliedBytes - this.#appliedBytesAtCheckpoint >=
-        intervalBytes ||
-      this.#hasMembershipChanged || this.#mayHoldErasedRecords;
+    return this.#isReplayLong || this.#hasMembershipChanged ||
+      this.#mayHoldErasedRecords;
+  }
+
+  /**
+   * Whether enough entries have been applied since the last checkpoint. A large state
+   * waits until they would take as long to replay as it takes to decode, so that the
+   * cost of checkpoints per entry does not grow with the state.
+   */
+  get #isReplayLong(): boolean {
+    const { pendingEntries, options, capture } = this.#parts;
+    const bytes = pendingEntries.appliedBytes - this.#appliedBytesAtCheckpoint;
+    const count = pendingEntries.applied.index - this.#indexAtCheckpoint;
+    if (options.checkpointBytes !== undefined) {
+      return bytes >= options.checkpointBytes;
+    }
+    return bytes >= CHECKPOINT_BYTES_DEFAULT &&
+      bytes + count * ENTRY_COST >= capture.sizeBytes * STATE_BYTE_COST;
   }
 
   /** Whether the checkpoint may have records of atomic writes that must be erased. */
@@ -137,6 +163,8 @@ export class Checkpoints {
     try {
       await this.#writeCheckpoint();
     } catch (error) {
+      // The checkpoint remains due if the state cannot be captured at the moment.
+      if (isProglogError(error, "unavailable")) return;
       if (!isProglogError(error, "disk_full")) throw error;
     }
   }
@@ -151,30 +179,44 @@ export class Checkpoints {
    * disk.
    */
   async writeFinal(): Promise<void> {
+    const { pendingEntries, repair } = this.#parts;
     try {
-      await this.#writeCheckpoint();
+      if (!repair.isIncomplete) await this.#save(pendingEntries.checkpoint());
       this.#writeHint();
     } catch (error) {
       if (!isProglogError(error, "disk_full")) throw error;
     }
   }
 
-  /**
-   * Syncs the log and saves a checkpoint. A checkpoint must not cover entries
-   * that are not durable, or it could outlive them.
-   */
   async #writeCheckpoint(): Promise<void> {
-    const { options, log, pendingEntries, repair } = this.#parts;
-    const { disk, directory } = options;
+    const { pendingEntries, sections, capture, repair, slicer } = this.#parts;
     if (repair.isIncomplete) return;
-    const state = pendingEntries.checkpoint();
-    const erasureIndex = this.#parts.sections.storage.erasure.index;
-    this.#appliedBytesAtCheckpoint = pendingEntries.appliedBytes;
-    this.#configurationIndex = pendingEntries.configurationIndex;
+    const { state, observed } = await capture.take(() => ({
+      isIncomplete: repair.isIncomplete,
+      erasureIndex: sections.storage.erasure.index,
+      appliedBytes: pendingEntries.appliedBytes,
+      configurationIndex: pendingEntries.configurationIndex,
+    }));
+    if (observed.isIncomplete) return;
+    this.#indexAtCheckpoint = state.lastIncluded.index;
+    this.#appliedBytesAtCheckpoint = observed.appliedBytes;
+    this.#configurationIndex = observed.configurationIndex;
+    if (await this.#save(state, slicer)) {
+      this.#erasureIndex = observed.erasureIndex;
+    }
+  }
+
+  /**
+   * Syncs the log, saves a checkpoint, and resolves to whether it did. A checkpoint
+   * must not cover entries that are not durable, or it could outlive them.
+   */
+  async #save(state: AppliedState, slicer?: TimeSlicer): Promise<boolean> {
+    const { options: { disk, directory }, log } = this.#parts;
     await log.sync();
-    if (log.durableIndex < state.lastIncluded.index) return;
-    await saveState(disk, { directory, name: CHECKPOINT_FILE_NAME }, state);
-    this.#erasureIndex = erasureIndex;
+    if (log.durableIndex < state.lastIncluded.index) return false;
+    const file = { directory, name: CHECKPOINT_FILE_NAME, slicer };
+    await saveState(disk, file, state);
+    return true;
   }
 
   /**

@@ -6,7 +6,7 @@
  * and stops.
  */
 import { assert } from "../../assert.ts";
-import { type AppliedState, emptyState } from "../../cluster/applied_state.ts";
+import type { AppliedState } from "../../cluster/applied_state.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import { isCold } from "../../cold_read.ts";
 import { makeDirectoryDurably } from "../../disk/directories.ts";
@@ -15,7 +15,9 @@ import { isProglogError, ProglogError } from "../../errors.ts";
 import { type LogId, type LogIndex, logIndex } from "../../ids.ts";
 import { decodeEntries } from "../../log/entry.ts";
 import type { Log } from "../../log/log.ts";
+import type { Steps } from "../../timing/steps.ts";
 import { sleep } from "../../timing/time.ts";
+import type { TimeSlicer } from "../../timing/time_slicer.ts";
 import type { DiskSpace } from "../disk_space.ts";
 import type { ReplicaOptions } from "../types.ts";
 import {
@@ -27,7 +29,6 @@ import {
   listDiscardedFiles,
   type Trailer,
 } from "./discarded_file.ts";
-import { BASE_FILE_NAME, loadState } from "./applied_state_file.ts";
 import { OutcomeTracker } from "./discarded_outcomes.ts";
 import type { PendingEntries } from "./pending_entries.ts";
 import { readEntriesOrDamage, Replay } from "./replay.ts";
@@ -47,6 +48,8 @@ export interface DiscardedSummary {
 export interface DiscardedEntriesParts {
   readonly options: ReplicaOptions;
   readonly log: Log;
+  readonly slicer: TimeSlicer;
+  readonly snapshots: { readonly current: AppliedState };
   readonly pendingEntries: PendingEntries;
   readonly sections: Sections;
 }
@@ -184,13 +187,15 @@ export class DiscardedEntries {
     from: LogIndex,
     logIds: ReadonlySet<LogId>,
   ): Promise<Trailer> {
-    const { log, sections, options } = this.#parts;
-    const state = this.#loadStateBefore(from);
-    const replay = new Replay(state, sections.createEmpty(), () => true);
+    const { log, sections, options, slicer } = this.#parts;
+    const state = await slicer.run(this.#getStateBefore(from));
+    const replay = await slicer.run(Replay.start(state, sections, () => true));
     const outcomes = new OutcomeTracker(replay.sections, from);
     replay.onApplied = (entry) => outcomes.add(entry);
     while (replay.lastReplayed.index < log.lastIndex) {
-      const coldRead = replay.advanceOneBatch(log, log.lastIndex);
+      const coldRead = await slicer.run(
+        replay.advanceOneBatch(log, log.lastIndex),
+      );
       await (coldRead?.cold ?? sleep(options.scheduler, 0));
     }
     const names = Object.fromEntries([...logIds].flatMap((id) => {
@@ -203,10 +208,14 @@ export class DiscardedEntries {
   }
 
   /** Returns the applied state or, if that includes the entry `from`, the base. */
-  #loadStateBefore(from: LogIndex): AppliedState {
-    const { pendingEntries, options: { disk, directory } } = this.#parts;
-    if (pendingEntries.applied.index < from) return pendingEntries.checkpoint();
-    return loadState(disk, { directory, name: BASE_FILE_NAME }) ?? emptyState();
+  *#getStateBefore(from: LogIndex): Steps<AppliedState> {
+    const { pendingEntries, sections, snapshots } = this.#parts;
+    if (pendingEntries.applied.index >= from) return snapshots.current;
+    // No entry is applied meanwhile, because the replica's loop waits for the file.
+    return {
+      ...pendingEntries.checkpointHeader,
+      sections: yield* sections.encodeInSteps(),
+    };
   }
 
   /** Returns the size that another file may have within the limits. */

@@ -30,6 +30,7 @@ import type { DamagedRange } from "../../log/damage.ts";
 import type { Log } from "../../log/log.ts";
 import { formatIsoTime } from "../../text/iso_time.ts";
 import { sleep } from "../../timing/time.ts";
+import type { TimeSlicer } from "../../timing/time_slicer.ts";
 import { toPendingEntry } from "./entries.ts";
 import type { PendingEntries } from "./pending_entries.ts";
 import { Replay, type ReplayObserver, scanEntries } from "./replay.ts";
@@ -47,6 +48,7 @@ const IDS_PER_YIELD = 10_000;
 /** The dependencies of a `LossCorrector`. */
 export interface LossCorrectorParts {
   readonly log: Log;
+  readonly slicer: TimeSlicer;
   readonly scheduler: Scheduler;
   /** The applied state of the replica. */
   readonly sections: Sections;
@@ -171,13 +173,14 @@ export class LossCorrector implements ReplayObserver {
   ): Promise<{ replay: Replay; corrections: IndexedCorrection[] }> {
     const inferences = this.#inferences.map((inference) => inference.fork());
     const corrections = new Map<string, IndexedCorrection>();
+    const { slicer } = this.#parts;
     const state: AppliedState = {
       reason: "trimmed",
       lastIncluded: lastReplayed,
       configurations: [],
-      sections: sections.encode(),
+      sections: await slicer.run(sections.encodeInSteps()),
     };
-    const replay = new Replay(state, sections.createEmpty());
+    const replay = await slicer.run(Replay.start(state, sections));
     replay.observer = {
       beforeEntry: (sections, entry) => {
         for (const inference of inferences) {
@@ -249,7 +252,7 @@ export class LossCorrector implements ReplayObserver {
     if (this.#cursorsAtLoss === undefined) return;
     const { access, features, isSuspended } = this.#parts.sections;
     if (access.revision >= base.access.revision) {
-      base.access.reset(access.encode());
+      base.access.adopt(access);
     }
     const isInUse = access.revision > 0 || end.access.revision > 0;
     if (isInUse && end.features.level < FEATURES.access.level) {

@@ -394,8 +394,8 @@ export class PendingEntries {
     return { to: logIndex(last), sizeBytes };
   }
 
-  /** Discards all entries and resets the replicated state to a snapshot. */
-  reset(state: AppliedState): void {
+  /** Discards all entries and resets the replicated state to a decoded snapshot. */
+  reset(state: AppliedState, decoded: Sections): void {
     this.#tail.forEach((entry) => this.#detachWaiter(entry));
     this.#applied = state.lastIncluded;
     this.#lastIndex = state.lastIncluded.index;
@@ -408,7 +408,7 @@ export class PendingEntries {
     this.#firstDamagedIndex = Infinity;
     this.#mayHaveMissedLimits = false;
     this.#resetCount += 1;
-    this.#sections.reset(state.sections);
+    this.#sections.adopt(decoded);
     this.producers.reset();
     this.ends.clear();
   }
@@ -429,7 +429,7 @@ export class PendingEntries {
     this.#firstDamagedIndex = Infinity;
     this.#mayHaveMissedLimits = false;
     this.#resetCount += 1;
-    this.#sections.reset(sections.encode());
+    this.#sections.adopt(sections);
     this.ends.clear();
   }
 
@@ -445,17 +445,21 @@ export class PendingEntries {
   }
 
   /**
-   * Returns the applied state as a checkpoint. Save it only once the last
-   * applied entry is durable.
+   * Returns the applied state as a checkpoint, without yielding. Save it only
+   * once the last applied entry is durable.
    */
   checkpoint(): AppliedState {
+    return { ...this.checkpointHeader, sections: this.#sections.encode() };
+  }
+
+  /** The fields of a checkpoint of the applied state, apart from its sections. */
+  get checkpointHeader(): Omit<AppliedState, "sections"> {
     return {
       reason: "checkpoint",
       lastIncluded: this.#applied,
       configurations: this.#configurations.filter((entry) =>
         entry.index <= this.#applied.index
       ),
-      sections: this.#sections.encode(),
     };
   }
 }

@@ -17,6 +17,7 @@ import type { TornTail } from "../../log/torn_tail.ts";
 import type { NodeId } from "../../raft/configuration.ts";
 import { isOverruled } from "../../raft/forced_elections.ts";
 import type { HardState } from "../../raft/ready.ts";
+import { TimeSlicer } from "../../timing/time_slicer.ts";
 import { ManifestStore } from "../packs/manifest_store.ts";
 import type { ReplicaOptions } from "../types.ts";
 import {
@@ -30,7 +31,9 @@ import { DiscardedEntries } from "./discarded_entries.ts";
 import { toPendingEntry } from "./entries.ts";
 import { ReplicaLogView, tryRead } from "./log_view.ts";
 import { readEntries } from "./replay.ts";
+import { SnapshotDecoder } from "./snapshot_decoder.ts";
 import { SnapshotStore } from "./snapshot_store.ts";
+import { StateCapture } from "./state_capture.ts";
 import { StateFile, type StoredState } from "./state_file.ts";
 
 /** The open files and the recovered state of a replica. */
@@ -45,6 +48,10 @@ export interface Recovered {
    * log.
    */
   readonly snapshots: SnapshotStore;
+  readonly capture: StateCapture;
+  readonly decoder: SnapshotDecoder;
+  /** Paces the encoding, decoding and replay of the replicated state. */
+  readonly slicer: TimeSlicer;
   /** The manifest of the packs that hold the live records before the log. */
   readonly manifests: ManifestStore;
   readonly discarded: DiscardedEntries;
@@ -97,7 +104,17 @@ export async function recover(options: ReplicaOptions): Promise<Recovered> {
       { disk, directory, sections: replayed.sections },
       base.lastIncluded.index,
     );
-    const discarded = new DiscardedEntries({ options, log, ...replayed });
+    const slicer = new TimeSlicer(options);
+    const snapshots = new SnapshotStore({
+      ...options,
+      log,
+      slicer,
+      base,
+      pendingEntries: replayed.pendingEntries,
+      sections: replayed.sections,
+    });
+    const parts = { options, log, slicer, snapshots, ...replayed };
+    const discarded = new DiscardedEntries(parts);
     const stateFile = await StateFile.open(disk, { directory, fsync });
     const { nodeId } = stored;
     const hardState = reconcileHardState(stored.hardState, log);
@@ -109,13 +126,10 @@ export async function recover(options: ReplicaOptions): Promise<Recovered> {
       manifests,
       discarded,
       view: new ReplicaLogView(log, base, replayed.pendingEntries),
-      snapshots: new SnapshotStore({
-        ...options,
-        log,
-        base,
-        pendingEntries: replayed.pendingEntries,
-        sections: replayed.sections,
-      }),
+      snapshots,
+      slicer,
+      capture: new StateCapture(parts),
+      decoder: new SnapshotDecoder(parts),
       ...replayed,
       report: recovery,
     };

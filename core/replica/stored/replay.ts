@@ -17,7 +17,9 @@ import { type Entry, peekHeader, toEntry } from "../../log/entry.ts";
 import type { EntriesRequest, EntryRange } from "../../log/log_reader.ts";
 import type { Log } from "../../log/log.ts";
 import type { ConfigurationEntry } from "../../raft/configuration.ts";
+import { finishSteps, type Steps } from "../../timing/steps.ts";
 import { sleep } from "../../timing/time.ts";
+import type { TimeSlicer } from "../../timing/time_slicer.ts";
 import { toPendingEntry } from "./entries.ts";
 import { isDamageError } from "../errors.ts";
 
@@ -56,7 +58,7 @@ export function readEntries(
       from: next,
       countMax: endIndex - next + 1,
     });
-    visit(result, visitor);
+    finishSteps(visit(result, visitor));
     next = logIndex(result.lastIndex + 1);
   }
 }
@@ -76,13 +78,16 @@ export async function scanEntries(
       await result.cold;
       continue;
     }
-    visit(result, { onEntry, onDamage: () => {} });
+    finishSteps(visit(result, { onEntry, onDamage: () => {} }));
     from = logIndex(result.lastIndex + 1);
     await sleep(scheduler, 0);
   }
 }
 
-function visit(result: EntryRange | DamagedRange, visitor: EntryVisitor): void {
+function* visit(
+  result: EntryRange | DamagedRange,
+  visitor: EntryVisitor,
+): Steps {
   if (!("bytes" in result)) return visitor.onDamage(result);
   // The log has verified the checksums.
   const window = byteWindow(result.bytes);
@@ -90,6 +95,7 @@ function visit(result: EntryRange | DamagedRange, visitor: EntryVisitor): void {
     const header = peekHeader(window, at);
     visitor.onEntry(toEntry(window, at, header));
     at += header.lengthBytes;
+    yield;
   }
 }
 
@@ -141,18 +147,29 @@ export class Replay {
   };
 
   /**
-   * Resets `sections`, the replicated state machine, to `from` and takes
-   * ownership of it. By default no damaged range may be skipped.
+   * Starts a replay by decoding `from` with the options of `applied`, which does
+   * not change. By default no damaged range may be skipped.
    */
-  constructor(
+  static *start(
+    from: AppliedState,
+    applied: Sections,
+    canSkip: (range: DamagedRange) => boolean = () => false,
+  ): Steps<Replay> {
+    return new Replay(
+      from,
+      yield* applied.decodeInSteps(from.sections),
+      canSkip,
+    );
+  }
+
+  private constructor(
     from: AppliedState,
     sections: Sections,
-    canSkip: (range: DamagedRange) => boolean = () => false,
+    canSkip: (range: DamagedRange) => boolean,
   ) {
     this.#canSkip = canSkip;
     this.#lastReplayed = from.lastIncluded;
     this.sections = sections;
-    sections.reset(from.sections);
     this.configurations = [...from.configurations];
   }
 
@@ -185,7 +202,7 @@ export class Replay {
    * Replays the entries from a single read of the log, stopping at `to`. If the
    * read would block on disk I/O, it replays nothing and returns `Cold`.
    */
-  advanceOneBatch(log: Log, to: LogIndex): Cold | undefined {
+  *advanceOneBatch(log: Log, to: LogIndex): Steps<Cold | undefined> {
     const from = logIndex(this.#lastReplayed.index + 1);
     const result = log.withoutBlocking(() =>
       readEntriesOrDamage(log, {
@@ -195,7 +212,7 @@ export class Replay {
       })
     );
     if (isCold(result)) return result;
-    visit(result, this.#visitor);
+    yield* visit(result, this.#visitor);
     // `toPendingEntry` copies all that the state keeps.
     if ("bytes" in result) releaseBytes(result.bytes);
     return undefined;
@@ -203,12 +220,17 @@ export class Replay {
 
   /** Replays the entries up to `index`, or until it stops at damage, yielding periodically. */
   async advanceGradually(
-    { log, scheduler }: LogSource,
+    { log, scheduler, slicer, signal }: LogSource & {
+      readonly slicer: TimeSlicer;
+      readonly signal?: AbortSignal;
+    },
     index: LogIndex,
   ): Promise<void> {
     while (this.#lastReplayed.index < index && !this.#hasStoppedAtDamage) {
       const to = Math.min(index, this.#lastReplayed.index + ENTRIES_PER_YIELD);
-      const coldRead = this.advanceOneBatch(log, logIndex(to));
+      signal?.throwIfAborted();
+      const steps = this.advanceOneBatch(log, logIndex(to));
+      const coldRead = await slicer.run(steps, signal);
       await (coldRead?.cold ?? sleep(scheduler, 0));
     }
   }

@@ -5,6 +5,8 @@
  * change is skipped if the base has already advanced past it.
  */
 import { assert } from "../../assert.ts";
+import { crc32InSteps } from "../../bytes/byte_steps.ts";
+import { crc32 } from "../../bytes/crc32.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import type { Disk, Scheduler } from "../../env.ts";
@@ -14,6 +16,7 @@ import { ProglogError } from "../../errors.ts";
 import { damagedRangeError } from "../../log/log_errors.ts";
 import type { Log } from "../../log/log.ts";
 import type { ConfigurationEntry } from "../../raft/configuration.ts";
+import type { TimeSlicer } from "../../timing/time_slicer.ts";
 import { BASE_FILE_NAME, saveState } from "./applied_state_file.ts";
 import { LossCorrector } from "./loss_corrector.ts";
 import type { PendingEntries } from "./pending_entries.ts";
@@ -51,6 +54,7 @@ export interface SnapshotStoreOptions {
   readonly directory: string;
   readonly scheduler: Scheduler;
   readonly log: Log;
+  readonly slicer: TimeSlicer;
   readonly base: AppliedState;
   readonly watcher: Pick<ReplicaWatcher, "warn">;
   readonly pendingEntries: PendingEntries;
@@ -62,11 +66,13 @@ export interface SnapshotStoreOptions {
 export class SnapshotStore {
   readonly #options: SnapshotStoreOptions;
   #base: AppliedState;
+  #checksum: number;
   #lastChange: Promise<unknown> = Promise.resolve();
 
   constructor(options: SnapshotStoreOptions) {
     this.#options = options;
     this.#base = options.base;
+    this.#checksum = crc32(options.base.sections);
   }
 
   /** The current base snapshot, which is durable. */
@@ -74,9 +80,14 @@ export class SnapshotStore {
     return this.#base;
   }
 
+  /** The CRC-32 of the sections of the current base snapshot. */
+  get checksum(): number {
+    return this.#checksum;
+  }
+
   /** Saves a snapshot from the leader. The caller must reset the log next. */
   reset(state: AppliedState, space: DiskSpace): Promise<void> {
-    return this.#serialize(() => this.#save(state, space));
+    return this.serialize(() => this.#save(state, space));
   }
 
   /**
@@ -88,7 +99,7 @@ export class SnapshotStore {
     base: AppliedState,
     space: DiskSpace,
   ): Promise<AppliedState | undefined> {
-    return this.#serialize(async () => {
+    return this.serialize(async () => {
       if (base.lastIncluded.index <= this.#base.lastIncluded.index) {
         return undefined;
       }
@@ -112,11 +123,11 @@ export class SnapshotStore {
       readonly space: DiskSpace;
     },
   ): Promise<AppliedState | undefined> {
-    return this.#serialize(async () => {
+    return this.serialize(async () => {
       if (index <= this.#base.lastIncluded.index) return undefined;
       const { replay, corrector } = await this.#replayWithRepair(index, repair);
       const { lastReplayed, sections, damagedRanges } = replay;
-      const { pendingEntries: { ends }, log } = this.#options;
+      const { pendingEntries: { ends }, log, slicer } = this.#options;
       ends.preserveEnds(sections.logs, {
         at: lastReplayed,
         damagedRanges,
@@ -129,7 +140,7 @@ export class SnapshotStore {
         reason: "trimmed",
         lastIncluded: lastReplayed,
         configurations: configuration === undefined ? [] : [configuration],
-        sections: sections.encode(),
+        sections: await slicer.run(sections.encodeInSteps()),
       };
       await this.#save(state, space);
       if (corrector) repair.recordDropped(damagedRanges, corrector);
@@ -155,7 +166,7 @@ export class SnapshotStore {
     index: LogIndex,
     repair: DamageRepair,
   ): Promise<{ replay: Replay; corrector?: LossCorrector | undefined }> {
-    let replay = this.#createReplay();
+    let replay = await this.#createReplay();
     await replay.advanceGradually(this.#options, index);
     const [damaged] = replay.damagedRanges;
     if (damaged === undefined) return { replay };
@@ -167,7 +178,7 @@ export class SnapshotStore {
         : undefined;
     const canSkip = (range: DamagedRange): boolean =>
       corrector !== undefined && repair.isLost(range);
-    replay = this.#createReplay(canSkip);
+    replay = await this.#createReplay(canSkip);
     replay.observer = corrector;
     await replay.advanceGradually(this.#options, index);
     if (replay.damagedRanges.length === 0) return { replay };
@@ -183,29 +194,28 @@ export class SnapshotStore {
   }
 
   /** Returns a replay from the base, which skips the damage that `canSkip` accepts. */
-  #createReplay(canSkip?: (range: DamagedRange) => boolean): Replay {
-    return new Replay(
-      this.#base,
-      this.#options.sections.createEmpty(),
-      canSkip,
-    );
+  #createReplay(canSkip?: (range: DamagedRange) => boolean): Promise<Replay> {
+    const { slicer, sections } = this.#options;
+    return slicer.run(Replay.start(this.#base, sections, canSkip));
   }
 
   async #save(state: AppliedState, space: DiskSpace): Promise<void> {
-    const { disk, directory } = this.#options;
+    const { disk, directory, slicer } = this.#options;
     assert(
       state.lastIncluded.index >= this.#base.lastIncluded.index,
       "The base snapshot must not move backward",
     );
+    const checksum = await slicer.run(crc32InSteps([state.sections]));
     await space.writeMetadata(
       state.sections.length,
-      () => saveState(disk, { directory, name: BASE_FILE_NAME }, state),
+      () => saveState(disk, { directory, name: BASE_FILE_NAME, slicer }, state),
     );
     this.#base = state;
+    this.#checksum = checksum;
   }
 
-  /** Runs a change of the base after all earlier ones. */
-  #serialize<T>(run: () => Promise<T>): Promise<T> {
+  /** Runs an operation that changes or depends on the base, after all earlier ones. */
+  serialize<T>(run: () => Promise<T>): Promise<T> {
     const change = this.#lastChange.then(run, run);
     this.#lastChange = change.catch(() => undefined);
     return change;

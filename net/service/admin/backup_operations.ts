@@ -83,7 +83,7 @@ export function backupOperations(
         );
         await catchUp(group, call);
         isNeeded ||= hasCompactedLogs(group);
-        const { index, bytes } = encodeState(
+        const { index, bytes } = await encodeState(
           group,
           featureLevel || inferClientLevel(call),
         );
@@ -131,25 +131,41 @@ export function backupOperations(
 }
 
 /** Returns the current state in the form that a client of a feature level can back up. */
-function encodeState(
-  { replica }: RaftGroup,
+async function encodeState(
+  { replica, timeSlicer }: RaftGroup,
   clientLevel: number,
-): { readonly index: number; readonly bytes: Uint8Array } {
-  const { logs, transactions, atomicWrites, features } = replica;
+): Promise<{ readonly index: number; readonly bytes: Uint8Array }> {
+  const { state, observed: { clusterLevel, openIds } } = await replica.capture
+    .take(() => inspectState(replica, clientLevel));
+  const bytes = await timeSlicer.run(
+    encodeStateForClient(state.sections, { clusterLevel, clientLevel }),
+  );
+  return {
+    index: state.lastIncluded.index,
+    bytes: await timeSlicer.run(markOpenLogs(bytes, openIds)),
+  };
+}
+
+/**
+ * Returns the feature level, and the logs whose open records a client would take for
+ * committed ones. Throws if the client would miss unpublished records.
+ */
+function inspectState(
+  { logs, transactions, atomicWrites, features }: RaftGroup["replica"],
+  clientLevel: number,
+): { readonly clusterLevel: number; readonly openIds: readonly LogId[] } {
   const hidesRecords = clientLevel < FEATURES.atomicWrites.level &&
     atomicWrites.partCount > 0;
   if (hidesRecords) throw unpublishedError();
-  const { index, bytes: state } = replica.state();
-  const bytes = encodeStateForClient(state, {
-    clusterLevel: features.level,
-    clientLevel,
-  });
-  if (clientLevel >= FEATURES.transactions.level) return { index, bytes };
+  const clusterLevel = features.level;
+  if (clientLevel >= FEATURES.transactions.level) {
+    return { clusterLevel, openIds: [] };
+  }
   const openIds = logs.ids().filter((id) =>
     Math.max(transactions.getStableOffset(id), logs.startOffset(id)!) <
       logs.nextOffset(id)!
   );
-  return { index, bytes: markOpenLogs(bytes, [...openIds]) };
+  return { clusterLevel, openIds: [...openIds] };
 }
 
 /** Throws if an older client requests a log that had open records in its state. */

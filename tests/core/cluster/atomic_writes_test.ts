@@ -5,6 +5,10 @@ import {
   encodeAtomicCommand,
 } from "../../../core/cluster/atomic_writes/commands.ts";
 import { FEATURES } from "../../../core/cluster/feature_levels.ts";
+import {
+  loadSection,
+  toSectionBytes,
+} from "../../../core/cluster/section_codec.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { committedEntry } from "../../support/committed_entry.ts";
 
@@ -30,7 +34,7 @@ function findOldestKept({ count, intervalMs, errorBytes }): number {
     );
   }
   const { atomicWrites } = sections.createEmpty();
-  atomicWrites.reset(sections.atomicWrites.encode());
+  loadSection(atomicWrites, toSectionBytes(sections.atomicWrites));
   return producers.find((n) => atomicWrites.findResult(toKey(n)));
 }
 

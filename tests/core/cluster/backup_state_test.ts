@@ -32,6 +32,7 @@ import {
 } from "../../../core/cluster/section_codec.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { encodeTopicCommand } from "../../../core/cluster/topic_commands.ts";
+import { finishSteps } from "../../../core/timing/steps.ts";
 import { commandEntry } from "../../support/committed_entry.ts";
 
 /** The state of a cluster at the highest level. */
@@ -134,10 +135,10 @@ class ClusterState {
 
   encodeFor(clientLevel: number): Uint8Array {
     const clusterLevel = this.sections.features.level;
-    return encodeStateForClient(this.sections.encode(), {
+    return finishSteps(encodeStateForClient(this.sections.encode(), {
       clusterLevel,
       clientLevel,
-    });
+    }));
   }
 
   #id(name: string) {
@@ -235,10 +236,12 @@ Deno.test("encodeStateForClient() gives a client of level 5 its own sections and
 Deno.test("a client passes on the section of a future level, and a cluster refuses to drop it", () => {
   const { sections } = ClusterState.withAllSections();
   const future = joinSections([[200, Uint8Array.of(1)]]);
-  const state = encodeStateForClient(concatBytes([sections.encode(), future]), {
-    clusterLevel: SUPPORTED_LEVEL + 1,
-    clientLevel: SUPPORTED_LEVEL,
-  });
+  const state = finishSteps(
+    encodeStateForClient(concatBytes([sections.encode(), future]), {
+      clusterLevel: SUPPORTED_LEVEL + 1,
+      clientLevel: SUPPORTED_LEVEL,
+    }),
+  );
   const client = new Sections({});
   client.reset(state);
   reduceToBackup(client, () => true);

@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
+import { ByteReader, ByteWriter } from "../../../core/bytes/byte_codec.ts";
 import {
   decodeAtomicCommand,
   decodeAtomicResult,
@@ -13,10 +14,11 @@ import {
 import {
   decodeGeneration,
   decodeGroupCommand,
-  decodeSection,
   encodeGeneration,
   encodeGroupCommand,
-  encodeSection,
+  readGroup,
+  UPLOAD,
+  writeGroup,
 } from "../../../core/cluster/consumer_group_codec.ts";
 import {
   decodeCursorCommand,
@@ -35,6 +37,11 @@ import {
   encodeRestoreCommand,
 } from "../../../core/cluster/restore_state.ts";
 import {
+  loadSection,
+  toSectionBytes,
+} from "../../../core/cluster/section_codec.ts";
+import { Sections } from "../../../core/cluster/sections.ts";
+import {
   decodeStorageCommand,
   encodeStorageCommand,
 } from "../../../core/cluster/storage_state.ts";
@@ -45,6 +52,7 @@ import {
   tryDecodeTopicCommand,
 } from "../../../core/cluster/topic_commands.ts";
 import { type LogId, logIndex } from "../../../core/ids.ts";
+import { finishSteps } from "../../../core/timing/steps.ts";
 
 const id = 300 as LogId;
 const logIds = [id, 301 as LogId, 500 as LogId];
@@ -255,7 +263,25 @@ testLayout(encodeGeneration, decodeGeneration, [
 
 const offsets = new Map([[id, { negativeOffset: -2, metadata: "m" }]]);
 
-testLayout(encodeSection, decodeSection, [
+const encodeGroups = ({ groups, upload }) => {
+  const writer = new ByteWriter();
+  writer.varint(groups.length);
+  for (const group of groups) finishSteps(writeGroup(writer, group));
+  UPLOAD.write(writer, upload);
+  return writer.finish();
+};
+const decodeGroups = (bytes: Uint8Array) => {
+  const { consumerGroups } = new Sections({});
+  loadSection(consumerGroups, bytes);
+  const reader = new ByteReader(toSectionBytes(consumerGroups), "the groups");
+  const groups = Array.from(
+    { length: reader.varint() },
+    () => finishSteps(readGroup(reader)),
+  );
+  return { groups, upload: UPLOAD.read(reader) };
+};
+
+testLayout(encodeGroups, decodeGroups, [
   ["0101670163016f050001ac020102016d000000010809", {
     groups: [{ ...group, activeMs: 5, generation: undefined, offsets }],
     upload: { checksum: 1, bytes: part.bytes },

@@ -14,6 +14,10 @@ import {
 } from "../../../core/cluster/cursor_commands.ts";
 import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
 import { findDeletedLog, LOGS } from "../../../core/cluster/logs.ts";
+import {
+  loadSection,
+  toSectionBytes,
+} from "../../../core/cluster/section_codec.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { CURSORS_PER_CREATOR_MAX } from "../../../core/limits.ts";
 import { committedEntry } from "../../support/committed_entry.ts";
@@ -179,8 +183,8 @@ Deno.test("Cursors matches the reference model and round-trips through encode()"
           assert.equal(state?.offset, history.offset(key));
           assert.equal(state?.holder ?? "", history.lease(key).by);
           const copy = new Cursors(ALL_LOGS_EXIST);
-          copy.reset(cursors.encode());
-          assert.deepEqual(copy.encode(), cursors.encode());
+          loadSection(copy, toSectionBytes(cursors));
+          assert.deepEqual(toSectionBytes(copy), toSectionBytes(cursors));
           cursors = copy;
         }
       },
@@ -235,10 +239,10 @@ Deno.test("Cursors rejects a truncated state or command", () => {
   const cursors = new Cursors(ALL_LOGS_EXIST);
   const ref = { logId: 1 as LogId, name: "a" };
   execute(cursors, { kind: "put", ...ref, offset: 7, holdBytesMax: 9 }, 1);
-  const state = cursors.encode();
+  const state = toSectionBytes(cursors);
   for (let end = 1; end < state.length; end++) {
     assert.throws(
-      () => new Cursors(ALL_LOGS_EXIST).reset(state.subarray(0, end)),
+      () => loadSection(new Cursors(ALL_LOGS_EXIST), state.subarray(0, end)),
       {
         code: "corrupt",
       },
@@ -251,7 +255,7 @@ Deno.test("Cursors rejects a truncated state or command", () => {
     const result = cursors.execute(command.subarray(0, end), entry);
     assert.equal(result.ok, false);
   }
-  assert.deepEqual(cursors.encode(), state);
+  assert.deepEqual(toSectionBytes(cursors), state);
 });
 
 Deno.test("a cursor is not created if its log has been deleted", () => {
@@ -285,8 +289,8 @@ Deno.test("the cursor quota applies per log and creator", () => {
   assert.equal(put(1, "bob"), "ok");
   assert.equal(put(2, "ann"), "ok");
   const restored = new Cursors(ALL_LOGS_EXIST);
-  restored.reset(cursors.encode());
-  assert.deepEqual(restored.encode(), cursors.encode());
+  loadSection(restored, toSectionBytes(cursors));
+  assert.deepEqual(toSectionBytes(restored), toSectionBytes(cursors));
   const ref = { logId: 1 as LogId, name: "a0" };
   for (const section of [cursors, restored]) {
     const fields = { ...ref, name: "new", offset: 0, holdBytesMax: undefined };

@@ -4,6 +4,7 @@ import {
   decodeAtomicResult,
   encodeAtomicCommand,
 } from "../../../core/cluster/atomic_writes/commands.ts";
+import { toSectionBytes } from "../../../core/cluster/section_codec.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { DEFAULT_LOG_ID as logId } from "../../../core/ids.ts";
 import { IDEMPOTENCY_TTL_DEFAULT_MS as ttlMs } from "../../../core/limits.ts";
@@ -87,7 +88,7 @@ Deno.test("IdempotencyKeys keeps its layout, and drops the keys of logs that a b
   }
   idempotencyKeys.retainLogs((id) => id === 7);
   assert.equal(
-    idempotencyKeys.encode().toHex(),
+    toSectionBytes(idempotencyKeys).toHex(),
     "010701370000000400000005060109",
   );
 });

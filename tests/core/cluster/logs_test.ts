@@ -8,6 +8,10 @@ import {
 } from "../../../core/cluster/log_commands.ts";
 import { Logs } from "../../../core/cluster/logs.ts";
 import type { CommandResult } from "../../../core/cluster/replicated_state.ts";
+import {
+  loadSection,
+  toSectionBytes,
+} from "../../../core/cluster/section_codec.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../../../core/ids.ts";
 import { LABEL_CHARS_MAX, LOG_LABELS_MAX } from "../../../core/limits.ts";
 import { committedEntry, recordsEntry } from "../../support/committed_entry.ts";
@@ -49,10 +53,10 @@ class Fixture {
    * code.
    */
   rejectionCode(command: LogCommand): string {
-    const before = this.logs.encode();
+    const before = toSectionBytes(this.logs);
     const result = this.execute(command);
     assert.deepEqual(
-      this.logs.encode(),
+      toSectionBytes(this.logs),
       before,
       "a rejected command changed the state",
     );
@@ -188,20 +192,20 @@ Deno.test("reset() restores the encoded state after logs were deleted", () => {
     if (id % 3 !== 0) fixture.execute({ kind: "delete", id });
   }
   const copy = new Logs();
-  copy.reset(fixture.logs.encode());
-  assert.deepEqual(copy.encode(), fixture.logs.encode());
+  loadSection(copy, toSectionBytes(fixture.logs));
+  assert.deepEqual(toSectionBytes(copy), toSectionBytes(fixture.logs));
   assert.deepEqual([...copy.ids()], [1, ...ids.filter((id) => id % 3 === 0)]);
   for (const id of ids) assert.deepEqual(copy.get(id), fixture.logs.get(id));
-  copy.reset(new Uint8Array(0));
-  assert.deepEqual(copy.encode(), new Logs().encode());
+  copy.adopt(new Logs());
+  assert.deepEqual(toSectionBytes(copy), toSectionBytes(new Logs()));
 });
 
 Deno.test("reset() and execute() reject truncated input", () => {
   const fixture = new Fixture();
   fixture.create("orders/eu", { labels: new Map([["team", "blue"]]) });
-  const state = fixture.logs.encode();
+  const state = toSectionBytes(fixture.logs);
   for (let end = 1; end < state.length; end++) {
-    assert.throws(() => new Logs().reset(state.subarray(0, end)), {
+    assert.throws(() => loadSection(new Logs(), state.subarray(0, end)), {
       code: "corrupt",
     });
   }
@@ -217,7 +221,7 @@ Deno.test("reset() and execute() reject truncated input", () => {
     );
     assert.equal(result.ok, false);
   }
-  assert.deepEqual(fixture.logs.encode(), state);
+  assert.deepEqual(toSectionBytes(fixture.logs), state);
 });
 
 Deno.test("the ID of a log whose create command was lost is not reused", () => {
@@ -248,7 +252,7 @@ Deno.test("the total size of labels is limited, and deleting labels frees capaci
   const fewer = { labels: new Map([["key-0", ""]]) };
   assert.ok(fixture.execute({ kind: "alter", id: first, change: fewer }).ok);
   assert.ok(fixture.execute({ kind: "delete", id: first }).ok);
-  fixture.logs.reset(fixture.logs.encode());
+  loadSection(fixture.logs, toSectionBytes(fixture.logs));
   assert.ok(fixture.execute({ ...create, name: "b" }).ok);
   assert.equal(fixture.rejectionCode({ ...create, name: "d" }), "too_large");
 });

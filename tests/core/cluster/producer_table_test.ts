@@ -3,6 +3,10 @@
  * entries.
  */
 import assert from "node:assert/strict";
+import {
+  loadSection,
+  toSectionBytes,
+} from "../../../core/cluster/section_codec.ts";
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
 import {
   producerKey,
@@ -101,7 +105,7 @@ Deno.test("ProducerTable evicts producers when it has too many requests", () => 
   assert.deepEqual(entries.known(), [2, 3]);
 });
 
-Deno.test("ProducerTable reaches the same state with and without encode() and reset() in between", () => {
+Deno.test("ProducerTable reaches the same state with and without a snapshot in between", () => {
   const uninterrupted = new Entries();
   const reloaded = new Entries();
   for (let n = 1; n <= 40; n++) {
@@ -109,7 +113,12 @@ Deno.test("ProducerTable reaches the same state with and without encode() and re
     for (const entries of [uninterrupted, reloaded]) {
       entries.add(time, [n % 8, n]);
     }
-    reloaded.table.reset(reloaded.table.encode());
+    const copy = new ProducerTable(LIMITS);
+    loadSection(copy, toSectionBytes(reloaded.table));
+    reloaded.table.adopt(copy);
   }
-  assert.deepEqual(reloaded.table.encode(), uninterrupted.table.encode());
+  assert.deepEqual(
+    toSectionBytes(reloaded.table),
+    toSectionBytes(uninterrupted.table),
+  );
 });

@@ -16,6 +16,7 @@ import type { CommandResult } from "../../../core/cluster/replicated_state.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { QUEUE_REASONS_MAX } from "../../../core/limits.ts";
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
+import { finishSteps } from "../../../core/timing/steps.ts";
 import { commandEntry } from "../../support/committed_entry.ts";
 import { fc } from "../../support/property.ts";
 
@@ -226,8 +227,10 @@ Deno.test("OffsetRuns behaves like a set of offsets for any order of additions",
       [...known].filter((n) => n > floor).length,
     );
     const writer = new ByteWriter();
-    runs.write(writer);
-    const read = OffsetRuns.read(new ByteReader(writer.finish(), "runs"));
+    finishSteps(runs.write(writer));
+    const read = finishSteps(
+      OffsetRuns.read(new ByteReader(writer.finish(), "runs")),
+    );
     assert.deepEqual(read, runs);
   }));
 });

@@ -5,6 +5,10 @@
 import assert from "node:assert/strict";
 import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
 import { LOGS, Logs } from "../../../core/cluster/logs.ts";
+import {
+  loadSection,
+  toSectionBytes,
+} from "../../../core/cluster/section_codec.ts";
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
 import { commandEntry, recordsEntry } from "../../support/committed_entry.ts";
 import { fc } from "../../support/property.ts";
@@ -83,8 +87,8 @@ class LogModel {
       }
     }
     const copy = new Logs();
-    copy.reset(this.logs.encode());
-    assert.deepEqual(copy.encode(), this.logs.encode());
+    loadSection(copy, toSectionBytes(this.logs));
+    assert.deepEqual(toSectionBytes(copy), toSectionBytes(this.logs));
     assert.deepEqual(
       copy.locate(ID, startOffset),
       this.logs.locate(ID, startOffset),

@@ -13,6 +13,7 @@ import { Sections } from "../../../core/cluster/sections.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, logIndex, NO_LOG, term } from "../../../core/ids.ts";
 import { COMMAND_BYTES_MAX } from "../../../core/limits.ts";
+import { isReadable } from "../../support/readable_state.ts";
 import { REGISTER, registerSection } from "../../support/register_section.ts";
 
 const KEY = producerKey(DEFAULT_LOG_ID, 5n);
@@ -71,7 +72,7 @@ Deno.test("apply() and reset() reject an unknown section", () => {
   assert.throws(() => older.reset(filled().encode()), isUnknownSectionError);
   const command = { section: REGISTER, bytes: new Uint8Array(1) };
   assert.throws(() => older.apply(entry(1, command)), isUnknownSectionError);
-  assert.equal(older.isReadable(filled().encode()), false);
+  assert.equal(isReadable(older, filled().encode()), false);
 });
 
 Deno.test("suspend() skips commands but still tracks producers, until reset()", () => {
@@ -109,7 +110,7 @@ Deno.test("reset() round-trips encode() and rejects truncation within a section"
   for (let end = 1; end < bytes.length; end++) {
     const truncated = bytes.slice(0, end);
     assert.equal(
-      restored.isReadable(truncated),
+      isReadable(restored, truncated),
       isSectionBoundary(end, bytes),
       `${end}`,
     );
@@ -123,10 +124,10 @@ Deno.test("reset() rejects or accepts a damaged byte without crashing", () => {
     damaged[at] = (damaged[at] ?? 0) ^ 0x40;
     // This only checks that no assertion fails. Detecting damage is the job of
     // the file's checksum.
-    new Sections(WITH_REGISTER).isReadable(damaged);
+    isReadable(new Sections(WITH_REGISTER), damaged);
   }
   const twice = new Uint8Array([...bytes, ...bytes]);
-  assert.equal(new Sections(WITH_REGISTER).isReadable(twice), false);
+  assert.equal(isReadable(new Sections(WITH_REGISTER), twice), false);
 });
 
 Deno.test("decodeCommand() round-trips encodeCommand() and rejects malformed input", () => {

@@ -11,6 +11,7 @@ import {
 import { LOGS } from "../../../core/cluster/logs.ts";
 import type { Command } from "../../../core/cluster/replicated_state.ts";
 import { findLogWithChangedLimits } from "../../../core/cluster/retention.ts";
+import { toSectionBytes } from "../../../core/cluster/section_codec.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import {
   encodeTopicCommand,
@@ -19,6 +20,7 @@ import {
 } from "../../../core/cluster/topic_commands.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { commandEntry } from "../../support/committed_entry.ts";
+import { isReadable } from "../../support/readable_state.ts";
 import { threadCpuMs } from "../../support/thread_cpu.ts";
 
 const NO_CONFIGS = new Map<string, string>();
@@ -85,7 +87,7 @@ Deno.test("Topics stays empty below its feature level", () => {
   const f = new Fixture();
   f.log({ kind: "create", name: "a", createdBy: "", change: {} });
   assert.equal(f.log({ kind: "delete", id: f.ids("a")[0] }), "ok");
-  assert.equal(f.topics.encode().length, 0);
+  assert.equal(toSectionBytes(f.topics).length, 0);
 });
 
 Deno.test("Topics creates all logs of a topic or none", () => {
@@ -206,7 +208,7 @@ Deno.test("Topics executes only deletions after damage", () => {
   f.create("b", 2);
   f.topic({ kind: "delete", logIds: f.ids("a") });
   assert.deepEqual(f.names(), []);
-  assert.equal(f.sections.isReadable(f.sections.encode()), true);
+  assert.equal(isReadable(f.sections, f.sections.encode()), true);
 });
 
 Deno.test("Topics survives encoding, and a backup keeps only whole topics", () => {
@@ -319,7 +321,7 @@ Deno.test("Sections.apply() accepts long and reserved names only from level 7 on
     const f = setUp();
     f.apply(createRaiseLevelCommand(FEATURES.longNames));
     assert.equal(use(f), "ok", name);
-    assert.ok(f.sections.isReadable(f.sections.encode()), name);
+    assert.ok(isReadable(f.sections, f.sections.encode()), name);
   }
   // Earlier versions apply these commands.
   createLog(setUp(), `${long}.dead`);

@@ -40,7 +40,7 @@ export const ACCESS_STATE_MUTANTS: readonly Mutant[] = [
   }),
   mutant("access_loss_undoes_applied_revocation", LOSS_TEST, {
     file: "core/replica/stored/loss_corrector.ts",
-    find: "base.access.reset(access.encode());",
+    find: "base.access.adopt(access);",
     replace: "",
   }),
   mutant("access_restore_replaces_own", BACKUP_TEST, {

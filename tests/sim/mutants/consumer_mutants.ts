@@ -47,7 +47,7 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
     name: "epochs_of_producers_are_not_in_a_checkpoint",
     edits: [{
       file: "core/cluster/producer_table.ts",
-      find: "    this.#writeEpochs(writer);\n",
+      find: "    yield* this.#writeEpochs(writer);\n",
       replace: "",
     }],
     killers: [EPOCHS],

@@ -65,7 +65,7 @@ export const FEATURE_LEVEL_MUTANTS: readonly Mutant[] = [
     name: "omit_later_sections_from_the_backup_of_an_older_client",
     edits: [{
       file: "core/cluster/backup_state.ts",
-      find: "    known.set(RESTORE, restored.encode());\n",
+      find: "    known.set(RESTORE, yield* encodeSection(restored));\n",
       replace: "",
     }],
     killers: [BACKUP_STATE_TEST],

@@ -47,10 +47,10 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "checkpoint_newer_than_its_index",
     edits: [{
       file: "core/replica/stored/checkpoints.ts",
-      find: "{ directory, name: CHECKPOINT_FILE_NAME }, state);",
-      replace: `{ directory, name: CHECKPOINT_FILE_NAME }, {
+      find: "saveState(disk, file, state);",
+      replace: `saveState(disk, file, {
       ...state,
-      sections: pendingEntries.checkpoint().sections,
+      sections: this.#parts.sections.encode(),
     });`,
     }],
     killers: [REPLICA],
@@ -59,8 +59,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "leave_a_section_out_of_the_snapshot",
     edits: [{
       file: "core/replica/stored/snapshot_store.ts",
-      find: "        sections: sections.encode(),",
-      replace: "        sections: sections.encode().subarray(0, -13),",
+      find: "await slicer.run(sections.encodeInSteps()),",
+      replace: "sections.encode().subarray(0, -13),",
     }],
     killers: [REPLICA],
   },
@@ -78,8 +78,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "lose_producers_on_reset",
     edits: [{
       file: "core/replica/loop/snapshot_installer.ts",
-      find: "      sections: concatBytes(reset.state),",
-      replace: "      sections: new Uint8Array(0),",
+      find: "reset(state, decoded.sections)",
+      replace: "reset(state, decoded.sections.createEmpty())",
     }],
     killers: [REPLICA],
   },
@@ -130,7 +130,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: "core/replica/stored/checkpoints.ts",
       find: `    await log.sync();
-    if (log.durableIndex < state.lastIncluded.index) return;
+    if (log.durableIndex < state.lastIncluded.index) return false;
 `,
       replace: "",
     }],

@@ -88,7 +88,7 @@ export const RESTORED_DATA_MUTANTS: readonly Mutant[] = [
   }),
   mutant("old_backup_takes_half_a_transaction", TRANSACTIONS, {
     file: "net/service/admin/backup_operations.ts",
-    find: "markOpenLogs(bytes, [...openIds])",
+    find: "await timeSlicer.run(markOpenLogs(bytes, openIds))",
     replace: "bytes",
   }),
 ];

@@ -74,9 +74,9 @@ export const SECOND_ITEM_MUTANTS: readonly Mutant[] = [
       "snapshot_keeps_offsets_of_one_group",
       "tests/core/cluster/transactions/transactions_test.ts",
       {
-        file: "core/cluster/transactions/transactions.ts",
-        find: "for (const commit of commits) this.#offsets.add",
-        replace: "for (const commit of commits.slice(0, 1)) this.#offsets.add",
+        file: "core/cluster/transactions/state_codec.ts",
+        find: "offsets.list(transaction)",
+        replace: "offsets.list(transaction).slice(0, 1)",
       },
     ),
   ),

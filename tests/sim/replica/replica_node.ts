@@ -41,6 +41,7 @@ import {
 } from "../world/host.ts";
 import { SyncPolicy } from "../../../net/os/disk.ts";
 import type { Random } from "../../../core/env.ts";
+import { checkSnapshots } from "../world/snapshot_check.ts";
 
 /**
  * Returns a `MemoryDisk.beforeSync` hook that gives each sync a random
@@ -348,6 +349,10 @@ export class ReplicaNode {
     opening.then((replica) => {
       if (incarnation !== this.incarnation) return;
       this.replica = replica;
+      checkSnapshots(
+        replica,
+        () => this.watcher.countEvent("snapshot_during_writes"),
+      );
       if (replica.recovery.cutBytes > 0) {
         this.watcher.countEvent("torn_tail_cut");
       }
@@ -401,6 +406,8 @@ export class ReplicaNode {
       fsync: this.fsync,
       raft: SIM_RAFT_CONFIG,
       checkpointBytes: this.checkpointBytes,
+      // Frequent checkpoints are also slow, so that entries are applied meanwhile.
+      stepsPerSliceMax: this.checkpointBytes < 1_000 ? 8 : Infinity,
       retentionIntervalMs: RETENTION_EVERY_MS,
       ownerCheckIntervalMs: this.watcher.ownerCheckIntervalMs,
       scrub: SCRUB,

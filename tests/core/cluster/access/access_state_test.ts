@@ -14,9 +14,14 @@ import {
   decodeBackupState,
   encodeStateForClient,
 } from "../../../../core/cluster/backup_state.ts";
-import { splitSections } from "../../../../core/cluster/section_codec.ts";
+import {
+  loadSection,
+  splitSections,
+  toSectionBytes,
+} from "../../../../core/cluster/section_codec.ts";
 import { Sections } from "../../../../core/cluster/sections.ts";
 import { encodeStorageCommand } from "../../../../core/cluster/storage_state.ts";
+import { finishSteps } from "../../../../core/timing/steps.ts";
 import { DAY_MS } from "../../../../core/timing/time.ts";
 import {
   create,
@@ -67,7 +72,7 @@ function listAll(state: AccessState): AccessEntry[] {
 
 function reload(state: AccessState): AccessState {
   const copy = new AccessState();
-  copy.reset(state.encode());
+  loadSection(copy, toSectionBytes(state));
   return copy;
 }
 
@@ -290,13 +295,16 @@ Deno.test("AccessState keeps its encoding", () => {
   });
   assert.equal(bytes.toHex(), "0101017202020172");
   assert.equal(
-    createHash("sha256").update(state.encode()).digest("hex").slice(0, 16),
+    createHash("sha256").update(toSectionBytes(state)).digest("hex").slice(
+      0,
+      16,
+    ),
     "56dd1dbb800c6696",
   );
 });
 
 Deno.test("AccessState rejects mutated bytes, or accepts them as a state that it can reload", () => {
-  const section = createFilled().encode();
+  const section = toSectionBytes(createFilled());
   const command =
     encodeAccessCommand({ revision: 0, changes: put(...ALL_KINDS) }).bytes;
   for (let seed = 1; seed <= 600; seed++) {
@@ -310,7 +318,7 @@ Deno.test("AccessState rejects mutated bytes, or accepts them as a state that it
     }
     const state = new AccessState();
     try {
-      if (seed % 2 === 0) state.reset(bytes);
+      if (seed % 2 === 0) loadSection(state, bytes);
       else state.execute(bytes);
     } catch (error) {
       assert(
@@ -326,10 +334,10 @@ Deno.test("the backup of an older client keeps the access", () => {
   const sections = new Sections({});
   sections.access.change(put(...ALL_KINDS));
   for (const clientLevel of [1, 5, 11]) {
-    const bytes = encodeStateForClient(sections.encode(), {
+    const bytes = finishSteps(encodeStateForClient(sections.encode(), {
       clusterLevel: 12,
       clientLevel,
-    });
+    }));
     assert.equal(splitSections(bytes).has(ACCESS), false);
     const { access, features } = decodeBackupState(bytes);
     assert.deepEqual([listAll(access), features.level], [ALL_KINDS, 12]);
@@ -342,15 +350,15 @@ Deno.test("replays reuse the decoded entries only for equal bytes", () => {
   const sections = new Sections({});
   const replay = (bytes: Uint8Array): AccessState => {
     const { access } = sections.createEmpty();
-    access.reset(bytes);
+    loadSection(access, bytes);
     return access;
   };
-  const base = createFilled().encode();
+  const base = toSectionBytes(createFilled());
   assert.equal(replay(base).findUser("a"), replay(base).findUser("a"));
   for (const entry of [user("a", "disabled"), { ...QUOTA, subject: "z" }]) {
     const other = createFilled();
     other.change(put(entry));
-    assert.deepEqual(replay(other.encode()).find(entry), entry);
+    assert.deepEqual(replay(toSectionBytes(other)).find(entry), entry);
     replay(base).change(put(entry));
     assert.deepEqual(listAll(replay(base)), ALL_KINDS);
   }

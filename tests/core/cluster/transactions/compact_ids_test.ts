@@ -1,6 +1,7 @@
 /** Tests the storage of compacted transactional IDs. */
 import assert from "node:assert/strict";
 import { ByteReader } from "../../../../core/bytes/byte_codec.ts";
+import { collectChunks } from "../../../../core/bytes/byte_steps.ts";
 import { concatBytes } from "../../../../core/bytes/bytes.ts";
 import {
   decodeBackupState,
@@ -9,6 +10,7 @@ import {
 import { producerKey } from "../../../../core/cluster/producer_table.ts";
 import { CompactIds } from "../../../../core/cluster/transactions/compact_ids.ts";
 import { encodeBlock } from "../../../../core/cluster/transactions/id_block.ts";
+import { finishSteps } from "../../../../core/timing/steps.ts";
 import { DAY_MS, MINUTE_MS } from "../../../../core/timing/time.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
 import { SEED } from "../../../support/seed.ts";
@@ -87,10 +89,12 @@ Deno.test("CompactIds equals a map under additions, deletions, evictions and res
       if (deleted.includes(id) || updatedMs < idleBeforeMs) model.delete(id);
     }
     const [running, restarted] = tables.map((table) =>
-      concatBytes(table.encode())
+      concatBytes(finishSteps(collectChunks((writer) => table.write(writer))))
     );
     assert.deepEqual(restarted, running);
-    tables[1] = CompactIds.read(new ByteReader(restarted, "the IDs"));
+    tables[1] = finishSteps(
+      CompactIds.read(new ByteReader(restarted, "the IDs")),
+    );
     assert.equal(tables[1].size, model.size);
   }
   for (const [id, row] of model) assert.deepEqual(tables[1].get(id), row);
@@ -151,10 +155,10 @@ Deno.test("A backup by a client of any level keeps compacted IDs, and restarts t
     const state = new StateMachine(11);
     const backUp = () =>
       decodeBackupState(
-        encodeStateForClient(state.sections.encode(), {
+        finishSteps(encodeStateForClient(state.sections.encode(), {
           clusterLevel: 11,
           clientLevel,
-        }),
+        })),
       );
     const ids = [finish(state, "j1")];
     assert.equal(backUp().features.level, 9);

@@ -5,6 +5,7 @@ import { encodeGroupCommand } from "../../../../core/cluster/consumer_group_code
 import { CONSUMER_GROUPS } from "../../../../core/cluster/consumer_groups.ts";
 import { encodeQueueCommand } from "../../../../core/cluster/queue_commands.ts";
 import { QUEUES } from "../../../../core/cluster/queues.ts";
+import { toSectionBytes } from "../../../../core/cluster/section_codec.ts";
 import { encodeTopicCommand } from "../../../../core/cluster/topic_commands.ts";
 import {
   encodeTransactionCommand,
@@ -104,7 +105,7 @@ Deno.test("encodeTransactionCommand() keeps the layout of every command", () => 
 });
 
 Deno.test("encode() is empty until the first init, and then keeps its layout", () => {
-  assert.equal(new StateMachine().transactions.encode().length, 0);
+  assert.equal(toSectionBytes(new StateMachine().transactions).length, 0);
   const { state, producer, transactions } = begin();
   state.end(producer, "aborted");
   state.add(producer);
@@ -117,7 +118,7 @@ Deno.test("encode() is empty until the first init, and then keeps its layout", (
     "01 01 00 01 0001", // logs
   ];
   assert.equal(
-    toHex(transactions.encode()),
+    toHex(toSectionBytes(transactions)),
     expected.join("").replaceAll(" ", ""),
   );
 });

@@ -26,6 +26,7 @@ Deno.test("send() and release() drop appends of an earlier term, but not respons
       state,
       new PendingEntries(state, new Sections({})),
     ),
+    snapshots: { checksum: 0 },
     getSnapshot: () => state,
     getStorageReport: () => ({
       space: "ok",

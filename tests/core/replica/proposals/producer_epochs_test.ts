@@ -11,6 +11,10 @@ import {
   ProducerTable,
 } from "../../../../core/cluster/producer_table.ts";
 import type { Accepted } from "../../../../core/cluster/proposal.ts";
+import {
+  loadSection,
+  toSectionBytes,
+} from "../../../../core/cluster/section_codec.ts";
 import { DEFAULT_LOG_ID, logIndex, term } from "../../../../core/ids.ts";
 import {
   type MarkedEntry,
@@ -111,10 +115,10 @@ class World {
 
   /** Restarts from a checkpoint and replays the uncommitted entries. */
   restart(): void {
-    const bytes = this.table.encode();
+    const bytes = toSectionBytes(this.table);
     this.table = new ProducerTable();
-    this.table.reset(bytes);
-    assert.deepEqual(this.table.encode(), bytes);
+    loadSection(this.table, bytes);
+    assert.deepEqual(toSectionBytes(this.table), bytes);
     this.producers = new Producers(this.table);
     this.waiting = newEntry();
     for (const entry of this.entries.slice(this.committed)) {

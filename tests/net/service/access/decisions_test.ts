@@ -4,6 +4,10 @@ import { MODEL_TEMPLATE } from "../../../../certs/acl_templates.ts";
 import { AccessState } from "../../../../core/cluster/access/access_state.ts";
 import { formatGrant } from "../../../../core/cluster/access/notation.ts";
 import { deadLetterLogName } from "../../../../core/cluster/dead_letter_log.ts";
+import {
+  loadSection,
+  toSectionBytes,
+} from "../../../../core/cluster/section_codec.ts";
 import { SHORT_NAME_BYTES_MAX } from "../../../../core/names.ts";
 import { Authorizer } from "../../../../net/auth/authorizer.ts";
 import { convertPolicy } from "../../../../net/auth/policy_import.ts";
@@ -213,7 +217,7 @@ Deno.test("GrantIndex finds the same grants as a scan, also after a snapshot", (
       operation: access.find(entry) ? "remove" : "put",
       entry,
     }]);
-    if (step % 100 === 0) access.reset(access.encode());
+    if (step % 100 === 0) loadSection(access, toSectionBytes(access));
     const query = {
       kind: entry.resource.kind,
       name: name(),

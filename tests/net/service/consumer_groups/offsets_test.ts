@@ -16,6 +16,10 @@ import {
   encodeRestoreCommand,
   RESTORE,
 } from "../../../../core/cluster/restore_state.ts";
+import {
+  loadSection,
+  toSectionBytes,
+} from "../../../../core/cluster/section_codec.ts";
 import { Sections } from "../../../../core/cluster/sections.ts";
 import { DEFAULT_LOG_ID } from "../../../../core/ids.ts";
 import {
@@ -30,6 +34,7 @@ import { saveGeneration } from "../../../../net/service/consumer_groups/group_st
 import { committedEntry } from "../../../support/committed_entry.ts";
 import { fakeGroup } from "../../../support/fake_cluster.ts";
 import { ManualScheduler } from "../../../support/manual_scheduler.ts";
+import { isReadable } from "../../../support/readable_state.ts";
 import {
   createTestCall,
   createTestNode,
@@ -234,7 +239,7 @@ Deno.test("A restored backup has the groups and offsets of its logs, without mem
   assert.equal(target.offsetOf("kept"), -2);
   target.nowMs += 8 * DAY_MS;
   assert.deepEqual(await expireGroups(target.group), ["kept"]);
-  assert.equal(target.sections.consumerGroups.encode().length, 0);
+  assert.equal(toSectionBytes(target.sections.consumerGroups).length, 0);
 });
 
 Deno.test("saveGeneration() replaces a large generation in one step, across snapshots", async () => {
@@ -288,7 +293,7 @@ Deno.test("ConsumerGroups survives any damaged byte of a command or of its state
   const leader = new Leader();
   await leader.commit("g", -2);
   await leader.save("g", createGeneration(1, 3));
-  const state = leader.sections.consumerGroups.encode();
+  const state = toSectionBytes(leader.sections.consumerGroups);
   const deletion = encodeGroupCommand({
     kind: "delete_offsets",
     groupId: "g",
@@ -304,10 +309,10 @@ Deno.test("ConsumerGroups survives any damaged byte of a command or of its state
       });
     }
   }
-  assert.ok(leader.sections.isReadable(leader.sections.encode()));
+  assert.ok(isReadable(leader.sections, leader.sections.encode()));
   for (let length = 1; length < state.length; length++) {
     const reset = () =>
-      new Sections({}).consumerGroups.reset(state.subarray(0, length));
+      loadSection(new Sections({}).consumerGroups, state.subarray(0, length));
     assert.throws(reset, { code: "corrupt" });
   }
 });

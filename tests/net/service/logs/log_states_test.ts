@@ -74,7 +74,8 @@ async function startRestore(): Promise<AccessCluster> {
   const source = await AccessCluster.start();
   await createStream(source, "restoring");
   const sections = new Sections({});
-  sections.reset(source.leader.group.replica.state().bytes);
+  const captured = await source.leader.group.replica.capture.take(() => {});
+  sections.reset(captured.state.sections);
   sections.logs.resetAllLogs(() => 0);
   const bytes = sections.encode().toBase64();
   await source.stop();

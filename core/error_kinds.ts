@@ -84,6 +84,7 @@ export type ErrorKind =
   | "manifest_incomplete"
   | "manifest_not_lost"
   | "manifest_unverified"
+  | "memory_budget"
   | "missing_key"
   | "newer_format"
   | "no_archive"

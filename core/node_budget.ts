@@ -49,6 +49,13 @@ const POOLS = {
 /** The budget from which a node admits the documented numbers of streams and readers. */
 const FULL_COUNTS_BUDGET_BYTES = 1024 * MIB;
 
+/** The memory of the runtime and of the pack thread. */
+const RUNTIME_BYTES = 192 * MIB;
+/** The part of the remaining budget for live data. Garbage and snapshots take the rest. */
+const LIVE_FRACTION = 0.6;
+/** The live data that the smallest budget allows. */
+const LIVE_BYTES_MIN = 96 * MIB;
+
 /** The name of a pool, as it appears in the status and the metrics. */
 export type PoolName = keyof typeof POOLS;
 
@@ -76,7 +83,7 @@ export class NodeBudget {
 
   /** Creates a budget. By default, every pool has its highest limit. */
   constructor(
-    size: BudgetSize = { bytes: Infinity, source: "machine" },
+    size: BudgetSize = { bytes: Number.MAX_SAFE_INTEGER, source: "machine" },
     overrides: Partial<PoolLimits> = {},
   ) {
     this.size = size;
@@ -114,6 +121,14 @@ export function computePoolLimits(budgetBytes: number): PoolLimits {
     return [name, Math.min(mib, maxMib) * MIB];
   });
   return Object.fromEntries(entries);
+}
+
+/** Returns the size of the live objects and buffers that exhausts a budget. */
+export function getLiveBytesMax(budgetBytes: number): number {
+  return Math.max(
+    LIVE_BYTES_MIN,
+    (budgetBytes - RUNTIME_BYTES) * LIVE_FRACTION,
+  );
 }
 
 /** The limits of a node with ample memory. */

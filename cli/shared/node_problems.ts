@@ -18,6 +18,8 @@ import {
 
 const CERTIFICATE_DAYS_MIN = 30;
 const FREE_BYTES_MIN = 1e9;
+/** The used part of a memory budget that is a problem, as in the alert ProglogMemoryLow. */
+const MEMORY_RATIO_MAX = 0.9;
 /** A backup is late if it exceeds its interval by this much. */
 const BACKUP_GRACE_MS = 60_000;
 /** The age at which a transaction is a problem, as in the alert ProglogTransactionOpen. */
@@ -33,6 +35,7 @@ export interface NodeProblem {
     | "certificate"
     | "ca"
     | "low_disk"
+    | "low_memory"
     | "full_table"
     | "retention_paused"
     | "disk_writable"
@@ -81,6 +84,7 @@ export function* checkNodeStatus(
       summary: `has ${formatSize(freeBytes)} left on its disk`,
     };
   }
+  yield* checkMemory(status);
   yield* checkLogs(status);
   if (status.pausedLogCount > 0) {
     yield {
@@ -96,6 +100,30 @@ export function* checkNodeStatus(
     yield* checkTransaction(status);
   }
   yield* listTables([{ status }]).filter(isNearLimit).map(describeFullTable);
+}
+
+function* checkMemory(
+  { memoryBytes, memoryBudget }: Status,
+): Iterable<NodeProblem> {
+  if (!memoryBudget) return;
+  const [usedBytes, budgetBytes] = [
+    Number(memoryBytes),
+    Number(memoryBudget.bytes),
+  ];
+  const budget = `its memory budget of ${formatSize(budgetBytes)}`;
+  if (memoryBudget.isExhausted) {
+    yield {
+      kind: "low_memory",
+      summary: `has exhausted ${budget}`,
+      detail:
+        "as the leader, it rejects new logs, cursors, queues, groups and producers",
+    };
+  } else if (usedBytes > budgetBytes * MEMORY_RATIO_MAX) {
+    yield {
+      kind: "low_memory",
+      summary: `uses ${formatSize(usedBytes)} of ${budget}`,
+    };
+  }
 }
 
 function* checkCertificates(

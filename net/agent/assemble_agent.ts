@@ -24,6 +24,7 @@ import { AclGuard } from "../service/guard.ts";
 import type { Security } from "./security_part.ts";
 import { StallMonitor } from "./stall_monitor.ts";
 import { reportTables, type TableReport } from "./table_usage.ts";
+import { HeapGuard } from "./heap_guard.ts";
 
 /** The dependencies of an agent. */
 export interface AgentEnvironment {
@@ -62,6 +63,7 @@ export function assembleAgent(
     host.scheduler,
     host.nodeBudget.size.bytes,
   );
+  const { isExhausted: isMemoryExhausted } = new HeapGuard(platform);
   const onBytes = memory.recordTraffic;
   const limits: SubjectLimits = new SubjectLimits({
     ...host,
@@ -78,6 +80,7 @@ export function assembleAgent(
     openLinks: (links) => platform.openLinks({ ...links, onBytes }),
     gossipNetwork: platform.createGossipNetwork(memory),
     appendGate,
+    isMemoryExhausted,
     reserve: platform.reserve,
     packs: archives.packOptions,
     openRpc: (parts) =>
@@ -89,6 +92,7 @@ export function assembleAgent(
         checks: () => readiness.checks,
         onLeftCluster,
         archives,
+        isMemoryExhausted,
         kafkaStatus: () => kafka.status,
         rates: () => rates.samples,
       }),
@@ -123,10 +127,9 @@ export function assembleAgent(
     host,
     checks: () => readiness.checks,
     metrics: createNodeMetrics({
+      ...host,
       ...{ ...options, stalls, archives, groups, limits, disk, kafka, tables },
-      clock: host.clock,
-      scheduler: host.scheduler,
-      events: host.events,
+      isMemoryExhausted,
       server: () => rpc.server,
       queues: () => rpc.queues,
       members: () => gossip.members(),

@@ -44,6 +44,7 @@ export interface NodeEnvironment<Rpc extends RpcServerPart>
   readonly gossipNetwork: Pick<GossipEnvironment, "resolver" | "listen">;
   readonly openRpc: (parts: NodeParts) => Rpc;
   readonly appendGate?: GroupPartOptions["appendGate"];
+  readonly isMemoryExhausted: GroupPartOptions["isMemoryExhausted"];
   readonly reserve: GroupPartOptions["reserve"];
   readonly packs?: GroupPartOptions["packs"];
 }
@@ -67,6 +68,7 @@ export function assembleNode<Rpc extends RpcServerPart>(
     host,
     identity,
     reserve: environment.reserve,
+    isMemoryExhausted: environment.isMemoryExhausted,
     packs: environment.packs,
     isInsecure: environment.isInsecure,
     ...(environment.appendGate && { appendGate: environment.appendGate }),

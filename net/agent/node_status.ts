@@ -30,6 +30,7 @@ export interface StatusSources {
   readonly groups: GroupPart;
   readonly checks: readonly Check[];
   readonly tables: readonly TableReport[];
+  readonly isMemoryExhausted: boolean;
   readonly kafka: NodeStatus["kafka"];
   readonly security: Pick<Security, "expiryMs" | "chainExpiries" | "digests">;
   /** The rules of the option --limit. */
@@ -53,6 +54,11 @@ export async function getNodeStatus(
     fsync: formatFsync(options.fsync),
     tls: options.security.kind === "tls",
     memoryBytes: process.memoryUsage.rss(),
+    memoryBudget: {
+      ...host.nodeBudget.size,
+      isExhausted: sources.isMemoryExhausted,
+      pools: host.nodeBudget.measure(),
+    },
     dataDirectory: options.dataDirectory,
     diskFreeBytes: freeBytes === Infinity ? 0 : freeBytes,
     failedChecks: sources.checks.flatMap(({ name, problem }) =>

@@ -38,6 +38,8 @@ function getRemedy(
       return "Renewal does not extend the CA. On the machine with ca-key.pem, replace it with `proglog certs rotate-ca`";
     case "low_disk":
       return "Free space, lower --retention-bytes, or drop old records with `proglog trim --before 7d`";
+    case "low_memory":
+      return "Restart it with a higher memory limit or --memory-budget; `proglog usage` shows its tables and pools";
     case "retention_paused":
       return "Read the records or raise the limits, and then run `proglog logs release --all`; --dry-run shows what that deletes";
     case "full_table":

@@ -20,7 +20,7 @@ export function formatNodeStatus(status: GetStatusResponse): string[] {
     ...formatFeatureLines(status),
     `security  ${status.tls ? "mutual TLS" : "none (--insecure)"}`,
     `fsync     ${formatFsync(status.fsync)}`,
-    `memory    ${formatSize(Number(status.memoryBytes))}`,
+    `memory    ${formatMemory(status)}`,
     `data      ${status.dataDirectory}, ${
       formatSize(Number(status.diskFreeBytes))
     } free`,
@@ -130,4 +130,13 @@ function formatFsync(fsync: string): string {
   return fsync === "always"
     ? "always: an acknowledged record is on disk"
     : `${fsync}: a power failure can lose acknowledged records`;
+}
+
+function formatMemory(
+  { memoryBytes, memoryBudget: budget }: GetStatusResponse,
+): string {
+  const used = formatSize(Number(memoryBytes));
+  if (budget === undefined) return used;
+  const size = formatSize(Number(budget.bytes));
+  return `${used} of a budget of ${size}, set by the ${budget.source}`;
 }

@@ -24,11 +24,26 @@ import { printLines } from "../../terminal/lines.ts";
 import { printJson, printNotice } from "../../terminal/output.ts";
 import { formatTable } from "../../text/table.ts";
 import { takeClusterSnapshot } from "./cluster_snapshot.ts";
+import { formatSize } from "../../../core/text/units.ts";
+import type { GetStatusResponse } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 
 /** Maximum number of quotas that are printed as text. */
 const PRINTED_QUOTAS_MAX = 20;
 
 type QuotaRow = Omit<QuotaInfo, "kind">;
+
+/** The memory of a node or of one of its pools, in its JSON form. */
+interface MemoryRow {
+  readonly name: string;
+  readonly used_bytes: number;
+  readonly limit_bytes: number;
+}
+
+interface NodeMemory extends MemoryRow {
+  readonly source: string;
+  readonly is_exhausted: boolean;
+  readonly pools: readonly MemoryRow[];
+}
 
 /** Creates the `proglog usage` command. */
 export function usageCommand(): AnyCommand {
@@ -41,6 +56,7 @@ export function usageCommand(): AnyCommand {
     const { nodes, featureLevel } = await takeClusterSnapshot(options);
     const tables = listTables(nodes);
     const bounds = listEvictionBounds(nodes);
+    const memory = nodes.flatMap(({ status }) => toNodeMemory(status) ?? []);
     if (tables.length === 0) {
       throw new ProglogError(
         "not_found",
@@ -61,12 +77,18 @@ export function usageCommand(): AnyCommand {
         tables: tables.map(toJson),
         eviction_bounds: bounds,
         quotas,
+        memory,
       });
     }
     const headings = ["TABLE / SUBJECT", "USED", "LIMIT", "FULL"];
     const lines = formatTable([headings, ...tables.flatMap(toRows)]);
     printLines(
-      [...lines, ...formatBounds(bounds), ...formatQuotas(quotas)].map((
+      [
+        ...lines,
+        ...formatBounds(bounds),
+        ...formatMemory(memory),
+        ...formatQuotas(quotas),
+      ].map((
         text,
       ) => ({ text })),
     );
@@ -115,6 +137,51 @@ function formatBounds(bounds: readonly EvictionBound[]): string[] {
     `${bound.evictions}`,
   ]);
   return ["", ...formatTable([headings, ...rows])];
+}
+
+function toNodeMemory(
+  status: GetStatusResponse | undefined,
+): NodeMemory | undefined {
+  if (status?.memoryBudget === undefined) return undefined;
+  const { bytes, source, isExhausted, pools } = status.memoryBudget;
+  return {
+    name: status.nodeName,
+    used_bytes: Number(status.memoryBytes),
+    limit_bytes: Number(bytes),
+    source,
+    is_exhausted: isExhausted,
+    pools: pools.map(({ name, usedBytes, limitBytes }) => ({
+      name,
+      used_bytes: Number(usedBytes),
+      limit_bytes: Number(limitBytes),
+    })),
+  };
+}
+
+/** Returns the row of each node, followed by those of the pools that it uses. */
+function formatMemory(nodes: readonly NodeMemory[]): string[] {
+  if (nodes.length === 0) return [];
+  const toRow = (
+    { name, used_bytes: used, limit_bytes: limit }: MemoryRow,
+    indent = "",
+  ): string[] => [
+    indent + escapeInvisible(name),
+    formatSize(used),
+    formatSize(limit),
+    limit === 0 ? "-" : formatUsedPercent({ used, limit }),
+  ];
+  const rows = nodes.flatMap((
+    node,
+  ) => [
+    toRow(node),
+    ...node.pools.filter((pool) => pool.used_bytes > 0).map((pool) =>
+      toRow(pool, "  ")
+    ),
+  ]);
+  return [
+    "",
+    ...formatTable([["MEMORY OF", "USED", "LIMIT", "FULL"], ...rows]),
+  ];
 }
 
 /** Returns the row of a table, followed by one for each of its holders. */

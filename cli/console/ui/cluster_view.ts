@@ -28,6 +28,7 @@ import { type Change, ChangeDialog } from "./change_dialog.ts";
 import { Menu } from "./menu.ts";
 import { OpenTransactions } from "./transaction_table.ts";
 import { renderUsage } from "./usage_table.ts";
+import type { NodeStatus } from "./messages.ts";
 
 const QUEUES_SHOWN_MAX = 6;
 const INCIDENTS_SHOWN_MAX = 3;
@@ -261,7 +262,7 @@ function NodeRow({ node, onAction, onRequestConfirmation }: RowProps) {
       <td class="number wide">${status &&
         formatDuration(Number(status.uptimeMs))}</td>
       <td class="number wide">${status &&
-        formatBytes(Number(status.memoryBytes))}</td>
+        formatMemory(status)}</td>
       <td class="number wide">${status &&
         formatBytes(Number(status.diskFreeBytes))}</td>
       <td class="narrow">
@@ -280,4 +281,12 @@ function renderLag(
   if (!replica.isHeard) return "no contact yet";
   if (isUnreachable) return `for ${formatDuration(Number(replica.silentMs))}`;
   return lag === 0 ? "none" : renderRecordCount(lag);
+}
+
+/** Returns a node's resident memory, and its budget if it reports one. */
+function formatMemory({ memoryBytes, memoryBudget }: NodeStatus): string {
+  const used = formatBytes(Number(memoryBytes));
+  return memoryBudget
+    ? `${used} of ${formatBytes(Number(memoryBudget.bytes))}`
+    : used;
 }

@@ -24,11 +24,13 @@ import {
 } from "./storage_metrics.ts";
 import { createEvictionMetrics, createTableMetrics } from "./table_metrics.ts";
 import { createTransactionMetrics } from "./transaction_metrics.ts";
+import { createMemoryMetrics, type MemorySources } from "./memory_metrics.ts";
 import type { TableReport } from "../table_usage.ts";
 import { listPausedLogs } from "../../../core/cluster/retention_pause.ts";
 
 /** The subsystems from which the metrics are read. */
-export interface MetricSources extends ConsumerSources, QueueSources {
+export interface MetricSources
+  extends ConsumerSources, MemorySources, QueueSources {
   readonly archives: StorageSources["archives"];
   readonly dataDirectory: string;
   readonly stalls: StallMonitor;
@@ -78,6 +80,7 @@ export function createNodeMetrics(sources: MetricSources): readonly Metric[] {
     ...createLimitMetrics(sources.limits),
     ...createTableMetrics(sources.tables),
     ...createEvictionMetrics(() => getReplica()?.sections.evictionBounds ?? []),
+    ...createMemoryMetrics(sources),
     ...sources.disk.metrics,
     {
       name: "proglog_members",

@@ -30,6 +30,7 @@ import type { Fields } from "../../rpc/types.ts";
 import type {
   EvictionBound,
   KafkaStatus,
+  MemoryBudget,
   TableUsage,
 } from "../../rpc/gen/proglog/v1/admin_pb.ts";
 
@@ -117,6 +118,7 @@ export interface NodeStatus {
   readonly storage?: Fields<StorageStatus> | undefined;
   readonly tables?: readonly Fields<TableUsage>[];
   readonly evictionBounds?: readonly Fields<EvictionBound>[];
+  readonly memoryBudget?: Fields<MemoryBudget>;
   readonly kafka?: Fields<KafkaStatus> | undefined;
 }
 

@@ -148,6 +148,8 @@ export class NodeWorld extends World<SimNode> implements SimNodeWatcher {
         : undefined,
       storage: this.#options.storage,
       limits: this.#options.limits,
+      hasSmallBudget: this.#options.hasSmallBudgets &&
+        name.charCodeAt(0) % 3 !== 0,
       recentIdsTarget: this.#options.compactsIds ? 0 : undefined,
       kafkaDefaults: this.#options.kafkaDefaults === "some"
         ? name.charCodeAt(0) % 2 === 1

@@ -86,6 +86,8 @@ export interface NodeSimOptions {
   readonly limits: readonly LimitRule[];
   /** Whether leaders compact every idle transactional ID. */
   readonly compactsIds: boolean;
+  /** Whether some nodes have a tiny memory budget. */
+  readonly hasSmallBudgets: boolean;
   /** The nodes that run with --kafka-defaults. */
   readonly kafkaDefaults: "none" | "some" | "all";
   /** The nodes whose faults end with the safety phase. */
@@ -210,6 +212,7 @@ export function drawOptions(seed: number, mode?: StorageMode): NodeSimOptions {
       ),
     ).concat(hasConsumerProtocol(seed) ? ["kafka_consumer_protocol"] : []),
     limits: random.chance(0.2) ? [KAFKA_QUOTA] : [],
+    hasSmallBudgets: new SeededRandom(seed ^ 0xb0d6e7).chance(0.3),
     compactsIds: new SeededRandom(seed ^ 0x1d5).chance(0.5),
     kafkaDefaults: new SeededRandom(seed ^ 0xdefa).pick(
       ["none", "none", "some", "all"] as const,

@@ -66,3 +66,31 @@ Deno.test("run() releases the entries of a failed change, and bounds the interna
   gate.check(claim(105), "internal");
   assert.throws(() => gate.check(claim(106), "internal"), /limit of 100 logs/);
 });
+
+Deno.test("TableGate rejects only the new entries of clients while memory is exhausted", () => {
+  let isExhausted = false;
+  const gate = new TableGate({ sections: new Sections({}) }, {
+    isMemoryExhausted: () => isExhausted,
+  });
+  const claims = [{
+    table: "logs",
+    subject: "ann",
+    count: 1,
+    key: "",
+    action: "create",
+  }];
+  assert.equal(admit(gate, 1n, 0), undefined);
+  isExhausted = true;
+  assert.throws(() => gate.check(claims), {
+    code: "overloaded",
+    message: /memory budget is exhausted/,
+  });
+  gate.check(claims, "internal");
+  assert.deepEqual([admit(gate, 1n, 1), admit(gate, 2n, 1)], [
+    undefined,
+    "overloaded",
+  ]);
+  isExhausted = false;
+  gate.check(claims);
+  assert.equal(admit(gate, 2n, 2), undefined);
+});

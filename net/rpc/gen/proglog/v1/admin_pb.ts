@@ -13,7 +13,7 @@ import { file_proglog_v1_transactions } from "./transactions_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
 
 export const file_proglog_v1_admin: GenFile = /*@__PURE__*/
-  fileDesc("ChZwcm9nbG9nL3YxL2FkbWluLnByb3RvEgpwcm9nbG9nLnYxIhIKEEdldFN0YXR1c1JlcXVlc3QinAcKEUdldFN0YXR1c1Jlc3BvbnNlEhEKCW5vZGVfbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgJEhEKCXVwdGltZV9tcxgDIAEoBBINCgVmc3luYxgEIAEoCRIjCgRsb2dzGAUgAygLMhUucHJvZ2xvZy52MS5Mb2dTdGF0dXMSCwoDdGxzGAYgASgIEhQKDG1lbW9yeV9ieXRlcxgHIAEoBBIWCg5kYXRhX2RpcmVjdG9yeRgIIAEoCRIXCg9kaXNrX2ZyZWVfYnl0ZXMYCSABKAQSDwoHbm9kZV9pZBgKIAEoCRISCgpjbHVzdGVyX2lkGAsgASgJEi4KDWZhaWxlZF9jaGVja3MYDCADKAsyFy5wcm9nbG9nLnYxLkZhaWxlZENoZWNrEhsKE2NlcnRpZmljYXRlX2VuZHNfbXMYDSABKAQSHAoPcmV0ZW50aW9uX2J5dGVzGA4gASgESACIAQESGQoMcmV0ZW50aW9uX21zGA8gASgESAGIAQESLwoNZmVhdHVyZV9sZXZlbBgQIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsEioKB3N0b3JhZ2UYESABKAsyGS5wcm9nbG9nLnYxLlN0b3JhZ2VTdGF0dXMSJgoGdGFibGVzGBIgAygLMhYucHJvZ2xvZy52MS5UYWJsZVVzYWdlEjcKEm9sZGVzdF90cmFuc2FjdGlvbhgTIAEoCzIbLnByb2dsb2cudjEuT3BlblRyYW5zYWN0aW9uEjIKD2V2aWN0aW9uX2JvdW5kcxgUIAMoCzIZLnByb2dsb2cudjEuRXZpY3Rpb25Cb3VuZBITCgtwYXVzZWRfbG9ncxgVIAMoCRIYChBwYXVzZWRfbG9nX2NvdW50GBYgASgNEhgKEHJlY29yZF9ieXRlc19tYXgYFyABKA0SJgoFa2Fma2EYGCABKAsyFy5wcm9nbG9nLnYxLkthZmthU3RhdHVzEkoKD3NldHRpbmdfZGlnZXN0cxgZIAMoCzIxLnByb2dsb2cudjEuR2V0U3RhdHVzUmVzcG9uc2UuU2V0dGluZ0RpZ2VzdHNFbnRyeRISCgpjYV9lbmRzX21zGBogASgEGjUKE1NldHRpbmdEaWdlc3RzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4AUISChBfcmV0ZW50aW9uX2J5dGVzQg8KDV9yZXRlbnRpb25fbXMiXQoLS2Fma2FTdGF0dXMSFAoMaGFzX2RlZmF1bHRzGAEgASgIEiQKBXdhaXRzGAIgAygLMhUucHJvZ2xvZy52MS5LYWZrYVdhaXQSEgoKd2FpdF9jb3VudBgDIAEoDSJ+CglLYWZrYVdhaXQSEQoJY2xpZW50X2lkGAEgASgJEg8KB3N1YmplY3QYAiABKAkSDAoEaG9zdBgDIAEoCRINCgV0b3BpYxgEIAEoCRIYChB0cmFuc2FjdGlvbmFsX2lkGAUgASgJEhYKDm5lZWRzX2RlZmF1bHRzGAYgASgIIk0KDUV2aWN0aW9uQm91bmQSDAoEbmFtZRgBIAEoCRIMCgR1c2VkGAIgASgNEg0KBWxpbWl0GAMgASgNEhEKCWV2aWN0aW9ucxgEIAEoBCKIAQoKVGFibGVVc2FnZRIMCgRuYW1lGAEgASgJEgwKBHBvcnQYAiABKAkSDAoEdXNlZBgDIAEoDRINCgVsaW1pdBgEIAEoDRIoCgdob2xkZXJzGAUgAygLMhcucHJvZ2xvZy52MS5UYWJsZUhvbGRlchIXCg9vbWl0dGVkX2hvbGRlcnMYBiABKA0iOwoLVGFibGVIb2xkZXISDwoHc3ViamVjdBgBIAEoCRIMCgR1c2VkGAIgASgNEg0KBXF1b3RhGAMgASgNInQKDEZlYXR1cmVMZXZlbBINCgVsZXZlbBgBIAEoDRITCgttaW5fdmVyc2lvbhgCIAEoCRIUCgxwaW5uZWRfbGV2ZWwYAyABKA0SFwoPc3VwcG9ydGVkX2xldmVsGAQgASgNEhEKCXBpbm5lZF9ieRgFIAMoCSIsCgtGYWlsZWRDaGVjaxIMCgRuYW1lGAEgASgJEg8KB3Byb2JsZW0YAiABKAkinAMKCUxvZ1N0YXR1cxIMCgRuYW1lGAEgASgJEhUKDWxvd2VzdF9vZmZzZXQYAiABKAQSEwoLbmV4dF9vZmZzZXQYAyABKAQSEgoKbGFzdF9pbmRleBgEIAEoBBIRCglsYXN0X3Rlcm0YBSABKAQSFQoNc2VnbWVudF9jb3VudBgGIAEoBBISCgpzaXplX2J5dGVzGAcgASgEEhYKDmFwcGVuZF9ibG9ja2VkGAggASgJEiQKBHJhZnQYCSABKAsyFi5wcm9nbG9nLnYxLlJhZnRTdGF0dXMSKgoGZGFtYWdlGAogAygLMhoucHJvZ2xvZy52MS5EYW1hZ2VkRW50cmllcxIPCgdhdF9yaXNrGAsgASgJEhgKEG9sZGVzdF9yZWNvcmRfbXMYDCABKAQSEgoKbGVkX2Zvcl9tcxgNIAEoBBIpCghtZWFzdXJlcxgOIAEoCzIXLnByb2dsb2cudjEuTG9nTWVhc3VyZXMSLwoJZGlzY2FyZGVkGA8gASgLMhwucHJvZ2xvZy52MS5EaXNjYXJkZWRFbnRyaWVzIj0KEERpc2NhcmRlZEVudHJpZXMSEwoLZW50cnlfY291bnQYASABKAQSFAoMcmVjb3JkX2NvdW50GAIgASgEIqABCgtMb2dNZWFzdXJlcxIYChBwcm9wb3NlZF9yZWNvcmRzGAEgASgEEhUKDXdyaXR0ZW5fYnl0ZXMYAiABKAQSEgoKcmVhZF9ieXRlcxgDIAEoBBImCgdjb21taXRzGAQgASgLMhUucHJvZ2xvZy52MS5EdXJhdGlvbnMSJAoFc3luY3MYBSABKAsyFS5wcm9nbG9nLnYxLkR1cmF0aW9ucyIuCglEdXJhdGlvbnMSEQoJYm91bmRzX21zGAEgAygBEg4KBmNvdW50cxgCIAMoBCJpCg5EYW1hZ2VkRW50cmllcxIMCgRmaWxlGAEgASgJEhAKCHBvc2l0aW9uGAIgASgEEhMKC2ZpcnN0X2luZGV4GAMgASgEEhIKCmxhc3RfaW5kZXgYBCABKAQSDgoGcmVhc29uGAUgASgJIoUDCgpSYWZ0U3RhdHVzEgwKBHJvbGUYASABKAkSDAoEdGVybRgCIAEoBBIRCglsZWFkZXJfaWQYAyABKAkSEwoLbGVhZGVyX25hbWUYBCABKAkSFgoObGVhZGVyX2FkZHJlc3MYBSABKAkSFAoMY29tbWl0X2luZGV4GAYgASgEEhUKDWFwcGxpZWRfaW5kZXgYByABKAQSKwoIcmVwbGljYXMYCCADKAsyGS5wcm9nbG9nLnYxLlJlcGxpY2FTdGF0dXMSEQoJaXNfbGVhZGVyGAkgASgIEhwKFGZhdWx0X3RvbGVyYW5jZV9sZWZ0GAogASgREhMKC2lzX2RvdWJ0ZnVsGAsgASgIEjUKEGJsb2NrZWRfZWxlY3Rpb24YDCABKAsyGy5wcm9nbG9nLnYxLkJsb2NrZWRFbGVjdGlvbhIvCg1wb3NzaWJsZV9sb3NzGA0gASgLMhgucHJvZ2xvZy52MS5Qb3NzaWJsZUxvc3MSEwoLZm9yY2VkX3Rlcm0YDiABKAQiRwoPQmxvY2tlZEVsZWN0aW9uEg4KBmFic2VudBgBIAMoCRIQCghkb3VidGZ1bBgCIAMoCRISCgpsYXN0X2luZGV4GAMgASgEIlUKDFBvc3NpYmxlTG9zcxIMCgR0ZXJtGAEgASgEEg8KB3RpbWVfbXMYAiABKAQSFgoOZWxlY3Rpb25fY291bnQYAyABKA0SDgoGYWJzZW50GAQgAygJIvEBCg1SZXBsaWNhU3RhdHVzEgoKAmlkGAEgASgJEgwKBG5hbWUYAiABKAkSDwoHYWRkcmVzcxgDIAEoCRIMCgRyb2xlGAQgASgJEhEKCWlzX2xlYWRlchgFIAEoCBINCgVzdGF0ZRgGIAEoCRITCgttYXRjaF9pbmRleBgHIAEoBBITCgtsYWdfcmVjb3JkcxgIIAEoBBIOCgZsYWdfbXMYCSABKAQSEQoJc2lsZW50X21zGAogASgEEhIKCmJsb2NrZWRfYnkYCyABKAkSEAoIaXNfaGVhcmQYDCABKAgSEgoKbG9zdF9pbmRleBgNIAEoBCJyCgtUcmltUmVxdWVzdBILCgNsb2cYASABKAkSFQoNYmVmb3JlX29mZnNldBgCIAEoBBIPCgdkcnlfcnVuGAMgASgIEhsKDmJlZm9yZV90aW1lX21zGAQgASgESACIAQFCEQoPX2JlZm9yZV90aW1lX21zIlwKDFRyaW1SZXNwb25zZRIVCg1sb3dlc3Rfb2Zmc2V0GAEgASgEEhUKDXJlbW92ZWRfYnl0ZXMYAiABKAQSHgoEcGxhbhgDIAEoCzIQLnByb2dsb2cudjEuUGxhbiIQCg5NZW1iZXJzUmVxdWVzdCI2Cg9NZW1iZXJzUmVzcG9uc2USIwoHbWVtYmVycxgBIAMoCzISLnByb2dsb2cudjEuTWVtYmVyIqIBCgZNZW1iZXISDAoEbmFtZRgBIAEoCRIPCgdhZGRyZXNzGAIgASgJEg4KBnN0YXR1cxgDIAEoCRIqCgR0YWdzGAQgAygLMhwucHJvZ2xvZy52MS5NZW1iZXIuVGFnc0VudHJ5EhAKCHNpbmNlX21zGAUgASgEGisKCVRhZ3NFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIjAKFVRyYW5zZmVyTGVhZGVyUmVxdWVzdBILCgNsb2cYASABKAkSCgoCdG8YAiABKAkiQAoWVHJhbnNmZXJMZWFkZXJSZXNwb25zZRIRCglsZWFkZXJfaWQYASABKAkSEwoLbGVhZGVyX25hbWUYAiABKAkiQQoRUmVtb3ZlTm9kZVJlcXVlc3QSDAoEbm9kZRgBIAEoCRIPCgdkcnlfcnVuGAIgASgIEg0KBWZvcmNlGAMgASgIIlgKElJlbW92ZU5vZGVSZXNwb25zZRIPCgdub2RlX2lkGAEgASgJEhEKCW5vZGVfbmFtZRgCIAEoCRIeCgRwbGFuGAMgASgLMhAucHJvZ2xvZy52MS5QbGFuIicKFEZvcmNlRWxlY3Rpb25SZXF1ZXN0Eg8KB2RyeV9ydW4YASABKAgiNwoVRm9yY2VFbGVjdGlvblJlc3BvbnNlEh4KBHBsYW4YASABKAsyEC5wcm9nbG9nLnYxLlBsYW4iJQoSRGlzbWlzc0xvc3NSZXF1ZXN0Eg8KB2RyeV9ydW4YASABKAgiNQoTRGlzbWlzc0xvc3NSZXNwb25zZRIeCgRwbGFuGAEgASgLMhAucHJvZ2xvZy52MS5QbGFuIjAKDExlYXZlUmVxdWVzdBIPCgdub2RlX2lkGAEgASgJEg8KB2RyeV9ydW4YAiABKAgiLwoNTGVhdmVSZXNwb25zZRIeCgRwbGFuGAEgASgLMhAucHJvZ2xvZy52MS5QbGFuIiwKDERyYWluUmVxdWVzdBILCgNlbmQYASABKAgSDwoHZHJ5X3J1bhgCIAEoCCJXCg1EcmFpblJlc3BvbnNlEhEKCW5vZGVfbmFtZRgBIAEoCRITCgtsZWFkc19zdGlsbBgCIAEoCBIeCgRwbGFuGAMgASgLMhAucHJvZ2xvZy52MS5QbGFuIkwKEEdvc3NpcEtleVJlcXVlc3QSKwoJb3BlcmF0aW9uGAEgASgOMhgucHJvZ2xvZy52MS5LZXlPcGVyYXRpb24SCwoDa2V5GAIgASgJInMKEUdvc3NpcEtleVJlc3BvbnNlEiAKBGtleXMYASADKAsyEi5wcm9nbG9nLnYxLktleVVzZRIoCghmYWlsdXJlcxgCIAMoCzIWLnByb2dsb2cudjEuS2V5RmFpbHVyZRISCgpub2RlX2NvdW50GAMgASgNIkUKBktleVVzZRILCgNrZXkYASABKAkSFwoPaW5zdGFsbGVkX2NvdW50GAIgASgNEhUKDXByaW1hcnlfY291bnQYAyABKA0iKwoKS2V5RmFpbHVyZRIMCgRub2RlGAEgASgJEg8KB21lc3NhZ2UYAiABKAkiEgoQR2V0RXZlbnRzUmVxdWVzdCJGChFHZXRFdmVudHNSZXNwb25zZRIOCgZub3dfbXMYASABKAQSIQoGZXZlbnRzGAIgAygLMhEucHJvZ2xvZy52MS5FdmVudCI5CgVFdmVudBIPCgd0aW1lX21zGAEgASgEEg8KB21lc3NhZ2UYAiABKAkSDgoGZmllbGRzGAMgASgJIhEKD0dldFJhdGVzUmVxdWVzdCI7ChBHZXRSYXRlc1Jlc3BvbnNlEicKB3NhbXBsZXMYASADKAsyFi5wcm9nbG9nLnYxLlJhdGVTYW1wbGUizwEKClJhdGVTYW1wbGUSDwoHdGltZV9tcxgBIAEoBBITCgtpbnRlcnZhbF9tcxgCIAEoDRIYChBwcm9wb3NlZF9yZWNvcmRzGAMgASgEEhUKDXdyaXR0ZW5fYnl0ZXMYBCABKAQSEgoKcmVhZF9ieXRlcxgFIAEoBBIVCg1jb21taXRfcDUwX21zGAYgASgBEhUKDWNvbW1pdF9wOTlfbXMYByABKAESEwoLc3luY19wNTBfbXMYCCABKAESEwoLc3luY19wOTlfbXMYCSABKAEiIwoSU2V0TG9nTGV2ZWxSZXF1ZXN0Eg0KBWxldmVsGAEgASgJIiQKE1NldExvZ0xldmVsUmVzcG9uc2USDQoFbGV2ZWwYASABKAkiNgoWUGluRmVhdHVyZUxldmVsUmVxdWVzdBISCgVsZXZlbBgBIAEoDUgAiAEBQggKBl9sZXZlbCJKChdQaW5GZWF0dXJlTGV2ZWxSZXNwb25zZRIvCg1mZWF0dXJlX2xldmVsGAEgASgLMhgucHJvZ2xvZy52MS5GZWF0dXJlTGV2ZWwiGgoYVW5waW5GZWF0dXJlTGV2ZWxSZXF1ZXN0IkwKGVVucGluRmVhdHVyZUxldmVsUmVzcG9uc2USLwoNZmVhdHVyZV9sZXZlbBgBIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsIkkKGFJhaXNlRmVhdHVyZUxldmVsUmVxdWVzdBISCgVsZXZlbBgBIAEoDUgAiAEBEg8KB2RyeV9ydW4YAiABKAhCCAoGX2xldmVsImQKGVJhaXNlRmVhdHVyZUxldmVsUmVzcG9uc2USLwoNZmVhdHVyZV9sZXZlbBgBIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsEhYKDnByZXZpb3VzX2xldmVsGAIgASgNIhYKFENvbmZpcm1BY2Nlc3NSZXF1ZXN0IjwKFUNvbmZpcm1BY2Nlc3NSZXNwb25zZRIPCgdub2RlX2lkGAEgASgJEhIKCmlzX2N1cnJlbnQYAiABKAgqcgoMS2V5T3BlcmF0aW9uEhYKEktFWV9PUEVSQVRJT05fTElTVBAAEhkKFUtFWV9PUEVSQVRJT05fSU5TVEFMTBABEhUKEUtFWV9PUEVSQVRJT05fVVNFEAISGAoUS0VZX09QRVJBVElPTl9SRU1PVkUQAzK5CgoFQWRtaW4SSAoJR2V0U3RhdHVzEhwucHJvZ2xvZy52MS5HZXRTdGF0dXNSZXF1ZXN0Gh0ucHJvZ2xvZy52MS5HZXRTdGF0dXNSZXNwb25zZRI5CgRUcmltEhcucHJvZ2xvZy52MS5UcmltUmVxdWVzdBoYLnByb2dsb2cudjEuVHJpbVJlc3BvbnNlEkIKB01lbWJlcnMSGi5wcm9nbG9nLnYxLk1lbWJlcnNSZXF1ZXN0GhsucHJvZ2xvZy52MS5NZW1iZXJzUmVzcG9uc2USVwoOVHJhbnNmZXJMZWFkZXISIS5wcm9nbG9nLnYxLlRyYW5zZmVyTGVhZGVyUmVxdWVzdBoiLnByb2dsb2cudjEuVHJhbnNmZXJMZWFkZXJSZXNwb25zZRJUCg1Gb3JjZUVsZWN0aW9uEiAucHJvZ2xvZy52MS5Gb3JjZUVsZWN0aW9uUmVxdWVzdBohLnByb2dsb2cudjEuRm9yY2VFbGVjdGlvblJlc3BvbnNlEk4KC0Rpc21pc3NMb3NzEh4ucHJvZ2xvZy52MS5EaXNtaXNzTG9zc1JlcXVlc3QaHy5wcm9nbG9nLnYxLkRpc21pc3NMb3NzUmVzcG9uc2USSwoKUmVtb3ZlTm9kZRIdLnByb2dsb2cudjEuUmVtb3ZlTm9kZVJlcXVlc3QaHi5wcm9nbG9nLnYxLlJlbW92ZU5vZGVSZXNwb25zZRI8CgVMZWF2ZRIYLnByb2dsb2cudjEuTGVhdmVSZXF1ZXN0GhkucHJvZ2xvZy52MS5MZWF2ZVJlc3BvbnNlEjwKBURyYWluEhgucHJvZ2xvZy52MS5EcmFpblJlcXVlc3QaGS5wcm9nbG9nLnYxLkRyYWluUmVzcG9uc2USSAoJR29zc2lwS2V5EhwucHJvZ2xvZy52MS5Hb3NzaXBLZXlSZXF1ZXN0Gh0ucHJvZ2xvZy52MS5Hb3NzaXBLZXlSZXNwb25zZRJICglHZXRFdmVudHMSHC5wcm9nbG9nLnYxLkdldEV2ZW50c1JlcXVlc3QaHS5wcm9nbG9nLnYxLkdldEV2ZW50c1Jlc3BvbnNlEkUKCEdldFJhdGVzEhsucHJvZ2xvZy52MS5HZXRSYXRlc1JlcXVlc3QaHC5wcm9nbG9nLnYxLkdldFJhdGVzUmVzcG9uc2USVAoNQ29uZmlybUFjY2VzcxIgLnByb2dsb2cudjEuQ29uZmlybUFjY2Vzc1JlcXVlc3QaIS5wcm9nbG9nLnYxLkNvbmZpcm1BY2Nlc3NSZXNwb25zZRJOCgtTZXRMb2dMZXZlbBIeLnByb2dsb2cudjEuU2V0TG9nTGV2ZWxSZXF1ZXN0Gh8ucHJvZ2xvZy52MS5TZXRMb2dMZXZlbFJlc3BvbnNlEloKD1BpbkZlYXR1cmVMZXZlbBIiLnByb2dsb2cudjEuUGluRmVhdHVyZUxldmVsUmVxdWVzdBojLnByb2dsb2cudjEuUGluRmVhdHVyZUxldmVsUmVzcG9uc2USYAoRVW5waW5GZWF0dXJlTGV2ZWwSJC5wcm9nbG9nLnYxLlVucGluRmVhdHVyZUxldmVsUmVxdWVzdBolLnByb2dsb2cudjEuVW5waW5GZWF0dXJlTGV2ZWxSZXNwb25zZRJgChFSYWlzZUZlYXR1cmVMZXZlbBIkLnByb2dsb2cudjEuUmFpc2VGZWF0dXJlTGV2ZWxSZXF1ZXN0GiUucHJvZ2xvZy52MS5SYWlzZUZlYXR1cmVMZXZlbFJlc3BvbnNlQh5aHHByb2dsb2cvcHJvZ2xvZy92MTtwcm9nbG9ndjFiBnByb3RvMw", [file_proglog_v1_plan, file_proglog_v1_storage, file_proglog_v1_transactions]);
+  fileDesc("ChZwcm9nbG9nL3YxL2FkbWluLnByb3RvEgpwcm9nbG9nLnYxIhIKEEdldFN0YXR1c1JlcXVlc3QizQcKEUdldFN0YXR1c1Jlc3BvbnNlEhEKCW5vZGVfbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgJEhEKCXVwdGltZV9tcxgDIAEoBBINCgVmc3luYxgEIAEoCRIjCgRsb2dzGAUgAygLMhUucHJvZ2xvZy52MS5Mb2dTdGF0dXMSCwoDdGxzGAYgASgIEhQKDG1lbW9yeV9ieXRlcxgHIAEoBBIWCg5kYXRhX2RpcmVjdG9yeRgIIAEoCRIXCg9kaXNrX2ZyZWVfYnl0ZXMYCSABKAQSDwoHbm9kZV9pZBgKIAEoCRISCgpjbHVzdGVyX2lkGAsgASgJEi4KDWZhaWxlZF9jaGVja3MYDCADKAsyFy5wcm9nbG9nLnYxLkZhaWxlZENoZWNrEhsKE2NlcnRpZmljYXRlX2VuZHNfbXMYDSABKAQSHAoPcmV0ZW50aW9uX2J5dGVzGA4gASgESACIAQESGQoMcmV0ZW50aW9uX21zGA8gASgESAGIAQESLwoNZmVhdHVyZV9sZXZlbBgQIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsEioKB3N0b3JhZ2UYESABKAsyGS5wcm9nbG9nLnYxLlN0b3JhZ2VTdGF0dXMSJgoGdGFibGVzGBIgAygLMhYucHJvZ2xvZy52MS5UYWJsZVVzYWdlEjcKEm9sZGVzdF90cmFuc2FjdGlvbhgTIAEoCzIbLnByb2dsb2cudjEuT3BlblRyYW5zYWN0aW9uEjIKD2V2aWN0aW9uX2JvdW5kcxgUIAMoCzIZLnByb2dsb2cudjEuRXZpY3Rpb25Cb3VuZBITCgtwYXVzZWRfbG9ncxgVIAMoCRIYChBwYXVzZWRfbG9nX2NvdW50GBYgASgNEhgKEHJlY29yZF9ieXRlc19tYXgYFyABKA0SJgoFa2Fma2EYGCABKAsyFy5wcm9nbG9nLnYxLkthZmthU3RhdHVzEkoKD3NldHRpbmdfZGlnZXN0cxgZIAMoCzIxLnByb2dsb2cudjEuR2V0U3RhdHVzUmVzcG9uc2UuU2V0dGluZ0RpZ2VzdHNFbnRyeRISCgpjYV9lbmRzX21zGBogASgEEi8KDW1lbW9yeV9idWRnZXQYGyABKAsyGC5wcm9nbG9nLnYxLk1lbW9yeUJ1ZGdldBo1ChNTZXR0aW5nRGlnZXN0c0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCEgoQX3JldGVudGlvbl9ieXRlc0IPCg1fcmV0ZW50aW9uX21zImoKDE1lbW9yeUJ1ZGdldBINCgVieXRlcxgBIAEoBBIOCgZzb3VyY2UYAiABKAkSFAoMaXNfZXhoYXVzdGVkGAMgASgIEiUKBXBvb2xzGAQgAygLMhYucHJvZ2xvZy52MS5NZW1vcnlQb29sIkMKCk1lbW9yeVBvb2wSDAoEbmFtZRgBIAEoCRISCgp1c2VkX2J5dGVzGAIgASgEEhMKC2xpbWl0X2J5dGVzGAMgASgEIl0KC0thZmthU3RhdHVzEhQKDGhhc19kZWZhdWx0cxgBIAEoCBIkCgV3YWl0cxgCIAMoCzIVLnByb2dsb2cudjEuS2Fma2FXYWl0EhIKCndhaXRfY291bnQYAyABKA0ifgoJS2Fma2FXYWl0EhEKCWNsaWVudF9pZBgBIAEoCRIPCgdzdWJqZWN0GAIgASgJEgwKBGhvc3QYAyABKAkSDQoFdG9waWMYBCABKAkSGAoQdHJhbnNhY3Rpb25hbF9pZBgFIAEoCRIWCg5uZWVkc19kZWZhdWx0cxgGIAEoCCJNCg1FdmljdGlvbkJvdW5kEgwKBG5hbWUYASABKAkSDAoEdXNlZBgCIAEoDRINCgVsaW1pdBgDIAEoDRIRCglldmljdGlvbnMYBCABKAQiiAEKClRhYmxlVXNhZ2USDAoEbmFtZRgBIAEoCRIMCgRwb3J0GAIgASgJEgwKBHVzZWQYAyABKA0SDQoFbGltaXQYBCABKA0SKAoHaG9sZGVycxgFIAMoCzIXLnByb2dsb2cudjEuVGFibGVIb2xkZXISFwoPb21pdHRlZF9ob2xkZXJzGAYgASgNIjsKC1RhYmxlSG9sZGVyEg8KB3N1YmplY3QYASABKAkSDAoEdXNlZBgCIAEoDRINCgVxdW90YRgDIAEoDSJ0CgxGZWF0dXJlTGV2ZWwSDQoFbGV2ZWwYASABKA0SEwoLbWluX3ZlcnNpb24YAiABKAkSFAoMcGlubmVkX2xldmVsGAMgASgNEhcKD3N1cHBvcnRlZF9sZXZlbBgEIAEoDRIRCglwaW5uZWRfYnkYBSADKAkiLAoLRmFpbGVkQ2hlY2sSDAoEbmFtZRgBIAEoCRIPCgdwcm9ibGVtGAIgASgJIpwDCglMb2dTdGF0dXMSDAoEbmFtZRgBIAEoCRIVCg1sb3dlc3Rfb2Zmc2V0GAIgASgEEhMKC25leHRfb2Zmc2V0GAMgASgEEhIKCmxhc3RfaW5kZXgYBCABKAQSEQoJbGFzdF90ZXJtGAUgASgEEhUKDXNlZ21lbnRfY291bnQYBiABKAQSEgoKc2l6ZV9ieXRlcxgHIAEoBBIWCg5hcHBlbmRfYmxvY2tlZBgIIAEoCRIkCgRyYWZ0GAkgASgLMhYucHJvZ2xvZy52MS5SYWZ0U3RhdHVzEioKBmRhbWFnZRgKIAMoCzIaLnByb2dsb2cudjEuRGFtYWdlZEVudHJpZXMSDwoHYXRfcmlzaxgLIAEoCRIYChBvbGRlc3RfcmVjb3JkX21zGAwgASgEEhIKCmxlZF9mb3JfbXMYDSABKAQSKQoIbWVhc3VyZXMYDiABKAsyFy5wcm9nbG9nLnYxLkxvZ01lYXN1cmVzEi8KCWRpc2NhcmRlZBgPIAEoCzIcLnByb2dsb2cudjEuRGlzY2FyZGVkRW50cmllcyI9ChBEaXNjYXJkZWRFbnRyaWVzEhMKC2VudHJ5X2NvdW50GAEgASgEEhQKDHJlY29yZF9jb3VudBgCIAEoBCKgAQoLTG9nTWVhc3VyZXMSGAoQcHJvcG9zZWRfcmVjb3JkcxgBIAEoBBIVCg13cml0dGVuX2J5dGVzGAIgASgEEhIKCnJlYWRfYnl0ZXMYAyABKAQSJgoHY29tbWl0cxgEIAEoCzIVLnByb2dsb2cudjEuRHVyYXRpb25zEiQKBXN5bmNzGAUgASgLMhUucHJvZ2xvZy52MS5EdXJhdGlvbnMiLgoJRHVyYXRpb25zEhEKCWJvdW5kc19tcxgBIAMoARIOCgZjb3VudHMYAiADKAQiaQoORGFtYWdlZEVudHJpZXMSDAoEZmlsZRgBIAEoCRIQCghwb3NpdGlvbhgCIAEoBBITCgtmaXJzdF9pbmRleBgDIAEoBBISCgpsYXN0X2luZGV4GAQgASgEEg4KBnJlYXNvbhgFIAEoCSKFAwoKUmFmdFN0YXR1cxIMCgRyb2xlGAEgASgJEgwKBHRlcm0YAiABKAQSEQoJbGVhZGVyX2lkGAMgASgJEhMKC2xlYWRlcl9uYW1lGAQgASgJEhYKDmxlYWRlcl9hZGRyZXNzGAUgASgJEhQKDGNvbW1pdF9pbmRleBgGIAEoBBIVCg1hcHBsaWVkX2luZGV4GAcgASgEEisKCHJlcGxpY2FzGAggAygLMhkucHJvZ2xvZy52MS5SZXBsaWNhU3RhdHVzEhEKCWlzX2xlYWRlchgJIAEoCBIcChRmYXVsdF90b2xlcmFuY2VfbGVmdBgKIAEoERITCgtpc19kb3VidGZ1bBgLIAEoCBI1ChBibG9ja2VkX2VsZWN0aW9uGAwgASgLMhsucHJvZ2xvZy52MS5CbG9ja2VkRWxlY3Rpb24SLwoNcG9zc2libGVfbG9zcxgNIAEoCzIYLnByb2dsb2cudjEuUG9zc2libGVMb3NzEhMKC2ZvcmNlZF90ZXJtGA4gASgEIkcKD0Jsb2NrZWRFbGVjdGlvbhIOCgZhYnNlbnQYASADKAkSEAoIZG91YnRmdWwYAiADKAkSEgoKbGFzdF9pbmRleBgDIAEoBCJVCgxQb3NzaWJsZUxvc3MSDAoEdGVybRgBIAEoBBIPCgd0aW1lX21zGAIgASgEEhYKDmVsZWN0aW9uX2NvdW50GAMgASgNEg4KBmFic2VudBgEIAMoCSLxAQoNUmVwbGljYVN0YXR1cxIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEg8KB2FkZHJlc3MYAyABKAkSDAoEcm9sZRgEIAEoCRIRCglpc19sZWFkZXIYBSABKAgSDQoFc3RhdGUYBiABKAkSEwoLbWF0Y2hfaW5kZXgYByABKAQSEwoLbGFnX3JlY29yZHMYCCABKAQSDgoGbGFnX21zGAkgASgEEhEKCXNpbGVudF9tcxgKIAEoBBISCgpibG9ja2VkX2J5GAsgASgJEhAKCGlzX2hlYXJkGAwgASgIEhIKCmxvc3RfaW5kZXgYDSABKAQicgoLVHJpbVJlcXVlc3QSCwoDbG9nGAEgASgJEhUKDWJlZm9yZV9vZmZzZXQYAiABKAQSDwoHZHJ5X3J1bhgDIAEoCBIbCg5iZWZvcmVfdGltZV9tcxgEIAEoBEgAiAEBQhEKD19iZWZvcmVfdGltZV9tcyJcCgxUcmltUmVzcG9uc2USFQoNbG93ZXN0X29mZnNldBgBIAEoBBIVCg1yZW1vdmVkX2J5dGVzGAIgASgEEh4KBHBsYW4YAyABKAsyEC5wcm9nbG9nLnYxLlBsYW4iEAoOTWVtYmVyc1JlcXVlc3QiNgoPTWVtYmVyc1Jlc3BvbnNlEiMKB21lbWJlcnMYASADKAsyEi5wcm9nbG9nLnYxLk1lbWJlciKiAQoGTWVtYmVyEgwKBG5hbWUYASABKAkSDwoHYWRkcmVzcxgCIAEoCRIOCgZzdGF0dXMYAyABKAkSKgoEdGFncxgEIAMoCzIcLnByb2dsb2cudjEuTWVtYmVyLlRhZ3NFbnRyeRIQCghzaW5jZV9tcxgFIAEoBBorCglUYWdzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASIwChVUcmFuc2ZlckxlYWRlclJlcXVlc3QSCwoDbG9nGAEgASgJEgoKAnRvGAIgASgJIkAKFlRyYW5zZmVyTGVhZGVyUmVzcG9uc2USEQoJbGVhZGVyX2lkGAEgASgJEhMKC2xlYWRlcl9uYW1lGAIgASgJIkEKEVJlbW92ZU5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkSDwoHZHJ5X3J1bhgCIAEoCBINCgVmb3JjZRgDIAEoCCJYChJSZW1vdmVOb2RlUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoCRIRCglub2RlX25hbWUYAiABKAkSHgoEcGxhbhgDIAEoCzIQLnByb2dsb2cudjEuUGxhbiInChRGb3JjZUVsZWN0aW9uUmVxdWVzdBIPCgdkcnlfcnVuGAEgASgIIjcKFUZvcmNlRWxlY3Rpb25SZXNwb25zZRIeCgRwbGFuGAEgASgLMhAucHJvZ2xvZy52MS5QbGFuIiUKEkRpc21pc3NMb3NzUmVxdWVzdBIPCgdkcnlfcnVuGAEgASgIIjUKE0Rpc21pc3NMb3NzUmVzcG9uc2USHgoEcGxhbhgBIAEoCzIQLnByb2dsb2cudjEuUGxhbiIwCgxMZWF2ZVJlcXVlc3QSDwoHbm9kZV9pZBgBIAEoCRIPCgdkcnlfcnVuGAIgASgIIi8KDUxlYXZlUmVzcG9uc2USHgoEcGxhbhgBIAEoCzIQLnByb2dsb2cudjEuUGxhbiIsCgxEcmFpblJlcXVlc3QSCwoDZW5kGAEgASgIEg8KB2RyeV9ydW4YAiABKAgiVwoNRHJhaW5SZXNwb25zZRIRCglub2RlX25hbWUYASABKAkSEwoLbGVhZHNfc3RpbGwYAiABKAgSHgoEcGxhbhgDIAEoCzIQLnByb2dsb2cudjEuUGxhbiJMChBHb3NzaXBLZXlSZXF1ZXN0EisKCW9wZXJhdGlvbhgBIAEoDjIYLnByb2dsb2cudjEuS2V5T3BlcmF0aW9uEgsKA2tleRgCIAEoCSJzChFHb3NzaXBLZXlSZXNwb25zZRIgCgRrZXlzGAEgAygLMhIucHJvZ2xvZy52MS5LZXlVc2USKAoIZmFpbHVyZXMYAiADKAsyFi5wcm9nbG9nLnYxLktleUZhaWx1cmUSEgoKbm9kZV9jb3VudBgDIAEoDSJFCgZLZXlVc2USCwoDa2V5GAEgASgJEhcKD2luc3RhbGxlZF9jb3VudBgCIAEoDRIVCg1wcmltYXJ5X2NvdW50GAMgASgNIisKCktleUZhaWx1cmUSDAoEbm9kZRgBIAEoCRIPCgdtZXNzYWdlGAIgASgJIhIKEEdldEV2ZW50c1JlcXVlc3QiRgoRR2V0RXZlbnRzUmVzcG9uc2USDgoGbm93X21zGAEgASgEEiEKBmV2ZW50cxgCIAMoCzIRLnByb2dsb2cudjEuRXZlbnQiOQoFRXZlbnQSDwoHdGltZV9tcxgBIAEoBBIPCgdtZXNzYWdlGAIgASgJEg4KBmZpZWxkcxgDIAEoCSIRCg9HZXRSYXRlc1JlcXVlc3QiOwoQR2V0UmF0ZXNSZXNwb25zZRInCgdzYW1wbGVzGAEgAygLMhYucHJvZ2xvZy52MS5SYXRlU2FtcGxlIs8BCgpSYXRlU2FtcGxlEg8KB3RpbWVfbXMYASABKAQSEwoLaW50ZXJ2YWxfbXMYAiABKA0SGAoQcHJvcG9zZWRfcmVjb3JkcxgDIAEoBBIVCg13cml0dGVuX2J5dGVzGAQgASgEEhIKCnJlYWRfYnl0ZXMYBSABKAQSFQoNY29tbWl0X3A1MF9tcxgGIAEoARIVCg1jb21taXRfcDk5X21zGAcgASgBEhMKC3N5bmNfcDUwX21zGAggASgBEhMKC3N5bmNfcDk5X21zGAkgASgBIiMKElNldExvZ0xldmVsUmVxdWVzdBINCgVsZXZlbBgBIAEoCSIkChNTZXRMb2dMZXZlbFJlc3BvbnNlEg0KBWxldmVsGAEgASgJIjYKFlBpbkZlYXR1cmVMZXZlbFJlcXVlc3QSEgoFbGV2ZWwYASABKA1IAIgBAUIICgZfbGV2ZWwiSgoXUGluRmVhdHVyZUxldmVsUmVzcG9uc2USLwoNZmVhdHVyZV9sZXZlbBgBIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsIhoKGFVucGluRmVhdHVyZUxldmVsUmVxdWVzdCJMChlVbnBpbkZlYXR1cmVMZXZlbFJlc3BvbnNlEi8KDWZlYXR1cmVfbGV2ZWwYASABKAsyGC5wcm9nbG9nLnYxLkZlYXR1cmVMZXZlbCJJChhSYWlzZUZlYXR1cmVMZXZlbFJlcXVlc3QSEgoFbGV2ZWwYASABKA1IAIgBARIPCgdkcnlfcnVuGAIgASgIQggKBl9sZXZlbCJkChlSYWlzZUZlYXR1cmVMZXZlbFJlc3BvbnNlEi8KDWZlYXR1cmVfbGV2ZWwYASABKAsyGC5wcm9nbG9nLnYxLkZlYXR1cmVMZXZlbBIWCg5wcmV2aW91c19sZXZlbBgCIAEoDSIWChRDb25maXJtQWNjZXNzUmVxdWVzdCI8ChVDb25maXJtQWNjZXNzUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoCRISCgppc19jdXJyZW50GAIgASgIKnIKDEtleU9wZXJhdGlvbhIWChJLRVlfT1BFUkFUSU9OX0xJU1QQABIZChVLRVlfT1BFUkFUSU9OX0lOU1RBTEwQARIVChFLRVlfT1BFUkFUSU9OX1VTRRACEhgKFEtFWV9PUEVSQVRJT05fUkVNT1ZFEAMyuQoKBUFkbWluEkgKCUdldFN0YXR1cxIcLnByb2dsb2cudjEuR2V0U3RhdHVzUmVxdWVzdBodLnByb2dsb2cudjEuR2V0U3RhdHVzUmVzcG9uc2USOQoEVHJpbRIXLnByb2dsb2cudjEuVHJpbVJlcXVlc3QaGC5wcm9nbG9nLnYxLlRyaW1SZXNwb25zZRJCCgdNZW1iZXJzEhoucHJvZ2xvZy52MS5NZW1iZXJzUmVxdWVzdBobLnByb2dsb2cudjEuTWVtYmVyc1Jlc3BvbnNlElcKDlRyYW5zZmVyTGVhZGVyEiEucHJvZ2xvZy52MS5UcmFuc2ZlckxlYWRlclJlcXVlc3QaIi5wcm9nbG9nLnYxLlRyYW5zZmVyTGVhZGVyUmVzcG9uc2USVAoNRm9yY2VFbGVjdGlvbhIgLnByb2dsb2cudjEuRm9yY2VFbGVjdGlvblJlcXVlc3QaIS5wcm9nbG9nLnYxLkZvcmNlRWxlY3Rpb25SZXNwb25zZRJOCgtEaXNtaXNzTG9zcxIeLnByb2dsb2cudjEuRGlzbWlzc0xvc3NSZXF1ZXN0Gh8ucHJvZ2xvZy52MS5EaXNtaXNzTG9zc1Jlc3BvbnNlEksKClJlbW92ZU5vZGUSHS5wcm9nbG9nLnYxLlJlbW92ZU5vZGVSZXF1ZXN0Gh4ucHJvZ2xvZy52MS5SZW1vdmVOb2RlUmVzcG9uc2USPAoFTGVhdmUSGC5wcm9nbG9nLnYxLkxlYXZlUmVxdWVzdBoZLnByb2dsb2cudjEuTGVhdmVSZXNwb25zZRI8CgVEcmFpbhIYLnByb2dsb2cudjEuRHJhaW5SZXF1ZXN0GhkucHJvZ2xvZy52MS5EcmFpblJlc3BvbnNlEkgKCUdvc3NpcEtleRIcLnByb2dsb2cudjEuR29zc2lwS2V5UmVxdWVzdBodLnByb2dsb2cudjEuR29zc2lwS2V5UmVzcG9uc2USSAoJR2V0RXZlbnRzEhwucHJvZ2xvZy52MS5HZXRFdmVudHNSZXF1ZXN0Gh0ucHJvZ2xvZy52MS5HZXRFdmVudHNSZXNwb25zZRJFCghHZXRSYXRlcxIbLnByb2dsb2cudjEuR2V0UmF0ZXNSZXF1ZXN0GhwucHJvZ2xvZy52MS5HZXRSYXRlc1Jlc3BvbnNlElQKDUNvbmZpcm1BY2Nlc3MSIC5wcm9nbG9nLnYxLkNvbmZpcm1BY2Nlc3NSZXF1ZXN0GiEucHJvZ2xvZy52MS5Db25maXJtQWNjZXNzUmVzcG9uc2USTgoLU2V0TG9nTGV2ZWwSHi5wcm9nbG9nLnYxLlNldExvZ0xldmVsUmVxdWVzdBofLnByb2dsb2cudjEuU2V0TG9nTGV2ZWxSZXNwb25zZRJaCg9QaW5GZWF0dXJlTGV2ZWwSIi5wcm9nbG9nLnYxLlBpbkZlYXR1cmVMZXZlbFJlcXVlc3QaIy5wcm9nbG9nLnYxLlBpbkZlYXR1cmVMZXZlbFJlc3BvbnNlEmAKEVVucGluRmVhdHVyZUxldmVsEiQucHJvZ2xvZy52MS5VbnBpbkZlYXR1cmVMZXZlbFJlcXVlc3QaJS5wcm9nbG9nLnYxLlVucGluRmVhdHVyZUxldmVsUmVzcG9uc2USYAoRUmFpc2VGZWF0dXJlTGV2ZWwSJC5wcm9nbG9nLnYxLlJhaXNlRmVhdHVyZUxldmVsUmVxdWVzdBolLnByb2dsb2cudjEuUmFpc2VGZWF0dXJlTGV2ZWxSZXNwb25zZUIeWhxwcm9nbG9nL3Byb2dsb2cvdjE7cHJvZ2xvZ3YxYgZwcm90bzM", [file_proglog_v1_plan, file_proglog_v1_storage, file_proglog_v1_transactions]);
 
 export type GetStatusRequest = Message<"proglog.v1.GetStatusRequest"> & {
 };
@@ -67,10 +67,40 @@ export type GetStatusResponse = Message<"proglog.v1.GetStatusResponse"> & {
   settingDigests: { [key: string]: string };
   /** Expiry of the first CA of its certificates to expire, milliseconds since 1970; 0 if unknown. */
   caEndsMs: bigint;
+  /** Absent before version 0.7.0. */
+  memoryBudget?: MemoryBudget | undefined;
 };
 
 export const GetStatusResponseSchema: GenMessage<GetStatusResponse> = /*@__PURE__*/
   messageDesc(file_proglog_v1_admin, 1);
+
+/** The memory from which the limits of a node's caches, queues and buffers follow. */
+export type MemoryBudget = Message<"proglog.v1.MemoryBudget"> & {
+  /** The size of the budget. */
+  bytes: bigint;
+  /** What determined the size: "option", "cgroup" or "machine". */
+  source: string;
+  /** Whether live data has exhausted the budget. A leader then rejects new table entries. */
+  isExhausted: boolean;
+  /** The caches, queues and buffers. */
+  pools: MemoryPool[];
+};
+
+export const MemoryBudgetSchema: GenMessage<MemoryBudget> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_admin, 2);
+
+/** A cache, queue or buffer that the memory budget limits. */
+export type MemoryPool = Message<"proglog.v1.MemoryPool"> & {
+  /** The name of the pool, such as "jobs". */
+  name: string;
+  /** The approximate current size. */
+  usedBytes: bigint;
+  /** The size at which the node evicts, delays or rejects. */
+  limitBytes: bigint;
+};
+
+export const MemoryPoolSchema: GenMessage<MemoryPool> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_admin, 3);
 
 /** The status of a node's Kafka port. */
 export type KafkaStatus = Message<"proglog.v1.KafkaStatus"> & {
@@ -82,7 +112,7 @@ export type KafkaStatus = Message<"proglog.v1.KafkaStatus"> & {
 };
 
 export const KafkaStatusSchema: GenMessage<KafkaStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 2);
+  messageDesc(file_proglog_v1_admin, 4);
 
 /** The wait of a Kafka client for a missing topic or a long transaction. */
 export type KafkaWait = Message<"proglog.v1.KafkaWait"> & {
@@ -99,7 +129,7 @@ export type KafkaWait = Message<"proglog.v1.KafkaWait"> & {
 };
 
 export const KafkaWaitSchema: GenMessage<KafkaWait> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 3);
+  messageDesc(file_proglog_v1_admin, 5);
 
 /** The usage of a limit that evicts old entries instead of rejecting new ones. */
 export type EvictionBound = Message<"proglog.v1.EvictionBound"> & {
@@ -115,7 +145,7 @@ export type EvictionBound = Message<"proglog.v1.EvictionBound"> & {
 };
 
 export const EvictionBoundSchema: GenMessage<EvictionBound> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 4);
+  messageDesc(file_proglog_v1_admin, 6);
 
 /** The usage of a table that all subjects share. */
 export type TableUsage = Message<"proglog.v1.TableUsage"> & {
@@ -139,7 +169,7 @@ export type TableUsage = Message<"proglog.v1.TableUsage"> & {
 };
 
 export const TableUsageSchema: GenMessage<TableUsage> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 5);
+  messageDesc(file_proglog_v1_admin, 7);
 
 /** The entries of one subject in a shared table. */
 export type TableHolder = Message<"proglog.v1.TableHolder"> & {
@@ -151,7 +181,7 @@ export type TableHolder = Message<"proglog.v1.TableHolder"> & {
 };
 
 export const TableHolderSchema: GenMessage<TableHolder> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 6);
+  messageDesc(file_proglog_v1_admin, 8);
 
 /** The feature level of the cluster, as the responding node has applied it. */
 export type FeatureLevel = Message<"proglog.v1.FeatureLevel"> & {
@@ -174,7 +204,7 @@ export type FeatureLevel = Message<"proglog.v1.FeatureLevel"> & {
 };
 
 export const FeatureLevelSchema: GenMessage<FeatureLevel> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 7);
+  messageDesc(file_proglog_v1_admin, 9);
 
 /** A check of /readyz that fails. */
 export type FailedCheck = Message<"proglog.v1.FailedCheck"> & {
@@ -183,7 +213,7 @@ export type FailedCheck = Message<"proglog.v1.FailedCheck"> & {
 };
 
 export const FailedCheckSchema: GenMessage<FailedCheck> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 8);
+  messageDesc(file_proglog_v1_admin, 10);
 
 /** One log of the responding node. */
 export type LogStatus = Message<"proglog.v1.LogStatus"> & {
@@ -214,7 +244,7 @@ export type LogStatus = Message<"proglog.v1.LogStatus"> & {
 };
 
 export const LogStatusSchema: GenMessage<LogStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 9);
+  messageDesc(file_proglog_v1_admin, 11);
 
 /**
  * Entries that may have been acknowledged, but that the cluster lost in an election without
@@ -226,7 +256,7 @@ export type DiscardedEntries = Message<"proglog.v1.DiscardedEntries"> & {
 };
 
 export const DiscardedEntriesSchema: GenMessage<DiscardedEntries> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 10);
+  messageDesc(file_proglog_v1_admin, 12);
 
 /** Counters since the start of the node: sample twice to compute rates. */
 export type LogMeasures = Message<"proglog.v1.LogMeasures"> & {
@@ -242,7 +272,7 @@ export type LogMeasures = Message<"proglog.v1.LogMeasures"> & {
 };
 
 export const LogMeasuresSchema: GenMessage<LogMeasures> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 11);
+  messageDesc(file_proglog_v1_admin, 13);
 
 /** A histogram of durations. */
 export type Durations = Message<"proglog.v1.Durations"> & {
@@ -253,7 +283,7 @@ export type Durations = Message<"proglog.v1.Durations"> & {
 };
 
 export const DurationsSchema: GenMessage<Durations> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 12);
+  messageDesc(file_proglog_v1_admin, 14);
 
 /** Entries that cannot be read. */
 export type DamagedEntries = Message<"proglog.v1.DamagedEntries"> & {
@@ -266,7 +296,7 @@ export type DamagedEntries = Message<"proglog.v1.DamagedEntries"> & {
 };
 
 export const DamagedEntriesSchema: GenMessage<DamagedEntries> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 13);
+  messageDesc(file_proglog_v1_admin, 15);
 
 /** The Raft group of a log, as the responding node sees it. */
 export type RaftStatus = Message<"proglog.v1.RaftStatus"> & {
@@ -299,7 +329,7 @@ export type RaftStatus = Message<"proglog.v1.RaftStatus"> & {
 };
 
 export const RaftStatusSchema: GenMessage<RaftStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 14);
+  messageDesc(file_proglog_v1_admin, 16);
 
 /**
  * An election that a connected majority cannot decide, because it includes voters that may
@@ -315,7 +345,7 @@ export type BlockedElection = Message<"proglog.v1.BlockedElection"> & {
 };
 
 export const BlockedElectionSchema: GenMessage<BlockedElection> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 15);
+  messageDesc(file_proglog_v1_admin, 17);
 
 /** The forced elections that no operator has dismissed. */
 export type PossibleLoss = Message<"proglog.v1.PossibleLoss"> & {
@@ -333,7 +363,7 @@ export type PossibleLoss = Message<"proglog.v1.PossibleLoss"> & {
 };
 
 export const PossibleLossSchema: GenMessage<PossibleLoss> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 16);
+  messageDesc(file_proglog_v1_admin, 18);
 
 /** A member of a Raft group. */
 export type ReplicaStatus = Message<"proglog.v1.ReplicaStatus"> & {
@@ -364,7 +394,7 @@ export type ReplicaStatus = Message<"proglog.v1.ReplicaStatus"> & {
 };
 
 export const ReplicaStatusSchema: GenMessage<ReplicaStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 17);
+  messageDesc(file_proglog_v1_admin, 19);
 
 export type TrimRequest = Message<"proglog.v1.TrimRequest"> & {
   log: string;
@@ -383,7 +413,7 @@ export type TrimRequest = Message<"proglog.v1.TrimRequest"> & {
 };
 
 export const TrimRequestSchema: GenMessage<TrimRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 18);
+  messageDesc(file_proglog_v1_admin, 20);
 
 /** The log after the call. */
 export type TrimResponse = Message<"proglog.v1.TrimResponse"> & {
@@ -394,13 +424,13 @@ export type TrimResponse = Message<"proglog.v1.TrimResponse"> & {
 };
 
 export const TrimResponseSchema: GenMessage<TrimResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 19);
+  messageDesc(file_proglog_v1_admin, 21);
 
 export type MembersRequest = Message<"proglog.v1.MembersRequest"> & {
 };
 
 export const MembersRequestSchema: GenMessage<MembersRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 20);
+  messageDesc(file_proglog_v1_admin, 22);
 
 /** All nodes known by gossip. */
 export type MembersResponse = Message<"proglog.v1.MembersResponse"> & {
@@ -408,7 +438,7 @@ export type MembersResponse = Message<"proglog.v1.MembersResponse"> & {
 };
 
 export const MembersResponseSchema: GenMessage<MembersResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 21);
+  messageDesc(file_proglog_v1_admin, 23);
 
 /** A node known by gossip. */
 export type Member = Message<"proglog.v1.Member"> & {
@@ -423,7 +453,7 @@ export type Member = Message<"proglog.v1.Member"> & {
 };
 
 export const MemberSchema: GenMessage<Member> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 22);
+  messageDesc(file_proglog_v1_admin, 24);
 
 export type TransferLeaderRequest = Message<"proglog.v1.TransferLeaderRequest"> & {
   log: string;
@@ -432,7 +462,7 @@ export type TransferLeaderRequest = Message<"proglog.v1.TransferLeaderRequest"> 
 };
 
 export const TransferLeaderRequestSchema: GenMessage<TransferLeaderRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 23);
+  messageDesc(file_proglog_v1_admin, 25);
 
 /** The new leader. */
 export type TransferLeaderResponse = Message<"proglog.v1.TransferLeaderResponse"> & {
@@ -441,7 +471,7 @@ export type TransferLeaderResponse = Message<"proglog.v1.TransferLeaderResponse"
 };
 
 export const TransferLeaderResponseSchema: GenMessage<TransferLeaderResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 24);
+  messageDesc(file_proglog_v1_admin, 26);
 
 export type RemoveNodeRequest = Message<"proglog.v1.RemoveNodeRequest"> & {
   /** Name or id. */
@@ -453,7 +483,7 @@ export type RemoveNodeRequest = Message<"proglog.v1.RemoveNodeRequest"> & {
 };
 
 export const RemoveNodeRequestSchema: GenMessage<RemoveNodeRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 25);
+  messageDesc(file_proglog_v1_admin, 27);
 
 /** The removed node. */
 export type RemoveNodeResponse = Message<"proglog.v1.RemoveNodeResponse"> & {
@@ -463,7 +493,7 @@ export type RemoveNodeResponse = Message<"proglog.v1.RemoveNodeResponse"> & {
 };
 
 export const RemoveNodeResponseSchema: GenMessage<RemoveNodeResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 26);
+  messageDesc(file_proglog_v1_admin, 28);
 
 export type ForceElectionRequest = Message<"proglog.v1.ForceElectionRequest"> & {
   /** Returns the plan and changes nothing. */
@@ -471,14 +501,14 @@ export type ForceElectionRequest = Message<"proglog.v1.ForceElectionRequest"> & 
 };
 
 export const ForceElectionRequestSchema: GenMessage<ForceElectionRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 27);
+  messageDesc(file_proglog_v1_admin, 29);
 
 export type ForceElectionResponse = Message<"proglog.v1.ForceElectionResponse"> & {
   plan?: Plan | undefined;
 };
 
 export const ForceElectionResponseSchema: GenMessage<ForceElectionResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 28);
+  messageDesc(file_proglog_v1_admin, 30);
 
 export type DismissLossRequest = Message<"proglog.v1.DismissLossRequest"> & {
   /** Returns the plan and changes nothing. */
@@ -486,14 +516,14 @@ export type DismissLossRequest = Message<"proglog.v1.DismissLossRequest"> & {
 };
 
 export const DismissLossRequestSchema: GenMessage<DismissLossRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 29);
+  messageDesc(file_proglog_v1_admin, 31);
 
 export type DismissLossResponse = Message<"proglog.v1.DismissLossResponse"> & {
   plan?: Plan | undefined;
 };
 
 export const DismissLossResponseSchema: GenMessage<DismissLossResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 30);
+  messageDesc(file_proglog_v1_admin, 32);
 
 export type LeaveRequest = Message<"proglog.v1.LeaveRequest"> & {
   /** ID of the receiving agent: another agent rejects the call. */
@@ -503,14 +533,14 @@ export type LeaveRequest = Message<"proglog.v1.LeaveRequest"> & {
 };
 
 export const LeaveRequestSchema: GenMessage<LeaveRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 31);
+  messageDesc(file_proglog_v1_admin, 33);
 
 export type LeaveResponse = Message<"proglog.v1.LeaveResponse"> & {
   plan?: Plan | undefined;
 };
 
 export const LeaveResponseSchema: GenMessage<LeaveResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 32);
+  messageDesc(file_proglog_v1_admin, 34);
 
 export type DrainRequest = Message<"proglog.v1.DrainRequest"> & {
   /** Ends the drain. */
@@ -520,7 +550,7 @@ export type DrainRequest = Message<"proglog.v1.DrainRequest"> & {
 };
 
 export const DrainRequestSchema: GenMessage<DrainRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 33);
+  messageDesc(file_proglog_v1_admin, 35);
 
 export type DrainResponse = Message<"proglog.v1.DrainResponse"> & {
   nodeName: string;
@@ -531,7 +561,7 @@ export type DrainResponse = Message<"proglog.v1.DrainResponse"> & {
 };
 
 export const DrainResponseSchema: GenMessage<DrainResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 34);
+  messageDesc(file_proglog_v1_admin, 36);
 
 export type GossipKeyRequest = Message<"proglog.v1.GossipKeyRequest"> & {
   operation: KeyOperation;
@@ -540,7 +570,7 @@ export type GossipKeyRequest = Message<"proglog.v1.GossipKeyRequest"> & {
 };
 
 export const GossipKeyRequestSchema: GenMessage<GossipKeyRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 35);
+  messageDesc(file_proglog_v1_admin, 37);
 
 /** The responses of the nodes. */
 export type GossipKeyResponse = Message<"proglog.v1.GossipKeyResponse"> & {
@@ -552,7 +582,7 @@ export type GossipKeyResponse = Message<"proglog.v1.GossipKeyResponse"> & {
 };
 
 export const GossipKeyResponseSchema: GenMessage<GossipKeyResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 36);
+  messageDesc(file_proglog_v1_admin, 38);
 
 /** A key, and how many nodes have it. */
 export type KeyUse = Message<"proglog.v1.KeyUse"> & {
@@ -563,7 +593,7 @@ export type KeyUse = Message<"proglog.v1.KeyUse"> & {
 };
 
 export const KeyUseSchema: GenMessage<KeyUse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 37);
+  messageDesc(file_proglog_v1_admin, 39);
 
 /** A node that failed. */
 export type KeyFailure = Message<"proglog.v1.KeyFailure"> & {
@@ -572,13 +602,13 @@ export type KeyFailure = Message<"proglog.v1.KeyFailure"> & {
 };
 
 export const KeyFailureSchema: GenMessage<KeyFailure> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 38);
+  messageDesc(file_proglog_v1_admin, 40);
 
 export type GetEventsRequest = Message<"proglog.v1.GetEventsRequest"> & {
 };
 
 export const GetEventsRequestSchema: GenMessage<GetEventsRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 39);
+  messageDesc(file_proglog_v1_admin, 41);
 
 /** The recent log lines of level "info" or higher, oldest first. */
 export type GetEventsResponse = Message<"proglog.v1.GetEventsResponse"> & {
@@ -588,7 +618,7 @@ export type GetEventsResponse = Message<"proglog.v1.GetEventsResponse"> & {
 };
 
 export const GetEventsResponseSchema: GenMessage<GetEventsResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 40);
+  messageDesc(file_proglog_v1_admin, 42);
 
 /** A log line. */
 export type Event = Message<"proglog.v1.Event"> & {
@@ -599,13 +629,13 @@ export type Event = Message<"proglog.v1.Event"> & {
 };
 
 export const EventSchema: GenMessage<Event> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 41);
+  messageDesc(file_proglog_v1_admin, 43);
 
 export type GetRatesRequest = Message<"proglog.v1.GetRatesRequest"> & {
 };
 
 export const GetRatesRequestSchema: GenMessage<GetRatesRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 42);
+  messageDesc(file_proglog_v1_admin, 44);
 
 /** One sample per ten seconds, oldest first. */
 export type GetRatesResponse = Message<"proglog.v1.GetRatesResponse"> & {
@@ -613,7 +643,7 @@ export type GetRatesResponse = Message<"proglog.v1.GetRatesResponse"> & {
 };
 
 export const GetRatesResponseSchema: GenMessage<GetRatesResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 43);
+  messageDesc(file_proglog_v1_admin, 45);
 
 /** The activity of a node in an interval. */
 export type RateSample = Message<"proglog.v1.RateSample"> & {
@@ -633,7 +663,7 @@ export type RateSample = Message<"proglog.v1.RateSample"> & {
 };
 
 export const RateSampleSchema: GenMessage<RateSample> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 44);
+  messageDesc(file_proglog_v1_admin, 46);
 
 export type SetLogLevelRequest = Message<"proglog.v1.SetLogLevelRequest"> & {
   /** "debug", "info", "warn", "error" or "silent"; empty changes nothing. */
@@ -641,7 +671,7 @@ export type SetLogLevelRequest = Message<"proglog.v1.SetLogLevelRequest"> & {
 };
 
 export const SetLogLevelRequestSchema: GenMessage<SetLogLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 45);
+  messageDesc(file_proglog_v1_admin, 47);
 
 /** The level in effect. */
 export type SetLogLevelResponse = Message<"proglog.v1.SetLogLevelResponse"> & {
@@ -649,7 +679,7 @@ export type SetLogLevelResponse = Message<"proglog.v1.SetLogLevelResponse"> & {
 };
 
 export const SetLogLevelResponseSchema: GenMessage<SetLogLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 46);
+  messageDesc(file_proglog_v1_admin, 48);
 
 export type PinFeatureLevelRequest = Message<"proglog.v1.PinFeatureLevelRequest"> & {
   /**
@@ -660,27 +690,27 @@ export type PinFeatureLevelRequest = Message<"proglog.v1.PinFeatureLevelRequest"
 };
 
 export const PinFeatureLevelRequestSchema: GenMessage<PinFeatureLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 47);
+  messageDesc(file_proglog_v1_admin, 49);
 
 export type PinFeatureLevelResponse = Message<"proglog.v1.PinFeatureLevelResponse"> & {
   featureLevel?: FeatureLevel | undefined;
 };
 
 export const PinFeatureLevelResponseSchema: GenMessage<PinFeatureLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 48);
+  messageDesc(file_proglog_v1_admin, 50);
 
 export type UnpinFeatureLevelRequest = Message<"proglog.v1.UnpinFeatureLevelRequest"> & {
 };
 
 export const UnpinFeatureLevelRequestSchema: GenMessage<UnpinFeatureLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 49);
+  messageDesc(file_proglog_v1_admin, 51);
 
 export type UnpinFeatureLevelResponse = Message<"proglog.v1.UnpinFeatureLevelResponse"> & {
   featureLevel?: FeatureLevel | undefined;
 };
 
 export const UnpinFeatureLevelResponseSchema: GenMessage<UnpinFeatureLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 50);
+  messageDesc(file_proglog_v1_admin, 52);
 
 export type RaiseFeatureLevelRequest = Message<"proglog.v1.RaiseFeatureLevelRequest"> & {
   /**
@@ -692,7 +722,7 @@ export type RaiseFeatureLevelRequest = Message<"proglog.v1.RaiseFeatureLevelRequ
 };
 
 export const RaiseFeatureLevelRequestSchema: GenMessage<RaiseFeatureLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 51);
+  messageDesc(file_proglog_v1_admin, 53);
 
 /** The feature level after the call. */
 export type RaiseFeatureLevelResponse = Message<"proglog.v1.RaiseFeatureLevelResponse"> & {
@@ -702,13 +732,13 @@ export type RaiseFeatureLevelResponse = Message<"proglog.v1.RaiseFeatureLevelRes
 };
 
 export const RaiseFeatureLevelResponseSchema: GenMessage<RaiseFeatureLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 52);
+  messageDesc(file_proglog_v1_admin, 54);
 
 export type ConfirmAccessRequest = Message<"proglog.v1.ConfirmAccessRequest"> & {
 };
 
 export const ConfirmAccessRequestSchema: GenMessage<ConfirmAccessRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 53);
+  messageDesc(file_proglog_v1_admin, 55);
 
 export type ConfirmAccessResponse = Message<"proglog.v1.ConfirmAccessResponse"> & {
   /** The ID of the receiving node. */
@@ -718,7 +748,7 @@ export type ConfirmAccessResponse = Message<"proglog.v1.ConfirmAccessResponse"> 
 };
 
 export const ConfirmAccessResponseSchema: GenMessage<ConfirmAccessResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 54);
+  messageDesc(file_proglog_v1_admin, 56);
 
 /** An operation on a gossip key, on all nodes. */
 export enum KeyOperation {

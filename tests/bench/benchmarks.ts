@@ -40,6 +40,11 @@ export const BENCHMARKS: readonly Benchmark[] = [
     summary: "the goals of the Kafka listener",
   },
   {
+    name: "sizing",
+    file: "sizing.ts",
+    summary: "the peak memory for each memory budget",
+  },
+  {
     name: "versus-kafka",
     file: "versus_kafka.ts",
     summary: "a comparison with a Kafka broker, and topics with many keys",

@@ -305,6 +305,26 @@ Deno.test("a dead letter that cannot be written is reported until the headroom i
     },
   ));
 
+Deno.test("status, usage and the metrics show the memory budget and its pools", () =>
+  withTenants({ memoryBudgetBytes: 2 ** 30 }, async ({ run, scrape }) => {
+    assert.match(
+      (await run("status only")).out,
+      /of a budget of 1\.1 GB, set by the option/,
+    );
+    assert.match((await run("usage")).out, /^MEMORY OF.*\nonly .* 1\.1 GB/m);
+    assert.partialDeepStrictEqual(
+      JSON.parse((await run("usage --json")).out).memory,
+      [{
+        limit_bytes: 2 ** 30,
+        pools: [{ name: "jobs", used_bytes: 0, limit_bytes: 2 ** 27 }],
+      }],
+    );
+    assert.match(
+      await scrape(),
+      /^proglog_memory_pool_limit_bytes\{pool="jobs"\} 134217728$/m,
+    );
+  }));
+
 Deno.test("usage, health and doctor name the holder of a table that is 80% full", () =>
   withTenants({
     tableLimits: { logs: LIMIT },

@@ -4,6 +4,7 @@ import type {
   InputOf,
   ValueOf,
 } from "../../../../net/protocol/kafka/schema.ts";
+import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
 import { fail } from "../../world/fail.ts";
 
 /** The fields of a Fetch request. */
@@ -16,6 +17,8 @@ type Result = FetchResponse["topics"][number]["partitions"][number];
 export class FetchSessionClient {
   #id = 0;
   #epoch = 0;
+  /** Whether the last request added a partition to an open session. */
+  #hasGrown = false;
   /** The position that the broker has for each partition, as JSON. */
   #positions = new Map<string, string>();
   /** The last result of each partition, without its records. */
@@ -33,6 +36,8 @@ export class FetchSessionClient {
         return previous.get(key) !== this.#positions.get(key);
       }),
     })).filter(({ partitions }) => partitions.length > 0);
+    this.#hasGrown = this.#id !== 0 &&
+      this.#positions.keys().some((key) => !previous.has(key));
     const forgottenTopics = [];
     for (const key of previous.keys()) {
       if (this.#positions.has(key)) continue;
@@ -42,6 +47,12 @@ export class FetchSessionClient {
     }
     const session = { sessionId: this.#id, sessionEpoch: this.#epoch };
     return { ...full, ...session, topics, forgottenTopics };
+  }
+
+  /** Reports whether the broker has closed the session because it outgrew the memory. */
+  hasOutgrown({ errorCode }: FetchResponse): boolean {
+    return this.#hasGrown &&
+      errorCode === KAFKA_ERROR.FETCH_SESSION_ID_NOT_FOUND;
   }
 
   /** Checks a response, and adds the partitions that it has omitted as unchanged. */

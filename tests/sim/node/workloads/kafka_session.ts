@@ -108,6 +108,10 @@ export class KafkaSession {
     if (request.topics.length === 0 && response?.topics.length) {
       this.#machine.world.countEvent("kafka_incremental_fetch");
     }
+    if (response && session.hasOutgrown(response)) {
+      this.#fetchSessions.delete(connection);
+      return this.#fetchFrom(connection, fields);
+    }
     return response && session.toFull(fields, response);
   }
 

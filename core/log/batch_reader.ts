@@ -1,12 +1,12 @@
 /**
- * Decodes the compressed batches that a read has gathered. A batch of which a read
+ * Decodes the Kafka batches that a read has gathered. A batch of which a read
  * takes only some records is cached, because its reader probably wants the rest.
  */
 import { releaseBytes } from "../bytes/releasable_bytes.ts";
 import type { LogId, LogIndex, Offset } from "../ids.ts";
 import { DECODED_ENTRIES_CACHED_MAX } from "../limits.ts";
 import type { NodeBudget } from "../node_budget.ts";
-import { decodeEntryRecords } from "./compressed_batch.ts";
+import { decodeEntryRecords, decodeStoredBatch } from "./compressed_batch.ts";
 import { type EntryHeader, getEntrySourceBytes } from "./entry.ts";
 import { LruCache } from "./lru_cache.ts";
 import {
@@ -166,13 +166,15 @@ function expand(
       keptBatches.push({ ...batch, start: start + shift, end: end + shift });
       continue;
     }
-    const decoded = decodeEntryRecords({
-      ...header,
-      records: source.subarray(start, end),
-    });
     records.set(source.subarray(copiedEnd, start), copiedEnd + shift);
-    records.set(decoded, start + shift);
-    releaseBytes(decoded);
+    decodeStoredBatch(source.subarray(start, end), {
+      count: header.recordCount,
+      name: `entry ${header.index}`,
+      target: records.subarray(
+        start + shift,
+        end + shift + header.expansionBytes!,
+      ),
+    });
     copiedEnd = end;
     shift += header.expansionBytes!;
   }

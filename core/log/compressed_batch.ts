@@ -44,7 +44,7 @@ export function encodeCompressedBatch(
 
 /**
  * Returns the records of an entry in the encoding of record.ts. They are
- * `entry.records` itself, unless the entry holds a compressed batch.
+ * `entry.records` itself, unless the entry holds a batch.
  *
  * @throws ProglogError `corrupt` if the batch does not match its entry, or
  *   `invalid_argument` if an embedding program has compressed the records.
@@ -60,7 +60,10 @@ export function decodeEntryRecords(
       `Cannot decode entry ${index}: its records are compressed in an unknown format`,
     );
   }
-  return decodeStoredBatch(records, recordCount, `entry ${index}`);
+  return decodeStoredBatch(records, {
+    count: recordCount,
+    name: `entry ${index}`,
+  });
 }
 
 /** Reports whether bytes are a stored batch. No record starts with its magic number. */
@@ -78,27 +81,36 @@ function readU32(bytes: Uint8Array, at: number): number {
     (bytes[at + 1]! << 16 | bytes[at + 2]! << 8 | bytes[at + 3]!);
 }
 
+/** The options of `decodeStoredBatch`. */
+export interface DecodeBatchOptions {
+  /** The number of records that the batch must have. */
+  readonly count: number;
+  /** The name of the batch in an error message. */
+  readonly name: string;
+  /** The array that receives the records. It must have their size. By default, it is new. */
+  readonly target?: Uint8Array<ArrayBuffer> | undefined;
+}
+
 /**
- * Returns the `count` records of a stored batch in the encoding of record.ts. If the
- * batch is malformed, it throws `corrupt` with `name` in the message.
+ * Returns the records of a stored batch in the encoding of record.ts. Throws `corrupt`
+ * if the batch is malformed.
  */
 export function decodeStoredBatch(
   stored: Uint8Array,
-  count: number,
-  name: string,
+  options: DecodeBatchOptions,
 ): Uint8Array<ArrayBuffer> {
   try {
-    return decodeBatch(stored, count);
+    return decodeBatch(stored, options);
   } catch (cause) {
     if (!(cause instanceof BatchError)) throw cause;
-    const message = `Cannot decode ${name}. ${cause.message}`;
+    const message = `Cannot decode ${options.name}. ${cause.message}`;
     throw new ProglogError("corrupt", message, { cause });
   }
 }
 
 function decodeBatch(
   stored: Uint8Array,
-  count: number,
+  { count, target }: DecodeBatchOptions,
 ): Uint8Array<ArrayBuffer> {
   const batch = stored.subarray(BATCH_PREFIX_BYTES);
   if (
@@ -116,7 +128,7 @@ function decodeBatch(
   const { records } = transcodeRecords({ batch, body }, {
     recordBytesMax: Infinity,
     keepsTimestamps: !hasLogAppendTime(batch),
-  });
+  }, target);
   releaseDecompressed(codec, body);
   const decodedBytes = getDecodedBytes(stored);
   if (records.length === decodedBytes) return records;

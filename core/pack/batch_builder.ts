@@ -1,5 +1,4 @@
 /** Gathers runs from packs into the result of one read. */
-import { releaseBytes } from "../bytes/releasable_bytes.ts";
 import { type Offset, offset } from "../ids.ts";
 import { BATCH_PREFIX_BYTES } from "../log/entry.ts";
 import type {
@@ -10,7 +9,7 @@ import type {
 } from "../log/record_run.ts";
 import { recordEnd } from "../log/record_walk.ts";
 import { isAbortMarker } from "./abort_marker.ts";
-import { decodeRun, getRecordBytes, type Run } from "./run.ts";
+import { decodeRunBatch, getRecordBytes, isBatch, type Run } from "./run.ts";
 
 /** A request to read packed records. */
 export type PackReadRequest =
@@ -144,10 +143,11 @@ export class BatchBuilder {
           toKeptBatch(run, { first: count, start: position - headroomBytes }),
         );
       }
-      const { records } = isKept ? run : decodeRun(run);
-      buffer.set(records, position);
-      position += records.length;
-      if (records !== run.records) releaseBytes(records);
+      const end = position +
+        (isKept ? run.records.length : getRecordBytes(run));
+      if (isKept || !isBatch(run)) buffer.set(run.records, position);
+      else decodeRunBatch(run, buffer.subarray(position, end));
+      position = end;
       count += run.count;
     }
     return {

@@ -87,9 +87,16 @@ export function isBatch(run: Run): boolean {
 
 /** Returns a run with its batch, if any, decoded. Throws `corrupt` if that is malformed. */
 export function decodeRun(run: Run): Run {
-  if (!isBatch(run)) return run;
-  const name = `the batch at offset ${run.baseOffset} of log ${run.logId}`;
-  return { ...run, records: decodeStoredBatch(run.records, run.count, name) };
+  return isBatch(run) ? { ...run, records: decodeRunBatch(run) } : run;
+}
+
+/** Returns the records of a run that holds a batch. See `DecodeBatchOptions.target`. */
+export function decodeRunBatch(
+  { records, count, baseOffset, logId }: Run,
+  target?: Uint8Array<ArrayBuffer>,
+): Uint8Array {
+  const name = `the batch at offset ${baseOffset} of log ${logId}`;
+  return decodeStoredBatch(records, { count, name, target });
 }
 
 /** The choice of the Kafka batches that new packs store unchanged. */

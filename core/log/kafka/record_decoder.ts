@@ -91,10 +91,14 @@ export function summarizeRecords(
   return decoder;
 }
 
-/** Returns records in their stored encoding, in a new buffer. Throws a `BatchError`. */
+/**
+ * Returns records in their stored encoding: in `target` if it has their size, and
+ * otherwise in a new buffer. Throws a `BatchError`.
+ */
 export function transcodeRecords(
   { batch, body }: OpenedBatch,
   options: TranscodeOptions,
+  target?: Uint8Array<ArrayBuffer>,
 ): {
   readonly records: Uint8Array<ArrayBuffer>;
   readonly longestBytes: number;
@@ -106,7 +110,7 @@ export function transcodeRecords(
   const decoder = new RecordDecoder(workspace, batch, options);
   decoder.readAll("transcode");
   return {
-    records: workspace.takeOutput(),
+    records: workspace.takeOutput(target),
     longestBytes: decoder.longestBytes,
   };
 }

@@ -179,10 +179,16 @@ export class Workspace {
     this.writeAt = writeAt + length;
   }
 
-  /** Returns a copy of the output, which `releaseBytes` can free, and closes the workspace. */
-  takeOutput(): Uint8Array<ArrayBuffer> {
+  /**
+   * Returns a copy of the output, and closes the workspace. The copy is `target` if that
+   * has the right length, and otherwise an array that `releaseBytes` can free.
+   */
+  takeOutput(target?: Uint8Array<ArrayBuffer>): Uint8Array<ArrayBuffer> {
     assert(this.writeAt <= this.bytes.length, "The output exceeds its bound");
-    const output = allocateReleasable(this.writeAt - this.#outputStart);
+    const length = this.writeAt - this.#outputStart;
+    const output = target?.length === length
+      ? target
+      : allocateReleasable(length);
     output.set(this.bytes.subarray(this.#outputStart, this.writeAt));
     if (this.bytes !== shared?.bytes) releaseBytes(this.bytes);
     return output;

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { MB, readCpuMicroseconds, readProcField } from "../storage/row.ts";
 import type { Report } from "./systems.ts";
 
-/** Servers are idle if they use at most `cpuMs` of CPU time in `intervalMs`. */
+/** Servers are idle if each uses at most `cpuMs` of CPU time in `intervalMs`. */
 const IDLE = { intervalMs: 150, cpuMs: 20, waitMaxMs: 30_000 };
 
 /**
@@ -40,7 +40,7 @@ export async function waitUntilIdle(pids: readonly number[]): Promise<void> {
   for (let ms = 0; ms < IDLE.waitMaxMs; ms += IDLE.intervalMs) {
     const before = readCpuMs(pids);
     await sleep(IDLE.intervalMs);
-    if (readCpuMs(pids) - before <= IDLE.cpuMs) return;
+    if (readCpuMs(pids) - before <= IDLE.cpuMs * pids.length) return;
   }
 }
 

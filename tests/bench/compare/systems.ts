@@ -229,6 +229,7 @@ export class Deployment {
     }
     await using topic = await Topic.create(this.broker, {
       "size": 512,
+      "client.queue.buffering.max.messages": 1_000,
       "client.batch.num.messages": 10,
       "client.max.partition.fetch.bytes": 16_384,
     });

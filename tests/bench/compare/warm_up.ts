@@ -4,10 +4,12 @@ import { type Metric, UNITS } from "./metrics.ts";
 import type { Report } from "./systems.ts";
 
 /** The share of a burst for which the compiler threads of a warm JVM may be busy. */
-const COMPILER_PERCENT_MAX = 25;
+const COMPILER_PERCENT_MAX = 15;
+/** The share at which a warm-up ends. It is lower, because the share fluctuates. */
+const COMPILER_PERCENT_IDLE = 7;
 /** The factor by which the later bursts of a warm peer may beat the earlier ones. */
 const IMPROVEMENT_MAX = 1.15;
-const WARM_UP_MAX_MS = 60_000;
+const WARM_UP_MAX_MS = 40_000;
 
 /** Runs a burst, and repeats it for a bounded time while a JVM is compiling. */
 export async function warmUp(
@@ -17,7 +19,8 @@ export async function warmUp(
   const deadlineMs = performance.now() + WARM_UP_MAX_MS * scale;
   let report: Report;
   do report = await burst(); while (
-    isCompiling([report]) && performance.now() < deadlineMs
+    getCompilerPercent(report) > COMPILER_PERCENT_IDLE &&
+    performance.now() < deadlineMs
   );
 }
 
@@ -29,7 +32,9 @@ export function isWarmingUp(
   reports: readonly Report[],
   metric: Metric,
 ): boolean {
-  if (isCompiling(reports)) return true;
+  if (median(reports.map(getCompilerPercent)) > COMPILER_PERCENT_MAX) {
+    return true;
+  }
   const speeds = reports.map((report) =>
     isRate({ unit: UNITS[metric] }) ? report[metric]! : 1 / report[metric]!
   );
@@ -39,7 +44,6 @@ export function isWarmingUp(
       IMPROVEMENT_MAX * Math.max(...speeds.slice(0, half));
 }
 
-function isCompiling(reports: readonly Report[]): boolean {
-  return median(reports.map((report) => report["compiler_percent"] ?? 0)) >
-    COMPILER_PERCENT_MAX;
+function getCompilerPercent(report: Report): number {
+  return report["compiler_percent"] ?? 0;
 }

@@ -112,8 +112,8 @@ export const COMPRESSED_BATCH_MUTANTS: readonly Mutant[] = [
   }),
   killedBy(PACK_TEST, "accept_a_packed_batch_at_another_offset", {
     file: "core/pack/coverage.ts",
-    find: " + digest.count) | 0",
-    replace: ") | 0",
+    find: "Math.imul(digest.metadata, 31) + digest.count",
+    replace: "digest.metadata",
   }),
   killedBy(SEEDS, "send_a_batch_without_its_offset", {
     file: "net/protocol/kafka/records/encode_compressed.ts",

@@ -447,6 +447,40 @@ Deno.test("Fetch returns the producer's batches from packs, and erasure rewrites
   ]);
 });
 
+Deno.test("Fetch observes the limit of a response with batches from packs and segments, and starves no partition", async () => {
+  await using cluster = await createCluster({}, FEATURES.packedBatches);
+  const { broker } = cluster;
+  await broker.create("packed", "recent");
+  const batch = batchOf(MANY_VALUES);
+  for (const name of ["packed", TOPIC, "packed", TOPIC]) {
+    await broker.produce(name, batch);
+  }
+  await pack(cluster);
+  await broker.produce("recent", batch);
+  const topics = ["recent", "packed", TOPIC].map((name) => ({
+    name,
+    partitions: [{ partitionMaxBytes: MIB }],
+  }));
+  const maxBytes = batch.length + 5_000;
+  const served = new Set<string>();
+  for (let round = 0; round < 6; round++) {
+    const response = await broker.settled(
+      broker.start(
+        FETCH,
+        { maxBytes, maxWaitMs: 100, minBytes: 1, topics },
+        11,
+      ),
+    );
+    let sizeBytes = 0;
+    for (const { name, partitions: [{ records }] } of response.topics) {
+      sizeBytes += records.length;
+      if (records.length > 0) served.add(name);
+    }
+    assert.ok(sizeBytes <= maxBytes, `The response has ${sizeBytes} bytes`);
+  }
+  assert.equal(served.size, topics.length);
+});
+
 Deno.test("packing decodes small batches, and all batches below the feature level", async () => {
   for (
     const [feature, values] of [[FEATURES.access, MANY_VALUES], [

@@ -5,7 +5,7 @@
  * The predicate must also be true at all later indexes.
  */
 export function binarySearch<T>(
-  items: readonly T[],
+  items: ArrayLike<T>,
   predicate: (item: T) => boolean,
 ): number {
   let [low, high] = [0, items.length];

@@ -9,8 +9,10 @@
  * 2. A row without a name is the tombstone of a deleted log. Tombstones are
  *    compacted away once they outnumber the other rows.
  */
+import { binarySearch } from "../binary_search.ts";
 import type { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../ids.ts";
+import { compareText, SortedList } from "../pack/sorted_list.ts";
 import { collectInSteps, sortInSteps, type Steps } from "../timing/steps.ts";
 import {
   countLabelChars,
@@ -32,11 +34,6 @@ const COLUMNS = [
 
 const INITIAL_ROW_COUNT = 4;
 const GROWTH_FACTOR = 1.5;
-/**
- * The number of name changes above which rebuilding the name index is cheaper
- * than updating it. Each update takes time linear in the number of logs.
- */
-const INDEX_UPDATES_MAX = 256;
 
 /**
  * The metadata of all logs of a group, one row per log. Removing a log may
@@ -59,7 +56,9 @@ export class LogTable {
   #names: (string | undefined)[] = [];
   #settings: LogSettings[] = [];
   readonly #idsByName = new Map<string, LogId>();
-  readonly #nameIndex = new NameIndex(this.#idsByName);
+  /** The names of the logs up to `#lastIndexedId`. Listings extend it. */
+  #nameIndex = new SortedList(compareText).edit();
+  #lastIndexedId = 0;
   readonly #holdings = new SubjectCounts();
   #labelChars = 0;
 
@@ -97,14 +96,28 @@ export class LogTable {
     return this.#idsByName.keys();
   }
 
-  /**
-   * Returns the names that start with `prefix` and sort after `after`, in
-   * order.
-   */
-  sortedNames(
-    range: { readonly prefix: string; readonly after: string },
-  ): Iterable<string> {
-    return this.#nameIndex.range(range);
+  /** Adds one more log to the sorted index. Returns false if the index is complete. */
+  extendNameIndex(): boolean {
+    const row = this.findRowAfter(this.#lastIndexedId);
+    if (row === undefined) return false;
+    this.#nameIndex.set(this.name(row));
+    this.#lastIndexedId = this.id(row);
+    return true;
+  }
+
+  /** Returns the first indexed name that does not sort before `name`. */
+  findIndexedName(name: string): string | undefined {
+    return this.#nameIndex.ceiling(name);
+  }
+
+  /** Returns the row of the first log whose ID exceeds `id`. It tries `likelyRow` first. */
+  findRowAfter(id: number, likelyRow: number = id): number | undefined {
+    const { length } = this.#names;
+    let row = likelyRow <= length && this.#ids[likelyRow - 1] === id
+      ? likelyRow
+      : binarySearch(this.#ids.subarray(0, length), (other) => other > id);
+    while (row < length && this.#names[row] === undefined) row++;
+    return row < length ? row : undefined;
   }
 
   /**
@@ -143,23 +156,14 @@ export class LogTable {
     this.#labelChars += countLabelChars(settings);
     if (id !== DEFAULT_LOG_ID) this.#holdings.add(settings.createdBy, 1);
     this.#idsByName.set(name, id);
-    this.#nameIndex.add(name);
     return row;
-  }
-
-  /**
-   * Prepares the table for the addition or removal of `count` logs. It affects
-   * only performance.
-   */
-  prepareBulkChange(count: number): void {
-    if (count > INDEX_UPDATES_MAX) this.#nameIndex.clear();
   }
 
   /** Removes the log in a row. */
   remove(row: number): void {
     this.#holdings.add(this.settings(row).createdBy, -1);
     this.#idsByName.delete(this.name(row));
-    this.#nameIndex.remove(this.name(row));
+    this.#nameIndex.delete(this.name(row));
     this.#names[row] = undefined;
     this.setSettings(row, DEFAULT_LOG_SETTINGS);
     if (this.#names.length > 2 * this.size + INITIAL_ROW_COUNT) this.#compact();
@@ -168,10 +172,10 @@ export class LogTable {
   /** Renames the log in a row. */
   rename(row: number, name: string): void {
     this.#idsByName.delete(this.name(row));
-    this.#nameIndex.remove(this.name(row));
+    this.#nameIndex.delete(this.name(row));
     this.#names[row] = name;
     this.#idsByName.set(name, this.id(row));
-    this.#nameIndex.add(name);
+    if (this.id(row) <= this.#lastIndexedId) this.#nameIndex.set(name);
   }
 
   /** Removes all logs. */
@@ -182,7 +186,8 @@ export class LogTable {
     this.#labelChars = 0;
     this.#holdings.clear();
     this.#idsByName.clear();
-    this.#nameIndex.clear();
+    this.#nameIndex = new SortedList(compareText).edit();
+    this.#lastIndexedId = 0;
   }
 
   /** Returns the ID of the log in a row. */
@@ -245,59 +250,6 @@ export class LogTable {
     this.#names = rows.map((row) => this.#names[row]);
     this.#settings = rows.map((row) => this.settings(row));
     this.#resize(Math.max(INITIAL_ROW_COUNT, rows.length));
-  }
-}
-
-/**
- * A sorted index of log names. It is built on first use and then updated
- * incrementally, so listing logs does not sort them each time.
- */
-class NameIndex {
-  readonly #names: { keys(): Iterable<string> };
-  #sorted: string[] | undefined;
-
-  /** Creates an index over `names`, a live view of all log names. */
-  constructor(names: { keys(): Iterable<string> }) {
-    this.#names = names;
-  }
-
-  /** Yields the names that start with `prefix` and sort after `after`. */
-  *range(
-    { prefix, after }: { readonly prefix: string; readonly after: string },
-  ): Generator<string> {
-    const sorted = this.#sorted ??= [...this.#names.keys()].sort();
-    const first = this.#lowerBound(sorted, after > prefix ? after : prefix);
-    for (let position = first; position < sorted.length; position++) {
-      const name = sorted[position] ?? "";
-      if (!name.startsWith(prefix)) return;
-      if (name !== after) yield name;
-    }
-  }
-
-  add(name: string): void {
-    const sorted = this.#sorted;
-    sorted?.splice(this.#lowerBound(sorted, name), 0, name);
-  }
-
-  remove(name: string): void {
-    const sorted = this.#sorted;
-    sorted?.splice(this.#lowerBound(sorted, name), 1);
-  }
-
-  clear(): void {
-    this.#sorted = undefined;
-  }
-
-  /** Returns the position of the first name that is not less than `name`. */
-  #lowerBound(sorted: readonly string[], name: string): number {
-    let low = 0;
-    let high = sorted.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((sorted[middle] ?? "") < name) low = middle + 1;
-      else high = middle;
-    }
-    return low;
   }
 }
 

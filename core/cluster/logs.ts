@@ -23,6 +23,7 @@ import {
   type LogChange,
   type LogCommand,
 } from "./log_commands.ts";
+import { type NameRange, scanNames, scanRows } from "./log_scans.ts";
 import {
   applyLogChange,
   changesRetention,
@@ -66,9 +67,6 @@ export interface LogState extends LogSettings {
   /** Time at which the log was created. */
   readonly createdMs: number;
 }
-
-/** Number of rows that `scanNonEmptyLogs` scans between yield points. */
-const ROWS_PER_YIELD = 4_096;
 
 /** The subset of a log's state that is cheap to read during a scan. */
 export interface LogSummary
@@ -344,21 +342,20 @@ export class Logs implements TableSection {
   /**
    * Yields the IDs of the non-empty logs that satisfy `predicate`. There can be
    * 100,000 logs, so it periodically yields undefined to let the caller pause.
-   * It may miss logs that are created or deleted during the scan.
+   * It visits each log that exists throughout the scan once.
    */
-  *scanNonEmptyLogs(
+  scanNonEmptyLogs(
     predicate: (log: LogSummary) => boolean,
   ): Generator<LogId | undefined> {
-    const table = this.#table;
-    for (const row of table.rows()) {
-      if (row % ROWS_PER_YIELD === ROWS_PER_YIELD - 1) yield undefined;
-      if (this.#isEmpty(row)) continue;
+    return this.#scan((row) => {
+      if (this.#isEmpty(row)) return false;
+      const table = this.#table;
       const id = table.id(row);
       const firstIndex = table.firstIndex[row]!;
       const sizeBytes = table.sizeBytes[row]!;
       const settings = table.settings(row);
-      if (predicate({ id, settings, firstIndex, sizeBytes })) yield id;
-    }
+      return predicate({ id, settings, firstIndex, sizeBytes });
+    });
   }
 
   /** Returns the settings of a log, if it exists. It is cheaper than `get`. */
@@ -432,7 +429,7 @@ export class Logs implements TableSection {
   get sizeBytes(): number {
     const table = this.#table;
     let size = 0;
-    for (const row of table.rows()) size += table.sizeBytes[row]!;
+    table.forEachRow((row) => size += table.sizeBytes[row]!);
     return size;
   }
 
@@ -459,23 +456,32 @@ export class Logs implements TableSection {
     return this.#table.names();
   }
 
-  /**
-   * Returns the names that start with `prefix` and sort after `after`, in
-   * order.
-   */
-  sortedNames(
-    range: { readonly prefix: string; readonly after: string },
-  ): Iterable<string> {
-    return this.#table.sortedNames(range);
+  /** Yields the names in a range in order, and undefined between steps. */
+  scanNames(range: NameRange): Generator<string | undefined> {
+    return scanNames(() => this.#table, range);
+  }
+
+  /** Returns the logs whose settings satisfy `predicate`, which must be cheap. */
+  *findBySettings(
+    predicate: (settings: LogSettings) => boolean,
+  ): Steps<LogState[]> {
+    const found: LogState[] = [];
+    const isMatch = (row: number) => predicate(this.#table.settings(row));
+    for (const id of this.#scan(isMatch)) {
+      if (id === undefined) yield;
+      else found.push(this.get(id)!);
+    }
+    return found;
+  }
+
+  #scan(isMatch: (row: number) => boolean): Generator<LogId | undefined> {
+    return scanRows(() => this.#table, isMatch);
   }
 
   /** Yields the logs that have labels. Only these can expire. */
   *labeledLogs(): Generator<LogState> {
-    for (const row of this.#table.rows()) {
-      if (this.#table.settings(row).labels.size === 0) continue;
-      const log = this.get(this.#table.id(row));
-      if (log !== undefined) yield log;
-    }
+    const ids = this.#scan((row) => this.#table.settings(row).labels.size > 0);
+    for (const id of ids) if (id !== undefined) yield this.get(id)!;
   }
 
   #isEmpty(row: number): boolean {
@@ -572,7 +578,6 @@ export class Logs implements TableSection {
   ): LogId[] {
     const defaults = { ...DEFAULT_LOG_SETTINGS, createdBy };
     const settings = applyLogChange(defaults, change);
-    this.#table.prepareBulkChange(names.length);
     return names.map((name) => {
       assert(this.findId(name) === undefined, "A new log's name is taken");
       return this.#add(name, settings, createdMs);
@@ -581,7 +586,6 @@ export class Logs implements TableSection {
 
   /** Deletes logs. They must exist, and must not include the default log. */
   deleteAll(ids: ReadonlySet<LogId>): void {
-    this.#table.prepareBulkChange(ids.size);
     for (const id of ids) {
       const { ok } = this.run({ kind: "delete", id }, 0);
       assert(ok, "A log cannot be deleted");

@@ -11,6 +11,7 @@
  * log that needs one. The values are permanent.
  */
 import { DEFAULT_LOG_ID, type LogId } from "../ids.ts";
+import { collectInSteps, type Steps } from "../timing/steps.ts";
 import { MINUTE_MS } from "../timing/time.ts";
 import { encodeLogCommand } from "./log_commands.ts";
 import { checkLabelChange, type LabelTable } from "./log_settings.ts";
@@ -62,22 +63,26 @@ export function awaitsRelease(
 }
 
 /** Returns the names of the logs whose pause only an operator will remove. */
-export function listPausedLogs(
-  logs: Pick<Logs, "names" | "labeledLogs"> & LabelTable,
+export function* listPausedLogs(
+  logs: Pick<Logs, "names" | "findBySettings"> & LabelTable,
   nowMs: number,
-): string[] {
+): Steps<string[]> {
   const pause = getClusterPause(logs);
   // The leader cannot confirm a pause that exceeds the label limit of the default log.
   const isLasting = pause === UNCHECKED
     ? checkLabelChange(logs, { id: DEFAULT_LOG_ID, change: {} }) !== undefined
     : pause !== undefined;
   if (isLasting) return [...logs.names()];
-  return logs.labeledLogs().filter(({ labels, createdMs, appendedMs }) =>
-    awaitsRelease(
-      { pause: labels.get(PAUSE_LABEL), createdMs, appendedMs },
-      nowMs,
-    )
-  ).map(({ name }) => name).toArray();
+  const paused = yield* logs.findBySettings(({ labels }) =>
+    labels.has(PAUSE_LABEL)
+  );
+  return yield* collectInSteps(
+    paused,
+    ({ name, labels, createdMs, appendedMs }) => {
+      const log = { pause: labels.get(PAUSE_LABEL), createdMs, appendedMs };
+      return awaitsRelease(log, nowMs) ? name : undefined;
+    },
+  );
 }
 
 /** Returns the command that sets the pause of one log or of all. An empty value removes it. */

@@ -18,6 +18,7 @@ import { LOG_SETTINGS } from "../cluster/setting_table.ts";
 import { whenWarm } from "../cold_read.ts";
 import { isProglogError } from "../errors.ts";
 import type { LogId } from "../ids.ts";
+import { collectInSteps, groupInSteps } from "../timing/steps.ts";
 import { TimeSlicer } from "../timing/time_slicer.ts";
 import { notLeaderError } from "./errors.ts";
 import type { ReplicaLoop } from "./loop/replica_loop.ts";
@@ -72,17 +73,27 @@ export class RestoredLogs {
       return;
     }
     const candidates = logId === undefined
-      ? logs.labeledLogs()
-      : [logs.get(logId) ?? []].flat().values();
-    const ids = candidates.filter(isReadyForCheck).map(({ id }) => id)
-      .toArray();
+      ? await this.#slicer.run(
+        logs.findBySettings(({ labels }) =>
+          labels.get(PAUSE_LABEL) === UNCHECKED
+        ),
+      )
+      : [logs.get(logId) ?? []].flat();
+    const ids = await this.#slicer.run(
+      collectInSteps(
+        candidates,
+        (log) => isReadyForCheck(log) ? log.id : undefined,
+      ),
+    );
     if (ids.length > 0) await this.#checkLogs(ids);
   }
 
   /** Updates the label of each log, and resolves to whether all changes were accepted. */
   async #checkLogs(ids: readonly LogId[]): Promise<boolean> {
     const { sections: { logs, cursors }, commands, loop } = this.#parts;
-    const cursorsByLog = Map.groupBy(cursors.values(), ({ logId }) => logId);
+    const cursorsByLog = await this.#slicer.run(
+      groupInSteps([...cursors.values()], ({ logId }) => logId),
+    );
     const changes: [LogId, typeof CONFIRMED | ""][] = [];
     for (const id of ids) {
       await this.#slicer.yieldIfDue();

@@ -7,7 +7,7 @@
  */
 import type { CursorState } from "../cluster/cursors.ts";
 import { encodeLogCommand, type LogCommand } from "../cluster/log_commands.ts";
-import { hasExpired } from "../cluster/log_lifetime.ts";
+import { hasExpired, mayExpire } from "../cluster/log_lifetime.ts";
 import { LOGS, type LogState, type LogSummary } from "../cluster/logs.ts";
 import { checkTrim } from "../cluster/plan_records.ts";
 import {
@@ -22,6 +22,7 @@ import { isProglogError, ProglogError } from "../errors.ts";
 import { type LogId, logIndex, type Offset, offset } from "../ids.ts";
 import type { Log } from "../log/log.ts";
 import type { ReadRequest } from "../log/record_run.ts";
+import { filterInSteps, groupInSteps } from "../timing/steps.ts";
 import { TimeSlicer } from "../timing/time_slicer.ts";
 import { isDamageError, notLeaderError, stoppingError } from "./errors.ts";
 import type { ExpiryClock } from "./expiry_clock.ts";
@@ -190,11 +191,18 @@ export class Retention {
   /** Deletes the logs whose lifetime has expired. */
   async #deleteExpiredLogs(isCurrent: (id: LogId) => boolean): Promise<void> {
     const { sections: { logs }, expiryClock, commands } = this.#parts;
-    const expiredLogs = [...logs.labeledLogs()].filter((log) =>
-      hasExpired(log, expiryClock)
+    // An append may have extended the lifetime of a log since the scan visited it.
+    const isExpired = ({ id }: LogState): boolean => {
+      const log = logs.get(id);
+      return log !== undefined && hasExpired(log, expiryClock);
+    };
+    const candidates = await this.#slicer.run(logs.findBySettings(mayExpire));
+    const expiredLogs = await this.#slicer.run(
+      filterInSteps(candidates, isExpired),
     );
-    for (const { id } of expiredLogs) {
-      if (!isCurrent(id)) continue;
+    for (const log of expiredLogs) {
+      const { id } = log;
+      if (!isCurrent(id) || !isExpired(log)) continue;
       await execute(commands, { kind: "delete", id }).catch(ignoreDeleted);
     }
   }
@@ -203,9 +211,14 @@ export class Retention {
     const { logs, cursors } = this.#parts.sections;
     const expiries: Expiry[] = [];
     if (this.#lastAgeCheckMs.size > 2 * logs.size) this.#lastAgeCheckMs.clear();
-    const holdingCursorsByLog = Map.groupBy(
-      [...cursors.values()].filter(({ holdBytesMax }) => holdBytesMax > 0),
-      ({ logId }) => logId,
+    const holding = await this.#slicer.run(
+      filterInSteps(
+        [...cursors.values()],
+        ({ holdBytesMax }) => holdBytesMax > 0,
+      ),
+    );
+    const holdingCursorsByLog = await this.#slicer.run(
+      groupInSteps(holding, ({ logId }) => logId),
     );
     for (
       const id of logs.scanNonEmptyLogs((log) => this.#mayBeOverLimit(log))

@@ -9,8 +9,8 @@
  */
 export type Steps<T = void> = Generator<void, T, void>;
 
-/** The number of items that a sort handles in one step. */
-const SORTED_PER_STEP = 128;
+/** The number of items in one step if each takes about a microsecond. */
+export const ITEMS_PER_STEP = 128;
 
 /** Runs all steps without yielding to the event loop, and returns the result. */
 export function finishSteps<T>(steps: Steps<T>): T {
@@ -18,6 +18,19 @@ export function finishSteps<T>(steps: Steps<T>): T {
     const step = steps.next();
     if (step.done) return step.value;
   }
+}
+
+/** Converts one item per step, and returns the results. */
+export function* mapInSteps<T, U>(
+  items: Iterable<T>,
+  convert: (item: T) => U,
+): Steps<U[]> {
+  const results: U[] = [];
+  for (const item of items) {
+    results.push(convert(item));
+    yield;
+  }
+  return results;
 }
 
 /** Converts one item per step, and returns the results that are not undefined. */
@@ -39,15 +52,58 @@ export function* sortInSteps<T>(
   items: readonly T[],
   compare: (a: T, b: T) => number,
 ): Steps<T[]> {
-  if (items.length <= SORTED_PER_STEP) return items.toSorted(compare);
+  if (items.length <= ITEMS_PER_STEP) return items.toSorted(compare);
   const middle = items.length >>> 1;
   const left = yield* sortInSteps(items.slice(0, middle), compare);
   const right = yield* sortInSteps(items.slice(middle), compare);
   const merged: T[] = [];
   let [l, r] = [0, 0];
   while (l < left.length && r < right.length) {
-    if (merged.length % SORTED_PER_STEP === 0) yield;
+    if (merged.length % ITEMS_PER_STEP === 0) yield;
     merged.push(compare(left[l]!, right[r]!) <= 0 ? left[l++]! : right[r++]!);
   }
   return merged.concat(left.slice(l), right.slice(r));
+}
+
+/** Returns the items that satisfy `predicate`, which must be cheap. */
+export function* filterInSteps<T>(
+  items: Iterable<T>,
+  predicate: (item: T) => boolean,
+): Steps<T[]> {
+  const results: T[] = [];
+  let count = 0;
+  for (const item of items) {
+    if (predicate(item)) results.push(item);
+    if (++count % ITEMS_PER_STEP === 0) yield;
+  }
+  return results;
+}
+
+/** Like `Map.groupBy`, in steps. `getKey` must be cheap. */
+export function* groupInSteps<T, K>(
+  items: Iterable<T>,
+  getKey: (item: T) => K,
+): Steps<Map<K, T[]>> {
+  const groups = new Map<K, T[]>();
+  let count = 0;
+  for (const item of items) {
+    const key = getKey(item);
+    const group = groups.get(key);
+    if (group === undefined) groups.set(key, [item]);
+    else group.push(item);
+    if (++count % ITEMS_PER_STEP === 0) yield;
+  }
+  return groups;
+}
+
+/** Returns the first item with each key. By default, an item is its own key. */
+export function listDistinct<T>(
+  items: Iterable<T>,
+  getKey: (item: T) => unknown = (item) => item,
+): Steps<T[]> {
+  const keys = new Set<unknown>();
+  return filterInSteps(
+    items,
+    (item) => keys.size < keys.add(getKey(item)).size,
+  );
 }

@@ -4,6 +4,7 @@
  */
 import type { Replica } from "../../core/replica/replica.ts";
 import type { Tags } from "../../core/swim/wire/tags.ts";
+import type { Steps } from "../../core/timing/steps.ts";
 import { SubjectLimits } from "../service/limits/subject_limits.ts";
 import type { RootLogger } from "../telemetry/logger.ts";
 import type { AgentOptions } from "./agent_config.ts";
@@ -71,7 +72,7 @@ export function assembleAgent(
     getQuotas: () => groups.groupZero?.access,
   });
   const archives = new ArchiveAccess(logger, options.storeSettings, platform);
-  const tables = (): TableReport[] =>
+  const tables = (): Steps<TableReport[]> =>
     reportTables({ groups, ports: { rpc, kafka } }, host.clock.wallMs());
   const shared = { security, sockets, limits, drain, onBytes, tables };
   const node = assembleNode(options, host, {

@@ -5,11 +5,14 @@
  */
 import { formatEndpoint } from "../../core/address.ts";
 import { isProglogError } from "../../core/errors.ts";
+import { TimeSlicer } from "../../core/timing/time_slicer.ts";
 import {
   CONTENT_TYPES,
   formatMetrics,
   type Metric,
   negotiateFormat,
+  type ScrapedMetric,
+  scrapeMetrics,
 } from "../telemetry/metrics.ts";
 import {
   HttpPort,
@@ -24,7 +27,7 @@ import { type Check, isReady } from "./readiness.ts";
 /** The dependencies of an `HttpPart`. */
 export interface HttpPartOptions {
   readonly options: Pick<AgentOptions, "httpAddress">;
-  readonly host: Pick<Host, "scheduler" | "logger" | "fail">;
+  readonly host: Pick<Host, "clock" | "scheduler" | "logger" | "fail">;
   readonly checks: () => readonly Check[];
   readonly metrics: readonly Metric[];
 }
@@ -33,10 +36,14 @@ export interface HttpPartOptions {
 export class HttpPart implements Part {
   readonly name = "http";
   readonly #options: HttpPartOptions;
+  readonly #slicer: TimeSlicer;
   #listener: HttpPort | undefined;
+  /** The scrape in progress, which concurrent requests share. */
+  #scrape: Promise<ScrapedMetric[]> | undefined;
 
   constructor(options: HttpPartOptions) {
     this.#options = options;
+    this.#slicer = new TimeSlicer(options.host);
   }
 
   /** The listening port, or undefined if the part is not listening. */
@@ -76,7 +83,9 @@ export class HttpPart implements Part {
     await this.#listener?.close();
   }
 
-  #respond({ path, query, accept }: HttpRequest): HttpPortResponse {
+  async #respond(
+    { path, query, accept }: HttpRequest,
+  ): Promise<HttpPortResponse> {
     try {
       switch (path) {
         case "/livez":
@@ -84,7 +93,7 @@ export class HttpPart implements Part {
         case "/readyz":
           return readinessResponse(this.#options.checks(), query);
         case "/metrics":
-          return this.#metricsResponse(accept);
+          return await this.#metricsResponse(accept);
         default:
           return textResponse(
             404,
@@ -102,9 +111,14 @@ export class HttpPart implements Part {
     }
   }
 
-  #metricsResponse(accept: string): HttpPortResponse {
+  async #metricsResponse(accept: string): Promise<HttpPortResponse> {
     const format = negotiateFormat(accept);
-    const body = formatMetrics(this.#options.metrics, format);
+    this.#scrape ??= scrapeMetrics(this.#options.metrics, this.#slicer).finally(
+      () => this.#scrape = undefined,
+    );
+    const body = await this.#slicer.run(
+      formatMetrics(await this.#scrape, format),
+    );
     return { status: 200, type: CONTENT_TYPES[format], body };
   }
 }

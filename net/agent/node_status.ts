@@ -3,6 +3,8 @@ import process from "node:process";
 import { isCold } from "../../core/cold_read.ts";
 import type { Scheduler } from "../../core/env.ts";
 import { isProglogError } from "../../core/errors.ts";
+import type { Steps } from "../../core/timing/steps.ts";
+import { TimeSlicer } from "../../core/timing/time_slicer.ts";
 import type { LimitRule } from "../service/limits/limit_rules.ts";
 import type { Security } from "./security_part.ts";
 import { digestSet } from "../auth/digest.ts";
@@ -29,7 +31,7 @@ export interface StatusSources {
   readonly host: Host;
   readonly groups: GroupPart;
   readonly checks: readonly Check[];
-  readonly tables: readonly TableReport[];
+  readonly tables: Steps<readonly TableReport[]>;
   readonly isMemoryExhausted: boolean;
   readonly kafka: NodeStatus["kafka"];
   readonly security: Pick<Security, "expiryMs" | "chainExpiries" | "digests">;
@@ -42,6 +44,7 @@ export async function getNodeStatus(
   sources: StatusSources,
 ): Promise<NodeStatus> {
   const { options, host, groups, security } = sources;
+  const tables = await new TimeSlicer(host).run(sources.tables);
   const replicas = [...groups.set.replicas];
   const oldestTimesMs = await Promise.all(
     replicas.map((replica) => readOldestAppendTimeMs(replica, host.scheduler)),
@@ -70,7 +73,7 @@ export async function getNodeStatus(
       ...security.digests,
       limits: digestLimits(sources.limitRules),
     },
-    tables: sources.tables,
+    tables,
     kafka: sources.kafka,
     evictionBounds: groups.groupZero?.sections.evictionBounds ?? [],
     storage: groups.groupZero && getStorageStatus(groups.groupZero),

@@ -10,6 +10,7 @@ import {
   ACCESS_BYTES_MAX,
   IDEMPOTENCY_KEY_COUNT_MAX,
 } from "../../core/limits.ts";
+import { mapInSteps, type Steps } from "../../core/timing/steps.ts";
 import type { TableUsage } from "../rpc/gen/proglog/v1/admin_pb.ts";
 import type { Plain } from "../rpc/types.ts";
 import { findLimit } from "../service/limits/limit_rules.ts";
@@ -33,20 +34,31 @@ export interface TableSources {
 }
 
 /** Returns the usage of the replicated tables and of each open port. */
-export function reportTables(
+export function* reportTables(
   { groups, ports }: TableSources,
   nowMs: number,
-): TableReport[] {
+): Steps<TableReport[]> {
   if (groups.groupZero === undefined) return [];
-  const { group: { tables, transactions, idempotencyKeys }, limitRules } =
-    groups;
+  const {
+    group: { tables, transactions, idempotencyKeys, access },
+    limitRules,
+  } = groups;
   const limits = { rules: limitRules, quotas: groups.groupZero.access };
-  const reports: TableReport[] = REPLICATED_TABLES.map((name) => (
-    { name, port: "", ...summarize(tables.count(name, nowMs)) }
-  ));
+  const reports: TableReport[] = [];
+  for (const name of REPLICATED_TABLES) {
+    reports.push({
+      name,
+      port: "",
+      ...yield* summarize(tables.count(name, nowMs)),
+    });
+  }
   if (transactions.isInUse && transactions.compactsIds) {
     const { name } = TRANSACTIONAL_ID_TABLE;
-    reports.push({ name, port: "", ...summarize(countIdBytes(transactions)) });
+    reports.push({
+      name,
+      port: "",
+      ...yield* summarize(countIdBytes(transactions)),
+    });
   }
   if (idempotencyKeys.usage > 0) {
     reports.push({
@@ -58,11 +70,11 @@ export function reportTables(
       omittedHolders: 0,
     });
   }
-  if (groups.group.access.revision > 0) {
+  if (access.revision > 0) {
     reports.push({
       name: ACCESS_TABLE.name,
       port: "",
-      used: groups.group.access.usedBytes,
+      used: access.usedBytes,
       limit: ACCESS_BYTES_MAX,
       holders: [],
       omittedHolders: 0,
@@ -77,22 +89,29 @@ export function reportTables(
       if (subject === "") return quota;
       return Math.min(quota, findLimit(limits, subject, name));
     };
-    reports.push({ name, port, ...summarize({ ...connections, getQuota }) });
+    reports.push({
+      name,
+      port,
+      ...yield* summarize({ ...connections, getQuota }),
+    });
   }
   return reports;
 }
 
 /** Selects the subjects that hold the most, and those closest to their quota. */
-function summarize(
+function* summarize(
   { used, limit, holdings, getQuota }: TableCounts,
-): Omit<TableReport, "name" | "port"> {
-  const all = Array.from(holdings.entries(), ([subject, used]) => {
+): Steps<Omit<TableReport, "name" | "port">> {
+  const all = yield* mapInSteps([...holdings.entries()], ([subject, used]) => {
     const quota = getQuota(subject);
     return { subject, used, quota: quota <= limit ? quota : 0 };
   });
-  const holders = selectWorst(all, HOLDERS_MAX, [
+  const worst = yield* selectWorst(all, HOLDERS_MAX, [
     ({ used }) => used,
     ({ used, quota }) => quota === 0 ? 0 : used / quota,
-  ]).toSorted((a, b) => b.used - a.used || (a.subject < b.subject ? -1 : 1));
+  ]);
+  const holders = worst.toSorted((a, b) =>
+    b.used - a.used || (a.subject < b.subject ? -1 : 1)
+  );
   return { used, limit, holders, omittedHolders: all.length - holders.length };
 }

@@ -6,6 +6,7 @@
 import type { Action } from "../../core/actions.ts";
 import type { Scheduler } from "../../core/env.ts";
 import type { ProglogError } from "../../core/errors.ts";
+import type { Steps } from "../../core/timing/steps.ts";
 import {
   type AccessOperations,
   accessOperations,
@@ -184,6 +185,11 @@ export class Service {
   admit(call: IncomingCall): Caller | undefined {
     this.#options.observer?.started(call);
     return this.#gate.admit(call);
+  }
+
+  /** Runs a computation of an adapter in time slices. Rejects if the call ends first. */
+  runSteps<T>(call: Call, steps: Steps<T>): Promise<T> {
+    return this.#dispatcher.node.raftGroup.timeSlicer.run(steps, call.signal);
   }
 
   /** Like `admit`, but may wait for current rules. See `Gate.admitOrWait`. */

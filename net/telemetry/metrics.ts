@@ -4,6 +4,8 @@
  * and each metric reads them at scrape time.
  */
 import type { Histogram } from "../../core/histogram.ts";
+import { mapInSteps, type Steps } from "../../core/timing/steps.ts";
+import type { TimeSlicer } from "../../core/timing/time_slicer.ts";
 
 /** The label names and values of a series. */
 export type Labels = Readonly<Record<string, string>>;
@@ -20,6 +22,11 @@ export interface Metric {
   readonly name: string;
   readonly help: string;
   readonly type: "counter" | "gauge" | "histogram";
+  /**
+   * Computes what `read` returns, if that takes work proportional to a table. A scrape
+   * calls a function that several metrics share once.
+   */
+  readonly prepare?: (slicer: TimeSlicer) => Promise<void>;
   readonly read: () => Iterable<Sample>;
 }
 
@@ -39,16 +46,48 @@ export function negotiateFormat(accept: string): MetricsFormat {
     : "text";
 }
 
-/** Reads all metrics and returns the body of a scrape response. */
-export function formatMetrics(
+/** A metric with the samples of one scrape. */
+export interface ScrapedMetric extends Pick<Metric, "name" | "help" | "type"> {
+  readonly samples: readonly Sample[];
+}
+
+/**
+ * Reads all metrics. Calls must not overlap. The metrics that need no preparation are
+ * read in one step, so they are consistent with each other.
+ */
+export async function scrapeMetrics(
   metrics: readonly Metric[],
+  slicer: TimeSlicer,
+): Promise<ScrapedMetric[]> {
+  for (const prepare of new Set(metrics.map(({ prepare }) => prepare))) {
+    await prepare?.(slicer);
+  }
+  const read = (metric: Metric): ScrapedMetric => ({
+    ...metric,
+    samples: [...metric.read()],
+  });
+  const direct = metrics.map((metric) =>
+    metric.prepare ? undefined : read(metric)
+  );
+  return await slicer.run(
+    mapInSteps(metrics.entries(), ([n, metric]) => direct[n] ?? read(metric)),
+  );
+}
+
+/** Returns the body of a scrape response. */
+export function* formatMetrics(
+  metrics: readonly ScrapedMetric[],
   format: MetricsFormat,
-): string {
-  const texts = metrics.map((metric) => formatMetric(metric, format));
+): Steps<string> {
+  const texts: string[] = [];
+  for (const metric of metrics) texts.push(yield* formatMetric(metric, format));
   return `${texts.join("")}${format === "openmetrics" ? "# EOF\n" : ""}`;
 }
 
-function formatMetric(metric: Metric, format: MetricsFormat): string {
+function* formatMetric(
+  metric: ScrapedMetric,
+  format: MetricsFormat,
+): Steps<string> {
   const { name, help, type } = metric;
   const family = format === "openmetrics" && type === "counter"
     ? name.replace(/_total$/, "")
@@ -57,7 +96,8 @@ function formatMetric(metric: Metric, format: MetricsFormat): string {
     `# HELP ${family} ${escapeText(help)}`,
     `# TYPE ${family} ${type}`,
   ];
-  for (const { value, labels = {} } of metric.read()) {
+  for (const { value, labels = {} } of metric.samples) {
+    yield;
     if (typeof value === "number") {
       lines.push(formatSample(name, labels, value));
     } else lines.push(...formatHistogram(name, labels, value));

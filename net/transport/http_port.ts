@@ -49,13 +49,15 @@ const REASON_PHRASES: Readonly<Record<HttpPortResponse["status"], string>> = {
 /** Options for `HttpPort.open`. */
 export interface HttpPortOptions extends Endpoint {
   readonly scheduler: Scheduler;
-  /** Returns the response to a GET or HEAD request. */
-  readonly handle: (request: HttpRequest) => HttpPortResponse;
+  /** Returns the response to a GET or HEAD request. It must not fail. */
+  readonly handle: (
+    request: HttpRequest,
+  ) => HttpPortResponse | Promise<HttpPortResponse>;
   /** Called with a description when the listening socket fails. */
   readonly onError: (reason: string) => void;
 }
 
-/** A listening port that passes each request to a synchronous handler. */
+/** A listening port that passes each request to a handler. */
 export class HttpPort {
   readonly #options: HttpPortOptions;
   readonly #acceptSocket: AcceptSocket;
@@ -112,20 +114,22 @@ export class HttpPort {
       this.#admission.leave(socket);
     });
     let head = "";
-    const onData = (chunk: Uint8Array) => {
+    const onData = async (chunk: Uint8Array) => {
       head += new TextDecoder("latin1").decode(chunk);
       const isComplete = END_OF_HEAD.test(head);
       if (!isComplete && head.length <= HEAD_BYTES_MAX) return;
       socket.off("data", onData);
+      // A client may close its side before the response is ready.
+      socket.allowHalfOpen = true;
       socket.resume();
       socket.end(
-        isComplete ? this.#respond(head) : formatResponse(BAD_REQUEST),
+        isComplete ? await this.#respond(head) : formatResponse(BAD_REQUEST),
       );
     };
     socket.on("data", onData);
   }
 
-  #respond(head: string): string {
+  async #respond(head: string): Promise<string> {
     const [, method, path = "", query = ""] =
       /^([A-Z]+) (\/[^\s?]*)\??(\S*) HTTP\/1\.[01]\r?\n/.exec(head) ?? [];
     if (method === undefined) return formatResponse(BAD_REQUEST);
@@ -133,7 +137,7 @@ export class HttpPort {
       return formatResponse(NOT_ALLOWED);
     }
     const accept = /^accept:(.*)$/im.exec(head)?.[1]?.trim() ?? "";
-    const response = this.#options.handle({ path, query, accept });
+    const response = await this.#options.handle({ path, query, accept });
     return formatResponse(response, method);
   }
 }

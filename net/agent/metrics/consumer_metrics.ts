@@ -3,14 +3,15 @@
  * and how soon retention will delete unprocessed records. Only the leader
  * exports them, so that sums across nodes are correct.
  */
+import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import type { Metric, Sample } from "../../telemetry/metrics.ts";
 import {
   type ConsumerSources,
   type CursorLag,
+  EMPTY_REPORT,
   type GroupLag,
   LagSurvey,
 } from "./lag_survey.ts";
-import { oncePerScrape } from "./per_scrape.ts";
 
 /** A metric with at most one series for each lag. */
 interface LagMetric<Lag> extends Omit<Metric, "read"> {
@@ -22,12 +23,15 @@ export function createConsumerMetrics(
   sources: ConsumerSources,
 ): readonly Metric[] {
   const survey = new LagSurvey(sources);
-  const getReport = oncePerScrape(() => survey.measure());
-  return [
+  let report = EMPTY_REPORT;
+  const prepare = async (slicer: TimeSlicer): Promise<void> => {
+    report = await survey.measure(slicer);
+  };
+  const metrics: Metric[] = [
     ...CURSOR_METRICS.map((metric) => ({
       ...metric,
       read: () =>
-        getReport().cursors.flatMap((lag) =>
+        report.cursors.flatMap((lag) =>
           toSamples({ log: lag.log, cursor: lag.ref.name }, metric.read(lag))
         ),
     })),
@@ -35,19 +39,19 @@ export function createConsumerMetrics(
       name: "proglog_consumer_omitted_cursors",
       help: "Cursors without series, because others lag more.",
       type: "gauge",
-      read: () => [{ value: getReport().omittedCursorCount }],
+      read: () => [{ value: report.omittedCursorCount }],
     },
     {
       name: "proglog_consumer_unmeasured_positions",
       help:
         "Lagging cursors and uncommitted partitions whose age and time to loss are unknown.",
       type: "gauge",
-      read: () => toSamples({}, getReport().unmeasuredCount),
+      read: () => toSamples({}, report.unmeasuredCount),
     },
     ...GROUP_METRICS.map((metric) => ({
       ...metric,
       read: () =>
-        getReport().groups.flatMap((lag) =>
+        report.groups.flatMap((lag) =>
           toSamples(
             { consumer_group: lag.group, topic: lag.topic },
             metric.read(lag),
@@ -59,9 +63,10 @@ export function createConsumerMetrics(
       help:
         "Pairs of a consumer group and a topic without series, because others lag more.",
       type: "gauge",
-      read: () => [{ value: getReport().omittedGroupCount }],
+      read: () => [{ value: report.omittedGroupCount }],
     },
   ];
+  return metrics.map((metric) => ({ ...metric, prepare }));
 }
 
 const CURSOR_METRICS: readonly LagMetric<CursorLag>[] = [

@@ -6,35 +6,32 @@ import {
   CONSUMER_PROTOCOL,
   findSubscribedTopics,
 } from "../../../core/kafka/consumer_protocol.ts";
+import type { Steps } from "../../../core/timing/steps.ts";
 import { listAssignments } from "../../service/consumer_groups/group_filter.ts";
 import { findCommittedOffset } from "../../service/consumer_groups/uncommitted_lag.ts";
 import type { GroupReplica } from "../../service/replica.ts";
 
-/** A partition in which a group has no committed offset. */
-export interface UncommittedPartition {
-  readonly group: string;
-  readonly logId: LogId;
-}
+/** The number of partitions that are visited in one step. */
+const PARTITIONS_PER_STEP = 32;
 
-/**
- * Yields the partitions without a committed offset in the topics of every group. It
- * yields undefined for each other step, so that the caller can bound its work.
- */
-export function* scanUncommitted(
+/** Visits the partitions without a committed offset in the topics of every group. */
+export function* visitUncommitted(
   replica: GroupReplica,
-): Generator<UncommittedPartition | undefined> {
+  visit: (logId: LogId, groupId: string) => void,
+): Steps {
+  let count = 0;
   for (const group of [...replica.consumerGroups.values()]) {
     const visited = new Set<string>();
+    yield;
     for (const topic of scanTopics(replica, group)) {
-      if (topic === undefined || visited.has(topic.name)) {
-        yield undefined;
-        continue;
-      }
+      yield;
+      if (topic === undefined || visited.has(topic.name)) continue;
       visited.add(topic.name);
       for (const logId of topic.logIds) {
-        yield findCommittedOffset(replica, group.id, logId) === undefined
-          ? { group: group.id, logId }
-          : undefined;
+        if (findCommittedOffset(replica, group.id, logId) === undefined) {
+          visit(logId, group.id);
+        }
+        if (++count % PARTITIONS_PER_STEP === 0) yield;
       }
     }
   }

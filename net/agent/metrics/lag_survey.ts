@@ -8,6 +8,13 @@ import { isInternalCursor } from "../../../core/cluster/dead_letter_log.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import type { LogId } from "../../../core/ids.ts";
 import {
+  collectInSteps,
+  filterInSteps,
+  groupInSteps,
+  type Steps,
+} from "../../../core/timing/steps.ts";
+import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
+import {
   findCommittedOffset,
   findUncommittedInput,
 } from "../../service/consumer_groups/uncommitted_lag.ts";
@@ -20,7 +27,7 @@ import {
 } from "../../service/consumers/cursor_lag.ts";
 import type { GroupReplica } from "../../service/replica.ts";
 import type { GroupPart } from "../group_part.ts";
-import { scanUncommitted } from "./group_partitions.ts";
+import { visitUncommitted } from "./group_partitions.ts";
 import { LastKnown } from "./last_known.ts";
 import { selectWorst, type Severity } from "./worst_cases.ts";
 
@@ -33,12 +40,15 @@ const CURSORS_PER_KIND_MAX = 200;
 const GROUPS_MAX = 1_000;
 /** The number of lagging cursors whose times a scrape refreshes in rotation. */
 const ROTATION_STEP = 500;
-/** The number of cursors or partitions that a survey visits in one turn of the event loop. */
-const SLICE_SIZE = 2_000;
+/** Maximum number of cursors with which a scrape waits for its own survey. */
+const AWAITED_CURSORS_MAX = 2_000;
+/** Maximum time for which a scrape waits for a survey. */
+const WAIT_MAX_MS = 1_000;
 /** The cursor name that stands for a missing commit. No real cursor has it. */
 const UNCOMMITTED = "";
 
-const EMPTY_REPORT: LagReport = {
+/** The report of a node that has completed no survey. */
+export const EMPTY_REPORT: LagReport = {
   cursors: [],
   omittedCursorCount: 0,
   groups: [],
@@ -107,80 +117,89 @@ export class LagSurvey {
   #rotationIndex = 0;
   /** The result of the latest complete survey in this node's time as the leader. */
   #report = EMPTY_REPORT;
-  #isRunning = false;
+  #running: Promise<void> | undefined;
 
   constructor(sources: ConsumerSources) {
     this.#sources = sources;
   }
 
   /**
-   * Starts a survey, and returns the latest report. With more than `SLICE_SIZE`
-   * cursors, the survey continues in the background, and the report is that of the
-   * previous one. The report is empty unless this node is the leader.
+   * Starts a survey, and resolves to the latest report. A long survey continues in
+   * the background, and the report is that of the previous one. The report is empty
+   * unless this node is the leader.
    */
-  measure(): LagReport {
-    if (!this.#isRunning) this.#advance(this.#survey());
+  async measure(slicer: TimeSlicer): Promise<LagReport> {
+    const { groups, scheduler } = this.#sources;
+    if (!groups.groupZero?.isLeader) return this.#report = EMPTY_REPORT;
+    this.#running ??= slicer.run(this.#update()).finally(() =>
+      this.#running = undefined
+    );
+    if (groups.group.cursors.size > AWAITED_CURSORS_MAX) return this.#report;
+    const timeout = Promise.withResolvers<void>();
+    const cancelTimer = scheduler.after(WAIT_MAX_MS, timeout.resolve);
+    await Promise.race([this.#running, timeout.promise]).finally(cancelTimer);
     return this.#report;
   }
 
-  /** Runs one slice of a survey, and schedules the next. */
-  #advance(survey: Generator<void, LagReport>): void {
-    const { groups, scheduler } = this.#sources;
-    this.#isRunning = false;
-    const { done, value } = groups.groupZero?.isLeader
-      ? survey.next()
-      : survey.return(EMPTY_REPORT);
-    if (done) this.#report = value;
-    else {
-      this.#isRunning = true;
-      scheduler.after(0, () => this.#advance(survey));
+  /** Replaces the report. It abandons the survey if this node stops leading. */
+  *#update(): Steps {
+    const survey = this.#survey();
+    while (this.#sources.groups.groupZero?.isLeader) {
+      const step = survey.next();
+      if (step.done) {
+        this.#report = step.value;
+        return;
+      }
+      yield;
     }
+    this.#report = EMPTY_REPORT;
   }
 
-  /** Measures all cursors. It yields between slices. */
-  *#survey(): Generator<void, LagReport> {
+  /** Measures all cursors. */
+  *#survey(): Steps<LagReport> {
     const replica = this.#sources.groups.group;
-    const refs = [...replica.cursors.values()];
     this.#lastTimes.beginScrape();
-    const all: CursorLag[] = [];
-    let candidates: CursorLag[] = [];
-    yield* forEachSlice(refs, (slice) => {
-      const lags = slice.flatMap((ref) => this.#count(replica, ref) ?? []);
-      all.push(...lags);
-      candidates = selectCursors([...candidates, ...lags]);
-    });
+    const all = yield* collectInSteps(
+      [...replica.cursors.values()],
+      (ref) => this.#count(replica, ref),
+    );
     const uncommitted = yield* this.#countUncommitted(replica);
-    const positions = [...all, ...uncommitted.values()];
-    const refreshed = new Set([...candidates, ...this.#rotate(positions)]);
-    for (const lag of refreshed) if (lag.records > 0) this.#refreshTimes(lag);
-    const cursors = selectCursors(
+    const lagging = yield* filterInSteps(
+      all.concat([...uncommitted.values()]),
+      ({ records }) => records > 0,
+    );
+    const candidates = yield* selectCursors(all);
+    const refreshed = new Set([...candidates, ...this.#rotate(lagging)]);
+    for (const lag of refreshed) {
+      if (lag.records > 0) this.#refreshTimes(lag);
+      yield;
+    }
+    const cursors = yield* selectCursors(
       [...refreshed].filter(({ ref }) => ref.name !== UNCOMMITTED),
     );
     const sums = yield* sumGroups(replica, all, uncommitted);
-    const groups = selectWorst([...sums.values()], GROUPS_MAX, SEVERITIES);
+    const groups = yield* selectWorst(
+      [...sums.values()],
+      GROUPS_MAX,
+      SEVERITIES,
+    );
+    const unmeasured = yield* filterInSteps(lagging, ({ times }) => !times);
     return {
       cursors,
       omittedCursorCount: all.length - cursors.length,
       groups,
       omittedGroupCount: sums.size - groups.length,
-      unmeasuredCount: positions.filter(({ times }) => !times).length,
+      unmeasuredCount: unmeasured.length,
     };
   }
 
   /** Returns the worst-case lag of each log in which some group has no committed offset. */
-  *#countUncommitted(
-    replica: GroupReplica,
-  ): Generator<void, Map<LogId, CursorLag>> {
+  *#countUncommitted(replica: GroupReplica): Steps<Map<LogId, CursorLag>> {
     const lags = new Map<LogId, CursorLag>();
-    yield* forEachSlice(scanUncommitted(replica), (slice) => {
-      for (const item of slice) {
-        if (item === undefined || lags.has(item.logId)) continue;
-        const lag = this.#count(replica, {
-          logId: item.logId,
-          name: UNCOMMITTED,
-        });
-        if (lag !== undefined) lags.set(item.logId, lag);
-      }
+    yield* visitUncommitted(replica, (logId) => {
+      if (lags.has(logId)) return;
+      const lag = this.#count(replica, { logId, name: UNCOMMITTED });
+      if (lag !== undefined) lags.set(logId, lag);
     });
     return lags;
   }
@@ -209,8 +228,7 @@ export class LagSurvey {
   }
 
   /** Returns the next `ROTATION_STEP` cursors that lag. */
-  #rotate(all: readonly CursorLag[]): readonly CursorLag[] {
-    const lagging = all.filter(({ records }) => records > 0);
+  #rotate(lagging: readonly CursorLag[]): readonly CursorLag[] {
     if (lagging.length <= ROTATION_STEP) return lagging;
     const start = this.#rotationIndex < lagging.length
       ? this.#rotationIndex
@@ -251,48 +269,33 @@ export function toKey({ logId, name }: CursorRef): string {
   return `${logId} ${name}`;
 }
 
-/** Calls `visit` for consecutive slices of a sequence, and yields between them. */
-function* forEachSlice<T>(
-  items: Iterable<T>,
-  visit: (slice: readonly T[]) => void,
-): Generator<void, void> {
-  let slice: T[] = [];
-  for (const item of items) {
-    if (slice.length === SLICE_SIZE) {
-      visit(slice);
-      slice = [];
-      yield;
-    }
-    slice.push(item);
-  }
-  visit(slice);
-}
-
 /** Returns the worst cursors of each kind. */
-function selectCursors(lags: readonly CursorLag[]): CursorLag[] {
-  return [...Map.groupBy(lags, ({ kind }) => kind).values()].flatMap((
-    sameKind,
-  ) => selectWorst(sameKind, CURSORS_PER_KIND_MAX, SEVERITIES));
+function* selectCursors(lags: readonly CursorLag[]): Steps<CursorLag[]> {
+  const byKind = yield* groupInSteps(lags, ({ kind }) => kind);
+  const selected: CursorLag[] = [];
+  for (const sameKind of byKind.values()) {
+    selected.push(
+      ...yield* selectWorst(sameKind, CURSORS_PER_KIND_MAX, SEVERITIES),
+    );
+  }
+  return selected;
 }
 
-/** Returns the lag of each pair of a group and a topic. It yields between slices. */
+/** Returns the lag of each pair of a group and a topic. */
 function* sumGroups(
   replica: GroupReplica,
   cursors: readonly CursorLag[],
   uncommitted: ReadonlyMap<LogId, CursorLag>,
-): Generator<void, Map<string, GroupLag>> {
+): Steps<Map<string, GroupLag>> {
   const sums = new Map<string, GroupLag>();
-  yield* forEachSlice(cursors, (slice) => {
-    for (const lag of slice) {
-      if (lag.groupId !== undefined) addToGroup(sums, lag.groupId, lag);
-    }
-  });
+  for (const lag of cursors) {
+    if (lag.groupId !== undefined) addToGroup(sums, lag.groupId, lag);
+    yield;
+  }
   if (uncommitted.size === 0) return sums;
-  yield* forEachSlice(scanUncommitted(replica), (slice) => {
-    for (const item of slice) {
-      const lag = item && uncommitted.get(item.logId);
-      if (item && lag) addToGroup(sums, item.group, lag);
-    }
+  yield* visitUncommitted(replica, (logId, group) => {
+    const lag = uncommitted.get(logId);
+    if (lag !== undefined) addToGroup(sums, group, lag);
   });
   return sums;
 }

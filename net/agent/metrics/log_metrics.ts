@@ -7,6 +7,7 @@ import type { LogId } from "../../../core/ids.ts";
 import type { Logs, LogState } from "../../../core/cluster/logs.ts";
 import type { BytesByLog } from "../../../core/replica/bytes_by_log.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
+import type { Steps } from "../../../core/timing/steps.ts";
 import type { Metric, Sample } from "../../telemetry/metrics.ts";
 import { oncePerScrape } from "./per_scrape.ts";
 import { selectWorst } from "./worst_cases.ts";
@@ -14,6 +15,13 @@ import { selectWorst } from "./worst_cases.ts";
 /** The number of oldest logs that have series, and the number of largest other ones. */
 const LOGS_MAX = 100;
 const OTHER_LOGS_LABEL = "_other";
+
+/** The logs that have series, and the totals of the others. */
+interface LogSurvey {
+  readonly exported: readonly LogState[];
+  readonly omittedCount: number;
+  readonly omittedBytes: number;
+}
 
 const PER_LOG_METRICS: readonly (Omit<Metric, "read"> & {
   readonly read: (log: LogState) => number;
@@ -43,7 +51,7 @@ export function createLogMetrics(
   getReplica: () => Replica | undefined,
 ): readonly Metric[] {
   const getLogs = () => getReplica()?.sections.logs;
-  const getExported = oncePerScrape(() => listExportedLogs(getLogs()));
+  const { prepare, get } = oncePerScrape(() => surveyLogs(getLogs()));
   return [
     {
       name: "proglog_logs",
@@ -55,12 +63,14 @@ export function createLogMetrics(
       name: "proglog_logs_omitted",
       help: "Logs without series of their own.",
       type: "gauge",
-      read: () => [{ value: (getLogs()?.size ?? 0) - getExported().length }],
+      prepare,
+      read: () => [{ value: get().omittedCount }],
     },
     ...PER_LOG_METRICS.map((metric): Metric => ({
       ...metric,
+      prepare,
       read: () =>
-        getExported().map((log) => ({
+        get().exported.map((log) => ({
           labels: { log: log.name },
           value: metric.read(log),
         })),
@@ -69,7 +79,8 @@ export function createLogMetrics(
       name: "proglog_log_size_bytes",
       help: "Approximate size of the records of a log.",
       type: "gauge",
-      read: () => collectSizeSamples(getLogs(), getExported()),
+      prepare,
+      read: () => collectSizeSamples(get()),
     },
     {
       name: "proglog_log_bytes_total",
@@ -90,32 +101,58 @@ export function createLogMetrics(
 }
 
 /**
- * Returns the first `LOGS_MAX` logs in order of creation, starting with the
+ * Selects the first `LOGS_MAX` logs in order of creation, starting with the
  * default log, and the `LOGS_MAX` largest of the others.
  */
-function listExportedLogs(logs: Logs | undefined): LogState[] {
-  if (logs === undefined) return [];
-  const ids = [...logs.ids()];
-  const largestIds = selectWorst(ids.slice(LOGS_MAX), LOGS_MAX, [
-    (id) => logs.get(id)!.sizeBytes,
+function* surveyLogs(logs: Logs | undefined): Steps<LogSurvey> {
+  if (logs === undefined) {
+    return { exported: [], omittedCount: 0, omittedBytes: 0 };
+  }
+  const nonEmpty: { readonly id: LogId; readonly sizeBytes: number }[] = [];
+  // Empty logs fill the places that remain.
+  const firstIds = logs.ids().take(2 * LOGS_MAX).toArray();
+  const oldestIds = firstIds.slice(0, LOGS_MAX);
+  const lastOldestId = oldestIds.at(-1)!;
+  let totalBytes = 0;
+  for (const id of logs.scanNonEmptyLogs(({ id }) => id > lastOldestId)) {
+    if (id === undefined) yield;
+    else {
+      const { sizeBytes } = logs.get(id)!;
+      nonEmpty.push({ id, sizeBytes });
+      totalBytes += sizeBytes;
+    }
+  }
+  const largest = yield* selectWorst(nonEmpty, LOGS_MAX, [
+    ({ sizeBytes }) => sizeBytes,
   ]);
-  return [...ids.slice(0, LOGS_MAX), ...largestIds].map((id) => logs.get(id)!);
+  const ids = new Set([
+    ...oldestIds,
+    ...largest.map(({ id }) => id),
+    ...firstIds,
+  ]);
+  // The names are read in one step, so that no two series have the same one.
+  const exported = [...ids].slice(0, 2 * LOGS_MAX).flatMap((id) =>
+    logs.get(id) ?? []
+  );
+  return {
+    exported,
+    omittedCount: logs.size - exported.length,
+    omittedBytes: largest.reduce(
+      (rest, { sizeBytes }) => rest - sizeBytes,
+      totalBytes,
+    ),
+  };
 }
 
-function collectSizeSamples(
-  logs: Logs | undefined,
-  exported: readonly LogState[],
-): Sample[] {
+function collectSizeSamples({ exported, omittedBytes }: LogSurvey): Sample[] {
   const perLog = exported.map(({ name, sizeBytes }) => ({
     labels: { log: name },
     value: sizeBytes,
   }));
-  const exportedBytes = exported.reduce(
-    (sum, { sizeBytes }) => sum + sizeBytes,
-    0,
-  );
-  const value = Math.max(0, (logs?.sizeBytes ?? 0) - exportedBytes);
-  return [...perLog, { labels: { log: OTHER_LOGS_LABEL }, value }];
+  return [...perLog, {
+    labels: { log: OTHER_LOGS_LABEL },
+    value: omittedBytes,
+  }];
 }
 
 /**

@@ -3,14 +3,16 @@
  * the subsystem that produces them and are read at scrape time.
  */
 import type { MemberView } from "../../../core/swim/serf/events.ts";
+import type { Steps } from "../../../core/timing/steps.ts";
 import type { GrpcServer } from "../../protocol/grpc/server.ts";
-import type { Metric } from "../../telemetry/metrics.ts";
+import type { Metric, Sample } from "../../telemetry/metrics.ts";
 import type { SubjectLimits } from "../../service/limits/subject_limits.ts";
 import { GROUP_ZERO } from "../../../core/node/group_set.ts";
 import type { DiskMonitor } from "../disk_monitor.ts";
 import { createCallMetrics, createLimitMetrics } from "./call_metrics.ts";
 import { createConsumerMetrics } from "./consumer_metrics.ts";
 import type { ConsumerSources } from "./lag_survey.ts";
+import { oncePerScrape } from "./per_scrape.ts";
 import { createQueueMetrics, type QueueSources } from "./queue_metrics.ts";
 import type { EventCounts } from "./event_counts.ts";
 import { createKafkaMetrics, type KafkaSources } from "./kafka_metrics.ts";
@@ -39,7 +41,7 @@ export interface MetricSources
   readonly disk: Pick<DiskMonitor, "metrics">;
   readonly server: () => GrpcServer | undefined;
   readonly kafka: KafkaSources;
-  readonly tables: () => readonly TableReport[];
+  readonly tables: () => Steps<readonly TableReport[]>;
   readonly members: () => readonly MemberView[];
   /** Reports whether the node's access rules are too old to be used. */
   readonly isAccessExpired: () => boolean;
@@ -52,6 +54,7 @@ const MEMBER_STATUSES = ["alive", "leaving", "left", "failed"] as const;
 /** Returns all metrics of a node. */
 export function createNodeMetrics(sources: MetricSources): readonly Metric[] {
   const getReplica = () => sources.groups.groupZero;
+  const pausedLogs = oncePerScrape(() => countPausedLogs(sources));
   return [
     ...createCallMetrics(sources.server),
     ...createKafkaMetrics(sources.kafka),
@@ -69,12 +72,8 @@ export function createNodeMetrics(sources: MetricSources): readonly Metric[] {
       help:
         "Logs whose retention a restore has paused until an operator releases them.",
       type: "gauge",
-      read: () =>
-        sources.groups.groupZero === undefined ? [] : [{
-          value:
-            listPausedLogs(sources.groups.group.logs, sources.clock.wallMs())
-              .length,
-        }],
+      prepare: pausedLogs.prepare,
+      read: pausedLogs.get,
     },
     ...sources.events.metrics,
     ...createLimitMetrics(sources.limits),
@@ -113,4 +112,10 @@ export function createNodeMetrics(sources: MetricSources): readonly Metric[] {
     },
     ...createProcessMetrics(sources),
   ];
+}
+
+function* countPausedLogs({ groups, clock }: MetricSources): Steps<Sample[]> {
+  if (groups.groupZero === undefined) return [];
+  const names = yield* listPausedLogs(groups.group.logs, clock.wallMs());
+  return [{ value: names.length }];
 }

@@ -1,13 +1,27 @@
 /** Shares one computation among the metrics of a scrape. */
+import { assert } from "../../../core/assert.ts";
+import type { Steps } from "../../../core/timing/steps.ts";
+import type { Metric } from "../../telemetry/metrics.ts";
 
-/**
- * Returns a function that calls `compute` once for each scrape. A scrape reads all
- * metrics synchronously, so the result is kept until the next microtask.
- */
-export function oncePerScrape<T extends object>(compute: () => T): () => T {
-  let cached: T | undefined;
-  return () => {
-    if (cached === undefined) queueMicrotask(() => cached = undefined);
-    return cached ??= compute();
+/** A value that each scrape computes once. */
+export interface PerScrape<T> {
+  /** The `prepare` function of the metrics that call `get`. */
+  readonly prepare: NonNullable<Metric["prepare"]>;
+  readonly get: () => T;
+}
+
+/** Returns a value that is computed in steps before a scrape reads its metrics. */
+export function oncePerScrape<T extends object>(
+  compute: () => Steps<T>,
+): PerScrape<T> {
+  let value: T | undefined;
+  return {
+    async prepare(slicer) {
+      value = await slicer.run(compute());
+    },
+    get() {
+      assert(value !== undefined, "A metric was read before it was prepared");
+      return value;
+    },
   };
 }

@@ -6,6 +6,7 @@ import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
 import { isInternalCursor } from "../../../core/cluster/dead_letter_log.ts";
 import { type Cold, isCold } from "../../../core/cold_read.ts";
 import type { Clock } from "../../../core/env.ts";
+import { collectInSteps, type Steps } from "../../../core/timing/steps.ts";
 import type { LeaderQueues } from "../../service/queues/leader_queues.ts";
 import {
   computeQueueStats,
@@ -46,9 +47,12 @@ export interface QueueSources {
 /** Returns the backlog and failure metrics of work queues. */
 export function createQueueMetrics(sources: QueueSources): readonly Metric[] {
   const lastTimes = new LastKnown<QueueTimes>();
-  const getStats = oncePerScrape(() => collectQueueStats(sources, lastTimes));
+  const { prepare, get: getStats } = oncePerScrape(() =>
+    collectQueueStats(sources, lastTimes)
+  );
   return QUEUE_METRICS.map((metric) => ({
     ...metric,
+    prepare,
     read: () =>
       getStats().flatMap((stats) => {
         const value = metric.read(stats);
@@ -137,10 +141,10 @@ const QUEUE_METRICS: readonly (Omit<Metric, "read"> & {
   },
 ];
 
-function collectQueueStats(
+function* collectQueueStats(
   sources: QueueSources,
   lastTimes: LastKnown<QueueTimes>,
-): NamedQueueStats[] {
+): Steps<NamedQueueStats[]> {
   const { groups, queues } = sources;
   lastTimes.beginScrape();
   if (!groups.groupZero?.isLeader) return [];
@@ -148,23 +152,24 @@ function collectQueueStats(
   // Start scanning queues without workers, so that the next scrape has their
   // complete statistics.
   queues()?.scanAll();
-  return [...group.queues.values()].flatMap((state) => {
+  return yield* collectInSteps([...group.queues.values()], (state) => {
+    if (!groups.groupZero?.isLeader) return undefined;
     const name = group.logs.get(state.logId)?.name;
     const input = findQueueInput(sources, state);
     if (name === undefined || input === undefined || isInternalCursor(state)) {
-      return [];
+      return undefined;
     }
     const times = lastTimes.get(
       toKey(state),
       () => readQueueTimes(sources, state),
     );
-    return [{
+    return {
       ...countJobs(input),
       log: name,
       queue: state.name,
       times,
       isPaused: group.queues.pauses.has(state),
-    }];
+    };
   });
 }
 

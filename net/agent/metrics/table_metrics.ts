@@ -1,14 +1,15 @@
 /** Metrics of the tables that all subjects share. */
 import type { EvictionBound } from "../../../core/cluster/tables.ts";
+import type { Steps } from "../../../core/timing/steps.ts";
 import type { Labels, Metric, Sample } from "../../telemetry/metrics.ts";
 import type { TableReport } from "../table_usage.ts";
 import { oncePerScrape } from "./per_scrape.ts";
 
 /** Returns the size and the limit of each table, in total and for its main holders. */
 export function createTableMetrics(
-  report: () => readonly TableReport[],
+  report: () => Steps<readonly TableReport[]>,
 ): readonly Metric[] {
-  const getTables = oncePerScrape(report);
+  const { prepare, get: getTables } = oncePerScrape(report);
   const readTables = (field: "used" | "limit" | "omittedHolders"): Sample[] =>
     getTables().map((table) => ({
       labels: toLabels(table),
@@ -26,30 +27,35 @@ export function createTableMetrics(
       name: "proglog_table_entries",
       help: "Entries of a table that all subjects share.",
       type: "gauge",
+      prepare,
       read: () => readTables("used"),
     },
     {
       name: "proglog_table_limit_entries",
       help: "Limit of a shared table, without its headroom.",
       type: "gauge",
+      prepare,
       read: () => readTables("limit"),
     },
     {
       name: "proglog_table_subject_entries",
       help: "Entries that a subject holds in a shared table.",
       type: "gauge",
+      prepare,
       read: () => readHolders("used"),
     },
     {
       name: "proglog_table_subject_quota_entries",
       help: "Quota of a subject in a shared table, if it has one.",
       type: "gauge",
+      prepare,
       read: () => readHolders("quota"),
     },
     {
       name: "proglog_table_omitted_subjects",
       help: "Subjects that hold entries of a shared table but have no series.",
       type: "gauge",
+      prepare,
       read: () => readTables("omittedHolders"),
     },
   ];

@@ -1,12 +1,9 @@
-/** Finds and encodes the bindings that match filters, a bounded number per turn. */
+/** Finds the bindings that match filters, a bounded number per turn. */
 import type { AccessView, Grant } from "../../../core/cluster/access/types.ts";
 import type { Scheduler } from "../../../core/env.ts";
-import type { EncodedElements } from "../../protocol/kafka/long_array.ts";
-import { MessageWriter } from "../../protocol/kafka/message_writer.ts";
-import {
-  DESCRIBE_ACLS,
-  RESOURCE_ACLS,
-} from "../../protocol/kafka/messages/acls.ts";
+import { mapLazily } from "../../protocol/kafka/elements.ts";
+import type { DESCRIBE_ACLS } from "../../protocol/kafka/messages/acls.ts";
+import type { LazyResponseOf } from "../../protocol/kafka/schema.ts";
 import { listPage } from "../../service/access/listing.ts";
 import { TurnBudget } from "../../service/limits/turn_budget.ts";
 import {
@@ -18,7 +15,7 @@ import {
 } from "./acl_bindings.ts";
 import type { KafkaCall } from "./route.ts";
 
-/** The number of bindings that all requests together convert or encode in one turn. */
+/** The number of bindings that all requests together convert in one turn. */
 const BINDINGS_PER_TURN = 1_000;
 /** The cost of evaluating a filter, relative to converting a binding. */
 const FILTER_COST = 0.01;
@@ -61,12 +58,12 @@ export class AclListing {
     }
   }
 
-  /** Returns the resources of a DescribeAcls response. One with many ACLs is repeated. */
+  /** Returns the resources of a DescribeAcls response. */
   async describe(
     call: KafkaCall,
     view: AccessView,
     filter: AclFilter,
-  ): Promise<EncodedElements> {
+  ): Promise<LazyResponseOf<typeof DESCRIBE_ACLS>["resources"]> {
     const resources = new Map<string, Binding[]>();
     await this.scan(call, { view, filters: [filter] }, ({ binding }) => {
       const key =
@@ -75,26 +72,10 @@ export class AclListing {
       if (bindings === undefined) resources.set(key, [binding]);
       else bindings.push(binding);
     });
-    const version = call.apiVersion;
-    const isFlexible = version >= DESCRIBE_ACLS.flexibleVersionMin;
-    const writer = new MessageWriter({ version, isFlexible });
-    let count = 0;
-    for (const bindings of resources.values()) {
-      for (let start = 0; start < bindings.length; start += BINDINGS_PER_TURN) {
-        const acls = bindings.slice(start, start + BINDINGS_PER_TURN);
-        const pause = this.#budget.take(acls.length);
-        if (pause !== undefined) await pause;
-        const { resourceType, resourceName, patternType } = acls[0]!;
-        RESOURCE_ACLS.write(writer, {
-          resourceType,
-          resourceName,
-          patternType,
-          acls,
-        });
-        count += 1;
-      }
-    }
-    return { count, chunks: writer.finish() };
+    return mapLazily([...resources.values()], (acls) => {
+      const { resourceType, resourceName, patternType } = acls[0]!;
+      return { resourceType, resourceName, patternType, acls };
+    });
   }
 }
 

@@ -10,7 +10,7 @@ import {
   DELETE_ACLS,
   DESCRIBE_ACLS,
 } from "../../protocol/kafka/messages/acls.ts";
-import type { ResponseOf } from "../../protocol/kafka/schema.ts";
+import type { LazyResponseOf } from "../../protocol/kafka/schema.ts";
 import { ACCESS_CHANGES_MAX } from "../../access_types.ts";
 import { type AclFilter, isValidFilter, toGrant } from "./acl_bindings.ts";
 import { AclListing, type AclMatch } from "./acl_listing.ts";
@@ -87,7 +87,7 @@ class AclRequests {
   async describe(
     call: KafkaCall,
     filter: AclFilter,
-  ): Promise<ResponseOf<typeof DESCRIBE_ACLS>> {
+  ): Promise<LazyResponseOf<typeof DESCRIBE_ACLS>> {
     try {
       const view = await this.#context.service.access.view(call);
       checkFilters([filter]);
@@ -103,7 +103,7 @@ class AclRequests {
   async create(
     call: KafkaCall,
     creations: readonly AclFilter[],
-  ): Promise<ResponseOf<typeof CREATE_ACLS>> {
+  ): Promise<LazyResponseOf<typeof CREATE_ACLS>> {
     const { service } = this.#context;
     // A mirror that runs during an upgrade must not raise the feature level.
     if (
@@ -140,7 +140,7 @@ class AclRequests {
   async delete(
     call: KafkaCall,
     filters: readonly AclFilter[],
-  ): Promise<ResponseOf<typeof DELETE_ACLS>> {
+  ): Promise<LazyResponseOf<typeof DELETE_ACLS>> {
     const view = await this.#context.service.access.view(call, "alter");
     checkFilters(filters);
     const matches: AclMatch[] = [];

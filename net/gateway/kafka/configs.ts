@@ -5,6 +5,12 @@
 import { explainIgnoredConfig } from "../../../core/cluster/ignored_configs.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { quoteName } from "../../../core/names.ts";
+import {
+  collectInSteps,
+  filterInSteps,
+  listDistinct,
+} from "../../../core/timing/steps.ts";
+import { mapLazily } from "../../protocol/kafka/elements.ts";
 import { KAFKA_ERROR } from "../../protocol/kafka/error_codes.ts";
 import { LIST_CONFIG_RESOURCES } from "../../protocol/kafka/messages/admin.ts";
 import {
@@ -12,7 +18,7 @@ import {
   DESCRIBE_CONFIGS,
   INCREMENTAL_ALTER_CONFIGS,
 } from "../../protocol/kafka/messages/topics.ts";
-import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
+import type { LazyResponseOf, RequestOf } from "../../protocol/kafka/schema.ts";
 import {
   CONFIG_KEYS,
   configError,
@@ -20,6 +26,7 @@ import {
 } from "../../service/topics/config_keys.ts";
 import { formatLimit } from "../../service/topics/config_mapping.ts";
 import type { TopicInfo } from "../../service/topics/topic_changes.ts";
+import type { LookupResult } from "../../service/topics/topic_lookup.ts";
 import {
   invalidRequest,
   mapItems,
@@ -124,17 +131,24 @@ async function describe(
   { resources, includeSynonyms, includeDocumentation }: RequestOf<
     typeof DESCRIBE_CONFIGS
   >,
-): Promise<ResponseOf<typeof DESCRIBE_CONFIGS>> {
+): Promise<LazyResponseOf<typeof DESCRIBE_CONFIGS>> {
   const view = await context.viewCluster(call.signal);
   // A repeated resource is described once, which bounds the size of the response.
-  const distinct = [...Map.groupBy(resources, resourceKey).values()]
-    .map(([first]) => first!);
-  const names = distinct.filter((item) => item.resourceType === RESOURCE.topic)
-    .map(({ resourceName }) => resourceName);
-  const topics = (await context.service.topics.findConfigs(call, names))
-    .values();
-  const describeNextTopic = () => {
-    const topic = topics.next().value!;
+  const { service } = context;
+  const distinct = await service.runSteps(
+    call,
+    listDistinct(resources, resourceKey),
+  );
+  const isTopic = (item: Resource) => item.resourceType === RESOURCE.topic;
+  const names = await service.runSteps(
+    call,
+    collectInSteps(
+      distinct,
+      (item) => isTopic(item) ? item.resourceName : undefined,
+    ),
+  );
+  const topics = (await service.topics.findConfigs(call, names)).values();
+  const describeTopic = (topic: LookupResult) => {
     if (!isProglogError(topic)) return describeTopicConfigs(context, topic);
     const overrides = { unavailable: KAFKA_ERROR.LEADER_NOT_AVAILABLE };
     return reportAdminError(call, topic, overrides);
@@ -153,12 +167,24 @@ async function describe(
       ? configs
       : configs.map((config) => describeStaticConfig(resource, config));
   };
-  const results = await mapItems(
+  const statics = await service.runSteps(
+    call,
+    filterInSteps(distinct, (item) => !isTopic(item)),
+  );
+  const others = (await mapItems(statics, describeStatic)).values();
+  const found = await service.runSteps(
+    call,
+    collectInSteps(
+      distinct,
+      (item) =>
+        isTopic(item) ? { topic: topics.next().value! } : others.next().value!,
+    ),
+  );
+  const results = mapLazily(
     distinct,
-    async ({ configurationKeys, ...resource }) => {
-      const all = resource.resourceType === RESOURCE.topic
-        ? describeNextTopic()
-        : await describeStatic(resource);
+    ({ configurationKeys, ...resource }, index) => {
+      const item = found[index]!;
+      const all = "topic" in item ? describeTopic(item.topic) : item;
       if ("errorCode" in all) return { ...resource, ...all };
       const keys = new Set(configurationKeys);
       const configs = all.filter(({ name }) =>
@@ -229,7 +255,7 @@ async function listResources(
   context: KafkaContext,
   call: KafkaCall,
   { resourceTypes }: RequestOf<typeof LIST_CONFIG_RESOURCES>,
-): Promise<ResponseOf<typeof LIST_CONFIG_RESOURCES>> {
+): Promise<LazyResponseOf<typeof LIST_CONFIG_RESOURCES>> {
   if (call.apiVersion === 0) return { resources: [] };
   const known = new Set<number>(Object.values(RESOURCE));
   const types = resourceTypes.length === 0 ? known : new Set(resourceTypes);
@@ -240,19 +266,18 @@ async function listResources(
   const topics = types.has(RESOURCE.topic)
     ? await context.service.topics.list(call)
     : [];
-  const resources = [
-    ...[RESOURCE.brokerLogger, RESOURCE.broker].filter((type) =>
-      types.has(type)
-    )
-      .flatMap((resourceType) =>
-        brokers.map(({ id }) => ({ resourceType, resourceName: `${id}` }))
-      ),
-    ...topics.map(({ name }) => ({
+  const brokerResources = [RESOURCE.brokerLogger, RESOURCE.broker].filter((
+    type,
+  ) => types.has(type))
+    .flatMap((resourceType) =>
+      brokers.map(({ id }) => ({ resourceType, resourceName: `${id}` }))
+    );
+  const at = (index: number) =>
+    brokerResources[index] ?? {
       resourceType: RESOURCE.topic,
-      resourceName: name,
-    })),
-  ];
-  return { resources };
+      resourceName: topics[index - brokerResources.length]!.name,
+    };
+  return { resources: { length: brokerResources.length + topics.length, at } };
 }
 
 async function alter(
@@ -263,7 +288,7 @@ async function alter(
     readonly validateOnly: boolean;
     readonly replace: boolean;
   },
-): Promise<ResponseOf<typeof ALTER_CONFIGS>> {
+): Promise<LazyResponseOf<typeof ALTER_CONFIGS>> {
   const run = async (resource: Alteration): Promise<Partial<ErrorFields>> => {
     if (resource.resourceType !== RESOURCE.topic) {
       const error = readOnlyError(resource);

@@ -3,6 +3,12 @@ import { ProglogError } from "../../../core/errors.ts";
 import type { NamedPartitions } from "../../../core/kafka/consumer/types.ts";
 import type { GroupDescription } from "../../../core/kafka/types.ts";
 import { quoteName } from "../../../core/names.ts";
+import { filterInSteps, listDistinct } from "../../../core/timing/steps.ts";
+import {
+  type ElementOf,
+  type Elements,
+  mapLazily,
+} from "../../protocol/kafka/elements.ts";
 import {
   KAFKA_ERROR,
   type KafkaErrorCode,
@@ -13,7 +19,7 @@ import {
   DESCRIBE_GROUPS,
   LIST_GROUPS,
 } from "../../protocol/kafka/messages/groups.ts";
-import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
+import type { LazyResponseOf, RequestOf } from "../../protocol/kafka/schema.ts";
 import type {
   ConsumerGroupOperations,
   DescribedGroup,
@@ -34,7 +40,7 @@ const NOT_FOUND_VERSION = 6;
 /** One group in the response to a describe request. */
 type GroupOf<
   A extends typeof DESCRIBE_GROUPS | typeof CONSUMER_GROUP_DESCRIBE,
-> = NonNullable<ResponseOf<A>["groups"]>[number];
+> = ElementOf<LazyResponseOf<A>["groups"]>;
 
 /** The result of looking up a group. One that does not exist has neither error nor description. */
 interface FoundGroup {
@@ -50,14 +56,18 @@ export function groupRoutes(context: KafkaContext): readonly Route[] {
   return [
     route(DESCRIBE_GROUPS, async (call, request) => {
       const found = await findGroups(context, call, request);
-      return { groups: found.map((group) => toClassicGroup(group, call)) };
+      return {
+        groups: mapLazily(found, (group) => toClassicGroup(group, call)),
+      };
     }),
     route(CONSUMER_GROUP_DESCRIBE, async (call, request) => {
       const found = await findGroups(context, call, request);
       const ids = new TopicIds(context.getClusterId());
-      return { groups: found.map((group) => toConsumerGroup(group, ids)) };
+      return {
+        groups: mapLazily(found, (group) => toConsumerGroup(group, ids)),
+      };
     }),
-    route(LIST_GROUPS, (call, request) => list(operations, call, request)),
+    route(LIST_GROUPS, (call, request) => list(context, call, request)),
     route(
       DELETE_GROUPS,
       (call, request) => deleteAll(operations, call, request),
@@ -70,17 +80,20 @@ async function findGroups(
   context: KafkaContext,
   call: KafkaCall,
   request: RequestOf<typeof DESCRIBE_GROUPS>,
-): Promise<FoundGroup[]> {
+): Promise<Elements<FoundGroup>> {
   // Repeating the ID of a large group must not multiply the response.
-  const groupIds = [...new Set(request.groupIds)];
+  const groupIds = await context.service.runSteps(
+    call,
+    listDistinct(request.groupIds),
+  );
   let results: readonly DescribedGroup[];
   try {
     results = await context.service.consumerGroups.describe(call, groupIds);
   } catch (error) {
     const errorCode = reportGroupError(call, error);
-    return groupIds.map((groupId) => ({ groupId, errorCode }));
+    return mapLazily(groupIds, (groupId) => ({ groupId, errorCode }));
   }
-  return groupIds.map((groupId, index) => {
+  return mapLazily(groupIds, (groupId, index) => {
     const description = results[index];
     if (description instanceof ProglogError) {
       return { groupId, errorCode: reportGroupError(call, description) };
@@ -111,7 +124,7 @@ function toClassicGroup(
     groupState: description.state,
     protocolType: description.protocolType,
     protocolName: isStable ? description.protocolName : "",
-    members: description.members.map((member) => ({
+    members: mapLazily(description.members, (member) => ({
       ...member,
       metadata: isStable ? member.metadata : undefined,
       memberId: member.id,
@@ -140,7 +153,7 @@ function toConsumerGroup(
     ...description.consumer,
     groupState: description.state,
     assignorName: description.protocolName,
-    members: description.consumer.members.map((member) => ({
+    members: mapLazily(description.consumer.members, (member) => ({
       ...member,
       subscribedTopicNames: member.topicNames,
       subscribedTopicRegex: member.topicRegex,
@@ -166,22 +179,30 @@ function toNotFound(
 }
 
 async function list(
-  operations: ConsumerGroupOperations,
+  { service }: KafkaContext,
   call: KafkaCall,
   { statesFilter, typesFilter }: RequestOf<typeof LIST_GROUPS>,
-): Promise<ResponseOf<typeof LIST_GROUPS>> {
+): Promise<LazyResponseOf<typeof LIST_GROUPS>> {
   try {
-    const summaries = await operations.list(call, undefined);
+    const summaries = await service.consumerGroups.list(call, undefined);
     const matchesType = compileFilter(typesFilter);
     const matchesState = compileFilter(statesFilter);
-    const groups = summaries.filter(({ state, type }) =>
-      matchesState(state) && matchesType(type)
-    )
-      .map((group) => ({
-        ...group,
-        groupState: group.state,
-        groupType: group.type,
-      }));
+    const matching = await service.runSteps(
+      call,
+      filterInSteps(
+        summaries,
+        ({ state, type }) => matchesState(state) && matchesType(type),
+      ),
+    );
+    const groups = mapLazily(
+      matching,
+      ({ groupId, protocolType, state, type }) => ({
+        groupId,
+        protocolType,
+        groupState: state,
+        groupType: type,
+      }),
+    );
     return { groups };
   } catch (error) {
     const code = reportGroupError(call, error);
@@ -203,7 +224,7 @@ async function deleteAll(
   operations: ConsumerGroupOperations,
   call: KafkaCall,
   { groupIds }: RequestOf<typeof DELETE_GROUPS>,
-): Promise<ResponseOf<typeof DELETE_GROUPS>> {
+): Promise<LazyResponseOf<typeof DELETE_GROUPS>> {
   const results = [];
   for (const groupId of new Set(groupIds)) {
     if (call.isClosed) break;

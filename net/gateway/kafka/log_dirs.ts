@@ -1,7 +1,10 @@
 /** Serves DescribeLogDirs. Every node has one directory with all partitions. */
 import { isProglogError } from "../../../core/errors.ts";
+import { collectInSteps, groupInSteps } from "../../../core/timing/steps.ts";
+import { mapLazily } from "../../protocol/kafka/elements.ts";
 import { DESCRIBE_LOG_DIRS } from "../../protocol/kafka/messages/topics.ts";
-import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
+import type { LazyResponseOf, RequestOf } from "../../protocol/kafka/schema.ts";
+import type { LookupResult } from "../../service/topics/topic_lookup.ts";
 import { checkDenial, CLUSTER } from "./authorization.ts";
 import {
   type KafkaCall,
@@ -30,24 +33,32 @@ async function describeLogDirs(
   { service, getStorageSpace }: KafkaContext,
   call: KafkaCall,
   request: RequestOf<typeof DESCRIBE_LOG_DIRS>,
-): Promise<ResponseOf<typeof DESCRIBE_LOG_DIRS>> {
+): Promise<LazyResponseOf<typeof DESCRIBE_LOG_DIRS>> {
   const requested = request.topics &&
-    Map.groupBy(request.topics, ({ name }) => name);
+    await service.runSteps(
+      call,
+      groupInSteps(request.topics, ({ name }) => name),
+    );
   const found = requested === null
     ? await service.topics.list(call)
     : await service.topics.find(call, [...requested.keys()]);
   // If the rules have expired meanwhile, every topic would appear to be missing.
   call.peer.verify?.();
-  const topics = found.flatMap((info) => {
-    if (isProglogError(info)) return [];
+  const describe = (info: LookupResult) => {
+    if (isProglogError(info)) return undefined;
     const { name } = info;
     const sizes = service.topics.getPartitionSizes(info);
     const indexes = requested?.get(name)?.flatMap((it) => it.partitionIndexes);
-    const partitions = [...new Set(indexes ?? sizes.keys())]
-      .filter((index) => index in sizes)
-      .map((index) => ({ partitionIndex: index, sizeBytes: sizes[index] }));
-    return partitions.length === 0 ? [] : { name, partitions };
-  });
+    const existing = indexes === undefined
+      ? [...sizes.keys()]
+      : [...new Set(indexes)].filter((index) => index in sizes);
+    const partitions = mapLazily(
+      existing,
+      (index) => ({ partitionIndex: index, sizeBytes: sizes[index] }),
+    );
+    return partitions.length === 0 ? undefined : { name, partitions };
+  };
+  const topics = await service.runSteps(call, collectInSteps(found, describe));
   // Like `proglog status`, the figures of the volume need "admin" on the cluster.
   const isAdmin = service.permits(call, CLUSTER, "admin");
   const space = isAdmin ? getStorageSpace() : undefined;

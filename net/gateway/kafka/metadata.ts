@@ -5,11 +5,21 @@
  */
 import { isProglogError, type ProglogError } from "../../../core/errors.ts";
 import {
+  filterInSteps,
+  listDistinct,
+  mapInSteps,
+} from "../../../core/timing/steps.ts";
+import {
+  type ElementOf,
+  type Elements,
+  mapLazily,
+} from "../../protocol/kafka/elements.ts";
+import {
   KAFKA_ERROR,
   type KafkaErrorCode,
 } from "../../protocol/kafka/error_codes.ts";
 import { METADATA } from "../../protocol/kafka/messages/cluster.ts";
-import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
+import type { LazyResponseOf, RequestOf } from "../../protocol/kafka/schema.ts";
 import type { TopicInfo } from "../../service/topics/topic_changes.ts";
 import type { LookupResult } from "../../service/topics/topic_lookup.ts";
 import { mapItems } from "./admin_results.ts";
@@ -24,8 +34,8 @@ import {
 import { isTopicId, TopicIds } from "./topic_ids.ts";
 
 type Request = RequestOf<typeof METADATA>;
-type Response = ResponseOf<typeof METADATA>;
-type TopicResponse = NonNullable<Response["topics"]>[number];
+type Response = LazyResponseOf<typeof METADATA>;
+type TopicResponse = ElementOf<Response["topics"]>;
 type RequestedTopic = NonNullable<Request["topics"]>[number];
 
 /** A topic of the response, before the cluster's view is added. */
@@ -57,17 +67,26 @@ async function describe(
   const view = firstView.leader === undefined
     ? firstView
     : await context.viewCluster(call.signal);
-  const placement = describePlacement(view);
+  const { errorCode, leaderId, replicaNodes, isrNodes, offlineReplicas } =
+    describePlacement(view);
   const describeTopic = (
     { name, id, partitionCount }: TopicInfo,
     leaderEpoch: number,
   ) => ({
     name,
     topicId: ids.fromLogId(id),
-    partitions: Array.from(
-      { length: partitionCount },
-      (_, partitionIndex) => ({ partitionIndex, leaderEpoch, ...placement }),
-    ),
+    partitions: {
+      length: partitionCount,
+      at: (partitionIndex: number) => ({
+        errorCode,
+        partitionIndex,
+        leaderId,
+        leaderEpoch,
+        replicaNodes,
+        isrNodes,
+        offlineReplicas,
+      }),
+    },
     topicAuthorizedOperations: request.includeTopicAuthorizedOperations
       ? getAuthorizedOperations(context, call, { kind: "log", name })
       : undefined,
@@ -76,10 +95,15 @@ async function describe(
     brokers: view.brokers.map(({ id, ...rest }) => ({ nodeId: id, ...rest })),
     clusterId: view.clusterId,
     controllerId: view.leader?.id,
-    topics: found.map((topic) =>
-      "info" in topic
-        ? describeTopic(topic.info, context.service.topics.getEpoch(topic.info))
-        : topic.failure
+    topics: mapLazily(
+      found,
+      (topic) =>
+        "info" in topic
+          ? describeTopic(
+            topic.info,
+            context.service.topics.getEpoch(topic.info),
+          )
+          : topic.failure,
     ),
     clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
       ? getAuthorizedOperations(context, call, CLUSTER)
@@ -90,7 +114,7 @@ async function describe(
 /** Returns the fields that all partitions have in common. */
 export function describePlacement(
   { leader, brokers, voterIds }: ClusterView,
-): NonNullable<TopicResponse["partitions"]>[number] {
+): ElementOf<TopicResponse["partitions"]> {
   const isUp = (id: number) => brokers.some((broker) => broker.id === id);
   // Kafka's tools take the first replica for the preferred leader.
   const replicaNodes = [
@@ -109,21 +133,26 @@ async function findTopics(
   context: KafkaContext,
   call: KafkaCall,
   { request, ids }: { readonly request: Request; readonly ids: TopicIds },
-): Promise<Found[]> {
-  const { topics } = context.service;
+): Promise<Elements<Found>> {
+  const { service } = context;
   const isAll = call.apiVersion === 0 && request.topics?.length === 0;
   if (request.topics === null || isAll) {
-    return (await topics.list(call)).map((info) => ({ info }));
+    return mapLazily(await service.topics.list(call), (info) => ({ info }));
   }
-  const requested = removeDuplicates(request.topics);
-  const refs = requested.map((topic) =>
-    isById(topic) ? ids.toLogId(topic.topicId) : topic.name ?? ""
+  const requested = await service.runSteps(
+    call,
+    listDistinct(request.topics, toKey),
   );
-  const results = await topics.find(call, refs);
-  const missing = [...refs.entries()].filter(([index, ref]) =>
+  const toRef = (topic: RequestedTopic) =>
+    isById(topic) ? ids.toLogId(topic.topicId) : topic.name ?? "";
+  const refs = await service.runSteps(call, mapInSteps(requested, toRef));
+  const results = await service.topics.find(call, refs);
+  const isMissing = ([index, ref]: [number, string | number]): boolean =>
     typeof ref === "string" && isProglogError(results[index], "not_found") &&
-    !INTERNAL_TOPICS.includes(ref)
-  ).slice(0, CREATIONS_MAX);
+    !INTERNAL_TOPICS.includes(ref);
+  const missing =
+    (await service.runSteps(call, filterInSteps(refs.entries(), isMissing)))
+      .slice(0, CREATIONS_MAX);
   if (context.createsTopics && request.allowAutoTopicCreation) {
     await mapItems(missing, async ([index, name]) => {
       results[index] = await createOnFirstUse(context, call, `${name}`);
@@ -136,10 +165,12 @@ async function findTopics(
       });
     }
   }
-  return results.map((result, index) =>
-    isProglogError(result)
-      ? { failure: describeFailure(call, requested[index]!, result) }
-      : { info: result }
+  return mapLazily(
+    results,
+    (result, index) =>
+      isProglogError(result)
+        ? { failure: describeFailure(call, requested[index]!, result) }
+        : { info: result },
   );
 }
 
@@ -147,10 +178,8 @@ function isById({ name, topicId }: RequestedTopic): boolean {
   return !name && isTopicId(topicId);
 }
 
-function removeDuplicates(topics: readonly RequestedTopic[]): RequestedTopic[] {
-  const keyOf = (topic: RequestedTopic) =>
-    isById(topic) ? `id ${topic.topicId}` : `name ${topic.name ?? ""}`;
-  return [...new Map(topics.map((topic) => [keyOf(topic), topic])).values()];
+function toKey(topic: RequestedTopic): string {
+  return isById(topic) ? `id ${topic.topicId}` : `name ${topic.name ?? ""}`;
 }
 
 async function createOnFirstUse(

@@ -1,6 +1,8 @@
 /** Serves OffsetCommit, OffsetFetch and OffsetDelete. */
 import { Buffer } from "node:buffer";
 import { ProglogError } from "../../../core/errors.ts";
+import { groupInSteps, type Steps } from "../../../core/timing/steps.ts";
+import { mapLazily } from "../../protocol/kafka/elements.ts";
 import {
   KAFKA_ERROR,
   type KafkaErrorCode,
@@ -11,7 +13,7 @@ import {
   OFFSET_FETCH,
 } from "../../protocol/kafka/messages/offsets.ts";
 import type { TXN_OFFSET_COMMIT } from "../../protocol/kafka/messages/transactions.ts";
-import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
+import type { LazyResponseOf, RequestOf } from "../../protocol/kafka/schema.ts";
 import type {
   CommitFailure,
   CommitOffsetsRequest,
@@ -54,8 +56,14 @@ interface RequestedTopic {
 
 type RequestedTopics = RequestOf<typeof OFFSET_DELETE>["topics"];
 type RequestedGroup = RequestOf<typeof OFFSET_FETCH>["groups"][number];
-type TopicErrors = ResponseOf<typeof OFFSET_DELETE>["topics"];
-type FetchedTopics = ResponseOf<typeof OFFSET_FETCH>["topics"];
+type TopicErrors = LazyResponseOf<typeof OFFSET_DELETE>["topics"];
+type FetchedTopics = LazyResponseOf<typeof OFFSET_FETCH>["topics"];
+
+/** The result for one group in an OffsetFetch response. */
+interface FetchedGroup {
+  readonly errorCode: KafkaErrorCode;
+  readonly topics: FetchedTopics;
+}
 
 /** Returns the routes of the APIs for committed offsets. */
 export function offsetRoutes(context: KafkaContext): readonly Route[] {
@@ -88,7 +96,7 @@ export function offsetRoutes(context: KafkaContext): readonly Route[] {
     ),
     limitVersion(route(
       OFFSET_FETCH,
-      (call, request) => fetchOffsets(operations, call, request, getIds(call)),
+      (call, request) => fetchOffsets(context, call, request, getIds(call)),
     )),
     route(
       OFFSET_DELETE,
@@ -110,7 +118,7 @@ export async function serveCommit(
     /** Reports an error of the whole request, and returns its code. */
     readonly reportError: typeof reportCommitError;
   },
-): Promise<ResponseOf<typeof OFFSET_COMMIT>> {
+): Promise<LazyResponseOf<typeof OFFSET_COMMIT>> {
   const { groupId, generationId, memberId, groupInstanceId, topics } = request;
   const instanceId = groupInstanceId ?? undefined;
   const offsets = topics.flatMap((topic) =>
@@ -154,29 +162,30 @@ function toTopicRef(
 }
 
 async function fetchOffsets(
-  operations: ConsumerGroupOperations,
+  { service }: KafkaContext,
   call: KafkaCall,
   request: RequestOf<typeof OFFSET_FETCH>,
   ids: TopicIds | undefined,
-): Promise<ResponseOf<typeof OFFSET_FETCH>> {
+): Promise<LazyResponseOf<typeof OFFSET_FETCH>> {
   const isBatch = call.apiVersion >= MULTIPLE_GROUPS_VERSION;
   const requested = isBatch
     ? request.groups
     : [{ ...request, memberId: null, memberEpoch: -1 }];
-  const queries = toQueries(requested, ids).map((
-    query,
-  ) => ({ ...query, requiresStable: request.requireStable }));
+  const queries = await service.runSteps(
+    call,
+    toQueries({ ...request, groups: requested }, ids),
+  );
   let results: readonly FetchedOffsets[];
   try {
-    results = await operations.fetchOffsets(call, queries);
+    results = await service.consumerGroups.fetchOffsets(call, queries);
   } catch (error) {
     if (!(error instanceof ProglogError)) throw error;
     results = queries.map(() => error);
   }
-  const groups = queries.map((query, index) => ({
-    groupId: query.groupId,
-    ...toFetchedGroup(call, query, results[index] ?? [], ids),
-  }));
+  const groups = await service.runSteps(
+    call,
+    toFetchedGroups(call, { queries, results, ids }),
+  );
   return isBatch ? { groups } : { ...groups[0] };
 }
 
@@ -184,21 +193,24 @@ async function fetchOffsets(
  * Returns one query per group, with each partition once, so that repetitions in a
  * request cannot multiply the metadata in its response.
  */
-function toQueries(
-  groups: readonly RequestedGroup[],
+function* toQueries(
+  { groups, requireStable }: RequestOf<typeof OFFSET_FETCH>,
   ids: TopicIds | undefined,
-): OffsetsQuery[] {
-  const byGroup = Map.groupBy(groups, ({ groupId }) => groupId);
-  return [...byGroup].map(([groupId, requests]) => ({
-    groupId,
-    claim: toClaim(requests[0]!),
-    partitions: requests.some(({ topics }) => topics === null)
+): Steps<OffsetsQuery[]> {
+  const byGroup = yield* groupInSteps(groups, ({ groupId }) => groupId);
+  const queries: OffsetsQuery[] = [];
+  for (const [groupId, requests] of byGroup) {
+    const partitions = requests.some(({ topics }) => topics === null)
       ? undefined
-      : toDistinctPartitions(
-        requests.flatMap(({ topics }) => topics ?? []),
+      : yield* toDistinctPartitions(
+        requests.values().flatMap(({ topics }) => topics ?? []),
         ids,
-      ),
-  }));
+      );
+    const claim = toClaim(requests[0]!);
+    queries.push({ groupId, claim, partitions, requiresStable: requireStable });
+    yield;
+  }
+  return queries;
 }
 
 function toClaim(
@@ -212,24 +224,47 @@ function toClaim(
   };
 }
 
-function toDistinctPartitions(
-  topics: NonNullable<RequestedGroup["topics"]>,
+function* toDistinctPartitions(
+  topics: Iterable<NonNullable<RequestedGroup["topics"]>[number]>,
   ids: TopicIds | undefined,
-): OffsetsQuery["partitions"] {
-  const byName = Map.groupBy(topics, (item) => toTopicRef(item, ids).topic);
-  return [...byName.values()].flatMap((requests) => {
+): Steps<PartitionRef[]> {
+  const byName = yield* groupInSteps(
+    topics,
+    (item) => toTopicRef(item, ids).topic,
+  );
+  const refs: PartitionRef[] = [];
+  for (const requests of byName.values()) {
     const ref = toTopicRef(requests[0]!, ids);
     const indexes = new Set(requests.flatMap((item) => item.partitionIndexes));
-    return [...indexes].map((partition) => ({ ...ref, partition }));
-  });
+    for (const partition of indexes) refs.push({ partition, ...ref });
+    yield;
+  }
+  return refs;
 }
 
-function toFetchedGroup(
+function* toFetchedGroups(
+  call: KafkaCall,
+  { queries, results, ids }: {
+    readonly queries: readonly OffsetsQuery[];
+    readonly results: readonly FetchedOffsets[];
+    readonly ids: TopicIds | undefined;
+  },
+): Steps<(FetchedGroup & { readonly groupId: string })[]> {
+  const groups = [];
+  for (const [index, query] of queries.entries()) {
+    const group = yield* toFetchedGroup(call, query, results[index] ?? [], ids);
+    groups.push({ groupId: query.groupId, ...group });
+    yield;
+  }
+  return groups;
+}
+
+function* toFetchedGroup(
   call: KafkaCall,
   { partitions = [] }: OffsetsQuery,
   result: FetchedOffsets,
   ids: TopicIds | undefined,
-): { readonly errorCode: KafkaErrorCode; readonly topics: FetchedTopics } {
+): Steps<FetchedGroup> {
   if (typeof result === "string") {
     return { errorCode: toKafkaCode(result), topics: [] };
   }
@@ -237,10 +272,13 @@ function toFetchedGroup(
     const errorCode = reportGroupError(call, result);
     // Older versions can report the error only for each partition.
     const failed = call.apiVersion < GROUP_ERROR_VERSION ? partitions : [];
-    return { errorCode, topics: toFetchedTopics(failed, ids, () => errorCode) };
+    return {
+      errorCode,
+      topics: yield* toFetchedTopics(failed, ids, () => errorCode),
+    };
   }
   const report = createOffsetErrorReporter(call);
-  const topics = toFetchedTopics(
+  const topics = yield* toFetchedTopics(
     result,
     ids,
     ({ denial, isUnstable, hasUnknownId }) => {
@@ -252,16 +290,16 @@ function toFetchedGroup(
   return { errorCode: KAFKA_ERROR.NONE, topics };
 }
 
-function toFetchedTopics(
+function* toFetchedTopics(
   offsets: readonly FetchedOffset[],
   ids: TopicIds | undefined,
   getCode: (offset: FetchedOffset) => KafkaErrorCode,
-): FetchedTopics {
-  const byTopic = Map.groupBy(offsets, ({ topic }) => topic);
-  return [...byTopic].map(([name, partitions]) => ({
-    name,
+): Steps<FetchedTopics> {
+  const byTopic = yield* groupInSteps(offsets, ({ topic }) => topic);
+  return mapLazily([...byTopic.values()], (partitions) => ({
+    name: partitions[0]!.topic,
     topicId: ids && toTopicId(partitions[0]!, ids),
-    partitions: partitions.map((fetched) => ({
+    partitions: mapLazily(partitions, (fetched) => ({
       partitionIndex: fetched.partition,
       committedOffset: fetched.committed?.offset,
       committedLeaderEpoch: fetched.epoch,
@@ -283,7 +321,7 @@ async function deleteOffsets(
   operations: ConsumerGroupOperations,
   call: KafkaCall,
   { groupId, topics }: RequestOf<typeof OFFSET_DELETE>,
-): Promise<ResponseOf<typeof OFFSET_DELETE>> {
+): Promise<LazyResponseOf<typeof OFFSET_DELETE>> {
   const partitions = topics.flatMap(({ name, partitions }) =>
     partitions.map((item) => ({ topic: name, partition: item.partitionIndex }))
   );

@@ -3,6 +3,7 @@
  * and the flat lists of the service.
  */
 import { ProglogError } from "../../../core/errors.ts";
+import { mapInSteps, type Steps } from "../../../core/timing/steps.ts";
 import {
   type Outcome,
   toFailure,
@@ -26,6 +27,21 @@ export function flattenPartitions<Partition, T>(
     for (const partition of partitions) {
       converted.push(convert(name, partition));
     }
+  }
+  return converted;
+}
+
+/** Like `flattenPartitions`, with one step per topic. */
+export function* flattenInSteps<Partition, T>(
+  topics: readonly TopicEntry<Partition>[],
+  convert: (topic: string, partition: Partition) => T,
+): Steps<T[]> {
+  const converted: T[] = [];
+  for (const { name, partitions } of topics) {
+    for (const partition of partitions) {
+      converted.push(convert(name, partition));
+    }
+    yield;
   }
   return converted;
 }
@@ -65,6 +81,22 @@ export function nestOutcomes<Partition, T, Response>(
     name,
     partitions: partitions.map(convert),
   }));
+}
+
+/** Like `nestOutcomes`, with one step per topic. */
+export function nestInSteps<Partition, T, Response>(
+  call: KafkaCall,
+  { topics, outcomes }: {
+    readonly topics: readonly TopicEntry<Partition>[];
+    readonly outcomes: Outcomes<T>;
+  },
+  format: ResponseFormat<Partition, T, Response>,
+): Steps<TopicEntry<Response>[]> {
+  const convert = createConverter(call, outcomes, format);
+  return mapInSteps(
+    topics,
+    ({ name, partitions }) => ({ name, partitions: partitions.map(convert) }),
+  );
 }
 
 /**

@@ -14,7 +14,7 @@ import {
   READ_ERROR_CODES,
   READ_UNCOMMITTED,
 } from "./fetch.ts";
-import { flattenPartitions, nestOutcomes, settle } from "./partition_lists.ts";
+import { flattenInSteps, nestInSteps, settle } from "./partition_lists.ts";
 import {
   type KafkaCall,
   type KafkaContext,
@@ -61,35 +61,38 @@ async function listOffsets(
   call: KafkaCall,
   { topics, isolationLevel }: RequestOf<typeof LIST_OFFSETS>,
 ): Promise<ResponseOf<typeof LIST_OFFSETS>> {
-  const queries = flattenPartitions(topics, (topic, entry) => ({
-    topic,
-    partition: entry.partitionIndex,
-    target: SPECIAL_TARGETS.get(entry.timestamp) ?? { timeMs: entry.timestamp },
-    includesOpen: isolationLevel === READ_UNCOMMITTED,
-  }));
+  const queries = await service.runSteps(
+    call,
+    flattenInSteps(topics, (topic, entry) => ({
+      topic,
+      partition: entry.partitionIndex,
+      target: SPECIAL_TARGETS.get(entry.timestamp) ??
+        { timeMs: entry.timestamp },
+      includesOpen: isolationLevel === READ_UNCOMMITTED,
+    })),
+  );
   const outcomes = await settle<FoundOffset | undefined>(
     service.partitions.findOffsets(call, queries),
   );
-  return {
-    topics: nestOutcomes(call, { topics, outcomes }, {
-      errorCodes: Array.isArray(outcomes) ? READ_ERROR_CODES : NODE_ERROR_CODES,
-      succeeded: (
-        found,
-        { partitionIndex, maxNumOffsets, timestamp },
-      ): object =>
-        TIERED_TIMESTAMPS.includes(timestamp) ? { partitionIndex } : ({
-          partitionIndex,
-          offset: found?.offset,
-          timestamp: found?.timeMs,
-          leaderEpoch: found?.epoch,
-          oldStyleOffsets: found && maxNumOffsets > 0 ? [found.offset] : [],
-        }),
-      failed: ({ errorCode }, { partitionIndex }) => ({
+  const steps = nestInSteps(call, { topics, outcomes }, {
+    errorCodes: Array.isArray(outcomes) ? READ_ERROR_CODES : NODE_ERROR_CODES,
+    succeeded: (
+      found,
+      { partitionIndex, maxNumOffsets, timestamp },
+    ): object =>
+      TIERED_TIMESTAMPS.includes(timestamp) ? { partitionIndex } : ({
         partitionIndex,
-        errorCode,
+        offset: found?.offset,
+        timestamp: found?.timeMs,
+        leaderEpoch: found?.epoch,
+        oldStyleOffsets: found && maxNumOffsets > 0 ? [found.offset] : [],
       }),
+    failed: ({ errorCode }, { partitionIndex }) => ({
+      partitionIndex,
+      errorCode,
     }),
-  };
+  });
+  return { topics: await service.runSteps(call, steps) };
 }
 
 async function findEpochEnds(
@@ -97,28 +100,30 @@ async function findEpochEnds(
   call: KafkaCall,
   { topics }: RequestOf<typeof OFFSET_FOR_LEADER_EPOCH>,
 ): Promise<ResponseOf<typeof OFFSET_FOR_LEADER_EPOCH>> {
-  const queries = flattenPartitions(topics, (topic, entry) => ({
-    topic,
-    partition: entry.partitionIndex,
-    target: { endOfEpoch: entry.leaderEpoch },
-  }));
+  const queries = await service.runSteps(
+    call,
+    flattenInSteps(topics, (topic, entry) => ({
+      topic,
+      partition: entry.partitionIndex,
+      target: { endOfEpoch: entry.leaderEpoch },
+    })),
+  );
   const outcomes = await settle<FoundOffset | undefined>(
     service.partitions.findOffsets(call, queries),
   );
-  return {
-    topics: nestOutcomes(call, { topics, outcomes }, {
-      errorCodes: NODE_ERROR_CODES,
-      succeeded: (end, { partitionIndex }): object => ({
-        partitionIndex,
-        leaderEpoch: end?.epoch,
-        endOffset: end?.offset,
-      }),
-      failed: ({ errorCode }, { partitionIndex }) => ({
-        partitionIndex,
-        errorCode,
-      }),
+  const steps = nestInSteps(call, { topics, outcomes }, {
+    errorCodes: NODE_ERROR_CODES,
+    succeeded: (end, { partitionIndex }): object => ({
+      partitionIndex,
+      leaderEpoch: end?.epoch,
+      endOffset: end?.offset,
     }),
-  };
+    failed: ({ errorCode }, { partitionIndex }) => ({
+      partitionIndex,
+      errorCode,
+    }),
+  });
+  return { topics: await service.runSteps(call, steps) };
 }
 
 async function deleteRecords(
@@ -126,22 +131,24 @@ async function deleteRecords(
   call: KafkaCall,
   { topics }: RequestOf<typeof DELETE_RECORDS>,
 ): Promise<ResponseOf<typeof DELETE_RECORDS>> {
-  const trims = flattenPartitions(topics, (topic, entry) => ({
-    topic,
-    partition: entry.partitionIndex,
-    before: entry.offset === HIGH_WATERMARK ? "end" as const : entry.offset,
-  }));
+  const trims = await service.runSteps(
+    call,
+    flattenInSteps(topics, (topic, entry) => ({
+      topic,
+      partition: entry.partitionIndex,
+      before: entry.offset === HIGH_WATERMARK ? "end" as const : entry.offset,
+    })),
+  );
   const outcomes = await settle<number>(service.partitions.trim(call, trims));
-  return {
-    topics: nestOutcomes(call, { topics, outcomes }, {
-      succeeded: (lowWatermark, { partitionIndex }): object => ({
-        partitionIndex,
-        lowWatermark,
-      }),
-      failed: ({ errorCode }, { partitionIndex }) => ({
-        partitionIndex,
-        errorCode,
-      }),
+  const steps = nestInSteps(call, { topics, outcomes }, {
+    succeeded: (lowWatermark, { partitionIndex }): object => ({
+      partitionIndex,
+      lowWatermark,
     }),
-  };
+    failed: ({ errorCode }, { partitionIndex }) => ({
+      partitionIndex,
+      errorCode,
+    }),
+  });
+  return { topics: await service.runSteps(call, steps) };
 }

@@ -4,8 +4,8 @@ import type { LogId } from "../../../core/ids.ts";
 import type { NodeBudget } from "../../../core/node_budget.ts";
 import type {
   Api,
+  LazyResponseOf,
   RequestOf,
-  ResponseOf,
 } from "../../protocol/kafka/schema.ts";
 import type { ConnectionInput } from "../../service/partitions/partition_blocks.ts";
 import type { RackReplicas } from "../../service/partitions/read_replicas.ts";
@@ -135,7 +135,7 @@ export interface KafkaContext {
 export type Handler<A extends Api> = (
   call: KafkaCall,
   request: RequestOf<A>,
-) => ResponseOf<A> | undefined | Promise<ResponseOf<A> | undefined>;
+) => LazyResponseOf<A> | undefined | Promise<LazyResponseOf<A> | undefined>;
 
 /** An API and its handler, whose types `route` has checked against each other. */
 export interface Route {

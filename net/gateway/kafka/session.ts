@@ -14,8 +14,10 @@ import type { PartialMessage } from "../../protocol/kafka/frame.ts";
 import { KAFKA_ERROR } from "../../protocol/kafka/error_codes.ts";
 import {
   decodeRequestBody,
+  decodeRequestBodyInSteps,
   decodeRequestHeader,
   encodeResponse,
+  encodeResponseInSteps,
   peekApiKey,
   type RequestHeader,
 } from "../../protocol/kafka/header.ts";
@@ -24,7 +26,7 @@ import {
   SASL_AUTHENTICATE,
   SASL_HANDSHAKE,
 } from "../../protocol/kafka/messages/connection.ts";
-import { PRODUCE } from "../../protocol/kafka/messages/records.ts";
+import { FETCH, PRODUCE } from "../../protocol/kafka/messages/records.ts";
 import type {
   Api,
   RequestOf,
@@ -45,6 +47,8 @@ export const REQUEST_BYTES_MAX = 100 * 1024 * 1024;
 const CONTROL_REQUEST_BYTES_MAX = 32 * 1024 * 1024;
 /** Maximum size of a request from a client that has not authenticated. */
 export const ANONYMOUS_REQUEST_BYTES_MAX = 64 * 1024;
+/** Minimum size of a request that is decoded in steps. */
+const STEPPED_REQUEST_BYTES_MIN = 8 * 1024;
 /** Maximum number of errors that one request reports to the service. */
 const REPORTED_ERRORS_MAX = 16;
 /** The length at which the name of a client library is truncated. */
@@ -79,6 +83,7 @@ export interface SessionHost {
     | "watchConnection"
     | "reject"
     | "finish"
+    | "runSteps"
     | "partitions"
     | "transactions"
   >;
@@ -237,6 +242,17 @@ export class Session implements RequestHandler, OpenConnection {
     // Admission comes first, so that only known clients reach the decoder.
     const call = this.#createCall({ api, header, signal });
     call.admit();
+    if (message.length >= STEPPED_REQUEST_BYTES_MIN && !carriesRecords(api)) {
+      const steps = decodeRequestBodyInSteps(api, header, message);
+      return this.#host.service.runSteps(call, steps).then(
+        (request) => serve(call, route, request),
+        (cause) => {
+          throw call.abort(
+            call.isClosed ? cause : malformedError(api, header, cause),
+          );
+        },
+      );
+    }
     let request: unknown;
     try {
       request = decodeRequestBody(api, header, message);
@@ -394,7 +410,8 @@ async function serve(
 ): Promise<Response> {
   let response: Response;
   try {
-    response = call.encode(await route.handle(call, request));
+    const encoded = call.encode(await route.handle(call, request));
+    response = encoded instanceof Promise ? await encoded : encoded;
   } catch (error) {
     throw call.abort(error);
   }
@@ -468,21 +485,32 @@ class SessionCall implements KafkaCall, IncomingCall {
     }
   }
 
-  /** Encodes the result of the handler, with the longest delay that a quota imposes. */
-  encode(response: unknown): Response {
-    if (response === undefined) return undefined;
+  /** Encodes the result of the handler. Only the record path does so in one step. */
+  encode(result: unknown): Response | Promise<Response> {
+    if (result === undefined) return undefined;
     const { api, header } = this.#options;
+    const response = this.#addThrottleTime(result);
+    return carriesRecords(api)
+      ? encodeResponse(api, header, response)
+      : this.#host.service.runSteps(
+        this,
+        encodeResponseInSteps(api, header, response),
+      );
+  }
+
+  /** Returns a response with the longest delay that a quota imposes. */
+  #addThrottleTime(response: unknown): unknown {
     const fields = response as { readonly throttleTimeMs?: number };
     const throttleMs = Math.max(
       fields.throttleTimeMs ?? 0,
       this.#host.service.partitions.quota.getThrottleMs(this.peer, "requests"),
     );
-    if (throttleMs === 0) return encodeResponse(api, header, response);
+    if (throttleMs === 0) return response;
     const throttleTimeMs = Math.min(
       Math.ceil(throttleMs),
       THROTTLE_TIME_MAX_MS,
     );
-    return encodeResponse(api, header, { ...fields, throttleTimeMs });
+    return { ...fields, throttleTimeMs };
   }
 
   /** Ends a call that has a response. Its first error is its status. */
@@ -509,6 +537,11 @@ class SessionCall implements KafkaCall, IncomingCall {
 /** Returns the name of an API in logs, audit records and traces. */
 function toPath(api: Api): string {
   return `/kafka/${api.name}`;
+}
+
+/** Reports whether an API is on the record path, whose messages are coded in one step. */
+function carriesRecords({ key }: Api): boolean {
+  return key === PRODUCE.key || key === FETCH.key;
 }
 
 function servesVersion(api: Api, version: number): boolean {

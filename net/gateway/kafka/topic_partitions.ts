@@ -1,10 +1,18 @@
 /** Serves DescribeTopicPartitions, which returns the topics of Metadata in pages. */
 import { isProglogError } from "../../../core/errors.ts";
+import { compareText } from "../../../core/pack/sorted_list.ts";
+import {
+  collectInSteps,
+  listDistinct,
+  sortInSteps,
+  type Steps,
+} from "../../../core/timing/steps.ts";
+import type { ElementOf } from "../../protocol/kafka/elements.ts";
 import { KAFKA_ERROR } from "../../protocol/kafka/error_codes.ts";
 import { DESCRIBE_TOPIC_PARTITIONS } from "../../protocol/kafka/messages/admin.ts";
 import {
+  type LazyResponseOf,
   type RequestOf,
-  type ResponseOf,
   uuid,
 } from "../../protocol/kafka/schema.ts";
 import type { LookupResult } from "../../service/topics/topic_lookup.ts";
@@ -19,8 +27,9 @@ import {
 import { TopicIds } from "./topic_ids.ts";
 
 type Request = RequestOf<typeof DESCRIBE_TOPIC_PARTITIONS>;
-type Response = ResponseOf<typeof DESCRIBE_TOPIC_PARTITIONS>;
-type TopicResponse = NonNullable<Response["topics"]>[number];
+type Response = LazyResponseOf<typeof DESCRIBE_TOPIC_PARTITIONS>;
+type TopicResponse = ElementOf<Response["topics"]>;
+type Found = readonly [name: string, topic: LookupResult];
 
 /** Maximum number of partitions in a response. It is the default of a Kafka broker. */
 const PAGE_PARTITIONS_MAX = 2_000;
@@ -40,7 +49,6 @@ async function describePage(
   call: KafkaCall,
   request: Request,
 ): Promise<Response> {
-  const { cursor, responsePartitionLimit } = request;
   if (!hasValidCursor(request)) {
     const errorCode = KAFKA_ERROR.INVALID_REQUEST;
     return { topics: request.topics.map(({ name }) => ({ name, errorCode })) };
@@ -49,12 +57,28 @@ async function describePage(
   const ids = new TopicIds((await context.viewCluster(call.signal)).clusterId);
   const found = await findTopics(context, call, request);
   const placement = describePlacement(await context.viewCluster(call.signal));
+  return await context.service.runSteps(
+    call,
+    fillPage(context, call, { ...request, found, ids, placement }),
+  );
+}
+
+function* fillPage(
+  context: KafkaContext,
+  call: KafkaCall,
+  { cursor, responsePartitionLimit, found, ids, placement }: Request & {
+    readonly found: readonly Found[];
+    readonly ids: TopicIds;
+    readonly placement: ReturnType<typeof describePlacement>;
+  },
+): Steps<Response> {
   const topics: TopicResponse[] = [];
   let remaining = Math.max(
     1,
     Math.min(responsePartitionLimit, PAGE_PARTITIONS_MAX),
   );
   for (const [name, topic] of found) {
+    yield;
     if (remaining === 0) {
       return { topics, nextCursor: { topicName: name, partitionIndex: 0 } };
     }
@@ -111,17 +135,26 @@ async function findTopics(
   { service }: KafkaContext,
   call: KafkaCall,
   { topics, cursor }: Request,
-): Promise<(readonly [string, LookupResult])[]> {
-  const names = [...new Set(topics.map(({ name }) => name))];
-  const found = names.length === 0
-    ? (await service.topics.list(call)).map((topic) =>
-      [topic.name, topic] as const
-    )
-    : (await service.topics.find(call, names)).map((topic, index) =>
-      [names[index]!, topic] as const
-    );
-  return found.filter(([name]) => name >= (cursor?.topicName ?? "")).sort((
-    [a],
-    [b],
-  ) => a < b ? -1 : 1);
+): Promise<Found[]> {
+  const names = await service.runSteps(
+    call,
+    listDistinct(topics.values().map(({ name }) => name)),
+  );
+  const results: readonly LookupResult[] = names.length === 0
+    ? await service.topics.list(call)
+    : await service.topics.find(call, names);
+  const toFound = (
+    [index, topic]: [number, LookupResult],
+  ): Found | undefined => {
+    const name = isProglogError(topic) ? names[index]! : topic.name;
+    return name >= (cursor?.topicName ?? "") ? [name, topic] : undefined;
+  };
+  const found = await service.runSteps(
+    call,
+    collectInSteps(results.entries(), toFound),
+  );
+  return await service.runSteps(
+    call,
+    sortInSteps(found, (a, b) => compareText(a[0], b[0])),
+  );
 }

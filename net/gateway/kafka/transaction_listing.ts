@@ -4,18 +4,24 @@ import {
   type TransactionState,
 } from "../../../core/cluster/transactions/types.ts";
 import { ProglogError } from "../../../core/errors.ts";
+import {
+  groupInSteps,
+  listDistinct,
+  mapInSteps,
+} from "../../../core/timing/steps.ts";
+import { mapLazily } from "../../protocol/kafka/elements.ts";
 import { KAFKA_ERROR } from "../../protocol/kafka/error_codes.ts";
 import {
   DESCRIBE_PRODUCERS,
   DESCRIBE_TRANSACTIONS,
   LIST_TRANSACTIONS,
 } from "../../protocol/kafka/messages/transactions.ts";
-import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
+import type { LazyResponseOf, RequestOf } from "../../protocol/kafka/schema.ts";
 import { compileTopicPattern } from "../../service/consumer_groups/topic_pattern.ts";
-import type { TransactionOperations } from "../../service/transactions/transaction_operations.ts";
+import type { Service } from "../../service/service.ts";
 import { NODE_ERROR_CODES } from "./fetch.ts";
 import { reportGroupError } from "./group_errors.ts";
-import { flattenPartitions, nestOutcomes, settle } from "./partition_lists.ts";
+import { flattenInSteps, nestInSteps, settle } from "./partition_lists.ts";
 import {
   type KafkaCall,
   type KafkaContext,
@@ -43,31 +49,30 @@ const STATE_FILTERS: ReadonlySet<string> = new Set([
 export function transactionListingRoutes(
   { service }: KafkaContext,
 ): readonly Route[] {
-  const operations = service.transactions;
   return [
     route(
       LIST_TRANSACTIONS,
-      (call, request) => list(operations, call, request),
+      (call, request) => list(service, call, request),
     ),
     route(
       DESCRIBE_TRANSACTIONS,
-      (call, request) => describe(operations, call, request),
+      (call, request) => describe(service, call, request),
     ),
     route(
       DESCRIBE_PRODUCERS,
-      (call, request) => describeProducers(operations, call, request),
+      (call, request) => describeProducers(service, call, request),
     ),
   ];
 }
 
 async function list(
-  operations: TransactionOperations,
+  service: Service,
   call: KafkaCall,
   { stateFilters, producerIdFilters, durationFilter, transactionalIdPattern }:
     RequestOf<
       typeof LIST_TRANSACTIONS
     >,
-): Promise<ResponseOf<typeof LIST_TRANSACTIONS>> {
+): Promise<LazyResponseOf<typeof LIST_TRANSACTIONS>> {
   const compiled = transactionalIdPattern === ""
     ? undefined
     : compileTopicPattern(transactionalIdPattern);
@@ -79,7 +84,7 @@ async function list(
     names.has(STATE_NAMES[state])
   );
   try {
-    const summaries = await operations.list(call, {
+    const summaries = await service.transactions.list(call, {
       states: names.size > 0 ? new Set(states) : undefined,
       producerIds: producerIdFilters.length > 0
         ? new Set(producerIdFilters)
@@ -89,7 +94,7 @@ async function list(
     });
     return {
       unknownStateFilters: [...names.difference(STATE_FILTERS)],
-      transactionStates: summaries.map(({ id, producerId, state }) => (
+      transactionStates: mapLazily(summaries, ({ id, producerId, state }) => (
         {
           transactionalId: id,
           producerId,
@@ -107,14 +112,17 @@ async function list(
 }
 
 async function describe(
-  operations: TransactionOperations,
+  service: Service,
   call: KafkaCall,
   request: RequestOf<typeof DESCRIBE_TRANSACTIONS>,
-): Promise<ResponseOf<typeof DESCRIBE_TRANSACTIONS>> {
+): Promise<LazyResponseOf<typeof DESCRIBE_TRANSACTIONS>> {
   // Repetitions in a request must not multiply the size of its response.
-  const ids = [...new Set(request.transactionalIds)];
-  const outcomes = await settle(operations.describe(call, ids));
-  const transactionStates = ids.map((transactionalId, index) => {
+  const ids = await service.runSteps(
+    call,
+    listDistinct(request.transactionalIds),
+  );
+  const outcomes = await settle(service.transactions.describe(call, ids));
+  const transactionStates = mapLazily(ids, (transactionalId, index) => {
     const outcome = outcomes instanceof ProglogError
       ? outcomes
       : outcomes[index]!;
@@ -146,36 +154,46 @@ async function describe(
 }
 
 async function describeProducers(
-  operations: TransactionOperations,
+  service: Service,
   call: KafkaCall,
   request: RequestOf<typeof DESCRIBE_PRODUCERS>,
-): Promise<ResponseOf<typeof DESCRIBE_PRODUCERS>> {
+): Promise<LazyResponseOf<typeof DESCRIBE_PRODUCERS>> {
   // Repetitions in a request must not multiply the size of its response.
-  const byName = Map.groupBy(request.topics, ({ name }) => name);
-  const topics = Array.from(byName, ([name, entries]) => (
-    {
-      name,
-      partitions: [...new Set(entries.flatMap((entry) => entry.partitions))],
-    }
-  ));
-  const names = flattenPartitions(
-    topics,
-    (topic, partition) => ({ topic, partition }),
+  const byName = await service.runSteps(
+    call,
+    groupInSteps(request.topics, ({ name }) => name),
   );
-  const outcomes = await settle(operations.describeProducers(call, names));
-  return {
-    topics: nestOutcomes(call, { topics, outcomes }, {
-      errorCodes: NODE_ERROR_CODES,
-      succeeded: (producers, partitionIndex): object => ({
-        partitionIndex,
-        activeProducers: producers.map((producer) => ({
-          producerId: producer.producerId,
-          producerEpoch: producer.epoch,
-          lastTimestamp: producer.openedMs,
-          currentTxnStartOffset: producer.firstOffset,
-        })),
-      }),
-      failed: (fields, partitionIndex) => ({ partitionIndex, ...fields }),
+  const topics = await service.runSteps(
+    call,
+    mapInSteps(byName, ([name, entries]) => (
+      {
+        name,
+        partitions: [...new Set(entries.flatMap((entry) => entry.partitions))],
+      }
+    )),
+  );
+  const names = await service.runSteps(
+    call,
+    flattenInSteps(
+      topics,
+      (topic, partition) => ({ topic, partition }),
+    ),
+  );
+  const outcomes = await settle(
+    service.transactions.describeProducers(call, names),
+  );
+  const steps = nestInSteps(call, { topics, outcomes }, {
+    errorCodes: NODE_ERROR_CODES,
+    succeeded: (producers, partitionIndex): object => ({
+      partitionIndex,
+      activeProducers: producers.map((producer) => ({
+        producerId: producer.producerId,
+        producerEpoch: producer.epoch,
+        lastTimestamp: producer.openedMs,
+        currentTxnStartOffset: producer.firstOffset,
+      })),
     }),
-  };
+    failed: (fields, partitionIndex) => ({ partitionIndex, ...fields }),
+  });
+  return { topics: await service.runSteps(call, steps) };
 }

@@ -6,10 +6,12 @@
  *     request:  | API key: int16 | version: int16 | correlation ID: int32 | client ID |
  *     response: | correlation ID: int32 |
  */
+import type { Steps } from "../../../core/timing/steps.ts";
 import { MessageReader, type MessageVersion } from "./message_reader.ts";
 import { MessageWriter } from "./message_writer.ts";
 import { API_VERSIONS } from "./messages/connection.ts";
 import type { Api } from "./schema.ts";
+import { SteppedWriter } from "./stepped_writer.ts";
 
 /** The encoding of a request header. The client ID is never a compact string. */
 const HEADER_VERSION: MessageVersion = { version: 1, isFlexible: false };
@@ -51,11 +53,32 @@ export function decodeRequestBody(
   header: RequestHeader,
   message: Uint8Array,
 ): unknown {
+  return api.request.read(openBody(api, header, message));
+}
+
+/** Like `decodeRequestBody`, in steps. It takes more time in total. */
+export function* decodeRequestBodyInSteps(
+  api: Api,
+  header: RequestHeader,
+  message: Uint8Array,
+): Steps<unknown> {
+  const { request } = api;
+  const reader = openBody(api, header, message);
+  return request.readInSteps
+    ? yield* request.readInSteps(reader)
+    : request.read(reader);
+}
+
+function openBody(
+  api: Api,
+  header: RequestHeader,
+  message: Uint8Array,
+): MessageReader {
   const version = toMessageVersion(api, header.apiVersion);
   const reader = new MessageReader(message, version);
   reader.raw(header.sizeBytes);
   reader.skipTaggedFields();
-  return api.request.read(reader);
+  return reader;
 }
 
 /** Returns the chunks of a response, including its header. */
@@ -65,10 +88,30 @@ export function encodeResponse(
   response: unknown,
 ): readonly Uint8Array[] {
   const writer = new MessageWriter(toMessageVersion(api, header.apiVersion));
-  writer.int32(header.correlationId);
+  writeResponse(writer, api, header.correlationId, response);
+  return writer.finish();
+}
+
+/** Like `encodeResponse`, in steps. */
+export function encodeResponseInSteps(
+  api: Api,
+  header: Pick<RequestHeader, "apiVersion" | "correlationId">,
+  response: unknown,
+): Steps<readonly Uint8Array[]> {
+  const writer = new SteppedWriter(toMessageVersion(api, header.apiVersion));
+  writeResponse(writer, api, header.correlationId, response);
+  return writer.finishInSteps();
+}
+
+function writeResponse(
+  writer: MessageWriter,
+  api: Api,
+  correlationId: number,
+  response: unknown,
+): void {
+  writer.int32(correlationId);
   if (api.key !== API_VERSIONS.key) writer.endStruct();
   api.response.write(writer, response as never);
-  return writer.finish();
 }
 
 /** Returns the encoding of one version of an API. */

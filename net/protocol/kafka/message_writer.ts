@@ -3,6 +3,7 @@
  * record batches, are referenced instead of copied.
  */
 import { varintLength, writeVarint } from "../../../core/bytes/bytes.ts";
+import type { Elements } from "./elements.ts";
 import type { MessageVersion } from "./message_reader.ts";
 
 const INITIAL_BYTES = 256;
@@ -11,6 +12,11 @@ const REFERENCED_BYTES_MIN = 16 * 1024;
 /** Maximum size of a string. Only an error message can exceed it, and is cut. */
 const STRING_BYTES_MAX = 0x7fff;
 const INT64_MAX = 2n ** 63n - 1n;
+
+/** The encoding of an element of an array. */
+export interface ElementType<T> {
+  write(writer: MessageWriter, value: T): void;
+}
 
 const UTF8 = new TextEncoder();
 
@@ -92,6 +98,13 @@ export class MessageWriter implements MessageVersion {
     else this.int32(length);
   }
 
+  /** Writes the elements of an array, without its length. */
+  elements<T>(type: ElementType<T>, values: Elements<T>): void {
+    for (let index = 0; index < values.length; index++) {
+      type.write(this, values.at(index)!);
+    }
+  }
+
   /** Ends a structure. A flexible version gets an empty list of tagged fields. */
   endStruct(): void {
     if (this.isFlexible) this.int8(0);
@@ -101,6 +114,12 @@ export class MessageWriter implements MessageVersion {
   finish(): readonly Uint8Array[] {
     this.#endChunk();
     return this.#chunks;
+  }
+
+  /** Returns the chunks that were written since the last call, and removes them. */
+  protected takeChunks(): Uint8Array[] {
+    this.#endChunk();
+    return this.#chunks.splice(0);
   }
 
   /** Returns the position of `count` new bytes in `#buffer`, which it may replace. */

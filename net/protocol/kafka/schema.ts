@@ -3,12 +3,16 @@
  * reads and writes every version of its message, and from which the message's
  * TypeScript types are derived. Unknown tagged fields are skipped.
  */
+import { ITEMS_PER_STEP, type Steps } from "../../../core/timing/steps.ts";
+import type { Lazy } from "./elements.ts";
 import { MessageReader } from "./message_reader.ts";
 import { MessageWriter } from "./message_writer.ts";
 
 /** The encoding of a field that is read as `Value` and written from `Input`. */
 export interface Type<Value, Input = Value> {
   read(reader: MessageReader): Value;
+  /** Like `read`, in steps. Only a type that contains an array has it. */
+  readInSteps?: ((reader: MessageReader) => Steps<Value>) | undefined;
   write(writer: MessageWriter, value: Input): void;
   /** The value of the field if the version lacks it or the writer omits it. */
   readonly defaultValue: Value;
@@ -54,6 +58,8 @@ export interface Api<
 export type RequestOf<A extends Api> = ValueOf<A["request"]>;
 /** The response of an API, as a handler returns it. */
 export type ResponseOf<A extends Api> = InputOf<A["response"]>;
+/** A response whose arrays may be computed while it is encoded. */
+export type LazyResponseOf<A extends Api> = Lazy<ResponseOf<A>>;
 
 const NO_BYTES = new Uint8Array(0);
 const UUID_BYTES = 16;
@@ -156,9 +162,24 @@ export function nullableArray<Value, Input>(
       while (values.length < count) values.push(element.read(reader));
       return values;
     },
+    *readInSteps(reader) {
+      const count = reader.length();
+      if (count < 0) return null;
+      reader.countElements(count);
+      const values: Value[] = [];
+      while (values.length < count) {
+        values.push(
+          element.readInSteps
+            ? yield* element.readInSteps(reader)
+            : element.read(reader),
+        );
+        if (element.readInSteps || values.length % ITEMS_PER_STEP === 0) yield;
+      }
+      return values;
+    },
     write(writer, values) {
       writer.length(values?.length ?? -1);
-      for (const value of values ?? []) element.write(writer, value);
+      if (values) writer.elements(element, values);
     },
     defaultValue: null,
   };
@@ -168,8 +189,15 @@ export function nullableArray<Value, Input>(
 export function array<Value, Input>(
   element: Type<Value, Input>,
 ): Type<readonly Value[], readonly Input[]> {
-  const { read, write } = nullableArray(element);
-  return { read: (reader) => read(reader) ?? [], write, defaultValue: [] };
+  const { read, readInSteps, write } = nullableArray(element);
+  return {
+    read: (reader) => read(reader) ?? [],
+    *readInSteps(reader) {
+      return (yield* readInSteps!(reader)) ?? [];
+    },
+    write,
+    defaultValue: [],
+  };
 }
 
 /** Returns the type of a structure. Its fields are listed in wire order. */
@@ -187,7 +215,21 @@ export function struct<F extends Fields>(
   const defaults = Object.fromEntries(
     allRows.map(({ name, type }) => [name, type.defaultValue]),
   );
+  function* readInSteps(reader: MessageReader): Steps<StructValue<F>> {
+    const value = { ...defaults };
+    for (const row of rows) {
+      if (!isInVersion(row, reader.version)) continue;
+      const { name, type } = row;
+      value[name] = type.readInSteps
+        ? yield* type.readInSteps(reader)
+        : type.read(reader);
+    }
+    readTaggedFields(reader, taggedRows, value);
+    return value as StructValue<F>;
+  }
+  const hasArray = rows.some(({ type }) => type.readInSteps !== undefined);
   return {
+    readInSteps: hasArray ? readInSteps : undefined,
     read(reader) {
       const { version } = reader;
       const value = { ...defaults };

@@ -14,13 +14,13 @@ import type { LogStatus, NodeStatus } from "./agent_process.ts";
 const PAUSED_LOGS_MAX = 10;
 
 /** Returns the full status of a node. */
-export function statusReport(
+export async function statusReport(
   node: Node,
   status: NodeStatus,
-): Fields<api.GetStatusResponse> {
-  const { replica, clock, recordBytesMax } = node.raftGroup;
+): Promise<Fields<api.GetStatusResponse>> {
+  const { replica, clock, recordBytesMax, timeSlicer } = node.raftGroup;
   const paused = replica.isLeader
-    ? listPausedLogs(replica.logs, clock.wallMs())
+    ? await timeSlicer.run(listPausedLogs(replica.logs, clock.wallMs()))
     : [];
   return {
     ...status,

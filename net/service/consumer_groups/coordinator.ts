@@ -51,6 +51,8 @@ import type {
   SyncRequest,
   SyncResponse,
 } from "../../../core/kafka/types.ts";
+import type { Steps } from "../../../core/timing/steps.ts";
+import { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import type { GroupReplica } from "../replica.ts";
 import type { LeaderTerm } from "../leader_term.ts";
 import { CoordinatorBudget } from "./coordinator_budget.ts";
@@ -115,6 +117,8 @@ export class Coordinator {
   >();
   /** The term in which the groups were loaded. */
   #leaderTerm: AbortSignal | undefined;
+  /** Whether some stored groups with members may not be active yet. */
+  #isActivating = false;
   #nextTicket = 0;
   #cancelLoadRetry: (() => void) | undefined;
   #isClosed = false;
@@ -173,7 +177,7 @@ export class Coordinator {
     request: HeartbeatRequest,
   ): Promise<HeartbeatResponse> {
     const isJoin = request.memberEpoch === JOIN_EPOCH;
-    const active = this.#groups.get(groupId);
+    const active = this.#findActive(groupId);
     if (
       isJoin && active?.machine instanceof GroupMachine &&
       active.machine.isStoring
@@ -212,7 +216,7 @@ export class Coordinator {
 
   /** Returns the settings of a member of a group of the consumer protocol. */
   getSettings(groupId: string, memberId: string): ConsumerSettings | undefined {
-    const machine = this.#load() && this.#groups.get(groupId)?.machine;
+    const machine = this.#load() && this.#findActive(groupId)?.machine;
     return machine instanceof ConsumerMachine
       ? machine.getSettings(memberId)
       : undefined;
@@ -220,7 +224,7 @@ export class Coordinator {
 
   /** Returns the settings of all members of a group that use the consumer protocol. */
   listSettings(groupId: string): ConsumerSettings[] {
-    const machine = this.#groups.get(groupId)?.machine;
+    const machine = this.#findActive(groupId)?.machine;
     return machine instanceof ConsumerMachine ? machine.listSettings() : [];
   }
 
@@ -264,7 +268,7 @@ export class Coordinator {
     scope: CommitScope = {},
   ): GroupError | undefined {
     if (!this.#load()) return "not_coordinator";
-    const group = this.#groups.get(groupId);
+    const group = this.#findActive(groupId);
     if (group !== undefined) {
       return group.machine instanceof ConsumerMachine
         ? group.machine.checkCommit(claim, scope)
@@ -278,7 +282,7 @@ export class Coordinator {
   /** Returns the reason why a member may not fetch offsets. A classic group has none. */
   checkFetch(groupId: string, claim: MemberClaim): GroupError | undefined {
     if (!this.#load()) return "not_coordinator";
-    const machine = this.#groups.get(groupId)?.machine;
+    const machine = this.#findActive(groupId)?.machine;
     if (machine instanceof ConsumerMachine) return machine.checkFetch(claim);
     return this.#usesConsumerProtocol(groupId) ? "unknown_member" : undefined;
   }
@@ -286,7 +290,7 @@ export class Coordinator {
   /** Describes a group. Returns undefined if it is neither active nor stored. */
   describe(groupId: string): GroupDescription | undefined {
     if (!this.#load()) return undefined;
-    const group = this.#groups.get(groupId);
+    const group = this.#findActive(groupId);
     if (group !== undefined) return group.machine.describe();
     const stored = this.#options.store.get(groupId);
     if (stored === undefined) return undefined;
@@ -304,7 +308,7 @@ export class Coordinator {
 
   /** Returns the owner of an active group. */
   ownerOf(groupId: string): string | undefined {
-    return this.#load() ? this.#groups.get(groupId)?.owner : undefined;
+    return this.#load() ? this.#findActive(groupId)?.owner : undefined;
   }
 
   /** Drops a deleted group, unless a member has joined it in the meantime. */
@@ -321,17 +325,37 @@ export class Coordinator {
 
   /** Loads the stored groups once per term. Reports whether this node coordinates. */
   #load(): boolean {
-    const { leaderTerm: { confirmed }, replica, store } = this.#options;
+    const { leaderTerm: { confirmed }, replica } = this.#options;
     if (confirmed === undefined || this.#isClosed) return false;
     if (confirmed === this.#leaderTerm) return true;
     // A stale generation would be continued with IDs that are already in use.
     if (replica.isSkippingCommands) return false;
     this.#leaderTerm = confirmed;
     confirmed.addEventListener("abort", () => this.#unload(), { once: true });
-    for (const { id, owner, generation } of store.values()) {
-      if (generation?.members.length) this.#flush(this.#activate(id, owner));
-    }
+    this.#isActivating = true;
+    void new TimeSlicer(this.#options).run(this.#activateAll(confirmed));
     return true;
+  }
+
+  /** Activates the stored groups that have members, which starts their session timers. */
+  *#activateAll(term: AbortSignal): Steps {
+    for (const { id } of [...this.#options.store.values()]) {
+      this.#findActive(id);
+      yield;
+      if (term.aborted || this.#isClosed) return;
+    }
+    this.#isActivating = false;
+  }
+
+  /** Returns an active group. It activates one that `#activateAll` has not reached. */
+  #findActive(groupId: string): ActiveGroup | undefined {
+    if (this.#isActivating && !this.#groups.has(groupId)) {
+      const stored = this.#options.store.get(groupId);
+      if (stored?.generation?.members.length) {
+        this.#flush(this.#activate(groupId, stored.owner));
+      }
+    }
+    return this.#groups.get(groupId);
   }
 
   #retryLoad(): void {
@@ -345,6 +369,7 @@ export class Coordinator {
   }
 
   #unload(): void {
+    this.#isActivating = false;
     for (const group of this.#groups.values()) this.#closeGroup(group);
   }
 
@@ -365,7 +390,7 @@ export class Coordinator {
   #findForJoin(groupId: string, subject: string): ActiveGroup | GroupError {
     if (!this.#load()) return "not_coordinator";
     const owner = this.#options.store.get(groupId)?.owner ?? subject;
-    if (!this.#groups.has(groupId) && !this.#budget.allowsGroup(owner)) {
+    if (!this.#findActive(groupId) && !this.#budget.allowsGroup(owner)) {
       return "coordinator_not_available";
     }
     return this.#groups.get(groupId) ?? this.#activate(groupId, owner);
@@ -373,7 +398,7 @@ export class Coordinator {
 
   #findForMember(groupId: string): ActiveGroup | GroupError {
     if (!this.#load()) return "not_coordinator";
-    return this.#groups.get(groupId) ?? "unknown_member";
+    return this.#findActive(groupId) ?? "unknown_member";
   }
 
   #activate(id: string, owner: string): ActiveGroup {

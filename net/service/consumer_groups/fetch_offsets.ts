@@ -1,6 +1,7 @@
 /** Reads the committed offsets of consumer groups on the leader. */
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { GroupError, MemberClaim } from "../../../core/kafka/types.ts";
+import { ITEMS_PER_STEP, type Steps } from "../../../core/timing/steps.ts";
 import { isDenial } from "../guard.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { getTopicEpoch } from "../topics/topic_epochs.ts";
@@ -9,6 +10,7 @@ import {
   groupBarrier,
   type PartitionRef,
   PartitionResolver,
+  runScan,
 } from "./group_access.ts";
 import { authorizeGroup, identifyGroup } from "./group_store.ts";
 
@@ -54,25 +56,32 @@ export async function fetchOffsets(
   call: Call,
   queries: readonly OffsetsQuery[],
 ): Promise<readonly FetchedOffsets[]> {
-  await groupBarrier(raftGroup, call, queries.map(({ groupId }) => groupId));
-  const resolver = new PartitionResolver(
+  await groupBarrier(
     raftGroup,
-    call.peer,
-    "describe-offsets",
+    call,
+    queries.values().map(({ groupId }) => groupId),
   );
-  return queries.map((query) =>
-    readOffsets(raftGroup, query, { caller: call.peer, resolver })
-  );
+  return await runScan(raftGroup, call, readAll(raftGroup, call.peer, queries));
 }
 
-function readOffsets(
+function* readAll(
+  raftGroup: RaftGroup,
+  caller: Caller,
+  queries: readonly OffsetsQuery[],
+): Steps<FetchedOffsets[]> {
+  const results: FetchedOffsets[] = [];
+  for (const query of queries) {
+    if (results.length > 0) yield;
+    results.push(yield* readOffsets(raftGroup, query, caller));
+  }
+  return results;
+}
+
+function* readOffsets(
   raftGroup: RaftGroup,
   { groupId, partitions, claim, requiresStable }: OffsetsQuery,
-  { caller, resolver }: {
-    readonly caller: Caller;
-    readonly resolver: PartitionResolver;
-  },
-): FetchedOffsets {
+  caller: Caller,
+): Steps<FetchedOffsets> {
   try {
     authorizeGroup(raftGroup, caller, groupId, "describe");
   } catch (error) {
@@ -82,6 +91,9 @@ function readOffsets(
   const rejection = claim && raftGroup.coordinator.checkFetch(groupId, claim);
   if (rejection !== undefined) return rejection;
   const identity = identifyGroup(raftGroup, caller, groupId);
+  const createResolver = () =>
+    new PartitionResolver(raftGroup, caller, "describe-offsets");
+  let resolver = createResolver();
   const read = (ref: PartitionRef): FetchedOffset => {
     if (resolver.findName(ref) === undefined) {
       return { ...ref, hasUnknownId: true };
@@ -109,22 +121,31 @@ function readOffsets(
       epoch: getTopicEpoch(raftGroup.replica, logId),
     };
   };
-  return partitions?.map(read) ??
-    listPartitions(raftGroup, groupId).map(read).filter((
-      { committed, isUnstable },
-    ) => committed !== undefined || isUnstable);
+  const offsets: FetchedOffset[] = [];
+  let count = 0;
+  for (const ref of partitions ?? listPartitions(raftGroup, groupId)) {
+    const offset = read(ref);
+    if (partitions || offset.committed || offset.isUnstable) {
+      offsets.push(offset);
+    }
+    if (++count % ITEMS_PER_STEP !== 0) continue;
+    yield;
+    // The resolver caches topics, which may have been replaced.
+    resolver = createResolver();
+  }
+  return offsets;
 }
 
-/** Returns the partitions in which a group has an offset. */
-function listPartitions(
+/** Yields the partitions in which a group has an offset. */
+function* listPartitions(
   { replica }: RaftGroup,
   groupId: string,
-): PartitionRef[] {
+): Generator<PartitionRef> {
   const logIds = replica.consumerGroups.get(groupId)?.offsets.keys() ?? [];
-  return [...logIds].flatMap((logId) => {
+  for (const logId of [...logIds]) {
     const found = replica.topics.findByLog(logId);
-    if (found === undefined) return [];
+    if (found === undefined) continue;
     const { topic, partition } = found;
-    return { topic: topic.name, topicId: topic.logIds[0]!, partition };
-  });
+    yield { topic: topic.name, topicId: topic.logIds[0]!, partition };
+  }
 }

@@ -4,6 +4,7 @@ import type { Topic } from "../../../core/cluster/topics.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { quoteName } from "../../../core/names.ts";
+import { ITEMS_PER_STEP, type Steps } from "../../../core/timing/steps.ts";
 import { leaderBarrier } from "../barriers.ts";
 import { leaderContext } from "../leader_reads.ts";
 import type { RaftGroup } from "../raft_group.ts";
@@ -28,14 +29,16 @@ export interface PartitionRef {
 export async function groupBarrier(
   raftGroup: RaftGroup,
   call: Call,
-  groupIds: readonly string[] = [],
+  groupIds: Iterable<string> = [],
 ): Promise<void> {
   const leaderTerm = raftGroup.leaderTerm.confirmed ??
     await raftGroup.leaderTerm.confirm();
-  const writes = groupIds.flatMap((id) =>
-    raftGroup.offsetWriter.pending(id) ?? []
-  );
+  const writes: Promise<unknown>[] = [];
+  let count = 0;
   for (const id of groupIds) {
+    if (++count % ITEMS_PER_STEP === 0) await raftGroup.timeSlicer.yieldIfDue();
+    const write = raftGroup.offsetWriter.pending(id);
+    if (write !== undefined) writes.push(write);
     const transactionalWrite = raftGroup.transactions.waitForOffsets(id);
     if (transactionalWrite !== undefined) writes.push(transactionalWrite);
   }
@@ -56,6 +59,27 @@ export async function pauseScan(
   if (pause !== undefined) await pause;
   call.signal.throwIfAborted();
   leaderContext(raftGroup, call).recheck();
+}
+
+/**
+ * Runs a scan in time slices, after `groupBarrier`. Rejects if the request, the term or
+ * the caller's access ends meanwhile, because the remaining groups would appear to be missing.
+ */
+export async function runScan<T>(
+  raftGroup: RaftGroup,
+  call: Call,
+  steps: Steps<T>,
+): Promise<T> {
+  const leaderTerm = raftGroup.leaderTerm.confirmed ??
+    await raftGroup.leaderTerm.confirm();
+  return await raftGroup.timeSlicer.run(steps, {
+    throwIfAborted(): void {
+      call.signal.throwIfAborted();
+      leaderTerm.throwIfAborted();
+      checkStateComplete(raftGroup);
+      call.peer.verify?.();
+    },
+  });
 }
 
 /** Returns the current members of a group. */

@@ -1,5 +1,12 @@
 /** Selects consumer groups by name, owner, idle time or topic, on the leader. */
 import type { GroupDescription } from "../../../core/kafka/types.ts";
+import { compareText } from "../../../core/pack/sorted_list.ts";
+import {
+  collectInSteps,
+  filterInSteps,
+  sortInSteps,
+  type Steps,
+} from "../../../core/timing/steps.ts";
 import type * as api from "../../rpc/gen/proglog/v1/groups_pb.ts";
 import type { Plain } from "../../rpc/types.ts";
 import { type Access, createAccessPredicate } from "../ownership.ts";
@@ -10,7 +17,7 @@ import {
   CONSUMER_PROTOCOL,
   decodeAssignment,
 } from "../../../core/kafka/consumer_protocol.ts";
-import { currentMembers, pauseScan } from "./group_access.ts";
+import { currentMembers, pauseScan, runScan } from "./group_access.ts";
 import { findOwner, toGroupResource } from "./group_store.ts";
 
 /** The conditions that a group must meet. Empty fields match every group. */
@@ -26,19 +33,23 @@ export const ALL_GROUPS: GroupFilter = {
 };
 
 /** Returns the IDs of the groups that a caller may access, in no particular order. */
-export function listUsableGroups(
+export function* listUsableGroups(
   raftGroup: RaftGroup,
   caller: Caller,
   access: Access = "describe",
-): string[] {
+): Steps<string[]> {
   const mayAccess = createAccessPredicate(raftGroup.guard, caller);
-  const groupIds = new Set(raftGroup.coordinator.groupIds());
-  for (const { id } of raftGroup.replica.consumerGroups.values()) {
-    groupIds.add(id);
-  }
-  return [...groupIds].filter((groupId) =>
-    mayAccess(toGroupResource(raftGroup, groupId), access)
-  );
+  // Both lists are copied in one step, so a group that moves between them is listed once.
+  const activeIds = raftGroup.coordinator.groupIds();
+  const stored = [...raftGroup.replica.consumerGroups.values()];
+  const seenIds = new Set<string>();
+  const select = (id: string): string | undefined => {
+    if (seenIds.has(id)) return undefined;
+    seenIds.add(id);
+    return mayAccess(toGroupResource(raftGroup, id), access) ? id : undefined;
+  };
+  const active = yield* collectInSteps(activeIds, select);
+  return active.concat(yield* collectInSteps(stored, ({ id }) => select(id)));
 }
 
 /** Yields the IDs of the matching groups that a caller may access, in order, starting at `from`. */
@@ -52,8 +63,12 @@ export async function* selectGroups(
   },
 ): AsyncGenerator<string> {
   const matches = createMatcher(raftGroup, filter);
-  const groupIds = listUsableGroups(raftGroup, call.peer, access);
-  for (const groupId of groupIds.filter((id) => id >= from).sort()) {
+  function* listSorted(): Steps<string[]> {
+    const usable = yield* listUsableGroups(raftGroup, call.peer, access);
+    const remaining = yield* filterInSteps(usable, (id) => id >= from);
+    return yield* sortInSteps(remaining, compareText);
+  }
+  for (const groupId of await runScan(raftGroup, call, listSorted())) {
     await pauseScan(raftGroup, call);
     if (matches(groupId)) yield groupId;
   }

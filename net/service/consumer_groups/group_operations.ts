@@ -4,6 +4,11 @@
  */
 import { isProglogError, type ProglogError } from "../../../core/errors.ts";
 import type { GroupDescription } from "../../../core/kafka/types.ts";
+import {
+  collectInSteps,
+  mapInSteps,
+  type Steps,
+} from "../../../core/timing/steps.ts";
 import type { Dispatcher, UnaryOperation } from "../dispatcher.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Call } from "../types.ts";
@@ -23,7 +28,7 @@ import {
   fetchOffsets,
   type OffsetsQuery,
 } from "./fetch_offsets.ts";
-import { groupBarrier } from "./group_access.ts";
+import { groupBarrier, runScan } from "./group_access.ts";
 import { listUsableGroups } from "./group_filter.ts";
 import { authorizeGroup } from "./group_store.ts";
 
@@ -109,7 +114,7 @@ async function describeGroups(
   groupIds: readonly string[],
 ): Promise<readonly DescribedGroup[]> {
   await groupBarrier(raftGroup, call);
-  return groupIds.map((groupId) => {
+  const describe = (groupId: string): DescribedGroup => {
     try {
       authorizeGroup(raftGroup, call.peer, groupId, "describe");
     } catch (error) {
@@ -117,7 +122,8 @@ async function describeGroups(
       throw error;
     }
     return raftGroup.coordinator.describe(groupId);
-  });
+  };
+  return await runScan(raftGroup, call, mapInSteps(groupIds, describe));
 }
 
 async function listGroups(
@@ -129,15 +135,26 @@ async function listGroups(
   // Clients ask every broker, and merge the lists.
   if (!replica.isLeader) return [];
   await groupBarrier(raftGroup, call);
-  return listUsableGroups(raftGroup, call.peer).flatMap((groupId) => {
-    const found = raftGroup.coordinator.describe(groupId);
-    if (found === undefined) return [];
-    const type = found.consumer === undefined ? "classic" : "consumer";
-    return {
-      groupId,
-      type,
-      state: found.state,
-      protocolType: found.protocolType,
-    };
-  });
+  return await runScan(raftGroup, call, summarizeGroups(raftGroup, call));
+}
+
+function* summarizeGroups(
+  raftGroup: RaftGroup,
+  call: Call,
+): Steps<GroupSummary[]> {
+  const groupIds = yield* listUsableGroups(raftGroup, call.peer);
+  return yield* collectInSteps(
+    groupIds,
+    (groupId): GroupSummary | undefined => {
+      const found = raftGroup.coordinator.describe(groupId);
+      if (found === undefined) return undefined;
+      const type = found.consumer === undefined ? "classic" : "consumer";
+      return {
+        groupId,
+        type,
+        state: found.state,
+        protocolType: found.protocolType,
+      };
+    },
+  );
 }

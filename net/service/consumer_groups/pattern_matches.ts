@@ -5,6 +5,8 @@
  */
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { LinkedMap } from "../../../core/linked_map.ts";
+import { compareText } from "../../../core/pack/sorted_list.ts";
+import { filterInSteps, sortInSteps } from "../../../core/timing/steps.ts";
 import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import type { GroupReplica } from "../replica.ts";
 import type { Caller } from "../types.ts";
@@ -120,8 +122,8 @@ export class PatternMatches {
   async #scan(caller: Caller, pattern: TopicPattern): Promise<string[]> {
     const { replica, timeSlicer } = this.#host;
     // Metadata does not list these logs, which include the partitions after the first.
-    const names = [...replica.logs.names()].filter((name) =>
-      !name.includes("/")
+    const names = await timeSlicer.run(
+      filterInSteps([...replica.logs.names()], (name) => !name.includes("/")),
     );
     const permitted: string[] = [];
     for (
@@ -134,7 +136,7 @@ export class PatternMatches {
       if (nextSlice !== undefined) await nextSlice;
       if (mayConsume(this.#host, caller, name)) permitted.push(name);
     }
-    return permitted.sort();
+    return await timeSlicer.run(sortInSteps(permitted, compareText));
   }
 
   #evict(): void {

@@ -5,6 +5,12 @@
 import type { CursorState } from "../../../core/cluster/cursors.ts";
 import { isInternalCursor } from "../../../core/cluster/dead_letter_log.ts";
 import type { LogId } from "../../../core/ids.ts";
+import { compareText } from "../../../core/pack/sorted_list.ts";
+import {
+  filterInSteps,
+  sortInSteps,
+  type Steps,
+} from "../../../core/timing/steps.ts";
 import type { ListCursorsRequest } from "../../rpc/gen/proglog/v1/consumers_pb.ts";
 import type { Plain } from "../../rpc/types.ts";
 import { readWhenWarm } from "../cold_reads.ts";
@@ -47,10 +53,10 @@ export async function listCursors(
 ): Promise<CursorPage> {
   const { cursors, logs } = group.replica;
   const limit = Math.min(request.limit || PAGE_SIZE_MAX, PAGE_SIZE_MAX);
-  const matches = await findMatches(group, call, {
-    ...request,
-    limit: limit + 1,
-  });
+  const matches = await group.timeSlicer.run(
+    findMatches(group, call, { ...request, limit: limit + 1 }),
+    call.signal,
+  );
   const page = matches.slice(0, limit);
   const infos: CursorInfo[] = [];
   const context = leaderContext(group, call);
@@ -71,11 +77,11 @@ export async function listCursors(
 }
 
 /** Returns the first `limit` visible cursors after the page token, in order. */
-async function findMatches(
+function* findMatches(
   group: RaftGroup,
   call: Call,
   { log: logFilter, page, limit }: Plain<ListCursorsRequest>,
-): Promise<Match[]> {
+): Steps<Match[]> {
   const { cursors, logs } = group.replica;
   const logIdFilter = logFilter === undefined
     ? undefined
@@ -91,10 +97,13 @@ async function findMatches(
     return visible;
   };
   let matches: Match[] = [];
-  let visitedCount = 0;
-  for (const cursor of cursors.values()) {
-    await yieldIfDue(group, call, visitedCount++);
-    if (logIdFilter !== undefined && cursor.logId !== logIdFilter) continue;
+  // A live iterator would return a cursor again if it is deleted and recreated.
+  const candidates = yield* filterInSteps(
+    [...cursors.values()],
+    ({ logId }) => logId === (logIdFilter ?? logId),
+  );
+  for (const cursor of candidates) {
+    yield;
     if (isInternalCursor(cursor)) continue;
     const log = visibleName(cursor.logId);
     const key = `${log} ${cursor.name}`;
@@ -102,14 +111,21 @@ async function findMatches(
     if (isCursorHidden(group, call.peer, cursor)) continue;
     matches.push({ key, cursor });
     if (matches.length === MATCHES_MAX) {
-      matches = sortAndTruncate(matches, limit);
+      matches = yield* sortAndTruncate(matches, limit);
     }
   }
-  return sortAndTruncate(matches, limit);
+  return yield* sortAndTruncate(matches, limit);
 }
 
-function sortAndTruncate(matches: readonly Match[], count: number): Match[] {
-  return matches.toSorted((a, b) => a.key < b.key ? -1 : 1).slice(0, count);
+function* sortAndTruncate(
+  matches: readonly Match[],
+  count: number,
+): Steps<Match[]> {
+  const sorted = yield* sortInSteps(
+    matches,
+    (a, b) => compareText(a.key, b.key),
+  );
+  return sorted.slice(0, count);
 }
 
 async function yieldIfDue(

@@ -2,7 +2,9 @@
  * Lists the logs that a caller may see. There can be 100,000 logs, and each
  * needs a policy check, so the scan yields to the event loop.
  */
+import { binarySearch } from "../../../core/binary_search.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
+import { collectInSteps, type Steps } from "../../../core/timing/steps.ts";
 import {
   type ListLogsRequest,
   LogOrder,
@@ -18,8 +20,6 @@ import { createPartitionMerger } from "./merge_partitions.ts";
 const PAGE_SIZE_MAX = 1_000;
 /** Maximum number of labels on a page, so that it fits into one message. */
 const PAGE_LABELS_MAX = 4_000;
-/** Number of logs that a scan visits before it starts to yield. */
-const YIELD_THRESHOLD_COUNT = 10;
 
 /** One page of logs. */
 export interface LogPage {
@@ -34,27 +34,49 @@ export interface LogPage {
  * Returns one page of logs. Only a listing that is ordered by name can have
  * more than one page.
  */
-export async function listLogs(
+export function listLogs(
   group: RaftGroup,
   call: Call,
   request: Plain<ListLogsRequest>,
 ): Promise<LogPage> {
+  return group.timeSlicer.run(readPage(group, call, request), call.signal);
+}
+
+function* readPage(
+  group: RaftGroup,
+  call: Call,
+  request: Plain<ListLogsRequest>,
+): Steps<LogPage> {
   const limit = Math.min(request.limit || PAGE_SIZE_MAX, PAGE_SIZE_MAX);
   if (request.order !== LogOrder.NAME) {
-    const topLogs = await findTopLogs(group, call, { ...request, limit });
+    const topLogs = yield* findTopLogs(group, call, { ...request, limit });
     let labelCount = 0;
-    const logs = topLogs
-      .filter(({ labels }) => (labelCount += labels.size) <= PAGE_LABELS_MAX)
-      .map((log) =>
-        redactLog(group.guard, call.peer, describeLog(group.replica, log))
-      );
-    return { logs, nextPage: "", omittedCount: topLogs.length - logs.length };
+    const fitting = topLogs.filter(({ labels }) =>
+      (labelCount += labels.size) <= PAGE_LABELS_MAX
+    );
+    // A log may have been deleted since its visit, or renamed and visited again.
+    const logs = yield* collectInSteps(
+      fitting,
+      (log) =>
+        group.replica.logs.findId(log.name) === log.id
+          ? redactLog(group.guard, call.peer, describeLog(group.replica, log))
+          : undefined,
+    );
+    return {
+      logs,
+      nextPage: "",
+      omittedCount: topLogs.length - fitting.length,
+    };
   }
   const logs: LogInfo[] = [];
   let labelCount = 0;
   const toEntry = createEntryMapper(group, call, request);
-  for await (const state of scanLogs(group, call, request)) {
-    const log = toEntry(state);
+  const { prefix, page: after } = request;
+  for (const name of group.replica.logs.scanNames({ prefix, after })) {
+    yield;
+    if (name === undefined) continue;
+    const state = findLogState(group.replica, name);
+    const log = state && toEntry(state);
     if (log === undefined || !isVisible(group, call, log)) continue;
     if (logs.length === limit || labelCount >= PAGE_LABELS_MAX) {
       return { logs, nextPage: logs.at(-1)?.name ?? "" };
@@ -68,26 +90,29 @@ export async function listLogs(
 }
 
 /** Returns the largest or the most recently written logs, in descending order. */
-async function findTopLogs(
+function* findTopLogs(
   group: RaftGroup,
   call: Call,
   request: Plain<ListLogsRequest>,
-): Promise<LogState[]> {
+): Steps<LogState[]> {
   const { prefix, limit, order } = request;
   const sortKey = order === LogOrder.SIZE
     ? ({ sizeBytes }: LogState) => sizeBytes
     : ({ appendedMs }: LogState) => appendedMs;
   const topLogs: LogState[] = [];
   const toEntry = createEntryMapper(group, call, request);
-  for await (const state of scanLogs(group, call, { prefix, page: "" })) {
-    const log = toEntry(state);
+  for (const name of group.replica.logs.scanNames({ prefix, after: "" })) {
+    yield;
+    if (name === undefined) continue;
+    const state = findLogState(group.replica, name);
+    const log = state && toEntry(state);
     if (log === undefined) continue;
     const key = sortKey(log);
     const lowestRanked = topLogs.length < limit ? undefined : topLogs.at(-1);
     if (lowestRanked !== undefined && sortKey(lowestRanked) >= key) continue;
     if (!isVisible(group, call, log)) continue;
-    const index = topLogs.findIndex((other) => sortKey(other) < key);
-    topLogs.splice(index === -1 ? topLogs.length : index, 0, log);
+    const index = binarySearch(topLogs, (other) => sortKey(other) < key);
+    topLogs.splice(index, 0, log);
     if (topLogs.length > limit) topLogs.pop();
   }
   return topLogs;
@@ -109,34 +134,6 @@ function createEntryMapper(
       isVisible(group, call, { name }),
   );
   return (log) => isMatch(log.name) ? merge(log) : undefined;
-}
-
-/** Yields the logs with a prefix whose names sort after `page`, in name order. */
-export async function* scanLogs(
-  { replica, timeSlicer }: RaftGroup,
-  call: Call,
-  { prefix, page }: { readonly prefix: string; readonly page: string },
-): AsyncGenerator<LogState, void, undefined> {
-  let count = 0;
-  let after = page;
-  for (let isComplete = false; !isComplete;) {
-    isComplete = true;
-    for (const name of replica.logs.sortedNames({ prefix, after })) {
-      const log = findLogState(replica, name);
-      if (log !== undefined) yield log;
-      after = name;
-      count += 1;
-      const pause = count > YIELD_THRESHOLD_COUNT
-        ? timeSlicer.yieldIfDue()
-        : undefined;
-      if (pause === undefined) continue;
-      await pause;
-      call.signal.throwIfAborted();
-      // Logs may have been created or deleted, so the iterator is stale.
-      isComplete = false;
-      break;
-    }
-  }
 }
 
 function isVisible(

@@ -91,8 +91,11 @@ export function partitionsWithCursors(
   { replica }: RaftGroup,
   topic: Pick<Topic, "logIds">,
 ): LogWithCursors[] {
+  const ids = new Set(topic.logIds);
   const cursorsByLog = Map.groupBy(
-    [...replica.cursors.values()].filter((cursor) => !isInternalCursor(cursor)),
+    [...replica.cursors.values()].filter((cursor) =>
+      ids.has(cursor.logId) && !isInternalCursor(cursor)
+    ),
     ({ logId }) => logId,
   );
   return topic.logIds.map((id) => (

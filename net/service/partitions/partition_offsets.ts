@@ -1,6 +1,7 @@
 /** Finds offsets in partitions, and deletes the records before an offset. */
 import { ProglogError } from "../../../core/errors.ts";
 import { offset } from "../../../core/ids.ts";
+import { ITEMS_PER_STEP } from "../../../core/timing/steps.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { findByRecordTime } from "../records/record_time_search.ts";
 import { isOnlyCompacted } from "../topics/config_mapping.ts";
@@ -44,6 +45,9 @@ export interface FoundOffset {
   readonly epoch: number;
 }
 
+/** The number of queries of a request that never wait for a time slice. */
+const UNSLICED_QUERIES_MAX = 512;
+
 /**
  * Resolves to one outcome per query, which is undefined if no record matches.
  * Rejects with `not_leader`.
@@ -58,6 +62,13 @@ export async function findOffsets(
   const outcomes: Outcome<FoundOffset | undefined>[] = [];
   let lookup = new PartitionLookup(group, call, "describe-offsets");
   for (const query of queries) {
+    if (
+      outcomes.length >= UNSLICED_QUERIES_MAX &&
+      outcomes.length % ITEMS_PER_STEP === 0
+    ) {
+      await group.timeSlicer.yieldIfDue();
+      lookup = new PartitionLookup(group, call, "describe-offsets");
+    }
     const partition = lookup.find(query);
     const { target } = query;
     if (partition instanceof ProglogError) outcomes.push(partition);

@@ -2,9 +2,9 @@
 import { countWithheld } from "../../../core/cluster/log_ends.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
 import type { Topic } from "../../../core/cluster/topics.ts";
+import type { Steps } from "../../../core/timing/steps.ts";
 import type * as api from "../../rpc/gen/proglog/v1/topics_pb.ts";
 import type { Fields, Plain } from "../../rpc/types.ts";
-import { scanLogs } from "../logs/list_logs.ts";
 import { isPermitted, redactTopic, VIEW_ACTIONS } from "../logs/log_access.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Call } from "../types.ts";
@@ -20,15 +20,26 @@ const PAGE_SIZE_MAX = 1_000;
 const PAGE_CONFIGS_MAX = 4_000;
 
 /** Returns one page of the topics that the caller may see, ordered by name. */
-export async function listTopics(
+export function listTopics(
   group: RaftGroup,
   call: Call,
   request: Plain<api.ListTopicsRequest>,
 ): Promise<Fields<api.ListTopicsResponse>> {
+  return group.timeSlicer.run(readPage(group, call, request), call.signal);
+}
+
+function* readPage(
+  group: RaftGroup,
+  call: Call,
+  request: Plain<api.ListTopicsRequest>,
+): Steps<Fields<api.ListTopicsResponse>> {
   const limit = Math.min(request.limit || PAGE_SIZE_MAX, PAGE_SIZE_MAX);
   const topics: Fields<api.TopicInfo>[] = [];
   let configCount = 0;
-  for await (const { name } of scanLogs(group, call, request)) {
+  const { prefix, page: after } = request;
+  for (const name of group.replica.logs.scanNames({ prefix, after })) {
+    yield;
+    if (name === undefined) continue;
     const topic = findLiveTopic(group, name);
     const access = { log: name, actions: VIEW_ACTIONS };
     if (!topic || !isPermitted(group.guard, call.peer, access)) continue;

@@ -6,9 +6,14 @@ import type { Action } from "../../../core/actions.ts";
 import type { Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
+import {
+  collectInSteps,
+  filterInSteps,
+  mapInSteps,
+  type Steps,
+} from "../../../core/timing/steps.ts";
 import { logNameBarrier } from "../barriers.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import { TurnBudget } from "../limits/turn_budget.ts";
 import { authorizeAny, isPermitted, VIEW_ACTIONS } from "../logs/log_access.ts";
 import type { Node } from "../node.ts";
 import type { Call } from "../types.ts";
@@ -29,19 +34,15 @@ export type LookupResult = TopicInfo | ProglogError;
 
 /** How long a lookup waits for the read barrier before it uses the local state. */
 const BARRIER_WAIT_MS = 1_000;
-/** The number of topics that are described in one turn of the event loop. */
-const TOPICS_PER_TURN = 512;
 
 /** Finds the topics that a caller may see. */
 export class TopicLookup {
   readonly #node: Node;
   readonly #scheduler: Scheduler;
-  readonly #budget: TurnBudget;
 
   constructor(node: Node, scheduler: Scheduler) {
     this.#node = node;
     this.#scheduler = scheduler;
-    this.#budget = new TurnBudget(scheduler, TOPICS_PER_TURN);
   }
 
   /**
@@ -55,35 +56,23 @@ export class TopicLookup {
   ): Promise<LookupResult[]> {
     const group = this.#node.raftGroup;
     const isCurrent = refs.length > 0 && await this.catchUp(group);
-    const results: LookupResult[] = [];
-    for (const ref of refs) {
-      await this.#budget.take(1);
+    const steps = mapInSteps(refs, (ref): LookupResult => {
       try {
-        results.push(describeRef(group, call, ref, actions));
+        return describeRef(group, call, ref, actions);
       } catch (error) {
         if (!isProglogError(error)) throw error;
         const isUncertain = error.code === "not_found" && !isCurrent;
-        results.push(isUncertain ? staleStateError() : error);
+        return isUncertain ? staleStateError() : error;
       }
-    }
-    return results;
+    });
+    return await group.timeSlicer.run(steps, call.signal);
   }
 
   /** Returns the visible topics whose names have no "/", which Kafka forbids. */
   async list(call: Call): Promise<TopicInfo[]> {
     const group = this.#node.raftGroup;
     await this.catchUp(group);
-    const infos: TopicInfo[] = [];
-    for (const log of [...group.replica.logs.names()]) {
-      if (log.includes("/")) continue;
-      await this.#budget.take(1);
-      const topic = findLiveTopic(group, log);
-      const access = { log, actions: VIEW_ACTIONS };
-      if (topic && isPermitted(group.guard, call.peer, access)) {
-        infos.push(describeTopic(group, topic));
-      }
-    }
-    return infos;
+    return await group.timeSlicer.run(describeAll(group, call), call.signal);
   }
 
   /** Returns the size in bytes of each partition, or none if the topic is deleted. */
@@ -120,6 +109,20 @@ export class TopicLookup {
       cancel();
     }
   }
+}
+
+function* describeAll(group: RaftGroup, call: Call): Steps<TopicInfo[]> {
+  const names = yield* filterInSteps(
+    [...group.replica.logs.names()],
+    (name) => !name.includes("/"),
+  );
+  return yield* collectInSteps(names, (log) => {
+    const topic = findLiveTopic(group, log);
+    const access = { log, actions: VIEW_ACTIONS };
+    return topic && isPermitted(group.guard, call.peer, access)
+      ? describeTopic(group, topic)
+      : undefined;
+  });
 }
 
 function describeRef(

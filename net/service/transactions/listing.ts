@@ -7,13 +7,18 @@ import type {
   TransactionState,
 } from "../../../core/cluster/transactions/types.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { groupBarrier, pauseScan } from "../consumer_groups/group_access.ts";
+import {
+  ITEMS_PER_STEP,
+  mapInSteps,
+  type Steps,
+} from "../../../core/timing/steps.ts";
+import { groupBarrier, runScan } from "../consumer_groups/group_access.ts";
 import type { TopicPattern } from "../consumer_groups/topic_pattern.ts";
 import { isPermitted } from "../logs/log_access.ts";
 import { createTransactionPredicate } from "../ownership.ts";
 import {
-  findPartitions,
   type Outcome,
+  PartitionLookup,
   type PartitionName,
 } from "../partitions/partition_lookup.ts";
 import type { RaftGroup } from "../raft_group.ts";
@@ -21,8 +26,6 @@ import type { Call } from "../types.ts";
 import { transactionError } from "./errors.ts";
 import { authorizeProducer } from "./producer_requests.ts";
 
-/** The number of IDs that a listing examines before it may yield to the event loop. */
-const SCAN_STEP = 1_000;
 /** Maximum number of IDs in a listing, which Kafka's protocol cannot divide into pages. */
 const LISTED_IDS_MAX = 200_000;
 
@@ -67,6 +70,14 @@ export async function listTransactions(
   // Clients query every broker, and merge the lists.
   if (!raftGroup.replica.isLeader) return [];
   await groupBarrier(raftGroup, call);
+  return await runScan(raftGroup, call, scanIds(raftGroup, call, filter));
+}
+
+function* scanIds(
+  raftGroup: RaftGroup,
+  call: Call,
+  filter: TransactionFilter,
+): Steps<TransactionSummary[]> {
   const nowMs = raftGroup.clock.wallMs();
   const { transactions } = raftGroup.replica;
   const { states, ageMinMs, idPattern } = filter;
@@ -76,7 +87,7 @@ export async function listTransactions(
     ? [[...transactions.open]]
     : [[...transactions.recent], transactions.compacted.values()];
   const summaries: TransactionSummary[] = [];
-  let mayUse = createTransactionPredicate(
+  const mayUse = createTransactionPredicate(
     raftGroup.guard,
     call.peer,
     "describe",
@@ -84,14 +95,7 @@ export async function listTransactions(
   let scanned = 0;
   for (const transaction of sources.values().flatMap((source) => source)) {
     // A single match can take milliseconds.
-    if (++scanned % SCAN_STEP === 0 || idPattern !== undefined) {
-      await pauseScan(raftGroup, call);
-      mayUse = createTransactionPredicate(
-        raftGroup.guard,
-        call.peer,
-        "describe",
-      );
-    }
+    if (++scanned % ITEMS_PER_STEP === 0 || idPattern !== undefined) yield;
     if (!matches(transaction, filter, nowMs) || !mayUse(transaction)) continue;
     if (idPattern?.matches(transaction.id) === false) continue;
     if (summaries.length === LISTED_IDS_MAX) {
@@ -131,15 +135,11 @@ export async function describeTransactions(
   authorizeProducer(raftGroup, call);
   await groupBarrier(raftGroup, call);
   const unknownError = transactionError("unknown_id", { id: undefined });
-  const outcomes: Outcome<TransactionDescription>[] = [];
-  for (const id of ids) {
-    await pauseScan(raftGroup, call);
+  const steps = mapInSteps(ids, (id) => {
     const transaction = raftGroup.replica.transactions.get(id);
-    outcomes.push(
-      transaction ? describe(raftGroup, call, transaction) : unknownError,
-    );
-  }
-  return outcomes;
+    return transaction ? describe(raftGroup, call, transaction) : unknownError;
+  });
+  return await runScan(raftGroup, call, steps);
 }
 
 function describe(
@@ -167,11 +167,10 @@ export async function describeProducers(
   names: readonly PartitionName[],
 ): Promise<Outcome<ActiveProducer[]>[]> {
   await groupBarrier(raftGroup, call);
-  const partitions = await findPartitions(raftGroup, call, {
-    action: "consume",
-    names,
-  });
-  return partitions.map((partition) => {
+  const steps = mapInSteps(names, (name) => {
+    const partition = new PartitionLookup(raftGroup, call, "consume").find(
+      name,
+    );
     if (partition instanceof ProglogError) return partition;
     const { logId } = partition;
     const members = raftGroup.replica.transactions.logs.get(logId)?.members ??
@@ -180,4 +179,5 @@ export async function describeProducers(
       { producerId, epoch, openedMs, firstOffset: ranges.get(logId)?.[0]?.from }
     ));
   });
+  return await runScan(raftGroup, call, steps);
 }

@@ -9,6 +9,7 @@ import {
 import { readFence } from "../../../core/cluster/transactions/fence_label.ts";
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
 import { LOG_LABELS_MAX } from "../../../core/limits.ts";
+import { finishSteps } from "../../../core/timing/steps.ts";
 import { ArchiveWorld } from "./archive_world.ts";
 
 /** Restores 60 records 20 s after their loss, and starts a node with the given limits. */
@@ -64,9 +65,12 @@ for (
     // The expiry clock does not count the time before the start.
     await time.run(16_000);
     assert.deepEqual(await world.readValues(replica), cluster.values);
-    assert.deepEqual(listPausedLogs(replica.sections.logs, time.wallMs()), [
-      "default",
-    ]);
+    assert.deepEqual(
+      finishSteps(listPausedLogs(replica.sections.logs, time.wallMs())),
+      [
+        "default",
+      ],
+    );
     await time.settled(replica.execute(createPauseCommand(DEFAULT_LOG_ID, "")));
     await time.until(() => replica.lowestOffset > 0, 5_000);
   });
@@ -86,7 +90,7 @@ Deno.test("a restore keeps an expired stream, and resumes the retention of logs 
   const replica = await start();
   await cluster.time.until(() => replica.lowestOffset === 60, 30_000);
   assert.deepEqual(
-    listPausedLogs(replica.sections.logs, cluster.time.wallMs()),
+    finishSteps(listPausedLogs(replica.sections.logs, cluster.time.wallMs())),
     ["stream"],
   );
 });
@@ -106,7 +110,9 @@ for (const freeCount of [0, 1, 2]) {
     await cluster.time.run(16_000);
     const { sections } = replica;
     assert.deepEqual(await cluster.world.readValues(replica), cluster.values);
-    assert.deepEqual(listPausedLogs(sections.logs, 0), ["default"]);
+    assert.deepEqual(finishSteps(listPausedLogs(sections.logs, 0)), [
+      "default",
+    ]);
     assert.equal(readFence(sections.logs), "requested");
     assert.equal(sections.features.level === 10, freeCount < 2);
   });

@@ -266,7 +266,8 @@ Deno.test("Topics rejects every truncation of a command", () => {
 
 Deno.test("Topics does not update the sorted names once per partition of a large topic", () => {
   const f = setUp();
-  const list = () => [...f.logs.sortedNames({ prefix: "a", after: "" })];
+  const list = () =>
+    [...f.logs.scanNames({ prefix: "a", after: "" })].filter(Boolean);
   for (const name of "bcdefghij") f.create(name, 10_000);
   const assertFast = (apply: () => string) => {
     const startMs = threadCpuMs();

@@ -1,5 +1,6 @@
 /** Tests the metrics of logs, cursors, queues and consumer groups beyond their limits. */
 import assert from "node:assert/strict";
+import { finishSteps } from "../../../core/timing/steps.ts";
 import { LastKnown } from "../../../net/agent/metrics/last_known.ts";
 import { computeLag } from "../../../net/service/consumers/cursor_lag.ts";
 import { selectWorst } from "../../../net/agent/metrics/worst_cases.ts";
@@ -14,7 +15,9 @@ const range = (length: number) => Array.from({ length }, (_, n) => n);
 Deno.test("selectWorst() keeps an equal share of the worst items of each severity", () => {
   const item = fc.record({ a: fc.nat(30), b: fc.nat(30) });
   fc.assert(fc.property(fc.array(item, { size: "large" }), (items) => {
-    const selected = selectWorst(items, 6, [({ a }) => a, ({ b }) => b]);
+    const selected = finishSteps(
+      selectWorst(items, 6, [({ a }) => a, ({ b }) => b]),
+    );
     assert.equal(new Set(selected).size, Math.min(items.length, 6));
     for (const key of ["a", "b"] as const) {
       const findWorst = (list: typeof selected) =>

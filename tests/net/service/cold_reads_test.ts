@@ -357,9 +357,12 @@ testCold(
     await f.run(cursors.put, CURSOR);
     const groupZero = { isLeader: true, log: () => f.findLog(LOG) };
     const groups = { groupZero, group: f.group.replica };
-    const metrics = createConsumerMetrics({ clock: f.time, groups } as never);
+    const metrics = createConsumerMetrics(
+      { clock: f.time, scheduler: f.time, groups } as never,
+    );
     const scrape = async () => {
       await settle();
+      await metrics[0]!.prepare!(f.group.timeSlicer);
       return ["records", "seconds"].map((unit) => {
         const metric = metrics.find(({ name }) =>
           name.endsWith(`lag_${unit}`)

@@ -1,6 +1,7 @@
 /** Tests the Prometheus and OpenMetrics exposition formats. */
 import assert from "node:assert/strict";
 import { Histogram } from "../../../core/histogram.ts";
+import { finishSteps } from "../../../core/timing/steps.ts";
 import {
   formatMetrics,
   type Metric,
@@ -33,9 +34,14 @@ function createHistogram(): Histogram {
   return histogram;
 }
 
+const SCRAPED = METRICS.map((metric) => ({
+  ...metric,
+  samples: [...metric.read()],
+}));
+
 Deno.test("formatMetrics() writes counters and histograms in the Prometheus text format", () => {
   assert.equal(
-    formatMetrics(METRICS, "text"),
+    finishSteps(formatMetrics(SCRAPED, "text")),
     `# HELP proglog_tests_total A \\\\ and\\na "line".
 # TYPE proglog_tests_total counter
 proglog_tests_total{log="a\\"b\\\\c\\nd"} 3
@@ -53,7 +59,7 @@ proglog_test_seconds_count{path="loop"} 7
 });
 
 Deno.test("formatMetrics() omits _total from OpenMetrics family names and ends with EOF", () => {
-  const text = formatMetrics(METRICS, "openmetrics");
+  const text = finishSteps(formatMetrics(SCRAPED, "openmetrics"));
   assert.match(text, /^# TYPE proglog_tests counter$/m);
   assert.match(text, /^proglog_tests_total\{.*\} 3$/m);
   assert.ok(text.endsWith("\n# EOF\n"));

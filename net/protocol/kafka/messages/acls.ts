@@ -1,7 +1,7 @@
 /** The messages that administer Kafka's access control lists. */
-import { longArray } from "../long_array.ts";
 import {
   type Api,
+  array,
   arrayOf,
   int16,
   int32,
@@ -32,7 +32,7 @@ const VERSIONS = {
 } as const;
 
 /** The ACLs of one resource in a listing. */
-export const RESOURCE_ACLS = struct({
+const RESOURCE_ACLS = struct({
   resourceType: int8,
   resourceName: nullableString,
   patternType: PATTERN_TYPE,
@@ -53,7 +53,7 @@ export const DESCRIBE_ACLS = {
   response: struct({
     throttleTimeMs: int32,
     ...ERROR,
-    resources: longArray(RESOURCE_ACLS),
+    resources: array(RESOURCE_ACLS),
   }),
 } as const satisfies Api;
 

@@ -326,8 +326,8 @@ Deno.test("100,000 ACLs are described over many turns, and are too many to delet
     ANY,
     grants,
   );
-  assert.equal(resources.count, grants.length);
-  assert.ok(turnCount >= 199, `${turnCount} turns`);
+  assert.equal(resources.length, grants.length);
+  assert.ok(turnCount >= 99, `${turnCount} turns`);
   const { results, applied } = await serveWithFailure(DELETE_ACLS, {
     filters: [ANY],
   }, grants);

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { finishSteps } from "../../../../core/timing/steps.ts";
 import { PatternMatches } from "../../../../net/service/consumer_groups/pattern_matches.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
 
@@ -21,6 +22,7 @@ Deno.test("PatternMatches shares a slow scan, and returns the previous result me
     clock: time,
     scheduler: time,
     timeSlicer: {
+      run: finishSteps,
       yieldIfDue: () => new Promise((resolve) => time.after(400, resolve)),
     },
   });

@@ -18,6 +18,7 @@ import { QUEUE_PAUSES } from "./queue_pauses.ts";
 import { QUEUES } from "./queues.ts";
 import type { SectionTag } from "./replicated_state.ts";
 import { STORAGE } from "./storage_state.ts";
+import { STREAM_BASES } from "./streams/stream_bases.ts";
 import { TOPICS } from "./topic_commands.ts";
 import {
   IDLE_TRANSACTIONAL_IDS,
@@ -142,6 +143,12 @@ export const FEATURES = {
     section: ACCESS,
   },
   packedBatches: { level: 13, version: "0.7.0", name: "batches in packs" },
+  streamDeltas: {
+    level: 13,
+    version: "0.7.0",
+    name: "deltas of a stream's state",
+    section: STREAM_BASES,
+  },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 /** The highest level that this version supports. */

@@ -34,6 +34,7 @@ import type { ReplicaReader } from "./reader.ts";
 import { RestoredLogs } from "./restored_logs.ts";
 import type { SegmentReclaimer } from "./segment_reclaimer.ts";
 import type { PendingEntries } from "./stored/pending_entries.ts";
+import { StreamBaseWriter } from "./stream_base_writer.ts";
 import type { TaskCommands } from "./tasks/commands.ts";
 import type { Task, TaskScheduler } from "./tasks/scheduler.ts";
 import type { ExpiredRecords, ReplicaOptions } from "./types.ts";
@@ -91,6 +92,7 @@ export class Retention {
   readonly #slicer: TimeSlicer;
   readonly #limits: RetentionLimits;
   readonly #task: Task;
+  readonly #streamBases: StreamBaseWriter;
   /** The number of logs that the checks have examined. */
   #examinedCount = 0;
   /** The monotonic time of the last age check of each log. */
@@ -105,6 +107,7 @@ export class Retention {
     this.#parts = parts;
     this.#limits = { bytesMax, ageMaxMs };
     this.restoredLogs = new RestoredLogs(parts);
+    this.#streamBases = new StreamBaseWriter(parts);
     this.#slicer = new TimeSlicer(options);
     this.#task = parts.tasks.add({
       name: "retention",
@@ -139,6 +142,9 @@ export class Retention {
       // fails anyway.
       if (leadership.role === "leader" && log !== undefined) {
         checkTrim(log, before);
+        if (this.#streamBases.appliesTo(logId)) {
+          await this.#streamBases.save(proposals, logId, before);
+        }
       }
       const applied = this.#proposeTrim(proposals, {
         id: logId,
@@ -186,6 +192,7 @@ export class Retention {
     };
     if (!sections.isSuspended) await this.#deleteExpiredLogs(isCurrent);
     await this.#trimExpired(await this.#findExpiries(), isCurrent);
+    await this.#streamBases.releaseUnused(this.#parts.commands);
   }
 
   /** Deletes the logs whose lifetime has expired. */
@@ -306,6 +313,9 @@ export class Retention {
       const { id, startOffset: toOffset } = expiry;
       const log = logs.get(id);
       if (log === undefined || toOffset <= log.startOffset) return;
+      if (isCurrent(id) && this.#streamBases.appliesTo(id)) {
+        await this.#streamBases.save(commands, id, toOffset);
+      }
       if (!isCurrent(id)) return;
       const applied = this.#proposeTrim(commands, expiry);
       // The limits may change during the wait, so the checks are repeated.

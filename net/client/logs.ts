@@ -316,6 +316,21 @@ export class Logs {
   }
 
   /**
+   * Returns the producers of the trimmed records of a Durable Stream. `proglog copy` uses it.
+   * @internal
+   */
+  async getStreamBase(
+    name: string,
+  ): Promise<{ lowestOffset: number; state: Uint8Array }> {
+    const request = { name: logName(name, "name"), includeStreamBase: true };
+    const log = await this.#callLeader(Service.method.describe, request);
+    return {
+      lowestOffset: Number(log.lowestOffset),
+      state: log.streamBase ?? new Uint8Array(0),
+    };
+  }
+
+  /**
    * Makes existing logs the partitions of a topic. `proglog restore` uses it.
    * @internal
    */

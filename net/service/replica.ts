@@ -21,6 +21,7 @@ import type {
   CommandResult,
 } from "../../core/cluster/replicated_state.ts";
 import type { RestoreState } from "../../core/cluster/restore_state.ts";
+import type { StreamBases } from "../../core/cluster/streams/stream_bases.ts";
 import type { Topics } from "../../core/cluster/topics.ts";
 import type { Transactions } from "../../core/cluster/transactions/transactions.ts";
 import type { Range } from "../../core/cluster/transactions/types.ts";
@@ -187,6 +188,7 @@ export interface GroupReplica {
   readonly cursors: Cursors;
   readonly queues: Queues;
   readonly topics: Topics;
+  readonly streamBases: Pick<StreamBases, "get" | "hasRoom">;
   readonly consumerGroups: ConsumerGroups;
   readonly transactions: Transactions;
   readonly atomicWrites: AtomicWrites;

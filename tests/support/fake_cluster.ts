@@ -76,6 +76,7 @@ export function fakeGroup(): GroupReplica {
     cursors,
     queues,
     topics: sections.topics,
+    streamBases: sections.streamBases,
     consumerGroups: sections.consumerGroups,
     transactions: sections.transactions,
     atomicWrites: sections.atomicWrites,

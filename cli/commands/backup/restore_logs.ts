@@ -9,6 +9,7 @@ import {
   batchEndOffset,
   batchRecordCount,
 } from "../../../core/cluster/backup_codec.ts";
+import { STREAM_TYPE_LABEL } from "../../../core/cluster/compaction_rules.ts";
 import { mayHaveGaps } from "../../../core/cluster/compaction_settings.ts";
 import {
   inheritLabels,
@@ -35,6 +36,7 @@ import {
   readPositions,
 } from "../copy/copy_target.ts";
 import { allowsGaps, findRecord, isCopyOf } from "../copy/same_offsets.ts";
+import { DeltaExpander } from "../copy/stream_deltas.ts";
 import { CLOSED_LABEL, streamLabels } from "../copy/stream_metadata.ts";
 import type { BackupDisk } from "./backup_file.ts";
 import { selectCommitted } from "./committed_records.ts";
@@ -161,10 +163,14 @@ export async function restoreLogs(
   for (const selection of selections) await restoreTopic(options, selection);
   const batches = selectCommitted(readBackupRecords(disk, path), contents);
   const endOffsets = new Map<LogId, number>();
+  const expanders = createExpanders(options);
   for await (const batch of batches) {
     endOffsets.set(batch.logId, batchEndOffset(batch));
-    for (const target of targets.get(batch.logId) ?? []) {
-      await appendBatch(target, batch);
+    if (!targets.has(batch.logId)) continue;
+    const parts = splitByAppendTime(batch);
+    const expanded = await expanders.get(batch.logId)?.expand(parts);
+    for (const target of targets.get(batch.logId)!) {
+      await appendBatch(target, batch, expanded ?? parts);
       onRecords(batchRecordCount(batch));
     }
   }
@@ -193,6 +199,20 @@ export async function restoreLogs(
   return await completeLogs(options);
 }
 
+/** Returns an expander for each selected Durable Stream. */
+function createExpanders(
+  { contents, selections }: RestoreLogsOptions,
+): Map<LogId, DeltaExpander> {
+  const { streamBases } = contents.sections;
+  return new Map(
+    selections.filter(({ log }) => log.labels.has(STREAM_TYPE_LABEL))
+      .map(({ log: { id } }) => [
+        id,
+        new DeltaExpander(() => streamBases.get(id)),
+      ]),
+  );
+}
+
 /**
  * Removes the position labels, upon which the leader checks the pauses of retention.
  * This comes last, because a repeated restore rejects a log without its label.
@@ -209,16 +229,17 @@ async function completeLogs(
   return paused;
 }
 
-/** Appends the records of a batch that the target lacks. */
+/** Appends the records of a batch that the target lacks. `parts` holds them all. */
 async function appendBatch(
   target: CopyTarget,
   batch: BackupBatch,
+  parts: readonly ConsumeBatch[],
 ): Promise<void> {
   // An interrupted append that keeps offsets may leave a part of the batch.
   for (;;) {
     await checkLastRecord(target, batch);
     if (batchEndOffset(batch) <= target.nextSourceOffset) return;
-    await target.append(splitByAppendTime(batch));
+    await target.append(parts);
     if (!target.keepsOffsets) return;
   }
 }

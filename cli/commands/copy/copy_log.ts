@@ -3,6 +3,7 @@
  * exactly once (see copy_target.ts). Reading overlaps with writing. A mirror is
  * a copy that keeps following its source.
  */
+import { STREAM_TYPE_LABEL } from "../../../core/cluster/compaction_rules.ts";
 import {
   countWithheld,
   type LogEnds,
@@ -23,6 +24,7 @@ import { type CopyTarget, isWithheldError } from "./copy_target.ts";
 import { openTarget, type TargetOrigin } from "./open_target.ts";
 import { isCopyOf, readRecord } from "./same_offsets.ts";
 import { type OutageOptions, retryOutages } from "./outages.ts";
+import { DeltaExpander, readSourceProducers } from "./stream_deltas.ts";
 
 /** The arguments of {@link copyLog}. */
 export interface CopyOptions extends OutageOptions {
@@ -261,10 +263,14 @@ export class LogCopy {
   async #appendAll(target: CopyTarget, untilMs: number): Promise<TransferEnd> {
     const options = this.#options;
     const { source: { client, log }, follow, clock } = options;
+    const offset = target.nextSourceOffset;
+    const expander = new DeltaExpander(() =>
+      readSourceProducers(options.source, offset)
+    );
     const readController = new AbortController();
     const batches = client.consume({
       log,
-      offset: target.nextSourceOffset,
+      offset,
       follow,
       signal: AbortSignal.any([options.signal, readController.signal]),
       consistency: "linearizable",
@@ -275,9 +281,12 @@ export class LogCopy {
       for await (const group of groupBatches(batches, options)) {
         // Check after the read, to be sure that the name still referred to the
         // original source log when the records were read.
-        await this.#checkLogIds(target);
+        const { labels } = await this.#checkLogIds(target);
         if (group.length > 0) {
-          const result = await this.#append(target, group);
+          const result = await this.#append(
+            target,
+            STREAM_TYPE_LABEL in labels ? await expander.expand(group) : group,
+          );
           if (result !== "appended") return result;
           if (clock.monotonicMs() >= untilMs) return "paused";
           if (clock.monotonicMs() - lastSavedMs < SAVE_INTERVAL_MS) continue;

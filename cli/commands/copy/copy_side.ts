@@ -9,7 +9,10 @@ import type { LogInfo, ProglogClient } from "../../../net/client/mod.ts";
 export type CopyClient =
   & Pick<ProglogClient, "consume" | "produce" | "topics">
   & {
-    readonly logs: Pick<ProglogClient["logs"], "alter" | "create" | "describe">;
+    readonly logs: Pick<
+      ProglogClient["logs"],
+      "alter" | "create" | "describe" | "getStreamBase"
+    >;
   };
 
 /** A log name and a client of its cluster. */

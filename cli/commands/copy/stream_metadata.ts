@@ -4,15 +4,11 @@
  * offset in the target log.
  */
 import { LOG_SETTINGS } from "../../../core/cluster/setting_table.ts";
+import { STATE_HEADER } from "../../../core/cluster/streams/state_headers.ts";
 import type { RecordHeader } from "../../../core/log/record.ts";
 
 type Labels = Readonly<Record<string, string>>;
 
-/**
- * The record header that holds the state of a stream as JSON. Its `closed`
- * field is the end offset of a closed stream.
- */
-const STATE_HEADER = "durable-stream";
 const TYPE_LABEL = LOG_SETTINGS.streamType.label;
 const FROM_LABEL = LOG_SETTINGS.streamFrom.label;
 /**

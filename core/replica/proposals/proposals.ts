@@ -16,6 +16,7 @@ import {
 import { FEATURES } from "../../cluster/feature_levels.ts";
 import { FEATURE_LEVEL } from "../../cluster/feature_state.ts";
 import { STORAGE } from "../../cluster/storage_state.ts";
+import { STREAM_BASES } from "../../cluster/streams/stream_bases.ts";
 import { freesSpace } from "../../cluster/logs.ts";
 import { tryDecodeTopicCommand } from "../../cluster/topic_commands.ts";
 import { mayEndTransaction } from "../../cluster/transactions/commands.ts";
@@ -535,14 +536,14 @@ export class Proposals {
   }
 }
 
-/** Reports whether a command deletes records, or is a step in packing them. */
+/** Reports whether a command deletes records, or is a step in trimming or packing them. */
 function mayFreeSpace(command: Command): boolean {
   // An open transaction holds back retention and packing.
   if (mayEndTransaction(command)) return true;
   const topicChange = tryDecodeTopicCommand(command)?.kind;
   if (topicChange === "delete" || topicChange === "configure") return true;
   return freesSpace(command) || command.section === STORAGE ||
-    command.section === FEATURE_LEVEL;
+    command.section === FEATURE_LEVEL || command.section === STREAM_BASES;
 }
 
 function checkProposalSize(size: number): ProglogError | undefined {

@@ -16,7 +16,7 @@ import { checkNotCompacted } from "../../service/streams/stream_labels.ts";
 import type {
   RecordReader,
   StoredRecords,
-} from "../../service/streams/state_search.ts";
+} from "../../../core/cluster/streams/state_headers.ts";
 import type {
   LogPosition,
   StreamAppendRequest,

@@ -14,6 +14,7 @@ import {
   LIFETIME_LABELS,
   shouldRecordUse,
 } from "../../../core/cluster/log_lifetime.ts";
+import { encodeProducers } from "../../../core/cluster/streams/producers.ts";
 import { LOGS, type LogState } from "../../../core/cluster/logs.ts";
 import { throwIfRejected } from "../../../core/cluster/plan.ts";
 import { planDeletion } from "../../../core/cluster/plan_records.ts";
@@ -60,6 +61,8 @@ export interface DescribeLogRequest {
   readonly name: string;
   /** Whether the request counts as a use, which restarts the log's time to live. */
   readonly use?: boolean;
+  /** Whether to return the base of a Durable Stream. */
+  readonly includeStreamBase?: boolean;
 }
 
 /** A request to delete a log. */
@@ -135,7 +138,12 @@ export async function getLog(
     const labels = new Map([[LIFETIME_LABELS.lastUsedAtMs, `${usedMs}`]]);
     await execute(group, { kind: "alter", id: log.id, change: { labels } });
   }
-  return redactLog(group.guard, call.peer, describeById(group, log.id));
+  const info = redactLog(group.guard, call.peer, describeById(group, log.id));
+  if (!request.includeStreamBase) return info;
+  return {
+    ...info,
+    streamBase: encodeProducers(group.replica.streamBases.get(log.id)),
+  };
 }
 
 /** Changes the settings of a log. Throws `not_found` or `invalid_argument`. */

@@ -56,6 +56,8 @@ export interface LogInfo {
   readonly topic?: string | undefined;
   readonly partition?: number | undefined;
   readonly partitionCount?: number | undefined;
+  /** The encoded base of a Durable Stream. It is set only on request. */
+  readonly streamBase?: Uint8Array | undefined;
 }
 
 /** Returns the description of a log. */

@@ -69,7 +69,8 @@ export function logOperations(dispatcher: Dispatcher): LogOperations {
     describe: dispatcher.onLeader({
       method: method.describe,
       isRepeatable: "yes",
-      authorize: (call, { name }) => authorize(call, name, VIEW_ACTIONS),
+      authorize: (call, { name, includeStreamBase }) =>
+        authorize(call, name, includeStreamBase ? ["consume"] : VIEW_ACTIONS),
       execute: getLog,
     }),
     alter: dispatcher.onLeader<AlterLogRequest, AlteredLog>({

@@ -5,6 +5,10 @@
  * stream has many producers.
  */
 import { concatBytes } from "../../../core/bytes/bytes.ts";
+import {
+  getChainBytesMax,
+  mergeProducers,
+} from "../../../core/cluster/streams/producers.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
 import {
@@ -123,12 +127,22 @@ export interface StreamSnapshot {
   readonly findEnd: (token: string) => number | undefined;
 }
 
+/** A full state and the deltas that follow it. */
+export interface Chain {
+  /** The offset of the record with the full state. */
+  readonly startOffset: number;
+  /** The size of the records that may still be added. */
+  readonly remainingBytes: number;
+}
+
 /** The records of a batch, and the state after them. */
 export interface EncodedBatch {
   readonly records: Uint8Array;
   readonly count: number;
-  /** The size of the last record, which includes the state header. */
+  /** The size of the last record with a full state, which a copy may give it. */
   readonly lastRecordBytes: number;
+  /** The chain that ends with the batch. */
+  readonly chain: Chain;
   readonly state: AppendState;
 }
 
@@ -223,8 +237,11 @@ export class AppendBatch {
     };
   }
 
-  /** Returns the records of the accepted appends, or undefined if there are none. */
-  encode(): EncodedBatch | undefined {
+  /**
+   * Returns the records of the accepted appends, or undefined if there are none.
+   * They store a delta if they fit in `chain`, and otherwise a full state.
+   */
+  encode(chain?: Chain): EncodedBatch | undefined {
     const parts = this.#accepted.map(({ records, messageCount }) =>
       messageCount === 0 ? EMPTY_RECORD : records
     );
@@ -238,12 +255,44 @@ export class AppendBatch {
       laterCount: this.#endOffset - end,
     }));
     const state = { ...this.#state, tokens };
-    const last = encodeRecords([{ value, headers: [encodeState(state)] }]);
+    const count = this.#endOffset - this.#snapshot.log.nextOffset;
+    const header = encodeState(state);
+    const last = encodeRecords([{ value, headers: [header] }]);
+    const batch = { count, lastRecordBytes: last.length, state };
+    const chainBytesMax = getChainBytesMax(
+      state.producers,
+      header.value.length,
+    );
+    parts.push(lastPart.subarray(0, lastStart));
+    if (chain !== undefined && chainBytesMax > 0) {
+      const delta = [...parts, this.#encodeDelta(value, state)];
+      const remainingBytes = delta.reduce(
+        (rest, { length }) => rest - length,
+        chain.remainingBytes,
+      );
+      if (remainingBytes >= 0) {
+        return {
+          ...batch,
+          records: concatBytes(delta),
+          chain: { ...chain, remainingBytes },
+        };
+      }
+    }
     return {
-      records: concatBytes([...parts, lastPart.subarray(0, lastStart), last]),
-      count: this.#endOffset - this.#snapshot.log.nextOffset,
-      lastRecordBytes: last.length,
-      state,
+      ...batch,
+      records: concatBytes([...parts, last]),
+      chain: {
+        startOffset: this.#endOffset - 1,
+        remainingBytes: chainBytesMax,
+      },
     };
+  }
+
+  /** Encodes the last record with a state that lists only the producers of this batch. */
+  #encodeDelta(value: Uint8Array, state: AppendState): Uint8Array {
+    const changes = this.#accepted.flatMap(({ producer }) => producer ?? []);
+    const producers = mergeProducers([], changes);
+    const header = encodeState({ ...state, producers, isDelta: true });
+    return encodeRecords([{ value, headers: [header] }]);
   }
 }

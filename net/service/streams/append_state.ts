@@ -2,8 +2,15 @@
  * The append state of a stream, and the rules that accept or reject an append.
  * Each batch of appends stores the new state in a header of its last record, so
  * the state is as durable as the records and is the same on every node and
- * after every restart.
+ * after every restart. A header may omit the producers that have not changed.
  */
+import {
+  fromProducerFields,
+  mergeProducers,
+  type ProducerState,
+  toProducerFields,
+} from "../../../core/cluster/streams/producers.ts";
+import { STATE_HEADER } from "../../../core/cluster/streams/state_headers.ts";
 import { decodeRecords } from "../../../core/log/record_walk.ts";
 import type { RecordHeader } from "../../../core/log/record.ts";
 import type {
@@ -21,7 +28,7 @@ export interface AppendToken {
 }
 
 /** The state that the next append to a stream is checked against. */
-export interface AppendState {
+export interface AppendState extends ProducerState {
   /**
    * The idempotency tokens of the appends that stored this state. They identify
    * a retry after a lost response.
@@ -36,23 +43,10 @@ export interface AppendState {
   readonly outcome?: StreamOutcome | undefined;
   /** The latest Stream-Seq header. */
   readonly writerSequence?: string | undefined;
-  /**
-   * The latest sequence number of each recent producer, least recently used
-   * first.
-   */
-  readonly producers: readonly ProducerSequence[];
 }
 
 /** The state of a stream without appends. */
 export const INITIAL_STATE: AppendState = { producers: [] };
-
-/** The name of the record header that holds the append state. */
-const STATE_HEADER = "durable-stream";
-/**
- * Maximum number of producers remembered. An evicted producer must start a new
- * epoch.
- */
-const PRODUCERS_MAX = 100;
 
 /**
  * Returns the last append state in these records, or undefined if there is
@@ -67,7 +61,7 @@ export function findLastState(records: Uint8Array): AppendState | undefined {
 }
 
 /** Returns the append state in the headers of a record, if there is one. */
-export function findState(
+function findState(
   headers: readonly RecordHeader[],
 ): AppendState | undefined {
   const header = headers.find(({ name }) => name === STATE_HEADER);
@@ -78,10 +72,10 @@ export function findState(
  * Parses a state header. Any producer can write one, so a malformed header is
  * ignored.
  */
-function decodeState(value: Uint8Array): AppendState | undefined {
+export function decodeState(value: Uint8Array): AppendState | undefined {
   try {
-    const { token, earlier, later, closed, outcome, seq, producers = [] } = JSON
-      .parse(new TextDecoder().decode(value));
+    const fields = JSON.parse(new TextDecoder().decode(value));
+    const { token, earlier, later, closed, outcome, seq } = fields;
     return {
       tokens: [earlier, token].flat()
         .filter((item) => typeof item === "string")
@@ -89,11 +83,7 @@ function decodeState(value: Uint8Array): AppendState | undefined {
       closedAt: Number.isSafeInteger(closed) ? closed : undefined,
       outcome: parseOutcome(outcome),
       writerSequence: typeof seq === "string" ? seq : undefined,
-      producers: producers.map((producer: [string, number, number]) => ({
-        id: String(producer[0]),
-        epoch: Number(producer[1]),
-        sequence: Number(producer[2]),
-      })),
+      ...fromProducerFields(fields),
     };
   } catch {
     return undefined;
@@ -120,7 +110,7 @@ export function parseOutcome(
  * write `later`, so all appends of its batches appear to end with the batch.
  */
 export function encodeState(state: AppendState): RecordHeader {
-  const { tokens = [], closedAt, outcome, writerSequence, producers } = state;
+  const { tokens = [], closedAt, outcome, writerSequence } = state;
   const earlier = tokens.length > 1 ? tokens.slice(0, -1) : undefined;
   const text = JSON.stringify({
     token: tokens.at(-1)?.token,
@@ -129,9 +119,7 @@ export function encodeState(state: AppendState): RecordHeader {
     closed: closedAt,
     outcome,
     seq: writerSequence,
-    producers: producers.length === 0
-      ? undefined
-      : producers.map(({ id, epoch, sequence }) => [id, epoch, sequence]),
+    ...toProducerFields(state),
   });
   return { name: STATE_HEADER, value: new TextEncoder().encode(text) };
 }
@@ -174,20 +162,13 @@ export function decideAppend(
   if (writerSequence !== undefined && writerSequence <= lastWriterSequence) {
     return { result: "old_writer_sequence" };
   }
-  const otherProducers = state.producers.filter(({ id }) =>
-    id !== producer?.id
-  );
   return {
     result: "accepted",
     state: {
       closedAt: closesStream ? endOffset + messageCount : undefined,
       outcome: closesStream ? append.outcome : undefined,
       writerSequence: writerSequence ?? state.writerSequence,
-      producers: [
-        ...otherProducers,
-        ...(producer === undefined ? [] : [producer]),
-      ]
-        .slice(-PRODUCERS_MAX),
+      producers: mergeProducers(state.producers, producer ? [producer] : []),
     },
   };
 }

@@ -2,43 +2,19 @@
  * Searches the records of a stream for its append state, and for the
  * idempotency tokens of its appends.
  */
-import { decodeRecords } from "../../../core/log/record_walk.ts";
 import {
-  type BatchOffsets,
-  countBelow,
-  offsetAfter,
-  recordOffset,
-} from "../../../core/log/batch_offsets.ts";
+  backwardSteps,
+  type OffsetRange,
+  type RecordReader,
+  visitStateHeaders,
+} from "../../../core/cluster/streams/state_headers.ts";
 import type { LogInfo } from "../logs/log_info.ts";
-import { type AppendState, findState, INITIAL_STATE } from "./append_state.ts";
+import {
+  type AppendState,
+  decodeState,
+  INITIAL_STATE,
+} from "./append_state.ts";
 import { findContentType, LABELS, parseNumericLabel } from "./stream_labels.ts";
-
-/** The size of one read. */
-const READ_BYTES = 256 * 1024;
-/**
- * The factor by which each step of the backward search grows. The first step reads one
- * record.
- */
-const STEP_GROWTH = 16;
-
-/** The offsets from `from` up to, but not including, `end`. */
-export interface OffsetRange {
-  readonly from: number;
-  readonly end: number;
-}
-
-/** Encoded records and their offsets. There are none if the range is a gap. */
-export interface StoredRecords extends BatchOffsets {
-  readonly records: Uint8Array;
-}
-
-/**
- * Returns committed records from `from` on, possibly beyond `end`, or undefined if
- * `from` is outside the readable part of the log.
- */
-export type RecordReader = (
-  range: OffsetRange & { readonly bytesMax: number },
-) => Promise<StoredRecords | undefined>;
 
 /** The state that a stream had when its log ended at `end`. */
 export interface KnownState {
@@ -48,7 +24,7 @@ export interface KnownState {
 
 /**
  * Returns the append state at the end of a log. It reads only the records after
- * `known.end`.
+ * `known.end`. The result may be a delta.
  */
 export async function readState(
   log: LogInfo,
@@ -104,16 +80,6 @@ export async function isStateless(
   return true;
 }
 
-/** Splits a range into steps of growing size, from its end to its start. */
-function* backwardSteps({ from, end }: OffsetRange): Generator<OffsetRange> {
-  let stepEnd = end;
-  for (let size = 1; stepEnd > from; size *= STEP_GROWTH) {
-    const step = { from: Math.max(from, stepEnd - size), end: stepEnd };
-    yield step;
-    stepEnd = step.from;
-  }
-}
-
 /**
  * Returns the end offset of each append in `wanted` that is stored in a range,
  * by token, or undefined if part of the range has been deleted.
@@ -137,23 +103,13 @@ export async function findTokens(
  * record. Returns false if it stopped early because the log was trimmed or
  * replaced.
  */
-async function visitStates(
+function visitStates(
   read: RecordReader,
-  { from, end }: OffsetRange,
+  range: OffsetRange,
   visit: (state: AppendState, end: number) => void,
 ): Promise<boolean> {
-  for (let offset = from; offset < end;) {
-    const batch = await read({ from: offset, end, bytesMax: READ_BYTES });
-    if (batch === undefined) return false;
-    const records = decodeRecords(batch.records).slice(
-      0,
-      countBelow(batch, end),
-    );
-    for (const [index, { headers }] of records.entries()) {
-      const state = findState(headers);
-      if (state !== undefined) visit(state, recordOffset(batch, index) + 1);
-    }
-    offset = offsetAfter(batch);
-  }
-  return true;
+  return visitStateHeaders(read, range, ({ value, offset }) => {
+    const state = decodeState(value);
+    if (state !== undefined) visit(state, offset + 1);
+  });
 }

@@ -13,6 +13,8 @@
  * further requests are then deferred until the batch completes, so that a busy
  * producer cannot starve it.
  */
+import { FEATURES } from "../../../core/cluster/feature_levels.ts";
+import type { RecordReader } from "../../../core/cluster/streams/state_headers.ts";
 import type { Scheduler } from "../../../core/env.ts";
 import {
   isProglogError,
@@ -45,7 +47,6 @@ import {
   validateAppend,
 } from "./append_batch.ts";
 import { StateCache } from "./state_cache.ts";
-import type { RecordReader } from "./state_search.ts";
 import { checkNotCompacted, findContentType } from "./stream_labels.ts";
 import { StreamTail } from "./stream_tail.ts";
 import type { StreamAppendRequest, StreamAppendResponse } from "./types.ts";
@@ -212,20 +213,32 @@ export class StreamAppender {
     }
     const log = describeLog(this.#group.replica, state);
     checkNotCompacted(log);
+    const { features, streamBases } = this.#group.replica;
+    const served = this.#group.log(name)!;
     const read = localReader(
-      this.#group.log(name)!,
+      served,
       { scheduler: this.#group.scheduler, signal: this.#signal },
     );
     const tail = await StreamTail.load(
       log,
       read,
-      this.#tails.get(name, log.id),
+      {
+        known: this.#tails.get(name, log.id),
+        getBase: () => streamBases.get(state.id),
+      },
     );
+    if (served.lowestOffset > log.lowestOffset) {
+      return await this.#plan(name, pendingAppends);
+    }
     if (findContentType(log) !== undefined) this.#tails.set(name, tail);
     const appends = pendingAppends.map(({ append }) => append);
     const batch = new AppendBatch(await tail.snapshot(log, read, appends));
     const responses = appends.map((append) => batch.add(append));
-    const encoded = batch.encode();
+    const allowsDelta = features.level >= FEATURES.streamDeltas.level &&
+      streamBases.hasRoom;
+    const encoded = batch.encode(
+      allowsDelta ? tail.findChain(served.lowestOffset) : undefined,
+    );
     return { responses, write: encoded && { ...encoded, log, tail } };
   }
 
@@ -268,7 +281,7 @@ export class StreamAppender {
       } else if (error.code !== "not_found") throw toCallerError(error, "no");
       return false;
     }
-    tail.advance(count, write.state);
+    tail.advance(write);
     tail.prune(lowestSearchOffset(this.#queues.get(name) ?? []));
     return true;
   }

@@ -3,15 +3,20 @@
  * idempotency tokens of its latest appends. Both derive from committed records
  * only, so they stay valid across leader changes.
  */
-import type { LogInfo } from "../logs/log_info.ts";
-import type { StreamSnapshot, ValidAppend } from "./append_batch.ts";
-import type { AppendState } from "./append_state.ts";
 import {
-  findTokens,
-  isStateless,
-  readState,
-  type RecordReader,
-} from "./state_search.ts";
+  readProducers,
+  type StreamProducers,
+} from "../../../core/cluster/streams/producers.ts";
+import type { RecordReader } from "../../../core/cluster/streams/state_headers.ts";
+import type { LogInfo } from "../logs/log_info.ts";
+import type {
+  Chain,
+  EncodedBatch,
+  StreamSnapshot,
+  ValidAppend,
+} from "./append_batch.ts";
+import type { AppendState } from "./append_state.ts";
+import { findTokens, isStateless, readState } from "./state_search.ts";
 
 /**
  * Number of recent tokens that are always retained, for requests that are still
@@ -45,6 +50,8 @@ export class StreamTail {
   readonly #tokens = new Map<string, StoredAppend>();
   /** The offset from which `#tokens` is complete. */
   #tokensFrom: number;
+  /** The chain that ends at `#end`, if this object has seen all of its batches. */
+  #chain: Chain | undefined;
 
   private constructor(log: LogInfo, state: AppendState) {
     this.id = log.id;
@@ -56,24 +63,45 @@ export class StreamTail {
   /**
    * Returns the tail of a log. It reuses `known` unless the records since then
    * may include appends to the stream, such as those of another leader.
+   * The result is invalid if the log is trimmed during the call.
    */
   static async load(
     log: LogInfo,
     read: RecordReader,
-    known: StreamTail | undefined,
+    { known, getBase }: {
+      readonly known: StreamTail | undefined;
+      readonly getBase: () => StreamProducers;
+    },
   ): Promise<StreamTail> {
-    if (known === undefined) {
-      return new StreamTail(log, await readState(log, read, undefined));
-    }
-    if (known.#end === log.nextOffset) return known;
-    if (await isStateless(read, { from: known.#end, end: log.nextOffset })) {
+    if (known && known.#end === log.nextOffset) return known;
+    if (
+      known &&
+      await isStateless(read, { from: known.#end, end: log.nextOffset })
+    ) {
       // Keep the tokens. Otherwise a busy gRPC producer would move `#tokensFrom`
       // out of the search range of every append.
       known.#end = log.nextOffset;
+      known.#chain = undefined;
       return known;
     }
-    const earlier = { end: known.#end, state: known.#state };
-    return new StreamTail(log, await readState(log, read, earlier));
+    const earlier = known && { end: known.#end, state: known.#state };
+    const { isDelta, ...state } = await readState(log, read, earlier);
+    if (!isDelta) return new StreamTail(log, state);
+    const range = {
+      from: log.lowestOffset,
+      end: log.nextOffset,
+      base: getBase(),
+    };
+    return new StreamTail(log, {
+      ...state,
+      producers: await readProducers(read, range),
+    });
+  }
+
+  /** Returns the chain that the next batch may extend, unless its start is trimmed. */
+  findChain(lowestOffset: number): Chain | undefined {
+    const chain = this.#chain;
+    return chain && chain.startOffset >= lowestOffset ? chain : undefined;
   }
 
   /**
@@ -107,11 +135,9 @@ export class StreamTail {
     };
   }
 
-  /**
-   * Advances the tail past a committed batch of `count` records that resulted
-   * in `state`.
-   */
-  advance(count: number, state: AppendState): void {
+  /** Advances the tail past a committed batch. */
+  advance({ count, state, chain }: EncodedBatch): void {
+    this.#chain = chain;
     this.#end += count;
     this.#state = state;
     const batchEnd = this.#end;

@@ -1,4 +1,7 @@
 /** The types of appends to Durable Streams, which the service shares with the gateway. */
+import type { ProducerSequence } from "../../../core/cluster/streams/producers.ts";
+
+export type { ProducerSequence };
 
 /**
  * The single writer of a resumable answer, which is a stream that only its
@@ -18,13 +21,6 @@ export interface StreamOwner {
 export type StreamOutcome =
   | { readonly status: "done" }
   | { readonly status: "error"; readonly message: string };
-
-/** The ID, epoch and sequence number of an idempotent producer's append. */
-export interface ProducerSequence {
-  readonly id: string;
-  readonly epoch: number;
-  readonly sequence: number;
-}
 
 /** The conditions of an append, and its effects other than its messages. */
 export interface AppendConditions {

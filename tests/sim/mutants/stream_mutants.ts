@@ -6,7 +6,48 @@ const APPENDS: TestKiller = {
   file: "tests/net/service/streams/stream_appender_test.ts",
 };
 
+const DELTAS: TestKiller = {
+  kind: "test",
+  file: "tests/net/service/streams/state_deltas_test.ts",
+};
+
 export const STREAM_MUTANTS: readonly Mutant[] = [
+  {
+    name: "trim_stream_without_base",
+    edits: [{
+      file: "core/replica/retention.ts",
+      find: "this.#streamBases.appliesTo(logId)",
+      replace: "false",
+    }],
+    killers: [DELTAS],
+  },
+  {
+    name: "expire_stream_without_base",
+    edits: [{
+      file: "core/replica/retention.ts",
+      find: "this.#streamBases.appliesTo(id)",
+      replace: "false",
+    }],
+    killers: [DELTAS],
+  },
+  {
+    name: "extend_trimmed_stream_chain",
+    edits: [{
+      file: "net/service/streams/stream_tail.ts",
+      find: "chain.startOffset >= lowestOffset",
+      replace: "true",
+    }],
+    killers: [DELTAS],
+  },
+  {
+    name: "store_stream_delta_at_any_level",
+    edits: [{
+      file: "net/service/streams/stream_appender.ts",
+      find: "features.level >= FEATURES.streamDeltas.level",
+      replace: "true",
+    }],
+    killers: [DELTAS],
+  },
   {
     name: "reject_stream_append_without_barrier",
     edits: [{

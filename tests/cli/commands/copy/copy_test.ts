@@ -1,6 +1,7 @@
 // Tests of the `copy` command within one cluster.
 
 import assert from "node:assert/strict";
+import { decodeRecords } from "../../../../net/client/mod.ts";
 import { TestCluster } from "../../support/cluster.ts";
 
 Deno.test("copy", async (t) => {
@@ -57,6 +58,77 @@ Deno.test("copy", async (t) => {
       assert.equal(labels["stream.ttl"], log === "r/a" ? "600" : undefined);
     }
   });
+
+  await t.step(
+    "keeps the producers of a stream whose full state is trimmed",
+    async () => {
+      const send = async (
+        address: string,
+        log: string,
+        id: string,
+        sequence = 0,
+      ) => {
+        const response = await fetch(`http://${address}/v1/stream/${log}`, {
+          method: "POST",
+          headers: {
+            "content-type": "text/plain",
+            "producer-id": id.repeat(60),
+            "producer-epoch": "0",
+            "producer-seq": `${sequence}`,
+          },
+          body: id,
+        });
+        await response.body?.cancel();
+        return response.status;
+      };
+      const readLastState = async (log: string) => {
+        const { lowestOffset: offset } = await cluster.client.logs.describe(
+          log,
+        );
+        const batches = await Array.fromAsync(
+          cluster.client.consume({ log, offset }),
+        );
+        const [{ value }] =
+          decodeRecords(batches.at(-1).records).at(-1).headers;
+        const { delta = false, producers } = JSON.parse(
+          new TextDecoder().decode(value),
+        );
+        return [
+          delta,
+          producers.map(([id, , sequence]) => id[0] + sequence).join(),
+        ];
+      };
+      const { address, client } = cluster;
+      await client.logs.create("chat", {
+        labels: { "stream.type": "text/plain" },
+      });
+      for (const id of "abcdef") await send(address, "chat", id);
+      await copy("chat", "resumed");
+      await send(address, "chat", "b", 1);
+      await client.trim({ log: "chat", before: 5 });
+      assert.deepEqual(await readLastState("chat"), [true, "b1"]);
+      const file = `${cluster.directory}/chat.backup`;
+      await copy("chat", "resumed");
+      await copy("chat", "copied");
+      await cluster.run(["backup", file]);
+      await cluster.run(["restore", file, "--log", "chat=restored"]);
+      for (const log of ["resumed", "copied", "restored"]) {
+        // Older versions read only the last state.
+        assert.deepEqual(await readLastState(log), [
+          false,
+          "a0,c0,d0,e0,f0,b1",
+        ]);
+      }
+      await using other = await TestCluster.start();
+      assert.equal((await other.run(["restore", file])).code, 0);
+      for (const id of "abcdef") {
+        assert.equal(
+          await send(other.address, "chat", id),
+          204,
+        );
+      }
+    },
+  );
 
   await t.step(
     "prints the target, and warns about a misspelled context",

@@ -8,6 +8,8 @@ import type { Transaction } from "./transaction.ts";
 
 /** An upper bound on the headers that an adapter adds to a record. */
 const HEADER_BYTES_MAX = 100;
+/** The size of a producer in a stream's state header, without its ID. */
+const PRODUCER_OVERHEAD_BYTES = 9;
 
 /** A batch that a client has sent. */
 export interface Write {
@@ -55,6 +57,8 @@ export class LogModel {
   readonly #clock: { readonly nowMs: number };
   /** Whether workloads outside the model also write to the log. */
   readonly #hasOtherWriters: boolean;
+  /** The size of all HTTP producers in a state header. */
+  #producerBytes = 0;
   readonly #writesByValue = new Map<string, Write>();
   readonly #streamReads: StreamRead[] = [];
 
@@ -101,6 +105,18 @@ export class LogModel {
     this.writes.push(write);
     for (const value of values) this.#writesByValue.set(value, write);
     return write;
+  }
+
+  /** Records an HTTP append, whose state header may list all earlier ones as producers. */
+  beginHttpWrite(writer: string): Write {
+    const value = `${writer}-${this.name}-${this.writes.length}`;
+    this.#producerBytes += value.length + PRODUCER_OVERHEAD_BYTES;
+    // Concurrent appends may precede this one.
+    this.history.deletions.recordProduce(
+      [value],
+      2 * HEADER_BYTES_MAX + this.#producerBytes,
+    );
+    return this.beginWriteOf([value]);
   }
 
   /** Returns the batch in which a value was sent. */

@@ -100,7 +100,7 @@ export class Guest implements Workload {
     const { machine } = this.#context;
     const options = { protocol, subject: SUBJECT };
     return decideHttp(
-      await appendOverHttp(machine, log.beginWrite("g"), options),
+      await appendOverHttp(machine, log.beginHttpWrite("g"), options),
     );
   }
 

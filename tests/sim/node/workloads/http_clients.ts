@@ -31,6 +31,12 @@ export async function appendOverHttp(
       path: `/v1/stream/${log.name}`,
       contentType: STREAM_TYPE,
       body: value,
+      // With many producers, a stream stores deltas of its state.
+      headers: {
+        "producer-id": value,
+        "producer-epoch": "0",
+        "producer-seq": "0",
+      },
     }
     : {
       path: "/log.v1.Log/Produce",
@@ -67,9 +73,13 @@ export class HttpWriter implements Workload {
     const log = model.pickLog(machine.random);
     if (log.deletion === "none") await this.#makeStream(log);
     const protocol = machine.random.chance(0.7) ? "stream" : "json";
-    const write = log.beginWrite("h");
-    await appendOverHttp(machine, write, { protocol, subject: "root" });
-    return write.acknowledgedMs !== undefined;
+    // A stream stores a delta only directly after another of its appends.
+    for (let count = machine.random.pick([1, 1, 4]); count > 0; count--) {
+      const write = log.beginHttpWrite("h");
+      await appendOverHttp(machine, write, { protocol, subject: "root" });
+      if (write.acknowledgedMs === undefined) return false;
+    }
+    return true;
   }
 
   async #makeStream(log: LogModel): Promise<void> {

@@ -23,6 +23,7 @@ export interface SimHttpRequest {
   readonly method: string;
   readonly path: string;
   readonly contentType?: string;
+  readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string;
 }
 
@@ -54,6 +55,9 @@ export async function sendHttp(
   const fields = [`host: ${host}`, `content-length: ${body.length}`];
   if (contentType !== undefined) fields.push(`content-type: ${contentType}`);
   if (token !== undefined) fields.push(`authorization: Bearer ${token}`);
+  for (const field of Object.entries(request.headers ?? {})) {
+    fields.push(field.join(": "));
+  }
   const head = [`${method} ${path} HTTP/1.1`, ...fields].join("\r\n");
   socket.write(utf8.encode(`${head}\r\n\r\n${body}`));
   const { promise, resolve } = Promise.withResolvers<

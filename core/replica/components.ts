@@ -30,6 +30,7 @@ import { StorageReports } from "./storage_reports.ts";
 import { Checkpoints } from "./stored/checkpoints.ts";
 import type { Recovered } from "./stored/recover.ts";
 import { TaskCommands } from "./tasks/commands.ts";
+import { Passes } from "./tasks/passes.ts";
 import { TaskScheduler } from "./tasks/scheduler.ts";
 import { TransferBeforeStop } from "./transfer_before_stop.ts";
 import type { Leadership, ReadConsistency, ReplicaOptions } from "./types.ts";
@@ -54,6 +55,7 @@ export interface Foundation {
 /** The components that track the state of this node's storage. */
 interface StorageLayer {
   readonly tasks: TaskScheduler;
+  readonly passes: Passes;
   readonly space: DiskSpace;
   readonly installer: SnapshotInstaller;
   readonly missing: MissingRecords;
@@ -163,7 +165,17 @@ function createStorageLayer(
     newestManifest,
     storage,
   });
-  return { tasks, space, installer, missing, newestManifest, storage, reports };
+  const passes = new Passes(options, tasks);
+  return {
+    tasks,
+    passes,
+    space,
+    installer,
+    missing,
+    newestManifest,
+    storage,
+    reports,
+  };
 }
 
 function addRequestLayer(
@@ -239,6 +251,7 @@ function addLogTaskLayer(
   const { tasks, space, installer, missing, reports } = lower;
   const repair = new Repair({
     options,
+    passes: lower.passes,
     recovered,
     loop,
     tasks,
@@ -329,6 +342,7 @@ function addPackTaskLayer(
   const leaderPreference = new LeaderPreference({ options, reports });
   const packs = new PackManager({
     options,
+    passes: lower.passes,
     leaderPreference,
     log,
     sections,
@@ -356,6 +370,7 @@ function addPackTaskLayer(
   });
   const archive = new ArchiveManager({
     options,
+    passes: lower.passes,
     log,
     sections,
     pendingEntries,

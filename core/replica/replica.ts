@@ -262,9 +262,8 @@ export class Replica {
 
   /** Storage statistics and metrics. */
   get stats() {
-    const { reader, worker, repair, missing, requests } = this.#parts;
     return getReplicaStats(
-      { reader, worker, repair, missing, ...requests },
+      this.#parts,
       this.#recovered,
       this.#fence.error ?? this.#parts.reports.fullError ??
         this.#options.appendGate?.error,
@@ -685,6 +684,7 @@ export class Replica {
     this.#loop.stop();
     this.#rejectAll(error, "the agent is stopping");
     this.#parts.missing.stop();
+    if (!hasFailed) await this.#parts.passes.flush();
     await Promise.all([
       this.#parts.keyIndexer.stop(),
       this.#parts.tasks.stop(),

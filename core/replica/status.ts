@@ -20,6 +20,7 @@ import type { ReplicaReader } from "./reader.ts";
 import type { Repair } from "./repair/repair.ts";
 import { tryReadEntry } from "./stored/read_entry.ts";
 import type { Recovered } from "./stored/recover.ts";
+import type { Passes } from "./tasks/passes.ts";
 import { findPossibleLoss } from "../cluster/possible_loss.ts";
 
 /**
@@ -74,13 +75,23 @@ function describeBlockingDamage(
  * reason why appends are rejected, if they are.
  */
 export function getReplicaStats(
-  { reader, worker, repair, proposals, barriers, missing }: {
+  {
+    reader,
+    worker,
+    repair,
+    requests: { proposals, barriers },
+    missing,
+    passes,
+  }: {
     readonly missing: MissingRecords;
     readonly reader: ReplicaReader;
     readonly worker: ReadyWorker;
     readonly repair: Repair;
-    readonly proposals: Proposals;
-    readonly barriers: ReadBarriers;
+    readonly requests: {
+      readonly proposals: Proposals;
+      readonly barriers: ReadBarriers;
+    };
+    readonly passes: Passes;
   },
   { log }: Recovered,
   appendError: ProglogError | undefined,
@@ -99,6 +110,8 @@ export function getReplicaStats(
     atRisk: repair.unreplayed.riskDescription,
     /** The first range of retained records that is missing on this node. */
     gap: missing.gap,
+    /** The last complete pass of each long task. */
+    passes: passes.status,
     /** Metrics, accumulated since the replica was opened. */
     measures: {
       syncSeconds: worker.syncer.durationSeconds,

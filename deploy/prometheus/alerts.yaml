@@ -377,6 +377,17 @@ groups:
           summary: "{{ $labels.instance }} has not erased deleted records, {{ $value | humanizeDuration }} after the deadline"
           description: "`proglog storage pack` shows what blocks the erasure."
 
+      - alert: ProglogTaskPassOverdue
+        expr: |
+          proglog_task_pass_age_seconds > 30 * 86400
+          or proglog_task_pass_age_seconds{task=~"archive_.*"} > 2 * 86400
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has not completed a pass of {{ $labels.task }} for {{ $value | humanizeDuration }}"
+          description: "A scrub needs a higher --scrub-rate. For a task of the archive, `proglog storage` shows the cause."
+
       - alert: ProglogClockJumped
         expr: proglog_clock_jump_seconds > 3600
         for: 5m

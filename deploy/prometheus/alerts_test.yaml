@@ -784,3 +784,27 @@ tests:
       - alertname: ProglogPausedQueueHoldsRetention
         eval_time: 50m
         exp_alerts: []
+
+  - name: a scrub may take longer than a task of the archive
+    interval: 1m
+    input_series:
+      - series: 'proglog_task_pass_age_seconds{instance="a", task="segment_scrub"}'
+        values: "259200x70"
+      - series: 'proglog_task_pass_age_seconds{instance="a", task="pack_scrub"}'
+        values: "2678400x70"
+      - series: 'proglog_task_pass_age_seconds{instance="a", task="archive_sweep"}'
+        values: "259200x70"
+    alert_rule_test:
+      - alertname: ProglogTaskPassOverdue
+        eval_time: 50m
+      - alertname: ProglogTaskPassOverdue
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: { instance: a, task: pack_scrub, severity: warning }
+            exp_annotations:
+              summary: "a has not completed a pass of pack_scrub for 31d 0h 0m 0s"
+              description: "A scrub needs a higher --scrub-rate. For a task of the archive, `proglog storage` shows the cause."
+          - exp_labels: { instance: a, task: archive_sweep, severity: warning }
+            exp_annotations:
+              summary: "a has not completed a pass of archive_sweep for 3d 0h 0m 0s"
+              description: "A scrub needs a higher --scrub-rate. For a task of the archive, `proglog storage` shows the cause."

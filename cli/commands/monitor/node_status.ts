@@ -6,6 +6,7 @@ import type {
   LogStatus,
   RaftStatus,
   ReplicaStatus,
+  TaskPass,
 } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { formatFeatureLevel } from "../../shared/feature_level_text.ts";
 import { describeDiscarded } from "../../shared/node_problems.ts";
@@ -26,6 +27,7 @@ export function formatNodeStatus(status: GetStatusResponse): string[] {
     } free`,
     ...formatStorageLines(status),
     ...status.logs.flatMap(formatLogLines),
+    ...status.logs.flatMap(({ passes }) => passes.map(formatPass)),
   ];
 }
 
@@ -73,6 +75,14 @@ function formatLogLines(log: LogStatus): string[] {
   return log.raft === undefined
     ? lines
     : [...lines, ...formatRaftLines(log.raft)];
+}
+
+function formatPass({ task, ageMs, hasCompleted }: TaskPass): string {
+  const age = formatDuration(Number(ageMs));
+  const state = hasCompleted
+    ? `last pass ended ${age} ago`
+    : `first pass started ${age} ago`;
+  return `task      ${task.replaceAll("_", " ")}: ${state}`;
 }
 
 function formatDamage(damage: DamagedEntries): string {

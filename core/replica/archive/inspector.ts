@@ -18,6 +18,7 @@ import { ProglogError } from "../../errors.ts";
 import type { Log } from "../../log/log.ts";
 import type { ManifestStore } from "../packs/manifest_store.ts";
 import type { PackManager } from "../packs/pack_manager.ts";
+import type { Passes } from "../tasks/passes.ts";
 import type { ReplicaOptions } from "../types.ts";
 import type { Backup } from "./backup.ts";
 import type { OwnerTerm } from "./ownership.ts";
@@ -41,6 +42,7 @@ export interface InspectorParts extends OwnerTerm {
   readonly packs: Pick<PackManager, "reportDamage">;
   readonly backup: Backup;
   readonly sweeper: Sweeper;
+  readonly passes: Passes;
 }
 
 /** The newest range of states that can be restored. */
@@ -89,6 +91,7 @@ export class Inspector {
   constructor(parts: InspectorParts) {
     this.#parts = parts;
     this.#surveyor = new Surveyor(parts.term.prefix);
+    parts.passes.track("archive_inspection", () => parts.term.isCurrent);
   }
 
   /** The restorable range of the last survey, extended by the uploads since. */
@@ -166,6 +169,7 @@ export class Inspector {
     await claim.checkListing(survey.listing);
     this.#record(survey, belief);
     this.#repair(survey, belief);
+    this.#parts.passes.complete("archive_inspection");
     try {
       if (sweep !== undefined) {
         await sweeper.run({

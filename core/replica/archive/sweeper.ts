@@ -24,6 +24,7 @@ import type { ManifestStore } from "../packs/manifest_store.ts";
 import type { PackManager } from "../packs/pack_manager.ts";
 import type { StorageReports } from "../storage_reports.ts";
 import type { PendingEntries } from "../stored/pending_entries.ts";
+import type { Passes } from "../tasks/passes.ts";
 import type { Backup } from "./backup.ts";
 import type { OwnerTerm } from "./ownership.ts";
 import type { QuorumSync } from "./quorum_sync.ts";
@@ -45,6 +46,7 @@ export interface SweeperParts extends OwnerTerm {
   readonly quorumSync: QuorumSync;
   readonly packs: Pick<PackManager, "lastError" | "retryNow">;
   readonly backup: Backup;
+  readonly passes: Passes;
   readonly counters: ArchiveCounters;
   /** Resolves when a quorum has confirmed that this node is the leader. */
   readonly confirmLeadership: (signal: AbortSignal) => Promise<void>;
@@ -75,6 +77,7 @@ export class Sweeper {
 
   constructor(parts: SweeperParts) {
     this.#parts = parts;
+    parts.passes.track("archive_sweep", () => parts.term.isCurrent);
   }
 
   /** The time between sweeps, by which the deletion of an object may be late. */
@@ -160,6 +163,7 @@ export class Sweeper {
     this.#heldCount = await this.#delete([...phases, deadKeys]);
     this.#sweptAtMs = startMs;
     counters.sweeps += 1;
+    this.#parts.passes.complete("archive_sweep");
     if (wasFull && counters.deletedObjects > deletedObjects) packs.retryNow();
   }
 

@@ -20,6 +20,7 @@ import { sleep } from "../../timing/time.ts";
 import { TimeSlicer } from "../../timing/time_slicer.ts";
 import type { DiskSpace } from "../disk_space.ts";
 import type { Checkpoints } from "../stored/checkpoints.ts";
+import type { Passes, PassPosition } from "../tasks/passes.ts";
 import type { Task, TaskScheduler } from "../tasks/scheduler.ts";
 import type { ReplicaOptions, ScrubOptions } from "../types.ts";
 import type { ManifestStore } from "./manifest_store.ts";
@@ -35,6 +36,15 @@ const OLD_PACKS_PER_SEARCH = 512;
 /** The number of damaged packs above which further ones are not logged. */
 const DAMAGE_WARNINGS_MAX = 100;
 
+const SCRUB_TASK = "pack_scrub";
+/** The delay of the first scrub, which must make progress even between frequent restarts. */
+const SCRUB_START_DELAY_MS = 1_000;
+
+/** The part of a pack that has been read. */
+type ReadProgress = Pick<PassPosition, "readBytes" | "checksum">;
+
+const UNREAD: ReadProgress = { readBytes: 0, checksum: 0 };
+
 /** The dependencies of `LocalPacks`. */
 export interface LocalPacksParts {
   readonly options: ReplicaOptions;
@@ -47,6 +57,7 @@ export interface LocalPacksParts {
   readonly checkpoints: Checkpoints;
   readonly counters: PackCounters;
   readonly tasks: TaskScheduler;
+  readonly passes: Passes;
   readonly signal: AbortSignal;
   /** Called when the set of damaged packs changes. */
   readonly onChange: () => void;
@@ -102,6 +113,7 @@ export class LocalPacks {
       run: () => this.#scrubAll(scrub),
       getProgress: () => this.#checkedCount,
     });
+    this.#scrubTask?.wake(SCRUB_START_DELAY_MS);
   }
 
   /** The usage of the packs, as of the last call of `measure`. */
@@ -267,7 +279,7 @@ export class LocalPacks {
     const { watcher } = this.#parts.options;
     try {
       // An operator may have put the pack back, or its read failed only once.
-      const damage = await this.#verify(pack, Infinity);
+      const damage = await this.#verify(pack, { bytesPerSecond: Infinity });
       if (signal.aborted) return false;
       if (damage === undefined) return true;
       if (!isLocal(pack)) return false;
@@ -292,17 +304,22 @@ export class LocalPacks {
    */
   async #verify(
     pack: Pack,
-    bytesPerSecond: number,
+    { bytesPerSecond, start = UNREAD, onProgress }: {
+      readonly bytesPerSecond: number;
+      readonly start?: ReadProgress;
+      readonly onProgress?: (progress: ReadProgress) => void;
+    },
   ): Promise<ProglogError | undefined> {
     const { storage, options: { scheduler }, signal } = this.#parts;
     const { chunkBytes } = storage.limits;
-    let checksum = 0;
+    let { checksum } = start;
     try {
-      for (let position = 0; position < pack.sizeBytes;) {
+      for (let position = start.readBytes; position < pack.sizeBytes;) {
         const length = Math.min(chunkBytes, pack.sizeBytes - position);
         const bytes = await storage.read(pack, { position, length });
         checksum = crc32(bytes, checksum);
         position += length;
+        onProgress?.({ readBytes: position, checksum });
         this.#checkedCount += 1;
         await sleep(scheduler, 1_000 * length / bytesPerSecond, signal);
         if (signal.aborted) return undefined;
@@ -318,18 +335,34 @@ export class LocalPacks {
   /**
    * Scrubs the parts of the manifest and the local packs, and resolves to the pause
    * before the next pass. It reads them slowly, so that damage is found while there
-   * is an intact copy.
+   * is an intact copy. It continues a pass that a restart has interrupted.
    */
   async #scrubAll({ bytesPerSecond, pauseMs }: ScrubOptions): Promise<number> {
-    const { storage, signal } = this.#parts;
-    await this.#scrubParts(bytesPerSecond);
+    const { storage, manifests, passes, signal } = this.#parts;
+    passes.track(SCRUB_TASK, () => manifests.current.packs.size > 0);
+    const resumed = passes.getPosition(SCRUB_TASK);
+    if (resumed === undefined) await this.#scrubParts(bytesPerSecond);
     const { live } = await this.measure();
-    for (const { pack } of listByHome(live, LOCAL)) {
+    // Names sort by age, and a manifest is newer than its packs.
+    const last = resumed?.last ?? manifests.current.name;
+    for (const { pack } of listByHome(live, LOCAL, resumed?.next)) {
+      if (signal.aborted || (resumed !== undefined && pack.name > last)) break;
       if (storage.removedDead.has(pack.name)) continue;
-      const damage = await this.#verify(pack, bytesPerSecond);
-      if (signal.aborted) break;
-      if (damage !== undefined) storage.handleFailure(pack, damage);
+      const damage = await this.#verify(pack, {
+        bytesPerSecond,
+        start: pack.name === resumed?.next ? resumed : UNREAD,
+        onProgress: (progress) =>
+          passes.setPosition(SCRUB_TASK, {
+            ...progress,
+            next: pack.name,
+            last,
+          }),
+      });
+      if (damage !== undefined && !signal.aborted) {
+        storage.handleFailure(pack, damage);
+      }
     }
+    if (!signal.aborted) passes.complete(SCRUB_TASK);
     return pauseMs;
   }
 

@@ -20,6 +20,7 @@ import type { LeaderPreference } from "../leader_preference.ts";
 import type { AppendThrottle } from "../proposals/append_throttle.ts";
 import type { FileRequest, FileResponse } from "../repair/messages.ts";
 import type { SegmentReclaimer } from "../segment_reclaimer.ts";
+import type { Passes } from "../tasks/passes.ts";
 import type { Task, TaskScheduler } from "../tasks/scheduler.ts";
 import { AbortedRangeCollector } from "./aborted_range_collector.ts";
 import { ManifestInstaller } from "./manifest_installer.ts";
@@ -78,6 +79,7 @@ export interface PackManagerParts extends
   readonly repair: { run(): Promise<void> };
   readonly installer: { readonly isResetting: boolean };
   readonly tasks: TaskScheduler;
+  readonly passes: Passes;
   readonly throttle: AppendThrottle;
   readonly onChange: () => void;
   readonly onFailure: (cause: unknown) => void;

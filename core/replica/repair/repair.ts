@@ -18,6 +18,7 @@ import type { Abstention } from "../../raft/state.ts";
 import type { DamageRepair } from "../stored/snapshot_store.ts";
 import type { Recovered } from "../stored/recover.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
+import type { Passes } from "../tasks/passes.ts";
 import type { TaskScheduler } from "../tasks/scheduler.ts";
 import type { ReplicaOptions } from "../types.ts";
 import {
@@ -40,6 +41,7 @@ export interface RepairParts {
   /** The snapshot installer. The log must not be read while it is active. */
   readonly installer: { readonly isResetting: boolean };
   readonly tasks: TaskScheduler;
+  readonly passes: Passes;
   readonly onFailure: (cause: unknown) => void;
 }
 
@@ -126,6 +128,7 @@ export class Repair implements DamageRepair {
         log,
         tasks,
         scrub,
+        passes: parts.passes,
         watcher: options.watcher,
         isResetting,
       });

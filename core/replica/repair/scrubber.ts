@@ -8,9 +8,11 @@ import { isProglogError } from "../../errors.ts";
 import { type LogIndex, logIndex } from "../../ids.ts";
 import type { Log } from "../../log/log.ts";
 import { isDamageError } from "../errors.ts";
+import type { Passes } from "../tasks/passes.ts";
 import type { Task, TaskScheduler } from "../tasks/scheduler.ts";
 import type { ReplicaWatcher, ScrubOptions } from "../types.ts";
 
+const TASK = "segment_scrub";
 /**
  * The number of scrub steps per second. Each step reads an equal share of
  * `bytesPerSecond`.
@@ -32,6 +34,7 @@ export const SCRUB_DEFAULT: ScrubOptions = {
 export interface ScrubberParts {
   readonly log: Log;
   readonly tasks: TaskScheduler;
+  readonly passes: Passes;
   readonly scrub: ScrubOptions;
   readonly watcher: ReplicaWatcher;
   /**
@@ -45,9 +48,9 @@ export interface ScrubberParts {
 export class Scrubber {
   readonly #parts: ScrubberParts;
   /** The index of the next entry to read. */
-  #nextIndex: LogIndex = logIndex(0);
+  #nextIndex: LogIndex;
   /** The last entry of the current pass, which would never end if it followed appends. */
-  #lastIndex: LogIndex = logIndex(0);
+  #lastIndex: LogIndex;
   /** The number of bytes that the current step may still read. */
   #remainingBytes = 0;
   /** The number of reads that the current step may still perform. */
@@ -57,6 +60,10 @@ export class Scrubber {
 
   constructor(parts: ScrubberParts) {
     this.#parts = parts;
+    const { next = 0, last = 0 } = parts.passes.getPosition(TASK) ?? {};
+    this.#nextIndex = logIndex(Number(next));
+    this.#lastIndex = logIndex(Number(last));
+    parts.passes.track(TASK);
     this.#task = parts.tasks.add({
       name: "segment scrub",
       run: () => this.#step(),
@@ -72,11 +79,18 @@ export class Scrubber {
 
   /** Runs one step, and resolves to the pause if it has completed a pass. */
   async #step(): Promise<number | undefined> {
-    const { bytesPerSecond, pauseMs } = this.#parts.scrub;
+    const { passes, scrub: { bytesPerSecond, pauseMs } } = this.#parts;
     this.#remainingBytes = Math.ceil(bytesPerSecond / STEPS_PER_SECOND);
     this.#remainingReads = READS_PER_STEP_MAX;
     if (this.#nextIndex === 0) this.#lastIndex = this.#parts.log.lastIndex;
-    if (!await whenWarm(() => this.#read())) return undefined;
+    const result = await whenWarm(() => this.#read());
+    if (result === "unfinished") {
+      const [next, last] = [`${this.#nextIndex}`, `${this.#lastIndex}`];
+      passes.setPosition(TASK, { next, last, readBytes: 0, checksum: 0 });
+      return undefined;
+    }
+    if (result === "complete") passes.complete(TASK);
+    else passes.setPosition(TASK, undefined);
     this.#nextIndex = logIndex(0);
     await this.#checkActiveHeader();
     return pauseMs;
@@ -100,13 +114,12 @@ export class Scrubber {
   }
 
   /**
-   * Reads entries until the step's budget is spent. Returns true if the pass is
-   * complete or the log is unreadable, and `Cold` if a read would block on disk
-   * I/O.
+   * Reads entries until the step's budget is spent. Returns the state of the pass,
+   * or `Cold` if a read would block on disk I/O.
    */
-  #read(): boolean | Cold {
+  #read(): "unfinished" | "complete" | "unreadable" | Cold {
     const { log, isResetting } = this.#parts;
-    if (this.#isStopped || isResetting()) return false;
+    if (this.#isStopped || isResetting()) return "unfinished";
     try {
       // Segments may be small, so one step can span several.
       while (this.#remainingReads > 0 && this.#remainingBytes > 0) {
@@ -119,13 +132,13 @@ export class Scrubber {
         if (isCold(result)) return result;
         this.#remainingReads -= 1;
         this.#nextIndex = result.next ?? logIndex(0);
-        if ((result.next ?? Infinity) > this.#lastIndex) return true;
+        if ((result.next ?? Infinity) > this.#lastIndex) return "complete";
         this.#remainingBytes -= result.sizeBytes;
       }
-      return false;
+      return "unfinished";
     } catch (error) {
       if (!isDamageError(error)) throw error;
-      return true;
+      return "unreadable";
     }
   }
 }

@@ -212,6 +212,17 @@ export function createStorageMetrics(
           1_000,
       }],
     },
+    {
+      name: "proglog_task_pass_age_seconds",
+      help:
+        "Time since a long task last completed a pass on this node, or else started its first.",
+      type: "gauge",
+      read: () =>
+        (groups.groupZero?.stats.passes ?? []).map(({ task, ageMs }) => ({
+          labels: { task },
+          value: ageMs / 1_000,
+        })),
+    },
     ...REQUEST_METRICS.map(([name, help, field]): Metric => ({
       name,
       help,

@@ -11,6 +11,7 @@ import type {
 import type { StorageState } from "../../../core/cluster/storage_state.ts";
 import type { Histogram } from "../../../core/histogram.ts";
 import type { DamagedRange } from "../../../core/log/damage.ts";
+import type { PassStatus } from "../../../core/replica/tasks/passes.ts";
 import type {
   ArchiveAddress,
   ObjectStore,
@@ -140,6 +141,8 @@ export interface LogStatus {
    * damaged entries. Empty if there is none.
    */
   readonly atRisk: string;
+  /** The last complete pass of each long task that this node runs. */
+  readonly passes: readonly PassStatus[];
   /** The amount of entries that were saved after forced elections, if any. */
   readonly discarded?: Fields<DiscardedEntries> | undefined;
   /** The append time of the oldest record. 0 if it is unknown. */

@@ -36,6 +36,12 @@ for (const aheadMs of [2 * DAY_MS, -2 * DAY_MS]) {
       () => restarted.archiveStatus.counters.sweeps > 1,
       60_000,
     );
+    assert.deepEqual(
+      restarted.stats.passes.map((
+        { task, hasCompleted, ageMs },
+      ) => [task, hasCompleted, ageMs < 4_000]),
+      [["archive_sweep", true, true], ["archive_inspection", true, true]],
+    );
     const { points } = await cluster.catalog();
     assert.deepEqual(points.slice(0, before.points.length), before.points);
   });

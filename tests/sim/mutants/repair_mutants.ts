@@ -162,6 +162,30 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
     killers: [LOG_REPAIRER],
   },
   {
+    name: "segment_scrub_starts_over",
+    edits: [{
+      file: "core/replica/repair/scrubber.ts",
+      find: "parts.passes.getPosition(TASK)",
+      replace: "undefined",
+    }],
+    killers: [{
+      kind: "test",
+      file: "tests/core/replica/tasks/passes_test.ts",
+    }],
+  },
+  {
+    name: "pack_scrub_starts_over",
+    edits: [{
+      file: "core/replica/packs/local_packs.ts",
+      find: "passes.getPosition(SCRUB_TASK)",
+      replace: "undefined",
+    }],
+    killers: [{
+      kind: "test",
+      file: "tests/core/replica/tasks/passes_test.ts",
+    }],
+  },
+  {
     name: "scrub_never_advances",
     edits: [{
       file: "core/replica/repair/scrubber.ts",

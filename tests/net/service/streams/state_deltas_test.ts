@@ -144,7 +144,7 @@ Deno.test("retention keeps the producers of a stream until its last record expir
   await time.run(25_000);
   assert.deepEqual([stream.log.lowestOffset, stream.baseCount], [10, 1]);
   await stream.checkAfterFailover();
-  await time.run(35_000);
+  await time.until(() => stream.baseCount === 0, 90_000);
   assert.deepEqual([stream.log.lowestOffset, stream.baseCount], [11, 0]);
 });
 

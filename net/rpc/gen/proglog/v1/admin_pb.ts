@@ -13,7 +13,7 @@ import { file_proglog_v1_transactions } from "./transactions_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
 
 export const file_proglog_v1_admin: GenFile = /*@__PURE__*/
-  fileDesc("ChZwcm9nbG9nL3YxL2FkbWluLnByb3RvEgpwcm9nbG9nLnYxIhIKEEdldFN0YXR1c1JlcXVlc3QizQcKEUdldFN0YXR1c1Jlc3BvbnNlEhEKCW5vZGVfbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgJEhEKCXVwdGltZV9tcxgDIAEoBBINCgVmc3luYxgEIAEoCRIjCgRsb2dzGAUgAygLMhUucHJvZ2xvZy52MS5Mb2dTdGF0dXMSCwoDdGxzGAYgASgIEhQKDG1lbW9yeV9ieXRlcxgHIAEoBBIWCg5kYXRhX2RpcmVjdG9yeRgIIAEoCRIXCg9kaXNrX2ZyZWVfYnl0ZXMYCSABKAQSDwoHbm9kZV9pZBgKIAEoCRISCgpjbHVzdGVyX2lkGAsgASgJEi4KDWZhaWxlZF9jaGVja3MYDCADKAsyFy5wcm9nbG9nLnYxLkZhaWxlZENoZWNrEhsKE2NlcnRpZmljYXRlX2VuZHNfbXMYDSABKAQSHAoPcmV0ZW50aW9uX2J5dGVzGA4gASgESACIAQESGQoMcmV0ZW50aW9uX21zGA8gASgESAGIAQESLwoNZmVhdHVyZV9sZXZlbBgQIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsEioKB3N0b3JhZ2UYESABKAsyGS5wcm9nbG9nLnYxLlN0b3JhZ2VTdGF0dXMSJgoGdGFibGVzGBIgAygLMhYucHJvZ2xvZy52MS5UYWJsZVVzYWdlEjcKEm9sZGVzdF90cmFuc2FjdGlvbhgTIAEoCzIbLnByb2dsb2cudjEuT3BlblRyYW5zYWN0aW9uEjIKD2V2aWN0aW9uX2JvdW5kcxgUIAMoCzIZLnByb2dsb2cudjEuRXZpY3Rpb25Cb3VuZBITCgtwYXVzZWRfbG9ncxgVIAMoCRIYChBwYXVzZWRfbG9nX2NvdW50GBYgASgNEhgKEHJlY29yZF9ieXRlc19tYXgYFyABKA0SJgoFa2Fma2EYGCABKAsyFy5wcm9nbG9nLnYxLkthZmthU3RhdHVzEkoKD3NldHRpbmdfZGlnZXN0cxgZIAMoCzIxLnByb2dsb2cudjEuR2V0U3RhdHVzUmVzcG9uc2UuU2V0dGluZ0RpZ2VzdHNFbnRyeRISCgpjYV9lbmRzX21zGBogASgEEi8KDW1lbW9yeV9idWRnZXQYGyABKAsyGC5wcm9nbG9nLnYxLk1lbW9yeUJ1ZGdldBo1ChNTZXR0aW5nRGlnZXN0c0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCEgoQX3JldGVudGlvbl9ieXRlc0IPCg1fcmV0ZW50aW9uX21zImoKDE1lbW9yeUJ1ZGdldBINCgVieXRlcxgBIAEoBBIOCgZzb3VyY2UYAiABKAkSFAoMaXNfZXhoYXVzdGVkGAMgASgIEiUKBXBvb2xzGAQgAygLMhYucHJvZ2xvZy52MS5NZW1vcnlQb29sIkMKCk1lbW9yeVBvb2wSDAoEbmFtZRgBIAEoCRISCgp1c2VkX2J5dGVzGAIgASgEEhMKC2xpbWl0X2J5dGVzGAMgASgEIl0KC0thZmthU3RhdHVzEhQKDGhhc19kZWZhdWx0cxgBIAEoCBIkCgV3YWl0cxgCIAMoCzIVLnByb2dsb2cudjEuS2Fma2FXYWl0EhIKCndhaXRfY291bnQYAyABKA0ifgoJS2Fma2FXYWl0EhEKCWNsaWVudF9pZBgBIAEoCRIPCgdzdWJqZWN0GAIgASgJEgwKBGhvc3QYAyABKAkSDQoFdG9waWMYBCABKAkSGAoQdHJhbnNhY3Rpb25hbF9pZBgFIAEoCRIWCg5uZWVkc19kZWZhdWx0cxgGIAEoCCJNCg1FdmljdGlvbkJvdW5kEgwKBG5hbWUYASABKAkSDAoEdXNlZBgCIAEoDRINCgVsaW1pdBgDIAEoDRIRCglldmljdGlvbnMYBCABKAQiiAEKClRhYmxlVXNhZ2USDAoEbmFtZRgBIAEoCRIMCgRwb3J0GAIgASgJEgwKBHVzZWQYAyABKA0SDQoFbGltaXQYBCABKA0SKAoHaG9sZGVycxgFIAMoCzIXLnByb2dsb2cudjEuVGFibGVIb2xkZXISFwoPb21pdHRlZF9ob2xkZXJzGAYgASgNIjsKC1RhYmxlSG9sZGVyEg8KB3N1YmplY3QYASABKAkSDAoEdXNlZBgCIAEoDRINCgVxdW90YRgDIAEoDSJ0CgxGZWF0dXJlTGV2ZWwSDQoFbGV2ZWwYASABKA0SEwoLbWluX3ZlcnNpb24YAiABKAkSFAoMcGlubmVkX2xldmVsGAMgASgNEhcKD3N1cHBvcnRlZF9sZXZlbBgEIAEoDRIRCglwaW5uZWRfYnkYBSADKAkiLAoLRmFpbGVkQ2hlY2sSDAoEbmFtZRgBIAEoCRIPCgdwcm9ibGVtGAIgASgJIpwDCglMb2dTdGF0dXMSDAoEbmFtZRgBIAEoCRIVCg1sb3dlc3Rfb2Zmc2V0GAIgASgEEhMKC25leHRfb2Zmc2V0GAMgASgEEhIKCmxhc3RfaW5kZXgYBCABKAQSEQoJbGFzdF90ZXJtGAUgASgEEhUKDXNlZ21lbnRfY291bnQYBiABKAQSEgoKc2l6ZV9ieXRlcxgHIAEoBBIWCg5hcHBlbmRfYmxvY2tlZBgIIAEoCRIkCgRyYWZ0GAkgASgLMhYucHJvZ2xvZy52MS5SYWZ0U3RhdHVzEioKBmRhbWFnZRgKIAMoCzIaLnByb2dsb2cudjEuRGFtYWdlZEVudHJpZXMSDwoHYXRfcmlzaxgLIAEoCRIYChBvbGRlc3RfcmVjb3JkX21zGAwgASgEEhIKCmxlZF9mb3JfbXMYDSABKAQSKQoIbWVhc3VyZXMYDiABKAsyFy5wcm9nbG9nLnYxLkxvZ01lYXN1cmVzEi8KCWRpc2NhcmRlZBgPIAEoCzIcLnByb2dsb2cudjEuRGlzY2FyZGVkRW50cmllcyI9ChBEaXNjYXJkZWRFbnRyaWVzEhMKC2VudHJ5X2NvdW50GAEgASgEEhQKDHJlY29yZF9jb3VudBgCIAEoBCKgAQoLTG9nTWVhc3VyZXMSGAoQcHJvcG9zZWRfcmVjb3JkcxgBIAEoBBIVCg13cml0dGVuX2J5dGVzGAIgASgEEhIKCnJlYWRfYnl0ZXMYAyABKAQSJgoHY29tbWl0cxgEIAEoCzIVLnByb2dsb2cudjEuRHVyYXRpb25zEiQKBXN5bmNzGAUgASgLMhUucHJvZ2xvZy52MS5EdXJhdGlvbnMiLgoJRHVyYXRpb25zEhEKCWJvdW5kc19tcxgBIAMoARIOCgZjb3VudHMYAiADKAQiaQoORGFtYWdlZEVudHJpZXMSDAoEZmlsZRgBIAEoCRIQCghwb3NpdGlvbhgCIAEoBBITCgtmaXJzdF9pbmRleBgDIAEoBBISCgpsYXN0X2luZGV4GAQgASgEEg4KBnJlYXNvbhgFIAEoCSKFAwoKUmFmdFN0YXR1cxIMCgRyb2xlGAEgASgJEgwKBHRlcm0YAiABKAQSEQoJbGVhZGVyX2lkGAMgASgJEhMKC2xlYWRlcl9uYW1lGAQgASgJEhYKDmxlYWRlcl9hZGRyZXNzGAUgASgJEhQKDGNvbW1pdF9pbmRleBgGIAEoBBIVCg1hcHBsaWVkX2luZGV4GAcgASgEEisKCHJlcGxpY2FzGAggAygLMhkucHJvZ2xvZy52MS5SZXBsaWNhU3RhdHVzEhEKCWlzX2xlYWRlchgJIAEoCBIcChRmYXVsdF90b2xlcmFuY2VfbGVmdBgKIAEoERITCgtpc19kb3VidGZ1bBgLIAEoCBI1ChBibG9ja2VkX2VsZWN0aW9uGAwgASgLMhsucHJvZ2xvZy52MS5CbG9ja2VkRWxlY3Rpb24SLwoNcG9zc2libGVfbG9zcxgNIAEoCzIYLnByb2dsb2cudjEuUG9zc2libGVMb3NzEhMKC2ZvcmNlZF90ZXJtGA4gASgEIkcKD0Jsb2NrZWRFbGVjdGlvbhIOCgZhYnNlbnQYASADKAkSEAoIZG91YnRmdWwYAiADKAkSEgoKbGFzdF9pbmRleBgDIAEoBCJVCgxQb3NzaWJsZUxvc3MSDAoEdGVybRgBIAEoBBIPCgd0aW1lX21zGAIgASgEEhYKDmVsZWN0aW9uX2NvdW50GAMgASgNEg4KBmFic2VudBgEIAMoCSLxAQoNUmVwbGljYVN0YXR1cxIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEg8KB2FkZHJlc3MYAyABKAkSDAoEcm9sZRgEIAEoCRIRCglpc19sZWFkZXIYBSABKAgSDQoFc3RhdGUYBiABKAkSEwoLbWF0Y2hfaW5kZXgYByABKAQSEwoLbGFnX3JlY29yZHMYCCABKAQSDgoGbGFnX21zGAkgASgEEhEKCXNpbGVudF9tcxgKIAEoBBISCgpibG9ja2VkX2J5GAsgASgJEhAKCGlzX2hlYXJkGAwgASgIEhIKCmxvc3RfaW5kZXgYDSABKAQicgoLVHJpbVJlcXVlc3QSCwoDbG9nGAEgASgJEhUKDWJlZm9yZV9vZmZzZXQYAiABKAQSDwoHZHJ5X3J1bhgDIAEoCBIbCg5iZWZvcmVfdGltZV9tcxgEIAEoBEgAiAEBQhEKD19iZWZvcmVfdGltZV9tcyJcCgxUcmltUmVzcG9uc2USFQoNbG93ZXN0X29mZnNldBgBIAEoBBIVCg1yZW1vdmVkX2J5dGVzGAIgASgEEh4KBHBsYW4YAyABKAsyEC5wcm9nbG9nLnYxLlBsYW4iEAoOTWVtYmVyc1JlcXVlc3QiNgoPTWVtYmVyc1Jlc3BvbnNlEiMKB21lbWJlcnMYASADKAsyEi5wcm9nbG9nLnYxLk1lbWJlciKiAQoGTWVtYmVyEgwKBG5hbWUYASABKAkSDwoHYWRkcmVzcxgCIAEoCRIOCgZzdGF0dXMYAyABKAkSKgoEdGFncxgEIAMoCzIcLnByb2dsb2cudjEuTWVtYmVyLlRhZ3NFbnRyeRIQCghzaW5jZV9tcxgFIAEoBBorCglUYWdzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASIwChVUcmFuc2ZlckxlYWRlclJlcXVlc3QSCwoDbG9nGAEgASgJEgoKAnRvGAIgASgJIkAKFlRyYW5zZmVyTGVhZGVyUmVzcG9uc2USEQoJbGVhZGVyX2lkGAEgASgJEhMKC2xlYWRlcl9uYW1lGAIgASgJIkEKEVJlbW92ZU5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkSDwoHZHJ5X3J1bhgCIAEoCBINCgVmb3JjZRgDIAEoCCJYChJSZW1vdmVOb2RlUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoCRIRCglub2RlX25hbWUYAiABKAkSHgoEcGxhbhgDIAEoCzIQLnByb2dsb2cudjEuUGxhbiInChRGb3JjZUVsZWN0aW9uUmVxdWVzdBIPCgdkcnlfcnVuGAEgASgIIjcKFUZvcmNlRWxlY3Rpb25SZXNwb25zZRIeCgRwbGFuGAEgASgLMhAucHJvZ2xvZy52MS5QbGFuIiUKEkRpc21pc3NMb3NzUmVxdWVzdBIPCgdkcnlfcnVuGAEgASgIIjUKE0Rpc21pc3NMb3NzUmVzcG9uc2USHgoEcGxhbhgBIAEoCzIQLnByb2dsb2cudjEuUGxhbiIwCgxMZWF2ZVJlcXVlc3QSDwoHbm9kZV9pZBgBIAEoCRIPCgdkcnlfcnVuGAIgASgIIi8KDUxlYXZlUmVzcG9uc2USHgoEcGxhbhgBIAEoCzIQLnByb2dsb2cudjEuUGxhbiIsCgxEcmFpblJlcXVlc3QSCwoDZW5kGAEgASgIEg8KB2RyeV9ydW4YAiABKAgiVwoNRHJhaW5SZXNwb25zZRIRCglub2RlX25hbWUYASABKAkSEwoLbGVhZHNfc3RpbGwYAiABKAgSHgoEcGxhbhgDIAEoCzIQLnByb2dsb2cudjEuUGxhbiJMChBHb3NzaXBLZXlSZXF1ZXN0EisKCW9wZXJhdGlvbhgBIAEoDjIYLnByb2dsb2cudjEuS2V5T3BlcmF0aW9uEgsKA2tleRgCIAEoCSJzChFHb3NzaXBLZXlSZXNwb25zZRIgCgRrZXlzGAEgAygLMhIucHJvZ2xvZy52MS5LZXlVc2USKAoIZmFpbHVyZXMYAiADKAsyFi5wcm9nbG9nLnYxLktleUZhaWx1cmUSEgoKbm9kZV9jb3VudBgDIAEoDSJFCgZLZXlVc2USCwoDa2V5GAEgASgJEhcKD2luc3RhbGxlZF9jb3VudBgCIAEoDRIVCg1wcmltYXJ5X2NvdW50GAMgASgNIisKCktleUZhaWx1cmUSDAoEbm9kZRgBIAEoCRIPCgdtZXNzYWdlGAIgASgJIhIKEEdldEV2ZW50c1JlcXVlc3QiRgoRR2V0RXZlbnRzUmVzcG9uc2USDgoGbm93X21zGAEgASgEEiEKBmV2ZW50cxgCIAMoCzIRLnByb2dsb2cudjEuRXZlbnQiOQoFRXZlbnQSDwoHdGltZV9tcxgBIAEoBBIPCgdtZXNzYWdlGAIgASgJEg4KBmZpZWxkcxgDIAEoCSIRCg9HZXRSYXRlc1JlcXVlc3QiOwoQR2V0UmF0ZXNSZXNwb25zZRInCgdzYW1wbGVzGAEgAygLMhYucHJvZ2xvZy52MS5SYXRlU2FtcGxlIs8BCgpSYXRlU2FtcGxlEg8KB3RpbWVfbXMYASABKAQSEwoLaW50ZXJ2YWxfbXMYAiABKA0SGAoQcHJvcG9zZWRfcmVjb3JkcxgDIAEoBBIVCg13cml0dGVuX2J5dGVzGAQgASgEEhIKCnJlYWRfYnl0ZXMYBSABKAQSFQoNY29tbWl0X3A1MF9tcxgGIAEoARIVCg1jb21taXRfcDk5X21zGAcgASgBEhMKC3N5bmNfcDUwX21zGAggASgBEhMKC3N5bmNfcDk5X21zGAkgASgBIiMKElNldExvZ0xldmVsUmVxdWVzdBINCgVsZXZlbBgBIAEoCSIkChNTZXRMb2dMZXZlbFJlc3BvbnNlEg0KBWxldmVsGAEgASgJIjYKFlBpbkZlYXR1cmVMZXZlbFJlcXVlc3QSEgoFbGV2ZWwYASABKA1IAIgBAUIICgZfbGV2ZWwiSgoXUGluRmVhdHVyZUxldmVsUmVzcG9uc2USLwoNZmVhdHVyZV9sZXZlbBgBIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsIhoKGFVucGluRmVhdHVyZUxldmVsUmVxdWVzdCJMChlVbnBpbkZlYXR1cmVMZXZlbFJlc3BvbnNlEi8KDWZlYXR1cmVfbGV2ZWwYASABKAsyGC5wcm9nbG9nLnYxLkZlYXR1cmVMZXZlbCJJChhSYWlzZUZlYXR1cmVMZXZlbFJlcXVlc3QSEgoFbGV2ZWwYASABKA1IAIgBARIPCgdkcnlfcnVuGAIgASgIQggKBl9sZXZlbCJkChlSYWlzZUZlYXR1cmVMZXZlbFJlc3BvbnNlEi8KDWZlYXR1cmVfbGV2ZWwYASABKAsyGC5wcm9nbG9nLnYxLkZlYXR1cmVMZXZlbBIWCg5wcmV2aW91c19sZXZlbBgCIAEoDSIWChRDb25maXJtQWNjZXNzUmVxdWVzdCI8ChVDb25maXJtQWNjZXNzUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoCRISCgppc19jdXJyZW50GAIgASgIKnIKDEtleU9wZXJhdGlvbhIWChJLRVlfT1BFUkFUSU9OX0xJU1QQABIZChVLRVlfT1BFUkFUSU9OX0lOU1RBTEwQARIVChFLRVlfT1BFUkFUSU9OX1VTRRACEhgKFEtFWV9PUEVSQVRJT05fUkVNT1ZFEAMyuQoKBUFkbWluEkgKCUdldFN0YXR1cxIcLnByb2dsb2cudjEuR2V0U3RhdHVzUmVxdWVzdBodLnByb2dsb2cudjEuR2V0U3RhdHVzUmVzcG9uc2USOQoEVHJpbRIXLnByb2dsb2cudjEuVHJpbVJlcXVlc3QaGC5wcm9nbG9nLnYxLlRyaW1SZXNwb25zZRJCCgdNZW1iZXJzEhoucHJvZ2xvZy52MS5NZW1iZXJzUmVxdWVzdBobLnByb2dsb2cudjEuTWVtYmVyc1Jlc3BvbnNlElcKDlRyYW5zZmVyTGVhZGVyEiEucHJvZ2xvZy52MS5UcmFuc2ZlckxlYWRlclJlcXVlc3QaIi5wcm9nbG9nLnYxLlRyYW5zZmVyTGVhZGVyUmVzcG9uc2USVAoNRm9yY2VFbGVjdGlvbhIgLnByb2dsb2cudjEuRm9yY2VFbGVjdGlvblJlcXVlc3QaIS5wcm9nbG9nLnYxLkZvcmNlRWxlY3Rpb25SZXNwb25zZRJOCgtEaXNtaXNzTG9zcxIeLnByb2dsb2cudjEuRGlzbWlzc0xvc3NSZXF1ZXN0Gh8ucHJvZ2xvZy52MS5EaXNtaXNzTG9zc1Jlc3BvbnNlEksKClJlbW92ZU5vZGUSHS5wcm9nbG9nLnYxLlJlbW92ZU5vZGVSZXF1ZXN0Gh4ucHJvZ2xvZy52MS5SZW1vdmVOb2RlUmVzcG9uc2USPAoFTGVhdmUSGC5wcm9nbG9nLnYxLkxlYXZlUmVxdWVzdBoZLnByb2dsb2cudjEuTGVhdmVSZXNwb25zZRI8CgVEcmFpbhIYLnByb2dsb2cudjEuRHJhaW5SZXF1ZXN0GhkucHJvZ2xvZy52MS5EcmFpblJlc3BvbnNlEkgKCUdvc3NpcEtleRIcLnByb2dsb2cudjEuR29zc2lwS2V5UmVxdWVzdBodLnByb2dsb2cudjEuR29zc2lwS2V5UmVzcG9uc2USSAoJR2V0RXZlbnRzEhwucHJvZ2xvZy52MS5HZXRFdmVudHNSZXF1ZXN0Gh0ucHJvZ2xvZy52MS5HZXRFdmVudHNSZXNwb25zZRJFCghHZXRSYXRlcxIbLnByb2dsb2cudjEuR2V0UmF0ZXNSZXF1ZXN0GhwucHJvZ2xvZy52MS5HZXRSYXRlc1Jlc3BvbnNlElQKDUNvbmZpcm1BY2Nlc3MSIC5wcm9nbG9nLnYxLkNvbmZpcm1BY2Nlc3NSZXF1ZXN0GiEucHJvZ2xvZy52MS5Db25maXJtQWNjZXNzUmVzcG9uc2USTgoLU2V0TG9nTGV2ZWwSHi5wcm9nbG9nLnYxLlNldExvZ0xldmVsUmVxdWVzdBofLnByb2dsb2cudjEuU2V0TG9nTGV2ZWxSZXNwb25zZRJaCg9QaW5GZWF0dXJlTGV2ZWwSIi5wcm9nbG9nLnYxLlBpbkZlYXR1cmVMZXZlbFJlcXVlc3QaIy5wcm9nbG9nLnYxLlBpbkZlYXR1cmVMZXZlbFJlc3BvbnNlEmAKEVVucGluRmVhdHVyZUxldmVsEiQucHJvZ2xvZy52MS5VbnBpbkZlYXR1cmVMZXZlbFJlcXVlc3QaJS5wcm9nbG9nLnYxLlVucGluRmVhdHVyZUxldmVsUmVzcG9uc2USYAoRUmFpc2VGZWF0dXJlTGV2ZWwSJC5wcm9nbG9nLnYxLlJhaXNlRmVhdHVyZUxldmVsUmVxdWVzdBolLnByb2dsb2cudjEuUmFpc2VGZWF0dXJlTGV2ZWxSZXNwb25zZUIeWhxwcm9nbG9nL3Byb2dsb2cvdjE7cHJvZ2xvZ3YxYgZwcm90bzM", [file_proglog_v1_plan, file_proglog_v1_storage, file_proglog_v1_transactions]);
+  fileDesc("ChZwcm9nbG9nL3YxL2FkbWluLnByb3RvEgpwcm9nbG9nLnYxIhIKEEdldFN0YXR1c1JlcXVlc3QizQcKEUdldFN0YXR1c1Jlc3BvbnNlEhEKCW5vZGVfbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgJEhEKCXVwdGltZV9tcxgDIAEoBBINCgVmc3luYxgEIAEoCRIjCgRsb2dzGAUgAygLMhUucHJvZ2xvZy52MS5Mb2dTdGF0dXMSCwoDdGxzGAYgASgIEhQKDG1lbW9yeV9ieXRlcxgHIAEoBBIWCg5kYXRhX2RpcmVjdG9yeRgIIAEoCRIXCg9kaXNrX2ZyZWVfYnl0ZXMYCSABKAQSDwoHbm9kZV9pZBgKIAEoCRISCgpjbHVzdGVyX2lkGAsgASgJEi4KDWZhaWxlZF9jaGVja3MYDCADKAsyFy5wcm9nbG9nLnYxLkZhaWxlZENoZWNrEhsKE2NlcnRpZmljYXRlX2VuZHNfbXMYDSABKAQSHAoPcmV0ZW50aW9uX2J5dGVzGA4gASgESACIAQESGQoMcmV0ZW50aW9uX21zGA8gASgESAGIAQESLwoNZmVhdHVyZV9sZXZlbBgQIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsEioKB3N0b3JhZ2UYESABKAsyGS5wcm9nbG9nLnYxLlN0b3JhZ2VTdGF0dXMSJgoGdGFibGVzGBIgAygLMhYucHJvZ2xvZy52MS5UYWJsZVVzYWdlEjcKEm9sZGVzdF90cmFuc2FjdGlvbhgTIAEoCzIbLnByb2dsb2cudjEuT3BlblRyYW5zYWN0aW9uEjIKD2V2aWN0aW9uX2JvdW5kcxgUIAMoCzIZLnByb2dsb2cudjEuRXZpY3Rpb25Cb3VuZBITCgtwYXVzZWRfbG9ncxgVIAMoCRIYChBwYXVzZWRfbG9nX2NvdW50GBYgASgNEhgKEHJlY29yZF9ieXRlc19tYXgYFyABKA0SJgoFa2Fma2EYGCABKAsyFy5wcm9nbG9nLnYxLkthZmthU3RhdHVzEkoKD3NldHRpbmdfZGlnZXN0cxgZIAMoCzIxLnByb2dsb2cudjEuR2V0U3RhdHVzUmVzcG9uc2UuU2V0dGluZ0RpZ2VzdHNFbnRyeRISCgpjYV9lbmRzX21zGBogASgEEi8KDW1lbW9yeV9idWRnZXQYGyABKAsyGC5wcm9nbG9nLnYxLk1lbW9yeUJ1ZGdldBo1ChNTZXR0aW5nRGlnZXN0c0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAFCEgoQX3JldGVudGlvbl9ieXRlc0IPCg1fcmV0ZW50aW9uX21zImoKDE1lbW9yeUJ1ZGdldBINCgVieXRlcxgBIAEoBBIOCgZzb3VyY2UYAiABKAkSFAoMaXNfZXhoYXVzdGVkGAMgASgIEiUKBXBvb2xzGAQgAygLMhYucHJvZ2xvZy52MS5NZW1vcnlQb29sIkMKCk1lbW9yeVBvb2wSDAoEbmFtZRgBIAEoCRISCgp1c2VkX2J5dGVzGAIgASgEEhMKC2xpbWl0X2J5dGVzGAMgASgEIl0KC0thZmthU3RhdHVzEhQKDGhhc19kZWZhdWx0cxgBIAEoCBIkCgV3YWl0cxgCIAMoCzIVLnByb2dsb2cudjEuS2Fma2FXYWl0EhIKCndhaXRfY291bnQYAyABKA0ifgoJS2Fma2FXYWl0EhEKCWNsaWVudF9pZBgBIAEoCRIPCgdzdWJqZWN0GAIgASgJEgwKBGhvc3QYAyABKAkSDQoFdG9waWMYBCABKAkSGAoQdHJhbnNhY3Rpb25hbF9pZBgFIAEoCRIWCg5uZWVkc19kZWZhdWx0cxgGIAEoCCJNCg1FdmljdGlvbkJvdW5kEgwKBG5hbWUYASABKAkSDAoEdXNlZBgCIAEoDRINCgVsaW1pdBgDIAEoDRIRCglldmljdGlvbnMYBCABKAQiiAEKClRhYmxlVXNhZ2USDAoEbmFtZRgBIAEoCRIMCgRwb3J0GAIgASgJEgwKBHVzZWQYAyABKA0SDQoFbGltaXQYBCABKA0SKAoHaG9sZGVycxgFIAMoCzIXLnByb2dsb2cudjEuVGFibGVIb2xkZXISFwoPb21pdHRlZF9ob2xkZXJzGAYgASgNIjsKC1RhYmxlSG9sZGVyEg8KB3N1YmplY3QYASABKAkSDAoEdXNlZBgCIAEoDRINCgVxdW90YRgDIAEoDSJ0CgxGZWF0dXJlTGV2ZWwSDQoFbGV2ZWwYASABKA0SEwoLbWluX3ZlcnNpb24YAiABKAkSFAoMcGlubmVkX2xldmVsGAMgASgNEhcKD3N1cHBvcnRlZF9sZXZlbBgEIAEoDRIRCglwaW5uZWRfYnkYBSADKAkiLAoLRmFpbGVkQ2hlY2sSDAoEbmFtZRgBIAEoCRIPCgdwcm9ibGVtGAIgASgJIsIDCglMb2dTdGF0dXMSDAoEbmFtZRgBIAEoCRIVCg1sb3dlc3Rfb2Zmc2V0GAIgASgEEhMKC25leHRfb2Zmc2V0GAMgASgEEhIKCmxhc3RfaW5kZXgYBCABKAQSEQoJbGFzdF90ZXJtGAUgASgEEhUKDXNlZ21lbnRfY291bnQYBiABKAQSEgoKc2l6ZV9ieXRlcxgHIAEoBBIWCg5hcHBlbmRfYmxvY2tlZBgIIAEoCRIkCgRyYWZ0GAkgASgLMhYucHJvZ2xvZy52MS5SYWZ0U3RhdHVzEioKBmRhbWFnZRgKIAMoCzIaLnByb2dsb2cudjEuRGFtYWdlZEVudHJpZXMSDwoHYXRfcmlzaxgLIAEoCRIYChBvbGRlc3RfcmVjb3JkX21zGAwgASgEEhIKCmxlZF9mb3JfbXMYDSABKAQSKQoIbWVhc3VyZXMYDiABKAsyFy5wcm9nbG9nLnYxLkxvZ01lYXN1cmVzEi8KCWRpc2NhcmRlZBgPIAEoCzIcLnByb2dsb2cudjEuRGlzY2FyZGVkRW50cmllcxIkCgZwYXNzZXMYECADKAsyFC5wcm9nbG9nLnYxLlRhc2tQYXNzIj8KCFRhc2tQYXNzEgwKBHRhc2sYASABKAkSDgoGYWdlX21zGAIgASgEEhUKDWhhc19jb21wbGV0ZWQYAyABKAgiPQoQRGlzY2FyZGVkRW50cmllcxITCgtlbnRyeV9jb3VudBgBIAEoBBIUCgxyZWNvcmRfY291bnQYAiABKAQioAEKC0xvZ01lYXN1cmVzEhgKEHByb3Bvc2VkX3JlY29yZHMYASABKAQSFQoNd3JpdHRlbl9ieXRlcxgCIAEoBBISCgpyZWFkX2J5dGVzGAMgASgEEiYKB2NvbW1pdHMYBCABKAsyFS5wcm9nbG9nLnYxLkR1cmF0aW9ucxIkCgVzeW5jcxgFIAEoCzIVLnByb2dsb2cudjEuRHVyYXRpb25zIi4KCUR1cmF0aW9ucxIRCglib3VuZHNfbXMYASADKAESDgoGY291bnRzGAIgAygEImkKDkRhbWFnZWRFbnRyaWVzEgwKBGZpbGUYASABKAkSEAoIcG9zaXRpb24YAiABKAQSEwoLZmlyc3RfaW5kZXgYAyABKAQSEgoKbGFzdF9pbmRleBgEIAEoBBIOCgZyZWFzb24YBSABKAkihQMKClJhZnRTdGF0dXMSDAoEcm9sZRgBIAEoCRIMCgR0ZXJtGAIgASgEEhEKCWxlYWRlcl9pZBgDIAEoCRITCgtsZWFkZXJfbmFtZRgEIAEoCRIWCg5sZWFkZXJfYWRkcmVzcxgFIAEoCRIUCgxjb21taXRfaW5kZXgYBiABKAQSFQoNYXBwbGllZF9pbmRleBgHIAEoBBIrCghyZXBsaWNhcxgIIAMoCzIZLnByb2dsb2cudjEuUmVwbGljYVN0YXR1cxIRCglpc19sZWFkZXIYCSABKAgSHAoUZmF1bHRfdG9sZXJhbmNlX2xlZnQYCiABKBESEwoLaXNfZG91YnRmdWwYCyABKAgSNQoQYmxvY2tlZF9lbGVjdGlvbhgMIAEoCzIbLnByb2dsb2cudjEuQmxvY2tlZEVsZWN0aW9uEi8KDXBvc3NpYmxlX2xvc3MYDSABKAsyGC5wcm9nbG9nLnYxLlBvc3NpYmxlTG9zcxITCgtmb3JjZWRfdGVybRgOIAEoBCJHCg9CbG9ja2VkRWxlY3Rpb24SDgoGYWJzZW50GAEgAygJEhAKCGRvdWJ0ZnVsGAIgAygJEhIKCmxhc3RfaW5kZXgYAyABKAQiVQoMUG9zc2libGVMb3NzEgwKBHRlcm0YASABKAQSDwoHdGltZV9tcxgCIAEoBBIWCg5lbGVjdGlvbl9jb3VudBgDIAEoDRIOCgZhYnNlbnQYBCADKAki8QEKDVJlcGxpY2FTdGF0dXMSCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRIPCgdhZGRyZXNzGAMgASgJEgwKBHJvbGUYBCABKAkSEQoJaXNfbGVhZGVyGAUgASgIEg0KBXN0YXRlGAYgASgJEhMKC21hdGNoX2luZGV4GAcgASgEEhMKC2xhZ19yZWNvcmRzGAggASgEEg4KBmxhZ19tcxgJIAEoBBIRCglzaWxlbnRfbXMYCiABKAQSEgoKYmxvY2tlZF9ieRgLIAEoCRIQCghpc19oZWFyZBgMIAEoCBISCgpsb3N0X2luZGV4GA0gASgEInIKC1RyaW1SZXF1ZXN0EgsKA2xvZxgBIAEoCRIVCg1iZWZvcmVfb2Zmc2V0GAIgASgEEg8KB2RyeV9ydW4YAyABKAgSGwoOYmVmb3JlX3RpbWVfbXMYBCABKARIAIgBAUIRCg9fYmVmb3JlX3RpbWVfbXMiXAoMVHJpbVJlc3BvbnNlEhUKDWxvd2VzdF9vZmZzZXQYASABKAQSFQoNcmVtb3ZlZF9ieXRlcxgCIAEoBBIeCgRwbGFuGAMgASgLMhAucHJvZ2xvZy52MS5QbGFuIhAKDk1lbWJlcnNSZXF1ZXN0IjYKD01lbWJlcnNSZXNwb25zZRIjCgdtZW1iZXJzGAEgAygLMhIucHJvZ2xvZy52MS5NZW1iZXIiogEKBk1lbWJlchIMCgRuYW1lGAEgASgJEg8KB2FkZHJlc3MYAiABKAkSDgoGc3RhdHVzGAMgASgJEioKBHRhZ3MYBCADKAsyHC5wcm9nbG9nLnYxLk1lbWJlci5UYWdzRW50cnkSEAoIc2luY2VfbXMYBSABKAQaKwoJVGFnc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiMAoVVHJhbnNmZXJMZWFkZXJSZXF1ZXN0EgsKA2xvZxgBIAEoCRIKCgJ0bxgCIAEoCSJAChZUcmFuc2ZlckxlYWRlclJlc3BvbnNlEhEKCWxlYWRlcl9pZBgBIAEoCRITCgtsZWFkZXJfbmFtZRgCIAEoCSJBChFSZW1vdmVOb2RlUmVxdWVzdBIMCgRub2RlGAEgASgJEg8KB2RyeV9ydW4YAiABKAgSDQoFZm9yY2UYAyABKAgiWAoSUmVtb3ZlTm9kZVJlc3BvbnNlEg8KB25vZGVfaWQYASABKAkSEQoJbm9kZV9uYW1lGAIgASgJEh4KBHBsYW4YAyABKAsyEC5wcm9nbG9nLnYxLlBsYW4iJwoURm9yY2VFbGVjdGlvblJlcXVlc3QSDwoHZHJ5X3J1bhgBIAEoCCI3ChVGb3JjZUVsZWN0aW9uUmVzcG9uc2USHgoEcGxhbhgBIAEoCzIQLnByb2dsb2cudjEuUGxhbiIlChJEaXNtaXNzTG9zc1JlcXVlc3QSDwoHZHJ5X3J1bhgBIAEoCCI1ChNEaXNtaXNzTG9zc1Jlc3BvbnNlEh4KBHBsYW4YASABKAsyEC5wcm9nbG9nLnYxLlBsYW4iMAoMTGVhdmVSZXF1ZXN0Eg8KB25vZGVfaWQYASABKAkSDwoHZHJ5X3J1bhgCIAEoCCIvCg1MZWF2ZVJlc3BvbnNlEh4KBHBsYW4YASABKAsyEC5wcm9nbG9nLnYxLlBsYW4iLAoMRHJhaW5SZXF1ZXN0EgsKA2VuZBgBIAEoCBIPCgdkcnlfcnVuGAIgASgIIlcKDURyYWluUmVzcG9uc2USEQoJbm9kZV9uYW1lGAEgASgJEhMKC2xlYWRzX3N0aWxsGAIgASgIEh4KBHBsYW4YAyABKAsyEC5wcm9nbG9nLnYxLlBsYW4iTAoQR29zc2lwS2V5UmVxdWVzdBIrCglvcGVyYXRpb24YASABKA4yGC5wcm9nbG9nLnYxLktleU9wZXJhdGlvbhILCgNrZXkYAiABKAkicwoRR29zc2lwS2V5UmVzcG9uc2USIAoEa2V5cxgBIAMoCzISLnByb2dsb2cudjEuS2V5VXNlEigKCGZhaWx1cmVzGAIgAygLMhYucHJvZ2xvZy52MS5LZXlGYWlsdXJlEhIKCm5vZGVfY291bnQYAyABKA0iRQoGS2V5VXNlEgsKA2tleRgBIAEoCRIXCg9pbnN0YWxsZWRfY291bnQYAiABKA0SFQoNcHJpbWFyeV9jb3VudBgDIAEoDSIrCgpLZXlGYWlsdXJlEgwKBG5vZGUYASABKAkSDwoHbWVzc2FnZRgCIAEoCSISChBHZXRFdmVudHNSZXF1ZXN0IkYKEUdldEV2ZW50c1Jlc3BvbnNlEg4KBm5vd19tcxgBIAEoBBIhCgZldmVudHMYAiADKAsyES5wcm9nbG9nLnYxLkV2ZW50IjkKBUV2ZW50Eg8KB3RpbWVfbXMYASABKAQSDwoHbWVzc2FnZRgCIAEoCRIOCgZmaWVsZHMYAyABKAkiEQoPR2V0UmF0ZXNSZXF1ZXN0IjsKEEdldFJhdGVzUmVzcG9uc2USJwoHc2FtcGxlcxgBIAMoCzIWLnByb2dsb2cudjEuUmF0ZVNhbXBsZSLPAQoKUmF0ZVNhbXBsZRIPCgd0aW1lX21zGAEgASgEEhMKC2ludGVydmFsX21zGAIgASgNEhgKEHByb3Bvc2VkX3JlY29yZHMYAyABKAQSFQoNd3JpdHRlbl9ieXRlcxgEIAEoBBISCgpyZWFkX2J5dGVzGAUgASgEEhUKDWNvbW1pdF9wNTBfbXMYBiABKAESFQoNY29tbWl0X3A5OV9tcxgHIAEoARITCgtzeW5jX3A1MF9tcxgIIAEoARITCgtzeW5jX3A5OV9tcxgJIAEoASIjChJTZXRMb2dMZXZlbFJlcXVlc3QSDQoFbGV2ZWwYASABKAkiJAoTU2V0TG9nTGV2ZWxSZXNwb25zZRINCgVsZXZlbBgBIAEoCSI2ChZQaW5GZWF0dXJlTGV2ZWxSZXF1ZXN0EhIKBWxldmVsGAEgASgNSACIAQFCCAoGX2xldmVsIkoKF1BpbkZlYXR1cmVMZXZlbFJlc3BvbnNlEi8KDWZlYXR1cmVfbGV2ZWwYASABKAsyGC5wcm9nbG9nLnYxLkZlYXR1cmVMZXZlbCIaChhVbnBpbkZlYXR1cmVMZXZlbFJlcXVlc3QiTAoZVW5waW5GZWF0dXJlTGV2ZWxSZXNwb25zZRIvCg1mZWF0dXJlX2xldmVsGAEgASgLMhgucHJvZ2xvZy52MS5GZWF0dXJlTGV2ZWwiSQoYUmFpc2VGZWF0dXJlTGV2ZWxSZXF1ZXN0EhIKBWxldmVsGAEgASgNSACIAQESDwoHZHJ5X3J1bhgCIAEoCEIICgZfbGV2ZWwiZAoZUmFpc2VGZWF0dXJlTGV2ZWxSZXNwb25zZRIvCg1mZWF0dXJlX2xldmVsGAEgASgLMhgucHJvZ2xvZy52MS5GZWF0dXJlTGV2ZWwSFgoOcHJldmlvdXNfbGV2ZWwYAiABKA0iFgoUQ29uZmlybUFjY2Vzc1JlcXVlc3QiPAoVQ29uZmlybUFjY2Vzc1Jlc3BvbnNlEg8KB25vZGVfaWQYASABKAkSEgoKaXNfY3VycmVudBgCIAEoCCpyCgxLZXlPcGVyYXRpb24SFgoSS0VZX09QRVJBVElPTl9MSVNUEAASGQoVS0VZX09QRVJBVElPTl9JTlNUQUxMEAESFQoRS0VZX09QRVJBVElPTl9VU0UQAhIYChRLRVlfT1BFUkFUSU9OX1JFTU9WRRADMrkKCgVBZG1pbhJICglHZXRTdGF0dXMSHC5wcm9nbG9nLnYxLkdldFN0YXR1c1JlcXVlc3QaHS5wcm9nbG9nLnYxLkdldFN0YXR1c1Jlc3BvbnNlEjkKBFRyaW0SFy5wcm9nbG9nLnYxLlRyaW1SZXF1ZXN0GhgucHJvZ2xvZy52MS5UcmltUmVzcG9uc2USQgoHTWVtYmVycxIaLnByb2dsb2cudjEuTWVtYmVyc1JlcXVlc3QaGy5wcm9nbG9nLnYxLk1lbWJlcnNSZXNwb25zZRJXCg5UcmFuc2ZlckxlYWRlchIhLnByb2dsb2cudjEuVHJhbnNmZXJMZWFkZXJSZXF1ZXN0GiIucHJvZ2xvZy52MS5UcmFuc2ZlckxlYWRlclJlc3BvbnNlElQKDUZvcmNlRWxlY3Rpb24SIC5wcm9nbG9nLnYxLkZvcmNlRWxlY3Rpb25SZXF1ZXN0GiEucHJvZ2xvZy52MS5Gb3JjZUVsZWN0aW9uUmVzcG9uc2USTgoLRGlzbWlzc0xvc3MSHi5wcm9nbG9nLnYxLkRpc21pc3NMb3NzUmVxdWVzdBofLnByb2dsb2cudjEuRGlzbWlzc0xvc3NSZXNwb25zZRJLCgpSZW1vdmVOb2RlEh0ucHJvZ2xvZy52MS5SZW1vdmVOb2RlUmVxdWVzdBoeLnByb2dsb2cudjEuUmVtb3ZlTm9kZVJlc3BvbnNlEjwKBUxlYXZlEhgucHJvZ2xvZy52MS5MZWF2ZVJlcXVlc3QaGS5wcm9nbG9nLnYxLkxlYXZlUmVzcG9uc2USPAoFRHJhaW4SGC5wcm9nbG9nLnYxLkRyYWluUmVxdWVzdBoZLnByb2dsb2cudjEuRHJhaW5SZXNwb25zZRJICglHb3NzaXBLZXkSHC5wcm9nbG9nLnYxLkdvc3NpcEtleVJlcXVlc3QaHS5wcm9nbG9nLnYxLkdvc3NpcEtleVJlc3BvbnNlEkgKCUdldEV2ZW50cxIcLnByb2dsb2cudjEuR2V0RXZlbnRzUmVxdWVzdBodLnByb2dsb2cudjEuR2V0RXZlbnRzUmVzcG9uc2USRQoIR2V0UmF0ZXMSGy5wcm9nbG9nLnYxLkdldFJhdGVzUmVxdWVzdBocLnByb2dsb2cudjEuR2V0UmF0ZXNSZXNwb25zZRJUCg1Db25maXJtQWNjZXNzEiAucHJvZ2xvZy52MS5Db25maXJtQWNjZXNzUmVxdWVzdBohLnByb2dsb2cudjEuQ29uZmlybUFjY2Vzc1Jlc3BvbnNlEk4KC1NldExvZ0xldmVsEh4ucHJvZ2xvZy52MS5TZXRMb2dMZXZlbFJlcXVlc3QaHy5wcm9nbG9nLnYxLlNldExvZ0xldmVsUmVzcG9uc2USWgoPUGluRmVhdHVyZUxldmVsEiIucHJvZ2xvZy52MS5QaW5GZWF0dXJlTGV2ZWxSZXF1ZXN0GiMucHJvZ2xvZy52MS5QaW5GZWF0dXJlTGV2ZWxSZXNwb25zZRJgChFVbnBpbkZlYXR1cmVMZXZlbBIkLnByb2dsb2cudjEuVW5waW5GZWF0dXJlTGV2ZWxSZXF1ZXN0GiUucHJvZ2xvZy52MS5VbnBpbkZlYXR1cmVMZXZlbFJlc3BvbnNlEmAKEVJhaXNlRmVhdHVyZUxldmVsEiQucHJvZ2xvZy52MS5SYWlzZUZlYXR1cmVMZXZlbFJlcXVlc3QaJS5wcm9nbG9nLnYxLlJhaXNlRmVhdHVyZUxldmVsUmVzcG9uc2VCHloccHJvZ2xvZy9wcm9nbG9nL3YxO3Byb2dsb2d2MWIGcHJvdG8z", [file_proglog_v1_plan, file_proglog_v1_storage, file_proglog_v1_transactions]);
 
 export type GetStatusRequest = Message<"proglog.v1.GetStatusRequest"> & {
 };
@@ -241,10 +241,25 @@ export type LogStatus = Message<"proglog.v1.LogStatus"> & {
   measures?: LogMeasures | undefined;
   /** Absent if there are none, and before version 0.6.0. */
   discarded?: DiscardedEntries | undefined;
+  /** The long tasks that this node runs. Empty before version 0.7.0. */
+  passes: TaskPass[];
 };
 
 export const LogStatusSchema: GenMessage<LogStatus> = /*@__PURE__*/
   messageDesc(file_proglog_v1_admin, 11);
+
+/** The last complete pass of a task that examines all stored data. */
+export type TaskPass = Message<"proglog.v1.TaskPass"> & {
+  /** "segment_scrub" or "pack_scrub"; on the leader also "archive_inspection" or "archive_sweep". */
+  task: string;
+  /** The time since that pass or, if there is none, since the task first had work. */
+  ageMs: bigint;
+  /** Whether this node has completed a pass. */
+  hasCompleted: boolean;
+};
+
+export const TaskPassSchema: GenMessage<TaskPass> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_admin, 12);
 
 /**
  * Entries that may have been acknowledged, but that the cluster lost in an election without
@@ -256,7 +271,7 @@ export type DiscardedEntries = Message<"proglog.v1.DiscardedEntries"> & {
 };
 
 export const DiscardedEntriesSchema: GenMessage<DiscardedEntries> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 12);
+  messageDesc(file_proglog_v1_admin, 13);
 
 /** Counters since the start of the node: sample twice to compute rates. */
 export type LogMeasures = Message<"proglog.v1.LogMeasures"> & {
@@ -272,7 +287,7 @@ export type LogMeasures = Message<"proglog.v1.LogMeasures"> & {
 };
 
 export const LogMeasuresSchema: GenMessage<LogMeasures> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 13);
+  messageDesc(file_proglog_v1_admin, 14);
 
 /** A histogram of durations. */
 export type Durations = Message<"proglog.v1.Durations"> & {
@@ -283,7 +298,7 @@ export type Durations = Message<"proglog.v1.Durations"> & {
 };
 
 export const DurationsSchema: GenMessage<Durations> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 14);
+  messageDesc(file_proglog_v1_admin, 15);
 
 /** Entries that cannot be read. */
 export type DamagedEntries = Message<"proglog.v1.DamagedEntries"> & {
@@ -296,7 +311,7 @@ export type DamagedEntries = Message<"proglog.v1.DamagedEntries"> & {
 };
 
 export const DamagedEntriesSchema: GenMessage<DamagedEntries> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 15);
+  messageDesc(file_proglog_v1_admin, 16);
 
 /** The Raft group of a log, as the responding node sees it. */
 export type RaftStatus = Message<"proglog.v1.RaftStatus"> & {
@@ -329,7 +344,7 @@ export type RaftStatus = Message<"proglog.v1.RaftStatus"> & {
 };
 
 export const RaftStatusSchema: GenMessage<RaftStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 16);
+  messageDesc(file_proglog_v1_admin, 17);
 
 /**
  * An election that a connected majority cannot decide, because it includes voters that may
@@ -345,7 +360,7 @@ export type BlockedElection = Message<"proglog.v1.BlockedElection"> & {
 };
 
 export const BlockedElectionSchema: GenMessage<BlockedElection> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 17);
+  messageDesc(file_proglog_v1_admin, 18);
 
 /** The forced elections that no operator has dismissed. */
 export type PossibleLoss = Message<"proglog.v1.PossibleLoss"> & {
@@ -363,7 +378,7 @@ export type PossibleLoss = Message<"proglog.v1.PossibleLoss"> & {
 };
 
 export const PossibleLossSchema: GenMessage<PossibleLoss> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 18);
+  messageDesc(file_proglog_v1_admin, 19);
 
 /** A member of a Raft group. */
 export type ReplicaStatus = Message<"proglog.v1.ReplicaStatus"> & {
@@ -394,7 +409,7 @@ export type ReplicaStatus = Message<"proglog.v1.ReplicaStatus"> & {
 };
 
 export const ReplicaStatusSchema: GenMessage<ReplicaStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 19);
+  messageDesc(file_proglog_v1_admin, 20);
 
 export type TrimRequest = Message<"proglog.v1.TrimRequest"> & {
   log: string;
@@ -413,7 +428,7 @@ export type TrimRequest = Message<"proglog.v1.TrimRequest"> & {
 };
 
 export const TrimRequestSchema: GenMessage<TrimRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 20);
+  messageDesc(file_proglog_v1_admin, 21);
 
 /** The log after the call. */
 export type TrimResponse = Message<"proglog.v1.TrimResponse"> & {
@@ -424,13 +439,13 @@ export type TrimResponse = Message<"proglog.v1.TrimResponse"> & {
 };
 
 export const TrimResponseSchema: GenMessage<TrimResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 21);
+  messageDesc(file_proglog_v1_admin, 22);
 
 export type MembersRequest = Message<"proglog.v1.MembersRequest"> & {
 };
 
 export const MembersRequestSchema: GenMessage<MembersRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 22);
+  messageDesc(file_proglog_v1_admin, 23);
 
 /** All nodes known by gossip. */
 export type MembersResponse = Message<"proglog.v1.MembersResponse"> & {
@@ -438,7 +453,7 @@ export type MembersResponse = Message<"proglog.v1.MembersResponse"> & {
 };
 
 export const MembersResponseSchema: GenMessage<MembersResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 23);
+  messageDesc(file_proglog_v1_admin, 24);
 
 /** A node known by gossip. */
 export type Member = Message<"proglog.v1.Member"> & {
@@ -453,7 +468,7 @@ export type Member = Message<"proglog.v1.Member"> & {
 };
 
 export const MemberSchema: GenMessage<Member> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 24);
+  messageDesc(file_proglog_v1_admin, 25);
 
 export type TransferLeaderRequest = Message<"proglog.v1.TransferLeaderRequest"> & {
   log: string;
@@ -462,7 +477,7 @@ export type TransferLeaderRequest = Message<"proglog.v1.TransferLeaderRequest"> 
 };
 
 export const TransferLeaderRequestSchema: GenMessage<TransferLeaderRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 25);
+  messageDesc(file_proglog_v1_admin, 26);
 
 /** The new leader. */
 export type TransferLeaderResponse = Message<"proglog.v1.TransferLeaderResponse"> & {
@@ -471,7 +486,7 @@ export type TransferLeaderResponse = Message<"proglog.v1.TransferLeaderResponse"
 };
 
 export const TransferLeaderResponseSchema: GenMessage<TransferLeaderResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 26);
+  messageDesc(file_proglog_v1_admin, 27);
 
 export type RemoveNodeRequest = Message<"proglog.v1.RemoveNodeRequest"> & {
   /** Name or id. */
@@ -483,7 +498,7 @@ export type RemoveNodeRequest = Message<"proglog.v1.RemoveNodeRequest"> & {
 };
 
 export const RemoveNodeRequestSchema: GenMessage<RemoveNodeRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 27);
+  messageDesc(file_proglog_v1_admin, 28);
 
 /** The removed node. */
 export type RemoveNodeResponse = Message<"proglog.v1.RemoveNodeResponse"> & {
@@ -493,7 +508,7 @@ export type RemoveNodeResponse = Message<"proglog.v1.RemoveNodeResponse"> & {
 };
 
 export const RemoveNodeResponseSchema: GenMessage<RemoveNodeResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 28);
+  messageDesc(file_proglog_v1_admin, 29);
 
 export type ForceElectionRequest = Message<"proglog.v1.ForceElectionRequest"> & {
   /** Returns the plan and changes nothing. */
@@ -501,14 +516,14 @@ export type ForceElectionRequest = Message<"proglog.v1.ForceElectionRequest"> & 
 };
 
 export const ForceElectionRequestSchema: GenMessage<ForceElectionRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 29);
+  messageDesc(file_proglog_v1_admin, 30);
 
 export type ForceElectionResponse = Message<"proglog.v1.ForceElectionResponse"> & {
   plan?: Plan | undefined;
 };
 
 export const ForceElectionResponseSchema: GenMessage<ForceElectionResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 30);
+  messageDesc(file_proglog_v1_admin, 31);
 
 export type DismissLossRequest = Message<"proglog.v1.DismissLossRequest"> & {
   /** Returns the plan and changes nothing. */
@@ -516,14 +531,14 @@ export type DismissLossRequest = Message<"proglog.v1.DismissLossRequest"> & {
 };
 
 export const DismissLossRequestSchema: GenMessage<DismissLossRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 31);
+  messageDesc(file_proglog_v1_admin, 32);
 
 export type DismissLossResponse = Message<"proglog.v1.DismissLossResponse"> & {
   plan?: Plan | undefined;
 };
 
 export const DismissLossResponseSchema: GenMessage<DismissLossResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 32);
+  messageDesc(file_proglog_v1_admin, 33);
 
 export type LeaveRequest = Message<"proglog.v1.LeaveRequest"> & {
   /** ID of the receiving agent: another agent rejects the call. */
@@ -533,14 +548,14 @@ export type LeaveRequest = Message<"proglog.v1.LeaveRequest"> & {
 };
 
 export const LeaveRequestSchema: GenMessage<LeaveRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 33);
+  messageDesc(file_proglog_v1_admin, 34);
 
 export type LeaveResponse = Message<"proglog.v1.LeaveResponse"> & {
   plan?: Plan | undefined;
 };
 
 export const LeaveResponseSchema: GenMessage<LeaveResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 34);
+  messageDesc(file_proglog_v1_admin, 35);
 
 export type DrainRequest = Message<"proglog.v1.DrainRequest"> & {
   /** Ends the drain. */
@@ -550,7 +565,7 @@ export type DrainRequest = Message<"proglog.v1.DrainRequest"> & {
 };
 
 export const DrainRequestSchema: GenMessage<DrainRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 35);
+  messageDesc(file_proglog_v1_admin, 36);
 
 export type DrainResponse = Message<"proglog.v1.DrainResponse"> & {
   nodeName: string;
@@ -561,7 +576,7 @@ export type DrainResponse = Message<"proglog.v1.DrainResponse"> & {
 };
 
 export const DrainResponseSchema: GenMessage<DrainResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 36);
+  messageDesc(file_proglog_v1_admin, 37);
 
 export type GossipKeyRequest = Message<"proglog.v1.GossipKeyRequest"> & {
   operation: KeyOperation;
@@ -570,7 +585,7 @@ export type GossipKeyRequest = Message<"proglog.v1.GossipKeyRequest"> & {
 };
 
 export const GossipKeyRequestSchema: GenMessage<GossipKeyRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 37);
+  messageDesc(file_proglog_v1_admin, 38);
 
 /** The responses of the nodes. */
 export type GossipKeyResponse = Message<"proglog.v1.GossipKeyResponse"> & {
@@ -582,7 +597,7 @@ export type GossipKeyResponse = Message<"proglog.v1.GossipKeyResponse"> & {
 };
 
 export const GossipKeyResponseSchema: GenMessage<GossipKeyResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 38);
+  messageDesc(file_proglog_v1_admin, 39);
 
 /** A key, and how many nodes have it. */
 export type KeyUse = Message<"proglog.v1.KeyUse"> & {
@@ -593,7 +608,7 @@ export type KeyUse = Message<"proglog.v1.KeyUse"> & {
 };
 
 export const KeyUseSchema: GenMessage<KeyUse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 39);
+  messageDesc(file_proglog_v1_admin, 40);
 
 /** A node that failed. */
 export type KeyFailure = Message<"proglog.v1.KeyFailure"> & {
@@ -602,13 +617,13 @@ export type KeyFailure = Message<"proglog.v1.KeyFailure"> & {
 };
 
 export const KeyFailureSchema: GenMessage<KeyFailure> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 40);
+  messageDesc(file_proglog_v1_admin, 41);
 
 export type GetEventsRequest = Message<"proglog.v1.GetEventsRequest"> & {
 };
 
 export const GetEventsRequestSchema: GenMessage<GetEventsRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 41);
+  messageDesc(file_proglog_v1_admin, 42);
 
 /** The recent log lines of level "info" or higher, oldest first. */
 export type GetEventsResponse = Message<"proglog.v1.GetEventsResponse"> & {
@@ -618,7 +633,7 @@ export type GetEventsResponse = Message<"proglog.v1.GetEventsResponse"> & {
 };
 
 export const GetEventsResponseSchema: GenMessage<GetEventsResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 42);
+  messageDesc(file_proglog_v1_admin, 43);
 
 /** A log line. */
 export type Event = Message<"proglog.v1.Event"> & {
@@ -629,13 +644,13 @@ export type Event = Message<"proglog.v1.Event"> & {
 };
 
 export const EventSchema: GenMessage<Event> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 43);
+  messageDesc(file_proglog_v1_admin, 44);
 
 export type GetRatesRequest = Message<"proglog.v1.GetRatesRequest"> & {
 };
 
 export const GetRatesRequestSchema: GenMessage<GetRatesRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 44);
+  messageDesc(file_proglog_v1_admin, 45);
 
 /** One sample per ten seconds, oldest first. */
 export type GetRatesResponse = Message<"proglog.v1.GetRatesResponse"> & {
@@ -643,7 +658,7 @@ export type GetRatesResponse = Message<"proglog.v1.GetRatesResponse"> & {
 };
 
 export const GetRatesResponseSchema: GenMessage<GetRatesResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 45);
+  messageDesc(file_proglog_v1_admin, 46);
 
 /** The activity of a node in an interval. */
 export type RateSample = Message<"proglog.v1.RateSample"> & {
@@ -663,7 +678,7 @@ export type RateSample = Message<"proglog.v1.RateSample"> & {
 };
 
 export const RateSampleSchema: GenMessage<RateSample> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 46);
+  messageDesc(file_proglog_v1_admin, 47);
 
 export type SetLogLevelRequest = Message<"proglog.v1.SetLogLevelRequest"> & {
   /** "debug", "info", "warn", "error" or "silent"; empty changes nothing. */
@@ -671,7 +686,7 @@ export type SetLogLevelRequest = Message<"proglog.v1.SetLogLevelRequest"> & {
 };
 
 export const SetLogLevelRequestSchema: GenMessage<SetLogLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 47);
+  messageDesc(file_proglog_v1_admin, 48);
 
 /** The level in effect. */
 export type SetLogLevelResponse = Message<"proglog.v1.SetLogLevelResponse"> & {
@@ -679,7 +694,7 @@ export type SetLogLevelResponse = Message<"proglog.v1.SetLogLevelResponse"> & {
 };
 
 export const SetLogLevelResponseSchema: GenMessage<SetLogLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 48);
+  messageDesc(file_proglog_v1_admin, 49);
 
 export type PinFeatureLevelRequest = Message<"proglog.v1.PinFeatureLevelRequest"> & {
   /**
@@ -690,27 +705,27 @@ export type PinFeatureLevelRequest = Message<"proglog.v1.PinFeatureLevelRequest"
 };
 
 export const PinFeatureLevelRequestSchema: GenMessage<PinFeatureLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 49);
+  messageDesc(file_proglog_v1_admin, 50);
 
 export type PinFeatureLevelResponse = Message<"proglog.v1.PinFeatureLevelResponse"> & {
   featureLevel?: FeatureLevel | undefined;
 };
 
 export const PinFeatureLevelResponseSchema: GenMessage<PinFeatureLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 50);
+  messageDesc(file_proglog_v1_admin, 51);
 
 export type UnpinFeatureLevelRequest = Message<"proglog.v1.UnpinFeatureLevelRequest"> & {
 };
 
 export const UnpinFeatureLevelRequestSchema: GenMessage<UnpinFeatureLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 51);
+  messageDesc(file_proglog_v1_admin, 52);
 
 export type UnpinFeatureLevelResponse = Message<"proglog.v1.UnpinFeatureLevelResponse"> & {
   featureLevel?: FeatureLevel | undefined;
 };
 
 export const UnpinFeatureLevelResponseSchema: GenMessage<UnpinFeatureLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 52);
+  messageDesc(file_proglog_v1_admin, 53);
 
 export type RaiseFeatureLevelRequest = Message<"proglog.v1.RaiseFeatureLevelRequest"> & {
   /**
@@ -722,7 +737,7 @@ export type RaiseFeatureLevelRequest = Message<"proglog.v1.RaiseFeatureLevelRequ
 };
 
 export const RaiseFeatureLevelRequestSchema: GenMessage<RaiseFeatureLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 53);
+  messageDesc(file_proglog_v1_admin, 54);
 
 /** The feature level after the call. */
 export type RaiseFeatureLevelResponse = Message<"proglog.v1.RaiseFeatureLevelResponse"> & {
@@ -732,13 +747,13 @@ export type RaiseFeatureLevelResponse = Message<"proglog.v1.RaiseFeatureLevelRes
 };
 
 export const RaiseFeatureLevelResponseSchema: GenMessage<RaiseFeatureLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 54);
+  messageDesc(file_proglog_v1_admin, 55);
 
 export type ConfirmAccessRequest = Message<"proglog.v1.ConfirmAccessRequest"> & {
 };
 
 export const ConfirmAccessRequestSchema: GenMessage<ConfirmAccessRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 55);
+  messageDesc(file_proglog_v1_admin, 56);
 
 export type ConfirmAccessResponse = Message<"proglog.v1.ConfirmAccessResponse"> & {
   /** The ID of the receiving node. */
@@ -748,7 +763,7 @@ export type ConfirmAccessResponse = Message<"proglog.v1.ConfirmAccessResponse"> 
 };
 
 export const ConfirmAccessResponseSchema: GenMessage<ConfirmAccessResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 56);
+  messageDesc(file_proglog_v1_admin, 57);
 
 /** An operation on a gossip key, on all nodes. */
 export enum KeyOperation {

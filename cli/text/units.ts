@@ -62,6 +62,18 @@ export function parseDurationMs(text: string): Parsed<number> {
 }
 
 /**
+ * Parses an election timeout. The minimum covers two heartbeats, whose interval is
+ * fixed so that the timeouts of nodes may differ. The maximum lets a leadership
+ * transfer end within the time limits of `transfer-leader` and of a shutdown.
+ */
+export function parseElectionTimeoutMs(text: string): Parsed<number> {
+  const parsed = parseDurationMs(text);
+  return parsed.ok && (parsed.value < 500 || parsed.value > 5_000)
+    ? parseError(`Invalid election timeout "${text}": use 500ms to 5s`)
+    : parsed;
+}
+
+/**
  * Parses the delay of an automatic action: a duration, or "never" for Infinity. It
  * rejects less than a second, because 0 could be meant as "never".
  */

@@ -9,7 +9,7 @@
 import { assert } from "../assert.ts";
 import type { Random } from "../env.ts";
 import { type LogIndex, logIndex, type LogPoint, type Term } from "../ids.ts";
-import type { RaftConfig } from "./config.ts";
+import { RAFT_CONFIG_DEFAULT, type RaftConfig } from "./config.ts";
 import {
   type ConfigurationHistory,
   findMember,
@@ -344,7 +344,15 @@ function resetCandidacyTimer(state: RaftState): void {
   const isFirstElection = state.role.kind === "candidate" &&
     sinceContactMs < 2 * electionTimeoutMs;
   const timeoutMs = isFirstElection ? heartbeatIntervalMs : electionTimeoutMs;
-  randomizeDeadline(state, isTakingOver ? takeOverTimeoutMs : timeoutMs);
+  // A blocked node must campaign before an authorization expires on a peer, whose
+  // election timeout may be shorter. Pre-votes disrupt nothing.
+  const isBlocked = state.role.kind === "pre_candidate" &&
+    state.leaderless?.blockedSinceMs !== undefined;
+  const limitMs = isBlocked ? RAFT_CONFIG_DEFAULT.electionTimeoutMs : Infinity;
+  randomizeDeadline(
+    state,
+    isTakingOver ? takeOverTimeoutMs : Math.min(timeoutMs, limitMs),
+  );
 }
 
 function randomizeDeadline(state: RaftState, timeoutMs: number): void {

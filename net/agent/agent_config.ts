@@ -184,10 +184,7 @@ export interface AgentOptions {
    * disables scrubbing.
    */
   readonly scrubBytesPerSecond: number;
-  /**
-   * Raft's election timeout. It has no flag. Agents that share an event loop
-   * delay each other's heartbeats, and need more than the default.
-   */
+  /** Raft's election timeout. It may differ between the nodes of a cluster. */
   readonly electionTimeoutMs?: number;
   /**
    * Whether producing to a log that does not exist creates it. Defaults to

@@ -18,8 +18,8 @@ import type { Part } from "./parts.ts";
  */
 const CHECK_INTERVAL_MS = 1_000;
 /**
- * The timer delay above which a stall is logged. It exceeds the election
- * timeout.
+ * The timer delay above which a stall is logged. It exceeds the default
+ * election timeout.
  */
 const STALL_THRESHOLD_MS = 1_000;
 /** The duration in seconds above which a sync counts as slow. */

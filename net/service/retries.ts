@@ -27,8 +27,8 @@ const TIMEOUT_DEFAULT_MS = 10_000;
  */
 const BACKOFF: Backoff = { initialMs: 5, maxMs: 50, jitterFraction: 0.5 };
 /**
- * How long a request waits for a leader: two election timeouts. After that, other
- * nodes may know a leader that this one cannot reach, and the caller can try them.
+ * How long a request waits for a leader: two default election timeouts. After that,
+ * other nodes may know a leader that this one cannot reach, and the caller can try them.
  */
 const LEADERLESS_MAX_MS = 1_000;
 

@@ -53,11 +53,13 @@ import {
   type Parsed,
   parseDelayMs,
   parseDurationMs,
+  parseElectionTimeoutMs,
   parseHostPort,
   parseOrigin,
   parseSizeBytes,
   parseWholeNumber,
 } from "../../text/units.ts";
+import { RAFT_CONFIG_DEFAULT } from "../../../core/raft/config.ts";
 import { SCRUB_DEFAULT } from "../../../core/replica/repair/scrubber.ts";
 
 type Environment = (name: string) => string | undefined;
@@ -282,6 +284,14 @@ function membershipOptions() {
         "remove a member this long after it failed (default: 72h)",
         parseDurationMs,
       ),
+    )
+    .addOption(
+      valueOption(
+        "--election-timeout <duration>",
+        "time without contact after which a leader is replaced, from 500ms to 5s",
+        parseElectionTimeoutMs,
+      )
+        .default(RAFT_CONFIG_DEFAULT.electionTimeoutMs, "500ms"),
     )
     .addOption(
       valueOption(
@@ -580,6 +590,7 @@ export function readAgentOptions(command: AgentCommand): AgentOptions {
     bootstrap: values.bootstrap,
     bootstrapExpect: values.bootstrapExpect,
     failedReapMs: values.failedReap,
+    electionTimeoutMs: values.electionTimeout,
     forceElectionAfterMs: values.forceElectionAfter,
     leftGraceMs: values.leftGrace,
     security,

@@ -26,6 +26,7 @@ clusterDomain: cluster.local
 featureLevelPin: null
 
 # Options of `proglog agent`, keyed by flag name, such as retention-age: 7d.
+# If throttled or paused pods cause elections, set election-timeout: 1500ms.
 # With force-election-after: 10m, a blocked election needs no operator, but may
 # lose acknowledged records.
 config: {}

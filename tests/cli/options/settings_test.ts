@@ -208,6 +208,7 @@ Deno.test("applySettings() reads every agent option from the environment and fro
     "join-timeout": "1s",
     "bootstrap-expect": "3",
     "failed-reap": "1h",
+    "election-timeout": "1500ms",
     "force-election-after": "10m",
     "feature-level-pin": "5",
     "rpc-port": "1",

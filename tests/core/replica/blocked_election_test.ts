@@ -50,6 +50,27 @@ for (const receiver of ["damaged", "lagging"] as const) {
   });
 }
 
+for (const timeoutsMs of [[500, 5_000], [5_000, 500], [5_000, 5_000]]) {
+  Deno.test(`forceElection() takes effect within 3 s with election timeouts of ${timeoutsMs.join(" and ")} ms`, async () => {
+    for (const receiver of [0, 1]) {
+      const { world, damaged, lagging } = await loseEntry();
+      const nodes = [damaged, lagging];
+      for (const [n, { id }] of nodes.entries()) {
+        await world.open(id, { raft: { electionTimeoutMs: timeoutsMs[n] } });
+      }
+      await assertNoLeader(world, 21_000 + 4_000 * receiver);
+      assert.ok(
+        await world.time.settled(nodes[receiver].replica.forceElection()),
+      );
+      await world.time.until(
+        () => nodes.some(({ replica }) => replica.isLeader),
+        3_000,
+      );
+      await world.stopAll();
+    }
+  });
+}
+
 Deno.test("forceElection() has no effect, then or later, without a majority", async () => {
   const { world, damaged, lagging } = await loseEntry();
   await openAll(world, [damaged]);

@@ -2,7 +2,10 @@
 import assert from "node:assert/strict";
 import { findPossibleLoss } from "../../../../cli/commands/monitor/election_findings.ts";
 import { summarizeHealth } from "../../../../cli/console/ui/health.ts";
-import { parseDelayMs } from "../../../../cli/text/units.ts";
+import {
+  parseDelayMs,
+  parseElectionTimeoutMs,
+} from "../../../../cli/text/units.ts";
 
 const possibleLoss = { timeMs: "0", electionCount: 1, absent: ["a"] };
 
@@ -31,6 +34,14 @@ Deno.test("summarizeHealth() reports a blocked election and a possible loss", ()
   assert.match(
     summarize({ possibleLoss }, "b"),
     /a forced election without a may/,
+  );
+});
+
+Deno.test("parseElectionTimeoutMs() accepts 500ms to 5s", () => {
+  const texts = ["0", "499ms", "500ms", "1.5s", "5s", "5001ms", "1000"];
+  assert.deepEqual(
+    texts.flatMap((text) => parseElectionTimeoutMs(text).value ?? []),
+    [500, 1_500, 5_000],
   );
 });
 

@@ -60,7 +60,7 @@ export const COMMON_EVENTS: readonly string[] = [
   "restart",
   "slow_disk",
   "stepped down",
-  "stream_append_204",
+  "stream_append_200",
   "stream_read_200",
   "topic_client_acknowledged",
   "topic_client_followed",

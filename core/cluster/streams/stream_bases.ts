@@ -3,12 +3,12 @@
  * lists the producers at the start offset of a stream whose last full state has been
  * trimmed (producers.ts). The layouts are permanent.
  */
+import { ByteReader, type ByteWriter } from "../../bytes/byte_codec.ts";
 import { EMPTY_BYTES } from "../../bytes/bytes.ts";
 import {
   decode,
   encode,
   type Layout,
-  listToEnd,
   struct,
   union,
   type ValueOf,
@@ -17,12 +17,13 @@ import {
 } from "../../bytes/layout.ts";
 import { isProglogError } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";
+import type { Steps } from "../../timing/steps.ts";
 import { LOG_ID } from "../log_commands.ts";
 import type { Logs } from "../logs.ts";
 import type {
   Command,
   CommandResult,
-  ReplicatedState,
+  TableSection,
 } from "../replicated_state.ts";
 import { decodeProducers, type StreamProducers } from "./producers.ts";
 
@@ -50,7 +51,6 @@ const BASE_FIELDS = {
 } as const;
 
 const BASE = struct(BASE_FIELDS);
-const SECTION = listToEnd(BASE);
 
 const COMMAND = union({
   /** Stores a base, unless the stream has one for a later offset. */
@@ -68,9 +68,9 @@ export function encodeBaseCommand(command: ValueOf<typeof COMMAND>): Command {
 }
 
 /** The bases of the streams of a Raft group. */
-export class StreamBases implements ReplicatedState {
+export class StreamBases implements TableSection {
   readonly #logs: Pick<Logs, "get">;
-  readonly #bases = new Map<LogId, StreamBase>();
+  #bases = new Map<LogId, StreamBase>();
   #bytes = 0;
 
   constructor(logs: Pick<Logs, "get">) {
@@ -123,20 +123,28 @@ export class StreamBases implements ReplicatedState {
   }
 
   /** Encodes the section, which is empty while there is no base. */
-  encode(): Uint8Array {
-    return encode(SECTION, [...this.#bases.values()]);
-  }
-
-  /** Replaces the section with the output of `encode`. Throws `corrupt` if it is malformed. */
-  reset(bytes: Uint8Array): void {
-    this.#bases.clear();
-    this.#bytes = 0;
-    for (const base of decode(SECTION, bytes, "the bases of streams")) {
-      this.#save(base);
+  *write(writer: ByteWriter): Steps {
+    for (const base of this.#bases.values()) {
+      BASE.write(writer, base);
+      yield;
     }
   }
 
-  #save(base: StreamBase): CommandResult {
+  *read(bytes: Uint8Array): Steps {
+    const reader = new ByteReader(bytes, "the bases of streams");
+    while (!reader.isAtEnd) {
+      this.#save(BASE.read(reader));
+      yield;
+    }
+  }
+
+  adopt(source: this): void {
+    this.#bases = source.#bases;
+    this.#bytes = source.#bytes;
+  }
+
+  #save({ logId, startOffset, state }: StreamBase): CommandResult {
+    const base = { logId, startOffset, state };
     const replaced = this.#bases.get(base.logId);
     if (base.startOffset <= (replaced?.startOffset ?? 0)) return SUCCESS;
     const bytes = this.#bytes + getSize(base) -

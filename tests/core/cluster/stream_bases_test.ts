@@ -1,5 +1,6 @@
 /** Tests the layout and the limit of the section with the bases of streams. */
 import assert from "node:assert/strict";
+import { ByteWriter } from "../../../core/bytes/byte_codec.ts";
 import {
   encodeBaseCommand,
   StreamBases,
@@ -20,8 +21,17 @@ Deno.test("StreamBases keeps its layout, and the latest base of a stream that ne
     assert.ok(bases.execute(bytes).ok);
   }
   assert.equal(bases.execute(Uint8Array.of(1, 3)).reason, "corrupt");
-  bases.reset(bases.encode());
-  assert.deepEqual([...bases.encode()], [3, 5, 1, 7]);
+  const writer = new ByteWriter();
+  Array.from(bases.write(writer));
+  const bytes = writer.finish();
+  assert.deepEqual([...bytes], [3, 5, 1, 7]);
+  const decoded = new StreamBases(LOGS);
+  Array.from(decoded.read(bytes));
+  assert.deepEqual([...decoded.values()], [{
+    logId: 3,
+    startOffset: 5,
+    state: Uint8Array.of(7),
+  }]);
 });
 
 Deno.test("StreamBases stops deltas at 8 MiB, and rejects new bases at 16 MiB", () => {

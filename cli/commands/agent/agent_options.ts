@@ -422,7 +422,7 @@ function storageOptions() {
     .addOption(
       valueOption(
         "--local-bytes <size>",
-        "size of the segments above which the oldest are packed (default: 4GiB, or 1GiB with an archive)",
+        "size of the segments above which the oldest are packed (default: 4GiB plus short-lived records, or 1GiB with an archive)",
         parseSizeBytes,
       ),
     )

@@ -616,6 +616,7 @@ export class PackManager {
       unmovedBytes: sumBytes((home) => home !== storage.home),
       segmentBytes: log.sizeBytes,
       backlogBytes: this.#policy.backlogBytes,
+      deferredBytes: this.#policy.deferredBytes,
       throttle: this.intake.status,
       throttledMs: this.#parts.throttle.totalDelayMs,
       damagedPacks: [...storage.damaged],

@@ -124,6 +124,12 @@ export class SegmentPolicy {
     return bytes;
   }
 
+  /** The size by which short-lived records let the segments exceed their limit. */
+  get deferredBytes(): number {
+    const bytes = Math.min(this.#parts.log.sizeBytes, this.#sizeLimitBytes);
+    return Math.max(0, Math.floor(bytes - this.#localBytes));
+  }
+
   /** A number from 0 to 1. At 1, packing is not paced. */
   get urgency(): number {
     const { sizeBytes } = this.#parts.log;

@@ -120,6 +120,8 @@ export interface PackStatus {
   readonly segmentBytes: number;
   /** The size of the segments that are due to be packed. */
   readonly backlogBytes: number;
+  /** The size by which short-lived records let the segments exceed their limit. */
+  readonly deferredBytes: number;
   /** The limit on appends, if this node is the leader and is delaying them. */
   readonly throttle: ThrottleStatus | undefined;
   /** The total time for which the throttle has delayed appends on this node. */

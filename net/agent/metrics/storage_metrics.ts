@@ -52,6 +52,13 @@ const PACK_METRICS: readonly StatusMetric<PackStatus>[] = [
     read: ({ backlogBytes }) => backlogBytes,
   },
   {
+    name: "proglog_pack_deferred_bytes",
+    help:
+      "Size of the segments that are not packed because retention will soon delete their records.",
+    type: "gauge",
+    read: ({ deferredBytes }) => deferredBytes,
+  },
+  {
     name: "proglog_append_throttle_bytes_per_second",
     help:
       "Rate to which the leader throttles appends while packing is behind, or 0.",

@@ -1,6 +1,6 @@
 /** Tests the read amplification of sequential scans. */
 import assert from "node:assert/strict";
-import { DEFAULT_LOG_ID, offset } from "../../../core/ids.ts";
+import { DEFAULT_LOG_ID, logIndex, offset } from "../../../core/ids.ts";
 import type { Log } from "../../../core/log/log.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
 import { createNextEntry, newLog } from "./support/log_fixture.ts";
@@ -71,5 +71,24 @@ Deno.test("read() of one record at a time does not reread the full entry", async
   const bytesEach = (disk.bytesRead - before) / 3_200;
   // Each 100 KB entry is read in full only once.
   assert.ok(bytesEach < 10 * KIB, `${bytesEach}`);
+  await log.close();
+});
+
+Deno.test("entriesFrom() reads little more than countMax entries of a sealed segment", async () => {
+  const { log, disk } = await newLog();
+  for (let n = 0; n < 2_048; n++) {
+    log.append(createNextEntry(log, ["x".repeat(KIB)]));
+  }
+  await log.repairer.seal();
+  const before = disk.bytesRead;
+  for (let from = 1; from <= log.lastIndex;) {
+    from += log.entriesFrom({
+      from: logIndex(from),
+      countMax: 256,
+      bytesMax: 4_096 * KIB,
+    })!.count;
+  }
+  const ratio = (disk.bytesRead - before) / log.sizeBytes;
+  assert.ok(ratio < 1.5, `${ratio}`);
   await log.close();
 });

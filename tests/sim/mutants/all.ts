@@ -13,6 +13,7 @@ import { CONSUMER_MUTANTS } from "./consumer_mutants.ts";
 import { DELETION_MUTANTS } from "./deletion_mutants.ts";
 import { FEATURE_LEVEL_MUTANTS } from "./feature_level_mutants.ts";
 import { DISK_MUTANTS } from "./disk_mutants.ts";
+import { FORECAST_MUTANTS } from "./forecast_mutants.ts";
 import { GAP_MUTANTS } from "./gap_mutants.ts";
 import { IDENTITY_MUTANTS } from "./identity_mutants.ts";
 import { FETCH_MUTANTS } from "./fetch_mutants.ts";
@@ -104,6 +105,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...TOPIC_SETTING_MUTANTS,
   ...COMPACTION_MUTANTS,
   ...WORKER_MUTANTS,
+  ...FORECAST_MUTANTS,
   ...MANIFEST_MUTANTS,
   ...DISK_MUTANTS,
   ...GAP_MUTANTS,

@@ -320,6 +320,9 @@ export class ReplicaNode {
       {};
     for (const [reason] of jobs) this.watcher.countEvent(`job_${reason}`);
     if (copiedBytes > 0) this.watcher.countEvent("pack_copied");
+    if (this.replica?.packStatus.deferredBytes) {
+      this.watcher.countEvent("packing_deferred");
+    }
   }
 
   /**

@@ -95,6 +95,8 @@ Deno.test("simulateReplicas() covers all required events without a violation", (
       97,
       99,
       123,
+      126,
+      269,
       541,
       622,
       147,

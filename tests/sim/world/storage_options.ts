@@ -21,8 +21,8 @@ export type StorageMode = typeof STORAGE_MODES[number];
 export interface StorageOptions {
   readonly mode: StorageMode;
   readonly limits: PackLimits;
-  /** The size of a node's segments above which the oldest are packed. */
-  readonly localBytes: number;
+  /** The size of a node's segments above which the oldest are packed, or undefined for the default. */
+  readonly localBytes: number | undefined;
   readonly cacheBytes: number;
   /** The time until which the members report that they do not support packs. */
   readonly upgradeAtMs: number;
@@ -85,7 +85,7 @@ export function drawStorage(seed: number, mode?: StorageMode): StorageOptions {
   const packBytes = random.pick([3, 8]) * blockBytes;
   const archiveAtMs = random.pick([0, 0, 1_000, 2_500]);
   const worker = drawWorker(new SeededRandom(seed ^ 0x3072));
-  return {
+  const options: StorageOptions = {
     mode: mode ?? drawnMode,
     limits: {
       blockBytes,
@@ -126,6 +126,25 @@ export function drawStorage(seed: number, mode?: StorageMode): StorageOptions {
     worker,
     // Only segments that exceed their limit throttle appends.
     ...(worker && { localBytes: 1_000 }),
+  };
+  return addForecast(options, new SeededRandom(seed ^ 0x5473));
+}
+
+/** Lets some runs defer the packing and merging of short-lived records. */
+function addForecast(
+  options: StorageOptions,
+  random: SeededRandom,
+): StorageOptions {
+  if (!random.chance(0.25)) return options;
+  const limits = {
+    ...options.limits,
+    localBytesDefault: options.localBytes!,
+    shortLifetimeMs: random.pick([1_000, 3_000, 10_000]),
+  };
+  return {
+    ...options,
+    limits,
+    ...(random.chance(0.7) && { localBytes: undefined }),
   };
 }
 

@@ -59,6 +59,7 @@ for (const change of [SHORT_LIVED, { retentionMs: 10_000 }]) {
     assert.ok(node.replica.sections.logs.startOffset(node.ids[0]!)! > 0);
     assert.equal(node.replica.packStatus.counters.writtenBytes, 0);
     assert.equal(node.replica.packStatus.backlogBytes, 0);
+    assert.ok(node.replica.packStatus.deferredBytes > 20_000);
     assert.ok(node.replica.packStatus.segmentBytes < 70_000);
   });
 }

@@ -68,7 +68,7 @@ export interface ObjectStore {
    * write with the same key and bytes is safe.
    */
   put(key: string, bytes: Uint8Array, options?: PutOptions): Promise<void>;
-  /** Reads an entire object, or exactly the bytes of `range`. */
+  /** Reads an entire object, or exactly the bytes of `range`. The caller owns the result. */
   get(key: string, range?: ByteRange): Promise<Uint8Array>;
   /**
    * Returns one page of the objects whose keys start with `prefix`. A page may

@@ -195,21 +195,26 @@ export class PackReader {
   ): Generator<Extent> {
     for (const [n, extent] of extents.entries()) {
       for (const next of extents.slice(n, n + PREFETCH_EXTENTS)) {
-        if (next.endOffset > fromOffset) this.#prefetch(next, fromOffset);
+        if (next.endOffset <= fromOffset) continue;
+        const prefetch = () => this.#prefetch(next, fromOffset);
+        void prefetch()?.cold.then(prefetch);
       }
       yield extent;
     }
   }
 
-  #prefetch(extent: Extent, fromOffset: number): void {
+  /** Starts to load the blocks of an extent, or returns the load of their index. */
+  #prefetch(extent: Extent, fromOffset: number): Cold | undefined {
     try {
       const offset = Math.max(fromOffset, extent.fromOffset);
       const blocks = this.findBlocks(extent, offset);
-      if (!isCold(blocks)) this.cache.prefetch(blocks);
+      if (isCold(blocks)) return blocks;
+      this.cache.prefetch(blocks);
     } catch (error) {
       // The scan of the extent reports the error.
       if (!isProglogError(error)) throw error;
     }
+    return undefined;
   }
 
   /** Yields runs like `scanStored`, with their batches decoded. */

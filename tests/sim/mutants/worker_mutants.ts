@@ -23,6 +23,11 @@ export const WORKER_MUTANTS: readonly Mutant[] = [
     "await Promise.allSettled(this.#stores);",
     "",
   ]),
+  mutant("job_waits_only_for_its_last_pack", WORKER_TEST, [
+    "packs/worker/job_context.ts",
+    "for (const { done } of this.#stores) await done;",
+    "await this.#stores.at(-1)?.done;",
+  ]),
   mutant("exit_of_the_worker_completes_its_job", WORKER_TEST, [
     "packs/worker/pack_worker.ts",
     "this.#job?.reject(error);",

@@ -9,7 +9,7 @@ import { PackBlockCache, type PackSource } from "../../../pack/block_cache.ts";
 import type { BufferPool } from "../../../pack/buffer_pool.ts";
 import type { ScratchSpace } from "../../../pack/compaction/spill_file.ts";
 import type { PackLimits } from "../../../pack/limits.ts";
-import type { LogStarts } from "../../../pack/manifest.ts";
+import type { LogStarts, Pack } from "../../../pack/manifest.ts";
 import type { Compression } from "../../../pack/pack_format.ts";
 import { PackReader } from "../../../pack/pack_reader.ts";
 import { PackWriter } from "../../../pack/pack_writer.ts";
@@ -29,6 +29,8 @@ import {
 const POLL_INTERVAL_MS = 200;
 /** Maximum number of requests for entries in flight. */
 const ENTRY_REQUESTS_MAX = 3;
+/** Maximum number of packs that are being stored. */
+const STORES_MAX = 4;
 
 /** The platform of a worker. */
 export interface JobEnvironment {
@@ -58,7 +60,8 @@ export class JobContext implements LogStarts {
   #scanCount = 0;
   #polledAtMs: number;
   #polling: Promise<void> | undefined;
-  #storing: Promise<void> | undefined;
+  /** The packs that may not be durable yet, oldest first. */
+  readonly #stores: { sizeBytes: number; done: Promise<void> }[] = [];
 
   constructor(
     environment: JobEnvironment,
@@ -170,7 +173,7 @@ export class JobContext implements LogStarts {
     );
   }
 
-  /** Returns a writer that builds each pack while the host stores the previous one. */
+  /** Returns a writer that builds each pack while the host stores earlier ones. */
   createWriter(): PackWriter {
     return new PackWriter({
       compression: this.environment.compression,
@@ -179,18 +182,35 @@ export class JobContext implements LogStarts {
       needsKeyTable: (id) => this.#logs.get(id)?.isCompacted ?? false,
       keepsBatch: this.keepsBatch,
       nextIdentity: () => this.call("nextIdentity", []),
-      store: async (pack, bytes) => {
-        await this.#storing;
-        const copy = bytes.slice();
-        this.#storing = this.call("storePack", [pack, copy], [copy.buffer]);
-      },
+      store: (pack, bytes) => this.#store(pack, bytes),
       pause: this.pause,
     });
   }
 
-  /** Waits until the last pack is durable, and sends the output of the job. */
+  /**
+   * Starts to store a pack. Small packs are stored concurrently, up to the size of
+   * a full one, because the latency of each request would limit the job.
+   */
+  async #store(pack: Pack, bytes: Uint8Array): Promise<void> {
+    const stores = this.#stores;
+    while (stores.length > 0) {
+      const totalBytes = stores.reduce(
+        (sum, { sizeBytes }) => sum + sizeBytes,
+        bytes.length,
+      );
+      if (stores.length < STORES_MAX && totalBytes <= this.limits.packBytes) {
+        break;
+      }
+      await stores.shift()!.done;
+    }
+    const copy = bytes.slice();
+    const done = this.call("storePack", [pack, copy], [copy.buffer]);
+    stores.push({ sizeBytes: bytes.length, done });
+  }
+
+  /** Waits until all packs are durable, and sends the output of the job. */
   async finish(rows: Iterable<OutputRow>): Promise<void> {
-    await this.#storing;
+    for (const { done } of this.#stores) await done;
     const page: OutputRow[] = [];
     for (const row of rows) {
       if (page.push(row) < PAGE_ROWS_MAX) continue;

@@ -169,8 +169,11 @@ export class JobHost implements HostMethods {
     peer?: number,
   ): Promise<Uint8Array> {
     const source = peer === undefined ? this.#source : this.#job.peers![peer]!;
-    // The source may share its buffer, so only a copy can be transferred.
-    return new Uint8Array(await source.read(pack, range));
+    const bytes = await source.read(pack, range);
+    // A buffer that may have other users must not be transferred.
+    const isShared = peer !== undefined ||
+      bytes.length < bytes.buffer.byteLength;
+    return isShared ? new Uint8Array(bytes) : bytes;
   }
 
   reportFailure(pack: Pack, error: EncodedError): Promise<void> {

@@ -71,6 +71,8 @@ async function rewrite(
     case "copy":
       return { removed: await rewritePacks(packs, context) };
     case "compact": {
+      // The keys need the memory of the sort buffer.
+      job.buffers.clear();
       const clock = await createCompactionClock(job, cutoffsMs);
       const { scratch } = job;
       return await compactLogs({ ...spec, tasks, clock, scratch }, context);

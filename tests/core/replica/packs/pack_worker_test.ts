@@ -110,3 +110,21 @@ Deno.test("PackWorker ends its thread if the replica stops during a job", async 
   await time.settled(replica.stop());
   assert.equal(worker.ended, 1);
 });
+
+Deno.test("PackWorker stores small packs concurrently, and fails if any is unconfirmed", async () => {
+  await using cluster = await createNode();
+  const { time, bucket } = cluster;
+  const startsMs: number[] = [];
+  bucket.inject = ({ operation, key }) => {
+    if (operation !== "put" || !key.includes("/packs/")) return undefined;
+    // The first pack is readable, so the check of the manifest would pass.
+    return startsMs.push(time.monotonicMs()) === 1
+      ? { kind: "late", afterMs: 0 }
+      : { kind: "delay", ms: 500 };
+  };
+  for (const name of ["w", "x", "y", "z"]) await addLog(cluster, name, 12);
+  const { replica } = await requestErasure(cluster);
+  await time.until(() => replica.packStatus.lastError !== undefined);
+  assert.equal(replica.manifest.name, "");
+  assert.ok(startsMs[2]! - startsMs[1]! < 500, `${startsMs}`);
+});

@@ -13,7 +13,6 @@ export const PACK_EVENTS: readonly string[] = [
   "job_pack",
   "manifest_staged",
   "pack_copied",
-  "packing_deferred",
   "repaired_a_pack",
   "tombstone_removed",
 ];

@@ -39,6 +39,7 @@ const REQUIRED_EVENTS = [
   "lost_name",
   "lost_write",
   "missing_records",
+  "packing_deferred",
   "partition_both",
   "partition_one",
   "older_copy",

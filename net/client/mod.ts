@@ -231,6 +231,7 @@ export type {
   LogStatus,
   Member,
   MembersResponse,
+  MemoryBudget,
   PossibleLoss,
   RaftStatus,
   RaiseFeatureLevelResponse,
@@ -239,6 +240,7 @@ export type {
   SetLogLevelResponse,
   TableHolder,
   TableUsage,
+  TaskPass,
   TransferLeaderResponse,
 } from "../rpc/gen/proglog/v1/admin_pb.ts";
 export type { VoterSet } from "../rpc/gen/proglog/v1/plan_pb.ts";

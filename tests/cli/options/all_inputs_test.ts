@@ -33,6 +33,7 @@ const SAMPLES = [
   "1h",
   "2h",
   "5s",
+  "4s",
   "2MiB",
   "3MiB",
   "a=1",

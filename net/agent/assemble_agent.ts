@@ -26,6 +26,7 @@ import type { Security } from "./security_part.ts";
 import { StallMonitor } from "./stall_monitor.ts";
 import { reportTables, type TableReport } from "./table_usage.ts";
 import { HeapGuard } from "./heap_guard.ts";
+import type { Compression } from "../../core/pack/pack_format.ts";
 
 /** The dependencies of an agent. */
 export interface AgentEnvironment {
@@ -83,7 +84,7 @@ export function assembleAgent(
     appendGate,
     isMemoryExhausted,
     reserve: platform.reserve,
-    packs: archives.packOptions,
+    packs: reportDecompression(archives.packOptions, memory),
     openRpc: (parts) =>
       new RpcPart(options, host, {
         ...parts,
@@ -146,6 +147,24 @@ export function assembleAgent(
     readiness,
   ];
   return { parts, node, limits, disk, http, kafka, readiness };
+}
+
+/**
+ * Returns pack options that report each decompressed block to the memory manager. A
+ * scan of a queue leaves this garbage without any socket traffic.
+ */
+function reportDecompression(
+  options: ArchiveAccess["packOptions"],
+  memory: MemoryManager,
+): ArchiveAccess["packOptions"] {
+  const compression: Compression = {
+    compress: (bytes) => options.compression.compress(bytes),
+    decompress: (bytes, limit) => {
+      memory.recordAllocation(limit.bytesMax);
+      return options.compression.decompress(bytes, limit);
+    },
+  };
+  return { ...options, compression };
 }
 
 /** Creates the readiness checks of a node. */

@@ -36,7 +36,7 @@ const RECORD_BYTES = 64 * 1024;
 await runGoalTable({
   task: "bench sizing",
   rows: {
-    "512MiB": sizingRow({ budgetMib: 512, tableShare: 0.05 }),
+    "512MiB": sizingRow({ budgetMib: 512, tableShare: 0.01 }),
     "1GiB": sizingRow({ budgetMib: 1_024, tableShare: 0.5 }),
     "2GiB": sizingRow({ budgetMib: 2_048, tableShare: 0.99 }),
   },

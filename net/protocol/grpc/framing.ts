@@ -265,7 +265,7 @@ export class MessageQueue
   readonly #onTaken: () => void;
   readonly #onAbandoned: () => void;
   readonly #decompress: (message: CompressedMessage) => Promise<Uint8Array>;
-  readonly #messages: ReceivedMessage[] = [];
+  readonly #messages: (ReceivedMessage | undefined)[] = [];
   /** The index of the first unread message. */
   #readIndex = 0;
   #waiters: Waiter[] = [];
@@ -370,7 +370,7 @@ export class MessageQueue
   }
 
   #take(message: ReceivedMessage): void {
-    this.#readIndex++;
+    this.#messages[this.#readIndex++] = undefined;
     this.#queuedBytes -= message.length + MESSAGE_OVERHEAD_BYTES;
     if (this.#readIndex === this.#messages.length) {
       this.#messages.length = 0;

@@ -288,6 +288,7 @@ export class SendQueue {
   }
 
   #advance(): void {
+    this.#buffers[this.#readIndex] = EMPTY_BYTES;
     this.#readIndex += 1;
     this.#offset = 0;
     if (this.#readIndex === this.#buffers.length) {

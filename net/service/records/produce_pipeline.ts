@@ -84,7 +84,7 @@ export class ProducePipeline {
   readonly #call: ForwardedCall;
   readonly #sink: ResponseSink;
   readonly #bytesMax: number;
-  readonly #queue: PendingTask[] = [];
+  readonly #queue: (PendingTask | undefined)[] = [];
   #head = 0;
   #bytes = 0;
   #sentCount = 0;
@@ -206,6 +206,8 @@ export class ProducePipeline {
         // reference the records.
         if (!pending.isRetried) releaseBytes(pending.task.request.records);
         this.#bytes -= pending.bytes;
+        // A busy stream never empties its queue, which would retain the records.
+        this.#queue[this.#head] = undefined;
         this.#head += 1;
         this.#sentCount += responses.length;
       }
@@ -236,7 +238,9 @@ export class ProducePipeline {
 
   get #outstanding(): PendingTask[] {
     return this.#queue.slice(this.#head)
-      .filter(({ result }) => result === undefined);
+      .filter((pending): pending is PendingTask =>
+        pending !== undefined && pending.result === undefined
+      );
   }
 
   /**

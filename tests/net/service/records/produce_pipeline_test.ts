@@ -110,3 +110,29 @@ Deno.test("a large request is freed after its response, unless it was retried", 
     pipeline.close();
   }
 });
+
+const RETENTION = `
+import { ProducePipeline } from "${
+  import.meta.resolve("../../../../net/service/records/produce_pipeline.ts")
+}";
+const call = { peer: { isForwarded: true } };
+const pipeline = new ProducePipeline({}, call, { sink: { send: () => true } });
+function add(response) {
+  const records = new Uint8Array(100);
+  pipeline.add({ request: { records }, execute: () => response }, 100);
+  return new WeakRef(records);
+}
+const requests = [add(Promise.resolve({})), add(new Promise(() => {}))];
+await new Promise((resolve) => setTimeout(resolve));
+gc();
+console.log(requests.map((request) => request.deref() !== undefined).join());
+pipeline.close();
+`;
+
+Deno.test("a pipeline does not retain an acknowledged request while a later one is in flight", async () => {
+  const { stdout } = await new Deno.Command(Deno.execPath(), {
+    args: ["eval", "--v8-flags=--expose-gc", RETENTION],
+    stderr: "inherit",
+  }).output();
+  assert.equal(new TextDecoder().decode(stdout), "false,true\n");
+});

@@ -32,6 +32,8 @@ import { alternate, compareRates } from "./versus_kafka/rate_rows.ts";
 const PARTITION_COUNTS = [1, 100];
 const BURST_SECONDS = 2;
 const WARM_UP_SECONDS = 10;
+/** The number of times that a comparison runs while Kafka is warming up. */
+const COMPARISON_COUNT_MAX = 3;
 const KILL_COUNT = 3;
 /** The commit intervals of the producers in a failover. The first spans all kills. */
 const FAILOVER_COMMITS_MS = ["inf", 50, 50, 50];
@@ -130,9 +132,12 @@ async function measureCommits(
         return { p50_ms: p50Ms, transaction_ms: transactionP50Ms };
       });
     await warmUp(() => burst(brokers[1]!), scale);
-    const results = await alternate(brokers, burst);
-    if (isWarmingUp(results[1]!, "p50_ms")) {
-      throw new Error("Cannot compare commits: Kafka is still warming up");
+    let results = await alternate(brokers, burst);
+    for (let count = 1; isWarmingUp(results[1]!, "p50_ms"); count++) {
+      if (count === COMPARISON_COUNT_MAX) {
+        throw new Error("Cannot compare commits: Kafka is still warming up");
+      }
+      results = await alternate(brokers, burst);
     }
     const compare = (field: string) => {
       const [ours, theirs] = results.map((rounds) =>

@@ -115,6 +115,15 @@ groups:
           summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk left"
           description: "Drop old records with `proglog trim` now. A node with a full disk rejects appends."
 
+      - alert: ProglogMemoryLow
+        expr: process_resident_memory_bytes / proglog_memory_budget_bytes > 0.9 or proglog_memory_exhausted == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} is running out of memory"
+          description: "Restart it with a higher memory limit or --memory-budget. `proglog usage` shows its tables and pools."
+
       - alert: ProglogCertificateExpires
         expr: proglog_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         for: 1h

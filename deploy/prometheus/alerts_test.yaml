@@ -808,3 +808,22 @@ tests:
             exp_annotations:
               summary: "a has not completed a pass of archive_sweep for 3d 0h 0m 0s"
               description: "A scrub needs a higher --scrub-rate. For a task of the archive, `proglog storage` shows the cause."
+
+  - name: one agent approaches its memory budget, and another exhausts it
+    interval: 1m
+    input_series:
+      - series: 'process_resident_memory_bytes{job="proglog", instance="a"}'
+        values: "80x9 95x10"
+      - series: 'proglog_memory_budget_bytes{job="proglog", instance="a"}'
+        values: "100x20"
+      - series: 'proglog_memory_exhausted{job="proglog", instance="b"}'
+        values: "0x9 1x10"
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ProglogMemoryLow", alertstate="firing"})
+        eval_time: 16m
+        exp_samples:
+          - value: 2
+    alert_rule_test:
+      - alertname: ProglogMemoryLow
+        eval_time: 9m
+        exp_alerts: []

@@ -110,6 +110,7 @@ podDisruptionBudget:
   enabled: true
 
 # There is no CPU limit, because a throttled leader can lose its leadership.
+# The memory limit is the agent's memory budget; see "Sizing" in docs/deployment.md.
 resources:
   requests:
     cpu: 500m

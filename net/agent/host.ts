@@ -21,6 +21,8 @@ export interface Host {
   readonly logger: Logger;
   readonly events: EventCounts;
   readonly nodeBudget: NodeBudget;
+  /** Limits the steps in a time slice, for simulators. See `TimeSlicer`. */
+  readonly stepsPerSliceMax?: number;
   /**
    * Reports a fatal error. The agent stops with the cause from the first call.
    */

@@ -7,7 +7,7 @@ import { fail } from "./fail.ts";
  * Compares every checkpoint and backup of a replica with its applied state, encoded
  * in one step at the same index. It calls `onOverlap` if entries were applied meanwhile.
  */
-export function checkSnapshots(replica: Replica, onOverlap: () => void): void {
+export function checkSnapshots(replica: Replica, onOverlap?: () => void): void {
   const { capture, sections } = replica;
   const take = capture.take.bind(capture);
   capture.take = async (observe) => {
@@ -23,7 +23,7 @@ export function checkSnapshots(replica: Replica, onOverlap: () => void): void {
         `Snapshots: ${replica.nodeId} has not captured its state at ${index}`,
       );
     }
-    if (replica.status().appliedIndex > index) onOverlap();
+    if (replica.status().appliedIndex > index) onOverlap?.();
     return captured;
   };
 }

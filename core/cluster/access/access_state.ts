@@ -16,7 +16,7 @@ import type {
   TableSection,
 } from "../replicated_state.ts";
 import { Draft } from "./changes.ts";
-import { ACCESS, COMMAND, HEADER, joinKey } from "./codec.ts";
+import { ACCESS, COMMAND, joinKey, readHeader, writeHeader } from "./codec.ts";
 import { EntryStore } from "./entry_store.ts";
 import { applyAfterLoss } from "./lost_changes.ts";
 import { StoreCache } from "./store_cache.ts";
@@ -239,7 +239,7 @@ export class AccessState implements TableSection, AccessView {
   *write(writer: ByteWriter): Steps {
     if (this.#revision === 0) return;
     if (this.#isTemporary) this.#cache.add(this.#store);
-    HEADER.write(writer, {
+    yield* writeHeader(writer, {
       revision: this.#revision,
       requestIds: this.#requestIds,
       hasLostChanges: this.#hasLostChanges,
@@ -249,7 +249,7 @@ export class AccessState implements TableSection, AccessView {
 
   *read(bytes: Uint8Array): Steps {
     const reader = new ByteReader(bytes, "the access section");
-    const { revision, requestIds, hasLostChanges } = HEADER.read(reader);
+    const { revision, requestIds, hasLostChanges } = yield* readHeader(reader);
     if (revision === 0) reader.fail("the revision is 0");
     this.#install(yield* this.#cache.decode(reader.rest()), revision);
     this.#requestIds = requestIds;

@@ -3,15 +3,16 @@
  * entries are sorted. All three are permanent.
  * ```
  * command = revision varint | request ID, optional | { operation u8 | entry } to the end
- * section = the fields in HEADER | entries by kind and then by key
+ * section = the fields in Header | entries by kind and then by key
  * entry   = kind u8 | the fields in ENTRY
  * ```
  */
+import type { ByteReader, ByteWriter } from "../../bytes/byte_codec.ts";
+import { readList, writeList } from "../../bytes/byte_steps.ts";
 import {
   convert,
   enumeration,
   type Layout,
-  list,
   listToEnd,
   optional,
   struct,
@@ -20,6 +21,7 @@ import {
   variant,
   varint,
 } from "../../bytes/layout.ts";
+import type { Steps } from "../../timing/steps.ts";
 import {
   type AccessCommand,
   type AccessEntry,
@@ -154,14 +156,29 @@ export const COMMAND: Layout<AccessCommand> = struct({
   })),
 });
 
-/** The layout of the fields that precede the entries of the section. */
-export const HEADER = struct({
-  revision: varint,
+/** The fields that precede the entries of the section. */
+export interface Header {
+  readonly revision: number;
   /** The request ID of each recent revision, oldest first, or "". */
-  requestIds: list(text),
+  readonly requestIds: readonly string[];
   /** Whether a command has shown that earlier ones were lost. */
-  hasLostChanges: flag,
-});
+  readonly hasLostChanges: boolean;
+}
+
+/** Writes the header of the section. */
+export function* writeHeader(writer: ByteWriter, header: Header): Steps {
+  writer.varint(header.revision);
+  yield* writeList(writer, text, header.requestIds);
+  flag.write(writer, header.hasLostChanges);
+}
+
+/** Reads the output of `writeHeader`. Throws `corrupt` if it is malformed. */
+export function* readHeader(reader: ByteReader): Steps<Header> {
+  const revision = reader.varint();
+  const requestIds: string[] = [];
+  yield* readList(reader, text, (id) => requestIds.push(id));
+  return { revision, requestIds, hasLostChanges: flag.read(reader) };
+}
 
 /** Returns the key that consists of `fields`. It is a prefix of the keys with more fields. */
 export function joinKey(...fields: (string | number)[]): string {

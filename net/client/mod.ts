@@ -232,6 +232,7 @@ export type {
   Member,
   MembersResponse,
   MemoryBudget,
+  MemoryPool,
   PossibleLoss,
   RaftStatus,
   RaiseFeatureLevelResponse,

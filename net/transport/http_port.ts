@@ -32,7 +32,7 @@ export interface HttpPortResponse {
  * busiest network is closed.
  */
 const CONNECTIONS_MAX = 128;
-/** Maximum lifetime of a connection. */
+/** Maximum time for a client to send its request, and to receive the response. */
 const CONNECTION_TIMEOUT_MS = 5_000;
 const HEAD_BYTES_MAX = 8_192;
 const END_OF_HEAD = /\r?\n\r?\n/;
@@ -103,10 +103,12 @@ export class HttpPort {
   #serve(socket: Socket): void {
     this.#sockets.add(socket);
     this.#admission.enter(socket, socket.remoteAddress ?? "")?.destroy();
-    const cancelTimeout = this.#options.scheduler.after(
-      CONNECTION_TIMEOUT_MS,
-      () => socket.destroy(),
-    );
+    const startTimeout = () =>
+      this.#options.scheduler.after(
+        CONNECTION_TIMEOUT_MS,
+        () => socket.destroy(),
+      );
+    let cancelTimeout = startTimeout();
     socket.on("error", () => undefined);
     socket.once("close", () => {
       cancelTimeout();
@@ -122,9 +124,13 @@ export class HttpPort {
       // A client may close its side before the response is ready.
       socket.allowHalfOpen = true;
       socket.resume();
-      socket.end(
-        isComplete ? await this.#respond(head) : formatResponse(BAD_REQUEST),
-      );
+      cancelTimeout();
+      const response = isComplete
+        ? await this.#respond(head)
+        : formatResponse(BAD_REQUEST);
+      if (socket.destroyed) return;
+      cancelTimeout = startTimeout();
+      socket.end(response);
     };
     socket.on("data", onData);
   }

@@ -9,6 +9,7 @@ import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { NodeBudget } from "../../../core/node_budget.ts";
+import { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import type { GroupReplica, ServedLog } from "../replica.ts";
 import { LeaderQueue } from "./leader_queue.ts";
 import type { LetterErrorListener } from "./dead_letter_writer.ts";
@@ -130,9 +131,11 @@ export class LeaderQueues {
     if (signal === undefined || unopenedQueues.length === 0) return;
     try {
       await log("default")?.readBarrier("leader", signal);
+      const slicer = new TimeSlicer(this.#options);
       for (const ref of unopenedQueues) {
         const state = replica.queues.get(ref);
         if (state && !signal.aborted) await this.scan(state);
+        await slicer.yieldIfDue();
       }
     } catch (error) {
       if (!isProglogError(error)) throw error;

@@ -34,8 +34,8 @@ import { type FencedGroup, RecoveryFence } from "./recovery_fence.ts";
 
 /** The number by which sessions may exceed transactional IDs before they are pruned. */
 const EXCESS_SESSIONS_MAX = 10_000;
-/** The number of IDs in one `compact` command. */
-const COMPACTED_IDS_MAX = 128;
+/** The number of IDs in one `compact` command. Applying it may rewrite a block for each. */
+const COMPACTED_IDS_MAX = 32;
 /** The minimum interval between the warnings about one kind of rejection. */
 const WARNING_INTERVAL_MS = 10_000;
 

@@ -74,6 +74,9 @@ export class TransactionExpiry {
       const deadlineMs = startMs + 0.8 * CHECK_INTERVAL_MS;
       while (await this.#evictIdleIds() || await this.#compactIdleIds()) {
         if (clock.monotonicMs() >= deadlineMs) break;
+        // A single node can commit many commands in one turn of the event loop.
+        await this.#raftGroup.timeSlicer.yieldIfDue();
+        if (term.aborted) break;
       }
     } catch (error) {
       // The next check, or the next leader, repeats the work.

@@ -101,7 +101,9 @@ export function fillState(
   }
   const groups = getCount(limits.CONSUMER_GROUP_COUNT_MAX);
   for (const [n, id] of createNames("group", groups).entries()) {
-    const group = { id, cursorName: `kafka/${id}`, owner: OWNER };
+    // One subject may own only half of the groups.
+    const owner = n % 2 === 0 ? OWNER : "other";
+    const group = { id, cursorName: `kafka/${id}`, owner };
     const offsets = [2 * n, 2 * n + 1].map((index) => (
       { logId: logIds[index % logIds.length]!, offset: 0, metadata: "" }
     ));
@@ -109,6 +111,7 @@ export function fillState(
     const bytes = encodeGroupCommand({ kind: "commit", commits });
     execute({ section: CONSUMER_GROUPS, bytes });
   }
+  assert.ok(sections.consumerGroups.size >= groups, "a group was rejected");
   const queues = getCount(limits.QUEUE_COUNT_MAX);
   for (const [n, name] of createNames("queue", queues).entries()) {
     const queue = { logId: logIds[n]!, name, offset: 0, createdBy: OWNER };

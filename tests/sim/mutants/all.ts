@@ -21,6 +21,7 @@ import { INVITATION_MUTANTS } from "./invitation_mutants.ts";
 import { KAFKA_ACL_MUTANTS } from "./kafka_acls.ts";
 import { KAFKA_DEFAULTS_MUTANTS } from "./kafka_defaults_mutants.ts";
 import { SNAPSHOT_MUTANTS } from "./snapshot_mutants.ts";
+import { STEP_MUTANTS } from "./step_mutants.ts";
 import { TOPIC_CONFIG_MUTANTS } from "./topic_config_mutants.ts";
 import { KAFKA_PRESSURE_MUTANTS } from "./kafka_pressure_mutants.ts";
 import { SASL_MUTANTS } from "./sasl_mutants.ts";
@@ -129,6 +130,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...SHIFT_MUTANTS,
   ...SNAPSHOT_MUTANTS,
   ...LAG_MUTANTS,
+  ...STEP_MUTANTS,
   ...SECOND_ITEM_MUTANTS,
   ...TRANSACTION_TOOL_MUTANTS,
   ...KAFKA_ACL_MUTANTS,

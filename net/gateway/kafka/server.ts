@@ -2,6 +2,7 @@
  * Serves the Kafka protocol on the connections that a listener accepts, and
  * bounds the memory that they hold together.
  */
+import { TLSSocket } from "node:tls";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { NodeBudget } from "../../../core/node_budget.ts";
@@ -9,6 +10,7 @@ import {
   IDLE_TIMEOUT_MS,
   ServerConnection,
 } from "../../protocol/kafka/connection.ts";
+import { PLAIN_WRITE_BYTES_MAX } from "../../protocol/kafka/output_queue.ts";
 import { RequestMemory } from "../../protocol/kafka/request_memory.ts";
 import type { Caller } from "../../service/types.ts";
 import { MemoryBudget } from "../../transport/memory_budget.ts";
@@ -100,6 +102,9 @@ export class KafkaServer {
     });
     const connection: ServerConnection = new ServerConnection({
       handler: session,
+      writeBytesMax: socket instanceof TLSSocket
+        ? undefined
+        : PLAIN_WRITE_BYTES_MAX,
       memory: this.#requestMemory,
       clock,
       scheduler,

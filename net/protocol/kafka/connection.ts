@@ -99,6 +99,8 @@ export interface SocketControl {
 export interface ConnectionOptions {
   readonly handler: RequestHandler;
   readonly socket: SocketControl;
+  /** The size above which a chunk of a response is split. The default suits TLS. */
+  readonly writeBytesMax?: number | undefined;
   /** The memory for the requests of all connections, by the size of a request. */
   readonly memory: Readonly<Record<"large" | "small", RequestMemory>>;
   readonly clock: Pick<Clock, "monotonicMs">;
@@ -127,7 +129,7 @@ export class ServerConnection implements WireProtocol, OutputState {
   readonly #disconnected = new AbortController();
   /** Aborts the pipelined requests, when this side gives up the connection. */
   readonly #abandoned = new AbortController();
-  readonly #output = new OutputQueue();
+  readonly #output: OutputQueue;
   #outputOverheadBytes = 0;
   #exchangeBytes = 0;
   #lastActiveMs: number;
@@ -153,6 +155,7 @@ export class ServerConnection implements WireProtocol, OutputState {
 
   constructor(options: ConnectionOptions) {
     this.#options = options;
+    this.#output = new OutputQueue(options.writeBytesMax);
     this.#lastActiveMs = options.clock.monotonicMs();
   }
 

@@ -1,22 +1,25 @@
-/**
- * Holds the responses of a connection until its socket accepts them. The runtime
- * copies and encrypts what a socket is given, which multiplies the memory of a
- * response that the client does not read, so the output is taken in small parts.
- */
+/** Holds the responses of a connection until its socket accepts them. */
 import {
   isWholeReleasable,
   releaseBytes,
 } from "../../../core/bytes/releasable_bytes.ts";
 
-/** The size at which `take` stops adding chunks, and above which it splits one. */
+/**
+ * The size at which `take` stops adding chunks. It is also the largest write to a TLS
+ * socket: the runtime copies and encrypts what such a socket is given, which multiplies
+ * the memory of a response that the client does not read.
+ */
 export const WRITE_BYTES_TARGET = 128 * 1024;
+/** The largest write to a plain socket. It fits a partition's default share of a fetch. */
+export const PLAIN_WRITE_BYTES_MAX = 1280 * 1024;
 
 /**
- * A queue of chunks, which it owns. A large chunk is taken as views, and is freed
- * once they have been written. Its last part is a copy, so that a blocked socket does
- * not retain a chunk that the queue no longer counts.
+ * A queue of chunks, which it owns and frees once they have been written. A chunk that
+ * exceeds a write is taken as views. Its last part is a copy, so that a blocked socket
+ * does not retain a chunk that the queue no longer counts.
  */
 export class OutputQueue {
+  readonly #writeBytesMax: number;
   readonly #chunks: Uint8Array[] = [];
   /** The number of bytes of the first chunk that have been taken. */
   #takenBytes = 0;
@@ -25,6 +28,10 @@ export class OutputQueue {
   #unwrittenView: Uint8Array | undefined;
   /** The removed chunks that are not yet freed, by their last view. */
   readonly #retired = new WeakMap<Uint8Array, Uint8Array>();
+
+  constructor(writeBytesMax = WRITE_BYTES_TARGET) {
+    this.#writeBytesMax = writeBytesMax;
+  }
 
   /** The memory of the chunks, including the one that is partly taken. */
   get sizeBytes(): number {
@@ -45,7 +52,7 @@ export class OutputQueue {
     let bytes = 0;
     while (count < this.#chunks.length && bytes < WRITE_BYTES_TARGET) {
       const chunk = this.#chunks[count]!;
-      const part = chunk.length <= WRITE_BYTES_TARGET
+      const part = chunk.length <= this.#writeBytesMax
         ? chunk
         : this.#takePart(chunk);
       parts.push(part);
@@ -55,6 +62,9 @@ export class OutputQueue {
       this.#takenBytes = 0;
       this.#sizeBytes -= chunk.length;
       if (part !== chunk) this.#retire(chunk);
+      else if (chunk.length > WRITE_BYTES_TARGET) {
+        this.#retired.set(part, chunk);
+      }
       count += 1;
     }
     this.#chunks.splice(0, count);
@@ -63,7 +73,7 @@ export class OutputQueue {
 
   #takePart(chunk: Uint8Array): Uint8Array {
     const start = this.#takenBytes;
-    const end = start + WRITE_BYTES_TARGET;
+    const end = start + this.#writeBytesMax;
     if (end >= chunk.length) return chunk.slice(start);
     return this.#unwrittenView = chunk.subarray(start, end);
   }

@@ -4,6 +4,7 @@ import { concatBytes } from "../../../../core/bytes/bytes.ts";
 import { allocateReleasable } from "../../../../core/bytes/releasable_bytes.ts";
 import {
   OutputQueue,
+  PLAIN_WRITE_BYTES_MAX,
   WRITE_BYTES_TARGET,
 } from "../../../../net/protocol/kafka/output_queue.ts";
 
@@ -25,6 +26,17 @@ Deno.test("take() returns all output in order, and frees the chunks that it spli
   assert.ok(parts.every(({ length }) => length <= WRITE_BYTES_TARGET));
   for (const part of parts) queue.markWritten(part);
   assert.deepEqual(chunks.map(({ length }) => length), sizes.with(1, 0));
+});
+
+Deno.test("take() returns a chunk that fits a write whole, and frees it only after that write", () => {
+  const chunk = createChunk(PLAIN_WRITE_BYTES_MAX);
+  const queue = new OutputQueue(PLAIN_WRITE_BYTES_MAX);
+  queue.push(chunk);
+  assert.equal(queue.take()[0], chunk);
+  queue.clear();
+  assert.equal(chunk.length, PLAIN_WRITE_BYTES_MAX);
+  queue.markWritten(chunk);
+  assert.equal(chunk.length, 0);
 });
 
 Deno.test("clear() frees a chunk only after the socket has written all its views", () => {

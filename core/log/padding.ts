@@ -24,9 +24,10 @@ const PADDING_VALUE = 0xa5;
 const PADDING_BYTES = 256 * 1024;
 /**
  * Maximum size of a small sync. Padding doubles the bytes written, so for
- * larger syncs it costs more than the journal writes that it saves.
+ * larger syncs it costs more than the journal writes that it saves. The limit
+ * covers the five requests of 16 KiB that a default Kafka producer has in flight.
  */
-const SMALL_SYNC_BYTES_MAX = 32 * 1024;
+const SMALL_SYNC_BYTES_MAX = 96 * 1024;
 /** The number of consecutive small syncs after which padding is written. */
 const SMALL_SYNCS_MIN = 16;
 /** The free space below which no padding is written. */

@@ -69,7 +69,7 @@ Deno.test("sync() writes no padding where it does not help", async (test) => {
     "copy-on-write": { copiesOnWrite: true, size: 10 },
     "unknown file system": { allowsPadding: false, size: 10 },
     "nearly full": { capacityBytes: 60_000_000, size: 10 },
-    "large syncs": { size: 40_000 },
+    "large syncs": { size: 100_000 },
   };
   for (const [name, { size, ...settings }] of Object.entries(cases)) {
     await test.step(name, async () => {

@@ -26,6 +26,11 @@ export interface Scheduler {
   /** Runs `callback` after `delayMs`; the returned function cancels it. */
   after(delayMs: number, callback: () => void): () => void;
   /**
+   * Runs `callback` after the event loop has processed its pending I/O. Unlike a
+   * timer of the runtime, it has no minimum delay. The returned function cancels it.
+   */
+  afterPoll?(callback: () => void): () => void;
+  /**
    * Hints that the process is awake, so that timers that are due but were
    * delayed for coalescing can run now and save a wake-up.
    */

@@ -44,6 +44,7 @@ import type {
   LostRecords,
   PackStatus,
 } from "./packs/types.ts";
+import { guardScheduler } from "../timing/guarded_scheduler.ts";
 import type { CommitListener } from "./commit_watchers.ts";
 import type { NewestRecords } from "./reader.ts";
 import type { DiscardedSummary } from "./stored/discarded_entries.ts";
@@ -61,7 +62,6 @@ import type {
   TransferBeforeStopOutcome,
   TransferOutcome,
 } from "./types.ts";
-import type { Scheduler } from "../env.ts";
 import type { PendingEntries } from "./stored/pending_entries.ts";
 import type { BackupLeases } from "./backup_leases.ts";
 import type { RestoredLogs } from "./restored_logs.ts";
@@ -737,25 +737,6 @@ export class Replica {
     this.#shutdownError ??= cause;
     this.#parts.requests.endDrain();
   }
-}
-
-/**
- * Wraps `scheduler` so that an exception in a timer callback fails the replica.
- */
-function guardScheduler(
-  scheduler: Scheduler,
-  onFailure: (cause: unknown) => void,
-): Scheduler {
-  return {
-    after: (delayMs, callback) =>
-      scheduler.after(delayMs, () => {
-        try {
-          callback();
-        } catch (error) {
-          onFailure(error);
-        }
-      }),
-  };
 }
 
 /**

@@ -4,6 +4,7 @@
  * idle node.
  */
 import type { Clock, Scheduler } from "../env.ts";
+import { afterPoll } from "./time.ts";
 
 /**
  * A timer may fire late by this fraction of its delay, up to `SLACK_MAX_MS`.
@@ -51,6 +52,10 @@ export class CoalescingScheduler implements Scheduler {
     if (dueMs < this.#earliestDueMs) this.#earliestDueMs = dueMs;
     if (timer.latestMs < this.#nextWakeMs) this.#scheduleWake(timer.latestMs);
     return () => this.#cancelTimer(timer);
+  }
+
+  afterPoll(callback: () => void): () => void {
+    return afterPoll(this.#scheduler, callback);
   }
 
   catchUp(): void {

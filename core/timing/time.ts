@@ -33,3 +33,11 @@ export function sleep(
     signal.addEventListener("abort", wake);
   });
 }
+
+/** Calls `Scheduler.afterPoll`, or sets a timer without a delay if there is none. */
+export function afterPoll(
+  scheduler: Scheduler,
+  callback: () => void,
+): () => void {
+  return scheduler.afterPoll?.(callback) ?? scheduler.after(0, callback);
+}

@@ -1,5 +1,6 @@
 /** The system's implementations of `Clock` and `Scheduler`. */
 
+import { clearImmediate, setImmediate } from "node:timers";
 import type { Clock, Scheduler } from "../../core/env.ts";
 
 /**
@@ -34,6 +35,10 @@ export function createScheduler(): Scheduler {
       };
       schedule(delayMs);
       return () => clearTimeout(timer);
+    },
+    afterPoll(callback) {
+      const immediate = setImmediate(callback);
+      return () => clearImmediate(immediate);
     },
   };
 }

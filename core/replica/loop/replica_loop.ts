@@ -14,6 +14,7 @@ import { isProglogError } from "../../errors.ts";
 import type { Term } from "../../ids.ts";
 import type { Message } from "../../raft/messages.ts";
 import { stoppingError } from "../errors.ts";
+import { BurstGate } from "./burst_gate.ts";
 import type { RaftCall, ReadyWorker, ReplicaRaft } from "./ready_worker.ts";
 import type { MemoryAccount, NodeMemory } from "../node_memory.ts";
 import type { PendingRequests } from "../pending_requests.ts";
@@ -68,6 +69,7 @@ export class ReplicaLoop {
   readonly leadership: Readonly<Leadership>;
   readonly #deps: LoopOptions;
   readonly #messages: MessageQueue;
+  readonly #burstGate: BurstGate;
   #parts!: LoopParts;
   #raft!: ReplicaRaft;
   #calls: QueuedCall[] = [];
@@ -92,6 +94,7 @@ export class ReplicaLoop {
     this.#deps = deps;
     this.leadership = deps.leadership;
     this.#messages = new MessageQueue(deps.options.memory.messages);
+    this.#burstGate = new BurstGate(deps.options.scheduler, () => this.wake());
   }
 
   /** The Raft node, for reading its status. Use `call` to change its state. */
@@ -194,6 +197,7 @@ export class ReplicaLoop {
   stop(): void {
     this.#isStopped = true;
     this.#timer?.cancel();
+    this.#burstGate.stop();
     this.#parts.worker.stop();
     this.#messages.takeAll();
     for (const call of this.#calls) call.reject(stoppingError());
@@ -297,6 +301,9 @@ export class ReplicaLoop {
     const isInFlight = worker.syncer.isRunning ||
       (!proposals.pipelining.isEnabled &&
         pendingEntries.lastIndex > pendingEntries.applied.index);
+    const isCollecting = !isInFlight && !proposals.hasFullBatch &&
+      this.#burstGate.shouldWait({ count: proposals.pipelinedCount, nowMs });
+    if (isCollecting) return;
     while (true) {
       this.#isThrottled = !proposals.passThrottle(nowMs);
       if (this.#isThrottled) return;

@@ -115,6 +115,7 @@ export class Proposals {
   readonly proposedBytes = new BytesByLog();
   #pendingCount = 0;
   #failedCount = 0;
+  #pipelinedCount = 0;
   /** The entries that have not been submitted to Raft yet. */
   readonly #queue = new EntryQueue();
   /** The total payload size of the queued entries. */
@@ -141,6 +142,11 @@ export class Proposals {
   /** The number of requests that failed or whose outcome is unknown. */
   get failedCount(): number {
     return this.#failedCount;
+  }
+
+  /** The total number of proposals with `isPipelined`. */
+  get pipelinedCount(): number {
+    return this.#pipelinedCount;
   }
 
   /** The memory used by the pending proposals of all groups on this node. */
@@ -188,6 +194,7 @@ export class Proposals {
    * of an earlier request resolves to the result of that request.
    */
   propose(proposal: Proposal, logId: LogId): Promise<Accepted> {
+    if (proposal.isPipelined) this.#pipelinedCount += 1;
     return proposal.producer?.id === PUBLISHER_ID
       ? Promise.reject(reservedProducerError())
       : this.#propose(proposal, logId, "unconfirmed");

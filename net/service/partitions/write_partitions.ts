@@ -318,6 +318,7 @@ function propose(
     expansionBytes,
     isImmutable: true,
     isFlowControlled: true,
+    isPipelined: true,
   };
   const append = (): Promise<Accepted> =>
     log.propose(

@@ -261,3 +261,18 @@ Deno.test("evictedUntilMs covers every evicted producer", () => {
   use(5n, 20_000);
   assert.deepEqual(table.evictedUntilMs, 10_000);
 });
+
+testBroker(
+  "Produce requests that arrive together share an entry",
+  async (broker) => {
+    const { time } = broker.world;
+    const connection = broker.connect();
+    await broker.produce("a", batchOf(["first"]));
+    await time.run(100);
+    const { lastIndex } = broker.node.replica.status();
+    for (let n = 0; n < 5; n++) connection.produce("a", [batchOf(["x"])]);
+    await time.run(100);
+    assert.deepEqual(connection.errorCodes, [0, 0, 0, 0, 0]);
+    assert.equal(broker.node.replica.status().lastIndex, lastIndex + 1);
+  },
+);

@@ -1,0 +1,41 @@
+/** Tests how long a burst of proposals is held back. */
+import assert from "node:assert/strict";
+import {
+  BURST_MAX_MS,
+  BurstGate,
+} from "../../../core/replica/loop/burst_gate.ts";
+
+/** Returns the decision for each count and time. A poll ends between any two. */
+function decide(...turns: [count: number, nowMs: number][]): boolean[] {
+  const polls: (() => void)[] = [];
+  const afterPoll = (callback: () => void) => {
+    polls.push(callback);
+    return () => undefined;
+  };
+  const gate = new BurstGate({ afterPoll }, () => undefined);
+  return turns.map(([count, nowMs]) => {
+    polls.pop()?.();
+    const waits = gate.shouldWait({ count, nowMs });
+    assert.equal(gate.shouldWait({ count, nowMs }), waits);
+    assert.equal(polls.length, Number(waits));
+    return waits;
+  });
+}
+
+Deno.test("BurstGate waits only while polls bring pipelined proposals", () => {
+  assert.deepEqual(decide([0, 0], [1, 0], [4, 0], [4, 0], [5, 9]), [
+    false,
+    true,
+    true,
+    false,
+    true,
+  ]);
+});
+
+Deno.test("BurstGate ends a burst that continues", () => {
+  assert.deepEqual(decide([1, 0], [2, BURST_MAX_MS / 2], [3, BURST_MAX_MS]), [
+    true,
+    true,
+    false,
+  ]);
+});

@@ -18,6 +18,7 @@
  */
 import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
 import { allocateWindow } from "../bytes/bytes.ts";
+import { isWholeReleasable, releaseBytes } from "../bytes/releasable_bytes.ts";
 import type { LogId } from "../ids.ts";
 import { isBatch, type Run } from "./run.ts";
 
@@ -94,10 +95,13 @@ export interface RunTable {
   readonly sizeBytes: number;
   /** Returns the runs of a log that end after `fromOffset`, in order. */
   runs(logId: LogId, fromOffset: number): Iterable<Run>;
+  /** Frees the records without a garbage collection. No run may be used afterwards. */
+  release(): void;
 }
 
 /** A decoded block. */
 export class Block implements RunTable {
+  readonly sizeBytes: number;
   readonly runCount: number;
   readonly #records: Uint8Array;
   readonly #rows: Float64Array;
@@ -115,10 +119,14 @@ export class Block implements RunTable {
     if ((this.#rows.at(-1) ?? 0) !== this.#records.length) {
       reader.fail("its table does not match its records");
     }
+    this.sizeBytes = this.#rows.byteLength +
+      (isWholeReleasable(bytes)
+        ? bytes.buffer.byteLength
+        : this.#records.length);
   }
 
-  get sizeBytes(): number {
-    return this.#records.length + this.#rows.byteLength;
+  release(): void {
+    releaseBytes(this.#records);
   }
 
   *runs(logId: LogId, fromOffset: number): Generator<Run> {

@@ -4,6 +4,7 @@
  * or throws the error of a load that has just failed. Concurrent readers share
  * loads, and sequential readers are served ahead.
  */
+import { releaseBytes } from "../bytes/releasable_bytes.ts";
 import type { Cold } from "../cold_read.ts";
 import type { Clock } from "../env.ts";
 import { LruCache } from "../log/lru_cache.ts";
@@ -39,7 +40,7 @@ const FAILURES_MAX = 4_096;
 
 /** The storage from which packs are read. */
 export interface PackSource {
-  /** Reads exactly the bytes of a range, or rejects. */
+  /** Reads exactly the bytes of a range, or rejects. The cache may pass them to `releaseBytes`. */
   read(pack: Pack, range: ByteRange): Promise<Uint8Array>;
   /** Called when loading a part of a pack has failed. */
   handleFailure?(pack: Pack, error: unknown): void;
@@ -67,6 +68,10 @@ interface CachedBlock {
   readonly block: RunTable;
   /** The size of the block if it was loaded ahead and has not been read, else 0. */
   unreadBytes: number;
+  /** Whether the reader for which the block was loaded has yet to resume. */
+  isAwaited: boolean;
+  /** Whether a reader may use the block's runs after its eviction. */
+  isRetained?: boolean;
 }
 
 /** A bounded cache over a `PackSource`. */
@@ -103,7 +108,11 @@ export class PackBlockCache {
     );
     this.#blocks = new LruCache(
       options.bytesMax * (1 - INDEX_FRACTION),
-      ({ unreadBytes }) => this.#unreadBytes -= unreadBytes,
+      ({ block, unreadBytes, isAwaited, isRetained }) => {
+        this.#unreadBytes -= unreadBytes;
+        // Otherwise a replay would cause frequent full garbage collections.
+        if (!isAwaited && !isRetained) block.release();
+      },
       ({ block }) => block.sizeBytes,
     );
   }
@@ -126,8 +135,14 @@ export class PackBlockCache {
       });
   }
 
-  /** Returns the first block of a range, and may load the others ahead. */
-  getBlock(range: BlockRange): RunTable | Cold {
+  /**
+   * Returns the first block of a range, and may load the others ahead. The runs of a
+   * borrowed block are valid only until the caller yields or calls `getDecoded`.
+   */
+  getBlock(
+    range: BlockRange,
+    use: "retain" | "borrow" = "retain",
+  ): RunTable | Cold {
     const { pack, first } = range;
     const key = blockKey(pack, first);
     const cached = this.#blocks.get(key);
@@ -137,6 +152,8 @@ export class PackBlockCache {
       const wasUnread = cached.unreadBytes > 0;
       this.#unreadBytes -= cached.unreadBytes;
       cached.unreadBytes = 0;
+      cached.isAwaited = false;
+      cached.isRetained ||= use === "retain";
       if (wasUnread) this.#readAhead(range);
       return cached.block;
     }
@@ -152,7 +169,7 @@ export class PackBlockCache {
 
   /**
    * Returns the records of a run that holds a batch, and caches them like a block. On a
-   * miss, it first calls `beforeDecode` with their size.
+   * miss, it first calls `beforeDecode` with their size. The result is borrowed.
    */
   getDecoded(
     pack: Pack,
@@ -164,7 +181,7 @@ export class PackBlockCache {
     if (cached !== undefined) return cached.block;
     beforeDecode?.(getRecordBytes(batch));
     const block = new DecodedBatch(batch);
-    this.#blocks.set(key, { block, unreadBytes: 0 });
+    this.#blocks.set(key, { block, unreadBytes: 0, isAwaited: false });
     return block;
   }
 
@@ -246,12 +263,13 @@ export class PackBlockCache {
         });
         const unreadBytes = isAhead ? info.plainBytes : 0;
         pendingBytes -= unreadBytes;
-        this.#blocks.set(keys[n]!, { block, unreadBytes });
+        this.#blocks.set(keys[n]!, { block, unreadBytes, isAwaited: !isAhead });
         if (isAhead) continue;
         this.#awaited.set(keys[n]!, block);
         // The reader looks up the index again before the block.
         this.#indexes.set(pack.name, index);
       }
+      releaseBytes(bytes);
     };
     return this.#startLoad(pack, keys, async () => {
       try {

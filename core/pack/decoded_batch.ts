@@ -1,4 +1,5 @@
 /** Holds the records of a packed Kafka batch for readers that take a few at a time. */
+import { releaseBytes } from "../bytes/releasable_bytes.ts";
 import type { LogId } from "../ids.ts";
 import type { RunTable } from "./block.ts";
 import { decodeRun, type Run, splitRun } from "./run.ts";
@@ -20,6 +21,10 @@ export class DecodedBatch implements RunTable {
       this.#parts.push(part);
       rest = tail;
     }
+  }
+
+  release(): void {
+    releaseBytes(this.#parts[0]!.records);
   }
 
   runs(logId: LogId, fromOffset: number): Iterable<Run> {

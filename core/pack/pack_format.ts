@@ -16,6 +16,7 @@
  */
 import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
 import { crc32 } from "../bytes/crc32.ts";
+import { allocateReleasable } from "../bytes/releasable_bytes.ts";
 import { ProglogError } from "../errors.ts";
 import type { LogId } from "../ids.ts";
 import type { ByteRange } from "../object_store.ts";
@@ -146,11 +147,11 @@ export async function decodeStoredBlock(
       cause,
     );
   if (crc32(stored) !== info.checksum) throw blockError("has a wrong checksum");
-  // Copy a plain block, so that it does not retain the blocks read with it.
+  // Copy a plain block, because the caller may reuse the buffer of its read.
   if (info.storedBytes === info.plainBytes) {
-    const { buffer, length } = stored;
-    const isAlone = length === buffer.byteLength;
-    return new Block(isAlone ? new Uint8Array(buffer) : new Uint8Array(stored));
+    const copy = allocateReleasable(stored.length);
+    copy.set(stored);
+    return new Block(copy);
   }
   const plain = await compression
     .decompress(stored, { bytesMax: info.plainBytes })

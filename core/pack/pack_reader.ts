@@ -116,7 +116,7 @@ export class PackReader {
     if (isCold(blocks)) return blocks;
     const last = findBlock(blocks.index, extent.logId, range.endOffset - 1);
     for (let first = blocks.first; first <= last; first++) {
-      const block = this.cache.getBlock({ ...blocks, first });
+      const block = this.cache.getBlock({ ...blocks, first }, "borrow");
       if (isCold(block)) return block;
       for (const run of block.runs(extent.logId, range.fromOffset)) {
         if (!this.#addRun(run, extent, range, builder)) return undefined;

@@ -3,6 +3,7 @@
  * final name only once it is complete and durable. Listing a large directory blocks
  * the event loop, so a replica lists it only once.
  */
+import { allocateReleasable } from "../../bytes/releasable_bytes.ts";
 import { makeDirectoryDurably } from "../../disk/directories.ts";
 import type { Disk } from "../../env.ts";
 import { isProglogError } from "../../errors.ts";
@@ -73,7 +74,7 @@ export class PackFiles {
     try {
       const file = this.#disk.open(this.#path(name), "existing");
       try {
-        const bytes = new Uint8Array(length);
+        const bytes = allocateReleasable(length);
         const count = await file.readAtAsync?.(bytes, position) ??
           file.readAt(bytes, position);
         if (count === length) return bytes;

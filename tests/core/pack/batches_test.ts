@@ -1,6 +1,7 @@
 /** Tests packs that hold Kafka batches as their producers sent them. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
+import { createHash } from "node:crypto";
 import { whenWarm } from "../../../core/cold_read.ts";
 import { replaceAborted } from "../../../core/pack/abort_marker.ts";
 import { BlockBuilder } from "../../../core/pack/block.ts";
@@ -266,4 +267,37 @@ Deno.test("BlockBuilder marks only a block that holds a batch", () => {
     builder.add(run);
     assert.equal(Buffer.from(builder.finish()).readUInt32BE(), field);
   }
+});
+
+Deno.test("PackBlockCache frees an evicted block unless a reader retains or awaits it", async () => {
+  const values = [0, 1].map((n) =>
+    createHash("shake128", { outputLength: 80_000 }).update(`${n}`).digest(
+      "base64",
+    )
+  );
+  const { records } = compressValues(values, "zstd");
+  const runs = [0, 2, 4, 6].map((offset) => ({
+    ...createRun(1, offset, values),
+    records,
+  }));
+  const { fixture, extent } = await packRuns(
+    runs,
+    new PackFixture({ ...LIMITS, packBytes: 1e6 }),
+  );
+  const reader = fixture.createReader(100_000);
+  const blocks = await whenWarm(() => reader.findBlocks(extent, 0));
+  const [retained] = await whenWarm(() =>
+    reader.readBlock(extent, ALL, blocks)
+  );
+  const block = await whenWarm(() =>
+    reader.cache.getBlock({ ...blocks, first: 3 }, "borrow")
+  );
+  const [borrowed] = block.runs(1, 0);
+  await Promise.all([2, 3, 4, 7].map(async (offset) => {
+    const request = { offset, endOffset: 8, bytesMax: 1, headroomBytes: 0 };
+    const { buffer } = await whenWarm(() => reader.read(extent, request));
+    assert.deepEqual(buffer, encodeValues([values[offset % 2]]));
+  }));
+  assert.equal(Buffer.compare(retained.records, records), 0);
+  assert.equal(borrowed.records.length, 0);
 });

@@ -115,6 +115,11 @@ export const COMPRESSED_BATCH_MUTANTS: readonly Mutant[] = [
     find: "Math.imul(digest.metadata, 31) + digest.count",
     replace: "digest.metadata",
   }),
+  killedBy(PACK_TEST, "free_a_block_that_a_job_retains", {
+    file: "core/pack/block_cache.ts",
+    find: " && !isRetained",
+    replace: "",
+  }),
   killedBy(SEEDS, "send_a_batch_without_its_offset", {
     file: "net/protocol/kafka/records/encode_compressed.ts",
     find: "BASE_OFFSET_AT, baseOffset)",

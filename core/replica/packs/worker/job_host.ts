@@ -3,6 +3,7 @@
  * performs the job's I/O, supplies the state of the logs, and collects the output.
  */
 import { assert } from "../../../assert.ts";
+import { releaseBytes } from "../../../bytes/releasable_bytes.ts";
 import { isCompacted } from "../../../cluster/compaction_settings.ts";
 import { FEATURES } from "../../../cluster/feature_levels.ts";
 import type { Sections } from "../../../cluster/sections.ts";
@@ -173,7 +174,10 @@ export class JobHost implements HostMethods {
     // A buffer that may have other users must not be transferred.
     const isShared = peer !== undefined ||
       bytes.length < bytes.buffer.byteLength;
-    return isShared ? new Uint8Array(bytes) : bytes;
+    if (!isShared) return bytes;
+    const copy = new Uint8Array(bytes);
+    releaseBytes(bytes);
+    return copy;
   }
 
   reportFailure(pack: Pack, error: EncodedError): Promise<void> {

@@ -1,4 +1,5 @@
 /** Bundles the parts of one Raft group that the service's operations need. */
+import { ProducerIdIssuer } from "../../core/cluster/producer_ids.ts";
 import type { Clock, Random, Scheduler } from "../../core/env.ts";
 import type { LogId } from "../../core/ids.ts";
 import {
@@ -78,6 +79,7 @@ export class RaftGroup {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly random: Random;
+  readonly producerIds: ProducerIdIssuer;
   readonly nodeBudget: NodeBudget;
   readonly warn: RaftGroupOptions["warn"];
   /** Lets long scans yield to the event loop. */
@@ -119,6 +121,7 @@ export class RaftGroup {
       : options.guard;
     this.clock = options.clock;
     this.random = options.random;
+    this.producerIds = new ProducerIdIssuer(options.clock);
     this.nodeBudget = options.nodeBudget ?? new NodeBudget();
     this.warn = options.warn;
     this.scheduler = options.scheduler;

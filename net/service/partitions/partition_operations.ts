@@ -27,7 +27,6 @@ import {
   trimLog,
   trimPartitions,
 } from "./partition_offsets.ts";
-import { issueProducerId } from "../../../core/cluster/producer_ids.ts";
 import { FetchHistory } from "./read_pass.ts";
 import { ScratchBuffer } from "./scratch_buffer.ts";
 import { WorkMeter } from "./work_meter.ts";
@@ -93,7 +92,7 @@ export function partitionOperations(
     trim: (call, trims) => trimPartitions(getGroup(), call, { trims, trim }),
     issueProducerId: dispatcher.unary(
       WRITE_SPEC,
-      (_call, random) => issueProducerId(getGroup().clock, random),
+      (_call, random) => getGroup().producerIds.issue(random),
     ),
   };
 }

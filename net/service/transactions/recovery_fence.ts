@@ -26,6 +26,7 @@ import type { LeaderTerm } from "../leader_term.ts";
 import {
   getIssueTimeMs,
   issueProducerIdAt,
+  type ProducerIdIssuer,
 } from "../../../core/cluster/producer_ids.ts";
 import {
   checkStateComplete,
@@ -45,6 +46,7 @@ export interface FencedGroup {
   readonly leaderTerm: LeaderTerm;
   readonly clock: Clock;
   readonly random: Random;
+  readonly producerIds: ProducerIdIssuer;
   /** Logs a warning for the operator. */
   readonly warn?:
     | ((message: string, fields?: Record<string, string | number>) => void)
@@ -90,9 +92,8 @@ export class RecoveryFence {
 
   /** Returns a new producer ID that the last fence does not cover. */
   issueProducerId(): bigint {
-    const { clock, random } = this.#raftGroup;
-    const timeMs = Math.max(clock.wallMs(), this.#issuedBeforeMs);
-    return issueProducerIdAt(timeMs, random);
+    const { producerIds, random } = this.#raftGroup;
+    return producerIds.issue(random, this.#issuedBeforeMs);
   }
 
   /** Carries out the fence if it is due. Concurrent callers share one attempt. */

@@ -69,6 +69,15 @@ export const RECOVERY_FENCE_MUTANTS: readonly Mutant[] = [
     find: " || fence.forcedTerm < forcedElectionTerm",
     replace: "",
   }),
+  mutant(
+    "node_reissues_producer_id",
+    "tests/net/gateway/kafka/producer_ids_test.ts",
+    {
+      file: "core/cluster/producer_ids.ts",
+      find: "this.#issued.add(id);",
+      replace: "",
+    },
+  ),
   mutant("fence_reissues_lost_epochs", FENCE_TEST, {
     file: FENCE,
     find: "transactions.hasIdleIds(Infinity)",

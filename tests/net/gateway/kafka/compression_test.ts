@@ -6,8 +6,11 @@ import {
   type Feature,
   FEATURES,
 } from "../../../../core/cluster/feature_levels.ts";
+import { encodeQueueCommand } from "../../../../core/cluster/queue_commands.ts";
+import { QUEUES } from "../../../../core/cluster/queues.ts";
 import { isCold, whenWarm } from "../../../../core/cold_read.ts";
 import { offset } from "../../../../core/ids.ts";
+import { decodeRecords } from "../../../../core/log/record_walk.ts";
 import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
 import {
   DELETE_RECORDS,
@@ -29,6 +32,7 @@ import {
   buildBatch,
   parseBatches,
 } from "../../protocol/kafka/records/reference.ts";
+import { Fixture as QueueFixture } from "../../service/queues/queue_fixture.ts";
 import { batchOf, valuesOf } from "./support/partition_world.ts";
 import { NODE_IDS, TOPIC, TopicWorld } from "./support/topic_world.ts";
 import { encodeStorageCommand } from "../../../../core/cluster/storage_state.ts";
@@ -561,6 +565,74 @@ Deno.test("Produce keeps uncompressed batches at the feature level, whether they
     );
   }
 });
+
+Deno.test("a queue delivers the records of packed batches in order", async () => {
+  await using cluster = await createCluster({}, FEATURES.packedBatches);
+  const { broker, time } = cluster;
+  const values = await packAllCodecs(cluster);
+  const fixture = new QueueFixture({ log: broker.node.replica, time });
+  fixture.ref = { logId: getLog(cluster).id, name: "jobs" };
+  const bytes = encodeQueueCommand({
+    kind: "open",
+    ...fixture.ref,
+    offset: 3,
+    createdBy: "",
+  });
+  await broker.settled(fixture.group.execute({ section: QUEUES, bytes }));
+  fixture.lead();
+  const { jobs } = await fixture.join("worker", { capacity: 30 });
+  for (let from = 0; from < values.length - 3; from += 30) {
+    await time.until(
+      () => jobs.length >= Math.min(from + 30, values.length - 3),
+      1_000,
+    );
+    await fixture.settle("worker", jobs.slice(from, from + 30), "done");
+  }
+  fixture.queues.close();
+  assert.deepEqual(
+    jobs.map((
+      { offset, record },
+    ) => [offset, Buffer.from(decodeRecords(record)[0].value).toString()]),
+    [...values.entries()].slice(3),
+  );
+});
+
+Deno.test("a node repairs damaged packs of batches from its peers", async () => {
+  await using cluster = await createCluster({}, FEATURES.packedBatches);
+  const { broker, time } = cluster;
+  const { disk, replica } = broker.node;
+  const values = await packAllCodecs(cluster);
+  const paths = disk.paths().filter((path) => path.endsWith(".pack"));
+  const readFiles = () => paths.map((path) => disk.contentOf(path).toHex());
+  const intact = readFiles();
+  for (const path of paths) {
+    const file = disk.open(path, "existing");
+    file.writeAt(Buffer.from("damage"), 100);
+    file.close();
+  }
+  for (let from = 0; from < values.length; from += 40) {
+    await broker.fetch({ [TOPIC]: from });
+  }
+  await time.until(
+    () => replica.packStatus.counters.repairs === paths.length,
+    15_000,
+  );
+  assert.deepEqual(readFiles(), intact);
+  // The node gave up leadership because of the damage, so it serves no Fetch.
+  assert.equal(replica.isLeader, false);
+  assert.deepEqual(await cluster.world.readValues(getLog(cluster)), values);
+});
+
+/** Packs a batch of 40 records for each codec and for none, and resolves to the values. */
+async function packAllCodecs(cluster: TopicWorld): Promise<string[]> {
+  const values = paddedValues(40 * (CODEC_NAMES.length + 1));
+  for (const [n, codec] of CODEC_NAMES.entries()) {
+    await produce(cluster, values.slice(40 * n, 40 * (n + 1)), codec);
+  }
+  await cluster.broker.produce(TOPIC, batchOf(values.slice(-40)));
+  await pack(cluster);
+  return values;
+}
 
 /** Moves all records into packs. */
 async function pack(cluster: TopicWorld): Promise<void> {

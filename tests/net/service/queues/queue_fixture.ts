@@ -33,6 +33,8 @@ export class Fixture {
   readonly log;
   readonly time;
   readonly group;
+  /** The log and the name of the queue. */
+  ref = QUEUE;
   queues;
   queue;
 
@@ -43,7 +45,7 @@ export class Fixture {
   }
 
   get state() {
-    const state = this.group.queues.get(QUEUE);
+    const state = this.group.queues.get(this.ref);
     assert.ok(state);
     return state;
   }

@@ -65,7 +65,8 @@ export function assembleAgent(
     host.scheduler,
     host.nodeBudget.size.bytes,
   );
-  const { isExhausted: isMemoryExhausted } = new HeapGuard(platform);
+  const guard = new HeapGuard({ ...platform, signal: memory.signal });
+  const isMemoryExhausted = guard.isExhausted;
   const onBytes = memory.recordTraffic;
   const limits: SubjectLimits = new SubjectLimits({
     ...host,

@@ -4,6 +4,7 @@
  * proposing new table entries instead.
  */
 import { getLiveBytesMax } from "../../core/node_budget.ts";
+import { sleep } from "../../core/timing/time.ts";
 import type { ProcessMemory } from "../os/memory.ts";
 import type { Host } from "./host.ts";
 
@@ -20,7 +21,9 @@ export interface HeapGuardOptions {
     ProcessMemory,
     "retainedBytes" | "collectIncrementally"
   >;
-  readonly host: Pick<Host, "clock" | "nodeBudget">;
+  readonly host: Pick<Host, "clock" | "scheduler" | "nodeBudget">;
+  /** Aborted when the agent stops. */
+  readonly signal: AbortSignal;
 }
 
 /** Compares the live data with the budget on demand, so it never wakes an idle agent. */
@@ -28,30 +31,54 @@ export class HeapGuard {
   readonly #options: HeapGuardOptions;
   #sampledAtMs = -Infinity;
   #collectedAtMs = -Infinity;
-  /** The time since which every measurement has exceeded the limit. */
-  #excessSinceMs = Infinity;
+  #isCollecting = false;
+  #isExhausted = false;
 
   constructor(options: HeapGuardOptions) {
     this.#options = options;
   }
 
-  /** Reports whether the heap and the buffers exceed their limit even after a collection. */
+  /** Reports whether the data outside the pools exceeds its limit even after a collection. */
   readonly isExhausted = (): boolean => {
     const nowMs = this.#options.host.clock.monotonicMs();
-    if (nowMs - this.#sampledAtMs >= SAMPLE_INTERVAL_MS) this.#sample(nowMs);
-    return nowMs - this.#excessSinceMs >= GRACE_MS;
+    const isDue = nowMs - this.#sampledAtMs >= SAMPLE_INTERVAL_MS;
+    if (isDue && !this.#isCollecting) this.#sample(nowMs);
+    return this.#isExhausted;
   };
 
   #sample(nowMs: number): void {
-    const { memory, host } = this.#options;
     this.#sampledAtMs = nowMs;
-    if (memory.retainedBytes() <= getLiveBytesMax(host.nodeBudget.size.bytes)) {
-      this.#excessSinceMs = Infinity;
+    if (!this.#exceedsLimit()) {
+      this.#isExhausted = false;
       return;
     }
-    if (this.#excessSinceMs === Infinity) this.#excessSinceMs = nowMs;
-    else if (nowMs - this.#collectedAtMs < COLLECTION_INTERVAL_MS) return;
+    const isRecent = nowMs - this.#collectedAtMs < COLLECTION_INTERVAL_MS;
+    if (this.#isExhausted && isRecent) return;
     this.#collectedAtMs = nowMs;
+    void this.#collect();
+  }
+
+  /** Starts a collection, and measures its result before new garbage accumulates. */
+  async #collect(): Promise<void> {
+    const { memory, host, signal } = this.#options;
+    this.#isCollecting = true;
     memory.collectIncrementally();
+    let exceedsLimit = true;
+    for (let ms = 0; exceedsLimit && ms < GRACE_MS; ms += SAMPLE_INTERVAL_MS) {
+      await sleep(host.scheduler, SAMPLE_INTERVAL_MS, signal);
+      if (signal.aborted) return;
+      exceedsLimit = this.#exceedsLimit();
+    }
+    this.#isCollecting = false;
+    this.#isExhausted = exceedsLimit;
+  }
+
+  #exceedsLimit(): boolean {
+    const { memory, host: { nodeBudget } } = this.#options;
+    // The pools have their own limits, and a cache stays full indefinitely.
+    const poolBytes = nodeBudget.measure()
+      .reduce((sum, { usedBytes }) => sum + usedBytes, 0);
+    return memory.retainedBytes() - poolBytes >
+      getLiveBytesMax(nodeBudget.size.bytes);
   }
 }

@@ -36,6 +36,7 @@ export class MemoryManager implements Part {
   readonly #memory: ProcessMemory;
   readonly #scheduler: Scheduler;
   readonly #growthMonitor: GrowthMonitor;
+  readonly #stopped = new AbortController();
   #bytesSinceCollection = 0;
   #bytesSinceMonitorWake = 0;
   #bytesSinceIdleCheck = 0;
@@ -55,11 +56,17 @@ export class MemoryManager implements Part {
     this.#growthMonitor = new GrowthMonitor(memory, scheduler, budgetBytes);
   }
 
+  /** Aborted when the agent stops. */
+  get signal(): AbortSignal {
+    return this.#stopped.signal;
+  }
+
   start(): Promise<void> {
     return Promise.resolve();
   }
 
   stop(): Promise<void> {
+    this.#stopped.abort();
     this.#cancelTimer?.();
     this.#growthMonitor.stop();
     setPoolCapacity(0);

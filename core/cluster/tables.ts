@@ -131,3 +131,9 @@ export function isTableLimitError(
 ): error is ProglogError & { details: { kind: typeof TABLE_LIMIT_KIND } } {
   return isProglogError(error) && error.details["kind"] === TABLE_LIMIT_KIND;
 }
+
+/** Reports whether an error rejects new table entries, at a limit or for lack of memory. */
+export function isTableGrowthError(error: unknown): error is ProglogError {
+  return isTableLimitError(error) ||
+    (isProglogError(error) && error.details["kind"] === "memory_budget");
+}

@@ -29,6 +29,7 @@ const GROUP_CODES: ErrorTable = {
 /** The codes of the errors that concern one offset of a group. */
 const OFFSET_CODES: ErrorTable = {
   conflict: KAFKA_ERROR.GROUP_AUTHORIZATION_FAILED,
+  overloaded: KAFKA_ERROR.COORDINATOR_LOAD_IN_PROGRESS,
   too_large: KAFKA_ERROR.INVALID_COMMIT_OFFSET_SIZE,
 };
 

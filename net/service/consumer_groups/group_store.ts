@@ -31,7 +31,7 @@ import { executeCommand, type GroupReplica } from "../replica.ts";
 import type { Caller } from "../types.ts";
 import type { Coordinator, GenerationStore } from "./coordinator.ts";
 import { toCursorName } from "./cursor_names.ts";
-import { isTableLimitError } from "../../../core/cluster/tables.ts";
+import { isTableGrowthError } from "../../../core/cluster/tables.ts";
 import { findGroupClaims } from "../limits/table_claims.ts";
 
 /** The size of the payload of a command, which leaves room for its header. */
@@ -90,7 +90,9 @@ export async function saveGeneration(
     await replica.tables.run(claims, () => writeParts(replica, whole));
   } catch (error) {
     // A rejected group has nothing to store once its members have left.
-    if (!isTableLimitError(error) || generation.members.length > 0) throw error;
+    if (!isTableGrowthError(error) || generation.members.length > 0) {
+      throw error;
+    }
   }
 }
 

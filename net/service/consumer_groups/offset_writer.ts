@@ -24,7 +24,7 @@ import {
   PAYLOAD_BYTES_MAX,
   requireGroupFeature,
 } from "./group_store.ts";
-import { isTableLimitError } from "../../../core/cluster/tables.ts";
+import { isTableGrowthError } from "../../../core/cluster/tables.ts";
 import { type Claim, findGroupClaims } from "../limits/table_claims.ts";
 
 /** The size of the queue at which further commits are rejected. */
@@ -146,7 +146,7 @@ export class OffsetWriter {
           await tables.reserve(claims);
           reserved.push(...claims);
         } catch (error) {
-          if (!isTableLimitError(error)) throw error;
+          if (!isTableGrowthError(error)) throw error;
           slice.limitError = error;
         }
       }

@@ -186,6 +186,8 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "Convert the data with `proglog log upgrade DIR`; the old files are kept",
   majority:
     "Start their agents as usual: they form a majority, and other nodes can join them",
+  memory_budget:
+    "An operator can see the tables and pools with `proglog usage`",
   missing_key: "Give every record a key, with --key or --key-separator",
   not_compacted:
     "Enable compaction with `proglog logs set NAME --compact`, or scan the log with `proglog consume --key KEY`",

@@ -17,6 +17,8 @@ export interface Finding {
   readonly setting?: string;
   /** Set if the problem is that appends are throttled. */
   readonly throttled?: boolean;
+  /** Set if the problem is that a node is low on memory. */
+  readonly memory?: boolean;
   /** Set if the problem is that a forced election may have lost records. */
   readonly loss?: boolean;
   /** The transactional ID, if the problem is an open transaction. */

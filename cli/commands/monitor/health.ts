@@ -174,14 +174,14 @@ async function waitUntilHealthy(command: ClientCommand): Promise<Health> {
 /**
  * Reports whether `--wait` succeeds. It ignores full tables, throttled appends and open
  * transactions, so that one client cannot stop a deployment or a rolling upgrade.
- * It also ignores a possible loss, which waiting does not resolve, and access
- * settings, which differ while a change is rolled out.
+ * It also ignores a possible loss and low memory, which waiting does not resolve, and
+ * access settings, which differ while a change is rolled out.
  */
 function isReady({ status, findings }: Health): boolean {
   return status !== "down" &&
-    findings.every(({ table, loss, throttled, transaction, setting }) =>
+    findings.every(({ table, loss, throttled, transaction, setting, memory }) =>
       setting !== undefined || table !== undefined || loss || throttled ||
-      transaction !== undefined
+      transaction !== undefined || memory
     );
 }
 

@@ -22,6 +22,7 @@ export function toFindings(
     ...(problem.table !== undefined && { table: problem.table }),
     ...(problem.kind === "ca" && { setting: "ca" }),
     ...(problem.kind === "throttled" && { throttled: true }),
+    ...(problem.kind === "low_memory" && { memory: true }),
     ...(problem.transaction !== undefined &&
       { transaction: problem.transaction }),
   }));

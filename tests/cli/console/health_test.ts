@@ -105,6 +105,17 @@ const CASES = {
     fields: { failedChecks: [{ name: "records_complete", problem: "gap" }] },
     text: "a: lacks live records",
   },
+  "an exhausted memory budget": {
+    fields: { memoryBudget: { bytes: 500_000_000n, isExhausted: true } },
+    text: "a: has exhausted its memory budget of 500.0 MB",
+  },
+  "a nearly used memory budget": {
+    fields: {
+      memoryBytes: 460_000_000n,
+      memoryBudget: { bytes: 500_000_000n },
+    },
+    text: "a: uses 460.0 MB of its memory budget of 500.0 MB",
+  },
   "a nearly full disk": {
     fields: { diskFreeBytes: 0n },
     text: "a: has 0 B left on its disk",

@@ -469,3 +469,12 @@ function withTenants(
     });
   });
 }
+
+Deno.test("health reports low memory, which does not stop a rolling upgrade", () =>
+  withTenants({ memoryBudgetBytes: 1 }, async ({ run }) => {
+    for (const [command, exitCode] of [["health", 3], ["health --wait", 0]]) {
+      const { code, out } = await run(command);
+      assert.match(out, /its memory budget of 1 B/);
+      assert.equal(code, exitCode, out);
+    }
+  }));

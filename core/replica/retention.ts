@@ -314,7 +314,9 @@ export class Retention {
       const log = logs.get(id);
       if (log === undefined || toOffset <= log.startOffset) return;
       if (isCurrent(id) && this.#streamBases.appliesTo(id)) {
-        await this.#streamBases.save(commands, id, toOffset);
+        if (!await this.#streamBases.saveOrDefer(commands, id, toOffset)) {
+          return;
+        }
       }
       if (!isCurrent(id)) return;
       const applied = this.#proposeTrim(commands, expiry);

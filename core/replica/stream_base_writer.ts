@@ -14,13 +14,19 @@ import {
 import { whenWarm } from "../cold_read.ts";
 import { isProglogError, ProglogError } from "../errors.ts";
 import { type LogId, offset } from "../ids.ts";
+import { MINUTE_MS } from "../timing/time.ts";
 import { TimeSlicer } from "../timing/time_slicer.ts";
+import { isDamageError } from "./errors.ts";
 import type { Proposals } from "./proposals/proposals.ts";
 import type { ReplicaReader } from "./reader.ts";
 import type { ReplicaOptions } from "./types.ts";
 
 /** Maximum number of bases that one call of `releaseUnused` removes. */
 const RELEASES_MAX = 256;
+
+const LOSS_WARNING = "a trimmed stream may forget its idle producers";
+const DEFERRAL_WARNING =
+  "retention is deferred until the producers of a stream can be saved";
 
 type Executor = Pick<Proposals, "execute">;
 
@@ -37,6 +43,8 @@ export class StreamBaseWriter {
   readonly #slicer: TimeSlicer;
   /** The bases that the last call of `releaseUnused` found to be unused. */
   #unused: StreamBase[] = [];
+  /** The monotonic time of the last warning about a deferred trim. */
+  #deferralWarnedMs = -Infinity;
 
   constructor(parts: StreamBaseWriterParts) {
     this.#parts = parts;
@@ -60,17 +68,32 @@ export class StreamBaseWriter {
     logId: LogId,
     startOffset: number,
   ): Promise<void> {
-    const state = await this.#compute(logId, startOffset).catch((error) => {
-      if (!isProglogError(error)) throw error;
-      this.#warn(logId, error);
-    });
-    if (state === undefined) return;
-    const result = await executor.execute(
-      encodeBaseCommand({ kind: "save", logId, startOffset, state }),
-    );
-    if (!result.ok) {
-      this.#warn(logId, new ProglogError(result.reason, result.message));
+    const error = await this.#trySave(executor, logId, startOffset);
+    if (error !== undefined) this.#warn(LOSS_WARNING, logId, error);
+  }
+
+  /**
+   * Performs `save` for retention, and reports whether the trim may proceed. After a
+   * temporary failure, only a trim of all records may, so the delay is bounded.
+   */
+  async saveOrDefer(
+    executor: Executor,
+    logId: LogId,
+    startOffset: number,
+  ): Promise<boolean> {
+    const { sections: { logs }, options: { clock } } = this.#parts;
+    const error = await this.#trySave(executor, logId, startOffset);
+    if (error === undefined) return true;
+    if (startOffset >= (logs.get(logId)?.nextOffset ?? 0)) return true;
+    if (isDamageError(error)) {
+      this.#warn(LOSS_WARNING, logId, error);
+      return true;
     }
+    if (clock.monotonicMs() - this.#deferralWarnedMs >= MINUTE_MS) {
+      this.#deferralWarnedMs = clock.monotonicMs();
+      this.#warn(DEFERRAL_WARNING, logId, error);
+    }
+    return false;
   }
 
   /**
@@ -95,6 +118,28 @@ export class StreamBaseWriter {
     );
   }
 
+  /** Saves a base if one is needed. Returns an error if it is unreadable or does not fit. */
+  async #trySave(
+    executor: Executor,
+    logId: LogId,
+    startOffset: number,
+  ): Promise<ProglogError | undefined> {
+    const state = await this.#compute(logId, startOffset).catch((error) => {
+      if (!isProglogError(error)) throw error;
+      return error;
+    });
+    if (!(state instanceof Uint8Array)) return state;
+    const base = { logId, startOffset, state };
+    const error = this.#parts.sections.streamBases.checkSpace(base);
+    if (error !== undefined) return error;
+    const result = await executor.execute(
+      encodeBaseCommand({ kind: "save", ...base }),
+    );
+    return result.ok
+      ? undefined
+      : new ProglogError(result.reason, result.message);
+  }
+
   async #compute(
     logId: LogId,
     startOffset: number,
@@ -103,6 +148,10 @@ export class StreamBaseWriter {
     for (;;) {
       const log = logs.get(logId);
       if (log === undefined || startOffset <= log.startOffset) return undefined;
+      // An emptied stream needs a base only for a delta in flight, which needs room.
+      if (startOffset >= log.nextOffset && !streamBases.hasRoom) {
+        return undefined;
+      }
       const stream = {
         from: log.startOffset,
         end: log.nextOffset,
@@ -135,10 +184,8 @@ export class StreamBaseWriter {
     };
   }
 
-  #warn(logId: LogId, cause: ProglogError): void {
+  #warn(text: string, logId: LogId, cause: ProglogError): void {
     const { options: { watcher }, sections: { logs } } = this.#parts;
-    watcher.warn?.("a trimmed stream may forget its idle producers", cause, {
-      log: logs.name(logId) ?? "",
-    });
+    watcher.warn?.(text, cause, { log: logs.name(logId) ?? "" });
   }
 }

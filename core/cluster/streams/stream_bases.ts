@@ -15,7 +15,7 @@ import {
   variant,
   varint,
 } from "../../bytes/layout.ts";
-import { isProglogError } from "../../errors.ts";
+import { isProglogError, ProglogError } from "../../errors.ts";
 import type { LogId } from "../../ids.ts";
 import type { Steps } from "../../timing/steps.ts";
 import { LOG_ID } from "../log_commands.ts";
@@ -101,6 +101,15 @@ export class StreamBases implements TableSection {
       log.startOffset === log.nextOffset;
   }
 
+  /** Returns `too_large` if a base does not fit in the section. */
+  checkSpace(base: StreamBase): ProglogError | undefined {
+    if (this.#getBytesWith(base) <= BYTES_MAX) return undefined;
+    return new ProglogError(
+      "too_large",
+      `The producers of trimmed streams are limited to ${BYTES_MAX} bytes in total`,
+    );
+  }
+
   /** Executes a command. The response is empty. */
   execute(bytes: Uint8Array): CommandResult {
     try {
@@ -147,16 +156,16 @@ export class StreamBases implements TableSection {
     const base = { logId, startOffset, state };
     const replaced = this.#bases.get(base.logId);
     if (base.startOffset <= (replaced?.startOffset ?? 0)) return SUCCESS;
-    const bytes = this.#bytes + getSize(base) -
-      (replaced ? getSize(replaced) : 0);
-    if (bytes > BYTES_MAX) {
-      const message =
-        `The producers of trimmed streams are limited to ${BYTES_MAX} bytes in total`;
-      return { ok: false, reason: "too_large", message };
-    }
+    const error = this.checkSpace(base);
+    if (error) return { ok: false, reason: error.code, message: error.message };
+    this.#bytes = this.#getBytesWith(base);
     this.#bases.set(base.logId, base);
-    this.#bytes = bytes;
     return SUCCESS;
+  }
+
+  #getBytesWith(base: StreamBase): number {
+    const replaced = this.#bases.get(base.logId);
+    return this.#bytes + getSize(base) - (replaced ? getSize(replaced) : 0);
   }
 
   #remove(base: StreamBase): void {

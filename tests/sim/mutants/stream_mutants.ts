@@ -31,6 +31,15 @@ export const STREAM_MUTANTS: readonly Mutant[] = [
     killers: [DELTAS],
   },
   {
+    name: "expire_stream_after_failed_save",
+    edits: [{
+      file: "core/replica/stream_base_writer.ts",
+      find: "isDamageError(error)",
+      replace: "true",
+    }],
+    killers: [DELTAS],
+  },
+  {
     name: "extend_trimmed_stream_chain",
     edits: [{
       file: "net/service/streams/stream_tail.ts",

@@ -1,7 +1,14 @@
 /** Tests that a stream which stores deltas remembers its producers. */
 import assert from "node:assert/strict";
 import { FEATURES } from "../../../../core/cluster/feature_levels.ts";
-import { executeOnLogs } from "../../../core/replica/support/replica_world.ts";
+import { encodeBaseCommand } from "../../../../core/cluster/streams/stream_bases.ts";
+import { ProglogError } from "../../../../core/errors.ts";
+import { ReplicaReader } from "../../../../core/replica/reader.ts";
+import {
+  createLog,
+  encodeValues,
+  executeOnLogs,
+} from "../../../core/replica/support/replica_world.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
 import { REPLAY_HINT, SEED } from "../../../support/seed.ts";
 import { StreamCluster, texts } from "./stream_cluster.ts";
@@ -10,8 +17,12 @@ import { StreamCluster, texts } from "./stream_cluster.ts";
 async function start(
   count: number,
   level: number = FEATURES.streamDeltas.level,
+  worldOptions = {},
 ) {
-  const { cluster, world, time, leader: first } = await StreamCluster.start();
+  const { cluster, world, time, leader: first } = await StreamCluster.start(
+    {},
+    worldOptions,
+  );
   let leader = first;
   await time.settled(
     leader.replica.featureGate.raise({ level, dryRun: false }),
@@ -35,6 +46,7 @@ async function start(
     get baseCount() {
       return [...leader.replica.sections.streamBases.values()].length;
     },
+    findLeader: async () => leader = await world.leader(),
     produce: () => cluster.produce(leader.id, ["foreign"]),
     async append(writer: number) {
       const sequence = (sequences.get(writer) ?? -1) + 1;
@@ -47,6 +59,41 @@ async function start(
     async appendChain() {
       await time.settled(stream.produce());
       for (let n = 0; n < 3; n++) await time.settled(stream.append(0));
+    },
+    /** Gives another log a base of this size, and returns a function that deletes the log. */
+    async occupyBases(bytes: number) {
+      const { replica } = leader;
+      const logId = await time.settled(createLog(replica, "other"));
+      const records = encodeValues(["x"]);
+      await time.settled(replica.log(logId).propose({ records, count: 1 }));
+      const state = new Uint8Array(bytes);
+      const command = encodeBaseCommand({
+        kind: "save",
+        logId,
+        startOffset: 1,
+        state,
+      });
+      // The command is too large for an entry.
+      for (const { replica } of world.nodes.values()) {
+        assert.ok(replica.sections.streamBases.execute(command.bytes).ok);
+      }
+      return () =>
+        time.settled(
+          executeOnLogs(leader.replica, { kind: "delete", id: logId }),
+        );
+    },
+    /** Appends a delta that expires in 50 s. The earlier records expire in 10 s. */
+    async appendLateDelta() {
+      const change = { retentionMs: 50_000 };
+      await time.settled(
+        executeOnLogs(leader.replica, {
+          kind: "alter",
+          id: stream.log.id,
+          change,
+        }),
+      );
+      await time.run(40_000);
+      await time.settled(stream.append(0));
     },
     /** Checks on another leader that every producer is deduplicated and fenced. */
     async checkAfterFailover() {
@@ -164,4 +211,69 @@ Deno.test("the base of a stream is released after a trim to a full state, and af
     await time.run(15_000);
     assert.equal(stream.baseCount, 0);
   }
+});
+
+Deno.test("retention defers a trim until the base of the stream fits", async () => {
+  const stream = await start(10);
+  await stream.appendLateDelta();
+  const free = await stream.occupyBases(16 * 1024 * 1024);
+  await stream.time.run(20_000);
+  await stream.checkAfterFailover();
+  assert.equal(stream.log.lowestOffset, 0);
+  await free();
+  await stream.time.until(() => stream.log.lowestOffset === 10, 20_000);
+  await stream.checkAfterFailover();
+});
+
+for (const [code, lowestOffset] of [["unavailable", 0], ["corrupt", 10]]) {
+  Deno.test(`retention trims to ${lowestOffset} if the producers are ${code}, and later empties the stream`, async () => {
+    const stream = await start(10);
+    await stream.appendLateDelta();
+    const { readUnmetered } = ReplicaReader.prototype;
+    ReplicaReader.prototype.readUnmetered = function (logId, request) {
+      if (request.includesOpen) throw new ProglogError(code, "Cannot read");
+      return readUnmetered.call(this, logId, request);
+    };
+    try {
+      await stream.time.run(20_000);
+      assert.equal(stream.log.lowestOffset, lowestOffset);
+      await stream.time.run(40_000);
+      assert.equal(stream.log.lowestOffset, 11);
+    } finally {
+      ReplicaReader.prototype.readUnmetered = readUnmetered;
+    }
+  });
+}
+
+Deno.test("an emptied stream leaves the reserved space to other bases", async () => {
+  const stream = await start(10);
+  await stream.occupyBases(8 * 1024 * 1024);
+  await stream.time.settled(stream.log.trim(stream.log.endOffset));
+  assert.equal(stream.baseCount, 1);
+});
+
+Deno.test("a trim saves the base of a stream while all disks are full", async () => {
+  const stream = await start(10, FEATURES.streamDeltas.level, {
+    reserveBytes: 40_000,
+  });
+  const { time, cluster: { world } } = stream;
+  await stream.appendChain();
+  const disks = Array.from(world.nodes.values(), ({ disk }) => disk);
+  for (let n = 0; n < 15; n++) {
+    // Packing frees some space, and a leader whose disk is full steps down.
+    for (const disk of disks) disk.setFreeBytes(0);
+    const leader = await stream.findLeader();
+    if (leader.replica.stats.appendBlocked === "") {
+      await world.produce(leader, ["x"]);
+    }
+    await time.run(1_000);
+  }
+  const leader = await stream.findLeader();
+  await assert.rejects(world.produce(leader, ["x"]), { code: "disk_full" });
+  await time.settled(stream.log.trim(stream.log.endOffset - 1));
+  assert.equal(stream.baseCount, 1);
+  for (const disk of disks) disk.capacityBytes = Infinity;
+  await time.run(5_000);
+  await stream.findLeader();
+  await stream.checkAfterFailover();
 });

@@ -49,8 +49,8 @@ export class StreamCluster {
   }
 
   /** Starts a cluster. `options` overrides those of each node's group. */
-  static async start(options = {}) {
-    const world = await ReplicaWorld.create(NODES);
+  static async start(options = {}, worldOptions = {}) {
+    const world = await ReplicaWorld.create(NODES, worldOptions);
     const leader = await world.leader();
     const cluster = new StreamCluster(world, options);
     const settings = { contentType: "text/plain" };

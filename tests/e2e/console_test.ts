@@ -86,6 +86,8 @@ async function checkClusterView(
     .waitFor();
   for (const name of cluster.names) {
     await page.getByRole("row", { name: new RegExp(`^${name}`) }).waitFor();
+    const pass = new RegExp(`^segment scrub ${name} .* ago$`);
+    await page.getByRole("row", { name: pass }).waitFor();
   }
   await page.getByRole("row", { name: /^queues 0 1,000 0%/ }).waitFor();
   await page.getByRole("img", { name: /^Commit latency.*: median/ })

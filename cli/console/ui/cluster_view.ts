@@ -6,6 +6,7 @@ import { Chart } from "./chart.ts";
 import type { Cluster, Node } from "./cluster_state.ts";
 import { Incident } from "./incident.ts";
 import { BusyLogs, ClusterSummary, LaggingCursors } from "./overview.ts";
+import { renderPasses } from "./pass_table.ts";
 import { mergeQueues, useQueues } from "./queue_list.ts";
 import { QueueNotices, QueueTable } from "./queues_view.ts";
 import type { Sample } from "./rates.ts";
@@ -106,6 +107,7 @@ export function ClusterView({ cluster }: { readonly cluster: Cluster }) {
       </section>
     `}
     ${renderUsage(cluster)}
+    ${renderPasses(cluster)}
   `;
 }
 

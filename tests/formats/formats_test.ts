@@ -5,8 +5,8 @@
  * packs. Each archive is named after the version or commit that wrote it, and
  * make.ts writes one for the next release.
  *
- *   level-13 feature level 13: a killed node with Kafka batches in packs, and with an
- *            uncompressed batch in an entry
+ *   level-13 feature level 13: a killed node with Kafka batches in packs, an
+ *            uncompressed batch in an entry, and a stream with deltas and a base
  *   14a687b  version 0.6.0: the cases of 0.5.0 with all codecs, both kinds of
  *            transaction and owners; a rolled-back disk, a key index, and a manifest
  *            with parts

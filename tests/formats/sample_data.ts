@@ -12,7 +12,7 @@ import type { HttpApi } from "./http_api.ts";
 import type { KafkaApi } from "./kafka_api.ts";
 import { type DataSource, LogModel, type SampleRecord } from "./model.ts";
 import { QUEUE_CONTENTS, writeQueues } from "./queues.ts";
-import { STREAM_LOGS, writeStreams } from "./streams.ts";
+import { STREAM_LOGS, writeDeltaStream, writeStreams } from "./streams.ts";
 import {
   type ExpectedKafka,
   type ExpectedMember,
@@ -167,6 +167,7 @@ export class SampleData {
     });
     this.#cursors["mail holds"] = { nextOffset: 0, holdBytesMax: 1e6 };
     await writeStreams(api);
+    await writeDeltaStream(api, client);
     await writeQueues(api, client);
     this.#hasQueuesAndStreams = true;
     await writeUnpackedTransactions(client, this.#transactionalProducer);

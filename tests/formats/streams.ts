@@ -3,19 +3,24 @@
  * and checks that a later version can read and continue them.
  */
 import assert from "node:assert/strict";
+import type { ProglogClient } from "../../net/client/mod.ts";
 import type { ClusterContents } from "./contents.ts";
 import type { HttpApi } from "./http_api.ts";
 
 const JSON_STREAM = "v1/stream/chat/room-1";
 const TEXT_STREAM = "v1/stream/answers/1";
+const DELTA_LOG = "chat/room-2";
+const DELTA_STREAM = `v1/stream/${DELTA_LOG}`;
+const DELTA_PRODUCERS = [..."abcdef"].map((letter) => letter.repeat(60));
 const EXPIRY = "2100-01-01T00:00:00Z";
 const JSON_TYPE = { "content-type": "application/json" };
 const TEXT_TYPE = { "content-type": "text/plain" };
 
-/** The logs of both streams. `checkStreams` checks their records. */
+/** The logs of the streams. `checkStreams` checks their records. */
 export const STREAM_LOGS: ClusterContents["logs"] = {
   "chat/room-1": { nextOffset: 4 },
   "answers/1": {},
+  [DELTA_LOG]: { lowestOffset: 4, nextOffset: 6 },
 };
 
 /**
@@ -46,9 +51,21 @@ export async function writeStreams(api: HttpApi): Promise<void> {
   }
 }
 
+/** Writes a stream that has four producers in its base, and two in deltas. */
+export async function writeDeltaStream(
+  api: HttpApi,
+  client: ProglogClient,
+): Promise<void> {
+  await api.request(DELTA_STREAM, { method: "PUT", headers: JSON_TYPE });
+  await appendWithEachProducer(api, { epoch: 2, sequence: 0, status: 200 });
+  await client.trim({ log: DELTA_LOG, before: 4 });
+  const { state } = await client.logs.getStreamBase(DELTA_LOG);
+  assert.equal(JSON.parse(new TextDecoder().decode(state)).producers.length, 4);
+}
+
 /**
  * Checks the contents of the streams, and that their writers' state survived.
- * The archive of 0.5.0 lacks the text stream.
+ * The archive of 0.5.0 lacks the text stream, and deltas need level 13.
  */
 export async function checkStreams(
   api: HttpApi,
@@ -56,6 +73,29 @@ export async function checkStreams(
 ): Promise<void> {
   await checkJsonStream(api);
   if ("answers/1" in logs) await checkTextStream(api);
+  if (DELTA_LOG in logs) await checkDeltaStream(api);
+}
+
+async function checkDeltaStream(api: HttpApi): Promise<void> {
+  await appendWithEachProducer(api, { epoch: 2, sequence: 0, status: 204 });
+  await appendWithEachProducer(api, { epoch: 1, sequence: 0, status: 403 });
+  await appendWithEachProducer(api, { epoch: 2, sequence: 1, status: 200 });
+}
+
+/** Sends one append of each producer of the delta stream, and checks its status. */
+async function appendWithEachProducer(
+  api: HttpApi,
+  { epoch, sequence, status }: {
+    epoch: number;
+    sequence: number;
+    status: number;
+  },
+): Promise<void> {
+  for (const id of DELTA_PRODUCERS) {
+    const headers = { ...producerHeaders(epoch, sequence), "producer-id": id };
+    const response = await api.request(DELTA_STREAM, postRequest(headers, "1"));
+    assert.equal(response.status, status, `${id}: ${response.text}`);
+  }
 }
 
 async function checkJsonStream(api: HttpApi): Promise<void> {

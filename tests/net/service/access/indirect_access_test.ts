@@ -128,3 +128,17 @@ Deno.test("the parts of admin permit only their own operations", async () => {
   }
   await cluster.stop();
 });
+
+Deno.test("the base of a stream needs the permission to consume", async () => {
+  const cluster = await startCluster();
+  cluster.setPolicy(POLICIES[0]);
+  const request = rpc(Logs.method.describe, { name, includeStreamBase: true });
+  const emptyBase = /\{\}$/;
+  await setGrants(cluster, `allow alice describe,produce:${name}`);
+  const body = await run(cluster, rpc(Logs.method.describe, { name }), "alice");
+  assert.doesNotMatch(body, emptyBase);
+  await assertDenied(cluster, request);
+  await setGrants(cluster, `allow alice consume:${name}`);
+  assert.match(await run(cluster, request, "alice"), emptyBase);
+  await cluster.stop();
+});

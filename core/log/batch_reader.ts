@@ -11,12 +11,12 @@ import { type EntryHeader, getEntrySourceBytes } from "./entry.ts";
 import { LruCache } from "./lru_cache.ts";
 import {
   type GatheredBatch,
-  type KeptBatch,
   maySplit,
   needsSlice,
   type ReadRequest,
   type ReadResult,
   type RecordRun,
+  type SegmentBatch,
 } from "./record_run.ts";
 import { recordEnd } from "./record_walk.ts";
 
@@ -158,7 +158,7 @@ function expand(
   );
   request.beforeDecode?.(sizeBytes);
   const records = allocateResult(sizeBytes, request);
-  const keptBatches: KeptBatch[] = [];
+  const keptBatches: SegmentBatch[] = [];
   let [copiedEnd, shift] = [0, 0];
   for (const batch of batches) {
     const { header, start, end } = batch;

@@ -6,7 +6,7 @@
  *   cores.
  * - "ci" needs other programs, root and the git history. With the installation
  *   and the first tier, its budget is 30 minutes.
- * - "ecosystem" runs third-party Kafka applications and test suites.
+ * - "ecosystem" runs third-party applications and test suites.
  * - "soak" has no budget. Its task also repeats the other tiers, with other
  *   seeds, all releases and tests of full size.
  */
@@ -68,11 +68,16 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
   // Repeated builds. The tier "ci" installs and runs the executable and the npm
   // packages once.
   { tier: "soak", pattern: "tests/interop/{npm_git,release}_test.ts" },
+  // Third-party frameworks and a conformance suite.
+  {
+    tier: "ecosystem",
+    pattern: "tests/interop/{durable_streams,kafka_frameworks}_test.ts",
+  },
   // The slowest files start first, so that no core is idle at the end.
   {
     tier: "ci",
     pattern:
-      "tests/{compat,e2e,formats,interop}/{kafka_frameworks,kafka_restarts,kubernetes,invite,join,upgrade,formats,durable_streams,pages,three_machines,console,runbook}_test.ts",
+      "tests/{compat,e2e,formats,interop}/{kafka_restarts,kubernetes,invite,join,upgrade,formats,pages,three_machines,console,runbook}_test.ts",
   },
   {
     tier: "ci",

@@ -6,6 +6,7 @@ import { CoalescingScheduler } from "../../core/timing/coalescing_scheduler.ts";
 import type { Clock, Disk, Random, Scheduler } from "../../core/env.ts";
 import { NodeBudget } from "../../core/node_budget.ts";
 import { createClock, createScheduler } from "../os/clock.ts";
+import { afterPoll } from "../os/poll.ts";
 import { createDisk } from "../os/disk.ts";
 import { createRandom } from "../os/random.ts";
 import type { Reserve } from "../../core/disk/reserve.ts";
@@ -42,7 +43,10 @@ export function createHost(
   const clock = createClock();
   return {
     clock,
-    scheduler: new CoalescingScheduler(clock, createScheduler()),
+    scheduler: new CoalescingScheduler(clock, {
+      ...createScheduler(),
+      afterPoll,
+    }),
     random: createRandom(),
     disk: createDisk(reserve),
     logger,

@@ -1,6 +1,5 @@
 /** The system's implementations of `Clock` and `Scheduler`. */
 
-import { clearImmediate, setImmediate } from "node:timers";
 import type { Clock, Scheduler } from "../../core/env.ts";
 
 /**
@@ -35,10 +34,6 @@ export function createScheduler(): Scheduler {
       };
       schedule(delayMs);
       return () => clearTimeout(timer);
-    },
-    afterPoll(callback) {
-      const immediate = setImmediate(callback);
-      return () => clearImmediate(immediate);
     },
   };
 }

@@ -143,7 +143,15 @@ export class Tcp {
         return end(() => reject(connectError(dial, "connection refused")));
       }
       const near = this.#connect(dial, { server, accept });
-      end(() => resolve(near));
+      const connectedMs = events.nowMs;
+      end(() => {
+        resolve(near);
+        if (events.nowMs === connectedMs) return;
+        // A resumed process runs its deferred work without microtasks in between,
+        // so segments must wait until the caller has added its listeners.
+        near.pause();
+        events.after(0, () => dial.instance.run(() => near.resume()));
+      });
     };
     events.after(this.#delayMs(), attempt);
     return promise;

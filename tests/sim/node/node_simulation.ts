@@ -283,13 +283,26 @@ async function runUntil(world: NodeWorld, endMs: number) {
   const { events } = world;
   let countFrom = events.ordinal;
   let fromMs = events.nowMs;
+  let lastLag = sumLag(world);
   while (await world.step(endMs)) {
     if (world.violation !== undefined) throw world.violation;
     if (events.ordinal - countFrom < LIVELOCK_EVENT_COUNT) continue;
-    if (events.nowMs - fromMs < LIVELOCK_WINDOW_MS) {
+    // Exemption: a network that reorders appends makes a leader resend its window
+    // many times. That is not a loop while the followers are catching up.
+    const lag = sumLag(world);
+    if (events.nowMs - fromMs < LIVELOCK_WINDOW_MS && lag >= lastLag) {
       fail("Livelock: too many events in too little virtual time");
     }
     countFrom = events.ordinal;
     fromMs = events.nowMs;
+    lastLag = lag;
   }
+}
+
+/** Returns the number of entries of the longest log that the running nodes lack. */
+function sumLag(world: NodeWorld): number {
+  const indexes = liveNodes(world)
+    .flatMap(({ replica }) => replica?.status().lastIndex ?? []);
+  const highest = Math.max(...indexes);
+  return indexes.reduce((sum, index) => sum + highest - index, 0);
 }

@@ -1,4 +1,5 @@
 /** The producer of `produce --keep-partitions`, whose records name their partitions. */
+import { setTimeout as sleep } from "node:timers/promises";
 import { concatBytes } from "../../../core/bytes/bytes.ts";
 import {
   isProglogError,
@@ -23,6 +24,11 @@ import type { JobProducer } from "./produce_job.ts";
 
 /** Maximum number of requests in flight. */
 const CONCURRENCY = 16;
+/**
+ * The pause before each round. A lookup compares the records of different partitions
+ * by their append times in milliseconds, so two rounds must not share one.
+ */
+const ROUND_PAUSE_MS = 2;
 
 /** The partition of a record, and its key in base64. */
 interface Placement {
@@ -89,6 +95,8 @@ export class ImportProducer implements JobProducer {
     const accepted: (readonly PartitionOffset[])[] = [];
     const errors: unknown[] = [];
     for (const round of rounds) {
+      if (errors.length > 0) break;
+      await sleep(ROUND_PAUSE_MS);
       await forEachConcurrently(
         [...round],
         CONCURRENCY,

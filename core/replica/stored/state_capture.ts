@@ -41,7 +41,7 @@ export interface Captured<Observed> {
   readonly observed: Observed;
 }
 
-/** What is recorded when the index of a snapshot is chosen. */
+/** The values that are recorded when the index of a snapshot is chosen. */
 interface Start<Observed> {
   readonly header: Omit<AppliedState, "sections">;
   readonly resetCount: number;

@@ -15,7 +15,7 @@ import { encodeTransactionCommand } from "../../../../core/cluster/transactions/
 import { DEFAULT_LOG_ID as logId } from "../../../../core/ids.ts";
 import { grant, put, user } from "../../cluster/access/entries.ts";
 
-/** For each table, a function that returns a command that adds or changes row `n`. */
+/** The command factories by table. Each command adds or changes row `n`. */
 export const ROW_COMMANDS: Record<
   string,
   (sections: Sections, n: number) => Command

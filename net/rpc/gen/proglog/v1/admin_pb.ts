@@ -78,7 +78,7 @@ export const GetStatusResponseSchema: GenMessage<GetStatusResponse> = /*@__PURE_
 export type MemoryBudget = Message<"proglog.v1.MemoryBudget"> & {
   /** The size of the budget. */
   bytes: bigint;
-  /** What determined the size: "option", "cgroup" or "machine". */
+  /** The source of the size: "option", "cgroup" or "machine". */
   source: string;
   /** Whether live data has exhausted the budget. A leader then rejects new table entries. */
   isExhausted: boolean;

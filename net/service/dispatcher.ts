@@ -6,9 +6,7 @@
  * also authorized and routed here.
  */
 import { assert } from "../../core/assert.ts";
-import { CLUSTER_ID } from "../../core/call_headers.ts";
 import { type Cold, isCold } from "../../core/cold_read.ts";
-import { ProglogError } from "../../core/errors.ts";
 import type { Repeatable } from "../../core/outcomes.ts";
 import type { ApiMethod, Fields, Plain } from "../rpc/types.ts";
 import { confirmCallerIsWaiting } from "./abandoned_calls.ts";
@@ -286,28 +284,11 @@ export class Dispatcher {
     >,
     call: Call,
   ): Account | undefined {
-    if (spec.servesRecords) this.#checkMayServeRecords(call);
+    const fencedError = spec.servesRecords ? this.node.fencedError : undefined;
+    if (fencedError !== undefined) throw fencedError;
     return spec.isUnlimited
       ? undefined
       : this.#options.limits.getAccount(call, getDirection(spec));
-  }
-
-  /**
-   * Throws if the node is fenced, or if the client is bound to a cluster and the
-   * node has not joined one. Such a call would wait for a leader, and could then
-   * be served by a different cluster.
-   */
-  #checkMayServeRecords(call: Call): void {
-    const { fencedError, clusterId } = this.node;
-    if (fencedError !== undefined) throw fencedError;
-    if (clusterId !== "" || call.peer.isForwarded) return;
-    const requestedClusterId = call.metadata.get(CLUSTER_ID);
-    if (requestedClusterId === undefined) return;
-    throw new ProglogError(
-      "unavailable",
-      `Cannot serve cluster ${requestedClusterId} here: this node has not joined a cluster yet`,
-      { outcome: "not_done" },
-    );
   }
 
   #withAudit<Request, Response>(

@@ -19,12 +19,8 @@ import { type Credential, parseCredential } from "./credentials.ts";
 import { LateCallDetector } from "./late_calls.ts";
 import type { Caller, IncomingCall } from "./types.ts";
 
-/**
- * The requests that use a node's last rules, however old. They diagnose or repair the
- * cluster, and return no records. Those that change its state need a leader, which
- * checks them again.
- */
-const REPAIR_PATHS: ReadonlySet<string> = new Set([
+/** The requests that only inspect or repair the node that receives them. */
+const DIAGNOSTIC_PATHS: readonly string[] = [
   "/grpc.health.v1.Health/Check",
   "/grpc.health.v1.Health/Watch",
   "/log.v1.Log/GetServers",
@@ -32,18 +28,37 @@ const REPAIR_PATHS: ReadonlySet<string> = new Set([
   "/proglog.v1.Admin/Members",
   "/proglog.v1.Admin/GetEvents",
   "/proglog.v1.Admin/GetRates",
+  "/proglog.v1.Admin/ForceElection",
+  "/proglog.v1.Admin/Drain",
+  "/proglog.v1.Storage/Verify",
+];
+/**
+ * The requests that a node without a cluster accepts for any cluster. Others would
+ * wait for a leader, and could then be served by a different cluster.
+ */
+const NODE_PATHS: ReadonlySet<string> = new Set([
+  ...DIAGNOSTIC_PATHS,
+  "/proglog.v1.Admin/GossipKey",
+  "/proglog.v1.Admin/Leave",
+  "/proglog.v1.Admin/SetLogLevel",
+  "/proglog.v1.Storage/ProbeArchive",
+]);
+/**
+ * The requests that use a node's last rules, however old. They diagnose or repair the
+ * cluster, and return no records. Those that change its state need a leader, which
+ * checks them again.
+ */
+const REPAIR_PATHS: ReadonlySet<string> = new Set([
+  ...DIAGNOSTIC_PATHS,
   "/proglog.v1.Logs/List",
   "/proglog.v1.Logs/Describe",
   "/proglog.v1.Topics/List",
   "/proglog.v1.Topics/Describe",
   "/proglog.v1.Queues/ListQueues",
-  "/proglog.v1.Admin/ForceElection",
   "/proglog.v1.Admin/TransferLeader",
   "/proglog.v1.Admin/RemoveNode",
-  "/proglog.v1.Admin/Drain",
   "/proglog.v1.Admin/Trim",
   "/proglog.v1.TopicRecords/Trim",
-  "/proglog.v1.Storage/Verify",
 ]);
 const NODE_CREDENTIAL: Credential = { kind: "node", id: "" };
 
@@ -52,10 +67,7 @@ export type ClientRequest = Pick<IncomingCall, "peer" | "path" | "header">;
 
 /** The dependencies of a `Gate`. */
 export interface GateOptions {
-  /**
-   * The local node. While its `clusterId` is empty, calls for any cluster are
-   * accepted, but the dispatcher rejects those that serve records.
-   */
+  /** The local node. Its `clusterId` is empty until it joins a cluster. */
   readonly node: { readonly clusterId: string };
   readonly clock: Pick<Clock, "monotonicMs">;
   /** The authenticator, or undefined if the node has no access control. */
@@ -88,17 +100,7 @@ export class Gate {
       this.#lastClusterId = clusterId;
       this.#options.onClusterId?.(clusterId);
     }
-    const requestedClusterId = call.header(CLUSTER_ID);
-    if (
-      requestedClusterId !== undefined && requestedClusterId !== clusterId &&
-      clusterId !== ""
-    ) {
-      throw new ProglogError(
-        "wrong_cluster",
-        `Cannot serve cluster ${requestedClusterId} here: this is a node of cluster ${clusterId}`,
-        { details: { named: requestedClusterId, ours: clusterId } },
-      );
-    }
+    checkCluster(call, clusterId);
     return caller;
   }
 
@@ -158,6 +160,25 @@ export class Gate {
     }
     return authenticator && { ...peer, credential: NODE_CREDENTIAL };
   }
+}
+
+/** Throws if a call names a cluster that this node cannot serve. */
+function checkCluster(call: ClientRequest, clusterId: string): void {
+  const requestedId = call.header(CLUSTER_ID);
+  if (requestedId === undefined || requestedId === clusterId) return;
+  if (clusterId !== "") {
+    throw new ProglogError(
+      "wrong_cluster",
+      `Cannot serve cluster ${requestedId} here: this is a node of cluster ${clusterId}`,
+      { details: { named: requestedId, ours: clusterId } },
+    );
+  }
+  if (NODE_PATHS.has(call.path) || call.header(FORWARDED) !== undefined) return;
+  throw new ProglogError(
+    "unavailable",
+    `Cannot serve cluster ${requestedId} here: this node has not joined a cluster yet`,
+    { outcome: "not_done" },
+  );
 }
 
 /**

@@ -1,9 +1,7 @@
 /** Tests the steps that all operations share, by calling them without any protocol. */
 import assert from "node:assert/strict";
-import { CLUSTER_ID } from "../../../core/call_headers.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
-import { Metadata } from "../../../net/protocol/grpc/metadata.ts";
 import { Start } from "../../../net/rpc/gen/log/v1/log_pb.ts";
 import { Admin } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { Logs } from "../../../net/rpc/gen/proglog/v1/logs_pb.ts";
@@ -153,23 +151,6 @@ Deno.test("a fenced node rejects only the operations that serve records or posit
     await assert.rejects(
       run(service, name),
       isFenced ? /fenced/ : /Denied/,
-      name,
-    );
-  }
-});
-
-Deno.test("a node without a cluster serves no records to a client that is bound to one", async () => {
-  const timers = createTimers();
-  const node = createTestNode("a", { ...timers, guard: DENY_ALL });
-  const service = createTestService({ ...node, clusterId: "" }, timers);
-  const call = createTestCall({
-    metadata: Metadata.of({ [CLUSTER_ID]: "old" }),
-  });
-  for (const name of Object.keys(OPERATIONS)) {
-    const servesRecords = name.startsWith("records.") || name === "cursors.get";
-    await assert.rejects(
-      run(service, name, call),
-      servesRecords ? { code: "unavailable", outcome: "not_done" } : /Denied/,
       name,
     );
   }

@@ -113,19 +113,18 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
     name: "serve_request_for_another_cluster",
     edits: [{
       file: "net/service/gate.ts",
-      find:
-        `requestedClusterId !== undefined && requestedClusterId !== clusterId`,
-      replace: `requestedClusterId === ""`,
+      find: "requestedId === undefined || requestedId === clusterId",
+      replace: `requestedId !== ""`,
     }],
     killers: [test("tests/net/client/routing_test.ts")],
   },
   {
     name: "serve_bound_client_before_joining",
     edits: [{
-      file: "net/service/dispatcher.ts",
-      find: "if (requestedClusterId === undefined) return;",
-      replace: "return;",
+      file: "net/service/gate.ts",
+      find: "NODE_PATHS.has(call.path)",
+      replace: "true",
     }],
-    killers: [test("tests/net/service/dispatcher_test.ts")],
+    killers: [test("tests/net/service/gate_test.ts")],
   },
 ];

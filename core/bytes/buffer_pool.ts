@@ -100,11 +100,13 @@ export class BufferPool {
     // Ignore a double release, which would give one buffer to two users.
     const isPooled = this.#inUse.delete(buffer) &&
       buffer instanceof ArrayBuffer;
-    if (!isPooled || this.#freeBytes + buffer.byteLength > FREE_BYTES_MAX) {
-      return;
-    }
+    if (!isPooled || buffer.byteLength > FREE_BYTES_MAX) return;
     this.#free.push(buffer);
     this.#freeBytes += buffer.byteLength;
+    // Evict the oldest, or sizes that nobody requests would occupy the pool.
+    while (this.#freeBytes > FREE_BYTES_MAX) {
+      this.#freeBytes -= this.#free.shift()!.byteLength;
+    }
   }
 }
 

@@ -147,20 +147,18 @@ export async function decodeStoredBlock(
       cause,
     );
   if (crc32(stored) !== info.checksum) throw blockError("has a wrong checksum");
-  // Copy a plain block, because the caller may reuse the buffer of its read.
-  if (info.storedBytes === info.plainBytes) {
-    const copy = allocateReleasable(stored.length);
-    copy.set(stored);
-    return new Block(copy);
-  }
-  const plain = await compression
-    .decompress(stored, { bytesMax: info.plainBytes })
-    .catch((cause) => {
-      throw blockError("cannot be decompressed", cause);
-    });
-  return new Block(
-    new Uint8Array(plain.buffer, plain.byteOffset, plain.length),
-  );
+  const plain = info.storedBytes === info.plainBytes
+    ? stored
+    : await compression
+      .decompress(stored, { bytesMax: info.plainBytes })
+      .catch((cause) => {
+        throw blockError("cannot be decompressed", cause);
+      });
+  // The caller may reuse `stored`, and a cached buffer that cannot be released
+  // would stay in memory until a full garbage collection.
+  const copy = allocateReleasable(plain.length);
+  copy.set(plain);
+  return new Block(copy);
 }
 
 /** Returns the error for a pack that is damaged or missing. */

@@ -5,6 +5,7 @@
  */
 import type { Cold } from "../cold_read.ts";
 import type { Scheduler } from "../env.ts";
+import { afterPoll } from "../timing/time.ts";
 
 /** The decoded size after which no read decodes in the same turn. */
 export const DECODED_BYTES_PER_TURN = 2 * 1024 * 1024;
@@ -51,7 +52,7 @@ export class DecodePacer {
   }
 
   #scheduleTurn(): void {
-    this.#cancelTimer ??= this.#scheduler.after(0, () => {
+    this.#cancelTimer ??= afterPoll(this.#scheduler, () => {
       this.#cancelTimer = undefined;
       this.#decodedBytes = 0;
       for (const resume of this.#deferred.splice(0, RESUMED_PER_TURN_MAX)) {

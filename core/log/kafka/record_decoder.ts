@@ -92,8 +92,8 @@ export function summarizeRecords(
 }
 
 /**
- * Returns records in their stored encoding: in `target` if it has their size, and
- * otherwise in a new buffer. Throws a `BatchError`.
+ * Returns records in their stored encoding, in `target` or a new buffer. The caller must
+ * check that they have the size of `target`. Throws a `BatchError`.
  */
 export function transcodeRecords(
   { batch, body }: OpenedBatch,
@@ -106,6 +106,7 @@ export function transcodeRecords(
   const workspace = openWorkspace(body, {
     count: byteWindow(batch).view.getInt32(RECORD_COUNT_AT),
     outputBytesMax: body.length * EXPANSION_MAX,
+    target,
   });
   const decoder = new RecordDecoder(workspace, batch, options);
   decoder.readAll("transcode");
@@ -182,6 +183,9 @@ class RecordDecoder implements RecordSummary {
     if (mode === "validate") {
       workspace.readAt = this.#end;
       return;
+    }
+    if (this.sizeBytes > workspace.bytes.length) {
+      throw this.#invalidError("exceeds the decoded size of the batch");
     }
     this.#writeNumber(RECORD_TAG, bodyBytes);
     this.#writeField(VALUE_TAG, valueAt, valueLength);

@@ -32,19 +32,23 @@ let shared: ByteWindow | undefined;
 
 /**
  * Returns a workspace that reads the `count` records of `input`, and has room for
- * `outputBytesMax` bytes. It is valid until the next call.
+ * `outputBytesMax` bytes. It is valid until the next call. Large records are written
+ * directly to `target`, if there is one, so the output must then fit in it.
  */
 export function openWorkspace(
   input: Uint8Array,
-  { count, outputBytesMax }: {
+  { count, outputBytesMax, target }: {
     readonly count: number;
     readonly outputBytesMax: number;
+    readonly target?: Uint8Array<ArrayBuffer> | undefined;
   },
 ): Workspace {
   const isInPlace = input.length >= count * LARGE_RECORD_BYTES;
   const outputStart = isInPlace ? 0 : input.length;
   const sizeBytes = outputStart + outputBytesMax;
-  const output = sizeBytes <= SHARED_BYTES
+  const output = isInPlace && target !== undefined
+    ? byteWindow(target)
+    : sizeBytes <= SHARED_BYTES
     ? shared ??= allocateWindow(SHARED_BYTES)
     : byteWindow(allocateReleasable(sizeBytes));
   if (!isInPlace) output.bytes.set(input);
@@ -180,12 +184,13 @@ export class Workspace {
   }
 
   /**
-   * Returns a copy of the output, and closes the workspace. The copy is `target` if that
-   * has the right length, and otherwise an array that `releaseBytes` can free.
+   * Returns the output, and closes the workspace. It is in `target` if it was written
+   * there or has that length, and otherwise in an array that `releaseBytes` can free.
    */
   takeOutput(target?: Uint8Array<ArrayBuffer>): Uint8Array<ArrayBuffer> {
     assert(this.writeAt <= this.bytes.length, "The output exceeds its bound");
     const length = this.writeAt - this.#outputStart;
+    if (this.bytes === target) return target.subarray(0, length);
     const output = target?.length === length
       ? target
       : allocateReleasable(length);

@@ -6,6 +6,7 @@ import {
   logIndex,
   offset,
 } from "../../../core/ids.ts";
+import { decodeStoredBatch } from "../../../core/log/compressed_batch.ts";
 import { dumpLogFiles } from "../../../core/log/dump.ts";
 import type { Log } from "../../../core/log/log.ts";
 import { verifyLogFiles } from "../../../core/log/verify.ts";
@@ -198,4 +199,24 @@ Deno.test("dumpLogFiles() and verifyLogFiles() decode compressed batches", async
     /does not have 3 records/,
   );
   assert.throws(() => readValues(log), { code: "corrupt" });
+});
+
+Deno.test("decodeStoredBatch() writes only to its target, and rejects a wrong decoded size", () => {
+  for (const length of [10, 2_000]) {
+    const values = ["a", "b", "c"].map((text) => text.repeat(length));
+    const expected = encodeValues(values);
+    for (const error of [0, 1, -1, -length]) {
+      const stored = compressValues(values).records!;
+      const sizeBytes = expected.length + error;
+      byteWindow(stored).view.setUint32(4, sizeBytes);
+      const buffer = new Uint8Array(sizeBytes + 2).fill(7);
+      const target = buffer.subarray(1, -1);
+      const decode = () =>
+        decodeStoredBatch(stored, { count: 3, name: "a batch", target });
+      if (error === 0) {
+        assert.deepEqual([decode(), target], [expected, expected]);
+      } else assert.throws(decode, { code: "corrupt" });
+      assert.deepEqual([buffer[0], buffer.at(-1)], [7, 7]);
+    }
+  }
 });

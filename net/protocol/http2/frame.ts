@@ -12,6 +12,7 @@
  *   | payload (length bytes) ...                                    |
  *   +---------------------------------------------------------------+
  */
+import { POOLED_BYTES_MIN } from "../../../core/bytes/buffer_pool.ts";
 import { EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
 import type { ErrorCode } from "./types.ts";
 
@@ -281,7 +282,9 @@ export class SendQueue {
       const end = Math.min(buffer.length, this.#offset + remaining);
       remaining -= end - this.#offset;
       const payload = sliceView(buffer, this.#offset, end);
-      output.add(payload, options.copiedMaxBytes);
+      // A buffer returns to its pool only if the socket is given its last bytes.
+      const mayEndPooled = end === buffer.length && end >= POOLED_BYTES_MIN;
+      output.add(payload, mayEndPooled ? 0 : options.copiedMaxBytes);
       this.#offset = end;
       if (end === buffer.length) this.#advance();
     }

@@ -21,24 +21,43 @@ const STALL_MS = 50;
 /** The number of concurrent connections, which share one buffer pool. */
 const READERS = 4;
 
-/** Sends numbered buffers, two at a time, each filled with its own number. */
-function sendTo(socket: net.Socket, buffers: BufferPool): void {
+/** The ways to divide a piece into frames, as the sizes of the frames in KiB. */
+const FRAMINGS = {
+  "whole": [512],
+  "in small frames": new Array(32).fill(16),
+  "in mixed frames": [32, 32, 384, 32, 32],
+};
+
+/** Sends numbered buffers, each filled with its own number, a few frames at a time. */
+function sendTo(
+  socket: net.Socket,
+  buffers: BufferPool,
+  sizes: number[],
+): void {
+  const frames: Uint8Array[] = [];
   let number = 0;
   const piece = () => {
     const bytes = buffers.take(PIECE_BYTES).fill(number++);
     buffers.lend(bytes);
-    return bytes;
+    let at = 0;
+    for (const size of sizes) {
+      frames.push(bytes.subarray(at, at += size * 1024));
+    }
   };
   const wire: Partial<WireProtocol> = {
-    takeOutput: () => number < PIECES ? [piece(), piece()] : [],
+    takeOutput: () => {
+      const count = 2 + number % 6;
+      while (frames.length < count && number < PIECES) piece();
+      return frames.splice(0, count);
+    },
     receive: () => undefined,
     close: () => undefined,
     session: {
       get queuedBytes() {
-        return PIECES - number;
+        return PIECES - number + frames.length;
       },
       get isDone() {
-        return number === PIECES;
+        return number === PIECES && frames.length === 0;
       },
     },
   };
@@ -73,19 +92,23 @@ async function findMismatch(socket: net.Socket): Promise<string | undefined> {
   return `the stream ended at byte ${at}`;
 }
 
-Deno.test("SocketPump delivers pooled buffers intact to readers that stall", async () => {
-  const buffers = new BufferPool();
-  const server = net.createServer((socket) => sendTo(socket, buffers));
-  await new Promise<void>((done) => server.listen(0, "127.0.0.1", done));
-  const { port } = server.address() as AddressInfo;
-  const read = async () => {
-    const socket = net.connect({ port, host: "127.0.0.1" });
-    return await findMismatch(socket).finally(() => socket.destroy());
-  };
-  try {
-    const mismatches = await Promise.all(Array.from({ length: READERS }, read));
-    assert.deepEqual(mismatches, new Array(READERS).fill(undefined));
-  } finally {
-    await new Promise((done) => server.close(done));
-  }
-});
+for (const [name, sizes] of Object.entries(FRAMINGS)) {
+  Deno.test(`SocketPump delivers pooled buffers ${name} to readers that stall`, async () => {
+    const buffers = new BufferPool();
+    const server = net.createServer((socket) => sendTo(socket, buffers, sizes));
+    await new Promise<void>((done) => server.listen(0, "127.0.0.1", done));
+    const { port } = server.address() as AddressInfo;
+    const read = async () => {
+      const socket = net.connect({ port, host: "127.0.0.1" });
+      return await findMismatch(socket).finally(() => socket.destroy());
+    };
+    try {
+      const mismatches = await Promise.all(
+        Array.from({ length: READERS }, read),
+      );
+      assert.deepEqual(mismatches, new Array(READERS).fill(undefined));
+    } finally {
+      await new Promise((done) => server.close(done));
+    }
+  });
+}

@@ -101,7 +101,7 @@ const KAFKA_RESULTS: Results = {
 Deno.test("the documents show both configurations of Kafka, and a missed goal", () => {
   assert.deepEqual(formatHeadline(KAFKA_RESULTS).split("\n\n"), [
     "- Kafka's ProducerPerformance writes records of 1 KiB at 30 MB/s (Kafka 4.4.0: 60 MB/s; syncing Kafka 4.4.0: 10 MB/s).",
-    "Kafka is ahead in ProducerPerformance with 1 KiB.",
+    "Kafka is ahead in ProducerPerformance.",
   ]);
   assert.match(
     formatPage(KAFKA_RESULTS),

@@ -46,14 +46,20 @@ export interface PeerFilesParts {
 
 const DEAD = "has deleted all its records";
 const NOT_FOUND = "does not have it";
+const SILENT = "does not respond";
 
 /** Requests files from peers, and serves their requests. */
 export class PeerFiles {
   readonly #parts: PeerFilesParts;
   readonly #requests: ChunkRequests;
   #servingCount = 0;
-  /** The peer that supplied the last file. It is tried first. */
+  /** The peer that supplied the last file. It is tried before other followers. */
   #preferredPeer: NodeId | undefined;
+  /**
+   * The leader, if it did not respond to its last request. Otherwise the leader is
+   * tried first: an election reveals its failure, but nothing reveals a follower's.
+   */
+  #silentLeader: NodeId | undefined;
   #isStopped = false;
 
   constructor(parts: PeerFilesParts) {
@@ -166,7 +172,10 @@ export class PeerFiles {
   ): Promise<T> {
     const { configuration, id, leaderId } = this.#parts.loop.raft.status;
     const names = new Map(configuration.members.map((m) => [m.id, m.name]));
-    const preferred = [this.#preferredPeer, leaderId];
+    if (this.#silentLeader !== leaderId) this.#silentLeader = undefined;
+    const preferred = this.#silentLeader === undefined
+      ? [leaderId, this.#preferredPeer]
+      : [this.#preferredPeer, leaderId];
     const problems: string[] = [];
     let kind: ErrorKind = "not_copied";
     for (const peer of new Set([...preferred, ...names.keys()])) {
@@ -174,11 +183,15 @@ export class PeerFiles {
       try {
         if (peer !== this.#leaderId) await this.#probe(peer, name);
         const result = await attempt(peer);
-        this.#preferredPeer = peer === leaderId ? undefined : peer;
+        if (peer === leaderId) this.#silentLeader = undefined;
+        else this.#preferredPeer = peer;
         return result;
       } catch (error) {
         if (!(error instanceof PeerError)) throw error;
         if (peer === this.#preferredPeer) this.#preferredPeer = undefined;
+        if (peer === leaderId && error.message === SILENT) {
+          this.#silentLeader = peer;
+        }
         if (error.message === DEAD) kind = "dead_pack";
         problems.push(`${names.get(peer) ?? peer} ${error.message}`);
       }
@@ -201,7 +214,7 @@ export class PeerFiles {
     for (let attempt = 0; attempt < PINGS_MAX; attempt++) {
       if (await this.#requests.ping(peer, { name, position: 0 })) return;
     }
-    throw new PeerError("does not respond");
+    throw new PeerError(SILENT);
   }
 
   get #leaderId(): NodeId | undefined {
@@ -209,10 +222,14 @@ export class PeerFiles {
   }
 
   async #fetch(peer: NodeId, chunk: Chunk): Promise<Uint8Array> {
-    const wasLeader = peer === this.#leaderId;
-    const shouldWait = () => !wasLeader || peer === this.#leaderId;
+    const initialLeaderId = this.#leaderId;
+    // Give up on a late peer if it was deposed, or if another has been elected.
+    const shouldWait = (): boolean =>
+      this.#leaderId === undefined
+        ? peer !== initialLeaderId
+        : this.#leaderId === initialLeaderId || this.#leaderId === peer;
     const response = await this.#requests.request(peer, chunk, shouldWait);
-    if (response === undefined) throw new PeerError("does not respond");
+    if (response === undefined) throw new PeerError(SILENT);
     if (response.state === "found") return response.bytes;
     throw new PeerError(response.state === "dead" ? DEAD : NOT_FOUND);
   }

@@ -94,6 +94,11 @@ const PACK_MUTANTS: readonly Mutant[] = [
     find: "if (peer !== this.#leaderId) await this.#probe(peer, name);",
     replace: "",
   }, `${REPLICA}/packs/manifest_installer_test.ts`),
+  mutant("keep_copying_from_a_follower", {
+    file: "core/replica/packs/peer_files.ts",
+    find: "[leaderId, this.#preferredPeer]",
+    replace: "[this.#preferredPeer, leaderId]",
+  }, `${REPLICA}/packs/peer_files_test.ts`),
   mutant("back_off_while_jobs_replace_the_files_of_a_snapshot", {
     file: "core/replica/packs/pack_manager.ts",
     find: "if (isCopyFailure && this.#needsSnapshot) return true;",

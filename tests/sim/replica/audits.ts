@@ -79,6 +79,10 @@ export class LogAuditor {
     const isFromArchive = error.details["kind"] === "archive" ||
       this.#cluster.isExpectedPackError(node, error);
     if (isFromArchive || !this.#mustBeComplete(node)) return;
+    // A node whose log has failed serves nothing. That failure is checked instead.
+    if (isProglogError(error.cause, "disk_failed")) {
+      return this.#cluster.onFailure(node, error.cause);
+    }
     fail(
       `Deletion: ${node.id} dropped records of ${this.#name}: ${error.message}`,
     );

@@ -7,6 +7,7 @@ import { Consumers } from "../../../net/rpc/gen/proglog/v1/consumers_pb.ts";
 import { Logs } from "../../../net/rpc/gen/proglog/v1/logs_pb.ts";
 import { Queues } from "../../../net/rpc/gen/proglog/v1/queues_pb.ts";
 import { Topics } from "../../../net/rpc/gen/proglog/v1/topics_pb.ts";
+import { findLog } from "../../../net/service/logs/log_lookup.ts";
 import { hasPartitionName } from "../../../net/service/topic_guard.ts";
 import type { AccessCluster, AccessNode } from "./access/cluster.ts";
 import {
@@ -128,6 +129,19 @@ for (
     }
   });
 }
+
+Deno.test("findLog() withdraws a provisional permission on a new log outside the topic", async () => {
+  const cluster = await startCluster();
+  cluster.setPolicy(await createPolicy(ACTIONS, [TOPIC]));
+  const { group } = cluster.leader;
+  const alice = { role: "client", subject: "alice", address: "test" } as const;
+  group.guard.authorize(alice, log, "produce");
+  await withPartitionLogs(cluster);
+  assert.throws(() => findLog(group, { name: log, action: "produce" }, alice), {
+    code: "permission_denied",
+  });
+  await cluster.stop();
+});
 
 Deno.test("hasPartitionName() accepts only the names that partitions can have", () => {
   const names = ["a/1", "a/10", "a/b/9", "1/2"];

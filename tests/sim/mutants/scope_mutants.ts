@@ -91,7 +91,7 @@ export const SCOPE_MUTANTS: readonly Mutant[] = [
     {
       file: "net/service/consumer_groups/deletions.ts",
       find: "expiryClock.nowMs(groupExpiryMs)",
-      replace: "group.clock.wallMs()",
+      replace: "raftGroup.clock.wallMs()",
     },
   ),
 ];

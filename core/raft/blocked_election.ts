@@ -115,7 +115,8 @@ export function authorizeForcedElection(
 /**
  * Reports whether a doubtful vote counts for a candidate whose log ends at
  * `last`. That needs an authorization, and no connected node that can lead may
- * have a more up-to-date log.
+ * have a more up-to-date log. A log that ends in a later term than the authorized
+ * one needs a new authorization: a leader may have committed entries since.
  */
 export function isForcedFor(state: RaftState, last: LogPoint): boolean {
   const reports = collectReports(state);
@@ -125,7 +126,7 @@ export function isForcedFor(state: RaftState, last: LogPoint): boolean {
     ...[...state.leaderless?.reports.values() ?? []].filter(({ atMs }) =>
       isRecent(state, atMs)
     ).map(({ forcedLast }) => forcedLast),
-  ].some((forced) => forced !== undefined && isAtLeast(last, forced));
+  ].some((forced) => forced?.term === last.term && isAtLeast(last, forced));
 }
 
 /** Returns the log that this node's operator or timer has authorized, if any. */

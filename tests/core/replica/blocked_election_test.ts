@@ -94,6 +94,21 @@ Deno.test("forceElection() expires if no leader is elected", async () => {
   await world.stopAll();
 });
 
+Deno.test("forceElection() does not apply to the successor of a leader that its node has missed", async () => {
+  const { world, intact, damaged, lagging } = await loseEntry();
+  await openAll(world, [damaged, lagging]);
+  world.isolate(damaged.id);
+  assert(await world.time.settled(damaged.replica.forceElection()));
+  await world.open(intact.id);
+  await world.time.until(() => intact.replica.isLeader, 3_000);
+  await world.produce(intact, ["later"]);
+  world.crash(intact.id);
+  world.heal();
+  await assertNoLeader(world, 20_000);
+  assert.equal(await force(world, damaged), lagging);
+  await world.stopAll();
+});
+
 Deno.test("forceElection() elects the connected node that has the record, or none", async () => {
   for (const isHolderLost of [false, true]) {
     const world = await ReplicaWorld.create([...IDS, "d", "e"]);

@@ -56,6 +56,15 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
     killers: [BLOCKED],
   },
   {
+    name: "force_election_after_a_missed_leader",
+    edits: [{
+      file: "core/raft/blocked_election.ts",
+      find: "forced?.term === last.term",
+      replace: "forced !== undefined",
+    }],
+    killers: [BLOCKED],
+  },
+  {
     name: "force_election_of_shorter_log",
     edits: [{
       file: "core/raft/blocked_election.ts",

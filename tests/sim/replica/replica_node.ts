@@ -393,6 +393,7 @@ export class ReplicaNode {
   }
 
   #options(machine: Machine, incarnation: number): ReplicaOptions {
+    const packs = this.watcher.getPackOptions(machine, this);
     return {
       disk: this.disk,
       directory: DIRECTORY,
@@ -410,12 +411,15 @@ export class ReplicaNode {
       raft: SIM_RAFT_CONFIG,
       checkpointBytes: this.checkpointBytes,
       // Frequent checkpoints are also slow, so that entries are applied meanwhile.
-      stepsPerSliceMax: this.checkpointBytes < 1_000 ? 8 : Infinity,
+      // Exemption: not with a throttle, whose hundreds of tiny jobs each move the base.
+      stepsPerSliceMax: this.checkpointBytes < 1_000 && !packs.throttle
+        ? 8
+        : Infinity,
       retentionIntervalMs: RETENTION_EVERY_MS,
       ownerCheckIntervalMs: this.watcher.ownerCheckIntervalMs,
       scrub: SCRUB,
       packs: {
-        ...this.watcher.getPackOptions(machine, this),
+        ...packs,
         getClusterId: () => this.clusterId,
       },
       featureGate: {

@@ -221,7 +221,11 @@ async function run(cluster: ReplicaCluster, settings: ReplicaRun) {
 async function stopAll(cluster: ReplicaCluster): Promise<void> {
   const nodes = [...cluster.nodes.values()];
   for (const node of nodes) node.countPackEvents();
-  await cluster.runUntilStopped(nodes.map(({ replica }) => replica?.stop()));
+  await cluster.runUntilStopped(nodes.map(async ({ replica }) => {
+    // As in an agent, a follower that is slow to stop must not start a new term.
+    if (replica?.isLeader === false) await replica.transferBeforeStop();
+    await replica?.stop();
+  }));
 }
 
 /** Starts the operator, and the workloads other than those of `Clients`. */

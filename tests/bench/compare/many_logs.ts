@@ -49,6 +49,20 @@ export async function fillManyLogs(
   }
 }
 
+/**
+ * Reads the files of the log. A kernel may evict idle pages, which would penalize
+ * the system that was filled first.
+ */
+export function fillPageCache(directory: string): void {
+  const path = `${directory}/groups/${GROUP_ZERO}/log`;
+  const buffer = new Uint8Array(1024 ** 2);
+  for (const { name, isFile } of Deno.readDirSync(path)) {
+    if (!isFile) continue;
+    using file = Deno.openSync(`${path}/${name}`);
+    while (file.readSync(buffer) !== null);
+  }
+}
+
 function openReplica(directory: string): Promise<Replica> {
   const disk = createDisk();
   return Replica.open({

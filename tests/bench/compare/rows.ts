@@ -1,5 +1,5 @@
 /** The setups and workloads from which the comparisons build their rows. */
-import { fillManyLogs } from "./many_logs.ts";
+import { fillManyLogs, fillPageCache } from "./many_logs.ts";
 import type { Row } from "./runner.ts";
 import type { Setup } from "./systems.ts";
 
@@ -99,9 +99,11 @@ export function manyLogs(totalRecords: number): Row {
       });
       await deployment.start();
     },
-    burst: ({ deployment, round, scale }) =>
-      deployment.load(
+    burst: ({ deployment, round, scale }) => {
+      fillPageCache(deployment.dataDirectory);
+      return deployment.load(
         `read -log many${(round + 1) * 1_237 % logs} -records ${perLog(scale)}`,
-      ),
+      );
+    },
   };
 }

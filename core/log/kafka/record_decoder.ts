@@ -141,6 +141,12 @@ class RecordDecoder implements RecordSummary {
   #index = 0;
   /** The end of the current record. */
   #end = 0;
+  /** The current timestamp delta. Consecutive records usually have the same one. */
+  #deltaMs = NaN;
+  /** The current timestamp, or 0 if timestamps are not stored. */
+  #timeMs = 0;
+  #timeFlag = 0;
+  #timeFieldBytes = 0;
 
   constructor(
     workspace: Workspace,
@@ -164,21 +170,21 @@ class RecordDecoder implements RecordSummary {
 
   #read(index: number, mode: DecodeMode): void {
     const workspace = this.#workspace;
-    const timeMs = this.#readPrefix(index);
+    const deltaMs = this.#readPrefix(index);
     const keyLength = this.#skipField();
     const keyAt = workspace.readAt - keyLength;
     const valueLength = this.#skipField();
     const valueAt = workspace.readAt - valueLength;
     const headerCount = this.#readInt();
     const headersBytes = this.#measureHeaders(headerCount);
+    if (deltaMs !== this.#deltaMs) this.#setTime(deltaMs);
     const flags = (valueLength === NULL_LENGTH ? TOMBSTONE_FLAG : 0) |
-      (keyLength === 0 ? EMPTY_KEY_FLAG : 0) | this.#getTimeFlag(timeMs);
+      (keyLength === 0 ? EMPTY_KEY_FLAG : 0) | this.#timeFlag;
     const bodyBytes = fieldBytes(valueLength) + fieldBytes(keyLength) +
       headersBytes +
-      timeFieldBytes(timeMs) +
+      this.#timeFieldBytes +
       (flags === 0 ? 0 : SMALL_FIELD_BYTES);
     this.#addSize(bodyBytes);
-    if (timeMs > this.timeMaxMs) this.timeMaxMs = timeMs;
     if (keyLength === NULL_LENGTH) this.hasKeylessRecords = true;
     if (mode === "validate") {
       workspace.readAt = this.#end;
@@ -191,15 +197,13 @@ class RecordDecoder implements RecordSummary {
     this.#writeField(VALUE_TAG, valueAt, valueLength);
     this.#writeField(KEY_TAG, keyAt, keyLength);
     for (let i = 0; i < headerCount; i++) this.#transcodeHeader();
+    const timeMs = this.#timeMs;
     if (timeMs > 0) this.#writeNumber(TIMESTAMP_TAG, timeMs);
     if (flags !== 0) this.#writeNumber(FLAGS_TAG, flags);
     if (timeMs < NO_TIMESTAMP) this.#writeNumber(PRE_EPOCH_TAG, -timeMs);
   }
 
-  /**
-   * Reads the fields before the key. Returns the timestamp, or 0 if timestamps
-   * are not stored.
-   */
+  /** Reads the fields before the key, and returns the timestamp delta. */
   #readPrefix(index: number): number {
     const workspace = this.#workspace;
     this.#index = index;
@@ -221,7 +225,18 @@ class RecordDecoder implements RecordSummary {
     if (!Number.isFinite(offsetDelta) || !Number.isFinite(deltaMs)) {
       throw this.#invalidError("has an invalid offset or timestamp delta");
     }
-    return this.#options.keepsTimestamps ? this.#baseTimeMs + deltaMs : 0;
+    return deltaMs;
+  }
+
+  #setTime(deltaMs: number): void {
+    const timeMs = this.#options.keepsTimestamps
+      ? this.#baseTimeMs + deltaMs
+      : 0;
+    this.#timeFlag = this.#getTimeFlag(timeMs);
+    this.#timeFieldBytes = timeFieldBytes(timeMs);
+    this.#deltaMs = deltaMs;
+    this.#timeMs = timeMs;
+    if (timeMs > this.timeMaxMs) this.timeMaxMs = timeMs;
   }
 
   /** Validates a timestamp, and returns the flag that represents it, or 0. */
@@ -249,8 +264,19 @@ class RecordDecoder implements RecordSummary {
     );
   }
 
-  /** Reads a varint that has 32 bits in Kafka. */
+  /** Reads a varint that has 32 bits in Kafka. Most take one or two bytes. */
   #readInt(): number {
+    const workspace = this.#workspace;
+    const { input } = workspace;
+    let at = workspace.readAt;
+    let bits = input[at++] ?? 0;
+    if (bits >= 0x80) bits = bits & 0x7f | (input[at++] ?? 0) << 7;
+    if (bits >= 0x4000) return this.#readLongInt();
+    workspace.readAt = at;
+    return bits >> 1 ^ -(bits & 1);
+  }
+
+  #readLongInt(): number {
     const workspace = this.#workspace;
     const start = workspace.readAt;
     const value = workspace.readZigzag();

@@ -78,11 +78,15 @@ export class Workspace {
   readonly view: DataView;
   /** The start of the output. Any bytes before it are the input. */
   readonly #outputStart: number;
+  readonly #inputBuffer: ArrayBufferLike;
+  readonly #inputOffset: number;
   readAt = 0;
   writeAt = 0;
 
   constructor(input: Uint8Array, output: ByteWindow, outputStart: number) {
     this.input = input;
+    this.#inputBuffer = input.buffer;
+    this.#inputOffset = input.byteOffset;
     this.inputEnd = input.length;
     this.bytes = output.bytes;
     this.view = output.view;
@@ -179,7 +183,11 @@ export class Workspace {
       }
     } else if (this.#outputStart > 0) {
       bytes.copyWithin(writeAt, from, from + length);
-    } else bytes.set(input.subarray(from, from + length), writeAt);
+    } else {
+      // This is faster than `subarray`, which looks up the constructor and the buffer.
+      const start = this.#inputOffset + from;
+      bytes.set(new Uint8Array(this.#inputBuffer, start, length), writeAt);
+    }
     this.writeAt = writeAt + length;
   }
 

@@ -98,6 +98,24 @@ Deno.test("RecordReader.read() decodes a batch once for reads of single records"
   assert.equal(decodeCount, 1);
 });
 
+Deno.test("RecordReader.read() can be deferred before it reads the next of several batches", async () => {
+  const { log } = await newLog();
+  for (let n = 0; n < 2; n++) appendBatch(log, paddedValues(5));
+  log.records.read({ logId, offset: offset(0), bytesMax: 1 });
+  const request = {
+    logId,
+    offset: offset(5),
+    bytesMax: 1,
+    beforeDecode: () => assert.fail("deferred"),
+  };
+  const buffers = {
+    take: () => assert.fail("read"),
+    giveBack: () => undefined,
+  };
+  assert.throws(() => log.records.read({ ...request, buffers }), /deferred/);
+  assert.ok(log.records.read({ ...request, keepsBatch: () => true }).ok);
+});
+
 Deno.test("RecordReader.read() does not serve a cached batch that was truncated or is out of range", async () => {
   const { log } = await newLog();
   appendBatch(log, paddedValues(3, "old"));

@@ -15,7 +15,7 @@ export const POOLED_BYTES_MIN = 64 * 1024;
  */
 const SIZE_CLASS_BYTES = 64 * 1024;
 /** Maximum total size of the idle buffers in the pool. */
-const FREE_BYTES_MAX = 4 * 1024 * 1024;
+const FREE_BYTES_MAX = 8 * 1024 * 1024;
 
 /** The range of a buffer that has been lent to a socket. */
 interface LentRange {
@@ -48,7 +48,7 @@ export class BufferPool {
     if (sizeBytes < POOLED_BYTES_MIN) return new Uint8Array(sizeBytes);
     const roundedBytes = Math.ceil(sizeBytes / SIZE_CLASS_BYTES) *
       SIZE_CLASS_BYTES;
-    const index = this.#free.findIndex((free) =>
+    const index = this.#free.findLastIndex((free) =>
       free.byteLength === roundedBytes
     );
     const [reused] = index < 0 ? [] : this.#free.splice(index, 1);

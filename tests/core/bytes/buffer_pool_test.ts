@@ -48,12 +48,12 @@ Deno.test("giveBack() keeps a bounded number of buffers and ignores foreign ones
   for (const buffer of many) pool.giveBack(buffer);
   const again = Array.from({ length: 100 }, () => pool.take(SIZE).buffer);
   const reused = again.filter((buffer) => many.includes(buffer));
-  assert.equal(reused.length, 32);
+  assert.equal(reused.length, 64);
 });
 
 Deno.test("a pool that is full of other sizes adapts to a new size", () => {
   const pool = new BufferPool();
-  const small = Array.from({ length: 100 }, () => pool.take(64 * 1024));
+  const small = Array.from({ length: 200 }, () => pool.take(64 * 1024));
   for (const { buffer } of small) pool.giveBack(buffer);
   const { buffer } = pool.take(1024 * 1024);
   pool.giveBack(buffer);

@@ -107,3 +107,16 @@ Deno.test("coalesceWrites() concatenates small buffers and does not copy large o
   assert.equal(writes[3], large);
   assert.equal(writes[1]?.buffer, lent.buffer);
 });
+
+Deno.test("coalesceWrites() reuses a few buffers for any number of small frames", () => {
+  const pool = new BufferPool();
+  const frame = new Uint8Array(16 * 1024);
+  const buffers = new Set();
+  for (let count = 4; count <= 64; count++) {
+    const bytes = coalesceWrites(new Array(count).fill(frame), pool)[0]!;
+    assert.equal(bytes.length, count * frame.length);
+    buffers.add(bytes.buffer);
+    pool.markWritten(bytes);
+  }
+  assert.equal(buffers.size, 5);
+});

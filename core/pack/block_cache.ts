@@ -53,6 +53,8 @@ export interface PackBlockCacheOptions {
   readonly clock: Pick<Clock, "monotonicMs">;
   /** Maximum size of the cached data. */
   readonly bytesMax: number;
+  /** Whether readers retain every block, so that a releasable copy would be wasted. */
+  readonly retainsBlocks?: boolean;
 }
 
 /** The consecutive blocks of a pack that a reader may go on to read. */
@@ -241,7 +243,7 @@ export class PackBlockCache {
     { pack, index, first, last }: BlockRange,
     purpose: "needed" | "ahead",
   ): Cold {
-    const { source, compression } = this.#options;
+    const { source, compression, retainsBlocks } = this.#options;
     const infos = index.slice(first, last + 1);
     const keys = infos.map((_, n) => blockKey(pack, first + n));
     const { position } = infos[0]!;
@@ -260,6 +262,7 @@ export class PackBlockCache {
           pack,
           info,
           compression,
+          isRetained: retainsBlocks,
         });
         const unreadBytes = isAhead ? info.plainBytes : 0;
         pendingBytes -= unreadBytes;

@@ -131,13 +131,18 @@ export function findBlock(
   return low;
 }
 
-/** Verifies and decodes a stored block. Rejects with `corrupt` if it is damaged. */
+/**
+ * Verifies and decodes a stored block. Rejects with `corrupt` if it is damaged. The
+ * caller may reuse `stored` afterwards.
+ */
 export async function decodeStoredBlock(
   stored: Uint8Array,
-  { pack, info, compression }: {
+  { pack, info, compression, isRetained }: {
     readonly pack: Pack;
     readonly info: BlockInfo;
     readonly compression: Compression;
+    /** Whether the block is left to the garbage collector instead of released. */
+    readonly isRetained?: boolean | undefined;
   },
 ): Promise<Block> {
   const blockError = (problem: string, cause?: unknown): ProglogError =>
@@ -154,8 +159,9 @@ export async function decodeStoredBlock(
       .catch((cause) => {
         throw blockError("cannot be decompressed", cause);
       });
-  // The caller may reuse `stored`, and a cached buffer that cannot be released
-  // would stay in memory until a full garbage collection.
+  if (isRetained && plain !== stored) return new Block(plain);
+  // A cached buffer that cannot be released would stay in memory until a full
+  // garbage collection.
   const copy = allocateReleasable(plain.length);
   copy.set(plain);
   return new Block(copy);

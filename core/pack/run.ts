@@ -2,6 +2,7 @@
  * Defines the run, which is the unit in which records move into and out of
  * packs: consecutive records of one log that were appended together.
  */
+import { concatBytes } from "../bytes/bytes.ts";
 import type { LogId } from "../ids.ts";
 import {
   decodeStoredBatch,
@@ -160,4 +161,18 @@ export function splitRun(run: Run, bytes: number): [Run, Run | undefined] {
     overheadBytes: 0,
     records: records.subarray(position),
   }];
+}
+
+/**
+ * Returns copies of runs whose records share one new buffer. A buffer for each short
+ * run would cost more to allocate and collect than to fill.
+ */
+export function copyRuns(runs: readonly Run[]): Run[] {
+  const bytes = concatBytes(runs.map(({ records }) => records));
+  let end = 0;
+  return runs.map((run) => {
+    const start = end;
+    end += run.records.length;
+    return { ...run, records: bytes.subarray(start, end) };
+  });
 }

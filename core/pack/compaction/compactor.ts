@@ -18,7 +18,7 @@ import { RecordCursor } from "../../log/record_walk.ts";
 import { getKeyBytes } from "../limits.ts";
 import { type Extent, isLost, type Pack } from "../manifest.ts";
 import { type RewriteContext, rewritePacks } from "../rewrite.ts";
-import type { OffsetRange, Run } from "../run.ts";
+import { copyRuns, type OffsetRange, type Run } from "../run.ts";
 import {
   findLagBoundary,
   isFutureTime,
@@ -430,16 +430,15 @@ class RecordFilter {
           continue;
         }
         if (count > 0) {
-          // A view would keep the entire input block in memory.
-          const records = run.records.slice(start, end);
-          const [fromOffset, baseOffset] = [this.gapOffset, offset - count];
           survivors.push({
-            ...run,
-            fromOffset,
-            baseOffset,
+            logId: run.logId,
+            fromOffset: this.gapOffset,
+            baseOffset: offset - count,
             count,
+            appendTimeMs: run.appendTimeMs,
+            searchTimeMs: run.searchTimeMs,
             overheadBytes,
-            records,
+            records: run.records.subarray(start, end),
           });
           this.gapOffset = offset;
           overheadBytes = count = 0;
@@ -447,7 +446,8 @@ class RecordFilter {
         if (!hasRecord) break;
       }
     }
-    return survivors;
+    // Views would keep the entire input block in memory.
+    return copyRuns(survivors);
   }
 
   #removes(record: RecordCursor, offset: number): boolean {

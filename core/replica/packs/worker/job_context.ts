@@ -169,7 +169,12 @@ export class JobContext implements LogStarts {
     };
     const bytesMax = this.limits.packBytes;
     return new PackReader(
-      new PackBlockCache({ ...this.environment, source, bytesMax }),
+      new PackBlockCache({
+        ...this.environment,
+        source,
+        bytesMax,
+        retainsBlocks: true,
+      }),
     );
   }
 

@@ -76,7 +76,7 @@ function openBody(
 ): MessageReader {
   const version = toMessageVersion(api, header.apiVersion);
   const reader = new MessageReader(message, version);
-  reader.raw(header.sizeBytes);
+  reader.skip(header.sizeBytes);
   reader.skipTaggedFields();
   return reader;
 }

@@ -8,6 +8,11 @@ import { ProglogError } from "../../../core/errors.ts";
 export const ELEMENTS_MAX = 250_000;
 
 const UTF8 = new TextDecoder("utf-8", { ignoreBOM: true });
+/**
+ * The last short string of each length that had one character per byte. Requests repeat
+ * their client ID and topics, and a comparison costs less than a call of the decoder.
+ */
+const recentStrings = new Array<string | undefined>(128).fill(undefined);
 
 /** The version of a message, which selects its fields and their encoding. */
 export interface MessageVersion {
@@ -76,11 +81,17 @@ export class MessageReader implements MessageVersion {
     return this.#bytes.subarray(start, start + count);
   }
 
+  /** Skips `count` bytes. */
+  skip(count: number): void {
+    this.#advance(count);
+  }
+
   /** Reads a string, or null. */
   string(): string | null {
     const length = this.isFlexible ? this.varint() - 1 : this.int16();
     if (length > 0x7fff) this.fail(`a string has ${length} bytes`);
-    return length < 0 ? null : UTF8.decode(this.raw(length));
+    if (length < 0) return null;
+    return decodeString(this.#bytes, this.#advance(length), length);
   }
 
   /** Reads the length of an array or a byte string. It is negative for null. */
@@ -122,4 +133,21 @@ export class MessageReader implements MessageVersion {
     this.#position = start + count;
     return start;
   }
+}
+
+function decodeString(
+  bytes: Uint8Array,
+  start: number,
+  length: number,
+): string {
+  const isShort = length < recentStrings.length;
+  const recent = isShort ? recentStrings[length] : undefined;
+  if (recent !== undefined) {
+    let n = 0;
+    while (n < length && recent.charCodeAt(n) === bytes[start + n]) n++;
+    if (n === length) return recent;
+  }
+  const text = UTF8.decode(bytes.subarray(start, start + length));
+  if (isShort && text.length === length) recentStrings[length] = text;
+  return text;
 }

@@ -2,15 +2,23 @@
  * Writes the primitive values of a Kafka message. Large byte strings, such as
  * record batches, are referenced instead of copied.
  */
-import { varintLength, writeVarint } from "../../../core/bytes/bytes.ts";
+import {
+  allocateWindow,
+  varintLength,
+  writeVarint,
+} from "../../../core/bytes/bytes.ts";
 import type { Elements } from "./elements.ts";
 import type { MessageVersion } from "./message_reader.ts";
 
 const INITIAL_BYTES = 256;
+/** The size of a slab. An unsent response can keep that much memory alive. */
+const SLAB_BYTES = 16 * INITIAL_BYTES;
 /** Minimum size of a byte string that becomes a chunk of its own. */
 const REFERENCED_BYTES_MIN = 16 * 1024;
 /** Maximum size of a string. Only an error message can exceed it, and is cut. */
 const STRING_BYTES_MAX = 0x7fff;
+/** Maximum length of a string that is faster to copy than to pass to the encoder. */
+const COPIED_LENGTH_MAX = 128;
 const INT64_MAX = 2n ** 63n - 1n;
 
 /** The encoding of an element of an array. */
@@ -20,20 +28,37 @@ export interface ElementType<T> {
 
 const UTF8 = new TextEncoder();
 
+/**
+ * The buffer from which writers take their initial space, because an allocation costs
+ * more than a small response. No range is handed out twice.
+ */
+const slab = { window: allocateWindow(SLAB_BYTES), usedBytes: 0 };
+
 /** Builds one message as a list of chunks. */
 export class MessageWriter implements MessageVersion {
   readonly version: number;
   readonly isFlexible: boolean;
   readonly #chunks: Uint8Array[] = [];
-  #buffer = new Uint8Array(INITIAL_BYTES);
-  #view = new DataView(this.#buffer.buffer);
+  #buffer: Uint8Array;
+  #view: DataView;
   /** The range of `#buffer` that is written but not yet in `#chunks`. */
-  #start = 0;
-  #end = 0;
+  #start: number;
+  #end: number;
+  /** The end and the size of this writer's space in `#buffer`. */
+  #limit: number;
+  #capacity = INITIAL_BYTES;
 
   constructor({ version, isFlexible }: MessageVersion) {
     this.version = version;
     this.isFlexible = isFlexible;
+    if (slab.usedBytes === SLAB_BYTES) {
+      slab.window = allocateWindow(SLAB_BYTES);
+      slab.usedBytes = 0;
+    }
+    this.#buffer = slab.window.bytes;
+    this.#view = slab.window.view;
+    this.#start = this.#end = slab.usedBytes;
+    this.#limit = slab.usedBytes += INITIAL_BYTES;
   }
 
   int8(value: number): void {
@@ -83,13 +108,23 @@ export class MessageWriter implements MessageVersion {
 
   /** Writes a string, or null. */
   string(value: string | null): void {
-    const bytes = value === null
-      ? undefined
-      : UTF8.encode(value).subarray(0, STRING_BYTES_MAX);
-    const length = bytes?.length ?? -1;
+    if (value === null) return this.#stringLength(-1);
+    if (isShortAscii(value)) {
+      this.#stringLength(value.length);
+      const at = this.#reserve(value.length);
+      for (let n = 0; n < value.length; n++) {
+        this.#buffer[at + n] = value.charCodeAt(n);
+      }
+      return;
+    }
+    const bytes = UTF8.encode(value).subarray(0, STRING_BYTES_MAX);
+    this.#stringLength(bytes.length);
+    this.raw(bytes);
+  }
+
+  #stringLength(length: number): void {
     if (this.isFlexible) this.varint(length + 1);
     else this.int16(length);
-    if (bytes !== undefined) this.raw(bytes);
   }
 
   /** Writes the length of an array or a byte string, or -1 for null. */
@@ -124,9 +159,10 @@ export class MessageWriter implements MessageVersion {
 
   /** Returns the position of `count` new bytes in `#buffer`, which it may replace. */
   #reserve(count: number): number {
-    if (this.#end + count > this.#buffer.length) {
+    if (this.#end + count > this.#limit) {
       this.#endChunk();
-      this.#buffer = new Uint8Array(Math.max(2 * this.#buffer.length, count));
+      this.#limit = this.#capacity = Math.max(2 * this.#capacity, count);
+      this.#buffer = new Uint8Array(this.#capacity);
       this.#view = new DataView(this.#buffer.buffer);
       this.#start = this.#end = 0;
     }
@@ -139,4 +175,12 @@ export class MessageWriter implements MessageVersion {
     this.#chunks.push(this.#buffer.subarray(this.#start, this.#end));
     this.#start = this.#end;
   }
+}
+
+function isShortAscii(text: string): boolean {
+  if (text.length > COPIED_LENGTH_MAX) return false;
+  for (let n = 0; n < text.length; n++) {
+    if (text.charCodeAt(n) > 0x7f) return false;
+  }
+  return true;
 }

@@ -206,36 +206,40 @@ export function struct<F extends Fields>(
 ): Type<StructValue<F>, StructInput<F>> {
   const allRows = Object.entries(fields).map(([name, type]): Row => ({
     name,
-    type: type as Type<unknown>,
+    read: type.read,
+    readInSteps: type.readInSteps,
+    write: type.write,
+    defaultValue: type.defaultValue,
+    tag: type.tag,
     versionMin: type.versionMin ?? 0,
     versionMax: type.versionMax ?? Infinity,
   }));
-  const rows = allRows.filter(({ type }) => type.tag === undefined);
-  const taggedRows = allRows.filter(({ type }) => type.tag !== undefined);
+  const rows = allRows.filter(({ tag }) => tag === undefined);
+  const taggedRows = allRows.filter(({ tag }) => tag !== undefined);
   const defaults = Object.fromEntries(
-    allRows.map(({ name, type }) => [name, type.defaultValue]),
+    allRows.map(({ name, defaultValue }) => [name, defaultValue]),
   );
   function* readInSteps(reader: MessageReader): Steps<StructValue<F>> {
     const value = { ...defaults };
     for (const row of rows) {
       if (!isInVersion(row, reader.version)) continue;
-      const { name, type } = row;
-      value[name] = type.readInSteps
-        ? yield* type.readInSteps(reader)
-        : type.read(reader);
+      value[row.name] = row.readInSteps
+        ? yield* row.readInSteps(reader)
+        : row.read(reader);
     }
     readTaggedFields(reader, taggedRows, value);
     return value as StructValue<F>;
   }
-  const hasArray = rows.some(({ type }) => type.readInSteps !== undefined);
+  const hasArray = rows.some((row) => row.readInSteps !== undefined);
   return {
     readInSteps: hasArray ? readInSteps : undefined,
     read(reader) {
       const { version } = reader;
-      const value = { ...defaults };
-      for (const { name, type, versionMin, versionMax } of rows) {
-        if (version < versionMin || version > versionMax) continue;
-        value[name] = type.read(reader);
+      // A copy of `defaults` would store most fields twice.
+      const value: Record<string, unknown> = {};
+      for (const row of allRows) {
+        const isPresent = row.tag === undefined && isInVersion(row, version);
+        value[row.name] = isPresent ? row.read(reader) : row.defaultValue;
       }
       if (taggedRows.length === 0) reader.skipTaggedFields();
       else readTaggedFields(reader, taggedRows, value);
@@ -243,10 +247,10 @@ export function struct<F extends Fields>(
     },
     write(writer, value) {
       const { version } = writer;
-      for (const { name, type, versionMin, versionMax } of rows) {
-        if (version < versionMin || version > versionMax) continue;
-        const field = value[name];
-        type.write(writer, field === undefined ? type.defaultValue : field);
+      for (const row of rows) {
+        if (!isInVersion(row, version)) continue;
+        const field = value[row.name];
+        row.write(writer, field === undefined ? row.defaultValue : field);
       }
       if (taggedRows.length === 0) writer.endStruct();
       else writeTaggedFields(writer, taggedRows, value);
@@ -255,10 +259,10 @@ export function struct<F extends Fields>(
   };
 }
 
-/** A field of a structure. */
-interface Row {
+/** A field of a structure. Unlike types, all rows have one shape, which V8 reads faster. */
+interface Row extends Omit<Type<unknown>, "tag"> {
   readonly name: string;
-  readonly type: Type<unknown>;
+  readonly tag: number | undefined;
   readonly versionMin: number;
   readonly versionMax: number;
 }
@@ -278,9 +282,9 @@ function readTaggedFields(
   for (let n = 0; n < count; n++) {
     const tag = reader.varint();
     const field = reader.raw(reader.varint());
-    const row = rows.find(({ type }) => type.tag === tag);
+    const row = rows.find((row) => row.tag === tag);
     if (row === undefined || !isInVersion(row, reader.version)) continue;
-    value[row.name] = row.type.read(new MessageReader(field, reader));
+    value[row.name] = row.read(new MessageReader(field, reader));
   }
 }
 
@@ -294,11 +298,11 @@ function writeTaggedFields(
     value[row.name] !== undefined && isInVersion(row, writer.version)
   );
   writer.varint(present.length);
-  for (const { name, type } of present) {
+  for (const { name, tag, write } of present) {
     const field = new MessageWriter(writer);
-    type.write(field, value[name]);
+    write(field, value[name]);
     const chunks = field.finish();
-    writer.varint(type.tag!);
+    writer.varint(tag!);
     writer.varint(chunks.reduce((sum, chunk) => sum + chunk.length, 0));
     for (const chunk of chunks) writer.raw(chunk);
   }

@@ -8,6 +8,7 @@ import {
 } from "../../../../net/protocol/kafka/message_reader.ts";
 import { MessageWriter } from "../../../../net/protocol/kafka/message_writer.ts";
 import * as schema from "../../../../net/protocol/kafka/schema.ts";
+import { fc } from "../../../support/property.ts";
 
 const CLASSIC: MessageVersion = { version: 0, isFlexible: false };
 const FLEXIBLE: MessageVersion = { version: 0, isFlexible: true };
@@ -101,4 +102,51 @@ Deno.test("malformed input is reported as corrupt", () => {
   for (const [type, version, hex, message] of rows) {
     assert.throws(() => read(type, version, hex), { code: "corrupt", message });
   }
+});
+
+Deno.test("MessageReader.string() does not depend on the strings before it", () => {
+  // These bytes form ASCII, "é" in UTF-8 and in Latin-1, and invalid sequences.
+  const text = fc.array(fc.constantFrom(0x61, 0x62, 0xc3, 0xa9, 0xe9, 0xfd), {
+    maxLength: 3,
+  });
+  fc.assert(
+    fc.property(fc.array(text, { minLength: 100, maxLength: 200 }), (texts) => {
+      const message = texts.flatMap((bytes) => [0, bytes.length, ...bytes]);
+      const reader = new MessageReader(Uint8Array.from(message), CLASSIC);
+      for (const bytes of texts) {
+        assert.equal(
+          reader.string(),
+          new TextDecoder().decode(Uint8Array.from(bytes)),
+        );
+      }
+    }),
+  );
+});
+
+Deno.test("MessageWriter keeps the strings of interleaved messages apart", () => {
+  const step = fc.tuple(
+    fc.nat(39),
+    fc.constantFrom("a", "b", "\x7f", "\x80", "€"),
+    fc.nat(140),
+  );
+  fc.assert(
+    fc.property(fc.array(step, { minLength: 100, maxLength: 200 }), (steps) => {
+      const messages = Array.from({ length: 40 }, () => ({
+        writer: new MessageWriter(CLASSIC),
+        expected: [] as number[],
+      }));
+      for (const [index, character, count] of steps) {
+        const { writer, expected } = messages[index];
+        const bytes = new TextEncoder().encode(character.repeat(count));
+        writer.string(character.repeat(count));
+        expected.push(bytes.length >> 8, bytes.length & 0xff, ...bytes);
+      }
+      for (const { writer, expected } of messages) {
+        assert.deepEqual(
+          concatBytes(writer.finish()),
+          Uint8Array.from(expected),
+        );
+      }
+    }),
+  );
 });

@@ -60,6 +60,7 @@ export class LruCache<Key, Value> {
       this.#totalSize -= this.#getSize(replaced);
       this.#release(replaced);
     }
+    if (this.#totalSize <= this.#sizeMax) return;
     for (const oldestKey of this.#values.keys()) {
       if (this.#totalSize <= this.#sizeMax || oldestKey === key) return;
       this.delete(oldestKey);

@@ -284,18 +284,18 @@ export class ReplicaReader {
     // records stored out of order, so fall back to the recorded location.
     if (!result.ok && isSuspended) result = log.records.read(boundedQuery);
     if (!result.ok) throw this.#missingRecordError(logId, request.offset);
-    const { records, baseOffset, count, keptBatches, ...times } = result;
-    const { appendTimeMs, laterTimes = [] } = times;
+    const { records, baseOffset, count, keptBatches } = result;
+    const { appendTimeMs, laterTimes = [] } = result;
     const recordsStart = records.byteOffset;
     const recordsEnd = recordsStart + records.length;
     const buffer = new Uint8Array(records.buffer, 0, recordsEnd);
-    const range = { buffer, recordsStart };
     const batch = {
       baseOffset,
       count,
       appendTimeMs,
       laterTimes,
-      ...range,
+      buffer,
+      recordsStart,
       ...(keptBatches && { keptBatches }),
       ...(result.isFull && { isFull: true }),
     };

@@ -28,10 +28,10 @@ import type { RecordEncoder } from "../../service/partitions/read_pass.ts";
 import type { ErrorTable } from "./errors.ts";
 import {
   FetchSessions,
-  fromKey,
   type IncomingFetch,
   type OpenSession,
   toReads,
+  toTopicId,
 } from "./fetch_sessions.ts";
 import { createConverter, type ResponseFormat } from "./partition_lists.ts";
 import {
@@ -77,9 +77,8 @@ export const NODE_ERROR_CODES: ErrorTable = {
 /** The delays of the connections whose last fetch was throttled. */
 type ReadDelays = WeakMap<KafkaConnection, QuotaDelay>;
 type FetchResponse = ResponseOf<typeof FETCH>;
-type PartitionResponse = NonNullable<
-  NonNullable<FetchResponse["topics"]>[number]["partitions"]
->[number];
+type TopicResponse = NonNullable<FetchResponse["topics"]>[number];
+type PartitionResponse = NonNullable<TopicResponse["partitions"]>[number];
 
 /** Returns the format of the partitions. As in Kafka, only read_committed lists aborts. */
 function createFormat(
@@ -222,14 +221,26 @@ function toTopics(
     readonly outcomes: Outcome<FetchResult["outcomes"]>;
   },
   errorCodes: ErrorTable,
-): NonNullable<FetchResponse["topics"]> {
+): TopicResponse[] {
   const format = createFormat(request.isolationLevel, errorCodes);
-  const responses = reads.map(createConverter(call, outcomes, format));
-  const byTopic = Map.groupBy(responses, (_, index) => reads[index]!.topicKey);
-  return [...byTopic].map(([key, partitions]) => ({
-    ...fromKey(key, ids),
-    partitions,
-  }));
+  const convert = createConverter(call, outcomes, format);
+  const topics: TopicResponse[] = [];
+  const byTopic = new Map<string, PartitionResponse[]>();
+  for (const read of reads) {
+    const key = read.topicKey;
+    let partitions = byTopic.get(key);
+    if (partitions === undefined) {
+      partitions = [];
+      byTopic.set(key, partitions);
+      topics.push(
+        ids
+          ? { topicId: toTopicId(key), partitions }
+          : { name: key, partitions },
+      );
+    }
+    partitions.push(convert(read));
+  }
+  return topics;
 }
 
 /** Adds the leader and its address to the partitions that this node does not lead. */

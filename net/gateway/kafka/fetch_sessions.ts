@@ -3,7 +3,6 @@
  * session, which ends with it, so no client can use or evict the session of another.
  * Clients start a new session after a reconnection anyway.
  */
-import { Buffer } from "node:buffer";
 import { onAbort } from "../../../core/abort_listeners.ts";
 import { SubjectCounts } from "../../../core/cluster/subject_counts.ts";
 import { KAFKA_ERROR } from "../../protocol/kafka/error_codes.ts";
@@ -190,16 +189,19 @@ export function toReads(
   }));
 }
 
-/** Returns the name or the ID that a `PartitionRead.topicKey` stands for. */
-export function fromKey(
-  key: string,
-  ids: TopicIds | undefined,
-): Partial<TopicName> {
-  return ids ? { topicId: Buffer.from(key, "latin1") } : { name: key };
+/** Returns the topic ID in the `PartitionRead.topicKey` of a request that uses IDs. */
+export function toTopicId(key: string): Uint8Array {
+  const topicId = new Uint8Array(key.length);
+  for (let n = 0; n < key.length; n++) topicId[n] = key.charCodeAt(n);
+  return topicId;
 }
 
 function toKey(topic: TopicName, ids: TopicIds | undefined): string {
-  return ids ? String.fromCharCode(...topic.topicId) : topic.name;
+  if (ids === undefined) return topic.name;
+  // Spreading a typed array is much slower than spreading an ordinary one.
+  const codes: number[] = [];
+  for (const byte of topic.topicId) codes.push(byte);
+  return String.fromCharCode(...codes);
 }
 
 function addReads(
@@ -207,7 +209,8 @@ function addReads(
   { request, ids }: IncomingFetch,
 ): void {
   for (const topic of request.topics) {
-    session.update(toKey(topic, ids), toReads(topic, ids));
+    const reads = toReads(topic, ids);
+    if (reads.length > 0) session.update(reads[0]!.topicKey, reads);
   }
 }
 

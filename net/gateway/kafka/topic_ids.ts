@@ -31,9 +31,14 @@ export class TopicIds {
 
   /** Returns the log ID in a topic ID, or 0 if it belongs to another cluster. */
   toLogId(topicId: Uint8Array): number {
-    if (this.#prefix.some((byte, index) => byte !== topicId[index])) return 0;
-    return new DataView(topicId.buffer, topicId.byteOffset)
-      .getUint32(PREFIX_BYTES);
+    for (let n = 0; n < PREFIX_BYTES; n++) {
+      if (topicId[n] !== this.#prefix[n]) return 0;
+    }
+    let logId = 0;
+    for (let n = PREFIX_BYTES; n < TOPIC_ID_BYTES; n++) {
+      logId = 256 * logId + topicId[n]!;
+    }
+    return logId;
   }
 }
 

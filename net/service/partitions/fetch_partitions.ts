@@ -330,9 +330,13 @@ export class PartitionFetch {
     const { outcomes } = opened;
     const cursors = this.#route(opened);
     this.#reportWithheld(cursors);
-    const { encoder, bytesMin } = this.#task.request;
+    const { group, meter, buffers, history, request } = this.#task;
+    const { encoder, bytesMin } = request;
     const pass = new ReadPass({
-      ...this.#task,
+      group,
+      meter,
+      buffers,
+      history,
       encoder,
       bytesMax,
       firstBatchBytesMax,

@@ -121,7 +121,7 @@ export class FetchSession {
       this.#refreshAtMs = nowMs + REFRESH_INTERVAL_MS;
       this.#activateAll();
     }
-    return [...this.#active].map(({ read }) => read);
+    return this.#listReads();
   }
 
   /**
@@ -136,10 +136,10 @@ export class FetchSession {
   ): FetchResult {
     const reads: PartitionRead[] = [];
     const changed: Outcome<Fetched>[] = [];
-    const active: Entry[] = [];
-    let first = 0;
-    [...this.#active].forEach((entry, index) => {
-      const outcome = outcomes[index]!;
+    let starved: Entry | undefined;
+    let index = 0;
+    for (const entry of this.#active) {
+      const outcome = outcomes[index++]!;
       if (mustReport(outcome, entry.reported)) {
         reads.push(entry.read);
         changed.push(outcome);
@@ -151,23 +151,32 @@ export class FetchSession {
           [outcome.logId],
           this.#handleCommit,
         );
-        return;
+        this.#active.delete(entry);
+      } else if (entry.reported && entry.reported.logId === starvedLogId) {
+        starved = entry;
       }
-      if (entry.reported && entry.reported.logId === starvedLogId) {
-        first = active.length;
-      }
-      active.push(entry);
-    });
-    // A partition that becomes active must queue behind all that are waiting.
-    this.#active = new Set(active.splice(first).concat(active));
+    }
+    if (starved !== undefined) this.#rotateTo(starved);
     return { reads, outcomes: changed };
+  }
+
+  /** Makes an entry the first, so that newly active ones queue behind all that wait. */
+  #rotateTo(first: Entry): void {
+    const active = [...this.#active];
+    this.#active = new Set(active.splice(active.indexOf(first)).concat(active));
   }
 
   /** Records that the consumer gets an error for every partition, and returns all reads. */
   reset(): PartitionRead[] {
     this.#activateAll();
     for (const entry of this.#active) entry.reported = undefined;
-    return [...this.#active].map(({ read }) => read);
+    return this.#listReads();
+  }
+
+  #listReads(): PartitionRead[] {
+    const reads: PartitionRead[] = [];
+    for (const { read } of this.#active) reads.push(read);
+    return reads;
   }
 
   readonly #handleCommit: CommitListener = (change, logId) => {

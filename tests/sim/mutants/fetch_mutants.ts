@@ -30,7 +30,7 @@ export const FETCH_MUTANTS: readonly Mutant[] = [
   }),
   killedBy(SESSION_TEST, "starve_a_partition_of_a_fetch_session", {
     file: SESSION,
-    find: "first = active.length;",
+    find: "starved = entry;",
     replace: "",
   }),
   killedBy(SESSION_TEST, "hide_a_trim_from_a_fetch_session", {

@@ -284,25 +284,36 @@ async function runUntil(world: NodeWorld, endMs: number) {
   let countFrom = events.ordinal;
   let fromMs = events.nowMs;
   let lastLag = sumLag(world);
+  let lastReplicas = listReplicas(world);
   while (await world.step(endMs)) {
     if (world.violation !== undefined) throw world.violation;
     if (events.ordinal - countFrom < LIVELOCK_EVENT_COUNT) continue;
     // Exemption: a network that reorders appends makes a leader resend its window
     // many times. That is not a loop while the followers are catching up.
     const lag = sumLag(world);
-    if (events.nowMs - fromMs < LIVELOCK_WINDOW_MS && lag >= lastLag) {
+    // The lag of a replica that has just started is missing from `lastLag`.
+    const replicas = listReplicas(world);
+    const isStuck = lag >= lastLag &&
+      replicas.every((replica) => lastReplicas.includes(replica));
+    if (events.nowMs - fromMs < LIVELOCK_WINDOW_MS && isStuck) {
       fail("Livelock: too many events in too little virtual time");
     }
     countFrom = events.ordinal;
     fromMs = events.nowMs;
     lastLag = lag;
+    lastReplicas = replicas;
   }
+}
+
+function listReplicas(world: NodeWorld) {
+  return liveNodes(world).flatMap(({ replica }) => replica ?? []);
 }
 
 /** Returns the number of entries of the longest log that the running nodes lack. */
 function sumLag(world: NodeWorld): number {
-  const indexes = liveNodes(world)
-    .flatMap(({ replica }) => replica?.status().lastIndex ?? []);
+  const indexes = listReplicas(world).map((replica) =>
+    replica.status().lastIndex
+  );
   const highest = Math.max(...indexes);
   return indexes.reduce((sum, index) => sum + highest - index, 0);
 }

@@ -168,11 +168,18 @@ async function checkTransactions(
   const nodes = liveNodes(world);
   const check = () =>
     world.runChecks(nodes.map((node) => checkLiveTransactions(model, node)));
-  await runUntilSolved(
-    world,
-    TRANSACTION_END_MAX_MS,
-    () => findServingProblem(world, nodes) ?? findUnfinishedTransaction(nodes),
-  );
+  const findProblem = () =>
+    findServingProblem(world, nodes) ?? findUnfinishedTransaction(nodes);
+  await runUntilSolved(world, TRANSACTION_END_MAX_MS, findProblem);
+  // Exemption: a sweep waits only for a majority, so reads on another node may fail
+  // with `unavailable` until it has installed the manifest.
+  if (world.archive.bucket.objects.size > 0) {
+    await runUntilSolved(
+      world,
+      packingMaxMs(world),
+      () => findProblem() ?? findOldManifest(nodes),
+    );
+  }
   await check();
   operator.erase();
   await runUntilSolved(
@@ -194,6 +201,11 @@ async function checkTransactions(
   }
   await check();
   checkPacks(model.transactions, world.archive.bucket.objects);
+}
+
+function findOldManifest(nodes: readonly SimNode[]): string | undefined {
+  const node = nodes.find(({ replica }) => !replica?.packStatus.isCurrent);
+  return node && `${node.id} has an old manifest`;
 }
 
 /** Waits for the background work, checks the records and stops the nodes. */

@@ -169,6 +169,9 @@ export class Replica {
     this.restoredLogs = this.#parts.retention.restoredLogs;
     this.backupLeases = this.#parts.reports.backupLeases;
     this.archiveOwnership = this.#parts.ownership;
+    this.#loop.addTurnListener(() => {
+      if (this.#parts.reports.resumeIfSoleVoter()) this.#handleStorageChange();
+    });
     this.#start();
   }
 

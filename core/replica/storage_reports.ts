@@ -299,6 +299,17 @@ export class StorageReports {
   }
 
   /**
+   * Stops rejecting writes for the full disks of followers if this node has become the
+   * only voter, since no further report may arrive. Reports whether it did.
+   */
+  resumeIfSoleVoter(): boolean {
+    if (this.#majorityFullError === undefined) return false;
+    if (voterIds(this.#parts.loop.raft.configuration).length > 1) return false;
+    this.#majorityFullError = this.#checkMajority();
+    return this.#majorityFullError === undefined;
+  }
+
+  /**
    * Discards all reports. Must be called when this node gains or loses
    * leadership.
    */

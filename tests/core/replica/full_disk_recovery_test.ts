@@ -294,3 +294,30 @@ Deno.test("a follower with a full disk does not apply a limit that the others ha
   assert.deepEqual(await world.readValues(full!.replica.log(id)), VALUES);
   await world.stopAll();
 });
+
+Deno.test("a leader accepts records after the removal of its only follower, whose disk is full", async () => {
+  const { world, leader, busy } = await twoLogs(THREE.slice(0, 2));
+  const [full] = world.getFollowers(leader);
+  await world.time.settled(leader.replica.featureGate.pin());
+  await world.converge();
+  full.disk.setFreeBytes(0);
+  await world.time.settled(Promise.allSettled(
+    Array.from({ length: 200 }, async (_, n) => {
+      await new Promise<void>((resolve) => world.time.after(n, resolve));
+      const records = encodeValues([VALUES[0]]);
+      return await leader.replica.log(busy).propose({ records, count: 1 });
+    }),
+  ));
+  assert.match(leader.replica.stats.appendBlocked, /no majority has space/);
+  await world.time.settled(
+    leader.replica.changeMembership({ kind: "remove", id: full.id }),
+  );
+  await world.time.run(1_000);
+  const log = leader.replica.log(busy);
+  const { stableOffset } = log;
+  await world.time.settled(
+    log.propose({ records: encodeValues(["next"]), count: 1 }),
+  );
+  assert.equal(log.stableOffset, stableOffset + 1);
+  await world.stopAll();
+});

@@ -220,6 +220,10 @@ export class Connections {
  * Tries the addresses in order, and returns the first result that is not
  * undefined. If an attempt is slow, the next one starts in parallel (hedging),
  * because a paused server accepts connections but never responds.
+ *
+ * Until every first attempt has ended, the addresses that gave no result are tried
+ * again periodically. They may recover long before a paused server times out.
+ * `attempt` must not reject.
  */
 export async function tryWithHedging<T>(
   addresses: readonly string[],
@@ -227,22 +231,36 @@ export async function tryWithHedging<T>(
   attempt: (address: string) => Promise<T | undefined>,
 ): Promise<T | undefined> {
   let firstSuccess: T | undefined;
-  const pendingAttempts = new Set<Promise<void>>();
-  for (const address of addresses) {
-    const pending = attempt(address)
-      .then((result) => void (firstSuccess ??= result))
-      .finally(() => pendingAttempts.delete(pending));
-    pendingAttempts.add(pending);
+  const inFlight = new Set<string>();
+  const awaitingFirstResult = new Set(addresses);
+  const finished = deferred<void>();
+  const isFinished = (): boolean =>
+    firstSuccess !== undefined || awaitingFirstResult.size === 0;
+  const start = async (address: string): Promise<void> => {
+    inFlight.add(address);
+    const result = await attempt(address);
+    firstSuccess ??= result;
+    inFlight.delete(address);
+    awaitingFirstResult.delete(address);
+    if (isFinished()) finished.resolve();
+  };
+  const waitUpToHedgeDelay = async (pending: Promise<void>): Promise<void> => {
     const hedgeDelay = deferred<void>();
     const cancel = scheduler.after(HEDGE_DELAY_MS, hedgeDelay.resolve);
     await Promise.race([pending, hedgeDelay.promise]);
     cancel();
-    if (firstSuccess !== undefined) return firstSuccess;
+  };
+  for (const address of addresses) {
+    await waitUpToHedgeDelay(start(address));
+    if (isFinished()) return firstSuccess;
   }
-  while (pendingAttempts.size > 0 && firstSuccess === undefined) {
-    await Promise.race(pendingAttempts);
+  while (true) {
+    await waitUpToHedgeDelay(finished.promise);
+    if (isFinished()) return firstSuccess;
+    for (const address of addresses) {
+      if (!inFlight.has(address)) void start(address);
+    }
   }
-  return firstSuccess;
 }
 
 /**

@@ -472,16 +472,21 @@ class ServerDiscovery {
   async fetch(addresses: readonly string[]): Promise<ServerList> {
     let leaderlessList: ServerList | undefined;
     let failure: unknown;
+    const failedAddresses = new Set<string>();
     const listWithLeader = await tryWithHedging(
       addresses,
       this.#scheduler,
       async (address) => {
         try {
           const list = await this.#fetchFrom(address);
+          if (failedAddresses.delete(address)) {
+            this.#connections.stopAvoiding(address);
+          }
           if (hasLeader(list)) return list;
           leaderlessList ??= list;
         } catch (error) {
           failure = chooseError(failure, toDiscoveryError(address, error));
+          failedAddresses.add(address);
           this.#connections.avoid(address);
         }
         return undefined;

@@ -451,6 +451,26 @@ Deno.test("a client goes through another server if connecting to the leader hang
   });
 });
 
+for (const fault of ["knew no leader", "refused connections"]) {
+  Deno.test(`a hung server does not keep a client from servers that ${fault} at first`, async () => {
+    await withCluster(async (cluster, client) => {
+      const setFault = (isActive: boolean) => {
+        for (const node of [cluster.node("a"), cluster.node("b")]) {
+          if (fault === "knew no leader") node.isCutOff = isActive;
+          else node.isReachable = !isActive;
+        }
+      };
+      cluster.node("c").isHung = true;
+      setFault(true);
+      cluster.time.after(700, () => setFault(false));
+      const fromMs = cluster.time.monotonicMs();
+      await client.produce(record("one"));
+      const elapsedMs = cluster.time.monotonicMs() - fromMs;
+      assert.ok(elapsedMs < 1_300, `took ${elapsedMs} ms`);
+    }, { seeds: ABC });
+  });
+}
+
 Deno.test("a client dials a server again if its connection is silent", async () => {
   const cluster = new MemoryCluster(["a"]);
   const { time } = cluster;

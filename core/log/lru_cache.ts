@@ -60,6 +60,7 @@ export class LruCache<Key, Value> {
       this.#totalSize -= this.#getSize(replaced);
       this.#release(replaced);
     }
+    // Avoid the cost of an iterator when there is nothing to evict.
     if (this.#totalSize <= this.#sizeMax) return;
     for (const oldestKey of this.#values.keys()) {
       if (this.#totalSize <= this.#sizeMax || oldestKey === key) return;

@@ -155,7 +155,6 @@ function explainSize(size: number, bytesMax: number): string {
 /** Returns the chunks of a frame that holds the chunks of a message. */
 export function encodeFrame(message: readonly Uint8Array[]): Uint8Array[] {
   const size = message.reduce((sum, chunk) => sum + chunk.length, 0);
-  const prefix = new Uint8Array(SIZE_BYTES);
-  for (let n = 0; n < prefix.length; n++) prefix[n] = size >>> (24 - 8 * n);
+  const prefix = Uint8Array.of(size >>> 24, size >>> 16, size >>> 8, size);
   return [prefix, ...message];
 }

@@ -8,11 +8,14 @@ import { ProglogError } from "../../../core/errors.ts";
 export const ELEMENTS_MAX = 250_000;
 
 const UTF8 = new TextDecoder("utf-8", { ignoreBOM: true });
+/** The length in bytes below which a string is kept in `recentStrings`. */
+const SHORT_STRING_BYTES = 128;
 /**
  * The last short string of each length that had one character per byte. Requests repeat
  * their client ID and topics, and a comparison costs less than a call of the decoder.
  */
-const recentStrings = new Array<string | undefined>(128).fill(undefined);
+const recentStrings = new Array<string | undefined>(SHORT_STRING_BYTES)
+  .fill(undefined);
 
 /** The version of a message, which selects its fields and their encoding. */
 export interface MessageVersion {
@@ -140,7 +143,7 @@ function decodeString(
   start: number,
   length: number,
 ): string {
-  const isShort = length < recentStrings.length;
+  const isShort = length < SHORT_STRING_BYTES;
   const recent = isShort ? recentStrings[length] : undefined;
   if (recent !== undefined) {
     let n = 0;

@@ -160,10 +160,13 @@ class LossyCluster extends Cluster {
   /** Checks that a command allows a forced election, and that the winner reports it. */
   #recordForced(node: MemoryNode, term: number): void {
     const own = node.log.entries.findLast((entry) => entry.term < term)!;
-    // A command ends with the first leader that its node hears from.
+    // A command ends with the first leader that its node hears from. Later terms do not
+    // count: a paused candidate may process its votes after another election.
     const settledTerm = Math.max(
       0,
-      ...this.#committed.values().map((it) => it.term),
+      ...this.#committed.values().map((it) => it.term).filter((it) =>
+        it <= term
+      ),
     );
     const isAllowed = this.#commands.some(({ last, afterTerm }) =>
       afterTerm >= settledTerm - 1 &&

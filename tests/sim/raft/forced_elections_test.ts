@@ -4,6 +4,9 @@ import { scale } from "../../support/scale.ts";
 import { SEED } from "../../support/seed.ts";
 import { simulateForcedElections } from "./forced_elections.ts";
 
+/** A seed in which a paused candidate wins after a later term has committed entries. */
+const LATE_WINNER_SEED = 1389269864;
+
 Deno.test("simulateForcedElections() loses only the entries that the operator has given up", () => {
   const events = new Set<string>();
   const fixedSeeds = Array.from({ length: 10 }, (_, n) => n + 1);
@@ -11,7 +14,7 @@ Deno.test("simulateForcedElections() loses only the entries that the operator ha
     { length: scale({ small: 10, full: 500 }) },
     (_, n) => SEED + n,
   );
-  for (const seed of [...fixedSeeds, ...freshSeeds]) {
+  for (const seed of [...fixedSeeds, LATE_WINNER_SEED, ...freshSeeds]) {
     try {
       for (const name of simulateForcedElections(seed).keys()) events.add(name);
     } catch (cause) {

@@ -311,12 +311,14 @@ function findLeader(cluster: ReplicaCluster): Replica {
 }
 
 /**
- * Checks that all members are voters and have caught up with the leader, and
- * returns them.
+ * Checks that the leader accepts appends, and that all members are voters and have
+ * caught up with it. Returns the members.
  */
 function checkConverged(cluster: ReplicaCluster): ReplicaNode[] {
   const leader = findLeader(cluster);
   const { lastIndex, configuration } = leader.status();
+  const { appendBlocked } = leader.stats;
+  if (appendBlocked) fail(`Convergence: appends are blocked: ${appendBlocked}`);
   const { backedUpIndex, lastError } = leader.archiveStatus;
   if (leader.sections.storage.archive && backedUpIndex < lastIndex) {
     fail(

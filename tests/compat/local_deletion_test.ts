@@ -67,6 +67,8 @@ async function run(workspace: Workspace, disk: string) {
 
   await Deno.remove(ballast);
   await Promise.all(others.map((name) => cluster.launch(name)));
+  // A client that finds no leader uses a follower, and gives up if that is slow.
+  await cluster.leader();
   await cluster.run("transfer-leader", "--to", AFFECTED, "--timeout", "60s");
   for (const name of cluster.names) {
     const values = await readNode(cluster, name);

@@ -400,16 +400,22 @@ export class Subscription
     const { log = "" } = this.#deps.options;
     const retry = this.#reconnect;
     while (!retry.isCancelled) {
+      let isYielding = false;
       try {
         for await (const batch of this.#runCall()) {
           const undelivered = sliceBatch(batch, this.#nextDeliveryOffset);
           if (undelivered === undefined) continue;
           this.#nextDeliveryOffset = offsetAfter(undelivered);
+          isYielding = true;
           yield undelivered;
+          isYielding = false;
         }
         await retry.backOff(streamEndedError());
       } catch (error) {
         if (retry.isCancelled) return;
+        // The caller has left its loop, and the final commit failed. A retry would
+        // acquire a lease that nothing releases.
+        if (isYielding) throw error;
         await retry.backOff(explainDeletedRecords(asProglogError(error), log));
       }
     }

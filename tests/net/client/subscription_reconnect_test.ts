@@ -47,6 +47,7 @@ type Script = (call: ScriptedCall) => Promise<void>;
 function createScriptedClient(
   cluster: MemoryCluster,
   scripts: Script[],
+  handleCommit = () => Promise.resolve(new Uint8Array(0)),
 ): ProglogClient {
   const node = cluster.node("a");
   const subscribe: MethodHandler = {
@@ -57,10 +58,7 @@ function createScriptedClient(
       await script(createScriptedCall(messages[Symbol.asyncIterator](), sink));
     },
   };
-  const commit: MethodHandler = {
-    kind: "unary",
-    handle: () => Promise.resolve(new Uint8Array(0)),
-  };
+  const commit: MethodHandler = { kind: "unary", handle: handleCommit };
   const methods = new Map([
     ...node.methods,
     [methodPath(Consumers.method.subscribe), subscribe],
@@ -146,6 +144,31 @@ Deno.test("after a reconnect, an ack is not sent until the lease is reacquired",
   assert.deepEqual(events.slice(0, 2), ["lease", 1]);
   await client.close();
 });
+
+for (const exit of ["break", "throw"]) {
+  Deno.test(`a loop that ends with ${exit} during an outage does not reacquire the lease`, async () => {
+    let callCount = 0;
+    const script: Script = async ({ send, committed }) => {
+      callCount += 1;
+      send({ lease: { epoch: BigInt(callCount) } });
+      send(record(callCount - 1));
+      await committed();
+    };
+    await using client = createScriptedClient(
+      new MemoryCluster(["a"]),
+      [script, script],
+      () => Promise.reject(callFailedError()),
+    );
+    await assert.rejects(async () => {
+      for await (const { ack } of client.subscribe({ cursor: "billing" })) {
+        ack();
+        if (exit === "throw") throw new Error("The handler failed");
+        break;
+      }
+    }, exit === "throw" ? /The handler failed/ : { code: "unavailable" });
+    assert.equal(callCount, 1);
+  });
+}
 
 Deno.test("acks are sent again after a call ends with an ack pending", async () => {
   const cluster = new MemoryCluster(["a"]);

@@ -265,12 +265,13 @@ export class ReadyWorker {
   #write(
     raft: ReplicaRaft,
     readyNumber: number,
-    { hardState, entries }: Persist<EntryProposal>,
+    persist: Persist<EntryProposal>,
   ): boolean {
+    const { hardState, entries } = persist;
     const { leadership, recovered: { log } } = this.#parts;
     // The messages of this `Ready` read its entries back, and must not block.
     if (entries.length > 0) log.markBatchStart();
-    this.syncer.recordWrite(readyNumber, hardState);
+    this.syncer.recordWrite(readyNumber, persist);
     if (hardState !== undefined) leadership.term = hardState.term;
     try {
       for (let position = 0; position < entries.length;) {

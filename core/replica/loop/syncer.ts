@@ -7,7 +7,7 @@ import { assert } from "../../assert.ts";
 import type { Clock, Scheduler } from "../../env.ts";
 import { Histogram } from "../../histogram.ts";
 import type { Log } from "../../log/log.ts";
-import type { HardState } from "../../raft/ready.ts";
+import type { HardState, Persist, PersistEntry } from "../../raft/ready.ts";
 import type { FsyncPolicy } from "../fsync.ts";
 import type { Waker } from "../proposals/proposals.ts";
 import type { StateFile } from "../stored/state_file.ts";
@@ -31,7 +31,8 @@ export interface SyncerOptions {
  * With `--fsync interval` or `never`, the log counts as durable as soon as it
  * is written. A power loss can then lose acknowledged records if it affects all
  * nodes or occurs while there is no leader (see core/raft/lost_entries.ts). The
- * term and vote are always synced.
+ * term, the vote and configuration entries are always synced: a node that lost a
+ * committed removal could wait indefinitely for the vote of the removed node.
  */
 export class Syncer {
   /** The distribution of sync durations. */
@@ -44,6 +45,8 @@ export class Syncer {
   readonly #options: SyncerOptions;
   /** The hard state to save in the next sync. */
   #hardState: HardState | undefined;
+  /** Whether a configuration entry was written since the last sync started. */
+  #hasNewConfiguration = false;
   #isRunning = false;
   #running: Promise<void> = Promise.resolve();
   #cancelTimer: (() => void) | undefined;
@@ -86,10 +89,14 @@ export class Syncer {
    * Records that the `Ready` with this number has writes. Its hard state, if
    * any, is saved by the next sync.
    */
-  recordWrite(readyNumber: number, hardState: HardState | undefined): void {
+  recordWrite(
+    readyNumber: number,
+    { hardState, entries }: Pick<Persist, "hardState" | "entries">,
+  ): void {
     assert(readyNumber > this.#writtenNumber, "A Ready number was reused");
     this.#writtenNumber = readyNumber;
     if (hardState !== undefined) this.#hardState = hardState;
+    this.#hasNewConfiguration ||= entries.some(isConfiguration);
   }
 
   /** Starts a sync if there are unsynced writes and no sync is running. */
@@ -100,7 +107,8 @@ export class Syncer {
     if (this.#isRunning) return;
     this.#startedCount += 1;
     const hardState = this.#hardState;
-    if (fsync.kind !== "always" && hardState === undefined) {
+    const syncsLog = fsync.kind === "always" || this.#hasNewConfiguration;
+    if (!syncsLog && hardState === undefined) {
       this.#durableNumber = this.#writtenNumber;
       return loop.wake();
     }
@@ -108,9 +116,10 @@ export class Syncer {
     const readyNumber = this.#writtenNumber;
     this.#isRunning = true;
     this.#hardState = undefined;
+    this.#hasNewConfiguration = false;
     const synced = hardState === undefined
       ? log.sync()
-      : this.#syncWithHardState(hardState);
+      : this.#syncWithHardState(hardState, { syncsLog });
     this.#running = synced.then(() => {
       this.#isRunning = false;
       assert(readyNumber > this.#durableNumber, "Syncs completed out of order");
@@ -131,11 +140,14 @@ export class Syncer {
     this.#cancelTimer?.();
   }
 
-  async #syncWithHardState(hardState: HardState): Promise<void> {
-    const { log, stateFile, fsync } = this.#options;
+  async #syncWithHardState(
+    hardState: HardState,
+    { syncsLog }: { readonly syncsLog: boolean },
+  ): Promise<void> {
+    const { log, stateFile } = this.#options;
     const results = await Promise.allSettled([
       stateFile.save(hardState),
-      fsync.kind === "always" ? log.sync() : undefined,
+      syncsLog ? log.sync() : undefined,
     ]);
     for (const result of results) {
       if (result.status === "rejected") throw result.reason;
@@ -151,4 +163,9 @@ export class Syncer {
       this.#options.log.sync().catch(this.#options.onFailure);
     });
   }
+}
+
+function isConfiguration(entry: PersistEntry): boolean {
+  const { kind } = entry.kind === "raw" ? entry.received : entry;
+  return kind === "configuration";
 }

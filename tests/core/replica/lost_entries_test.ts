@@ -68,6 +68,28 @@ for (const fsync of WEAK_POLICIES) {
     await world.stopAll();
   });
 
+  for (const role of ["leader", "follower"]) {
+    Deno.test(`fsync ${fsync.kind}: the removal of the ${role} survives a power loss`, async () => {
+      const world = await ReplicaWorld.create(["a", "b"], { fsync });
+      const leader = await world.leader();
+      await world.produce(leader, ["one"]);
+      const follower = world.getFollowers(leader)[0]!;
+      const [removed, kept] = role === "leader"
+        ? [leader, follower]
+        : [follower, leader];
+      const result = await world.time.settled(
+        leader.replica.changeMembership({ kind: "remove", id: removed.id }),
+      );
+      assert.deepEqual(result, { ok: true });
+      for (const { id } of [removed, kept]) world.crash(id, LOSE_UNSYNCED);
+      const replica = await world.open(kept.id);
+      const { members } = replica.status().configuration;
+      assert.deepEqual(members.map(({ id }) => id), [kept.id]);
+      await world.produce(await world.leader(), ["two"]);
+      await world.stopAll();
+    });
+  }
+
   Deno.test(`fsync ${fsync.kind}: a node trusts its log after a clean shutdown`, async () => {
     const world = await ReplicaWorld.create(IDS, { fsync });
     const { b } = await threeNodes(world);

@@ -230,6 +230,7 @@ export async function tryWithHedging<T>(
   scheduler: Scheduler,
   attempt: (address: string) => Promise<T | undefined>,
 ): Promise<T | undefined> {
+  if (addresses.length === 0) return undefined;
   let firstSuccess: T | undefined;
   const inFlight = new Set<string>();
   const awaitingFirstResult = new Set(addresses);

@@ -1,6 +1,9 @@
-/** Tests when a client opens more than one connection to an address. */
+/** Tests how a client chooses and opens connections. */
 import assert from "node:assert/strict";
-import { Connections } from "../../../net/client/connections.ts";
+import {
+  Connections,
+  tryWithHedging,
+} from "../../../net/client/connections.ts";
 import type { PooledConnection } from "../../../net/protocol/grpc/connection_pool.ts";
 import { makeGrpcPair } from "../../support/grpc_pair.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
@@ -34,4 +37,12 @@ Deno.test("Connections.get() opens a second connection when the first is full, a
   const { client } = await connections.get("a");
   assert.equal(client, dialled[0]?.client);
   connections.close();
+});
+
+Deno.test("tryWithHedging() returns at once if there is no address", async () => {
+  const time = new VirtualTime();
+  const startMs = time.monotonicMs();
+  const result = tryWithHedging([], time, () => assert.fail("An attempt ran"));
+  assert.equal(await time.settled(result), undefined);
+  assert.equal(time.monotonicMs(), startMs);
 });

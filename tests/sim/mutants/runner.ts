@@ -47,7 +47,7 @@ async function killBySeeds(
   const found = await searchSeeds(tree, { ...killer, from: 1, to: seedsMax });
   if (found === null) {
     throw new Error(
-      `${name} survived ${seedsMax} seeds of the ${simulator} simulator`,
+      `${name} survived the ${simulator} simulator until its limit of ${seedsMax} seeds or of CPU time`,
     );
   }
   const { seed, message } = found;

@@ -26,7 +26,7 @@ import type { ReplicaNode } from "./replica_node.ts";
 /**
  * How the simulated operator treats a log.
  *
- * - kept: has no limit and is never trimmed.
+ * - kept: has no limit, and is trimmed only by `trimFirstRecord`.
  * - trimmed: has the nodes' default limits and is trimmed occasionally.
  * - unlimited: starts with an age limit, which the operator later removes.
  * - deleted: has no limit, and the operator eventually deletes it.
@@ -111,6 +111,15 @@ export class ExtraLogs {
     });
   }
 
+  /** Deletes the first record of the kept log, if there is one. */
+  async trimFirstRecord(leader: Replica): Promise<void> {
+    const kept = this.#logs.find(({ policy }) => policy === "kept");
+    if (kept === undefined || kept.history.knownEnd === 0) return;
+    const log = leader.findLog(kept.name) ??
+      fail(`Logs: the leader has no log ${kept.name}`);
+    await trim(log, kept.history, 1);
+  }
+
   /** Returns the values whose deletion was acknowledged. */
   getDeletedValues(): string[] {
     return this.#logs.flatMap(({ policy, change, history }) =>
@@ -185,9 +194,7 @@ export class ExtraLogs {
     const log = replica.findLog(name);
     if (policy !== "trimmed" || log === undefined) return;
     const before = this.#random.between({ from: 0, to: history.knownEnd });
-    history.deletions.recordTrimRequest(before);
-    await log.trim(offset(before));
-    history.deletions.recordTrimSuccess(before);
+    await trim(log, history, before);
     this.#cluster.countEvent("log_trimmed");
   }
 
@@ -208,6 +215,17 @@ export class ExtraLogs {
     history.deletions.recordLimitsRemoved(this.#sentCount);
     this.#cluster.countEvent(`log_${policy}`);
   }
+}
+
+/** Trims a log, and records the request and its success in the history. */
+async function trim(
+  log: Pick<Replica, "trim">,
+  { deletions }: HistoryChecker,
+  before: number,
+): Promise<void> {
+  deletions.recordTrimRequest(before);
+  await log.trim(offset(before));
+  deletions.recordTrimSuccess(before);
 }
 
 async function execute(replica: Replica, command: LogCommand) {

@@ -150,7 +150,7 @@ async function run(cluster: ReplicaCluster, settings: ReplicaRun) {
   });
   new Clients(cluster).start(options);
   scheduleLocalFaults(cluster, localFaults);
-  const { operator, checkLogs } = startWorkloads(cluster, settings);
+  const { operator, logs, checkLogs } = startWorkloads(cluster, settings);
   scheduleBitRot(cluster, options.bitRotEveryMs);
   schedulePackDamage(cluster, storage.packDamageEveryMs);
   const twin = storage.twin &&
@@ -176,9 +176,15 @@ async function run(cluster: ReplicaCluster, settings: ReplicaRun) {
   await converge();
   if (twin) await checkOwnerStays(cluster, { options, runner, converge });
   if (storage.eraseEveryMs < Infinity) {
-    operator.erase();
-    await converge();
-    operator.checkErasure();
+    const erase = async () => {
+      operator.erase();
+      await converge();
+      operator.checkErasure();
+    };
+    await erase();
+    // The record is now in a pack with live records, which the workloads rarely cause.
+    await cluster.runChecks([logs.trimFirstRecord(findLeader(cluster))]);
+    await erase();
     if (
       storage.archiveKeepMs < options.livenessMs && storage.mode === "archive"
     ) {
@@ -269,7 +275,7 @@ function startWorkloads(
     await logs.check(node);
     await compactedLog.check(node);
   };
-  return { operator, checkLogs };
+  return { operator, logs, checkLogs };
 }
 
 async function runUntil(cluster: ReplicaCluster, endMs: number) {

@@ -88,6 +88,7 @@ export async function restoreOnto(
     clusterId: prefix,
     target,
     address: ARCHIVE_ADDRESS,
+    compression: SIM_COMPRESSION,
     directory: DATA_DIRECTORY,
     replica: { nodeId: node.id, ...node.sectionOptions },
     onDamage: (error) => cluster.reportViolation(error),

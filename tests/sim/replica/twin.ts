@@ -475,6 +475,7 @@ export class Twin implements NodeObserver {
   onSend(): void {}
   onCorruptRead(): void {}
   onPackDamage(): void {}
+  onEntriesSaved(): void {}
   countEvent(): void {}
 }
 

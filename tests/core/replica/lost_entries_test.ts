@@ -90,6 +90,23 @@ for (const fsync of WEAK_POLICIES) {
     });
   }
 
+  Deno.test(`fsync ${fsync.kind}: a leader does not count its own configuration entry before it is synced`, async () => {
+    const world = await ReplicaWorld.create(IDS, { fsync });
+    const { leader, c } = await threeNodes(world);
+    const stall = Promise.withResolvers<void>();
+    leader.disk.beforeSync = () => stall.promise;
+    const { commitIndex } = leader.replica.status();
+    const removal = leader.replica.changeMembership({
+      kind: "remove",
+      id: c.id,
+    });
+    await world.time.run(100);
+    assert.equal(leader.replica.status().commitIndex, commitIndex);
+    stall.resolve();
+    assert.deepEqual(await world.time.settled(removal), { ok: true });
+    await world.stopAll();
+  });
+
   Deno.test(`fsync ${fsync.kind}: a node trusts its log after a clean shutdown`, async () => {
     const world = await ReplicaWorld.create(IDS, { fsync });
     const { b } = await threeNodes(world);

@@ -130,22 +130,28 @@ export class Block implements RunTable {
   }
 
   *runs(logId: LogId, fromOffset: number): Generator<Run> {
-    const rows = this.#rows;
-    const first = this.#findRun(logId, fromOffset) * ROW_FIELDS;
-    for (let at = first; rows[at + LOG_ID] === logId; at += ROW_FIELDS) {
-      const start = at === 0 ? 0 : rows[at - ROW_FIELDS + END_POSITION]!;
-      const baseOffset = rows[at + BASE_OFFSET]!;
-      yield {
-        logId,
-        fromOffset: baseOffset,
-        baseOffset,
-        count: rows[at + COUNT]!,
-        appendTimeMs: rows[at + APPEND_TIME]!,
-        searchTimeMs: rows[at + SEARCH_TIME]!,
-        overheadBytes: rows[at + OVERHEAD]!,
-        records: this.#records.subarray(start, rows[at + END_POSITION]),
-      };
+    let n = this.#findRun(logId, fromOffset);
+    while (this.#rows[n * ROW_FIELDS + LOG_ID] === logId) {
+      yield this.getRun(n++);
     }
+  }
+
+  /** Returns the run with a number below `runCount`. */
+  getRun(n: number): Run {
+    const rows = this.#rows;
+    const at = n * ROW_FIELDS;
+    const start = at === 0 ? 0 : rows[at - ROW_FIELDS + END_POSITION]!;
+    const baseOffset = rows[at + BASE_OFFSET]!;
+    return {
+      logId: rows[at + LOG_ID] as LogId,
+      fromOffset: baseOffset,
+      baseOffset,
+      count: rows[at + COUNT]!,
+      appendTimeMs: rows[at + APPEND_TIME]!,
+      searchTimeMs: rows[at + SEARCH_TIME]!,
+      overheadBytes: rows[at + OVERHEAD]!,
+      records: this.#records.subarray(start, rows[at + END_POSITION]),
+    };
   }
 
   /** Returns the number of runs that sort entirely before a record. */

@@ -20,6 +20,7 @@ import {
   type PackIndex,
 } from "./pack_format.ts";
 import { getRecordBytes, type Run } from "./run.ts";
+import { RunSizes } from "./run_sizes.ts";
 
 /** Maximum number of loads in flight. Further loads wait. */
 const LOADS_MAX = 16;
@@ -29,8 +30,8 @@ const READ_AHEAD_BYTES_MAX = 8 * 1024 * 1024;
 const READ_AHEAD_LOADS = 4;
 /** The fraction of the cache that the read-ahead of one reader may use. */
 const READ_AHEAD_FRACTION = 1 / 8;
-/** The fraction of the cache that holds indexes. */
-const INDEX_FRACTION = 1 / 8;
+/** The fraction of the cache that holds indexes and the sizes of runs. */
+const METADATA_FRACTION = 1 / 8;
 /** The approximate memory used by one row of an index. */
 const INDEX_ROW_BYTES = 128;
 /** The time for which a failed load is cached before it is retried. */
@@ -79,7 +80,8 @@ interface CachedBlock {
 /** A bounded cache over a `PackSource`. */
 export class PackBlockCache {
   readonly #options: PackBlockCacheOptions;
-  readonly #indexes: LruCache<string, PackIndex>;
+  /** The indexes by the name of their pack, and the sizes of runs by `sizesKey`. */
+  readonly #metadata: LruCache<string, PackIndex | RunSizes>;
   readonly #blocks: LruCache<string, CachedBlock>;
   /**
    * The blocks that were loaded for a reader that has not resumed yet. Without
@@ -100,16 +102,16 @@ export class PackBlockCache {
 
   constructor(options: PackBlockCacheOptions) {
     this.#options = options;
-    const indexBytesMax = options.bytesMax * INDEX_FRACTION;
-    this.#indexes = new LruCache(
-      indexBytesMax,
+    const metadataBytesMax = options.bytesMax * METADATA_FRACTION;
+    this.#metadata = new LruCache(
+      metadataBytesMax,
       undefined,
-      // The indexes of all concurrent loads must fit.
-      (index) =>
-        Math.min(index.length * INDEX_ROW_BYTES, indexBytesMax / LOADS_MAX),
+      // The results of all concurrent loads must fit.
+      (value) =>
+        Math.min(getMetadataBytes(value), metadataBytesMax / LOADS_MAX),
     );
     this.#blocks = new LruCache(
-      options.bytesMax * (1 - INDEX_FRACTION),
+      options.bytesMax * (1 - METADATA_FRACTION),
       ({ block, unreadBytes, isAwaited, isRetained }) => {
         this.#unreadBytes -= unreadBytes;
         // Otherwise a replay would cause frequent full garbage collections.
@@ -119,21 +121,43 @@ export class PackBlockCache {
     );
   }
 
-  /** The size of the cached blocks and indexes. */
+  /** The size of the cached blocks and metadata. */
   get sizeBytes(): number {
-    return this.#blocks.totalSize + this.#indexes.totalSize;
+    return this.#blocks.totalSize + this.#metadata.totalSize;
   }
 
   /** Returns the index of a pack. */
   getIndex(pack: Pack): PackIndex | Cold {
     const key = pack.name;
-    return this.#indexes.get(key) ?? this.#findLoad(key) ??
+    const cached = this.#metadata.get(key) as PackIndex | undefined;
+    return cached ?? this.#findLoad(key) ??
       this.#startLoad(pack, [key], async () => {
         const bytes = await this.#options.source.read(
           pack,
           getIndexRange(pack),
         );
-        this.#indexes.set(key, decodePackIndex(pack, bytes));
+        this.#metadata.set(key, decodePackIndex(pack, bytes));
+      });
+  }
+
+  /** Returns the sizes of the runs in the first block of a range. It does not cache the block. */
+  getRunSizes({ pack, index, first }: BlockRange): RunSizes | Cold {
+    const key = sizesKey(pack, first);
+    const cached = this.#metadata.get(key) as RunSizes | undefined;
+    return cached ?? this.#findLoad(key) ??
+      this.#startLoad(pack, [key], async () => {
+        const { source, compression } = this.#options;
+        const info = index[first]!;
+        const { position, storedBytes: length } = info;
+        const stored = await source.read(pack, { position, length });
+        const block = await decodeStoredBlock(stored, {
+          pack,
+          info,
+          compression,
+        });
+        this.#metadata.set(key, new RunSizes(block));
+        block.release();
+        releaseBytes(stored);
       });
   }
 
@@ -270,7 +294,7 @@ export class PackBlockCache {
         if (isAhead) continue;
         this.#awaited.set(keys[n]!, block);
         // The reader looks up the index again before the block.
-        this.#indexes.set(pack.name, index);
+        this.#metadata.set(pack.name, index);
       }
       releaseBytes(bytes);
     };
@@ -322,4 +346,14 @@ export class PackBlockCache {
 
 function blockKey({ name }: Pack, blockNumber: number): string {
   return `${name}/${blockNumber}`;
+}
+
+function sizesKey(pack: Pack, blockNumber: number): string {
+  return `${blockKey(pack, blockNumber)}/sizes`;
+}
+
+function getMetadataBytes(value: PackIndex | RunSizes): number {
+  return value instanceof RunSizes
+    ? value.sizeBytes
+    : value.length * INDEX_ROW_BYTES;
 }

@@ -5,7 +5,8 @@
 import { type Cold, isCold, whenWarm } from "../cold_read.ts";
 import { type Extent, type ExtentGroup, isLost } from "./manifest.ts";
 import type { PackReader } from "./pack_reader.ts";
-import { getSourceBytes, type OffsetRange } from "./run.ts";
+import type { OffsetRange } from "./run.ts";
+import { getRunSize } from "./run_sizes.ts";
 
 /** Maximum number of blocks with times in the future that are read per extent. */
 const FUTURE_BLOCKS_MAX = 2;
@@ -160,11 +161,14 @@ async function findNewestInExtent(
       bytes += sourceBytes;
       continue;
     }
-    const runs = await whenWarm(() =>
-      reader.readBlock(extent, range, { ...blocks, first, last: first })
-    );
+    const block = { ...blocks, first, last: first };
+    const sizes = await whenWarm(() => reader.cache.getRunSizes(block));
+    const runs = sizes.list(extent.logId, range) ??
+      (await whenWarm(() => reader.readBlock(extent, range, block))).map(
+        getRunSize,
+      );
     for (const run of runs.reverse()) {
-      bytes += getSourceBytes(run);
+      bytes += run.sourceBytes;
       if (bytes >= bytesMin) return { bytes, offset: run.baseOffset };
     }
   }

@@ -14,7 +14,7 @@ import {
 } from "../../../core/pack/pack_search.ts";
 import { planRewrite } from "../../../core/pack/planner.ts";
 import { rewritePacks } from "../../../core/pack/rewrite.ts";
-import { NO_PAUSE } from "../../../core/pack/run.ts";
+import { getSourceBytes, NO_PAUSE } from "../../../core/pack/run.ts";
 import { readVisible } from "../../../core/replica/visible_read.ts";
 import { fc } from "../../support/property.ts";
 import { createRun, LIMITS, PackFixture } from "./support/pack_fixture.ts";
@@ -321,6 +321,63 @@ Deno.test("findNewestPacked() counts the sizes that the records had in their seg
     bytes: 90 * entryBytes,
     offset: undefined,
   });
+});
+
+/** Returns 40 runs of two records, each of which fills a block of 20 kB. */
+async function packLargeBlocks() {
+  const fixture = new PackFixture({
+    ...LIMITS,
+    blockBytes: 20_000,
+    packBytes: 1_000_000,
+    sortBytes: 1_000_000,
+  });
+  const values = ["a".repeat(10_000), "b".repeat(10_000)];
+  const runs = Array.from(
+    { length: 40 },
+    (_, n) => createRun(1, 2 * n, values),
+  );
+  await fixture.pack(runs);
+  const extent = fixture.manifest.findExtent(LOG, 0);
+  return { fixture, extent, runBytes: getSourceBytes(runs[0]) };
+}
+
+Deno.test("findNewestPacked() reads each block once, and does not cache its records", async () => {
+  const { fixture, extent, runBytes } = await packLargeBlocks();
+  const reader = fixture.createReader(400_000);
+  for (let pass = 0; pass < 2; pass++) {
+    for (let count = 1; count <= 40; count++) {
+      const query = { fromOffset: 0, bytesMin: count * runBytes };
+      assert.deepEqual(await findNewestPacked(reader, extent, query), {
+        bytes: count * runBytes,
+        offset: 80 - 2 * count,
+      });
+    }
+  }
+  assert.equal(fixture.readCount, 1 + 40, "the index and the blocks");
+  assert.ok(reader.cache.sizeBytes < 40_000, `${reader.cache.sizeBytes} bytes`);
+});
+
+Deno.test("findNewestPacked() counts only the live records of a run that holds the start", async () => {
+  const { fixture, extent, runBytes } = await packLargeBlocks();
+  const query = { fromOffset: 77, bytesMin: Infinity };
+  assert.deepEqual(
+    await findNewestPacked(fixture.createReader(), extent, query),
+    { bytes: runBytes + (runBytes + 68) / 2, offset: undefined },
+  );
+});
+
+Deno.test("concurrent searches by size make progress with a cache that holds one block", async () => {
+  const { fixture, extent, runBytes } = await packLargeBlocks();
+  const reader = fixture.createReader(1);
+  const counts = Array.from({ length: 40 }, (_, n) => n + 1);
+  const results = await Promise.all(counts.map((count) => {
+    const query = { fromOffset: 0, bytesMin: count * runBytes };
+    return findNewestPacked(reader, extent, query);
+  }));
+  assert.deepEqual(
+    results.map(({ offset }) => offset),
+    counts.map((count) => 80 - 2 * count),
+  );
 });
 
 Deno.test("concurrent readers make progress with a cache that holds one block", async () => {

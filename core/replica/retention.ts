@@ -97,6 +97,11 @@ export class Retention {
   #examinedCount = 0;
   /** The monotonic time of the last age check of each log. */
   readonly #lastAgeCheckMs = new Map<LogId, number>();
+  /**
+   * The bytes by which each log exceeded its size limit when a check found nothing
+   * to delete. A log keeps whole entries, so an idle one stays above its limit.
+   */
+  readonly #keptExcessBytes = new Map<LogId, number>();
   /** The monotonic time at which the current check started. */
   #checkStartedMs = 0;
   #isStopped = false;
@@ -169,6 +174,12 @@ export class Retention {
       !this.#isStopped;
   }
 
+  /** Whether this node can measure its logs: it lacks no record and no command. */
+  get #knowsSizes(): boolean {
+    const { sections, missing } = this.#parts;
+    return !missing.mayExist && !sections.isSuspended;
+  }
+
   async #check(): Promise<void> {
     this.#checkStartedMs = this.#parts.options.clock.monotonicMs();
     this.#parts.expiryClock.update();
@@ -217,7 +228,9 @@ export class Retention {
   async #findExpiries(): Promise<Expiry[]> {
     const { logs, cursors } = this.#parts.sections;
     const expiries: Expiry[] = [];
-    if (this.#lastAgeCheckMs.size > 2 * logs.size) this.#lastAgeCheckMs.clear();
+    for (const byLog of [this.#lastAgeCheckMs, this.#keptExcessBytes]) {
+      if (byLog.size > 2 * logs.size) byLog.clear();
+    }
     const holding = await this.#slicer.run(
       filterInSteps(
         [...cursors.values()],
@@ -235,22 +248,34 @@ export class Retention {
       if (!this.#knowsLimits) throw notLeaderError(undefined);
       const log = id === undefined ? undefined : logs.get(id);
       if (log === undefined) continue;
-      const startOffset = await this.#computeStartOffset(
+      // Records whose age or size cannot be read are kept.
+      const expiry = await this.#findExpiry(
         log,
         holdingCursorsByLog.get(log.id) ?? [],
-      ).catch((error) => {
-        ignoreRejection(error);
-        return undefined;
-      });
-      // Records whose age or size cannot be read are kept.
-      if (startOffset === undefined) continue;
-      if (startOffset > log.startOffset) {
-        expiries.push({ id: log.id, startOffset });
-      } else if (log.sizeBytes > effectiveLimits(log, this.#limits).bytesMax) {
-        await this.#correctSize(log.id).catch(ignoreRejection);
-      }
+      ).catch(ignoreRejection);
+      if (expiry) expiries.push(expiry);
     }
     return expiries;
+  }
+
+  /** Returns the new start offset of a log, or undefined if it keeps all records. */
+  async #findExpiry(
+    log: LogState,
+    cursors: readonly CursorState[],
+  ): Promise<Expiry | undefined> {
+    const { id } = log;
+    // Each of these can end without an append, and make records expire.
+    const isProvisional = cursors.length > 0 || !this.#knowsSizes ||
+      this.#parts.sections.transactions.getStableOffset(id) <= log.startOffset;
+    this.#keptExcessBytes.delete(id);
+    const startOffset = await this.#computeStartOffset(log, cursors);
+    if (startOffset > log.startOffset) return { id, startOffset };
+    const excessBytes = log.sizeBytes -
+      effectiveLimits(log, this.#limits).bytesMax;
+    if (excessBytes <= 0) return undefined;
+    await this.#correctSize(id);
+    if (!isProvisional) this.#keptExcessBytes.set(id, excessBytes);
+    return undefined;
   }
 
   /**
@@ -260,7 +285,10 @@ export class Retention {
   #mayBeOverLimit({ id, settings, sizeBytes }: LogSummary): boolean {
     const { bytesMax, ageMaxMs } = effectiveLimits(settings, this.#limits);
     if (settings.labels.has(PAUSE_LABEL)) return false;
-    if (sizeBytes > bytesMax) return true;
+    const excessBytes = sizeBytes - bytesMax;
+    if (excessBytes > 0 && excessBytes !== this.#keptExcessBytes.get(id)) {
+      return true;
+    }
     if (ageMaxMs === Infinity) return false;
     const checkedMs = this.#lastAgeCheckMs.get(id) ?? -Infinity;
     return this.#checkStartedMs - checkedMs >=
@@ -390,8 +418,8 @@ export class Retention {
 
   /** Corrects the estimated size of a log in the replicated state. */
   async #correctSize(id: LogId): Promise<void> {
-    const { sections: { logs, isSuspended }, reader, missing } = this.#parts;
-    if (missing.mayExist || isSuspended) return;
+    const { sections: { logs }, reader } = this.#parts;
+    if (!this.#knowsSizes) return;
     const { sizeBytes = 0, startOffset } = logs.get(id) ?? {};
     const { bytes } = await reader.newest(id, Infinity);
     // A concurrent trim makes the measured size stale. That trim corrects the

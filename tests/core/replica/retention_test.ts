@@ -218,6 +218,22 @@ Deno.test("a cursor holds back retention, up to its byte limit", async () => {
   await end();
 });
 
+Deno.test("retention follows a holding cursor that advances in an idle log", async () => {
+  const { id, replica, time, runRetention, append, end } = await makeLog({
+    retentionBytes: 2 * KILOBYTE.bytes,
+  });
+  const execute = (command) => {
+    const bytes = encodeCursorCommand({ logId: id, name: "slow", ...command });
+    return time.settled(replica.execute({ section: CURSORS, bytes }));
+  };
+  await execute({ kind: "put", offset: 0, holdBytesMax: 5 * KILOBYTE.bytes });
+  await append(5);
+  assert.equal(await runRetention(), 0);
+  await execute({ kind: "reset", offset: 5 });
+  assert.equal(await runRetention(), 3);
+  await end();
+});
+
 Deno.test("a clock jump of years deletes no recent records, and is logged", async () => {
   let aheadMs = 0;
   const { replica, runRetention, append, end, notices } = await makeLog(

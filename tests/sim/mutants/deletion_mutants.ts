@@ -26,9 +26,9 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
     name: "leader_commits_its_own_gap_as_a_trim",
     edits: [{
       file: RETENTION,
-      find: "    if (sizeBytes > bytesMax) return true;",
-      replace:
-        "    if (sizeBytes > bytesMax || this.#parts.missing.mayExist) return true;",
+      find: "    const excessBytes = sizeBytes - bytesMax;",
+      replace: `    if (this.#parts.missing.mayExist) return true;
+    const excessBytes = sizeBytes - bytesMax;`,
     }, {
       file: RETENTION,
       find: "    const limits = effectiveLimits(log, this.#limits);",
@@ -37,6 +37,20 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
     const limits = effectiveLimits(log, this.#limits);`,
     }],
     killers: [LOCAL_DELETIONS, test("missing_records")],
+  },
+  {
+    name: "idle_log_ignores_the_end_of_a_hold",
+    edits: [{ file: RETENTION, find: "cursors.length > 0 || ", replace: "" }],
+    killers: [test("retention")],
+  },
+  {
+    name: "idle_log_ignores_the_end_of_a_transaction",
+    edits: [{
+      file: RETENTION,
+      find: "getStableOffset(id) <= log.startOffset",
+      replace: "getStableOffset(id) < 0",
+    }],
+    killers: [test("packs/transactions")],
   },
   {
     name: "trim_extends_to_the_first_record_on_disk",

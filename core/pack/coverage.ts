@@ -41,7 +41,10 @@ export interface CoverageInput extends BatchPolicy {
   readonly current: Manifest;
   /** The manifest that is to replace it. */
   readonly next: Manifest;
-  /** Yields the live records of the local entries that only `next` covers. */
+  /**
+   * Yields the live records of the local entries that only `next` covers. They are
+   * valid only until the next iteration.
+   */
   readonly scanEntries: () => AsyncIterable<readonly Run[]>;
   readonly starts: LogStarts & {
     /** Reports whether a log is or was compacted. By default, none is. */

@@ -50,7 +50,7 @@ export interface CompactionCheckInput {
   readonly current: Manifest;
   /** The manifest that this node is about to install. */
   readonly next: Manifest;
-  /** Yields the live records of the local entries that only `next` covers. */
+  /** See `CoverageInput.scanEntries`. */
   readonly scanEntries: () => AsyncIterable<readonly Run[]>;
   readonly starts: LogStarts;
   readonly reader: PackReader;

@@ -135,7 +135,10 @@ export class JobContext implements LogStarts {
     }
   }
 
-  /** Yields the live records of the job's entries, in the order of the entries. */
+  /**
+   * Yields the live records of the job's entries, in the order of the entries. The
+   * records are valid only until the next iteration.
+   */
   async *scanEntries(): AsyncGenerator<Run[]> {
     const scanId = this.#scanCount++;
     const request = () =>
@@ -148,6 +151,8 @@ export class JobContext implements LogStarts {
       for (const chunk of items) {
         yield* decodeRuns(chunk);
         this.environment.recordBuffer?.(chunk.bytes.length);
+        // A chunk that has waited for its turn would survive young collections.
+        chunk.bytes.buffer.transfer(0);
       }
       if (isLast) break;
     }

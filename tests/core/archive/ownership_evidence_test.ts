@@ -199,6 +199,37 @@ Deno.test("a leader waits for a probe after a crash of all nodes, but not after 
   assert.equal(await measure(THREE, "kill"), 0);
 });
 
+/** Restarts the node "a" after a crash, and deletes the first probes that it lists. */
+async function crashAndLoseProbes(cluster: ArchiveWorld, count: number) {
+  const { bucket, world, time } = cluster;
+  world.kill("a");
+  await cluster.open("a");
+  for (let n = 0; n < count; n++) {
+    const findProbe = () => bucket.keys(`${CLUSTER}/owner/probe-`)[0];
+    await time.until(() => findProbe() !== undefined);
+    bucket.objects.delete(findProbe());
+  }
+  return await cluster.leader();
+}
+
+Deno.test("a leader keeps its prefix if the archive loses one probe", async () => {
+  await using cluster = await createPacked();
+  const leader = await crashAndLoseProbes(cluster, 1);
+  await cluster.produce(3);
+  await cluster.untilProblem(leader, undefined);
+  assert.deepEqual(await cluster.readRestored(), cluster.values);
+});
+
+Deno.test("a leader waits for a claim if the archive loses two probes", async () => {
+  await using cluster = await createPacked();
+  const leader = await crashAndLoseProbes(cluster, 2);
+  await cluster.produce(3);
+  await cluster.untilProblem(leader, "archive_copy");
+  await cluster.time.settled(leader.replica.archiveOwnership.claim(FORCE));
+  await cluster.untilProblem(leader, undefined);
+  assert.deepEqual(await cluster.readRestored(), cluster.values);
+});
+
 Deno.test("a clone deletes nothing from a full store", async () => {
   await using cluster = await ArchiveWorld.create(["a"]);
   await cluster.produce(120);

@@ -246,6 +246,9 @@ export class SimArchive {
     // Only the heads keep two histories apart.
     if (keys.length === 0 || (folder === "owner" && this.#options.twin)) return;
     const key = this.#random.pick(keys.slice(-4));
+    // Exemption: a running owner responds by deleting two probes, so only one is lost.
+    const isProbe = (key: string) => key.includes("/owner/probe-");
+    if (isProbe(key) && this.lostKeys.values().some(isProbe)) return;
     const bytes = objects.get(key)!;
     this.lostKeys.add(key);
     this.#world.recordEvent("object_loss", key);

@@ -149,6 +149,7 @@ export const FEATURES = {
     name: "deltas of a stream's state",
     section: STREAM_BASES,
   },
+  grantsOnly: { level: 14, version: "0.8.0", name: "access by grants alone" },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 /** The highest level that this version supports. */

@@ -13,6 +13,7 @@ export const RELEASES = [
   { version: "0.2.0", commit: "0d6d43bac9d5c7ae61ea2c7730f245b61ed5e0a8" },
   { version: "0.5.0", commit: "a76af84767b734ce7e7e7aa89d943f1ab447c354" },
   { version: "0.6.0", commit: "14a687b3b782faf2a71df7ed8eafdb58fbd4a4ae" },
+  { version: "0.7.0", commit: "2dbed8e4a1593b45a633a1ebb13d4108190030f8" },
 ] as const;
 
 /** A released version and the commit that it was built from. */

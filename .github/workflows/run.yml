@@ -9,7 +9,7 @@ on:
         type: string
         default: ""
       seed:
-        description: The value of TEST_SEED. By default, the seeds follow the commit.
+        description: The value of TEST_SEED, on which the slices of a soak must agree.
         type: string
         default: ""
       timeout-minutes:

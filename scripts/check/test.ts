@@ -1,10 +1,11 @@
 /**
  * Implements the test tasks: `test.ts TASK [--slice INDEX/COUNT] [--jobs N]
- * [TEXT...]`. test_plan.ts defines the steps of each task.
+ * [--seeds N] [TEXT...]`. test_plan.ts defines the steps of each task.
  *
  * `--slice` runs every COUNT-th step, starting at INDEX (from 1), so the slices
  * together are one complete run. With TEXT, only the steps whose names contain
  * one of the texts run. `--jobs` sets the number of steps that run at a time.
+ * `--seeds` sets the number of seeds that `sim:fresh` runs in each simulator.
  */
 import { randomInt } from "node:crypto";
 import { parseArgs } from "node:util";
@@ -19,10 +20,13 @@ import {
   TASKS,
 } from "./test_plan.ts";
 
+const FRESH_SEEDS_DEFAULT = "1000";
+
 const { values, positionals: [taskName, ...texts] } = parseArgs({
   options: {
     slice: { type: "string" },
     jobs: { type: "string", default: `${JOBS}` },
+    seeds: { type: "string" },
   },
   allowPositionals: true,
 });
@@ -30,23 +34,26 @@ const task = TASKS.find((name) => name === taskName);
 if (task === undefined) {
   throw new Error(`Unknown task "${taskName}": expected ${TASKS.join(", ")}`);
 }
-if (!/^[1-9]\d*$/.test(values.jobs)) {
-  throw new Error(
-    `Invalid --jobs "${values.jobs}": expected a positive integer`,
-  );
+if (values.seeds !== undefined && task !== "sim:fresh") {
+  throw new Error(`Cannot use --seeds with "${task}": only sim:fresh takes it`);
 }
-// The slices of a soak run in separate processes, and must agree on the seed.
-const needsFreshSeed = task === "soak" && values.slice === undefined;
+// The slices of a run are separate processes, and must agree on the seed.
 const seed = readSeedVariable() ??
-  (needsFreshSeed ? randomInt(SEED_LIMIT) : getCommitSeed());
+  (values.slice === undefined ? randomInt(SEED_LIMIT) : getCommitSeed());
 const phases = planTask(task, {
   seed,
+  seedCount: parseCount("--seeds", values.seeds ?? FRESH_SEEDS_DEFAULT),
   slice: parseShard("--slice", values.slice ?? "1/1"),
-  jobs: Number(values.jobs),
+  jobs: parseCount("--jobs", values.jobs),
   texts,
 });
 if (phases.length === 0) {
   throw new Error(`No step of the task "${task}" matches the arguments`);
 }
-if (task === "soak") console.log(`TEST_SEED=${seed}`);
+if (task === "soak" || task === "sim:fresh") console.log(`TEST_SEED=${seed}`);
 Deno.exit(await runPhases(phases) ? 0 : 1);
+
+function parseCount(flag: string, text: string): number {
+  if (/^[1-9]\d*$/.test(text)) return Number(text);
+  throw new Error(`Invalid ${flag} "${text}": expected a positive integer`);
+}

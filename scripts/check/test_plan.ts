@@ -14,6 +14,7 @@ import { spawnSync } from "node:child_process";
 import { globSync } from "node:fs";
 import { join } from "node:path";
 import { type Release, RELEASES } from "./released.ts";
+import { FIRST_FIXED_SEED, type SimulatorPlan, SIMULATORS } from "./seeds.ts";
 import type { Phase, Step } from "./steps.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
@@ -85,7 +86,7 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
       "tests/{combinations,compat,e2e,formats,host,interop,loops}/**/*_test.ts",
   },
   // Fixed seeds that reach every common event. The first tier runs the same
-  // simulators with the seeds of the commit.
+  // simulators with fewer seeds.
   { tier: "soak", pattern: "tests/sim/{node,replica}/*_simulation_test.ts" },
   // Builds the bundle and the npm packages.
   { tier: "ci", pattern: "tests/scripts/{bundle,pack}_test.ts" },
@@ -98,24 +99,6 @@ const PROCESS_TESTS: readonly { tier: Tier; pattern: string }[] = [
   { tier: "ecosystem", pattern: "tests/ecosystem/*_test.ts" },
   // Floods, fuzzers and fault campaigns. Each needs the whole machine.
   { tier: "soak", pattern: "tests/{attacks,campaign}/**/*_test.ts" },
-];
-
-/** The seeds of a simulator. */
-interface SimulatorPlan {
-  readonly name: string;
-  /** The number of seeds in the tier "test". */
-  readonly testSeeds: number;
-  /** The number of seeds in a soak, which runs them in batches. */
-  readonly soakSeeds: number;
-  /** The number of seeds in one step of a soak. */
-  readonly batchSeeds: number;
-}
-
-const SIMULATORS: readonly SimulatorPlan[] = [
-  { name: "node", testSeeds: 40, soakSeeds: 3_000, batchSeeds: 100 },
-  { name: "replica", testSeeds: 20, soakSeeds: 2_000, batchSeeds: 200 },
-  { name: "raft", testSeeds: 100, soakSeeds: 5_000, batchSeeds: 1_000 },
-  { name: "groups", testSeeds: 300, soakSeeds: 10_000, batchSeeds: 5_000 },
 ];
 
 /**
@@ -159,6 +142,7 @@ export const TASKS = [
   "test",
   "test:ci",
   "test:ecosystem",
+  "sim:fresh",
   "soak",
 ] as const;
 
@@ -167,8 +151,10 @@ export type Task = typeof TASKS[number];
 
 /** The inputs of a run. */
 export interface RunOptions {
-  /** The first seed of the simulators. In a soak, it also seeds the tests. */
+  /** The first fresh seed of the simulators. In a soak, it also seeds the tests. */
   readonly seed: number;
+  /** The number of seeds that "sim:fresh" runs in each simulator. */
+  readonly seedCount: number;
   readonly slice: Shard;
   /** The number of steps that run at a time. */
   readonly jobs: number;
@@ -178,8 +164,8 @@ export interface RunOptions {
 
 /** Returns the phases of a task. The list is empty if no step is selected. */
 export function planTask(task: Task, options: RunOptions): Phase[] {
-  const { seed, slice, jobs, texts } = options;
-  const { concurrent, exclusive = [] } = listSteps(task, seed);
+  const { slice, jobs, texts } = options;
+  const { concurrent, exclusive = [] } = listSteps(task, options);
   const selected = takeShard([...concurrent, ...exclusive], slice).filter(
     ({ name }) => texts.length === 0 || texts.some((t) => name.includes(t)),
   );
@@ -197,14 +183,12 @@ interface TaskSteps {
   readonly exclusive?: readonly Step[];
 }
 
-function listSteps(task: Task, seed: number): TaskSteps {
+function listSteps(task: Task, { seed, seedCount }: RunOptions): TaskSteps {
   switch (task) {
     case "ok":
       return { concurrent: [...STATIC_CHECKS, ...createUnitSteps()] };
     case "test": {
-      const simulations = SIMULATORS.map(({ name, testSeeds }) =>
-        createSimulatorStep(name, { from: seed, count: testSeeds })
-      );
+      const simulations = SIMULATORS.map(createFixedStep);
       const tests = [...createUnitSteps(), ...createProcessSteps("test")];
       return { concurrent: [...STATIC_CHECKS, ...simulations, ...tests] };
     }
@@ -220,6 +204,12 @@ function listSteps(task: Task, seed: number): TaskSteps {
       const env = { PROGLOG_BIN: EXECUTABLE };
       return { concurrent: addVariables(createProcessSteps("ecosystem"), env) };
     }
+    case "sim:fresh":
+      return {
+        concurrent: SIMULATORS.flatMap((simulator) =>
+          createBatchSteps(simulator, { from: seed, count: seedCount })
+        ),
+      };
     case "soak":
       return listSoakSteps(seed);
   }
@@ -238,7 +228,13 @@ function listSoakSteps(seed: number): TaskSteps {
   });
   return {
     concurrent: [
-      ...SIMULATORS.flatMap((simulator) => createBatchSteps(simulator, seed)),
+      ...SIMULATORS.flatMap((simulator) => [
+        createCoverageStep(simulator),
+        ...createBatchSteps(simulator, {
+          from: seed,
+          count: simulator.soakSeeds,
+        }),
+      ]),
       ...mutants,
       ...STATIC_CHECKS,
       ...addVariables(createUnitSteps(), env),
@@ -249,29 +245,46 @@ function listSoakSteps(seed: number): TaskSteps {
   };
 }
 
-/** Returns the steps of a simulator in a soak. */
-function createBatchSteps(
-  { name, soakSeeds, batchSeeds }: SimulatorPlan,
-  seed: number,
-): Step[] {
-  const batches = Array.from(
-    { length: Math.ceil(soakSeeds / batchSeeds) },
-    (_, index) => ({ from: seed + index * batchSeeds, count: batchSeeds }),
-  );
-  const coverage = createSimulatorStep(name, {
-    from: 1,
-    count: COVERAGE_SEEDS,
-  });
-  return [
-    { ...coverage, name: `sim:${name} coverage` },
-    ...batches.map((batch) => createSimulatorStep(name, batch)),
-  ];
+/** Consecutive seeds. */
+interface SeedRange {
+  readonly from: number;
+  readonly count: number;
 }
 
-function createSimulatorStep(
-  name: string,
-  { from, count }: { from: number; count: number },
+/** Returns the step of a simulator in the tier "test". */
+function createFixedStep(
+  { name, testSeeds, regressionSeeds }: SimulatorPlan,
 ): Step {
+  const step = createSimulatorStep(name, {
+    from: FIRST_FIXED_SEED,
+    count: testSeeds,
+  });
+  const flags = regressionSeeds.flatMap((seed) => ["--also", `${seed}`]);
+  return { ...step, args: [...step.args, ...flags] };
+}
+
+/** Returns the step that checks that a simulator reaches all required events. */
+function createCoverageStep({ name }: SimulatorPlan): Step {
+  const step = createSimulatorStep(name, { from: 1, count: COVERAGE_SEEDS });
+  return { ...step, name: `sim:${name} coverage` };
+}
+
+/** Returns the steps that run a range of seeds in batches. */
+function createBatchSteps(
+  { name, batchSeeds }: SimulatorPlan,
+  { from, count }: SeedRange,
+): Step[] {
+  const steps: Step[] = [];
+  for (let done = 0; done < count; done += batchSeeds) {
+    steps.push(createSimulatorStep(name, {
+      from: from + done,
+      count: Math.min(batchSeeds, count - done),
+    }));
+  }
+  return steps;
+}
+
+function createSimulatorStep(name: string, { from, count }: SeedRange): Step {
   const command = [`sim:${name}`, "--from", `${from}`, "--seeds", `${count}`];
   return { name: command.join(" "), args: ["task", "--quiet", ...command] };
 }
@@ -385,7 +398,7 @@ export function getTestReleases(): Release["version"][] {
 
 /** One more than the largest seed. */
 export const SEED_LIMIT = 2 ** 31;
-/** The seed of the randomized tests, and of the simulators outside git. */
+/** The seed of the randomized tests, and the seed of a commit outside git. */
 export const DEFAULT_SEED = 1;
 /** The number of hex digits of a tree's hash that form its seed. */
 const SEED_DIGITS = 7;
@@ -403,9 +416,8 @@ export function readSeedVariable(): number | undefined {
 }
 
 /**
- * Returns the first seed of the simulators for the commit that is checked out
- * in `directory`. It is derived from the commit's tree, so commits with the
- * same content have the same seeds.
+ * Returns a seed for the commit that is checked out in `directory`. It is derived
+ * from the commit's tree, so separate runs of the same content agree on it.
  */
 export function getCommitSeed(directory: string = ROOT): number {
   const { status, stdout } = spawnSync("git", ["rev-parse", "HEAD^{tree}"], {

@@ -1,4 +1,4 @@
-/** Tests that the seeds of the simulators follow the content of a commit. */
+/** Tests the seed on which the slices of a run agree. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { getCommitSeed } from "../../scripts/check/test_plan.ts";

@@ -135,6 +135,16 @@ Deno.test("the summary has the command that replays a failed seed", async (test)
   }
 });
 
+Deno.test("a simulator also runs each seed of --also", async () => {
+  const args = ["--from", "7", "--seeds", "1", "--also", "50", "--also", "90"];
+  const statement = 'if (seed > 7) violation = new Error("lost");';
+  const result = await run("run", simulatorSource(statement, args));
+  assert.deepEqual(result.output.match(/replay: .*/g), [
+    "replay: deno task sim:example --seed 50",
+    "replay: deno task sim:example --seed 90",
+  ]);
+});
+
 Deno.test("a missing event fails only a batch of fixed seeds or a large batch", async () => {
   const passes = async (from: number, count: number) => {
     const args = ["--from", `${from}`, "--seeds", `${count}`];

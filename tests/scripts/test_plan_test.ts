@@ -13,6 +13,7 @@ import {
   type Task,
   TIERS,
 } from "../../scripts/check/test_plan.ts";
+import { SIMULATORS } from "../../scripts/check/seeds.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
 
@@ -26,9 +27,10 @@ const IMPORTS_REQUIREMENTS =
 
 const read = (file: string) => readFileSync(join(ROOT, file), "utf8");
 
-function listSteps(task: Task, slice = "1/1") {
+function listSteps(task: Task, slice = "1/1", seed = 7) {
   const options = {
-    seed: 7,
+    seed,
+    seedCount: 250,
     slice: parseShard("--slice", slice),
     jobs: 1,
     texts: [],
@@ -75,13 +77,31 @@ Deno.test("planTask() puts each step of a soak into exactly one slice", () => {
   assert.equal(new Set(names).size, names.length);
 });
 
-Deno.test("planTask() runs 3,000 consecutive seeds of the node simulator in a soak", () => {
-  const seeds = listSteps("soak").flatMap(({ name }) => {
-    const [, from = 0, count = 0] =
-      /^sim:node --from (\d+) --seeds (\d+)$/.exec(name)?.map(Number) ?? [];
-    return Array.from({ length: count }, (_, n) => from + n);
-  });
-  assert.deepEqual(seeds, Array.from({ length: 3_000 }, (_, n) => 7 + n));
+Deno.test("planTask() runs consecutive fresh seeds in a soak and in sim:fresh", () => {
+  for (const [task, length] of [["soak", 3_000], ["sim:fresh", 250]] as const) {
+    const seeds = listSteps(task).flatMap(({ name }) => {
+      const [, from = 0, count = 0] =
+        /^sim:node --from (\d+) --seeds (\d+)$/.exec(name)?.map(Number) ?? [];
+      return Array.from({ length: count }, (_, n) => from + n);
+    });
+    assert.deepEqual(seeds, Array.from({ length }, (_, n) => 7 + n));
+  }
+});
+
+Deno.test("planTask() plans the same steps of the first two tiers for any fresh seed", () => {
+  for (const task of ["ok", "test", "test:ci"] as const) {
+    assert.deepEqual(listSteps(task, "1/1", 7), listSteps(task, "1/1", 8));
+  }
+});
+
+Deno.test("planTask() runs the regression seeds in the first tier", () => {
+  for (const { name, regressionSeeds } of SIMULATORS) {
+    const { args } = listSteps("test").find(({ args }) =>
+      args.includes(`sim:${name}`)
+    )!;
+    const added = args.filter((_, n) => args[n - 1] === "--also").map(Number);
+    assert.deepEqual(added, regressionSeeds);
+  }
 });
 
 Deno.test("takeShard() puts each item into exactly one shard", () => {

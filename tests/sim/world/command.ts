@@ -3,8 +3,9 @@
  *
  * `--seed N` replays one run and prints its trace. `--seeds N [--from M]` runs
  * N seeds and prints those that violate an invariant. M defaults to `TEST_SEED`,
- * or else to a seed that is derived from the commit. `--storage local|archive`
- * replaces the storage mode that a seed of the replica or node simulator draws.
+ * or else to a seed that is derived from the commit. Each `--also N` adds a seed to
+ * the batch. `--storage local|archive` replaces the storage mode that a seed of the
+ * replica or node simulator draws.
  */
 // deno-lint-ignore-file no-console
 import { parseArgs } from "node:util";
@@ -60,6 +61,7 @@ export async function runCommand(command: SimulatorCommand): Promise<never> {
       seed: { type: "string" },
       seeds: { type: "string", default: SEEDS_DEFAULT },
       from: { type: "string" },
+      also: { type: "string", multiple: true, default: [] },
       storage: { type: "string" },
     },
   });
@@ -80,6 +82,7 @@ export async function runCommand(command: SimulatorCommand): Promise<never> {
   const count = parseInteger("--seeds", values.seeds);
   console.log(`running ${count} seeds from ${from}`);
   const seeds = Array.from({ length: count }, (_, n) => from + n);
+  seeds.push(...values.also.map((text) => parseInteger("--also", text)));
   const { failedCount, missingEvents } = await runMany(command, seeds, setup);
   const lacksCoverage = missingEvents.length > 0 && mustCover({ from, count });
   if (lacksCoverage) console.log("The batch must cover these events");

@@ -1,0 +1,55 @@
+/**
+ * The seeds of the simulators. The tier "test" runs fixed seeds, so that a commit
+ * fails only for its own reasons. `sim:fresh` and a soak run new ones.
+ */
+
+/** The seeds of a simulator. */
+export interface SimulatorPlan {
+  readonly name: string;
+  /** The number of consecutive seeds in the tier "test". */
+  readonly testSeeds: number;
+  /** The fresh seeds that have failed. The tier "test" runs them too. */
+  readonly regressionSeeds: readonly number[];
+  /** The number of seeds in a soak. */
+  readonly soakSeeds: number;
+  /** The number of fresh seeds in one step. */
+  readonly batchSeeds: number;
+}
+
+/**
+ * The first of the consecutive seeds of the tier "test". The node simulator runs
+ * some of its workloads only above seed 100.
+ */
+export const FIRST_FIXED_SEED = 1_001;
+
+/** The simulators, with the slowest first. */
+export const SIMULATORS: readonly SimulatorPlan[] = [
+  {
+    name: "node",
+    testSeeds: 40,
+    regressionSeeds: [],
+    soakSeeds: 3_000,
+    batchSeeds: 100,
+  },
+  {
+    name: "replica",
+    testSeeds: 20,
+    regressionSeeds: [],
+    soakSeeds: 2_000,
+    batchSeeds: 200,
+  },
+  {
+    name: "raft",
+    testSeeds: 100,
+    regressionSeeds: [],
+    soakSeeds: 5_000,
+    batchSeeds: 1_000,
+  },
+  {
+    name: "groups",
+    testSeeds: 300,
+    regressionSeeds: [7778228],
+    soakSeeds: 10_000,
+    batchSeeds: 5_000,
+  },
+];

@@ -46,6 +46,7 @@ const PEERS = ["NATS", "Redis"] as const;
 const KAFKAS = ["Kafka", "syncing Kafka"] as const;
 const HTTP = "proglog over HTTP";
 const MANY = "write -in-flight 64";
+/** NATS does not run this workload, because its driver sends no batches. */
 const STREAM = "stream -in-flight 4000 -batch 500";
 const LONG_STREAM = "stream -in-flight 32000 -batch 1000";
 const LZ4_16 = { ...LZ4, partitions: 16 };
@@ -57,7 +58,7 @@ export const SHORT_ROWS = {
   "many": versus(timed(ONE_NODE, MANY, 800), ...PEERS),
   "full": versus(timed(ONE_NODE, "write -in-flight 256", 500)),
   "live": versus(live(ONE_NODE, 1_000), ...PEERS),
-  "stream": versus(timed(ONE_NODE, STREAM, 500), ...PEERS),
+  "stream": versus(timed(ONE_NODE, STREAM, 500), "Redis"),
   "single": versus(timed(ONE_NODE, "stream -in-flight 8000", 500)),
   "read": versus(readBack({ sizeBytes: 128, records: 500_000 })),
   "many-with-users": versus(withManyUsers(timed(ONE_NODE, MANY, 500))),
@@ -73,7 +74,7 @@ export const SHORT_ROWS = {
   "live-of-three": versus(live(THREE_NODES, 1_000)),
   "cloud-many": versus(timed(CLOUD, MANY, 1_500), "NATS", HTTP),
   "cloud-one": versus(timed(CLOUD, "write", 800), "NATS"),
-  "cloud-stream": versus(timed(CLOUD, `${STREAM} -size 1024`, 800), "NATS"),
+  "cloud-stream": versus(timed(CLOUD, `${STREAM} -size 1024`, 800)),
   "cloud-live": versus(live(CLOUD, 500)),
 };
 

@@ -1,5 +1,6 @@
 /** Tests that the README and docs/performance.md publish the same figures. */
 import assert from "node:assert/strict";
+import { type RowName, ROWS } from "../compare/catalog.ts";
 import { type Measurement, readResults, type Results } from "../results.ts";
 import { drawChart } from "./chart.ts";
 import {
@@ -52,6 +53,14 @@ Deno.test("the README, the performance page and its chart show the published res
     ? read(CHART)
     : drawChart([]);
   assert.equal(normalize(chart), normalize(drawChart(tables)));
+});
+
+Deno.test("the published results have a figure only for the contenders of its row", () => {
+  const { figures } = readResults(ROOT + PUBLISHED_RESULTS);
+  const others = figures.filter(({ name, system }) =>
+    !ROWS[name.split(":")[0] as RowName].contenders.includes(system)
+  );
+  assert.deepEqual(others, []);
 });
 
 Deno.test("every rate in the README is also on the performance page", () => {

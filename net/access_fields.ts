@@ -1,5 +1,9 @@
 /** The checks and defaults of the fields of access_types.ts. */
-import { GRANT_ACTIONS, RESOURCE_KINDS } from "../core/cluster/access/types.ts";
+import {
+  GRANT_ACTIONS,
+  GRANTS_ONLY,
+  RESOURCE_KINDS,
+} from "../core/cluster/access/types.ts";
 import type { Random } from "../core/env.ts";
 import { ProglogError } from "../core/errors.ts";
 import { oneOf } from "../core/text/arguments.ts";
@@ -24,7 +28,9 @@ export const ACCESS_KINDS: readonly AccessInfo["kind"][] = [
 
 /** The checks of the fields that have a fixed set of values. */
 export const ACCESS_ENUMS = {
-  kind: oneOf(ACCESS_KINDS),
+  listedKind: oneOf(ACCESS_KINDS),
+  kind: oneOf([...ACCESS_KINDS, "setting"] as const),
+  setting: oneOf([GRANTS_ONLY.name]),
   operation: oneOf<AccessChange["operation"]>([
     "create",
     "update",

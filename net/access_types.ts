@@ -157,6 +157,14 @@ export interface QuotaInfo {
   readonly max: number;
 }
 
+/** A setting of the access model, which is on while its entry exists. Listings omit it. */
+export interface SettingInfo {
+  /** The kind of the entry. */
+  readonly kind: "setting";
+  /** The name. With "grants-only", neither ownership nor reading a log gives access. */
+  readonly name: "grants-only";
+}
+
 /** An entry of a listing. */
 export type AccessInfo =
   | UserInfo
@@ -221,6 +229,7 @@ export type AccessInput =
   | PasswordInput
   | (Omit<CertificateInfo, "isRevoked"> & Partial<CertificateInfo>)
   | RoleInfo
+  | SettingInfo
   | MembershipInfo
   | GrantInput
   | (Omit<QuotaInfo, "max"> & Partial<QuotaInfo>);
@@ -238,7 +247,7 @@ export interface AccessOutcome {
   /** What happened to the entry. */
   readonly outcome: "created" | "updated" | "removed" | "unchanged";
   /** The entry. */
-  readonly entry: AccessInfo;
+  readonly entry: AccessInfo | SettingInfo;
 }
 
 /** The result of a request that changes access. */
@@ -253,6 +262,8 @@ export interface AccessChangeResult {
   readonly issued: readonly AccessInfo[];
   /** Whether an earlier attempt was applied. Every outcome is then "unchanged". */
   readonly duplicate: boolean;
+  /** Warnings about the access that remains after a removal, or that a denial or setting ends. */
+  readonly notes: readonly string[];
 }
 
 /** The selection of a listing. */
@@ -271,6 +282,8 @@ export interface AccessPageRequest extends AccessFilter {
   readonly page?: string | undefined;
   /** The maximum number of entries, up to the default of 1,000. */
   readonly limit?: number | undefined;
+  /** Whether to check the whole state, and return `notes`. */
+  readonly includeNotes?: boolean | undefined;
 }
 
 /** One page of a listing. */
@@ -281,6 +294,10 @@ export interface AccessPage {
   readonly nextPage: string;
   /** The revision of the state. Pages with the same revision are consistent. */
   readonly revision: number;
+  /** Whether the setting "grants-only" is on. */
+  readonly isGrantsOnly: boolean;
+  /** Warnings about owners of granted names, and about imported lines of policy.csv. */
+  readonly notes: readonly string[];
 }
 
 /** An action to explain. */
@@ -304,6 +321,34 @@ export interface AccessExplanation {
   /** The grant that decides, if the cluster stores it. */
   readonly grant?: GrantInfo | undefined;
 }
+
+/** The actions on a resource that one rule decides for a subject. */
+export interface AccessHolder {
+  /** The subject. "*" stands for every subject, and the others list only what differs from it. */
+  readonly subject: string;
+  /** The actions, without those that they imply. */
+  readonly actions: readonly AccessAction[];
+  /** False if the subject lacks actions that "*" has. */
+  readonly isAllowed: boolean;
+  /** The rule that decides, as text. Files are those of the leader. */
+  readonly reason: string;
+}
+
+/** The subjects that have access to a resource. */
+export interface AccessHolders {
+  /** The entries, sorted by subject. */
+  readonly holders: readonly AccessHolder[];
+  /** Whether the listing has reached its limit. */
+  readonly isTruncated: boolean;
+}
+
+/** A request to explain access. See ExplainAccessRequest in access.proto. */
+export interface AccessExplainRequest extends AccessQuery {
+  readonly listHolders?: boolean;
+}
+
+/** The response to `AccessExplainRequest`. */
+export type AccessExplainResponse = AccessExplanation & Partial<AccessHolders>;
 
 /** A request to change access. See ChangeAccessRequest in access.proto. */
 export interface AccessChangeRequest {

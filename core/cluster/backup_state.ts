@@ -15,7 +15,8 @@
  *
  * This works for every later level that adds its state as a new section, and
  * leaves the encoding of the existing ones unchanged. The storage section is
- * exempt, because a backup never contains it.
+ * exempt, because a backup never contains it. An access section with a setting has
+ * an encoding that older clients cannot read, so it counts as a later section.
  */
 import { ByteReader, ByteWriter } from "../bytes/byte_codec.ts";
 import { concatInSteps } from "../bytes/byte_steps.ts";
@@ -60,9 +61,10 @@ const UNATTACHED: readonly SectionTag[] = [PRODUCERS, RESTORE];
  */
 export function* encodeStateForClient(
   state: Uint8Array,
-  { clusterLevel, clientLevel }: {
+  { clusterLevel, clientLevel, isGrantsOnly = false }: {
     readonly clusterLevel: number;
     readonly clientLevel: number;
+    readonly isGrantsOnly?: boolean;
   },
 ): Steps<Uint8Array> {
   if (clusterLevel <= clientLevel) return state;
@@ -73,7 +75,10 @@ export function* encodeStateForClient(
   const sections = splitSections(state);
   sections.delete(STORAGE);
   sections.delete(FEATURE_LEVEL);
-  const known = new Map([...sections].filter(([tag]) => isKnown(tag, level)));
+  const sectionLevel = getSectionLevel(level, { isGrantsOnly });
+  const known = new Map(
+    [...sections].filter(([tag]) => isKnown(tag, sectionLevel)),
+  );
   const restored = decodeRestoreSection(sections);
   // A client refuses to back up a cluster during a restore, and must see it.
   if (known.size < sections.size && !restored.isInProgress) {
@@ -169,13 +174,13 @@ export function completeUploadedState(
     sections.reset(upload);
     return NO_BYTES;
   }
-  const { level } = attachment;
+  const attached = sections.createEmpty();
+  attached.reset(attachment.state);
+  const level = getSectionLevel(attachment.level, attached.access);
   const known = joinSections(
     splitSections(upload, (tag) => isKnown(tag, level)),
   );
   sections.reset(known);
-  const attached = sections.createEmpty();
-  attached.reset(attachment.state);
   reduceToBackup(attached, createSelection({ selected: sections, attached }));
   const later = [...splitSections(attached.encode())]
     .filter(([tag]) => !isKnown(tag, level) && tag !== FEATURE_LEVEL);
@@ -226,6 +231,7 @@ function findContentLevel(sections: Sections): LevelVersion {
   const nameFeature = findStoredNameFeature(sections);
   if (nameFeature !== undefined) used.push(nameFeature);
   if (hasJobHistory) used.push(FEATURES.jobHistory);
+  if (sections.access.isGrantsOnly) used.push(FEATURES.grantsOnly);
   if ([...logs.ids()].some((id) => mayHaveGaps(logs.settings(id)!))) {
     used.push(FEATURES.packs);
   }
@@ -236,6 +242,19 @@ function findContentLevel(sections: Sections): LevelVersion {
   if (usesHeadroom) used.push(FEATURES.tableHeadroom);
   const levels = used.map(({ level }) => level);
   return getLevelVersion(Math.max(FEATURES.logs.level, ...levels));
+}
+
+/**
+ * Returns the highest level whose sections a client receives outside the attachment. The
+ * sections after access follow it there, because a restore appends them in tag order.
+ */
+function getSectionLevel(
+  clientLevel: number,
+  { isGrantsOnly }: { readonly isGrantsOnly: boolean },
+): number {
+  return isGrantsOnly && clientLevel < FEATURES.grantsOnly.level
+    ? Math.min(clientLevel, FEATURES.access.level - 1)
+    : clientLevel;
 }
 
 /** Reports whether a client of `level` knows a section. */

@@ -1,5 +1,6 @@
 /** Manages the users, credentials, roles, grants and quotas that a cluster stores. */
 import type { Random } from "../../core/env.ts";
+import { ProglogError } from "../../core/errors.ts";
 import {
   bytes,
   type Check,
@@ -30,11 +31,13 @@ import type {
   AccessChangeResult,
   AccessExplanation,
   AccessFilter,
+  AccessHolders,
   AccessInfo,
   AccessInput,
   AccessPage,
   AccessPageRequest,
   AccessQuery,
+  AccessResourceInput,
   AccessRule,
   TokenInfo,
 } from "../access_types.ts";
@@ -129,9 +132,31 @@ export class Access {
 
   /** Reports whether a subject may perform an action, and by which rule. */
   async explain(query: AccessQuery): Promise<AccessExplanation> {
-    return await this.#call(
+    const { subject, isAllowed, reason, grant } = await this.#call(
       EXPLAIN_ACCESS,
       checkQuery(query, "query") as AccessQuery,
+    );
+    return { subject, isAllowed, reason, grant };
+  }
+
+  /** Lists everyone who has access to one resource, through grants, files or ownership. */
+  async listHolders(resource: AccessResourceInput): Promise<AccessHolders> {
+    const { reason, holders = [], isTruncated = false } = await this.#call(
+      EXPLAIN_ACCESS,
+      {
+        resource: ACTION_CHECKS.resource(
+          resource,
+          "resource",
+        ) as AccessResourceInput,
+        action: "all",
+        listHolders: true,
+      },
+    );
+    // An older agent ignores the field, and explains the caller's access instead.
+    if (reason === "") return { holders, isTruncated };
+    throw new ProglogError(
+      "invalid_argument",
+      "Cannot list everyone who has access: an agent runs a version before 0.8.0; explain the access of one subject instead",
     );
   }
 
@@ -154,7 +179,7 @@ export class Access {
     });
   }
 
-  /** Creates or replaces one entry, such as a grant, role, membership, quota or certificate. */
+  /** Creates or replaces one entry, such as a grant, role, membership, quota or setting. */
   put(
     entry: AccessInput,
     options?: AccessChangeOptions,
@@ -347,7 +372,7 @@ const RULE_CHECKS = {
   effect: omittable(ACCESS_ENUMS.effect),
 };
 const FILTER_CHECKS = {
-  kinds: omittable(listOf(ACCESS_ENUMS.kind)),
+  kinds: omittable(listOf(ACCESS_ENUMS.listedKind)),
   subject: anyName,
   role: anyName,
 };
@@ -380,6 +405,7 @@ const ENTRY_CHECKS: Record<AccessInput["kind"], OptionChecks> = {
   },
   certificate: { subject: nonEmptyText, keyId: text, isRevoked: anyFlag },
   role: { name: nonEmptyText },
+  setting: { name: ACCESS_ENUMS.setting },
   membership: { subject: nonEmptyText, role: nonEmptyText },
   grant: {
     principal: objectOf({ kind: ACCESS_ENUMS.principal, name: anyText }),
@@ -391,6 +417,7 @@ const checkPage = objectOf({
   ...FILTER_CHECKS,
   page: anyText,
   limit: omittable(uint32),
+  includeNotes: anyFlag,
 });
 const checkQuery = objectOf({ subject: anyName, ...ACTION_CHECKS });
 const checkChanges = listOf(

@@ -4,15 +4,16 @@ import { ACCESS_ENUMS, forChange, toResource } from "../access_fields.ts";
 import type {
   AccessChangeRequest,
   AccessChangeResult,
-  AccessExplanation,
+  AccessExplainRequest,
+  AccessExplainResponse,
   AccessInfo,
   AccessInput,
   AccessOutcome,
   AccessPage,
   AccessPageRequest,
-  AccessQuery,
   AccessRecoveryRequest,
   GrantInfo,
+  SettingInfo,
 } from "../access_types.ts";
 import { type Codec, plainCodec, type TypedMethod } from "./codec.ts";
 import * as api from "./gen/proglog/v1/access_pb.ts";
@@ -44,13 +45,15 @@ export const LIST_ACCESS: AccessMethod<
   toRequest: (request) => request,
   fromRequest: (message) => ({
     ...message,
-    kinds: message.kinds.map((kind) => ACCESS_ENUMS.kind(kind, "kind")),
+    kinds: message.kinds.map((kind) => ACCESS_ENUMS.listedKind(kind, "kind")),
   }),
   toResponse: (page) => ({ ...page, entries: page.entries.map(toMessage) }),
-  fromResponse: ({ entries, nextPage, revision }) => ({
+  fromResponse: ({ entries, nextPage, revision, isGrantsOnly, notes }) => ({
     entries: entries.map(toInfo),
     nextPage,
     revision,
+    isGrantsOnly,
+    notes,
   }),
 };
 
@@ -89,15 +92,18 @@ export const CHANGE_ACCESS: AccessMethod<
     })),
     issued: result.issued.map(toMessage),
   }),
-  fromResponse: ({ results, revision, unconfirmed, issued, duplicate }) => ({
+  fromResponse: (
+    { results, revision, unconfirmed, issued, duplicate, notes },
+  ) => ({
     results: results.map(({ outcome, entry }) => ({
       outcome: outcome as AccessOutcome["outcome"],
-      entry: toInfo(entry!),
+      entry: toInfoOrSetting(entry!),
     })),
     revision,
     unconfirmed,
     issued: issued.map(toInfo),
     duplicate,
+    notes,
   }),
 };
 
@@ -105,22 +111,32 @@ export const CHANGE_ACCESS: AccessMethod<
 export const EXPLAIN_ACCESS: AccessMethod<
   typeof api.ExplainAccessRequestSchema,
   typeof api.ExplainAccessResponseSchema,
-  AccessQuery,
-  AccessExplanation
+  AccessExplainRequest,
+  AccessExplainResponse
 > = {
   method: api.Access.method.explain,
   toRequest: (query) => query,
-  fromRequest: ({ subject, resource, action }) => ({
+  fromRequest: ({ subject, resource, action, listHolders }) => ({
     subject,
     resource: toResource(resource),
-    action: ACCESS_ENUMS.action(action, "action"),
+    action: listHolders ? "all" : ACCESS_ENUMS.action(action, "action"),
+    listHolders,
   }),
   toResponse: (explanation) => explanation,
-  fromResponse: ({ subject, isAllowed, reason, grant }) => ({
+  fromResponse: (
+    { subject, isAllowed, reason, grant, holders, isTruncated },
+  ) => ({
     subject,
     isAllowed,
     reason,
     grant: grant && toGrant(grant),
+    holders: holders.map(({ subject, actions, isAllowed, reason }) => ({
+      subject,
+      actions: actions.map((action) => ACCESS_ENUMS.action(action, "action")),
+      isAllowed,
+      reason,
+    })),
+    isTruncated,
   }),
 };
 
@@ -181,7 +197,7 @@ function toInput(message: Plain<api.AccessEntry> | undefined): AccessInput {
       "Invalid change: it has no entry",
     );
   }
-  const info = toInfo(message);
+  const info = toInfoOrSetting(message);
   const { hash, secret, salt, storedKey, serverKey, untilMs, max } = message;
   switch (info.kind) {
     case "token": {
@@ -199,9 +215,17 @@ function toInput(message: Plain<api.AccessEntry> | undefined): AccessInput {
   }
 }
 
+function toInfoOrSetting(
+  message: Plain<api.AccessEntry>,
+): AccessInfo | SettingInfo {
+  return ACCESS_ENUMS.kind(message.kind, "kind") === "setting"
+    ? { kind: "setting", name: ACCESS_ENUMS.setting(message.name, "setting") }
+    : toInfo(message);
+}
+
 function toInfo(message: Plain<api.AccessEntry>): AccessInfo {
   const { subject, createdBy, createdMs, isRecreated, isRevoked } = message;
-  const kind = ACCESS_ENUMS.kind(message.kind, "kind");
+  const kind = ACCESS_ENUMS.listedKind(message.kind, "kind");
   switch (kind) {
     case "user": {
       const state = ACCESS_ENUMS.state(message.state || "enabled", "state");

@@ -28,6 +28,8 @@ import type { Caller } from "./types.ts";
 export interface Resource extends ResourceName {
   /** The creator. Empty if it is unknown, and undefined if the resource does not exist. */
   readonly createdBy: string | undefined;
+  /** Whether it is the future cursor of a queue or group, whose grant then suffices. */
+  readonly isImplied?: boolean;
 }
 
 /**
@@ -72,7 +74,10 @@ export function authorizeResource(
     { log: { name: topic, isPrefix: false } };
   throw missingGrantError(guard, summary, {
     subject,
-    action: getNeededAction(resource, access),
+    action: access === "use" && needsGrant(rules, resource) &&
+        !rules.isReserved(resource)
+      ? getUseAction(kind)
+      : getNeededAction(resource, access),
     resource: { kind, name, isPrefix: false, ...logs },
   });
 }
@@ -128,14 +133,29 @@ export function decideAccess(
       : undefined;
   const granted = byGrant(getNeededAction(resource, access));
   if (granted !== undefined) return granted;
-  if (isOpenTo(subject, resource, access)) {
-    if (!rules.isReserved(resource)) return OWNER;
+  const use = getUseAction(resource.kind);
+  // With grants alone, a grant to use a resource takes the place of ownership, so it also
+  // creates the resource. The setting thus never gives anyone more access.
+  const open = isOpenTo(subject, resource, access) &&
+    (needsGrant(rules, resource)
+      ? isUsing(access) && (byGrant(use) ?? byFile(use))
+      : OWNER);
+  if (open) {
+    if (!rules.isReserved(resource)) return open;
     const reserved = byGrant("create") ?? byFile("create");
     if (reserved !== undefined) return reserved;
   }
   const isUse = isUsing(access) && resource.createdBy !== undefined;
-  return (isUse && byFile(getUseAction(resource.kind))) || byFile("admin") ||
+  return (isUse && byFile(use)) || byFile("admin") ||
     findOverride(rules, subject, resource) || NO_RULE;
+}
+
+/** Reports whether the setting "grants-only" is on, and applies to a resource. */
+function needsGrant(
+  rules: AccessRules,
+  { kind, isImplied }: Resource,
+): boolean {
+  return rules.view.isGrantsOnly && kind !== "partition" && !isImplied;
 }
 
 /** Returns the action of the grant that gives a subject access, whoever the owner is. */
@@ -212,6 +232,9 @@ function explainDenial(
   const [description, object] = kind === "group"
     ? [`consumer group ${quoteName(name)}`, quoteName(`group:${name}`)]
     : [`${kind} "${name}" of log "${log}"`, `"${kind}:${topic}:${name}"`];
+  if (needsGrant(rules, resource) && !rules.isReserved(resource)) {
+    return `${verb} ${description}: only a grant gives access to it`;
+  }
   const reason = rules.isReserved(resource)
     ? "the policy reserves its name"
     : `${createdBy} created it`;

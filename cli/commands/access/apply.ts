@@ -1,4 +1,5 @@
 /** `proglog access export` and `proglog access apply`. */
+import { GRANTS_ONLY } from "../../../core/cluster/access/types.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import { readText } from "../../../net/os/files.ts";
@@ -35,7 +36,12 @@ import {
   warnOfRemainingAccess,
 } from "./change.ts";
 import { formatEntry, readSnapshot } from "./entries.ts";
-import { formatRules, parseRules, RULE_KINDS } from "./rules_file.ts";
+import {
+  formatRules,
+  parseRules,
+  type Rule,
+  RULE_KINDS,
+} from "./rules_file.ts";
 
 /** A change of a rule, or an imported token. */
 export type PlannedChange = RuleChange | {
@@ -60,13 +66,24 @@ export function exportCommand(): AnyCommand {
     summary: "print the users, roles, grants and quotas, without credentials",
     examples: ["proglog access export > access.txt"],
   })).action(async ({ json }, command) => {
-    const snapshot = await withClient(
-      readClientOptions(command),
-      (client) => readSnapshot(client, RULE_KINDS),
-    );
+    const snapshot = await withClient(readClientOptions(command), readRules);
     if (json) printJson(toPlainJson(snapshot));
     else writeOut(formatRules(snapshot.entries));
   });
+}
+
+/** Returns the rules of one revision, including the settings that are on. */
+async function readRules(
+  client: ProglogClient,
+): Promise<{ entries: Rule[]; revision: number }> {
+  const { entries, revision, isGrantsOnly } = await readSnapshot(
+    client,
+    RULE_KINDS,
+  );
+  return {
+    entries: isGrantsOnly ? [GRANTS_ONLY, ...entries] : entries,
+    revision,
+  };
 }
 
 /** Creates the `access apply` command. */
@@ -92,10 +109,7 @@ export function applyCommand(): AnyCommand {
         text: readText(path, { noun: "access file", kind: "input_file" }),
       });
       await withClient(readClientOptions(command), async (client) => {
-        const { entries: current, revision } = await readSnapshot(
-          client,
-          RULE_KINDS,
-        );
+        const { entries: current, revision } = await readRules(client);
         if (revision !== (expectRevision ?? revision)) {
           throw new ProglogError(
             "conflict",

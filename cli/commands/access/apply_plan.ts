@@ -135,6 +135,7 @@ type Phase =
 function findPhase({ operation, entry }: RuleChange): Phase {
   const isRemoval = operation === "remove";
   if (entry.kind === "membership") return "membership";
+  if (entry.kind === "setting") return isRemoval ? "widen" : "narrow";
   if (entry.kind === "grant") {
     if (entry.effect === "allow" && canReserve(entry)) {
       return isRemoval ? "release" : "reserve";

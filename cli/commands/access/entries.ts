@@ -34,14 +34,16 @@ export function listEntries<Kind extends AccessInfo["kind"]>(
 export async function readSnapshot<Kind extends AccessInfo["kind"]>(
   client: ProglogClient,
   kinds: readonly Kind[],
-): Promise<{ entries: InfoOf<Kind>[]; revision: number }> {
+): Promise<
+  { entries: InfoOf<Kind>[]; revision: number; isGrantsOnly: boolean }
+> {
   for (let attempt = 0; attempt < SNAPSHOT_ATTEMPTS_MAX; attempt++) {
     const entries: InfoOf<Kind>[] = [];
     let page = await client.access.listPage({ kinds });
-    const { revision } = page;
+    const { revision, isGrantsOnly } = page;
     while (page.revision === revision) {
       entries.push(...page.entries as InfoOf<Kind>[]);
-      if (page.nextPage === "") return { entries, revision };
+      if (page.nextPage === "") return { entries, revision, isGrantsOnly };
       page = await client.access.listPage({ kinds, page: page.nextPage });
     }
   }

@@ -9,12 +9,14 @@ import {
   parsePermissions,
   parsePrincipal,
 } from "../../../core/cluster/access/notation.ts";
-import type {
-  Grant,
-  Membership,
-  Quota,
-  Role,
-  User,
+import {
+  type Grant,
+  GRANTS_ONLY,
+  type Membership,
+  type Quota,
+  type Role,
+  type Setting,
+  type User,
 } from "../../../core/cluster/access/types.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { isPlainName, normalizeName, quoteName } from "../../../core/names.ts";
@@ -28,9 +30,10 @@ export type Rule =
   | Role
   | Membership
   | Grant
-  | Quota;
+  | Quota
+  | Setting;
 
-/** The kinds of rules, in the order of a file. */
+/** The kinds of listed rules, in the order of a file. */
 export const RULE_KINDS = [
   "user",
   "role",
@@ -42,6 +45,7 @@ export const RULE_KINDS = [
 const HEADER = "proglog-access 1";
 const FOOTER = "end";
 const FORMS: ReadonlyMap<string, string> = new Map([
+  ["setting", GRANTS_ONLY.name],
   ["user", "NAME [disabled]"],
   ["role", "NAME"],
   ["member", "ROLE USER"],
@@ -65,7 +69,8 @@ export function ruleKey(rule: Rule): string {
     case "user":
       return `user ${encodeName(rule.subject)}`;
     case "role":
-      return `role ${encodeName(rule.name)}`;
+    case "setting":
+      return `${rule.kind} ${encodeName(rule.name)}`;
     case "membership":
       return `member ${encodeName(rule.role)} ${encodeName(rule.subject)}`;
     case "grant":
@@ -79,7 +84,7 @@ export function ruleKey(rule: Rule): string {
 
 /** Returns the subject that a rule names, if any. */
 export function findSubject(rule: Rule): string | undefined {
-  if (rule.kind === "role") return undefined;
+  if (rule.kind === "role" || rule.kind === "setting") return undefined;
   if (rule.kind !== "grant") return rule.subject;
   return rule.principal.kind === "user" ? rule.principal.name : undefined;
 }
@@ -97,7 +102,7 @@ export function formatRules(rules: readonly Rule[]): string {
   const kept = rules.filter((rule) =>
     rule.kind !== "user" || rule.state !== "deleted"
   );
-  const sections = RULE_KINDS.map((kind) =>
+  const sections = ["setting", ...RULE_KINDS].map((kind) =>
     kept.filter((rule) => rule.kind === kind).map(formatRule).sort().join("\n")
   );
   return `${[HEADER, ...sections.filter(Boolean), FOOTER].join("\n\n")}\n`;
@@ -180,6 +185,11 @@ function parseLine(
       effect: keyword,
       ...permission,
     })));
+  }
+  if (keyword === "setting") {
+    return first === GRANTS_ONLY.name && second === ""
+      ? valid(GRANTS_ONLY)
+      : invalid();
   }
   const name = normalizeName(decodeName(first));
   if (!isPlainName(name)) return invalid();

@@ -20,19 +20,20 @@ import { ACCESS, COMMAND, joinKey, readHeader, writeHeader } from "./codec.ts";
 import { EntryStore } from "./entry_store.ts";
 import { applyAfterLoss } from "./lost_changes.ts";
 import { StoreCache } from "./store_cache.ts";
-import type {
-  AccessChange,
-  AccessCommand,
-  AccessEffect,
-  AccessEntry,
-  AccessPreview,
-  AccessView,
-  EntryOf,
-  Grant,
-  Membership,
-  Principal,
-  Token,
-  User,
+import {
+  type AccessChange,
+  type AccessCommand,
+  type AccessEffect,
+  type AccessEntry,
+  type AccessPreview,
+  type AccessView,
+  type EntryOf,
+  type Grant,
+  GRANTS_ONLY,
+  type Membership,
+  type Principal,
+  type Token,
+  type User,
 } from "./types.ts";
 import { normalizeChange } from "./validation.ts";
 import type { GrantIndex } from "./grant_index.ts";
@@ -97,6 +98,10 @@ export class AccessState implements TableSection, AccessView {
 
   get usedBytes(): number {
     return this.#store.usedBytes;
+  }
+
+  get isGrantsOnly(): boolean {
+    return this.#store.find(GRANTS_ONLY) !== undefined;
   }
 
   get grantIndex(): GrantIndex {

@@ -91,7 +91,7 @@ export class Draft {
     }
   }
 
-  /** Throws if the entries have outgrown the limit. Revocations and recoveries are exempt. */
+  /** Throws if the entries have outgrown the limit. Revocations, settings and recoveries are exempt. */
   checkSize(bytesMax: number): void {
     const { usedBytes } = this.store;
     if (usedBytes <= Math.max(bytesMax, this.#initialBytes)) return;
@@ -102,6 +102,7 @@ export class Draft {
       // A later change of the command may have replaced the new entry.
       const after = effect.after && this.store.find(effect.after);
       if (effect.before !== undefined || after === undefined) continue;
+      if (after.kind === "setting") continue;
       if (isRevocation(after) || (hasHeadroom && mayUseHeadroom(after))) {
         continue;
       }

@@ -43,6 +43,7 @@ export const ENTRY_KINDS = [
   "password",
   "certificate",
   "quota",
+  "setting",
 ] as const satisfies readonly AccessEntry["kind"][];
 
 const SHA_256_BYTES = 32;
@@ -144,6 +145,8 @@ export const ENTRY: Layout<AccessEntry> = union({
   }),
   certificate: variant(7, { keyId: sha256, subject: name, isRevoked: flag }),
   quota: variant(8, { subject: name, resource: name, max: decimal }),
+  // Needs the level of `FEATURES.grantsOnly`.
+  setting: variant(9, { name: enumeration(["grants-only"]) }),
 });
 
 /** The layout of a command. */
@@ -192,6 +195,7 @@ export function getEntryKey(entry: AccessEntry): string {
     case "user":
       return entry.subject;
     case "role":
+    case "setting":
       return entry.name;
     case "membership":
       return joinKey(entry.subject, entry.role);

@@ -115,7 +115,7 @@ export class EntryStore {
 
   /** Returns the entries of a kind whose field `subject` matches. */
   listOf<K extends Kind>(kind: K, subject: string): EntryOf<K>[] {
-    if (kind === "grant" || kind === "role") return [];
+    if (kind === "grant" || kind === "role" || kind === "setting") return [];
     if (kind === "user") {
       const user = this.getTable(kind).get(subject);
       return user === undefined ? [] : [user];

@@ -120,6 +120,15 @@ export interface Quota {
   readonly max: number;
 }
 
+/** A setting of the access model, which is on while its entry exists. Its key is the name. */
+export interface Setting {
+  readonly kind: "setting";
+  readonly name: "grants-only";
+}
+
+/** The setting under which only grants give access to cursors, queues, groups and transactional IDs. */
+export const GRANTS_ONLY: Setting = { kind: "setting", name: "grants-only" };
+
 /** A row of the access state. */
 export type AccessEntry =
   | Grant
@@ -129,7 +138,8 @@ export type AccessEntry =
   | Certificate
   | Role
   | Membership
-  | Quota;
+  | Quota
+  | Setting;
 
 /** The entries of one kind. */
 export type EntryOf<Kind extends AccessEntry["kind"]> = Extract<
@@ -177,6 +187,8 @@ export interface AccessView {
   readonly generation: number;
   /** The size that counts toward `ACCESS_BYTES_MAX`. */
   readonly usedBytes: number;
+  /** Whether the state contains `GRANTS_ONLY`. */
+  readonly isGrantsOnly: boolean;
   /** The grants by resource. It is valid until the next change. */
   readonly grantIndex: GrantLookup;
   findUser(subject: string): User | undefined;

@@ -15,6 +15,7 @@ import {
   type AccessEntry,
   type Grant,
   GRANT_ACTIONS,
+  GRANTS_ONLY,
   type NamePattern,
   type Password,
   RESOURCE_KINDS,
@@ -61,7 +62,8 @@ export function describeEntry(entry: AccessEntry): string {
     case "user":
       return `the user ${quoteName(entry.subject)}`;
     case "role":
-      return `the role ${quoteName(entry.name)}`;
+    case "setting":
+      return `the ${entry.kind} ${quoteName(entry.name)}`;
     case "grant": {
       const { kind, name } = entry.principal;
       const noun = entry.effect === "deny" ? "denial" : "grant";
@@ -75,6 +77,7 @@ export function describeEntry(entry: AccessEntry): string {
 }
 
 function normalizeEntry(entry: AccessEntry): AccessEntry {
+  if (entry.kind === "setting") return entry;
   if (entry.kind === "role") {
     return { ...entry, name: normalizeName(entry.name) };
   }
@@ -106,6 +109,8 @@ function checkKey(entry: AccessEntry): string | undefined {
       return checkName(entry.subject);
     case "role":
       return checkName(entry.name);
+    case "setting":
+      return checkChoice("setting", entry.name, [GRANTS_ONLY.name]);
     case "membership":
       return checkName(entry.subject) ?? checkName(entry.role);
     case "grant":

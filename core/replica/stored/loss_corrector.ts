@@ -258,6 +258,10 @@ export class LossCorrector implements ReplayObserver {
     if (isInUse && end.features.level < FEATURES.access.level) {
       base.features.raiseTo(FEATURES.access);
     }
+    const isGrantsOnly = access.isGrantsOnly || end.access.isGrantsOnly;
+    if (isGrantsOnly && end.features.level < FEATURES.grantsOnly.level) {
+      base.features.raiseTo(FEATURES.grantsOnly);
+    }
     if (!isSuspended || (!isInUse && features.level < FEATURES.access.level)) {
       return;
     }

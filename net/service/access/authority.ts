@@ -30,7 +30,7 @@ import { appliesToResource } from "../rules/action_rules.ts";
 import { holds } from "../rules/holds.ts";
 import { toTokenId } from "./entries.ts";
 import { type AccessPlan, isRemoved } from "./plan.ts";
-import { ALL_PERMISSIONS, EVERYONE, listDenials } from "./recovery.ts";
+import { ALL_PERMISSIONS, EVERYONE } from "./recovery.ts";
 import type { ResolveContext } from "./resolve.ts";
 
 /** The common name of the certificates that `certs` issues to nodes. */
@@ -187,17 +187,11 @@ class Authority {
   #fileTokenSubjects: ReadonlySet<string> | undefined;
 
   constructor(plan: AccessPlan, context: ChangeContext) {
-    const { rules, view, subject } = context;
-    const removals = listDenials(view, EVERYONE).map((entry) => ({
-      operation: "remove" as const,
-      entry,
-    }));
+    const { rules, subject } = context;
     this.#context = context;
     this.#after = plan.view;
     this.#rulesAfter = rules.over(plan.view);
-    this.#rules = removals.length === 0
-      ? rules
-      : rules.over(view.preview(removals).view);
+    this.#rules = rules.withoutDenialsForEveryone();
     this.#isAdministrator = isAdministrator(rules, subject);
     this.#deleted = new Set(
       plan.effects.flatMap(({ after }) =>
@@ -240,6 +234,15 @@ class Authority {
       case "role":
       case "quota":
         return undefined;
+      case "setting":
+        // Without the setting, owners and readers regain access to these resources.
+        return effect.after === undefined
+          ? this.#checkHolds(
+            ALL_PERMISSIONS.filter(({ resource: { kind } }) =>
+              kind !== "log" && kind !== "cluster"
+            ),
+          )
+          : undefined;
       default:
         return this.#checkIdentity(entry, effect);
     }
@@ -405,6 +408,7 @@ function isAdministratorIfEnabled(
 function toTarget(entry: AccessEntry): Principal {
   if (entry.kind === "grant") return entry.principal;
   if (entry.kind === "role") return entry;
+  if (entry.kind === "setting") return EVERYONE;
   return entry.subject === "*"
     ? EVERYONE
     : { kind: "user", name: entry.subject };

@@ -3,9 +3,16 @@ import {
   encodeName,
   formatGrant,
 } from "../../../core/cluster/access/notation.ts";
-import type { AccessEntry } from "../../../core/cluster/access/types.ts";
+import type {
+  AccessEntry,
+  Setting,
+} from "../../../core/cluster/access/types.ts";
 import { toResource } from "../../access_fields.ts";
-import type { AccessInfo, AccessInput } from "../../access_types.ts";
+import type {
+  AccessInfo,
+  AccessInput,
+  AccessOutcome,
+} from "../../access_types.ts";
 
 /** The form of a token's ID. */
 export const TOKEN_ID_PATTERN = /^[0-9a-f]{12}$/;
@@ -16,7 +23,7 @@ export function toTokenId(hash: string): string {
 }
 
 /** Returns an entry without its hash, salt and keys. */
-export function toInfo(entry: AccessEntry): AccessInfo {
+export function toInfo(entry: Exclude<AccessEntry, Setting>): AccessInfo {
   switch (entry.kind) {
     case "token": {
       const { kind, hash, subject, untilMs, isRevoked, createdBy } = entry;
@@ -38,9 +45,19 @@ export function toInfo(entry: AccessEntry): AccessInfo {
   }
 }
 
+/** Returns the result of a change for an entry. */
+export function toOutcome(
+  outcome: AccessOutcome["outcome"],
+  entry: AccessEntry,
+): AccessOutcome {
+  return { outcome, entry: entry.kind === "setting" ? entry : toInfo(entry) };
+}
+
 /** Formats an entry, which need not be valid, for the audit log. */
 export function formatEntry(entry: AccessInput): string {
-  if (entry.kind === "role") return `role ${encodeName(entry.name)}`;
+  if (entry.kind === "role" || entry.kind === "setting") {
+    return `${entry.kind} ${encodeName(entry.name)}`;
+  }
   if (entry.kind === "grant") {
     const { effect = "allow", resource } = entry;
     return formatGrant({ ...entry, effect, resource: toResource(resource) });
@@ -55,7 +72,7 @@ export function formatEntry(entry: AccessInput): string {
 }
 
 function formatDetail(
-  entry: Exclude<AccessInput, { kind: "role" | "grant" }>,
+  entry: Exclude<AccessInput, { kind: "role" | "grant" | "setting" }>,
 ): string | undefined {
   switch (entry.kind) {
     case "user":

@@ -2,8 +2,8 @@
 import { Buffer } from "node:buffer";
 import { getEntryKey, joinKey } from "../../../core/cluster/access/codec.ts";
 import type {
-  AccessEntry,
   AccessView,
+  EntryOf,
 } from "../../../core/cluster/access/types.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { normalizeName, quoteName } from "../../../core/names.ts";
@@ -18,9 +18,9 @@ import { toInfo, toTokenId } from "./entries.ts";
 
 const PAGE_ENTRIES_MAX = 1_000;
 
-type Kind = AccessEntry["kind"];
+type Kind = AccessInfo["kind"];
 /** An entry and the position after it. */
-type Row = readonly [AccessEntry, string];
+type Row = readonly [EntryOf<Kind>, string];
 
 /** Returns one page of a listing. Throws `invalid_argument`. */
 export function listPage(
@@ -34,7 +34,11 @@ export function listPage(
       "Cannot list access: select a subject or a role, not both",
     );
   }
-  const { revision } = view;
+  const state = {
+    revision: view.revision,
+    isGrantsOnly: view.isGrantsOnly,
+    notes: [],
+  };
   const countMax = Math.min(limit || Infinity, PAGE_ENTRIES_MAX);
   const start = parsePage(page);
   const entries: AccessInfo[] = [];
@@ -45,13 +49,13 @@ export function listPage(
     for (const [entry, position] of select(view, { ...request, kind, after })) {
       if (entries.length === countMax) {
         const nextPage = Buffer.from(last).toString("base64url");
-        return { entries, nextPage, revision };
+        return { entries, nextPage, ...state };
       }
       entries.push(toInfo(entry));
       last = `${kind}:${position}`;
     }
   }
-  return { entries, nextPage: "", revision };
+  return { entries, nextPage: "", ...state };
 }
 
 function parsePage(page: string): { kind: Kind; position: string } {
@@ -94,7 +98,7 @@ function listOfRole(
   view: AccessView,
   kind: Kind,
   name: string,
-): Iterable<AccessEntry> {
+): Iterable<EntryOf<Kind>> {
   if (kind === "membership") return view.listMembers(name);
   const role = kind === "role" && view.find({ kind, name });
   return role ? [role] : [];

@@ -13,7 +13,7 @@ import type {
   AccessInfo,
   AccessOutcome,
 } from "../../access_types.ts";
-import { toInfo } from "./entries.ts";
+import { toInfo, toOutcome } from "./entries.ts";
 import type { ResolveContext } from "./resolve.ts";
 
 /** Maximum number of credentials that `listIssued` returns. */
@@ -59,10 +59,7 @@ export function planChanges(
     const removes = operation === "remove" || isRemoved(entry);
     const at = effects.findIndex(({ after }) => isRemoved(after) === removes);
     if (at < 0) {
-      return {
-        outcome: "unchanged",
-        entry: toInfo(preview.view.find(entry) ?? entry),
-      };
+      return toOutcome("unchanged", preview.view.find(entry) ?? entry);
     }
     const effect = effects.splice(at, 1)[0]!;
     positions.set(effect, index);
@@ -71,7 +68,7 @@ export function planChanges(
       : isRemoved(effect.before)
       ? "created"
       : "updated";
-    return { outcome, entry: toInfo(effect.after ?? effect.before!) };
+    return toOutcome(outcome, effect.after ?? effect.before!);
   });
   // The cascades of a change precede its own effect.
   const findChange = (effect: AccessEffect): number =>

@@ -12,6 +12,7 @@ import type {
   AccessChange,
   AccessView,
 } from "../../../core/cluster/access/types.ts";
+import { FEATURES } from "../../../core/cluster/feature_levels.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type {
   AccessChangeRequest,
@@ -32,7 +33,7 @@ import {
   checkLockout,
   checkNames,
 } from "./authority.ts";
-import { toInfo } from "./entries.ts";
+import { toOutcome } from "./entries.ts";
 import { listIssued, planChanges, toKey } from "./plan.ts";
 import { listRecoveryChanges } from "./recovery.ts";
 import { hashPasswords, resolveChanges } from "./resolve.ts";
@@ -43,7 +44,7 @@ const QUEUED_CHANGES_MAX = 200_000;
 const REQUEST_WEIGHT = 50;
 const REQUEST_ID_CHARS_MAX = 64;
 
-type Result = Omit<AccessChangeResult, "unconfirmed">;
+type Result = Omit<AccessChangeResult, "unconfirmed" | "notes">;
 
 /** A queued request. */
 interface Task {
@@ -123,7 +124,7 @@ export class AccessWriter {
     const unconfirmed = task.dryRun || result.revision === 0
       ? []
       : await findUnconfirmedMembers(this.#node);
-    return { ...result, unconfirmed };
+    return { ...result, unconfirmed, notes: [] };
   }
 
   /** Checks and applies a request. Returns undefined if the state has changed in between. */
@@ -137,10 +138,9 @@ export class AccessWriter {
     const requestId = toStoredId(request, resolved, context.subject);
     const appliedRevision = requestId && replica.access.findRequest(requestId);
     if (appliedRevision) {
-      const results = resolved.map(({ entry }) => ({
-        outcome: "unchanged" as const,
-        entry: toInfo(view.find(entry) ?? entry),
-      }));
+      const results = resolved.map(({ entry }) =>
+        toOutcome("unchanged", view.find(entry) ?? entry)
+      );
       const issued = await listIssued({ view, results }, context);
       return { results, issued, revision: appliedRevision, duplicate: true };
     }
@@ -166,6 +166,10 @@ export class AccessWriter {
       duplicate: false,
     };
     if (task.dryRun || plan.effects.length === 0) return result;
+    // Older versions cannot decode a setting, even in a change that has no effect.
+    if (resolved.some(({ entry }) => entry.kind === "setting")) {
+      await replica.featureGate.require(FEATURES.grantsOnly);
+    }
     const command = encodeAccessCommand({
       revision,
       requestId,

@@ -135,10 +135,13 @@ async function encodeState(
   { replica, timeSlicer }: RaftGroup,
   clientLevel: number,
 ): Promise<{ readonly index: number; readonly bytes: Uint8Array }> {
-  const { state, observed: { clusterLevel, openIds } } = await replica.capture
-    .take(() => inspectState(replica, clientLevel));
+  const { state, observed: { openIds, ...cluster } } = await replica.capture
+    .take(() => ({
+      ...inspectState(replica, clientLevel),
+      isGrantsOnly: replica.access.isGrantsOnly,
+    }));
   const bytes = await timeSlicer.run(
-    encodeStateForClient(state.sections, { clusterLevel, clientLevel }),
+    encodeStateForClient(state.sections, { ...cluster, clientLevel }),
   );
   return {
     index: state.lastIncluded.index,

@@ -21,24 +21,34 @@ export function authorizeCursor(
   }
 }
 
-/**
- * Throws `permission_denied` unless a caller may create a queue. The queue takes over
- * the cursor of the same name, so the caller must be permitted to use that too.
- */
+/** Throws `permission_denied` unless a caller may create a queue. */
 export function authorizeNewQueue(
   group: RaftGroup,
   caller: Caller,
   cursor: CursorRef,
 ): void {
-  authorizeCursor(group, caller, { cursor, access: "use" });
-  authorizeResource(group.guard, caller, {
-    resource: {
-      ...toResource(group, cursor),
-      kind: "queue",
-      createdBy: undefined,
-    },
-    access: "use",
-  });
+  for (const resource of resolveNewQueue(group, cursor)) {
+    authorizeResource(group.guard, caller, { resource, access: "use" });
+  }
+}
+
+/**
+ * Returns the resources whose rules apply to the creation of a queue. The queue is last.
+ * It takes over the cursor of the same name, so the rules of that cursor apply too.
+ */
+export function resolveNewQueue(
+  group: RaftGroup,
+  cursor: CursorRef,
+): Resource[] {
+  const taken = resolveResources(group, cursor).map((resource) => ({
+    ...resource,
+    isImplied: resource.kind === "cursor" && resource.createdBy === undefined,
+  }));
+  return [...taken, {
+    ...toResource(group, cursor),
+    kind: "queue",
+    createdBy: undefined,
+  }];
 }
 
 /** Throws `permission_denied` if an action that is open to all readers is denied on a cursor. */
@@ -86,7 +96,11 @@ export function resolveResources(
     : undefined;
   return groupId === undefined
     ? [resource]
-    : [resource, { ...resource, kind: "group", name: groupId }];
+    : [{ ...resource, isImplied: true }, {
+      ...resource,
+      kind: "group",
+      name: groupId,
+    }];
 }
 
 function toResource({ replica }: RaftGroup, cursor: CursorRef): Resource {

@@ -76,6 +76,7 @@ export class AccessRules {
   readonly #subjects = new Map<string, SubjectRules>();
   /** The generation of the state from which `#subjects` was filled. */
   #generation = 0;
+  #ignoresDenialsForEveryone = false;
 
   constructor(
     policy: AccessPolicy,
@@ -96,6 +97,13 @@ export class AccessRules {
     return new AccessRules(this.policy, { logs, topics, access });
   }
 
+  /** Returns the rules as they would be without the denials for everyone. */
+  withoutDenialsForEveryone(): AccessRules {
+    const rules = new AccessRules(this.policy, this.#state);
+    rules.#ignoresDenialsForEveryone = true;
+    return rules;
+  }
+
   /** Returns the rules that apply to a subject now. */
   getSubject(subject: string): SubjectRules {
     const { view } = this;
@@ -107,11 +115,15 @@ export class AccessRules {
     const user = view.findUser(subject);
     const grants = this.#listPrincipals(subject)
       .flatMap((principal) => view.grantIndex.get(principal) ?? []);
+    const ignored = this.#ignoresDenialsForEveryone &&
+      view.grantIndex.get(EVERYONE);
     const rules = {
       isRejected: user !== undefined && user.state !== "enabled",
       usesFile: !user?.isRecreated,
       allow: grants.map(({ allow }) => allow),
-      deny: grants.map(({ deny }) => deny).filter(({ isUsed }) => isUsed),
+      deny: grants.filter((own) => own !== ignored && own.deny.isUsed).map((
+        { deny },
+      ) => deny),
     };
     if (this.#subjects.size < CACHED_SUBJECTS_MAX) {
       this.#subjects.set(subject, rules);

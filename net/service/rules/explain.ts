@@ -3,7 +3,10 @@ import { type Action, getUseAction } from "../../../core/actions.ts";
 import { formatGrant } from "../../../core/cluster/access/notation.ts";
 import type { Grant, GrantQuery } from "../../../core/cluster/access/types.ts";
 import { toGroupResource } from "../consumer_groups/group_store.ts";
-import { resolveResources } from "../consumers/cursor_access.ts";
+import {
+  resolveNewQueue,
+  resolveResources,
+} from "../consumers/cursor_access.ts";
 import { ANY_LOG } from "../guard.ts";
 import { type Access, decideAccess, type Resource } from "../ownership.ts";
 import type { RaftGroup } from "../raft_group.ts";
@@ -121,8 +124,10 @@ function findResources(
   }
   const logId = logs.findId(log);
   if (logId === undefined) return [{ ...resource, createdBy: undefined }];
-  const found = resolveResources(group, { logId, name });
-  return kind === "queue" && queues.get({ logId, name }) === undefined
-    ? [{ ...found[0]!, kind, name, createdBy: undefined }, ...found]
-    : found;
+  const cursor = { logId, name };
+  const found = kind === "queue" && queues.get(cursor) === undefined
+    ? resolveNewQueue(group, cursor)
+    : resolveResources(group, cursor);
+  // The last resource is the most specific, so its rule is the reason.
+  return found.reverse();
 }

@@ -30,20 +30,42 @@ export function checkNotDenied(
   throw denialError(`${subject} not permitted to ${action} ${name}`, denial);
 }
 
-/** Throws `permission_denied` if one of some actions is denied on any resource. */
+/**
+ * Throws `permission_denied` if one of some actions is denied on any resource, unless
+ * the caller could lift that denial.
+ */
 export function checkNoneDenied(
   { rules }: Guard,
   { subject = "" }: Caller,
   actions: readonly Action[],
 ): void {
   const denial = rules?.listDenials(subject).find((grant) =>
-    actions.some((action) => deniesAction(grant, action))
+    actions.some((action) => deniesAction(grant, action)) &&
+    !mayLift(rules, subject, grant)
   );
   if (denial === undefined) return;
   throw denialError(
     `${subject} not permitted to back up or restore the whole cluster`,
     denial,
   );
+}
+
+/** Reports whether a denial is for everyone, and a subject is an administrator who may remove it. */
+function mayLift(
+  rules: AccessRules,
+  subject: string,
+  { principal, resource, action }: Grant,
+): boolean {
+  return principal.kind === "everyone" &&
+    rules.decide(subject, ANY_LOG, "admin").isAllowed &&
+    holds(rules.withoutDenialsForEveryone(), subject, resource, action);
+}
+
+/** Reports whether a subject may back up the whole cluster. */
+export function mayBackUp(rules: AccessRules, subject: string): boolean {
+  return rules.decide(subject, ANY_LOG, "admin").isAllowed &&
+    findExportDenial(rules, subject, ANY_LOG) === undefined &&
+    hasExportGrant(rules, subject, ANY_LOG);
 }
 
 /**
@@ -58,20 +80,49 @@ export function authorizeExport(
   const { rules } = guard;
   const { subject = "" } = caller;
   if (rules === undefined) return;
-  if (log === ANY_LOG) {
-    checkNoneDenied(guard, caller, ["consume", "describe", "describe-configs"]);
-  } else checkNotDenied(guard, caller, log, "consume");
-  if (rules.findFileAllowance(subject, ANY_LOG, "admin")) return;
-  const isAllowed = (["admin", "consume"] as const).some((action) =>
+  const summary = `${subject} not permitted to back up ${
+    log === ANY_LOG ? "all logs" : log
+  }`;
+  const denial = findExportDenial(rules, subject, log);
+  if (denial !== undefined) throw denialError(summary, denial);
+  if (hasExportGrant(rules, subject, log)) return;
+  throw missingGrantError(guard, summary, {
+    subject,
+    resource: ALL_LOGS,
+    action: "consume",
+  });
+}
+
+/** Returns a denial that keeps a subject from backing up a log, or the cluster for `ANY_LOG`. */
+function findExportDenial(
+  rules: AccessRules,
+  subject: string,
+  log: string,
+): Grant | undefined {
+  const actions: readonly Action[] = log === ANY_LOG
+    ? ["consume", "describe", "describe-configs"]
+    : ["consume"];
+  const binds = (grant: Grant): boolean =>
+    actions.some((action) => deniesAction(grant, action)) &&
+    !mayLift(rules, subject, grant);
+  if (log === ANY_LOG) return rules.listDenials(subject).find(binds);
+  return rules.getSubject(subject).deny
+    .map((denials) => rules.findLogDenial(denials, log, "consume", binds))
+    .find((denial) => denial !== undefined);
+}
+
+function hasExportGrant(
+  rules: AccessRules,
+  subject: string,
+  log: string,
+): boolean {
+  if (rules.findFileAllowance(subject, ANY_LOG, "admin")) return true;
+  // `findExportDenial` decides which of the denials for everyone apply.
+  const lifted = rules.withoutDenialsForEveryone();
+  return (["admin", "consume"] as const).some((action) =>
     log === ANY_LOG
-      ? holds(rules, subject, ALL_LOGS, action)
-      : rules.decide(subject, log, action).isAllowed
-  );
-  if (isAllowed) return;
-  throw missingGrantError(
-    guard,
-    `${subject} not permitted to back up ${log === ANY_LOG ? "all logs" : log}`,
-    { subject, resource: ALL_LOGS, action: "consume" },
+      ? holds(lifted, subject, ALL_LOGS, action)
+      : lifted.decide(subject, log, action).isAllowed
   );
 }
 

@@ -120,6 +120,19 @@ export interface Disk {
    * copy of the entire device.
    */
   createdMs?(path: string): number | undefined;
+  /** Returns the attributes of a file or directory. Throws if it does not exist. */
+  stat?(path: string): FileAttributes;
+}
+
+/** The attributes that a file system keeps for a file or directory. */
+export interface FileAttributes {
+  readonly inode: number;
+  /** The absolute path, without symbolic links. */
+  readonly realPath: string;
+  /** The time of the last write (mtime), which a copy may preserve. */
+  readonly modifiedMs: number;
+  /** The time of the last change of the inode (ctime), which no program can set. */
+  readonly changedMs: number;
 }
 
 /** A disk on which space can be reserved. */

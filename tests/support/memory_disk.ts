@@ -12,6 +12,7 @@ import type {
   AllocatingDisk,
   DirectoryEntry,
   DiskFile,
+  FileAttributes,
   Random,
 } from "../../core/env.ts";
 import { parentDirectory } from "../../core/disk/directories.ts";
@@ -47,6 +48,12 @@ export class MemoryDisk implements AllocatingDisk {
   allowsPadding = false;
   /** The creation time of all files. A change makes them look like copies. */
   filesCreatedMs = 1;
+  /** Whether the file system reports creation times, which ramfs does not. */
+  hasCreationTimes = true;
+  /** The offsets of all inode numbers and change times, and the mount point. */
+  attributes = { inode: 0, changedMs: 0, mountPoint: "" };
+  /** The attribute that each power loss changes, as a remount or a chown does. */
+  unstableAttribute: "inode" | "changedMs" | undefined;
   /** The operation that brings `operationCount` to this value fails. */
   failOperation = Infinity;
   /** Total number of bytes read from files. */
@@ -188,8 +195,19 @@ export class MemoryDisk implements AllocatingDisk {
     return this.capacityBytes - this.#usedBytes();
   }
 
-  createdMs(_path: string): number {
-    return this.filesCreatedMs;
+  createdMs(_path: string): number | undefined {
+    return this.hasCreationTimes ? this.filesCreatedMs : undefined;
+  }
+
+  stat(path: string): FileAttributes {
+    if (!this.exists(path)) throw notFound(path);
+    const { inode, changedMs, mountPoint } = this.attributes;
+    return {
+      inode: this.filesCreatedMs * 1_000_000 + inode,
+      realPath: mountPoint + path,
+      modifiedMs: 1,
+      changedMs: this.filesCreatedMs + changedMs,
+    };
   }
 
   overwritesInPlace(_path: string): boolean {
@@ -207,6 +225,7 @@ export class MemoryDisk implements AllocatingDisk {
    */
   crash(random: Random): void {
     this.#cacheNumber += 1;
+    if (this.unstableAttribute) this.attributes[this.unstableAttribute] += 1;
     this.#end();
     for (const changes of this.#pendingNames.values()) {
       for (const change of changes) {
@@ -279,6 +298,9 @@ export class MemoryDisk implements AllocatingDisk {
     copy.#cacheNumber = this.#cacheNumber + 1;
     copy.allowsPadding = this.allowsPadding;
     copy.filesCreatedMs = this.filesCreatedMs;
+    copy.hasCreationTimes = this.hasCreationTimes;
+    copy.attributes = { ...this.attributes };
+    copy.unstableAttribute = this.unstableAttribute;
     for (const directory of this.#directories) {
       copy.#directories.add(directory);
       copy.#durableDirectories.add(directory);

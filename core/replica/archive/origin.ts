@@ -1,13 +1,13 @@
 /**
  * Detects that a replica's directory is a copy. While the original is stopped or
  * idle, its copy has the same history, so the archive alone cannot tell them apart.
- * The file "origin" records when the directory was created. The layout is permanent.
+ * The file "origin" records the `DirectoryIdentity`. The layout is permanent.
  *
  *   magic "plw", version 1 | crc u32 of the rest | creation time |
- *   prefix | index | time | released term
+ *   prefix | index | time | released term | marks
  *
  * The prefix, index and time are those of a `Suspicion`, with an empty prefix if there
- * is none. Version 0.6.0 omits and ignores the released term.
+ * is none. Version 0.6.0 omits and ignores the released term, and 0.7.0 the marks.
  * Numbers are varints, and the prefix has a one-byte length.
  */
 import type { Head } from "../../archive/owner_objects.ts";
@@ -16,6 +16,14 @@ import { openEnvelope, sealEnvelope } from "../../envelope.ts";
 import { isProglogError } from "../../errors.ts";
 import type { Log } from "../../log/log.ts";
 import type { ReplicaOptions } from "../types.ts";
+import {
+  createAnchor,
+  type DirectoryIdentity,
+  equalIdentities,
+  isCopy,
+  MARKS,
+  readIdentity,
+} from "./directory_identity.ts";
 
 const FILE_NAME = "origin";
 const MAGIC = 0x706c7701;
@@ -41,7 +49,6 @@ export class Origin {
   readonly #parts: OriginParts;
   /** The state of the node when it was opened. */
   readonly #opened: Omit<Suspicion, "prefix">;
-  #createdMs = 0;
   #suspicion = NO_SUSPICION;
   #releasedTerm = 0;
   #isNew = false;
@@ -60,22 +67,26 @@ export class Origin {
     const source = this.#path;
     const bytes = readWholeFile(disk, source);
     const reader = bytes && openEnvelope(bytes, { magic: MAGIC, source });
-    const recordedMs = reader?.varint() ?? 0;
-    if (reader !== undefined) {
-      this.#suspicion = {
-        prefix: reader.text(),
-        index: reader.varint(),
-        timeMs: reader.varint(),
-      };
-      if (!reader.isAtEnd) this.#releasedTerm = reader.varint();
-    }
     this.#isNew = reader === undefined;
-    this.#createdMs = disk.createdMs?.(directory) ?? recordedMs;
     this.#saving = Promise.resolve();
-    if (this.#createdMs === recordedMs) return this.#saving;
-    return this.#save(
-      recordedMs === 0 ? this.#suspicion : { ...this.#opened, prefix },
-    );
+    if (reader === undefined) return this.#save(NO_SUSPICION);
+    const createdMs = reader.varint();
+    this.#suspicion = {
+      prefix: reader.text(),
+      index: reader.varint(),
+      timeMs: reader.varint(),
+    };
+    if (!reader.isAtEnd) this.#releasedTerm = reader.varint();
+    const marks = reader.isAtEnd ? undefined : MARKS.read(reader);
+    const recorded: DirectoryIdentity = { createdMs, marks };
+    const current = readIdentity(disk, directory);
+    if (isCopy(current, { recorded, file: disk.stat?.(source) })) {
+      return this.#save({ ...this.#opened, prefix });
+    }
+    // Each mark may change once between two starts, so the file must follow them.
+    return equalIdentities(current, recorded)
+      ? this.#saving
+      : this.#save(this.#suspicion);
   }
 
   /** Whether `load` has been called. */
@@ -135,15 +146,20 @@ export class Origin {
 
   #save(suspicion: Suspicion): Promise<void> {
     this.#suspicion = suspicion;
-    const bytes = sealEnvelope(MAGIC, (writer) => {
-      writer.varint(this.#createdMs);
-      writer.text(suspicion.prefix);
-      writer.varint(suspicion.index);
-      writer.varint(suspicion.timeMs);
-      writer.varint(this.#releasedTerm);
-    });
-    const write = () =>
-      replaceFileDurably(this.#parts.options.disk, this.#path, bytes);
+    const { disk, directory } = this.#parts.options;
+    const write = async () => {
+      await createAnchor(disk, directory);
+      const { createdMs, marks } = readIdentity(disk, directory);
+      const bytes = sealEnvelope(MAGIC, (writer) => {
+        writer.varint(createdMs);
+        writer.text(suspicion.prefix);
+        writer.varint(suspicion.index);
+        writer.varint(suspicion.timeMs);
+        writer.varint(this.#releasedTerm);
+        if (marks !== undefined) MARKS.write(writer, marks);
+      });
+      await replaceFileDurably(disk, this.#path, bytes);
+    };
     return this.#saving = Promise.resolve(this.#saving).then(write).catch(
       (error) => {
         // The next start finds the same difference again.

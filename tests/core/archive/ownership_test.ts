@@ -8,8 +8,11 @@ import { ArchiveWorld, CHECK_INTERVAL_MS, CLUSTER } from "./archive_world.ts";
 const FORCE = { dryRun: false };
 
 /** Returns a single node that has packs, and keeps no history in the archive. */
-async function createPacked({ honoursConditions = true } = {}) {
+async function createPacked(
+  { honoursConditions = true, hasCreationTimes = true } = {},
+) {
   const cluster = await ArchiveWorld.createWithoutArchive(["a"]);
+  cluster.world.node("a").disk.hasCreationTimes = hasCreationTimes;
   cluster.bucket.honoursConditions = honoursConditions;
   await cluster.enable({ archiveKeepMs: 0 });
   await cluster.produce(60);
@@ -38,29 +41,33 @@ function downgradeArchive({ bucket }: ArchiveWorld) {
   }
 }
 
-Deno.test("a copied directory changes nothing, even if it starts before the original", async () => {
-  await using cluster = await createPacked();
-  await cluster.world.stop("a");
-  const { objects } = cluster.listPrefix();
-  cluster.copyDisk("a", "copy", "files");
-  await cluster.openCopy("copy");
-  await cluster.world.stop("copy");
-  // The suspicion outlasts a restart.
-  const copy = await cluster.openCopy("copy");
-  await eraseAll(cluster, copy);
-  await cluster.untilProblem(copy, "archive_copy");
-  await assert.rejects(
-    cluster.time.settled(copy.replica.archiveOwnership.resetBackup(FORCE)),
-    /copied or moved/,
-  );
-  assert.deepEqual(cluster.listPrefix().objects, objects);
-  assert.equal(copy.replica.archiveStatus.restorableToMs, undefined);
-  const original = await cluster.open("a");
-  assert.deepEqual(await cluster.world.readValues(original), cluster.values);
-  await cluster.produce(3);
-  await cluster.backUp();
-  assert.deepEqual(await cluster.readRestored(), cluster.values);
-});
+for (const hasCreationTimes of [true, false]) {
+  const kind = hasCreationTimes ? "with" : "without";
+
+  Deno.test(`a copied directory changes nothing, even if it starts before the original, ${kind} creation times`, async () => {
+    await using cluster = await createPacked({ hasCreationTimes });
+    await cluster.world.stop("a");
+    const { objects } = cluster.listPrefix();
+    cluster.copyDisk("a", "copy", "files");
+    await cluster.openCopy("copy");
+    await cluster.world.stop("copy");
+    // The suspicion outlasts a restart.
+    const copy = await cluster.openCopy("copy");
+    await eraseAll(cluster, copy);
+    await cluster.untilProblem(copy, "archive_copy");
+    await assert.rejects(
+      cluster.time.settled(copy.replica.archiveOwnership.resetBackup(FORCE)),
+      /copied or moved/,
+    );
+    assert.deepEqual(cluster.listPrefix().objects, objects);
+    assert.equal(copy.replica.archiveStatus.restorableToMs, undefined);
+    const original = await cluster.open("a");
+    assert.deepEqual(await cluster.world.readValues(original), cluster.values);
+    await cluster.produce(3);
+    await cluster.backUp();
+    assert.deepEqual(await cluster.readRestored(), cluster.values);
+  });
+}
 
 Deno.test("a moved directory continues in its prefix after claim()", async () => {
   await using cluster = await createPacked();

@@ -97,8 +97,8 @@ export const OWNERSHIP_MUTANTS: readonly Mutant[] = [
     name: "copied_directory_takes_the_prefix",
     edits: [{
       file: "core/replica/archive/origin.ts",
-      find: "recordedMs === 0 ?",
-      replace: "recordedMs >= 0 ?",
+      find: "return this.#save({ ...this.#opened, prefix });",
+      replace: "return this.#save(this.#suspicion);",
     }],
     killers: [OWNERSHIP],
   },

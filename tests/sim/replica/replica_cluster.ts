@@ -353,6 +353,10 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeObserver {
       reserveBytes: this.localFaults.reserveBytes,
     });
     node.disk.allowsPadding = this.#options.seed % 2 === 0;
+    node.disk.hasCreationTimes = this.#options.seed % 3 !== 0;
+    node.disk.unstableAttribute = this.#options.seed % 4 < 2
+      ? "inode"
+      : "changedMs";
     this.nodes.set(id, node);
     this.addHost(clockSkew, {
       name: id,

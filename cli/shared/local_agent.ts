@@ -1,10 +1,10 @@
-/** Points a command at the local agent if no address is configured. */
+/** Points a command at the local agents if no address is configured. */
 import { formatEndpoint } from "../../core/address.ts";
 import { isProglogError } from "../../core/errors.ts";
 import { configDirectory } from "../../net/auth/security_files.ts";
 import {
   findAgentCertificates,
-  findLocalAgent,
+  findLocalTarget,
   type LocalAgent,
 } from "../../net/settings/local_agent.ts";
 import type { Environment } from "../../net/settings/sources.ts";
@@ -12,10 +12,16 @@ import { optionSource, setOption } from "../options/commander.ts";
 import type { ClientCommand } from "../options/options.ts";
 import { printNotice } from "../terminal/output.ts";
 
+/** The commands that act on the one agent at --addr, and not on its cluster. */
+const SINGLE_AGENT_COMMANDS: readonly string[] = [
+  "drain",
+  "leave",
+  "log-level",
+];
+
 /**
- * Sets the command's address and certificates to those of the local agent.
- * Exits with a usage error if several agents are running and none has the
- * default address.
+ * Sets the command's addresses and certificates to those of the local agents.
+ * Exits with a usage error if it cannot tell which agents to use.
  */
 export async function useLocalAgent(
   command: ClientCommand,
@@ -23,16 +29,17 @@ export async function useLocalAgent(
 ): Promise<void> {
   const [defaultAddress] = command.opts().addr;
   if (optionSource(command, "addr") !== "default" || !defaultAddress) return;
-  const localAgent = await findLocalAgent(defaultAddress, env, "--addr").catch(
-    (error) => {
-      if (!isProglogError(error, "invalid_argument")) throw error;
-      return command.error(error.message);
-    },
-  );
-  if (localAgent === undefined) return;
-  const { agent, address } = localAgent;
-  if (address !== defaultAddress) {
-    setOption(command, "addr", { value: [address], source: "agent" });
+  const local = await findLocalTarget(defaultAddress, env, {
+    settingName: "--addr",
+    scope: SINGLE_AGENT_COMMANDS.includes(command.name()) ? "agent" : "cluster",
+  }).catch((error) => {
+    if (!isProglogError(error, "invalid_argument")) throw error;
+    return command.error(error.message);
+  });
+  if (local === undefined) return;
+  const { agent, addresses } = local;
+  if (addresses.some((address) => address !== defaultAddress)) {
+    setOption(command, "addr", { value: [...addresses], source: "agent" });
   }
   useCertificates(command, agent, env);
 }

@@ -15,6 +15,7 @@ export class IdentityPart implements Part {
   readonly #host: Pick<Host, "disk" | "random" | "logger">;
   #file: NodeFile | undefined;
   #clusterId = "";
+  readonly #joined = Promise.withResolvers<void>();
 
   constructor(
     options: Pick<AgentOptions, "dataDirectory">,
@@ -29,6 +30,11 @@ export class IdentityPart implements Part {
     return this.#clusterId;
   }
 
+  /** A promise that resolves when `adopt` has stored the ID of a cluster. */
+  get joined(): Promise<void> {
+    return this.#joined.promise;
+  }
+
   /** The ID of this node, or an empty string until the part has started. */
   get nodeId(): string {
     return this.#file?.nodeId ?? "";
@@ -41,6 +47,7 @@ export class IdentityPart implements Part {
   async adopt(clusterId: string): Promise<void> {
     await this.#file?.adopt(clusterId);
     this.#clusterId = this.#file?.clusterId ?? "";
+    this.#joined.resolve();
   }
 
   async start(): Promise<void> {

@@ -21,7 +21,7 @@ import {
 } from "./connection.ts";
 import {
   findAgentCertificates,
-  findLocalAgent,
+  findLocalTarget,
   type LocalAgent,
 } from "./local_agent.ts";
 import {
@@ -79,11 +79,14 @@ export async function discoverCluster(
 ): Promise<DiscoveredCluster> {
   const { settings, context } = await readSettings(env);
   const configuredAddresses = readAddresses(settings("addr"));
-  const localAgent = configuredAddresses === undefined
-    ? await findLocalAgent(defaultAddress, env, toVariableName("addr"))
+  const local = configuredAddresses === undefined
+    ? await findLocalTarget(defaultAddress, env, {
+      settingName: toVariableName("addr"),
+      scope: "cluster",
+    })
     : undefined;
   const endpoints = configuredAddresses ??
-    [localAgent?.address ?? defaultAddress];
+    local?.addresses ?? [defaultAddress];
   const cluster = {
     addrs: endpoints.map(formatEndpoint),
     clusterId: getSingleValue(settings("cluster-id")),
@@ -96,7 +99,7 @@ export async function discoverCluster(
   const tls = findTlsFiles(settings, {
     needs: bearer ? "ca" : needs,
     env,
-    agent: localAgent?.agent,
+    agent: local?.agent,
   });
   return { ...cluster, tls, ...(bearer && { bearer }) };
 }

@@ -1,11 +1,11 @@
 /**
- * Finds the agent on this machine for clients that are given no address. Each
- * agent writes a record, a small JSON file with its address and its config
- * directory, to a runtime directory. If a server listens at the default
- * address, clients use it and ignore the agents at other addresses.
+ * Finds the agents on this machine for clients that are given no address. Each
+ * agent writes a record, a small JSON file with its address, its cluster and its
+ * config directory, to a runtime directory. If a server listens at the default
+ * address, clients use its cluster and ignore the agents of other clusters.
  */
 import { networkInterfaces } from "node:os";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import {
   type Endpoint,
   formatEndpoint,
@@ -37,6 +37,17 @@ export interface LocalAgent {
   readonly address: Endpoint;
   /** The directory with the agent's certificates and keys. */
   readonly configDirectory: string;
+  /** The ID of its cluster. Empty before it has joined one, and before version 0.8.0. */
+  readonly clusterId: string;
+  /** When the record was written, in Unix milliseconds; 0 before version 0.8.0. */
+  readonly writtenMs: number;
+}
+
+/** The local agents that a client uses. */
+export interface LocalTarget {
+  /** The agent at the first address. */
+  readonly agent: LocalAgent;
+  readonly addresses: readonly Endpoint[];
 }
 
 /** The runtime directory of the systemd service. */
@@ -47,7 +58,7 @@ const SYSTEM_DIRECTORY = "/run/proglog";
  * returns a function that removes it. Throws if none is writable.
  */
 export function writeAgentRecord(
-  agent: Omit<LocalAgent, "configDirectory"> & {
+  agent: Omit<LocalAgent, "configDirectory" | "writtenMs"> & {
     readonly dataDirectory: string;
   },
   env: Environment,
@@ -62,7 +73,9 @@ export function writeAgentRecord(
     name,
     listens_at: formatEndpoint(agent.listenAddress),
     address: formatEndpoint(agent.address),
-    config_dir: configDirectory(env),
+    config_dir: resolve(configDirectory(env)),
+    cluster_id: agent.clusterId,
+    written_ms: Date.now(),
   });
   let failure: unknown;
   for (const directory of directories) {
@@ -96,35 +109,46 @@ function listRuntimeDirectories(env: Environment): string[] {
 }
 
 /**
- * Returns the local agent to use and the address to dial, or undefined if no
- * record matches a running agent. If `defaultAddress` accepts connections, only
- * the agent that listens there is considered. Otherwise, if several agents are
- * running, it throws `invalid_argument` with a message that suggests setting
- * `settingName`.
+ * Returns the local agents to use, or undefined if no record matches a running agent.
+ * The agent at `defaultAddress` selects the target if that address accepts connections.
+ * Otherwise, if there are several targets, it throws `invalid_argument` with a message
+ * that suggests setting `settingName`.
  */
-export async function findLocalAgent(
+export async function findLocalTarget(
   defaultAddress: Endpoint,
   env: Environment,
-  settingName: string,
-): Promise<{ agent: LocalAgent; address: Endpoint } | undefined> {
+  { settingName, scope }: {
+    readonly settingName: string;
+    /** Whether all agents of a cluster are one target, or each agent is its own. */
+    readonly scope: "cluster" | "agent";
+  },
+): Promise<LocalTarget | undefined> {
   const recorded = readAgentRecords(env);
   if (recorded.length === 0) return undefined;
+  const isSameTarget = (a: LocalAgent, b: LocalAgent): boolean =>
+    scope === "cluster" && a.clusterId !== "" && a.clusterId === b.clusterId;
   if (await probeAddress(defaultAddress) === undefined) {
     const agent = recorded.find(({ listenAddress }) =>
       acceptsConnectionsTo(listenAddress, defaultAddress)
     );
-    return agent && { agent, address: defaultAddress };
+    if (agent === undefined) return undefined;
+    const peers = await filterRunning(
+      recorded.filter((other) => other !== agent && isSameTarget(agent, other)),
+    );
+    const addresses = peers.map(({ address }) => address);
+    return { agent, addresses: [defaultAddress, ...addresses] };
   }
   const running = await filterRunning(recorded);
-  const [agent, ...otherAgents] = running;
-  if (otherAgents.length === 0) {
-    return agent && { agent, address: agent.address };
+  const addresses = running.map(({ address }) => address);
+  const [agent, ...others] = running;
+  if (agent === undefined) return undefined;
+  if (others.every((other) => isSameTarget(agent, other))) {
+    return { agent, addresses };
   }
-  const addresses = running.map(({ address }) => formatEndpoint(address));
   throw new ProglogError(
     "invalid_argument",
     `${running.length} agents are running on this machine: use ${settingName} to choose one of ${
-      addresses.join(", ")
+      addresses.map(formatEndpoint).join(", ")
     }`,
   );
 }
@@ -136,9 +160,8 @@ function readAgentRecords(env: Environment): LocalAgent[] {
       .flatMap((name) =>
         parseRecord(tryReadText(join(directory, name)) ?? "") ?? []
       )
-  );
-  // Keep the first record of each address. An agent that was killed may have
-  // left a stale one in another directory.
+  ).sort((a, b) => b.writtenMs - a.writtenMs);
+  // Keep the newest record of each address: a killed agent leaves a stale one.
   const addresses = agents.map(({ listenAddress }) =>
     formatEndpoint(listenAddress)
   );
@@ -161,7 +184,8 @@ function tryListNames(directory: string): string[] | undefined {
 }
 
 function parseRecord(text: string): LocalAgent | undefined {
-  const { name, listens_at, address, config_dir } = parseObject(text);
+  const { name, listens_at, address, config_dir, cluster_id, written_ms } =
+    parseObject(text);
   const listenAddress = parseEndpoint(`${listens_at}`);
   const advertisedAddress = parseEndpoint(`${address}`);
   return listenAddress === undefined || advertisedAddress === undefined
@@ -171,6 +195,8 @@ function parseRecord(text: string): LocalAgent | undefined {
       listenAddress,
       address: advertisedAddress,
       configDirectory: `${config_dir}`,
+      clusterId: `${cluster_id ?? ""}`,
+      writtenMs: Number(written_ms) || 0,
     };
 }
 
@@ -184,8 +210,8 @@ function parseObject(text: string): Record<string, unknown> {
 }
 
 /**
- * Returns the agents that accept connections. A record is stale if its agent
- * was killed or the machine no longer has its address.
+ * Returns the agents that accept connections, sorted by name. A record is stale if
+ * its agent was killed or the machine no longer has its address.
  */
 async function filterRunning(
   agents: readonly LocalAgent[],
@@ -200,7 +226,8 @@ async function filterRunning(
       probeAddress({ host: isWildcardAddress(host) ? "localhost" : host, port })
     ),
   );
-  return localAgents.filter((_, index) => failures[index] === undefined);
+  return localAgents.filter((_, index) => failures[index] === undefined)
+    .sort((a, b) => a.name < b.name ? -1 : 1);
 }
 
 /**

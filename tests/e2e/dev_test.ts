@@ -42,15 +42,17 @@ async function checkDevCluster(
     /node-\d exited, see its log above\. Stop the process/,
   );
 
-  await killAgent(workspace.path("dev/node-2"));
-  await first.untilPrinted("node-2 exited; the cluster works as long as");
-  const client = { env: { CONFIG_DIR: workspace.path("dev/config") } };
-  const addr = ["--addr", `127.0.0.1:${args[4]}`];
-  const produced = await workspace.run(["produce", "x", ...addr], client);
+  assert.match(first.text, /Unlike a plain `proglog agent`.*--auto-create/s);
+
+  await killAgent(workspace.path("dev/node-1"));
+  await first.untilPrinted("node-1 exited; the cluster works as long as");
+  const exports = /^ +export (.*)$/m.exec(first.text)[1].split(" ");
+  const env = Object.fromEntries(exports.map((text) => text.split("=")));
+  const produced = await workspace.run(["produce", "x"], { env });
   assert.equal(produced.stdout, "0\n", produced.stderr);
 
   assert.equal(await first.stop(), 0);
-  assert.doesNotMatch(first.text, /node-[13] exited/);
+  assert.doesNotMatch(first.text, /node-[23] exited/);
 }
 
 testWith(

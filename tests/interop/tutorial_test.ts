@@ -65,7 +65,7 @@ testWith(
           assert.match(output, /a signup is stored/);
         });
       }
-      const nodes = user.start(findBlock("dev"));
+      let nodes = user.start(findBlock("dev"));
       try {
         await t.step("dev", () =>
           nodes.waitForOutput("Three agents are running"));
@@ -105,11 +105,37 @@ testWith(
             await worker.interrupt();
           }
         });
+        for (const name of ["node-1", "node-2", "node-3"]) {
+          await t.step(`kill ${name}`, async () => {
+            if (name !== "node-1") {
+              await nodes.interrupt();
+              nodes = user.start(findBlock("dev"));
+              await nodes.waitForOutput("Three agents are running");
+            }
+            await killAgent(name);
+            const output = await user.run(`${exports}
+              proglog produce --log orders/eu "without ${name}"
+              node read.mjs`);
+            assert.match(output, new RegExp(`^\\d without ${name}$`, "m"));
+          });
+        }
       } finally {
         await t.step("Ctrl-C", async () => void await nodes.interrupt());
       }
     }),
 );
+
+/** Kills an agent in the test's namespace, as the keys of `proglog dev` do. */
+async function killAgent(name: string): Promise<void> {
+  const output = await runProgram("ip", ["netns", "pids", NAMESPACE]);
+  const pids = new TextDecoder().decode(output).trim().split("\n").filter((
+    pid,
+  ) =>
+    Deno.readTextFileSync(`/proc/${pid}/cmdline`).split("\0").includes(name)
+  );
+  assert.equal(pids.length, 1, name);
+  Deno.kill(Number(pids[0]), "SIGKILL");
+}
 
 /** Views the records in the console and appends one. */
 async function browse(user: UserShell, command: string): Promise<void> {

@@ -102,12 +102,17 @@ async function runAgent(
     throw withStartHint(error, options);
   });
   handleReloadSignal = () => reloadSettings(command, { agent, logger });
-  const unregister = registerLocalAgent(options, agent, logger);
+  let unregister = registerLocalAgent(options, agent, logger);
   try {
-    const { failure, leftCluster } = agent;
+    const { failure, leftCluster, joinedCluster } = agent;
     // If the agent fails, this throws and skips the graceful stop, during which
     // the agent could acknowledge further writes and then lose them.
-    const cause = await Promise.race([stopSignal, failure, leftCluster]);
+    const ended = Promise.race([stopSignal, failure, leftCluster]);
+    if (await Promise.race([ended, joinedCluster]) === undefined) {
+      // The first record may lack the ID of the cluster.
+      unregister = registerLocalAgent(options, agent, logger);
+    }
+    const cause = await ended;
     logger.info(LOG_MESSAGES.stopping, { cause });
   } finally {
     unregister();
@@ -130,7 +135,13 @@ function registerLocalAgent(
   const listenAddress = { host, port: agent.rpcPort };
   try {
     return writeAgentRecord(
-      { name, dataDirectory, listenAddress, address },
+      {
+        name,
+        dataDirectory,
+        listenAddress,
+        address,
+        clusterId: agent.clusterId,
+      },
       getEnv,
     );
   } catch (error) {

@@ -250,10 +250,16 @@ async function waitUntilReady(
   return "timeout";
 }
 
+function listRpcAddresses(basePort: number): string[] {
+  return Array.from(
+    { length: NODE_COUNT },
+    (_, n) => `127.0.0.1:${basePort + 2 * n}`,
+  );
+}
+
 function createDevClient(options: DevOptions): ProglogClient {
-  const ports = [0, 2, 4].map((offset) => options.basePort + offset);
   return createClient({
-    addrs: ports.map((port) => `127.0.0.1:${port}`),
+    addrs: listRpcAddresses(options.basePort),
     tls: clientTlsFiles(options),
     timeoutMs: 1_000,
   });
@@ -270,12 +276,14 @@ function clientTlsFiles({ directory }: DevOptions) {
 }
 
 function printInstructions(
-  { directory, basePort }: DevOptions,
+  options: DevOptions,
   kafkaHelp: string,
 ): void {
-  const addrFlag = basePort === BASE_PORT_DEFAULT
+  const { directory, basePort } = options;
+  // An agent of another cluster may listen at the default address.
+  const addrVariable = basePort === BASE_PORT_DEFAULT
     ? ""
-    : ` --addr 127.0.0.1:${basePort}`;
+    : ` PROGLOG_ADDR=${listRpcAddresses(basePort).join(",")}`;
   const keyHelp = isTerminal("stdin")
     ? `
 Keys: 1 2 3 kill or restart a node   l kill the leader   q quit
@@ -288,16 +296,31 @@ Kill one of them, and the others continue; Ctrl-C stops all.`;
     : "CONFIG_DIR";
   printLine(`Three agents are running. In another terminal:
 
-  export ${variable}=${resolve(directory, "config")}
-  proglog produce hello world${addrFlag}
-  proglog consume --follow${addrFlag}
-  proglog top${addrFlag}
-  proglog console${addrFlag}
+  export ${variable}=${resolve(directory, "config")}${addrVariable}
+  proglog produce hello world
+  proglog consume --follow
+  proglog top
+  proglog console
   curl http://127.0.0.1:${httpPort(basePort, 1)}/metrics
 
 ${kafkaHelp}
+
+Unlike a plain \`proglog agent\`, these agents run with:
+
+${formatDifferences(options).join("\n")}
 ${keyHelp}
 Data is kept in ${directory}.`);
+}
+
+/** Describes the flags that change how the agents treat a client. */
+function formatDifferences({ kafkaDefaults }: DevOptions): string[] {
+  return [
+    "  --auto-create     a write to a missing log creates it, instead of failing",
+    "  --kafka-addr      they serve Kafka clients",
+    ...kafkaDefaults
+      ? ["  --kafka-defaults  read_uncommitted consumers see open transactions"]
+      : [],
+  ];
 }
 
 function waitForInterrupt(): Promise<"interrupted"> {

@@ -195,13 +195,11 @@ function planNodeSteps(
 }
 
 function planCheck(nodes: readonly SurveyedNode[]): Step {
-  // Without --addr, a command finds an agent only if exactly one runs on its machine.
+  // Without --addr, a command finds an agent only if one runs on its machine.
   const local = nodes.filter(({ gossip: { host } }) =>
     findSourceAddress(host) === host
   );
-  const flags = local.length === 1
-    ? {}
-    : { addr: formatEndpoint(nodes[0]!.rpc) };
+  const flags = local.length > 0 ? {} : { addr: formatEndpoint(nodes[0]!.rpc) };
   return {
     machine: getHostName(),
     action: "check the cluster",

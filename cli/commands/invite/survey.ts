@@ -28,7 +28,7 @@ import { getEnv, getHostName } from "../../../net/os/process.ts";
 import { findSourceAddress } from "../../../net/os/routes.ts";
 import { KeyOperation } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { DEFAULT_ADDRESS } from "../../../net/settings/connection.ts";
-import { findLocalAgent } from "../../../net/settings/local_agent.ts";
+import { findLocalTarget } from "../../../net/settings/local_agent.ts";
 import { probeAddress } from "../../../net/settings/probe.ts";
 import {
   certificateHosts,
@@ -109,7 +109,10 @@ export async function coverAddress(
   if (isLoopback(host) || findSourceAddress(host) !== host) return false;
   const address = command.opts().addr[0] ?? DEFAULT_ADDRESS;
   const directory = configDirectory(getEnv);
-  const local = await findLocalAgent(address, getEnv, "--addr");
+  const local = await findLocalTarget(address, getEnv, {
+    settingName: "--addr",
+    scope: "agent",
+  });
   const out = local?.agent.configDirectory ?? directory;
   const path = join(out, SECURITY_FILES.server.certificate);
   const [certificate] = readInstalled(path);

@@ -4,8 +4,9 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import type { Command } from "commander";
-import type { Endpoint } from "../../../core/address.ts";
+import { type Endpoint, formatEndpoint } from "../../../core/address.ts";
 import { useLocalAgent } from "../../../cli/shared/local_agent.ts";
+import { discoverCluster } from "../../../net/settings/discover.ts";
 import { writeAgentRecord } from "../../../net/settings/local_agent.ts";
 import {
   addClientOptions,
@@ -50,11 +51,12 @@ class Machine {
     }
   }
 
-  registerAgent(name: string, endpoint: Endpoint): () => void {
+  registerAgent(name: string, endpoint: Endpoint, clusterId = ""): () => void {
     const address = {
       listenAddress: endpoint,
       address: endpoint,
       dataDirectory: name,
+      clusterId,
     };
     return writeAgentRecord({ name, ...address }, this.env("agents"));
   }
@@ -64,9 +66,9 @@ class Machine {
     return (await this.command()).opts();
   }
 
-  async command(): Promise<Command> {
+  async command(name = "ask"): Promise<Command> {
     const command = addClientOptions(
-      defineCommand("ask", { summary: "", examples: [] }),
+      defineCommand(name, { summary: "", examples: [] }),
     )
       .exitOverride().configureOutput({ writeErr: () => undefined });
     command.setOptionValueWithSource("addr", [this.defaultAddress], "default");
@@ -135,14 +137,65 @@ Deno.test("useLocalAgent() ignores killed agents and addresses of other machines
   ]);
 });
 
-Deno.test("useLocalAgent() fails if several local agents are running", async () => {
+Deno.test("useLocalAgent() fails unless all local agents are known to be of one cluster", async () => {
+  for (const [first, second] of [["", ""], ["c1", ""], ["c1", "c2"]]) {
+    using machine = new Machine({ defaultAddress: "silent" });
+    machine.registerAgent("log1", machine.listen("127.0.0.2"), first);
+    machine.registerAgent("log2", machine.listen("127.0.0.3"), second);
+    await assert.rejects(
+      machine.resolveOptions(),
+      /2 agents are running on this machine: use .* to choose one/,
+    );
+  }
+});
+
+Deno.test("useLocalAgent() and discoverCluster() use all running agents of one cluster", async () => {
   using machine = new Machine({ defaultAddress: "silent" });
-  machine.registerAgent("log1", machine.listen("127.0.0.2"));
-  machine.registerAgent("log2", machine.listen("127.0.0.3"));
-  await assert.rejects(
-    machine.resolveOptions(),
-    /2 agents are running on this machine: use .* to choose one/,
-  );
+  const { defaultAddress } = machine;
+  const running = [machine.listen("127.0.0.2"), machine.listen("127.0.0.3")];
+  machine.registerAgent("log1", defaultAddress, "c1");
+  machine.registerAgent("log2", running[0], "c1");
+  machine.registerAgent("log3", running[1], "c1");
+  assert.deepEqual((await machine.resolveOptions()).addr, running);
+  const env = machine.env("own");
+  const { addrs } = await discoverCluster({
+    needs: "none",
+    env,
+    defaultAddress,
+  });
+  assert.deepEqual(addrs, running.map(formatEndpoint));
+  for (const name of ["drain", "leave", "log-level"]) {
+    await assert.rejects(machine.command(name), /2 agents are running/);
+  }
+});
+
+Deno.test("useLocalAgent() adds only the agents of the cluster at the default address", async () => {
+  using machine = new Machine({ defaultAddress: "listens" });
+  const { defaultAddress } = machine;
+  const peer = machine.listen("127.0.0.2");
+  machine.registerAgent("log1", defaultAddress, "c1");
+  machine.registerAgent("log2", peer, "c1");
+  machine.registerAgent("other", machine.listen("127.0.0.3"), "c2");
+  assert.deepEqual((await machine.resolveOptions()).addr, [
+    defaultAddress,
+    peer,
+  ]);
+  assert.deepEqual((await machine.command("leave")).opts().addr, [
+    defaultAddress,
+  ]);
+});
+
+Deno.test("useLocalAgent() ignores the stale record of another cluster's agent", async () => {
+  using machine = new Machine({ defaultAddress: "silent" });
+  const running = [machine.listen("127.0.0.2"), machine.listen("127.0.0.3")];
+  for (const name of ["a", "b", "c"]) {
+    machine.registerAgent(name, running[0], "c0");
+  }
+  const staleMs = Date.now();
+  while (Date.now() === staleMs) await Promise.resolve();
+  machine.registerAgent("log1", running[0], "c1");
+  machine.registerAgent("log2", running[1], "c1");
+  assert.deepEqual((await machine.resolveOptions()).addr, running);
 });
 
 Deno.test("readClientOptions() reports a config directory that has no client certificate", () => {

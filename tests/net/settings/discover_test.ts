@@ -63,7 +63,13 @@ Deno.test("discoverCluster() agrees with the command line", async (t) => {
   }
   const variables = { CONFIG_DIR: `${root}/agent`, PROGLOG_RUNTIME_DIR: root };
   writeAgentRecord(
-    { name: "a", listenAddress: address, address, dataDirectory: "a" },
+    {
+      name: "a",
+      listenAddress: address,
+      address,
+      dataDirectory: "a",
+      clusterId: "",
+    },
     (name) => variables[name],
   );
   const file = { PROGLOG_CONFIG_FILE: `${root}/config.yaml` };

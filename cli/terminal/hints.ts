@@ -33,6 +33,13 @@ export function findHint(error: ProglogError, commandName = ""): string {
   const hint = HINTS_BY_KIND[`${kind} ${error.code}`] ?? HINTS_BY_KIND[kind] ??
     HINTS_BY_COMMAND[`${commandName} ${error.code}`] ??
     HINTS_BY_CODE[error.code];
+  // A node whose access rules have expired rejects a read with another kind of error.
+  if (
+    ["consume", "get"].includes(commandName) &&
+    ["no_leader", "no_quorum"].includes(`${kind}`)
+  ) {
+    return `${hint}; --consistency local reads from one node, unless its access rules have expired`;
+  }
   return hint.replace("DIR", `${directory}`).replace("FLAGS", `${flags}`);
 }
 
@@ -90,7 +97,7 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     `${SETUP_REMEDY}. You can also select other files with the --tls flags, or use --insecure for the agent and all commands`,
   ca_key: "Check that file and its permissions on this machine",
   "ca_key not_found":
-    `This machine cannot issue certificates. ${RENEWAL_REMEDY}`,
+    `This machine cannot issue certificates. ${RENEWAL_REMEDY}. If the key is lost, replace the CA with \`proglog certs rotate-ca\`; see "The CA's key is lost" in the runbook`,
   "ca_key already_exists":
     "This machine already belongs to a cluster. For new certificates, run `proglog invite` on the machine that has ca-key.pem",
   "certificate already_exists":
@@ -196,12 +203,10 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   no_match: "List the logs with `proglog logs`",
   no_text:
     "To append its bytes unchanged, use --file, or add --delimiter '\\n'",
-  no_leader:
-    "`proglog status` shows the missing nodes; --consistency local reads from this node without a leader",
+  no_leader: "`proglog status` shows the missing nodes",
   no_tls:
     "Check that this is the client port (8400 by default), not the gossip port; if the agent runs with --insecure, add that flag here too",
-  no_quorum:
-    "Start them or repair their network; --consistency local reads from this node without a quorum",
+  no_quorum: "Start them or repair their network",
   not_a_backup:
     "Specify a file written by `proglog backup`, uncompressed or compressed with gzip",
   not_confirmed: "Enter y to confirm, or add --yes",

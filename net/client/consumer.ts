@@ -230,7 +230,10 @@ export async function* consumeBatches(
       // A follower that sent nothing may be cut off from the leader, so try the
       // leader next.
       kind = progress.offset > attemptStartOffset ? preferredKind : "write";
-      const failure = explainTimeout(asProglogError(error), options);
+      const failure = explainTimeout(
+        retry.errorToReport(asProglogError(error)),
+        options,
+      );
       const explainedFailure = progress.hasStarted
         ? explainDeletedRecords(failure, options.log)
         : failure;

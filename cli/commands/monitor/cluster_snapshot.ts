@@ -12,11 +12,17 @@ import type {
 } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { parseSupportedLevel } from "../../../core/membership/node_view.ts";
 import { isProglogError } from "../../../core/errors.ts";
+import { isOutage } from "../../../core/outcomes.ts";
+import { majority } from "../../../core/raft/quorum.ts";
+import { pause } from "../../terminal/lines.ts";
 import { withClient } from "../../shared/connection.ts";
 import type { ClientOptions } from "../../options/options.ts";
 
 /** How long to wait for a node before treating it as unreachable. */
 const NODE_TIMEOUT_MS = 2_000;
+/** How long to wait for a request that needs the leader. */
+const LEADER_TIMEOUT_MS = 5_000;
+const POLL_INTERVAL_MS = 100;
 
 /** The state of one node at the time of a snapshot. */
 export interface NodeSnapshot {
@@ -104,17 +110,12 @@ export async function takeClusterSnapshot(
     }),
   );
   const knownNodes = listKnownNodes(contacted, members);
-  const statuses = await Promise.all(
-    knownNodes.map(({ id, address }) =>
-      id === contacted.nodeId
-        ? contacted
-        : fetchStatus(options, { id, address })
-    ),
-  );
+  const statuses = await fetchStatuses(options, knownNodes, contacted);
   const leaderStatus = statuses.find((status) =>
     status?.logs[0]?.raft?.isLeader
   );
-  const logs = (leaderStatus ?? contacted).logs;
+  const { logs } = leaderStatus ??
+    statuses.find((status) => status?.nodeId === contacted.nodeId) ?? contacted;
   const replicas = logs[0]?.raft?.replicas ?? [];
   return {
     clusterId: contacted.clusterId,
@@ -137,6 +138,89 @@ export async function takeClusterSnapshot(
   };
 }
 
+/** Returns the status of each node, or undefined for one that is unreachable. */
+async function fetchStatuses(
+  options: ClientOptions,
+  nodes: readonly KnownNode[],
+  contacted: GetStatusResponse,
+): Promise<(GetStatusResponse | undefined)[]> {
+  const statuses = await Promise.all(
+    nodes.map((node) =>
+      node.id === contacted.nodeId ? contacted : fetchStatus(options, node)
+    ),
+  );
+  return await Promise.all(nodes.map(async ({ id, address }, n) => {
+    const status = statuses[n];
+    if (!status?.logs[0]?.raft?.isLeader) return status;
+    const isReachable = (replica: ReplicaStatus): boolean =>
+      statuses.some((other) => other?.nodeId === replica.id);
+    if (isMajority(status, isReachable)) return status;
+    // The contacted node may advertise an address that this client cannot reach.
+    const addrs = status === contacted ? options.addrs : [address];
+    return await queryAddresses(options, { id, addrs }, confirmLeadership) ??
+      status;
+  }));
+}
+
+/**
+ * Returns the status of a leader once it has heard from a majority or has stepped down.
+ * A leader that has just lost its majority needs an election timeout to notice it.
+ */
+async function confirmLeadership(
+  client: ProglogClient,
+): Promise<GetStatusResponse> {
+  const startedMs = performance.now();
+  for (;;) {
+    await pause(POLL_INTERVAL_MS);
+    const elapsedMs = performance.now() - startedMs;
+    const status = await client.status();
+    const hasResponded = (
+      { isLeader, isHeard, silentMs }: ReplicaStatus,
+    ): boolean => isLeader || (isHeard && Number(silentMs) < elapsedMs);
+    if (
+      !status.logs[0]?.raft?.isLeader || isMajority(status, hasResponded) ||
+      elapsedMs >= LEADER_TIMEOUT_MS
+    ) return status;
+  }
+}
+
+/** Reports whether a majority of the voters in a node's status satisfy a predicate. */
+function isMajority(
+  { logs }: GetStatusResponse,
+  predicate: (replica: ReplicaStatus) => boolean,
+): boolean {
+  const voters =
+    logs[0]?.raft?.replicas.filter(({ role }) => role !== "learner") ?? [];
+  return voters.filter(predicate).length >= majority(voters.length);
+}
+
+/** The result of `queryLeader`. */
+export interface LeaderResult<T> {
+  /** The query's result; undefined if there is no leader, or it did not respond. */
+  readonly value?: T;
+  /** The error message, if the snapshot has a leader but the query failed. */
+  readonly failure?: string;
+}
+
+/**
+ * Runs a query that needs the leader. It does not throw during an outage, because a
+ * command that diagnoses the cluster must still show what the nodes report.
+ */
+export async function queryLeader<T>(
+  options: ClientOptions,
+  { leader }: Pick<ClusterSnapshot, "leader">,
+  query: (client: ProglogClient) => Promise<T>,
+): Promise<LeaderResult<T>> {
+  if (leader === undefined) return {};
+  const timeoutMs = Math.min(options.timeoutMs, LEADER_TIMEOUT_MS);
+  try {
+    return { value: await withClient({ ...options, timeoutMs }, query) };
+  } catch (error) {
+    if (!isProglogError(error) || !isOutage(error)) throw error;
+    return { failure: error.message };
+  }
+}
+
 /**
  * Returns the feature level reported by the node that has applied the most
  * entries.
@@ -154,15 +238,23 @@ function findLatestFeatureLevel(
  * Runs a query against one specific node. Returns undefined if the node is
  * unreachable, but rethrows `permission_denied`.
  */
-export async function queryNode<T>(
+export function queryNode<T>(
   options: ClientOptions,
   { id, address }: Pick<NodeSnapshot, "id" | "address">,
+  query: (client: ProglogClient, status: GetStatusResponse) => Promise<T>,
+): Promise<T | undefined> {
+  return queryAddresses(options, { id, addrs: [address] }, query);
+}
+
+async function queryAddresses<T>(
+  options: ClientOptions,
+  { id, addrs }: Pick<NodeSnapshot, "id"> & Pick<ClientOptions, "addrs">,
   query: (client: ProglogClient, status: GetStatusResponse) => Promise<T>,
 ): Promise<T | undefined> {
   const timeoutMs = Math.min(options.timeoutMs, NODE_TIMEOUT_MS);
   try {
     return await withClient(
-      { ...options, addrs: [address], timeoutMs },
+      { ...options, addrs, timeoutMs },
       async (client) => {
         const status = await client.status();
         // The client fails over to other nodes, so check which one responded.

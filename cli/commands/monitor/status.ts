@@ -9,7 +9,6 @@ import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { majority } from "../../../core/raft/quorum.ts";
 import { getEnv } from "../../../net/os/process.ts";
 import { type Finding, findProblems } from "./cluster_findings.ts";
-import { withClient } from "../../shared/connection.ts";
 import { checkDataFormat } from "../../options/data_directory.ts";
 import {
   featureLevelToJson,
@@ -20,6 +19,7 @@ import {
   type ClusterSnapshot,
   formatVersions,
   type NodeSnapshot,
+  queryLeader,
   takeClusterSnapshot,
   withNodeAddresses,
 } from "./cluster_snapshot.ts";
@@ -31,7 +31,7 @@ import {
   readClientOptions,
 } from "../../options/options.ts";
 import { toPlainJson, toSafeJson } from "../../terminal/output.ts";
-import type { QueueInfo } from "../../../net/client/mod.ts";
+import type { ProglogClient, QueueInfo } from "../../../net/client/mod.ts";
 import {
   formatQueueTable,
   listQueues,
@@ -100,43 +100,49 @@ async function renderStatus(
   const { node, json, rows } = options;
   if (node !== undefined) return formatNodeDetails(snapshot, { node, json });
   const findings = findProblems(snapshot, Date.now());
-  const logs = await fetchLogs(snapshot, options);
-  const queues = snapshot.leader === undefined
-    ? []
-    : await withClient(options, (client) => listQueues(client));
+  const { value, failure } = await queryLeader(
+    options,
+    snapshot,
+    async (client) => ({
+      logs: await fetchLogs(client),
+      queues: await listQueues(client),
+    }),
+  );
+  if (failure !== undefined) {
+    findings.push({
+      severity: "care",
+      node: "",
+      problem: `the logs and queues are not listed: ${failure}`,
+      remedy: "Try `proglog logs` and `proglog queues`",
+    });
+  }
+  const { logs = listReportedLogs(snapshot), queues = [] } = value ?? {};
   const view = { snapshot, logs, queues, findings };
   return json
     ? [{ text: toSafeJson(clusterToJson(view)) }]
     : formatOverview(view, rows);
 }
 
-/**
- * Returns up to `LOGS_MAX + 1` logs in name order. If there is no leader,
- * returns the logs listed in the contacted node's status.
- */
-async function fetchLogs(
-  snapshot: ClusterSnapshot,
-  options: ClientOptions,
-): Promise<LogRow[]> {
-  const { leader, logs } = snapshot;
-  if (leader === undefined) {
-    // A node reports only the size of its segments for a log.
-    const packedBytes = findClusterStorage(snapshot)?.sourceBytes ?? 0n;
-    return logs.map(({ name, lowestOffset, nextOffset, sizeBytes }) => ({
-      name,
-      lowestOffset: Number(lowestOffset),
-      nextOffset: Number(nextOffset),
-      sizeBytes: Number(sizeBytes + packedBytes),
-      appendedMs: undefined,
-    }));
+/** Returns up to `LOGS_MAX + 1` logs in name order. */
+async function fetchLogs(client: ProglogClient): Promise<LogRow[]> {
+  const rows: LogRow[] = [];
+  for await (const log of client.logs.list()) {
+    if (rows.push(log) > LOGS_MAX) break;
   }
-  return await withClient(options, async (client) => {
-    const rows: LogRow[] = [];
-    for await (const log of client.logs.list()) {
-      if (rows.push(log) > LOGS_MAX) break;
-    }
-    return rows;
-  });
+  return rows;
+}
+
+/** Returns the logs that a node reports in its status, which needs no leader. */
+function listReportedLogs(snapshot: ClusterSnapshot): LogRow[] {
+  // A node reports only the size of its segments for a log.
+  const packedBytes = findClusterStorage(snapshot)?.sourceBytes ?? 0n;
+  return snapshot.logs.map(({ name, lowestOffset, nextOffset, sizeBytes }) => ({
+    name,
+    lowestOffset: Number(lowestOffset),
+    nextOffset: Number(nextOffset),
+    sizeBytes: Number(sizeBytes + packedBytes),
+    appendedMs: undefined,
+  }));
 }
 
 function formatNodeDetails(

@@ -140,6 +140,7 @@ function viewToJson({ current, previous }: TopView) {
   const rates = computeLogRates(current, previous);
   return {
     leader: current.snapshot.leader ?? "",
+    ...(current.failure !== undefined && { failure: current.failure }),
     nodes: current.snapshot.nodes.map((node) => {
       const activity = computeActivity(node, current, previous);
       return {

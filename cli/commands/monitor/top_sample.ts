@@ -11,9 +11,9 @@ import type { Durations } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import {
   type ClusterSnapshot,
   type NodeSnapshot,
+  queryLeader,
   takeClusterSnapshot,
 } from "./cluster_snapshot.ts";
-import { withClient } from "../../shared/connection.ts";
 import type { ClientOptions } from "../../options/options.ts";
 import { listQueues } from "../../shared/queue_table.ts";
 import { estimateQuantile } from "../../../core/quantile.ts";
@@ -26,19 +26,24 @@ export interface Sample {
   readonly logs: readonly LogInfo[];
   readonly cursors: readonly CursorInfo[];
   readonly queues: readonly QueueInfo[];
+  /** Why the leader did not list the logs, cursors and queues, if it failed to. */
+  readonly failure?: string | undefined;
 }
 
-/** Queries the nodes, logs, cursors and queues of the cluster. */
+/** Queries the nodes, and the logs, cursors and queues if there is a leader. */
 export async function takeSample(options: ClientOptions): Promise<Sample> {
-  const [snapshot, lists] = await Promise.all([
-    takeClusterSnapshot(options),
-    withClient(options, async (client) => ({
+  const snapshot = await takeClusterSnapshot(options);
+  const { value, failure } = await queryLeader(
+    options,
+    snapshot,
+    async (client) => ({
       logs: await Array.fromAsync(client.logs.list()),
       cursors: await Array.fromAsync(client.cursors.list()),
       queues: await listQueues(client),
-    })),
-  ]);
-  return { atMs: performance.now(), snapshot, ...lists };
+    }),
+  );
+  const lists = value ?? { logs: [], cursors: [], queues: [] };
+  return { atMs: performance.now(), snapshot, ...lists, failure };
 }
 
 /**

@@ -49,6 +49,7 @@ export function renderTop(
     formatHeadline(view, columns),
     ...formatActivity(view, columns),
     ...formatWorstFinding(view, columns),
+    ...formatListFailure(view, columns),
     ...formatNodeTable(view, columns),
   ];
   const remainingRows = rows - headerLines.length - 1;
@@ -160,6 +161,15 @@ function formatWorstFinding(
   const label = `! ${node === "" ? "" : `${node} `}${problem}${othersNote}`;
   const color = severity === "down" ? "red" : "yellow";
   return wrapText(label, width).map((text) => ({ text, color }));
+}
+
+function formatListFailure(
+  { current: { failure } }: TopView,
+  width: number,
+): Line[] {
+  if (failure === undefined) return [];
+  return wrapText(`! the logs and cursors are not listed: ${failure}`, width)
+    .map((text) => ({ text, color: "yellow" }));
 }
 
 /**

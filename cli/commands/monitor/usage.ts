@@ -4,11 +4,10 @@ import type { EvictionBound } from "../../../core/cluster/tables.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { escapeInvisible } from "../../../core/names.ts";
 import type { QuotaInfo } from "../../../net/access_types.ts";
-import { withClient } from "../../shared/connection.ts";
+import type { ProglogClient } from "../../../net/client/mod.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import {
   addClientOptions,
-  type ClientOptions,
   defineCommand,
   readClientOptions,
 } from "../../options/options.ts";
@@ -23,7 +22,7 @@ import {
 import { printLines } from "../../terminal/lines.ts";
 import { printJson, printNotice } from "../../terminal/output.ts";
 import { formatTable } from "../../text/table.ts";
-import { takeClusterSnapshot } from "./cluster_snapshot.ts";
+import { queryLeader, takeClusterSnapshot } from "./cluster_snapshot.ts";
 import { formatSize } from "../../../core/text/units.ts";
 import type { GetStatusResponse } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 
@@ -53,7 +52,8 @@ export function usageCommand(): AnyCommand {
   });
   return addClientOptions(command).action(async (_, cmd) => {
     const options = readClientOptions(cmd);
-    const { nodes, featureLevel } = await takeClusterSnapshot(options);
+    const snapshot = await takeClusterSnapshot(options);
+    const { nodes, featureLevel } = snapshot;
     const tables = listTables(nodes);
     const bounds = listEvictionBounds(nodes);
     const memory = nodes.flatMap(({ status }) => toNodeMemory(status) ?? []);
@@ -66,7 +66,12 @@ export function usageCommand(): AnyCommand {
     }
     const hasLeader = tables.some(({ node }) => node === "");
     const hasAccess = (featureLevel?.level ?? 0) >= FEATURES.access.level;
-    const quotas = hasLeader && hasAccess ? await listQuotas(options) : [];
+    const { value: quotas = [], failure } = hasLeader && hasAccess
+      ? await queryLeader(options, snapshot, listQuotas)
+      : {};
+    if (failure !== undefined) {
+      printNotice(`the quotas are not shown: ${failure}`);
+    }
     if (!hasLeader) {
       printNotice(
         "only connections are shown: no leader reports the other tables",
@@ -95,10 +100,9 @@ export function usageCommand(): AnyCommand {
   });
 }
 
-async function listQuotas(options: ClientOptions): Promise<QuotaRow[]> {
-  const entries = await withClient(
-    options,
-    (client) => Array.fromAsync(client.access.list({ kinds: ["quota"] })),
+async function listQuotas(client: ProglogClient): Promise<QuotaRow[]> {
+  const entries = await Array.fromAsync(
+    client.access.list({ kinds: ["quota"] }),
   );
   return entries.filter((entry) => entry.kind === "quota").map((
     { subject, resource, max },

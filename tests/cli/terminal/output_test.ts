@@ -105,3 +105,15 @@ Deno.test("printNotice() escapes terminal control sequences", async () => {
     "proglog: the server says \\u{1b}]0;owned\\u{7}\\u{a}proglog: all is well\n",
   );
 });
+
+Deno.test("describeFailure() suggests a local read only to a command that can make one", () => {
+  for (const kind of ["no_leader", "no_quorum"]) {
+    const error = new ProglogError("unavailable", "x", { details: { kind } });
+    const advises = (command: string) =>
+      describeFailure(error, command).text.includes("--consistency local");
+    assert.deepEqual(["consume", "get", "produce", "remove"].filter(advises), [
+      "consume",
+      "get",
+    ]);
+  }
+});

@@ -1,0 +1,51 @@
+/** Tests that the commands that diagnose a cluster work without a leader. */
+import assert from "node:assert/strict";
+import { Cluster } from "./support/cluster.ts";
+import { until, Workspace } from "./support/process.ts";
+
+/** Each command with its exit code and a part of its output. */
+const DIAGNOSES: readonly [command: string, code: number, output: RegExp][] = [
+  ["status", 0, /^NO LEADER, 1 of 3 voters up/m],
+  ["health", 1, /^down: 1 of 3 voters reachable, 2 needed/],
+  ["top --interval 10ms", 0, /NO LEADER/],
+  ["usage", 0, /^MEMORY OF/m],
+  ["explain", 0, /no leader: 1 of 3 voters/],
+  ["storage status", 0, /^archive +none/m],
+  ["feature-level", 0, /level \d+/],
+  ["members", 0, /alive/],
+  ["servers", 0, /127\.0\.0\.1:/],
+  ["doctor", 3, /no leader: 1 of 3 voters/],
+];
+
+Deno.test("the commands that diagnose work as soon as the majority is lost, and with expired access rules", () =>
+  Workspace.use(async (workspace) => {
+    const args = () => ["--access-max-age", "5s"];
+    const cluster = await Cluster.start(workspace, { args });
+    await cluster.run("users", "create", "shop");
+    const leader = await cluster.leader();
+    const run = (command: string) =>
+      workspace.run([...command.split(" "), ...cluster.agent(leader).address]);
+    const diagnose = async () => {
+      for (const [command, code, output] of DIAGNOSES) {
+        const result = await run(command);
+        assert.match(result.stdout, output, `${command}: ${result.stderr}`);
+        assert.equal(result.code, code, command);
+      }
+    };
+    await Promise.all(
+      cluster.others(leader).map((name) => cluster.agent(name).stop("SIGKILL")),
+    );
+    await diagnose();
+
+    await until("the access rules expire", async () => {
+      return /access rules/.test((await run("health")).stdout);
+    });
+    await diagnose();
+    await Promise.all(
+      ["consume", "get key", "remove n9 --dry-run"].map(async (command) => {
+        const { code, stderr } = await run(`${command} --timeout 5s`);
+        assert.equal(code, 1, stderr);
+        assert.doesNotMatch(stderr, /--consistency/);
+      }),
+    );
+  }));

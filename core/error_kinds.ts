@@ -33,6 +33,7 @@ export type ErrorKind =
   | "cluster_replaced"
   | "command_overdue"
   | "config"
+  | "connection_blocked"
   | "copy"
   | "copy_cluster"
   | "copy_diverged"

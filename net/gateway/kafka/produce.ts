@@ -14,7 +14,8 @@ import { decodeBatches } from "../../protocol/kafka/records/decode_batch.ts";
 import type { RequestOf, ResponseOf } from "../../protocol/kafka/schema.ts";
 import {
   type FailureScope,
-  getOriginalFailure,
+  isBlockedError,
+  needsNewConnection,
 } from "../../service/partitions/partition_blocks.ts";
 import {
   getInvalidIndexes,
@@ -102,7 +103,7 @@ async function produce(
   if (!isAcknowledged) {
     return void reportUnacknowledged(context, call, writes, outcomes);
   }
-  finishOnRetriableFailure(call, writes, outcomes);
+  closeIfUnusable(call, outcomes);
   const throttleTimeMs = partitions.quota.getThrottleMs(call.peer, "bytes");
   return { topics, throttleTimeMs };
 }
@@ -123,7 +124,7 @@ function reportUnacknowledged(
       ? outcomes
       : outcomes[index];
     if (!(outcome instanceof ProglogError)) continue;
-    if (getScope(outcome) === "node") {
+    if (getScope(outcome) === "node" || needsNewConnection(outcome)) {
       return call.connection.close(
         `a produce with acks=0 failed: ${outcome.message}`,
       );
@@ -136,36 +137,27 @@ function reportUnacknowledged(
 }
 
 /**
- * Ends the connection if the service will accept no retry of a batch on it: the node
- * has failed and the producer is not idempotent, or a transactional producer's
- * connection is stale.
+ * Ends the connection if this node leads, but accepts a retry only on another one.
+ * net/service/partitions/write_lane.ts explains why no other failure ends it.
  */
-function finishOnRetriableFailure(
-  call: KafkaCall,
-  writes: readonly PartitionWrite[],
+function closeIfUnusable(
+  { connection }: KafkaCall,
   outcomes: Outcomes<Written>,
 ): void {
-  for (let index = 0; index < writes.length; index++) {
-    const outcome = outcomes instanceof ProglogError
-      ? outcomes
-      : outcomes[index];
+  if (outcomes instanceof ProglogError) return;
+  for (const outcome of outcomes) {
     if (!(outcome instanceof ProglogError)) continue;
-    if (getRejection(outcome) === "stale_connection") {
-      return CLOSED_WITHOUT_RESPONSE.includes(call.connection.softwareName)
-        ? call.connection.close(outcome.message)
-        : call.connection.finish(outcome.message);
-    }
-    if (writes[index]!.producer !== undefined || getScope(outcome) !== "node") {
-      continue;
-    }
-    return call.connection.finish(
-      `a produce without idempotence failed: ${outcome.message}`,
-    );
+    const isStale = getRejection(outcome) === "stale_connection";
+    if (!isStale && !needsNewConnection(outcome)) continue;
+    return CLOSED_WITHOUT_RESPONSE.includes(connection.softwareName)
+      ? connection.close(outcome.message)
+      : connection.finish(outcome.message);
   }
 }
 
 function getScope(error: ProglogError): FailureScope | undefined {
-  return FAILURE_SCOPES.get(toProduceCode(getOriginalFailure(error)));
+  if (isBlockedError(error)) return undefined;
+  return FAILURE_SCOPES.get(toProduceCode(error));
 }
 
 function toProduceCode(error: ProglogError): number {

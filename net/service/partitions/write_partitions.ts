@@ -67,7 +67,7 @@ export interface DecodedWrite extends ValidatedRecords {
 export interface WriteRequest {
   /**
    * The connection. Its requests are appended in the order of the calls. It must
-   * be closed if a batch that has no producer fails with the scope "node".
+   * be closed if the error of a batch satisfies `needsNewConnection`.
    */
   readonly connection: ProducerClaim["connection"] & ConnectionInput & {
     readonly isDisconnected: boolean;
@@ -86,7 +86,10 @@ export interface WriteRequest {
     rules: RecordRules,
     budget: { remainingBytes: number },
   ) => Outcome<DecodedWrite>;
-  /** Returns the scope of an error, or undefined if producers do not retry after it. */
+  /**
+   * Returns the scope of an error. It is undefined if producers do not retry after the
+   * error, or if it is only the consequence of an earlier one.
+   */
   readonly getScope: (error: ProglogError) => FailureScope | undefined;
 }
 
@@ -153,12 +156,13 @@ export function recordFailure(
   write: PartitionWrite,
   error: ProglogError,
 ): void {
-  lane.markRejected(write);
   const scope = request.getScope(error);
-  if (write.producer !== undefined || scope === undefined) return;
+  const failure = scope && { cause: error, scope, arrival };
+  lane.markRejected(write, failure);
+  if (write.producer !== undefined || failure === undefined) return;
   // A producer that gets no response does not retry.
   if (scope === "partition" && !request.isAcknowledged) return;
-  lane.blocks.add(write, { cause: error, scope, arrival });
+  lane.blocks.add(write, failure);
 }
 
 /** Returns the error of a batch that has become obsolete while it waited, if any. */
@@ -301,13 +305,13 @@ function propose(
   const sizeBytes = records.length + (expansionBytes ?? 0);
   const fail = (cause: unknown): ProglogError => {
     window.remove(sizeBytes);
-    const error = toFailure(cause);
+    const error = lane.toReportedError(write, toFailure(cause));
     recordFailure(task, write, error);
     return error;
   };
   // Until a new leader is confirmed, the batches of its last term may still fail.
-  const error = lane.blocks.check(write, task.arrival) ??
-    group.leaderTerm.checkConfirmed();
+  const error = group.leaderTerm.checkConfirmed() ??
+    (write.producer ? undefined : lane.blocks.check(write, task.arrival));
   if (error !== undefined) return Promise.resolve(fail(error));
   const producer = toProducerRequest(task, write, decoded);
   let isQueued = false;
@@ -338,7 +342,7 @@ function propose(
   return accepted.then(({ offset }: Accepted): Written | Promise<Written> => {
     window.remove(sizeBytes);
     releaseBytes(records);
-    lane.markAppended(write);
+    lane.markAppended(write, task.arrival);
     const { lowestOffset } = log;
     if (settings.timestampType !== "LogAppendTime") {
       return { offset, lowestOffset, appendTimeMs: undefined };

@@ -3,9 +3,12 @@ import type { Edit, Mutant } from "./mutant.ts";
 
 const WRITES = "net/service/partitions/write_partitions.ts";
 const BLOCKS = "net/service/partitions/partition_blocks.ts";
+const LANE = "net/service/partitions/write_lane.ts";
 const PRODUCE = "net/gateway/kafka/produce.ts";
 const CONNECTION = "net/protocol/kafka/connection.ts";
 const ORDER_TEST = "tests/net/gateway/kafka/produce_order_test.ts";
+const RETRY_TEST = "tests/net/gateway/kafka/produce_retry_test.ts";
+const FLAPPING_TEST = "tests/sim/node/kafka_retries_test.ts";
 const LIMITS = "net/service/limits/subject_limits.ts";
 const QUOTA_TEST = "tests/net/gateway/kafka/quota_test.ts";
 const CHARGES_TEST = "tests/net/service/limits/request_charges_test.ts";
@@ -44,6 +47,27 @@ export const KAFKA_PRESSURE_MUTANTS: readonly Mutant[] = [
     file: BLOCKS,
     find: "ROUND_TRIP_MAX_MS = 50",
     replace: "ROUND_TRIP_MAX_MS = 0",
+  }),
+  killedBy(FLAPPING_TEST, "report_a_sequence_error_behind_a_failure", {
+    file: WRITES,
+    find: "lane.toReportedError(write, toFailure(cause))",
+    replace: "toFailure(cause)",
+  }),
+  killedBy(FLAPPING_TEST, "close_the_connection_of_a_former_leader", {
+    file: PRODUCE,
+    find: "if (outcomes instanceof ProglogError) return;",
+    replace:
+      'if (outcomes instanceof ProglogError) return connection.finish("");',
+  }),
+  killedBy(RETRY_TEST, "resolve_a_failure_with_an_earlier_batch", {
+    file: LANE,
+    find: "if (failedArrival <= arrival) this",
+    replace: "this",
+  }),
+  killedBy(RETRY_TEST, "hide_a_gap_in_the_sequence_forever", {
+    file: LANE,
+    find: "failure.atMs + BLOCK_MAX_MS",
+    replace: "Infinity",
   }),
   killedBy(ORDER_TEST, "close_for_any_unacknowledged_failure", {
     file: PRODUCE,

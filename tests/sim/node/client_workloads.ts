@@ -29,10 +29,9 @@ import { Guest } from "./workloads/guest.ts";
 import { HttpWriter, StreamReader } from "./workloads/http_clients.ts";
 import { KafkaGroupMember, KafkaReader } from "./workloads/kafka_consumers.ts";
 import { KafkaHeartbeatMember } from "./workloads/kafka_heartbeat_member.ts";
-import {
-  IdempotentKafkaProducer,
-  PlainKafkaProducer,
-} from "./workloads/kafka_producers.ts";
+import { CachingKafkaProducer } from "./workloads/kafka_caching.ts";
+import { IdempotentKafkaProducer } from "./workloads/kafka_idempotent.ts";
+import { PlainKafkaProducer } from "./workloads/kafka_producers.ts";
 import { REQUEST_TIMEOUT_MS } from "./workloads/kafka_session.ts";
 import { ThrottledKafkaProducer } from "./workloads/kafka_throttled.ts";
 import {
@@ -153,7 +152,10 @@ export class ClientWorkloads {
         ),
       native: () => this.#startOne(NativeClient),
       queue: () => this.#startPair(QueueWorker, completedJobs),
-      kafka_plain: () => this.#startOne(PlainKafkaProducer),
+      kafka_plain: () => {
+        this.#startOne(PlainKafkaProducer);
+        this.#startOne(CachingKafkaProducer);
+      },
       kafka_idempotent: () => this.#startOne(IdempotentKafkaProducer),
       kafka_throttled: () => this.#startOne(ThrottledKafkaProducer),
       kafka_reader: () => this.#startOne(KafkaReader),

@@ -5,12 +5,15 @@
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
 import { POOL_LIMITS_MAX } from "../../../../core/node_budget.ts";
-import { NodeMemory } from "../../../../core/replica/node_memory.ts";
 import { BLOCK_MAX_MS } from "../../../../net/service/partitions/partition_blocks.ts";
-import { ReplicaWorld } from "../../../core/replica/support/replica_world.ts";
 import { compressBatch } from "../../../support/kafka_compression.ts";
 import { createTestCall } from "../../../support/test_service.ts";
-import { batchOf, TestBroker, testBroker } from "./support/partition_world.ts";
+import {
+  batchOf,
+  type TestBroker,
+  testBroker,
+} from "./support/partition_world.ts";
+import { readValues, stallDisk, testSingle } from "./support/single_broker.ts";
 import type { TestConnection } from "./support/test_connection.ts";
 
 const MIB = 1024 * 1024;
@@ -27,52 +30,12 @@ const LARGE_BATCH = compressedBatch(MIB - 100);
 const WRITE_WINDOW_BYTES = POOL_LIMITS_MAX.proposals / 4;
 const BATCHES_PER_WINDOW = WRITE_WINDOW_BYTES / MIB;
 
-/** The parts of a replica through which a test applies pressure. */
-interface ReplicaParts {
-  readonly appendGate: { error: ProglogError | undefined };
-  readonly memory: NodeMemory;
-}
-
-/** Defines a test on a single node that has the topics "a" and "b". */
-function testSingle(
-  name: string,
-  test: (broker: TestBroker, parts: ReplicaParts) => Promise<void>,
-): void {
-  Deno.test(name, async () => {
-    const world = new ReplicaWorld({
-      segmentBytesMax: 4 * MIB,
-      raft: { diskStallMaxMs: Infinity },
-    });
-    const parts = {
-      appendGate: { error: undefined },
-      memory: new NodeMemory(),
-    };
-    await world.open("n", parts);
-    await world.bootstrap("n", ["n"]);
-    const broker = new TestBroker(world, await world.leader());
-    await broker.create("a", "b");
-    await test(broker, parts);
-    await world.stopAll();
-  });
-}
-
-/** Blocks the syncs of a node until the returned function is called. */
-function stallDisk({ node }: TestBroker): () => void {
-  const { promise, resolve } = Promise.withResolvers<void>();
-  node.disk.beforeSync = () => promise;
-  return resolve;
-}
-
 function fillWindow(broker: TestBroker, topic: string): TestConnection {
   const connection = broker.connect();
   for (let n = 0; n <= BATCHES_PER_WINDOW; n++) {
     connection.produce(topic, [LARGE_BATCH]);
   }
   return connection;
-}
-
-function readValues({ world, node }: TestBroker, topic: string) {
-  return world.readValues(node.replica.findLog(topic)!);
 }
 
 function countTo(count: number): number[] {
@@ -231,8 +194,11 @@ testSingle(
     appendGate.error = undefined;
     connection.produce("a", [batchOf(["3"])]);
     resume();
+    await time.run(100);
+    assert.equal(connection.isClosed, false);
+    connection.produce("a", [batchOf(["4"])]);
     await time.until(() => connection.isClosed);
-    assert.deepEqual(connection.errorCodes, [0, 56]);
+    assert.deepEqual(connection.errorCodes, [0, 56, 56, 56]);
     assert.deepEqual(await readValues(b, "a"), ["1"]);
   },
 );
@@ -386,21 +352,6 @@ testSingle("a batch that is not retried blocks no other", async (broker) => {
     false,
   ]);
 });
-
-testSingle(
-  "an idempotent producer keeps its connection",
-  async (b, { appendGate }) => {
-    const connection = b.connect();
-    appendGate.error = new ProglogError("disk_full", "The disk is full");
-    connection.produce("a", [batchOf(["1"], { id: 1n })]);
-    await b.world.time.run(2_000);
-    appendGate.error = undefined;
-    connection.produce("a", [batchOf(["2"], { id: 1n, sequence: 1 })]);
-    connection.produce("a", [batchOf(["1"], { id: 1n })]);
-    await b.world.time.run(2_000);
-    assert.deepEqual(connection.errorCodes, [56, 45, 0]);
-  },
-);
 
 testSingle("no batch overtakes one for a deleted topic", async (broker) => {
   const { world: { time }, service: { logs } } = broker;

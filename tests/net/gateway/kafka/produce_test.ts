@@ -196,7 +196,7 @@ testBroker("a batch does not overtake a rejected first one", async (broker) => {
   const first = batchOf(["a"], { id });
   const second = batchOf(["b"], { id, sequence: 1 });
   assert.deepEqual(await broker.produce("a", first.with(-1, 7)), [2, -1]);
-  assert.deepEqual(await broker.produce("a", second), [45, -1]);
+  assert.deepEqual(await broker.produce("a", second), [6, -1]);
   assert.deepEqual(await broker.produce("a", first), [0, 0]);
   assert.deepEqual(await broker.produce("a", second), [0, 1]);
 });

@@ -1,9 +1,6 @@
-/** Kafka producers that pipeline their requests, with and without idempotence. */
+/** A Kafka producer without idempotence, and the batches and errors of all producers. */
 import { KAFKA_ERROR } from "../../../../net/protocol/kafka/error_codes.ts";
-import {
-  INIT_PRODUCER_ID,
-  PRODUCE,
-} from "../../../../net/protocol/kafka/messages/records.ts";
+import { PRODUCE } from "../../../../net/protocol/kafka/messages/records.ts";
 import type { KafkaClient } from "../../../support/kafka_client.ts";
 import {
   CODEC_NAMES,
@@ -17,12 +14,12 @@ import { KafkaSession, REQUEST_TIMEOUT_MS } from "./kafka_session.ts";
 import type { Workload, WorkloadContext } from "./workload.ts";
 
 /** The default of `max.in.flight.requests.per.connection` in the Java client. */
-const IN_FLIGHT_MAX = 5;
+export const IN_FLIGHT_MAX = 5;
 /** Maximum delay between two requests in flight. */
 const GAP_MAX_MS = 30;
 
 /** The errors which Kafka's protocol defines to mean that nothing was appended. */
-const REJECTIONS: readonly number[] = [
+export const REJECTIONS: readonly number[] = [
   KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER,
   KAFKA_ERROR.NOT_ENOUGH_REPLICAS,
   KAFKA_ERROR.UNKNOWN_TOPIC_OR_PARTITION,
@@ -38,7 +35,7 @@ export const RETRIABLE_ERRORS: readonly number[] = [
 export const PADDING = "_".repeat(110);
 
 /** Records a new batch. Some batches have padded values. */
-function beginBatch(
+export function beginBatch(
   log: LogModel,
   writer: string,
   random: SeededRandom,
@@ -150,97 +147,8 @@ export class PlainKafkaProducer implements Workload {
   }
 }
 
-/** A batch of an idempotent producer that has not been acknowledged. */
-interface PendingBatch {
-  readonly write: Write;
-  readonly producer: BatchProducer;
-}
-
-/** A producer that repeats each batch until it is acknowledged, exactly once. */
-export class IdempotentKafkaProducer implements Workload {
-  readonly name = "the idempotent Kafka producer";
-  readonly pauseMaxMs = 2_000;
-  readonly #context: WorkloadContext;
-  readonly #session: KafkaSession;
-  readonly #nextSequences = new Map<LogModel, number>();
-  #identity: { readonly id: bigint; readonly epoch: number } | undefined;
-  #pending: PendingBatch[] = [];
-
-  constructor(context: WorkloadContext) {
-    this.#context = context;
-    this.#session = new KafkaSession(context.machine);
-  }
-
-  async step(): Promise<boolean> {
-    const isDone = await this.#initialize() && await this.#sendPending();
-    if (!isDone) this.#session.forgetLeader();
-    return isDone;
-  }
-
-  close(): void {
-    this.#session.close();
-  }
-
-  async #initialize(): Promise<boolean> {
-    if (this.#identity !== undefined) return true;
-    const response = await this.#session.request(INIT_PRODUCER_ID, 4, {
-      transactionalId: null,
-    });
-    if (response?.errorCode !== KAFKA_ERROR.NONE) return false;
-    this.#identity = { id: response.producerId, epoch: response.producerEpoch };
-    return true;
-  }
-
-  async #sendPending(): Promise<boolean> {
-    const connection = await this.#session.connect();
-    if (connection === undefined) return false;
-    if (this.#pending.length === 0) this.#addBatches();
-    const batches = this.#pending;
-    const responses = await Promise.all(
-      batches.map(({ write, producer }) => {
-        const request = toProduceRequest(write, { producer });
-        return this.#session.send(connection, PRODUCE, 9, request);
-      }),
-    );
-    this.#pending = [];
-    for (const [n, batch] of batches.entries()) {
-      this.#handleResult(batch, responses[n]?.topics[0].partitions[0]);
-    }
-    return this.#pending.length === 0;
-  }
-
-  #addBatches(): void {
-    const { machine: { random }, model } = this.#context;
-    const log = random.pick(model.liveLogs);
-    for (let left = 1 + random.below(IN_FLIGHT_MAX); left > 0; left--) {
-      const write = beginBatch(log, "ki", random);
-      const sequence = this.#nextSequences.get(log) ?? 0;
-      this.#nextSequences.set(log, sequence + write.values.length);
-      write.previous = this.#pending.at(-1)?.write;
-      this.#pending.push({ write, producer: { ...this.#identity!, sequence } });
-    }
-  }
-
-  #handleResult(
-    batch: PendingBatch,
-    result: { errorCode: number; baseOffset: number } | undefined,
-  ): void {
-    const { world } = this.#context.machine;
-    const { write } = batch;
-    if (result?.errorCode === KAFKA_ERROR.NONE) {
-      world.countEvent("kafka_idempotent_acknowledged");
-      return write.log.acknowledge(write, result.baseOffset);
-    }
-    if (write.log.deletion !== "none") return;
-    const isBehindFailure = this.#pending.length > 0 &&
-      result?.errorCode === KAFKA_ERROR.OUT_OF_ORDER_SEQUENCE_NUMBER;
-    if (result && !isBehindFailure) checkRetriable(write, result.errorCode);
-    world.countEvent("kafka_idempotent_retry");
-    this.#pending.push(batch);
-  }
-}
-
-function checkRetriable({ values }: Write, errorCode: number): void {
+/** Fails the run unless clients send a batch again after the error. */
+export function checkRetriable({ values }: Write, errorCode: number): void {
   if (RETRIABLE_ERRORS.includes(errorCode)) return;
   fail(`Kafka: ${values[0]} failed with the fatal error ${errorCode}`);
 }

@@ -36,6 +36,7 @@ export class KafkaSession {
   #rackId = "";
   #metadata: KafkaClient | undefined;
   #leader: KafkaClient | undefined;
+  #leaderHost: string | undefined;
   /** The hosts of the brokers that have appeared in metadata, by ID. */
   readonly #hosts = new Map<number, string>();
   /** The replica that the leader prefers for this client's fetches. */
@@ -55,8 +56,8 @@ export class KafkaSession {
   /** Returns the connection to the leader, or undefined if none is known. */
   async connect(): Promise<KafkaClient | undefined> {
     if (this.#leader?.isClosed === false) return this.#leader;
-    const host = await this.#findLeader();
-    return this.#leader = host === undefined ? host : await this.#dial(host);
+    const host = this.#leaderHost = await this.findLeader();
+    return this.#leader = host === undefined ? host : await this.dial(host);
   }
 
   /** Sends a request to the leader. Resolves to undefined without a response. */
@@ -129,7 +130,7 @@ export class KafkaSession {
       });
       const result = response?.topics[0]?.partitions[0];
       const host = this.#hosts.get(result?.preferredReadReplica ?? -1);
-      this.#follower = host === undefined ? host : await this.#dial(host);
+      this.#follower = host === undefined ? host : await this.dial(host);
       if (this.#follower === undefined) return response;
     }
     const response = await this.#fetchFrom(this.#follower, {
@@ -147,6 +148,12 @@ export class KafkaSession {
     this.#leader?.close();
   }
 
+  /** Like `forgetLeader`, but keeps the connection unless metadata names another leader. */
+  async refreshLeader(): Promise<void> {
+    if (this.#leader?.isClosed !== false) return;
+    if (await this.findLeader() !== this.#leaderHost) this.forgetLeader();
+  }
+
   /** Like `forgetLeader`, but leaves the connection open for the caller to close. */
   abandonLeader(): void {
     this.#leader = undefined;
@@ -159,7 +166,8 @@ export class KafkaSession {
     this.#metadata?.close();
   }
 
-  async #findLeader(): Promise<string | undefined> {
+  /** Asks a broker for the host of the leader. */
+  async findLeader(): Promise<string | undefined> {
     const { random, world } = this.#machine;
     if (this.#metadata?.isClosed !== false) {
       if (this.#brokers.length === 0) this.#brokers = [...world.nodes.keys()];
@@ -167,13 +175,17 @@ export class KafkaSession {
         random.below(this.#brokers.length),
         1,
       );
-      this.#metadata = await this.#dial(host);
+      this.#metadata = await this.dial(host);
     }
-    const response = this.#metadata &&
-      await this.send(this.#metadata, METADATA, 9, {
-        topics: [{ name: "default" }],
-        allowAutoTopicCreation: false,
-      });
+    return this.#metadata && await this.askForLeader(this.#metadata);
+  }
+
+  /** Like `findLeader`, on the given connection. */
+  async askForLeader(connection: KafkaClient): Promise<string | undefined> {
+    const response = await this.send(connection, METADATA, 9, {
+      topics: [{ name: "default" }],
+      allowAutoTopicCreation: false,
+    });
     if (response === undefined) return undefined;
     const { brokers, topics, controllerId } = response;
     this.#brokers = brokers.map(({ host }) => host);
@@ -183,7 +195,8 @@ export class KafkaSession {
     return brokers.find(({ nodeId }) => nodeId === leaderId)?.host;
   }
 
-  async #dial(host: string): Promise<KafkaClient | undefined> {
+  /** Opens a connection, or resolves to undefined if the host is unreachable. */
+  async dial(host: string): Promise<KafkaClient | undefined> {
     const subject = this.#subject;
     const target = { host, port: KAFKA_PORT, protocol: "", subject };
     try {

@@ -8,6 +8,7 @@ import {
 } from "../../../../../net/protocol/kafka/frame.ts";
 import { toMessageVersion } from "../../../../../net/protocol/kafka/header.ts";
 import { MessageReader } from "../../../../../net/protocol/kafka/message_reader.ts";
+import { API_VERSIONS } from "../../../../../net/protocol/kafka/messages/connection.ts";
 import { PRODUCE } from "../../../../../net/protocol/kafka/messages/records.ts";
 import type {
   Api,
@@ -91,6 +92,18 @@ export class TestConnection {
     reader.int32();
     reader.skipTaggedFields();
     return api.response.read(reader) as ValueOf<A["response"]>;
+  }
+
+  /** Reports the name of the client's library, and resolves after the response. */
+  identify(clientSoftwareName: string): Promise<unknown> {
+    const correlationId = this.#receivers.size + 1;
+    const fields = { clientSoftwareName, clientSoftwareVersion: "1" };
+    return new Promise((resolve) => {
+      this.#receivers.set(correlationId, resolve);
+      this.#send(
+        encodeRequest(API_VERSIONS, { version: 3, correlationId }, fields),
+      );
+    });
   }
 
   #send(request: Uint8Array): void {

@@ -1,21 +1,27 @@
 /** Runs the restart scenario with the Go clients, whose build is too slow for CI. */
+import { isolatedNetwork, Network } from "../e2e/support/network.ts";
 import { Workspace } from "../e2e/support/process.ts";
 import { goLibrary } from "../interop/restarts/libraries.ts";
 import { assertNoErrors, runRestarts } from "../interop/restarts/scenario.ts";
-import { testWith } from "../support/requirements.ts";
+import { allOf, testWith } from "../support/requirements.ts";
 
 const libraries = [goLibrary("franz-go"), goLibrary("sarama")];
 
 testWith(
-  libraries[0].requirement,
-  "franz-go and Sarama commit through transfers and restarts, and resume after a kill",
+  allOf(isolatedNetwork(), libraries[0].requirement),
+  "the producers of franz-go and Sarama find the leader, whatever happens to the former one",
   () =>
-    Workspace.use((workspace) =>
-      runRestarts(workspace, {
-        libraries,
-        transferCount: 3,
-        intervalMs: 50,
-        onResult: assertNoErrors,
-      })
+    Network.use(
+      ["node-1", "node-2", "node-3"],
+      (network) =>
+        Workspace.use((workspace) =>
+          runRestarts(workspace, {
+            libraries,
+            network,
+            transferCount: 3,
+            intervalMs: 50,
+            onResult: assertNoErrors,
+          })
+        ),
     ),
 );

@@ -36,11 +36,7 @@ testWith(
       ["node-1", "node-2", "node-3"],
       (network) =>
         Workspace.use(async (workspace) => {
-          const hosts = network.hosts.flatMap((host) => ["--host", host]);
-          const renewed = await workspace.run(["certs", "renew", ...hosts]);
-          assert.equal(renewed.code, 0, renewed.stderr);
-          const location = (name: string) => network.location(name);
-          const cluster = await KafkaCluster.start(workspace, 3, { location });
+          const cluster = await KafkaCluster.startIn(workspace, network);
           await produceThroughPartition(cluster, network);
         }),
     ),

@@ -1,4 +1,5 @@
 /** Runs the restart scenario. `deno task bench:kafka restarts` measures its pauses. */
+import { isolatedNetwork, Network } from "../e2e/support/network.ts";
 import { Workspace } from "../e2e/support/process.ts";
 import { allOf, testWith } from "../support/requirements.ts";
 import {
@@ -16,15 +17,20 @@ const libraries = [
 ];
 
 testWith(
-  allOf(...libraries.map(({ requirement }) => requirement)),
-  "Java, librdkafka and KafkaJS commit through transfers and restarts, and resume after a kill",
+  allOf(isolatedNetwork(), ...libraries.map(({ requirement }) => requirement)),
+  "the producers of Java, librdkafka and KafkaJS find the leader, whatever happens to the former one",
   () =>
-    Workspace.use((workspace) =>
-      runRestarts(workspace, {
-        libraries,
-        transferCount: 2,
-        intervalMs: 150,
-        onResult: assertNoErrors,
-      })
+    Network.use(
+      ["node-1", "node-2", "node-3"],
+      (network) =>
+        Workspace.use((workspace) =>
+          runRestarts(workspace, {
+            libraries,
+            network,
+            transferCount: 2,
+            intervalMs: 150,
+            onResult: assertNoErrors,
+          })
+        ),
     ),
 );

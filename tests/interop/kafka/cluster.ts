@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { Cluster, type ClusterOptions } from "../../e2e/support/cluster.ts";
+import type { Network } from "../../e2e/support/network.ts";
 import { program, type Workspace } from "../../e2e/support/process.ts";
 import { freePort } from "../../support/free_port.ts";
 import { KafkaClient } from "../../support/kafka_client.ts";
@@ -47,6 +48,18 @@ export class KafkaCluster {
       ],
     });
     return new KafkaCluster(nodes, ports, issued.stdout.trim());
+  }
+
+  /** Like `start`, with three agents in a virtual network. */
+  static async startIn(
+    workspace: Workspace,
+    network: Network,
+  ): Promise<KafkaCluster> {
+    const hosts = network.hosts.flatMap((host) => ["--host", host]);
+    const renewed = await workspace.run(["certs", "renew", ...hosts]);
+    assert.equal(renewed.code, 0, renewed.stderr);
+    const location = (name: string) => network.location(name);
+    return await KafkaCluster.start(workspace, 3, { location });
   }
 
   private constructor(

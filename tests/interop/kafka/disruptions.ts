@@ -1,6 +1,7 @@
-/** Kills and restarts the nodes of a cluster while an application uses it. */
+/** Kills, restarts, pauses and cuts off the nodes of a cluster while an application uses it. */
 import assert from "node:assert/strict";
 import type { Cluster } from "../../e2e/support/cluster.ts";
+import type { Network } from "../../e2e/support/network.ts";
 import { until } from "../../e2e/support/process.ts";
 
 /** Waits until the application has made progress after the described event. */
@@ -24,6 +25,47 @@ export async function killLeader(
   await nodes.agent(leader).stop("SIGKILL");
   await untilProgress(`the kill of ${leader}`);
   await rejoin(nodes, leader);
+}
+
+/** Transfers the leadership to another node, and back at once. */
+export async function flapLeader(
+  nodes: Cluster,
+  untilProgress: ProgressWait,
+): Promise<void> {
+  const leader = await nodes.leader();
+  await nodes.run("transfer-leader");
+  await nodes.run("transfer-leader", "--to", leader);
+  await untilProgress(`the return of ${leader}`);
+}
+
+/** Stops the leader's process until another node leads. */
+export async function pauseLeader(
+  nodes: Cluster,
+  untilProgress: ProgressWait,
+): Promise<void> {
+  const leader = await nodes.leader();
+  nodes.agent(leader).kill("SIGSTOP");
+  try {
+    await nodes.leader(nodes.others(leader));
+  } finally {
+    nodes.agent(leader).kill("SIGCONT");
+  }
+  await untilProgress(`the pause of ${leader}`);
+  await nodes.untilFollows(leader, nodes.others(leader));
+}
+
+/** Cuts the leader off from its peers, but not from clients, until they have resumed. */
+export async function cutOffLeader(
+  nodes: Cluster,
+  network: Network,
+  untilProgress: ProgressWait,
+): Promise<void> {
+  const leader = await nodes.leader();
+  for (const other of nodes.others(leader)) network.cut(leader, other);
+  await nodes.leader(nodes.others(leader));
+  await untilProgress(`the isolation of ${leader}`);
+  network.heal();
+  await nodes.untilFollows(leader, nodes.others(leader));
 }
 
 /**

@@ -22,6 +22,10 @@ public final class Client {
     while (input.hasNext()) {
       var id = input.next();
       var number = input.nextInt();
+      if (id.equals("plain") || id.equals("idempotent")) {
+        Harness.spawn(() -> stream(topic, id, number));
+        continue;
+      }
       var producer = producers.computeIfAbsent(id, Client::startProducer);
       producer.beginTransaction();
       producer.send(new ProducerRecord<>(topic, Integer.toString(number)));
@@ -30,6 +34,18 @@ public final class Client {
           new ConsumerGroupMetadata(id));
       producer.commitTransaction();
       System.out.println("committed");
+    }
+  }
+
+  private static void stream(String topic, String mode, int intervalMs) throws Exception {
+    var producer = Harness.producer("enable.idempotence=" + mode.equals("idempotent"));
+    for (var number = 0; ; number++) {
+      var value = Integer.toString(number);
+      producer.send(
+          new ProducerRecord<>(topic + "-" + mode, value),
+          (metadata, error) ->
+              System.out.println(mode + " " + value + (error == null ? "" : " " + error)));
+      Thread.sleep(intervalMs);
     }
   }
 

@@ -2,6 +2,7 @@
 const { readFileSync } = require("node:fs");
 const process = require("node:process");
 const { createInterface } = require("node:readline");
+const { setTimeout: sleep } = require("node:timers/promises");
 const { Kafka, logLevel } = require("kafkajs");
 
 const topic = process.argv[2];
@@ -35,6 +36,27 @@ async function consume() {
   });
 }
 
+async function stream(mode, intervalMs) {
+  let producer;
+  for (let number = 0;; number++) {
+    try {
+      producer ??= kafka.producer({ idempotent: mode === "idempotent" });
+      await producer.connect();
+      const messages = [{ value: `${number}` }];
+      await producer.send({ topic: `${topic}-${mode}`, messages });
+      report(`${mode} ${number}`);
+    } catch (error) {
+      report(`${mode} ${number} ${error}`);
+      // KafkaJS would reuse the sequence number of the failed record for the next.
+      if (mode === "idempotent") {
+        await producer.disconnect();
+        producer = undefined;
+      }
+    }
+    await sleep(intervalMs);
+  }
+}
+
 async function transact(id, value) {
   if (!producers.has(id)) {
     producers.set(id, kafka.producer({ transactionalId: id }));
@@ -52,6 +74,10 @@ async function transact(id, value) {
 async function produce() {
   for await (const line of createInterface({ input: process.stdin })) {
     const [id, value] = line.split(" ");
+    if (id === "plain" || id === "idempotent") {
+      stream(id, Number(value));
+      continue;
+    }
     try {
       await transact(id, value);
       report("committed");

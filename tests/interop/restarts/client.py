@@ -1,8 +1,10 @@
 """The librdkafka client of the restart scenario. client_driver.ts describes its protocol."""
+import itertools
 import json
 import os
 import sys
 import threading
+import time
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
@@ -29,6 +31,18 @@ def consume():
             report(f"error {error}")
 
 
+def stream(mode, interval_ms):
+    producer = Producer({**SETTINGS, "enable.idempotence": mode == "idempotent"})
+
+    def report_delivery(error, message):
+        report(f"{mode} {message.value().decode()} {error or ''}".strip())
+
+    for number in itertools.count():
+        producer.produce(f"{TOPIC}-{mode}", str(number), on_delivery=report_delivery)
+        producer.poll(0)
+        time.sleep(interval_ms / 1000)
+
+
 def start_producer(name):
     """Returns a transactional producer, and the metadata of its consumer group."""
     producer = Producer({**SETTINGS, "transactional.id": name})
@@ -43,6 +57,9 @@ threading.Thread(target=consume, daemon=True).start()
 producers = {}
 for line in sys.stdin:
     name, number = line.split()
+    if name in ("plain", "idempotent"):
+        threading.Thread(target=stream, args=(name, int(number)), daemon=True).start()
+        continue
     if name not in producers:
         producers[name] = start_producer(name)
     producer, group = producers[name]

@@ -4,6 +4,10 @@
  * For each input line "ID NUMBER", the program's producer with that transactional ID
  * commits a record and a group offset, and prints "committed" or "failed REASON". A
  * group consumer prints "read NUMBER" for each record, and "error REASON" if it fails.
+ *
+ * The line "MODE INTERVAL" starts a producer that is "plain" or "idempotent". It sends
+ * consecutive numbers to the topic LIBRARY-MODE, one every INTERVAL milliseconds. It
+ * prints "MODE NUMBER" for each acknowledgement, and "MODE NUMBER REASON" for a failure.
  */
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -13,6 +17,9 @@ import type { Library } from "./libraries.ts";
 
 /** The wait that counts as a hang. A stalled librdkafka waits for ten minutes. */
 const HANG_TIMEOUT_MS = 120_000;
+
+/** The producers without transactions. One of them is the default of each library. */
+export const MODES = ["plain", "idempotent"] as const;
 
 /** The observations of a client during an event. */
 export interface Observation {
@@ -30,6 +37,8 @@ export class ClientDriver implements AsyncDisposable {
   /** The start time of each transaction, by number. Undefined if it failed. */
   readonly #startTimesMs: (number | undefined)[] = [];
   readonly #readNumbers = new Set<number>();
+  /** The acknowledged numbers of each mode that has been started. */
+  readonly #acknowledged = new Map<string, number[]>();
   #observation = createObservation();
   #response = Promise.withResolvers<boolean>();
   /** The time of the first attempt of the current transaction. */
@@ -53,6 +62,14 @@ export class ClientDriver implements AsyncDisposable {
     this.#run(producer, intervalMs).catch((error) => this.#failure = error);
   }
 
+  /** Starts a producer of each mode, which runs until the program ends. */
+  async startModes(intervalMs: number): Promise<void> {
+    for (const mode of MODES) {
+      this.#acknowledged.set(mode, []);
+      await this.#process.send(`${mode} ${intervalMs}`);
+    }
+  }
+
   /** Waits for the last transaction, and for the delivery of its record. */
   async stop(): Promise<void> {
     this.#isRunning = false;
@@ -60,9 +77,36 @@ export class ClientDriver implements AsyncDisposable {
     await this.#untilRead(this.#startTimesMs.length - 1);
   }
 
-  /** Waits until the record of a transaction that has yet to start is delivered. */
-  untilProgress(): Promise<void> {
-    return this.#untilRead(this.#startTimesMs.length + 1);
+  /**
+   * Waits until the record of a transaction that has yet to start is delivered, and
+   * then until the producer of each mode has received further acknowledgements.
+   */
+  async untilProgress(): Promise<void> {
+    await this.#untilRead(this.#startTimesMs.length + 1);
+    for (const [mode, numbers] of this.#acknowledged) {
+      const countMin = numbers.length + 2;
+      await this.#until(
+        `sends ${mode} records`,
+        () => numbers.length >= countMin,
+      );
+    }
+  }
+
+  /**
+   * Checks that the topic of each mode holds every acknowledged number, and that of the
+   * idempotent producer holds its numbers once and in order.
+   */
+  async verifyModes(read: (topic: string) => Promise<number[]>): Promise<void> {
+    for (const [mode, numbers] of this.#acknowledged) {
+      const topic = `${this.library.name}-${mode}`;
+      const acknowledged = new Set(numbers);
+      const stored = await read(topic);
+      const lost = acknowledged.difference(new Set(stored));
+      assert.deepEqual([...lost], [], `${topic} has lost records`);
+      if (mode === "plain") continue;
+      const misplaced = stored.filter((number, n) => number <= stored[n - 1]);
+      assert.deepEqual(misplaced, [], `${topic} repeats or reorders records`);
+    }
   }
 
   /** Returns what has happened since the previous call. */
@@ -110,6 +154,9 @@ export class ClientDriver implements AsyncDisposable {
       this.#readNumbers.add(number);
       const startMs = this.#startTimesMs[number] ?? this.#startMs;
       return this.#recordPause("consumerPauseMs", startMs);
+    }
+    if (this.#acknowledged.has(kind) && words.length === 2) {
+      return void this.#acknowledged.get(kind)!.push(number);
     }
     const isCommitted = kind === "committed";
     if (!isCommitted) this.#observation.errors.push(words.join(" "));

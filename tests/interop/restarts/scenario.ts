@@ -1,11 +1,14 @@
 /**
  * The restart scenario: on three nodes with TLS, clients with default settings commit
  * and read transactions through transfers, a rolling restart and a kill of the leader.
+ * In a virtual network, they also run their other producers, and the former leader also
+ * leads again at once, is paused, and is cut off from its peers.
  */
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import { METADATA } from "../../../net/protocol/kafka/messages/cluster.ts";
 import type { Cluster } from "../../e2e/support/cluster.ts";
+import type { Network } from "../../e2e/support/network.ts";
 import {
   type AgentProcess,
   until,
@@ -13,9 +16,18 @@ import {
 } from "../../e2e/support/process.ts";
 import { KafkaClient } from "../../support/kafka_client.ts";
 import { KafkaCluster } from "../kafka/cluster.ts";
-import { killLeader, restartAll } from "../kafka/disruptions.ts";
-import { ClientDriver, type Observation } from "./client_driver.ts";
+import {
+  cutOffLeader,
+  flapLeader,
+  killLeader,
+  pauseLeader,
+  restartAll,
+} from "../kafka/disruptions.ts";
+import { ClientDriver, MODES, type Observation } from "./client_driver.ts";
 import type { Library } from "./libraries.ts";
+
+/** The time between two records of a producer without transactions. */
+const RECORD_INTERVAL_MS = 40;
 
 /** The observations of one library during one event. */
 export interface EventResult extends Observation {
@@ -32,21 +44,34 @@ export interface RestartOptions {
   readonly intervalMs: number;
   /** The minimum time between two disruptions. */
   readonly spacingMs?: number;
+  /** The network of the three nodes. It enables the further producers and faults. */
+  readonly network?: Network;
   readonly onResult: (result: EventResult) => void;
 }
 
 /** Runs the scenario. Throws if a client hangs, or a record is lost or duplicated. */
 export async function runRestarts(
   workspace: Workspace,
-  { libraries, transferCount, intervalMs, spacingMs = 0, onResult }:
+  { libraries, transferCount, intervalMs, spacingMs = 0, network, onResult }:
     RestartOptions,
 ): Promise<void> {
-  const cluster = await KafkaCluster.start(workspace, 3);
+  const cluster =
+    await (network
+      ? KafkaCluster.startIn(workspace, network)
+      : KafkaCluster.start(workspace, 3));
   const { nodes } = cluster;
   await using stack = new AsyncDisposableStack();
   const drivers: ClientDriver[] = [];
   for (const library of libraries) {
-    await nodes.run("topics", "create", library.name, "--partitions=1");
+    const suffixes = network ? MODES.map((mode) => `-${mode}`) : [];
+    for (const suffix of ["", ...suffixes]) {
+      await nodes.run(
+        "topics",
+        "create",
+        library.name + suffix,
+        "--partitions=1",
+      );
+    }
     const commandLine = await library.prepare(cluster);
     drivers.push(stack.use(new ClientDriver(library, commandLine)));
   }
@@ -74,6 +99,7 @@ export async function runRestarts(
     await stop();
   }
   for (const driver of drivers) {
+    if (network) await driver.startModes(RECORD_INTERVAL_MS);
     assert.deepEqual(driver.takeObservation().errors, []);
   }
   hasLostQuorum();
@@ -84,6 +110,11 @@ export async function runRestarts(
     await untilProgress();
   }
   await stopAndReport("transfer", "graceful");
+  if (network) {
+    start("busy");
+    await flapLeader(nodes, untilProgress);
+    await stopAndReport("return of the leader", "graceful");
+  }
   start("busy");
   await restartAll(nodes, untilProgress);
   await stopAndReport("rolling restart", "graceful");
@@ -98,9 +129,21 @@ export async function runRestarts(
     start("idle");
     await stopAndReport("kill while idle", "crash");
   });
+  if (network) {
+    start("busy");
+    await untilProgress();
+    await pauseLeader(nodes, untilProgress);
+    await stopAndReport("pause", "crash");
+    start("busy");
+    await cutOffLeader(nodes, network, untilProgress);
+    await stopAndReport("cut-off", "crash");
+  }
+  const read = async (topic: string) =>
+    (await nodes.run("consume", `--log=${topic}`, "--consistency=linearizable"))
+      .trim().split("\n").map(Number);
   for (const driver of drivers) {
-    const output = await nodes.run("consume", `--log=${driver.library.name}`);
-    driver.verify(output.trim().split("\n").map(Number));
+    driver.verify(await read(driver.library.name));
+    await driver.verifyModes(read);
   }
 }
 
@@ -130,8 +173,12 @@ function watchQuorum(nodes: Cluster): () => boolean {
 
 /** Waits until the leader's Metadata lists `count` brokers. */
 async function untilBrokerCount({ nodes, ports }: KafkaCluster, count: number) {
-  const client = await KafkaClient.connect(ports.get(await nodes.leader()), {
-    tls: nodes.workspace.readCredentials(),
+  const leader = await nodes.leader();
+  const client = await KafkaClient.connect(ports.get(leader), {
+    tls: {
+      ...nodes.workspace.readCredentials(),
+      host: nodes.location(leader).host,
+    },
   });
   try {
     await until(`Metadata lists ${count} brokers`, async () => {

@@ -25,6 +25,17 @@ func (l franzLibrary) consume() {
 	}
 }
 
+func (l franzLibrary) newSender(topic string, idempotent bool) func(string, func(error)) {
+	options := []kgo.Opt{kgo.DefaultProduceTopic(topic)}
+	if !idempotent {
+		options = append(options, kgo.DisableIdempotentWrite())
+	}
+	client := l.connect(options...)
+	return func(value string, done func(error)) {
+		client.Produce(context.Background(), kgo.StringRecord(value), func(_ *kgo.Record, err error) { done(err) })
+	}
+}
+
 func (l franzLibrary) newProducer(id string) func(string) error {
 	client := l.connect(kgo.TransactionalID(id), kgo.DefaultProduceTopic(l.topic))
 	return func(value string) error {

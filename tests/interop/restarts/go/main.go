@@ -9,6 +9,7 @@ import (
 	"log"
 	"os"
 	"strings"
+	"time"
 )
 
 // A target is a topic and the way to reach it.
@@ -23,6 +24,8 @@ type library interface {
 	consume()
 	// newProducer returns a function that writes a value in a transaction.
 	newProducer(id string) func(value string) error
+	// newSender returns a function that sends a value, and calls done with the result.
+	newSender(topic string, idempotent bool) func(value string, done func(error))
 }
 
 func main() {
@@ -35,6 +38,11 @@ func main() {
 		if _, err := fmt.Scanln(&id, &value); err != nil {
 			return
 		}
+		if id == "plain" || id == "idempotent" {
+			send := lib.newSender(t.topic+"-"+id, id == "idempotent")
+			go stream(id, must(time.ParseDuration(value+"ms")), send)
+			continue
+		}
 		if producers[id] == nil {
 			producers[id] = lib.newProducer(id)
 		}
@@ -44,6 +52,21 @@ func main() {
 		} else {
 			fmt.Println("committed")
 		}
+	}
+}
+
+// stream sends consecutive numbers, and prints the result of each.
+func stream(mode string, interval time.Duration, send func(string, func(error))) {
+	for number := 0; ; number++ {
+		value := fmt.Sprint(number)
+		send(value, func(err error) {
+			if err != nil {
+				fmt.Printf("%s %s %q\n", mode, value, err)
+			} else {
+				fmt.Println(mode, value)
+			}
+		})
+		time.Sleep(interval)
 	}
 }
 

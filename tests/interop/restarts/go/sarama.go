@@ -37,6 +37,21 @@ func (saramaLibrary) ConsumeClaim(session sarama.ConsumerGroupSession, claim sar
 	return nil
 }
 
+func (l saramaLibrary) newSender(topic string, idempotent bool) func(string, func(error)) {
+	config := l.newConfig()
+	config.Producer.Return.Successes = true
+	if idempotent {
+		config.Net.MaxOpenRequests = 1
+		config.Producer.Idempotent = true
+		config.Producer.RequiredAcks = sarama.WaitForAll
+	}
+	producer := must(sarama.NewSyncProducer(l.brokers, config))
+	return func(value string, done func(error)) {
+		_, _, err := producer.SendMessage(&sarama.ProducerMessage{Topic: topic, Value: sarama.StringEncoder(value)})
+		done(err)
+	}
+}
+
 func (l saramaLibrary) newProducer(id string) func(string) error {
 	// Sarama requires these settings of a synchronous transactional producer.
 	config := l.newConfig()

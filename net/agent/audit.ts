@@ -10,7 +10,7 @@ import { Admin } from "../rpc/gen/proglog/v1/admin_pb.ts";
 import { type DescMethod, fromBinary, toJson } from "../rpc/protobuf.ts";
 import { getCodec } from "../gateway/grpc/codecs.ts";
 import { type AuditedChange, type AuditLog } from "../service/dispatcher.ts";
-import { isDenial } from "../service/guard.ts";
+import { isAccessError } from "../service/guard.ts";
 import type { Call } from "../service/types.ts";
 import type { LogFields } from "../telemetry/logger.ts";
 import { LOG_MESSAGES } from "../telemetry/log_messages.ts";
@@ -147,7 +147,7 @@ export class Audit implements AuditLog {
 
   /** Records a failed call if its caller was denied. */
   rejected(call: Call, error: ProglogError): void {
-    if (!isDenial(error)) return;
+    if (!isAccessError(error)) return;
     const { message } = error;
     const { address } = call.peer;
     this.#denialLogger.log({

@@ -117,23 +117,35 @@ export class Authenticator {
     return this.#admitClient(peer, { subject, credential }, rules);
   }
 
-  /** Returns the caller of a connection that has proved its knowledge of a password. */
+  /**
+   * Returns the caller of a connection that has proved its knowledge of a password.
+   * If the password was set again during the login, only `Caller.verify` fails: the
+   * new one may be the same, and clients do not retry a rejected login.
+   */
   admitPassword(peer: Caller, password: Password): Caller {
     const { subject } = password;
     const credential = toPasswordCredential(password);
     const claim = { ...peer, subject, credential, connectionPeer: peer };
-    return this.admit(claim, "current");
+    this.admit({ ...claim, credential: undefined }, "current");
+    return { ...claim, verify: this.#createVerifier(claim, "current") };
   }
 
   /** Verifies a subject and its credential, and returns them as a caller. */
   admit(claim: Claim, rules: RequiredRules): Caller {
+    const verify = this.#createVerifier(claim, rules);
+    verify();
+    return { ...claim, verify };
+  }
+
+  /** Returns the function `Caller.verify` of a claim. */
+  #createVerifier(claim: Claim, rules: RequiredRules): () => void {
     const { age, replica } = this.#options;
     const { subject, credential } = claim;
     const hasToken = credential?.kind === "token" ||
       credential?.kind === "file-token";
     let verifiedGeneration: number | undefined;
     let stored: Token | undefined;
-    const verify = (): void => {
+    return () => {
       if (rules === "current") age.check();
       const { access } = replica;
       if (access.generation !== verifiedGeneration) {
@@ -146,8 +158,6 @@ export class Authenticator {
         throw rejectionError(TOKEN_ENDED);
       }
     };
-    verify();
-    return { ...claim, verify };
   }
 
   /** Returns the connection's previous caller, if its credential and the state are the same. */

@@ -12,7 +12,7 @@ import type { ApiMethod, Fields, Plain } from "../rpc/types.ts";
 import { confirmCallerIsWaiting } from "./abandoned_calls.ts";
 import { leaderBarrier } from "./barriers.ts";
 import { waitForRead } from "./cold_reads.ts";
-import { checkCredential, isDenial } from "./guard.ts";
+import { checkCredential, isAccessError } from "./guard.ts";
 import type { RaftGroup } from "./raft_group.ts";
 import type { OpenStreams } from "./limits/open_streams.ts";
 import type { Account, Direction } from "./limits/accounts.ts";
@@ -312,7 +312,7 @@ export class Dispatcher {
         for (const line of describe(response)) auditLog.succeeded(line);
         return response;
       } catch (error) {
-        if (!isDenial(error)) auditLog.failed(describe()[0]!, error);
+        if (!isAccessError(error)) auditLog.failed(describe()[0]!, error);
         throw error;
       }
     };

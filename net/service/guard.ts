@@ -10,7 +10,7 @@ import type {
   PolicyAction,
   ResourcePolicy,
 } from "../../core/actions.ts";
-import { ProglogError } from "../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../core/errors.ts";
 import {
   DEFAULT_LOG,
   isLogName,
@@ -186,8 +186,15 @@ export function parseName(name: string, options: { kind: string }): string {
   );
 }
 
-/** Reports whether an error means that the caller is unknown or lacks a permission. */
+/**
+ * Reports whether an error means that the caller lacks a permission. An ended
+ * credential is not a denial: it fails the whole request, and hides no resource.
+ */
 export function isDenial(error: unknown): error is ProglogError {
-  return error instanceof ProglogError &&
-    (error.code === "permission_denied" || error.code === "unauthenticated");
+  return isProglogError(error, "permission_denied");
+}
+
+/** Reports whether an error means that the caller is unknown or lacks a permission. */
+export function isAccessError(error: unknown): boolean {
+  return isDenial(error) || isProglogError(error, "unauthenticated");
 }

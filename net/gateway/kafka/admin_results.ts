@@ -29,7 +29,6 @@ const CODES_BY_KIND: ReadonlyMap<unknown, KafkaErrorCode> = new Map<
 /** The codes of a request about the whole cluster. */
 export const CLUSTER_ERROR_CODES: ErrorTable = {
   permission_denied: KAFKA_ERROR.CLUSTER_AUTHORIZATION_FAILED,
-  unauthenticated: KAFKA_ERROR.CLUSTER_AUTHORIZATION_FAILED,
 };
 
 /** Like `reportError`, with the codes of requests about topics. */

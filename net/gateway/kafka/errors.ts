@@ -46,7 +46,8 @@ const DEFAULT_CODES: Required<ErrorTable> = {
   overloaded: KAFKA_ERROR.NOT_ENOUGH_REPLICAS,
   permission_denied: KAFKA_ERROR.TOPIC_AUTHORIZATION_FAILED,
   too_large: KAFKA_ERROR.MESSAGE_TOO_LARGE,
-  unauthenticated: KAFKA_ERROR.TOPIC_AUTHORIZATION_FAILED,
+  // Never sent: the session closes the connection instead.
+  unauthenticated: KAFKA_ERROR.SASL_AUTHENTICATION_FAILED,
   unavailable: KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER,
   wrong_cluster: KAFKA_ERROR.NOT_LEADER_OR_FOLLOWER,
 };

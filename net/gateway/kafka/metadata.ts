@@ -219,7 +219,6 @@ export function describeFailure(
 function toErrorCode({ code, details }: ProglogError): KafkaErrorCode {
   switch (code) {
     case "permission_denied":
-    case "unauthenticated":
       return KAFKA_ERROR.TOPIC_AUTHORIZATION_FAILED;
     case "invalid_argument":
       return details["kind"] === "topic_name"

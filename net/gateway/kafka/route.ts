@@ -21,7 +21,8 @@ export interface KafkaCall extends Call {
   readonly connection: KafkaConnection;
   /**
    * Reports an error that the response carries as a code, so that it reaches the
-   * audit log and the metrics. `reportError` in errors.ts calls it.
+   * audit log and the metrics. `reportError` in errors.ts calls it. After
+   * `unauthenticated`, the connection closes without the response.
    */
   reject(error: unknown): void;
 }

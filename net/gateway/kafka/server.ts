@@ -120,7 +120,11 @@ export class KafkaServer {
     const cancelTimeout = this.#startLoginTimeout(session, connection);
     const stopWatch = this.#options.service.watchConnection(
       () => session.caller,
-      (error) => connection.fail(error),
+      (error) => {
+        session.onError(error);
+        // A producer that logs in again would resend the unacknowledged batches.
+        connection.drain();
+      },
     );
     const pump: SocketPump = new SocketPump({
       socket,

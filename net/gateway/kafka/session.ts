@@ -412,6 +412,8 @@ async function serve(
   try {
     const encoded = call.encode(await route.handle(call, request));
     response = encoded instanceof Promise ? await encoded : encoded;
+    // A lazy response reports its errors while it is encoded.
+    call.checkAuthentication();
   } catch (error) {
     throw call.abort(error);
   }
@@ -444,6 +446,8 @@ class SessionCall implements KafkaCall, IncomingCall {
   readonly #startedMs: number;
   /** The distinct errors that have been reported, in order. */
   readonly #errors: ProglogError[] = [];
+  /** The error that was reported if the caller's credential ended during the call. */
+  #authenticationError: ProglogError | undefined;
 
   constructor(host: SessionHost, options: CallOptions) {
     this.path = toPath(options.api);
@@ -467,6 +471,9 @@ class SessionCall implements KafkaCall, IncomingCall {
   }
 
   readonly reject = (error: unknown): void => {
+    if (isProglogError(error, "unauthenticated")) {
+      this.#authenticationError = error;
+    }
     const errors = this.#errors;
     if (!isProglogError(error) || errors.length >= REPORTED_ERRORS_MAX) return;
     if (errors.some(({ message }) => message === error.message)) return;
@@ -483,6 +490,14 @@ class SessionCall implements KafkaCall, IncomingCall {
         isProglogError(cause, "unauthenticated");
       throw this.abort(lacksLogin ? missingLoginError(cause) : cause);
     }
+  }
+
+  /**
+   * Throws if the call has found that its credential ended, which closes the connection.
+   * Clients treat an error code as fatal, but log in again after a disconnect.
+   */
+  checkAuthentication(): void {
+    if (this.#authenticationError) throw this.#authenticationError;
   }
 
   /** Encodes the result of the handler. Only the record path does so in one step. */

@@ -215,16 +215,18 @@ testSteps("a Kafka client logs in with a password", {}, {
       logIn(client, { getNonce: () => assertServed(client) }),
       ConnectionClosedError,
     ),
-  "a password that changes during the exchange is rejected": (
-    { root, client },
-  ) =>
-    assert.rejects(
-      logIn(client, {
+  ...Object.fromEntries([["changes", "new"], ["is set again", PASSWORD]].map((
+    [event, password],
+  ) => [
+    `a password that ${event} during the exchange closes the connection without an error code`,
+    async ({ root, client }: Fixture) => {
+      await logIn(client, {
         getNonce: (nonce) =>
-          setPassword(root, "alice", { password: "new" }).then(() => nonce),
-      }),
-      /58 .*changed/,
-    ),
+          setPassword(root, "alice", { password }).then(() => nonce),
+      });
+      await assertClosed(client);
+    },
+  ])),
   "the user must match a client certificate": ({ root }) =>
     assert.rejects(logIn(root), /certificate has the subject "root"/),
   async "PLAIN accepts the password of either mechanism"({ root, client }) {

@@ -5,11 +5,12 @@ import { ProglogError } from "../../../core/errors.ts";
 import { normalizeName, quoteName } from "../../../core/names.ts";
 import { readPem } from "../../../net/auth/pem_file.ts";
 import { configDirectory } from "../../../net/auth/security_files.ts";
+import { pathExists } from "../../../net/os/files.ts";
 import { getEnv } from "../../../net/os/process.ts";
 import type { AccessInput } from "../../../net/access_types.ts";
 import { clientCertificatePaths } from "../../../net/settings/connection.ts";
 import type { AnyCommand } from "../../options/commander.ts";
-import { textOption } from "../../options/options.ts";
+import { type ClientCommand, textOption } from "../../options/options.ts";
 import {
   defineChange,
   defineRemoval,
@@ -17,6 +18,7 @@ import {
   runRemoval,
   toChanges,
 } from "./change.ts";
+import { listEntries } from "./entries.ts";
 
 const NAME_HELP =
   "a name from `proglog certs issue`, or the path of a certificate file";
@@ -41,25 +43,71 @@ export function revokeCertificateCommand(): AnyCommand {
       "proglog certs revoke ./stolen.pem",
     ],
   })
-    .argument("<name>", NAME_HELP)
+    .argument("<name>", `a user, ${NAME_HELP}`)
     .addOption(
       textOption(
         "--key-id <id>",
         "revoke this key of the subject, as `proglog users show` prints it, without a file",
       ),
     )
-    .action((name, { keyId }, command) => {
-      const entry: AccessInput = keyId === undefined
-        ? readCertificateEntry(toPath(name))
-        : { kind: "certificate", subject: name, keyId };
-      return runRemoval(command, toChanges("remove", [entry]), () => [
+    .action(async (name, { keyId }, command) => {
+      const entries: AccessInput[] = keyId === undefined
+        ? await findCertificates(command, name)
+        : [{ kind: "certificate", subject: name, keyId }];
+      await runRemoval(command, toChanges("remove", entries), () => [
         "the subject's other certificates, including those from before a renewal, stay valid; `proglog users disable` rejects all",
       ]);
     });
 }
 
+/**
+ * Returns the certificates to revoke for a name: the subject's only valid one in the
+ * cluster, and the one that was issued under that name on this machine. Revocation is
+ * permanent, so it never chooses among several registered ones.
+ */
+async function findCertificates(
+  command: ClientCommand,
+  name: string,
+): Promise<AccessInput[]> {
+  if (isPath(name)) return [readCertificateEntry(name)];
+  const stored = await listEntries(command, {
+    kinds: ["certificate"],
+    subject: name,
+  });
+  const valid = stored.filter(({ isRevoked }) => !isRevoked);
+  const path = toPath(name);
+  if (pathExists(path)) {
+    const local = readCertificateEntry(path);
+    const isKnown = stored.some(({ keyId }) => keyId === local.keyId);
+    return isKnown || valid.length > 1 ? [local] : [...valid, local];
+  }
+  if (valid.length === 1) return valid;
+  if (valid.length > 1) {
+    throw new ProglogError(
+      "invalid_argument",
+      `Cannot revoke the certificate of ${
+        quoteName(name)
+      }: it has ${valid.length}. Choose one with --key-id: ${
+        valid.map(({ keyId }) => keyId).join(", ")
+      }`,
+    );
+  }
+  // Repeating a revocation succeeds.
+  if (stored.length > 0) return stored;
+  throw new ProglogError(
+    "not_found",
+    `Cannot revoke the certificate of ${
+      quoteName(name)
+    }: none is registered, and ${path} does not exist. Name its file, or reject the subject with \`proglog users disable\``,
+  );
+}
+
+function isPath(name: string): boolean {
+  return /[\\/]|\.(pem|crt|cer|der)$/i.test(name);
+}
+
 function toPath(name: string): string {
-  return /[\\/]|\.(pem|crt|cer|der)$/i.test(name)
+  return isPath(name)
     ? name
     : clientCertificatePaths(configDirectory(getEnv), name).certFile;
 }
@@ -68,7 +116,7 @@ function toPath(name: string): string {
 export function readCertificateEntry(
   path: string,
   owner?: { readonly subject: string },
-): AccessInput {
+): Extract<AccessInput, { kind: "certificate" }> {
   const fail = (reason: string): never => {
     throw new ProglogError("invalid_argument", `Cannot use ${path}: ${reason}`);
   };

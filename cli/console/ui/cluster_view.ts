@@ -119,7 +119,7 @@ export function RestrictedClusterView(
   return html`
     <h2 class="visually-hidden">Cluster</h2>
     <div class="notice info">
-      <p>Nodes, charts and history need the permission “admin” on “*”.</p>
+      <p>Nodes, charts and history need the permission “describe” on the cluster.</p>
       <p class="quiet">${cluster.failure}</p>
     </div>
     <div class="pair">

@@ -59,9 +59,9 @@ async function describeLogDirs(
     return partitions.length === 0 ? undefined : { name, partitions };
   };
   const topics = await service.runSteps(call, collectInSteps(found, describe));
-  // Like `proglog status`, the figures of the volume need "admin" on the cluster.
-  const isAdmin = service.permits(call, CLUSTER, "admin");
-  const space = isAdmin ? getStorageSpace() : undefined;
+  // Like `proglog status`, the figures of the volume need "describe" on the cluster.
+  const mayDescribe = service.permits(call, CLUSTER, "describe");
+  const space = mayDescribe ? getStorageSpace() : undefined;
   return {
     results: [{
       logDir: LOG_DIR,

@@ -14,6 +14,24 @@ export function authorizeAdmin({ guard }: Node, call: Call): string {
   return ANY_LOG;
 }
 
+/** Like `authorizeAdmin`, for a call that only reads the status of the cluster. */
+export function authorizeStatus({ guard }: Node, call: Call): string {
+  guard.authorize(call.peer, ANY_LOG, "describe");
+  return ANY_LOG;
+}
+
+/** Like `adminOperation`, but it only reads a status, and requires "describe". */
+export function statusOperation<Response>(
+  dispatcher: Dispatcher,
+  spec: OperationSpec<unknown, Response>,
+  execute: () => Response | Promise<Response>,
+): UnaryOperation<unknown, Response> {
+  return dispatcher.unary({ ...spec, isUnlimited: true }, (call) => {
+    authorizeStatus(dispatcher.node, call);
+    return execute();
+  });
+}
+
 /**
  * Returns an operation that runs on the receiving node, requires the permission
  * "admin", and is exempt from rate limits.

@@ -1,6 +1,7 @@
 /**
- * The operations with which operators inspect and maintain an agent. They need the
- * permission "admin", and are exempt from rate limits so that they work under overload.
+ * The operations with which operators inspect and maintain an agent. Reading a status needs
+ * "describe" on the cluster, and the rest "admin". They are exempt from rate limits so that
+ * they work under overload.
  */
 import { ProglogError } from "../../../core/errors.ts";
 import * as api from "../../rpc/gen/proglog/v1/admin_pb.ts";
@@ -14,7 +15,11 @@ import {
 import type { Node } from "../node.ts";
 import { planReport } from "../plan_report.ts";
 import type { Call } from "../types.ts";
-import { adminOperation, authorizeAdmin } from "./admin_access.ts";
+import {
+  adminOperation,
+  authorizeAdmin,
+  statusOperation,
+} from "./admin_access.ts";
 import type { AgentProcess, LogLines } from "./agent_process.ts";
 import { featureLevelReport, statusReport } from "./status_report.ts";
 import { trim } from "./trim.ts";
@@ -57,16 +62,16 @@ export function adminOperations(
   const { node } = dispatcher;
   const { method } = api.Admin;
   return {
-    status: adminOperation(
+    status: statusOperation(
       dispatcher,
       { method: method.getStatus },
       async () => statusReport(node, await agent.status()),
     ),
-    events: adminOperation(dispatcher, { method: method.getEvents }, () => ({
+    events: statusOperation(dispatcher, { method: method.getEvents }, () => ({
       nowMs: Date.now(),
       events: requireLogLines(agent).recent(),
     })),
-    rates: adminOperation(dispatcher, { method: method.getRates }, () => ({
+    rates: statusOperation(dispatcher, { method: method.getRates }, () => ({
       samples: agent.rates?.() ?? [],
     })),
     confirmAccess: dispatcher.unary(

@@ -19,7 +19,12 @@ import { parseLogName, parseName } from "../guard.ts";
 import type { Node } from "../node.ts";
 import { planReport } from "../plan_report.ts";
 import type { Call } from "../types.ts";
-import { adminOperation, authorizeAdmin } from "./admin_access.ts";
+import {
+  adminOperation,
+  authorizeAdmin,
+  authorizeStatus,
+  statusOperation,
+} from "./admin_access.ts";
 import { raftReport } from "./status_report.ts";
 
 const KEY_OPERATIONS: Readonly<Record<number, KeyOperation>> = {
@@ -72,7 +77,7 @@ export function clusterOperations(dispatcher: Dispatcher): ClusterOperations {
       { method: Log.method.getServers, isUnlimited: true },
       () => listServers(node),
     ),
-    members: adminOperation(
+    members: statusOperation(
       dispatcher,
       { method: method.members },
       () => listMembers(node),
@@ -136,7 +141,7 @@ function quorumOperation(dispatcher: Dispatcher): ClusterOperations["quorum"] {
     method: api.Admin.method.getStatus,
     isUnlimited: true,
     isRepeatable: "yes",
-    authorize: (call) => authorizeAdmin(node, call),
+    authorize: (call) => authorizeStatus(node, call),
     execute: () => {
       const status = node.raftStatus(DEFAULT_LOG);
       return { logs: [{ raft: status && raftReport(status) }] };

@@ -159,6 +159,56 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
     await expect("certs revoke root", /force/, FAILS);
   },
 
+  async "a name selects the certificate that the cluster has registered"(
+    { expect, directory },
+  ) {
+    const issue = async (path?: string) => {
+      await expect("certs issue app", /app/);
+      if (path === undefined) return;
+      await expect("certs register app", /added/);
+      Deno.renameSync(`${directory}/app-client.pem`, `${directory}/${path}`);
+      Deno.removeSync(`${directory}/app-client-key.pem`);
+    };
+    await expect("certs revoke app", /none is registered/, FAILS);
+    await issue("first.pem");
+    await issue("second.pem");
+    await expect("certs revoke app", /--key-id: \w{64}, \w{64}/, FAILS);
+    await expect("certs revoke $D/first.pem", /removed/);
+    await expect("certs revoke app", /^removed: certificate/);
+    await expect("certs revoke app", /^(unchanged: .*revoked\n){2}/);
+    await issue("third.pem");
+    await issue();
+    await expect("certs revoke app", /^(removed: .*\n){2}/);
+  },
+
+  async "describe on the cluster allows the commands that read its status"(
+    { expect, run },
+  ) {
+    const token = await expect("users create monitor", /added/);
+    await expect(
+      "health",
+      /access grant monitor describe:cluster/,
+      withToken(token, 1),
+    );
+    await expect("access grant monitor describe:cluster", /added/);
+    for (
+      const line of [
+        "health",
+        "doctor --dir $D",
+        "status",
+        "members",
+        "explain",
+        "feature-level",
+        "storage",
+      ]
+    ) {
+      const { code, out, err } = await run(line, withToken(token));
+      assert.equal(code, (await run(line)).code, `${line}: ${out}${err}`);
+      assert.doesNotMatch(out + err, /admin:cluster|describe:cluster/);
+    }
+    await expect("drain --dry-run", /admin:cluster/, withToken(token, 1));
+  },
+
   async "an import revives no revoked token or deleted user"({ expect }) {
     await expect("users token revoke leaked --tokens-file $D/tokens", /token/);
     await expect("users disable gone", /no user had/);
@@ -246,7 +296,6 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
     for (
       const line of [
         "status",
-        "usage",
         "backup $D/b",
         `copy --from ${address}/default --to copied`,
       ]

@@ -104,6 +104,9 @@ const RESOURCE_DENIALS: Readonly<Record<string, string>> = {
   withMembers: "all:group:*",
   withTransactionalIds: "all:transaction:*",
 };
+/** The routes that need "admin" in the file, but only "describe" in grants. */
+const STATUS_ROUTES =
+  /\/(GetStatus|Members|GetEvents|GetRates)$|DescribeQuorum/;
 /** The routes that need "consume" in the file, but only "describe" in grants. */
 const OFFSET_ROUTES =
   /ListOffsets|OffsetForLeaderEpoch|OffsetFetch|ConsumerGroup(Heartbeat|Describe)/;
@@ -132,7 +135,8 @@ export function listDenials(
   const resources = ["group:*", "transaction:*", "cursor:*", "queue:*"];
   const denials = [RESOURCE_DENIALS[setup?.name ?? ""] ?? []].flat();
   if (!isMetBy(ACTIONS, "orders*", "default", ...resources)) {
-    return denials.length > 0 ? denials : ["admin:cluster"];
+    const action = STATUS_ROUTES.test(route) ? "describe" : "admin";
+    return denials.length > 0 ? denials : [`${action}:cluster`];
   }
   if (isMetBy(ACTIONS, ...resources)) {
     return denials.length > 0 ? denials : ["all:group:* all:transaction:*"];

@@ -12,7 +12,7 @@ import {
   invalidArgumentError,
   wholeNumber,
 } from "../text/arguments.ts";
-import { isTypo, TRANSACTION_HINTS } from "../text/unknown_options.ts";
+import { GUARANTEE_HINTS, isTypo } from "../text/unknown_options.ts";
 import { FLAG_FIELDS, TIMESTAMP_MIN_MS } from "./record.ts";
 
 /** The unchecked fields of a record or a header. */
@@ -104,7 +104,7 @@ const HEADER_FORM: Form = {
 
 const APPEND_OPTION = "it is an option of the whole append";
 const MISPLACED_FIELDS: ReadonlyMap<string, string> = new Map([
-  ...TRANSACTION_HINTS,
+  ...GUARANTEE_HINTS,
   ["log", APPEND_OPTION],
   ["topic", APPEND_OPTION],
   ["expectNextOffset", APPEND_OPTION],

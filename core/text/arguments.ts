@@ -267,7 +267,7 @@ export function parseOptions<C extends OptionChecks>(
 
 /** The options that name a target or a condition. */
 const GUARD_OPTION =
-  /^(log|topic|expect\w+|epoch|openedIndex|clusterId|dryRun|mode)$/;
+  /^(log|topic|expect\w+|idempotencyKey|epoch|openedIndex|clusterId|dryRun|mode)$/;
 
 /**
  * Checks an option that is present but may have no value, as after a failed lookup.

@@ -1,21 +1,36 @@
 /**
  * Handles unknown properties in the options passed to public functions.
  * TypeScript allows extra properties, so most are ignored with a warning. A
- * property is rejected only if ignoring it could destroy data or remove a
- * protection that the caller asked for.
+ * property is rejected only if ignoring it could destroy data or drop a
+ * guarantee that the caller asked for.
  */
 import { ProglogError } from "../errors.ts";
 import { quoteName } from "../names.ts";
 import { findClosestMatch } from "./closest_match.ts";
 
 const IDEMPOTENCY_HINT =
-  'to append once, call transact() with "idempotencyKey" beside "appends"';
+  'to append once, pass the option "idempotencyKey" to produce() or transact()';
+const OFFSET_HINT =
+  'for a conditional append, pass the option "expectNextOffset" to client.produce() or transact()';
+const DRY_RUN_HINT = "it does not make the call a dry run";
+const APPEND_FIELD_HINT = "it is a field of an append of transact()";
 
-/** Advice for the names that ask for a guarantee that only a transaction gives. */
-export const TRANSACTION_HINTS: ReadonlyMap<string, string> = new Map([
-  ["jobId", IDEMPOTENCY_HINT],
+/**
+ * The names that ask a write for a guarantee, here or in other products, each with
+ * advice on how to get that guarantee.
+ */
+export const GUARANTEE_HINTS: ReadonlyMap<string, string> = new Map([
   ["idempotencyKey", IDEMPOTENCY_HINT],
-  ["expectKeys", "it is a field of an append of transact()"],
+  ["jobId", IDEMPOTENCY_HINT],
+  ["deduplication", IDEMPOTENCY_HINT],
+  ["deduplicationId", IDEMPOTENCY_HINT],
+  ["expectNextOffset", OFFSET_HINT],
+  ["expectedOffset", OFFSET_HINT],
+  ["expectedRevision", OFFSET_HINT],
+  ["expectedVersion", OFFSET_HINT],
+  ["expectKeys", APPEND_FIELD_HINT],
+  ["expectLogId", APPEND_FIELD_HINT],
+  ["transactionalId", "to write atomically, call transact()"],
 ]);
 
 /** The policy for unknown properties in one argument of a function. */
@@ -31,8 +46,13 @@ export interface UnknownOptionPolicy<Option extends string = string> {
   /** Options whose default is unsafe. A misspelling of one is an error. */
   readonly critical?: readonly Option[];
   /**
-   * Whether the call destroys data. If so, an unknown option that requests a
-   * dry run is an error.
+   * Whether the call changes the cluster. If so, an unknown option that asks for a
+   * guarantee, such as a condition or a dry run, is an error.
+   */
+  readonly isWrite?: boolean;
+  /**
+   * Whether the call destroys data. It implies `isWrite`, and also makes every
+   * synonym of a dry run an error.
    */
   readonly isDestructive?: boolean;
   /**
@@ -75,17 +95,20 @@ export function checkUnknownOptions(
     if (isAbsent(name) && !policy.isStrict) continue;
     if (extras !== "all" && extras.includes(name)) continue;
     if (isDestructive && requestsDryRun(name, options[name])) {
-      throw unknownOptionError(
-        name,
-        call,
-        "it does not make the call a dry run",
-      );
+      throw unknownOptionError(name, call, DRY_RUN_HINT);
     }
     const intended = knownNames.find((option) =>
       isAbsent(option) && isTypo(name, option)
     );
     if (intended !== undefined && critical.includes(intended)) {
       throw unknownOptionError(name, call, `did you mean "${intended}"?`);
+    }
+    if (policy.isWrite || isDestructive) {
+      const hint = findGuaranteeHint(name, options[name], policy);
+      if (hint !== undefined) {
+        const remedy = intended ? `did you mean "${intended}"?` : hint;
+        throw unknownOptionError(name, call, remedy);
+      }
     }
     const advice = findAdvice(name, knownNames.filter(isAbsent), call);
     const isSelector = isLostSelector(name, options, policy);
@@ -120,6 +143,29 @@ export function checkUnknownOptions(
   return warnings;
 }
 
+/** Returns advice if an unknown option asks for a guarantee, or else undefined. */
+function findGuaranteeHint(
+  name: string,
+  value: unknown,
+  { extras }: UnknownOptionPolicy,
+): string | undefined {
+  // A data object may have fields of the application with such names.
+  if (extras === "all" || (value ?? false) === false) return undefined;
+  const isDryRunName = ["dryRun", "validateOnly", "mode"].some((option) =>
+    isTypo(name, option)
+  );
+  if (isDryRunName && requestsDryRun(name, value)) return DRY_RUN_HINT;
+  return [...GUARANTEE_HINTS].find(([option]) => isSameOption(name, option))
+    ?.[1];
+}
+
+/** Reports whether `name` spells `option`. A short name must have the same letters. */
+function isSameOption(name: string, option: string): boolean {
+  return option.length > 8
+    ? isTypo(name, option)
+    : normalize(name) === normalize(option);
+}
+
 /** Words of the CLI and of other clients, each with the corresponding option. */
 const SYNONYMS: ReadonlyMap<string, string> = new Map([
   ["partitions", "partitionCount"],
@@ -136,7 +182,7 @@ function findAdvice(
   absentNames: readonly string[],
   call: string,
 ): string | undefined {
-  if (TRANSACTION_HINTS.has(name)) return TRANSACTION_HINTS.get(name);
+  if (GUARANTEE_HINTS.has(name)) return GUARANTEE_HINTS.get(name);
   const synonym = SYNONYMS.get(name);
   if (synonym !== undefined && absentNames.includes(synonym)) {
     return `did you mean "${synonym}"?`;

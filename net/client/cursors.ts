@@ -174,6 +174,7 @@ export class Cursors {
   ): Promise<CursorInfo> {
     const checked = readOptions(options, PUT_CHECKS, {
       call: "cursors.put()",
+      isWrite: true,
       extras: CURSOR_INFO_FIELDS,
       critical: ["holdBytesMax"],
     });

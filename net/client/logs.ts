@@ -349,6 +349,7 @@ function checkChanges(changes: LogChanges, policy: OptionsPolicy<never>) {
   return readOptions(changes, CHANGES_CHECKS, {
     ...policy,
     name: "changes",
+    isWrite: true,
     extras: LOG_INFO_FIELDS,
     critical: ["retentionBytes", "retentionMs"],
   });

@@ -13,7 +13,12 @@
  */
 export { ProglogClient } from "./client.ts";
 export type { ConsumeRange } from "./consumer.ts";
-export type { ProducerSettings, ProduceSettings } from "./produce_settings.ts";
+export type {
+  IdempotencyOptions,
+  ProduceResult,
+  ProducerSettings,
+  ProduceSettings,
+} from "./produce.ts";
 export { Cursors } from "./cursors.ts";
 export type { CursorInfo, CursorName, CursorPosition } from "./cursors.ts";
 export type {

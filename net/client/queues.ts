@@ -199,6 +199,7 @@ export class Queues {
       SETTINGS_CHECKS,
       {
         call: "queues.put()",
+        isWrite: true,
         critical: ["log", "byKey"],
       },
     );
@@ -379,6 +380,7 @@ export class Queues {
   ): Promise<QueuePauseResult> {
     const { log = "", topic = "", queue } = readOptions(target, TARGET_CHECKS, {
       call: `queues.${action}()`,
+      isWrite: true,
       selectors: ["log", "topic"],
     });
     const { queues, changed, running } = await this.#callLeader(

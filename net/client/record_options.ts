@@ -101,7 +101,10 @@ export function readSendOptions(
 ): RecordTransform | undefined {
   if (typeof options === "object") {
     return createRecordTransform(
-      readOptions(options, RECORD_OPTION_CHECKS, { call: "send()" }),
+      readOptions(options, RECORD_OPTION_CHECKS, {
+        call: "send()",
+        isWrite: true,
+      }),
       clock,
     );
   }

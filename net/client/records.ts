@@ -33,6 +33,7 @@ import { type ConsumeBatch, TAG_RECORDS } from "../rpc/log_messages.ts";
 import type { RecordTransform } from "./record_options.ts";
 import {
   formatIgnoredField,
+  type IgnoredField,
   type RecordReadOptions,
 } from "../../core/log/record_forms.ts";
 
@@ -42,9 +43,18 @@ import {
  */
 export type BatchInput = RecordInput | readonly RecordInput[] | EncodedRecords;
 
-/** The options that warn about ignored fields, except unrelated ones. */
+/** The options of an append that ask for a guarantee. A record must not have them. */
+const GUARANTEE_OPTIONS = ["idempotencyKey", "expectNextOffset", "expectKeys"];
+
+/**
+ * The options that warn about ignored fields, except unrelated ones. They refuse a
+ * field that asks for a guarantee.
+ */
 const WARN_ABOUT_MISTAKES: RecordReadOptions = {
   onIgnored(field, prefix): void {
+    if (GUARANTEE_OPTIONS.includes(field.name)) {
+      throw ignoredFieldError(field, prefix);
+    }
     if (field.kind === "unrelated") return;
     warnOnce(`ignoring ${formatIgnoredField(field, prefix)}`, {
       key: field.name,
@@ -61,13 +71,17 @@ export const REFUSE_MISTAKES: RecordReadOptions = {
     if (field.kind !== "mistake") {
       return WARN_ABOUT_MISTAKES.onIgnored?.(field, prefix);
     }
-    throw new ProglogError(
-      "invalid_argument",
-      `Cannot use ${formatIgnoredField(field, prefix)}`,
-      { details: { argument: prefix + field.name } },
-    );
+    throw ignoredFieldError(field, prefix);
   },
 };
+
+function ignoredFieldError(field: IgnoredField, prefix: string): ProglogError {
+  return new ProglogError(
+    "invalid_argument",
+    `Cannot use ${formatIgnoredField(field, prefix)}`,
+    { details: { argument: prefix + field.name } },
+  );
+}
 
 /**
  * Encodes a batch, applying `transform` to each record if it is given. Throws

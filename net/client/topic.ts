@@ -15,7 +15,13 @@ import {
 import { isProglogError } from "../../core/errors.ts";
 import { readOptions } from "../os/options.ts";
 import { TopicRecords } from "../rpc/gen/proglog/v1/topic_records_pb.ts";
-import { IN_FLIGHT_BYTES_DEFAULT } from "./produce_settings.ts";
+import {
+  appendOnce,
+  IDEMPOTENCY_CHECKS,
+  type IdempotencyOptions,
+  IN_FLIGHT_BYTES_DEFAULT,
+  keyConflictError,
+} from "./produce.ts";
 import { type FoundRecord, GET_CHECKS, type GetOptions } from "./get.ts";
 import {
   checkMode,
@@ -66,8 +72,9 @@ import { type TopicWorkOptions, Work } from "./work.ts";
 import { deletionTarget, rejectSurplusMode } from "./arguments.ts";
 
 /** The options of {@link TopicClient.produce}. */
-export interface TopicProduceSettings extends RecordOptions {
-  /** The partition of all records. By default their keys decide. */
+export interface TopicProduceSettings
+  extends RecordOptions, IdempotencyOptions {
+  /** The partition of all records. By default their keys decide. It excludes `idempotencyKey`. */
   readonly partition?: WholeNumber;
 }
 
@@ -93,6 +100,7 @@ export interface TopicTrimOptions {
 const PRODUCE_CHECKS = {
   partition: optional(checkPartition),
   ...RECORD_OPTION_CHECKS,
+  ...IDEMPOTENCY_CHECKS,
 } satisfies Checks<TopicProduceSettings>;
 
 const PRODUCER_CHECKS = {
@@ -146,8 +154,8 @@ export class TopicClient {
    * Java client does by default, and resolves once all are committed. A tombstone
    * erases its key in every partition. Retries append nothing twice.
    *
-   * The batch is not atomic. After a failure, `outcomeOf(error)` reports whether any
-   * of its records may be in the topic.
+   * Without `idempotencyKey`, the batch is not atomic. After a failure,
+   * `outcomeOf(error)` reports whether any of its records may be in the topic.
    */
   async produce(
     batch: BatchInput,
@@ -155,12 +163,23 @@ export class TopicClient {
   ): Promise<TopicAccepted> {
     const { partition, ...options } = readOptions(settings, PRODUCE_CHECKS, {
       call: "topic.produce()",
+      isWrite: true,
       name: "settings",
       critical: ["partition"],
     });
     const transform = createRecordTransform(options, this.#deps.clock);
-    const { records } = encodeBatch(batch, transform);
-    return await this.#writer.write(records, partition);
+    const encoded = encodeBatch(batch, transform);
+    const { idempotencyKey } = options;
+    if (idempotencyKey === undefined) {
+      return await this.#writer.write(encoded.records, partition);
+    }
+    if (partition !== undefined) throw keyConflictError("partition");
+    const result = await appendOnce(
+      this.#deps.transact,
+      { topic: this.name, records: encoded },
+      { ...options, idempotencyKey },
+    );
+    return { ...result, offsets: [] };
   }
 
   /**
@@ -173,6 +192,7 @@ export class TopicClient {
     const { partition, inFlightBytesMax = IN_FLIGHT_BYTES_DEFAULT } =
       readOptions(settings, PRODUCER_CHECKS, {
         call: "topic.producer()",
+        isWrite: true,
         name: "settings",
         critical: ["partition"],
       });

@@ -166,6 +166,7 @@ export class Topics {
       NEW_TOPIC_CHECKS,
       {
         call: "topics.create()",
+        isWrite: true,
         name: "settings",
         critical: ["partitionCount", "configs"],
       },

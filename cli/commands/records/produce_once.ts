@@ -5,8 +5,9 @@ import { type ProglogClient, RecordBuilder } from "../../../net/client/mod.ts";
 import { isTerminal, standardInput } from "../../../net/os/terminal.ts";
 import { printJson, printLine, printNotice } from "../../terminal/output.ts";
 import {
+  DUPLICATE_NOTICE,
   type IdempotencyValues,
-  transactOnce,
+  toIdempotencyOptions,
 } from "../transactions/idempotency_options.ts";
 import type { Line } from "./line_splitter.ts";
 import { addLine, type LineFormat } from "./produce_options.ts";
@@ -34,10 +35,11 @@ export async function produceOnce(
 ): Promise<void> {
   const { log, topic } = options;
   const records = (await readRecords(source)).take();
-  const appends = [topic === undefined ? { log, records } : { topic, records }];
-  const { offsets: [offset], duplicate } = await transactOnce(client, {
-    appends,
-  }, options);
+  const settings = toIdempotencyOptions(options);
+  const { offset, duplicate } = topic === undefined
+    ? await client.produce(records, { ...settings, log })
+    : await client.topic(topic).produce(records, settings);
+  if (duplicate) printNotice(DUPLICATE_NOTICE);
   if (options.json) printJson({ offset, duplicate });
   else printLine(`${offset}`);
 }

@@ -1,6 +1,7 @@
 /** The options with which `produce` and `transact` set an idempotency key. */
 import { ProglogError } from "../../../core/errors.ts";
 import type {
+  IdempotencyOptions,
   ProglogClient,
   Transaction,
   TransactionResult,
@@ -9,6 +10,10 @@ import { Command, Option, type OptionsOf } from "../../options/commander.ts";
 import { commandLineOnly, valueOption } from "../../options/options.ts";
 import { printNotice } from "../../terminal/output.ts";
 import { parseDurationMs } from "../../text/units.ts";
+
+/** The notice for input whose idempotency key has been used. */
+export const DUPLICATE_NOTICE =
+  "duplicate: the idempotency key has already been used, so nothing was appended";
 
 /** The values of `idempotencyOptions`. */
 export type IdempotencyValues = OptionsOf<typeof idempotencyOptions>;
@@ -29,16 +34,23 @@ export function idempotencyOptions(conflicts: string[] = []) {
   );
 }
 
+/** Converts the values of the flags to the options of the client. */
+export function toIdempotencyOptions(
+  { idempotencyKey, idempotencyTtl }: IdempotencyValues,
+): IdempotencyOptions {
+  return {
+    ...(idempotencyKey !== undefined && { idempotencyKey }),
+    ...(idempotencyTtl !== undefined && { idempotencyTtlMs: idempotencyTtl }),
+  };
+}
+
 /** Applies a transaction with the options, and prints a notice if it is a duplicate. */
 export async function transactOnce(
   client: ProglogClient,
   transaction: Transaction,
-  { idempotencyKey, idempotencyTtl }: IdempotencyValues,
+  values: IdempotencyValues,
 ): Promise<TransactionResult> {
-  const fields = {
-    ...(idempotencyKey !== undefined && { idempotencyKey }),
-    ...(idempotencyTtl !== undefined && { idempotencyTtlMs: idempotencyTtl }),
-  };
+  const fields = toIdempotencyOptions(values);
   const repeated = Object.keys(fields).find((name) => name in transaction);
   if (repeated !== undefined) {
     throw new ProglogError(
@@ -47,10 +59,6 @@ export async function transactOnce(
     );
   }
   const result = await client.transact({ ...transaction, ...fields });
-  if (result.duplicate) {
-    printNotice(
-      "duplicate: the idempotency key has already been used, so nothing was appended",
-    );
-  }
+  if (result.duplicate) printNotice(DUPLICATE_NOTICE);
   return result;
 }

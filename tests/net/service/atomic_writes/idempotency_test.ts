@@ -97,7 +97,7 @@ Deno.test("idempotencyKey is validated, and raises the feature level only when i
         [{ idempotencyKey: "" }, /1 to 255 bytes, not 0/],
         [{ idempotencyKey: "é".repeat(128) }, /1 to 255 bytes, not 256/],
         [{ idempotencyKey: null }, /expected a string/],
-        [{ jobId: "1" }, /call transact\(\) with "idempotencyKey"/],
+        [{ jobId: "1" }, /pass the option "idempotencyKey"/],
         [{ idempotencyKey: 7 }, /expected a string/],
         [{ idempotencyTtlMs: 0 }, /from 1 ms to 30 days/],
         [{ idempotencyTtlMs: 30 * 86_400_000 + 1 }, /from 1 ms to 30 days/],
@@ -117,4 +117,79 @@ Deno.test("idempotencyKey is validated, and raises the feature level only when i
     assert.ok(features.level < 11);
     await enqueue(client, {}, { idempotencyKey: "k".repeat(255) });
     assert.equal(features.level, 11);
+  }));
+
+Deno.test("produce() and topic.produce() append once for each idempotencyKey", () =>
+  withClient(async (client, fixture) => {
+    const settings = { idempotencyKey: "job-1", key: "k" };
+    const toLog = () =>
+      client.produce(["a", "b"], { ...settings, log: "jobs" });
+    const toTopic = () => client.topic(TOPIC).produce(["a", "b"], settings);
+    assert.deepEqual(await toLog(), { offset: 0, count: 2, duplicate: false });
+    assert.deepEqual(await toTopic(), {
+      offset: 0,
+      offsets: [],
+      duplicate: false,
+    });
+    await fixture.changeLeader();
+    assert.deepEqual(await toLog(), { offset: 0, count: 2, duplicate: true });
+    assert.equal((await toTopic()).duplicate, true);
+    assert.deepEqual(await enqueue(client, { log: "jobs" }), DUPLICATE);
+    const range = { consistency: "linearizable" };
+    for (
+      const records of [
+        client.records({ ...range, log: "jobs" }),
+        client.topic(TOPIC).records(range),
+      ]
+    ) {
+      const keys = (await Array.fromAsync(records)).map(({ key }) =>
+        new TextDecoder().decode(key)
+      );
+      assert.deepEqual(keys, ["k", "k"]);
+    }
+    await assert.rejects(
+      client.produce("c", {
+        log: "jobs",
+        idempotencyKey: "job-2",
+        expectNextOffset: 0,
+      }),
+      { code: "conflict" },
+    );
+  }));
+
+Deno.test("a write refuses an option whose guarantee it cannot give", () =>
+  withClient(async (client) => {
+    const idempotencyKey = "job-1";
+    const topic = client.topic(TOPIC);
+    const producer = client.producer();
+    const writes = [
+      () => client.produce("a", { jobId: "1" }),
+      () => client.produce("a", { idempotency_key: "1" }),
+      () => client.produce("a", { expectKeys: [] }),
+      () => client.produce("a", { dryRun: true }),
+      () => client.produce({ value: "a", idempotencyKey }),
+      () =>
+        client.produce("a", {
+          idempotencyKey,
+          expectNextOffset: 0,
+          offsetDeltas: [0],
+        }),
+      () => topic.produce("a", { idempotencyKey, partition: 0 }),
+      () => topic.produce("a", { expectNextOffset: 0 }),
+      () => topic.producer({ idempotencyKey }),
+      () => client.producer({ transactionalId: "t" }),
+      () => producer.send("a", { idempotencyKey }),
+      () => client.logs.create("new", { mode: "dry_run" }),
+      () => client.queues.put({ queue: "mail", dryRun: true }),
+    ];
+    for (const write of writes) {
+      await assert.rejects(async () => await write(), {
+        code: "invalid_argument",
+      }, `${write}`);
+    }
+    await producer.close();
+    const harmless = { dryRun: false, acks: -1, test: true, jobId: undefined };
+    assert.equal((await client.produce("a", harmless)).offset, 0);
+    const records = client.records({ idempotencyKey, consistency: "leader" });
+    assert.equal((await Array.fromAsync(records)).length, 1);
   }));

@@ -1,0 +1,192 @@
+/**
+ * Implements `ProglogClient.produce`, and defines the options with which a client
+ * appends. An append with an idempotency key is a transaction, for logs and topics.
+ */
+import type { Accepted } from "../../core/cluster/proposal.ts";
+import type { Clock } from "../../core/env.ts";
+import { ProglogError } from "../../core/errors.ts";
+import {
+  type Checks,
+  limit,
+  listOf,
+  optional,
+  text,
+  type WholeNumber,
+  wholeNumber,
+} from "../../core/text/arguments.ts";
+import { readOptions } from "../os/options.ts";
+import {
+  decodeProduceResponse,
+  encodeProduceRequest,
+} from "../rpc/log_messages.ts";
+import type { IncompleteReads } from "./incomplete_reads.ts";
+import { checkIdentity, type ProducerIdentity } from "./producer.ts";
+import {
+  createRecordTransform,
+  RECORD_OPTION_CHECKS,
+  type RecordOptions,
+} from "./record_options.ts";
+import { type BatchInput, encodeBatch } from "./records.ts";
+import type { Transact, TransactionAppend } from "./transact.ts";
+
+/** The default of `inFlightBytesMax` for producers. */
+export const IN_FLIGHT_BYTES_DEFAULT = 8 * 1024 * 1024;
+
+/** The options that make an append safe to repeat, from any process. */
+export interface IdempotencyOptions {
+  /**
+   * An ID of 1 to 255 bytes, such as that of a job. Once an append to the same log or
+   * topic has used it, later ones store nothing and resolve with `duplicate`. The batch
+   * is then one transaction of up to 4 MiB. It needs agents of version 0.7.0 or later.
+   */
+  readonly idempotencyKey?: string;
+  /** The minimum time for which the key is stored, up to 30 days. Defaults to 24 hours. */
+  readonly idempotencyTtlMs?: WholeNumber;
+}
+
+/** Validators for the fields of {@link IdempotencyOptions}. */
+export const IDEMPOTENCY_CHECKS = {
+  idempotencyKey: optional(text),
+  idempotencyTtlMs: optional(wholeNumber),
+} satisfies Checks<IdempotencyOptions>;
+
+/** The result of `ProglogClient.produce`. */
+export interface ProduceResult extends Accepted {
+  /**
+   * Whether an earlier append had the same idempotency key. If so, nothing was stored,
+   * and `offset` is that of the earlier append. It is present only with such a key.
+   */
+  readonly duplicate?: boolean;
+}
+
+/** The options of `ProglogClient.produce`. */
+export interface ProduceSettings extends RecordOptions, IdempotencyOptions {
+  /** The name of the log. Defaults to "default". */
+  readonly log?: string;
+  /**
+   * Makes the append conditional: it succeeds only if the first record gets
+   * this offset, and otherwise fails with `conflict`. If several writers expect
+   * the same offset, at most one succeeds. By default the append is
+   * unconditional.
+   *
+   * It also fails while an open Kafka transaction withholds records of the log, or if
+   * this client's last read of the log omitted them.
+   */
+  readonly expectNextOffset?: WholeNumber;
+  /**
+   * The offset of each record minus `expectNextOffset`, in ascending order. It
+   * lets a copy of a compacted log keep its gaps, and allows up to 1,024 runs
+   * of consecutive offsets. Such an append is not atomic: after an unknown
+   * outcome, the log may have any prefix of the records.
+   */
+  readonly offsetDeltas?: readonly WholeNumber[];
+}
+
+/** Validators for the fields of {@link ProduceSettings}. */
+const PRODUCE_CHECKS = {
+  log: optional(text),
+  expectNextOffset: optional(wholeNumber),
+  offsetDeltas: optional(listOf(wholeNumber)),
+  ...RECORD_OPTION_CHECKS,
+  ...IDEMPOTENCY_CHECKS,
+} satisfies Checks<ProduceSettings>;
+
+/** The options of `ProglogClient.producer`. */
+export interface ProducerSettings {
+  /** The name of the log. Defaults to "default". */
+  readonly log?: string;
+  /**
+   * A stable identity, which lets a newer instance of the producer fence this
+   * one. By default the producer gets a random ID.
+   */
+  readonly identity?: ProducerIdentity;
+  /**
+   * Number of unacknowledged bytes above which `Producer.waitForCapacity`
+   * waits. Defaults to 8 MiB.
+   */
+  readonly inFlightBytesMax?: number;
+}
+
+/** Validators for the fields of {@link ProducerSettings}. */
+export const PRODUCER_CHECKS = {
+  log: optional(text),
+  identity: optional(checkIdentity),
+  inFlightBytesMax: optional(limit),
+} satisfies Checks<ProducerSettings>;
+
+/** The dependencies of {@link produce}. */
+interface ProduceDependencies {
+  readonly clock: Clock;
+  readonly incompleteReads: IncompleteReads;
+  readonly transact: Transact;
+  /** Sends an encoded Produce request, and retries it only if it was not applied. */
+  readonly send: (request: Uint8Array) => Promise<Uint8Array>;
+}
+
+/** Appends a batch to a log. See `ProglogClient.produce`. */
+export async function produce(
+  { clock, incompleteReads, transact, send }: ProduceDependencies,
+  batch: BatchInput,
+  settings: ProduceSettings,
+): Promise<ProduceResult> {
+  const options = readOptions(settings, PRODUCE_CHECKS, {
+    call: "produce()",
+    name: "settings",
+    isWrite: true,
+    critical: ["expectNextOffset", "offsetDeltas"],
+  });
+  const { log = "", expectNextOffset, offsetDeltas, idempotencyKey } = options;
+  incompleteReads.checkCondition(log, expectNextOffset);
+  const encoded = encodeBatch(batch, createRecordTransform(options, clock));
+  if (idempotencyKey !== undefined) {
+    if (offsetDeltas !== undefined) throw keyConflictError("offsetDeltas");
+    const append = {
+      ...(log !== "" && { log }),
+      ...(expectNextOffset !== undefined && { expectNextOffset }),
+      records: encoded,
+    };
+    const result = await appendOnce(transact, append, {
+      ...options,
+      idempotencyKey,
+    });
+    return { ...result, count: encoded.count };
+  }
+  const request = encodeProduceRequest({
+    log,
+    expectNextOffset,
+    offsetDeltas,
+    records: encoded.records,
+    producerId: 0n,
+    sequence: 0,
+  });
+  return decodeProduceResponse(await send(request));
+}
+
+/**
+ * Appends records unless their idempotency key has been used. It resolves to the
+ * offset of the first record, in that record's log or partition.
+ */
+export async function appendOnce(
+  transact: Transact,
+  append: TransactionAppend,
+  { idempotencyKey, idempotencyTtlMs }: {
+    readonly idempotencyKey: string;
+    readonly idempotencyTtlMs: number | undefined;
+  },
+): Promise<{ readonly offset: number; readonly duplicate: boolean }> {
+  const { offsets, duplicate = false } = await transact({
+    appends: [append],
+    idempotencyKey,
+    ...(idempotencyTtlMs !== undefined && { idempotencyTtlMs }),
+  });
+  return { offset: offsets[0]!, duplicate };
+}
+
+/** Returns the error for an option that a transaction, and so a key, does not support. */
+export function keyConflictError(option: string): ProglogError {
+  return new ProglogError(
+    "invalid_argument",
+    `Cannot use the option "${option}" together with "idempotencyKey"`,
+    { details: { argument: option } },
+  );
+}

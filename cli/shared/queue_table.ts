@@ -55,7 +55,8 @@ export function formatQueueTable(
 }
 
 function toRow(info: QueueInfo): string[] {
-  const { queue, log, open, running, delayed, failed, workers } = info;
+  const { queue, log, open, running, failed, workers } = info;
+  const delayed = `${info.delayed}${info.isDelayedPartial ? "+" : ""}`;
   const dead = info.deadLetters ?? info.dead;
   const counts = [open, running, delayed, failed, dead, workers].map(String);
   return [
@@ -111,6 +112,7 @@ export function queueToJson({ oldest, ...info }: QueueInfo) {
     failed: info.failed,
     dead: info.dead,
     delayed: info.delayed,
+    delayed_partial: info.isDelayedPartial ?? false,
     deleted: info.deleted,
     dead_letters: info.deadLetters ?? null,
     dead_log: info.deadLog ?? null,

@@ -24,6 +24,11 @@ export interface QueueStats {
    */
   readonly delayed: number;
   /**
+   * Set if `delayed` is only a lower bound. The leader scans no further than the next
+   * due job, and scans nothing before a worker connects.
+   */
+  readonly isDelayedPartial?: true;
+  /**
    * The number of jobs that a trim or retention deleted before they were done.
    */
   readonly deleted: number;

@@ -43,6 +43,7 @@ export type {
 } from "./logs.ts";
 export { TopicClient } from "./topic.ts";
 export type {
+  TopicProduceResult,
   TopicProducerSettings,
   TopicProduceSettings,
   TopicTrimOptions,

@@ -460,6 +460,8 @@ function toQueueInfo(queue: Queue): QueueInfo {
     open: Number(queue.open),
     dead: Number(queue.dead),
     delayed: queue.delayed,
+    ...(!queue.isDelayedExact && queue.open > queue.delayed &&
+      { isDelayedPartial: true }),
     deleted: Number(queue.deleted),
     deadLetters: queue.deadLetters === undefined
       ? undefined

@@ -78,6 +78,17 @@ export interface TopicProduceSettings
   readonly partition?: WholeNumber;
 }
 
+/**
+ * The result of {@link TopicClient.produce}. With an idempotency key, `offsets` is
+ * empty, because the cluster stores only the first offset with the key.
+ */
+export interface TopicProduceResult extends TopicAccepted {
+  /** With an idempotency key, the offset of the first record in its partition. */
+  readonly firstOffset?: number;
+  /** With an idempotency key, whether an earlier append had it, so that nothing was stored. */
+  readonly duplicate?: boolean;
+}
+
 /** The options of {@link TopicClient.producer}. */
 export interface TopicProducerSettings {
   /** The partition of all records. By default their keys decide. */
@@ -160,7 +171,7 @@ export class TopicClient {
   async produce(
     batch: BatchInput,
     settings: TopicProduceSettings = {},
-  ): Promise<TopicAccepted> {
+  ): Promise<TopicProduceResult> {
     const { partition, ...options } = readOptions(settings, PRODUCE_CHECKS, {
       call: "topic.produce()",
       isWrite: true,
@@ -174,12 +185,12 @@ export class TopicClient {
       return await this.#writer.write(encoded.records, partition);
     }
     if (partition !== undefined) throw keyConflictError("partition");
-    const result = await appendOnce(
+    const { offset, duplicate } = await appendOnce(
       this.#deps.transact,
       { topic: this.name, records: encoded },
       { ...options, idempotencyKey },
     );
-    return { ...result, offsets: [] };
+    return { offsets: [], firstOffset: offset, duplicate };
   }
 
   /**

@@ -32,15 +32,8 @@ const PRODUCE_PATH = methodPath(TopicRecords.method.produce);
 
 /** The positions of committed records in their topic. */
 export interface TopicAccepted {
-  /**
-   * The partition and the offset of each record, in the order of the batch. It is
-   * empty with an idempotency key, for which the cluster stores only `offset`.
-   */
+  /** The partition and the offset of each record, in the order of the batch. */
   readonly offsets: readonly PartitionOffset[];
-  /** With an idempotency key, the offset of the first record in its partition. */
-  readonly offset?: number;
-  /** With an idempotency key, whether an earlier append had it, so that nothing was stored. */
-  readonly duplicate?: boolean;
 }
 
 /** A producer ID, and the sequence number of its last request. */

@@ -133,6 +133,9 @@ async function findRecords({ page }: ConsoleSession): Promise<void> {
   const code = page.getByLabel("JavaScript filter");
   await code.fill("json.level === ");
   await page.getByText("Available variables").waitFor();
+  await code.fill("value.level === 'error'");
+  await page.getByText("The filter failed on 50 records: value is not defined")
+    .waitFor();
   await code.fill("({ json }) => json.level === 'error'");
   await page.getByText("5 of 50 records match").waitFor();
   await page.getByLabel("Search text").fill('"N":40');

@@ -67,6 +67,9 @@ export function queuesCommand(): AnyCommand {
     );
 }
 
+const PARTIAL_COUNT_NOTE =
+  "+: at least this many; `proglog queues jobs LOG --state delayed` lists all delayed jobs";
+
 function listCommand(): AnyCommand {
   const command = defineCommand("list", {
     summary: "list the work queues of one log or topic, or of all logs",
@@ -98,6 +101,9 @@ function listCommand(): AnyCommand {
       const notices = queues.flatMap(findQueueProblems)
         .filter(({ kind }) => kind !== "dead_letters" && kind !== "old_job")
         .map(({ subject, problem }) => ({ text: `${subject}: ${problem}` }));
+      if (queues.some(({ isDelayedPartial }) => isDelayedPartial)) {
+        notices.unshift({ text: PARTIAL_COUNT_NOTE });
+      }
       printLines(notices.flatMap((line) => wrapLine(line, width)));
     });
 }

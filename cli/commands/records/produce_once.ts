@@ -38,7 +38,9 @@ export async function produceOnce(
   const settings = toIdempotencyOptions(options);
   const { offset, duplicate } = topic === undefined
     ? await client.produce(records, { ...settings, log })
-    : await client.topic(topic).produce(records, settings);
+    : await client.topic(topic).produce(records, settings).then((
+      { firstOffset, duplicate },
+    ) => ({ offset: firstOffset, duplicate }));
   if (duplicate) printNotice(DUPLICATE_NOTICE);
   if (options.json) printJson({ offset, duplicate });
   else printLine(`${offset}`);

@@ -7,7 +7,7 @@ import { stripPartition } from "./links.ts";
 import type { Queue } from "./messages.ts";
 import { type PollState, usePolling } from "./polling.ts";
 import { html, renderInlineCode } from "./view.ts";
-import { formatDuration, pluralize } from "./format.ts";
+import { formatCount, formatDuration, pluralize } from "./format.ts";
 
 const POLL_INTERVAL_MS = 3_000;
 /**
@@ -73,6 +73,17 @@ export function countDeadLetters({ deadLetters, dead }: Queue): number {
   return Number(deadLetters ?? dead);
 }
 
+/**
+ * Formats the number of jobs in a tab. A "+" marks a lower bound: the leader counts only
+ * the delayed jobs that it has scanned.
+ */
+export function formatJobCount(queue: Queue, tab: Tab): string {
+  const count = tab === "dead" ? countDeadLetters(queue) : Number(queue[tab]);
+  const isPartial = tab === "delayed" && !queue.isDelayedExact &&
+    Number(queue.open) > count;
+  return `${formatCount(count)}${isPartial ? "+" : ""}`;
+}
+
 /** A row of the table of queues: one queue, or the totals of several. */
 export interface QueueRow {
   /** The totals. The other fields are those of the queue with the oldest job. */
@@ -101,6 +112,7 @@ export function mergeQueues(queues: readonly Queue[]): QueueRow[] {
       open: `${sum(({ open }) => Number(open))}`,
       running: sum(({ running }) => running),
       delayed: sum(({ delayed }) => delayed),
+      isDelayedExact: set.every(({ isDelayedExact }) => isDelayedExact),
       failed: sum(({ failed }) => failed),
       deadLetters: `${sum(countDeadLetters)}`,
     };

@@ -10,6 +10,7 @@ import type { Queue } from "./messages.ts";
 import { usePolling } from "./polling.ts";
 import {
   countDeadLetters,
+  formatJobCount,
   formatQueueLink,
   type Tab,
   useQueues,
@@ -17,7 +18,7 @@ import {
 import { QueueNotices, renderOldestDueJob } from "./queues_view.ts";
 import { ResetDialog } from "./reset_dialog.ts";
 import { html, isReadOnly, renderFailure, renderTitle } from "./view.ts";
-import { formatCount, formatDuration, pluralize } from "./format.ts";
+import { formatDuration, pluralize } from "./format.ts";
 
 const POLL_INTERVAL_MS = 3_000;
 
@@ -169,7 +170,7 @@ function Toolbar({ queue, tab, onRequest }: Props) {
           : undefined}>
           <strong class=${jobCount > 0
             ? { failed: "warn", dead: "bad" }[id as string]
-            : ""}>${formatCount(jobCount)}</strong>
+            : ""}>${formatJobCount(queue, id)}</strong>
           ${" "}${label}</a>
       `
     )}</nav>

@@ -3,8 +3,8 @@ import { useState } from "preact/hooks";
 import { stripPartition } from "./links.ts";
 import type { Queue } from "./messages.ts";
 import {
-  countDeadLetters,
   findProblems,
+  formatJobCount,
   formatQueueLink,
   mergeQueues,
   type QueueRow,
@@ -156,12 +156,10 @@ function renderWorkers(
 }
 
 function renderCountLink(row: QueueRow, tab: Tab, className = "") {
-  const count = tab === "dead"
-    ? countDeadLetters(row.queue)
-    : Number(row.queue[tab]);
-  if (count === 0) return html`<span class="quiet">0</span>`;
+  const count = formatJobCount(row.queue, tab);
+  if (count === "0") return html`<span class="quiet">0</span>`;
   const link = formatRowLink(row, tab);
-  return html`<a class=${className} href=${link}>${formatCount(count)}</a>`;
+  return html`<a class=${className} href=${link}>${count}</a>`;
 }
 
 /** Describes the oldest job that is due, if there is one. */

@@ -1,7 +1,7 @@
 /** Collects records as JSON lines in memory, up to a limit, and reports what it omits. */
 import { errorMessage, formatBytes, pluralize } from "./format.ts";
 import type { Omission } from "./record_source.ts";
-import type { Filter, Row } from "./rows.ts";
+import { type Filter, FilterRun, type Row } from "./rows.ts";
 
 /** The maximum size of an export. */
 export interface ExportLimits {
@@ -20,6 +20,7 @@ export class RecordExport {
   readonly #limits: ExportLimits;
   readonly #omitted: Record<Omission, number> = { withheld: 0, deleted: 0 };
   #sizeBytes = 0;
+  #filterRun: FilterRun | undefined;
   #stopReason = "";
 
   constructor(limits: ExportLimits = LIMITS) {
@@ -45,7 +46,8 @@ export class RecordExport {
       `A trim or retention deleted up to ${
         pluralize(deleted, "record")
       } during the export.`,
-    ].filter((warning) => warning !== false);
+      this.#filterRun?.failure,
+    ].filter((warning) => typeof warning === "string");
   }
 
   /** Counts omitted records. A read reports the withheld ones again when it resumes. */
@@ -57,12 +59,13 @@ export class RecordExport {
   /** Adds the matching rows until the batches end or fail, or a limit is reached. */
   async collect(
     batches: AsyncIterable<readonly Row[]> | Iterable<readonly Row[]>,
-    filter: Filter = () => true,
+    filter?: Filter,
   ): Promise<void> {
+    this.#filterRun = new FilterRun(filter);
     try {
       for await (const rows of batches) {
         for (const row of rows) {
-          if (filter(row) && !this.#add(row)) return;
+          if (this.#filterRun.matches(row) && !this.#add(row)) return;
           this.nextOffsets.set(row.partition, row.offset + 1);
         }
       }

@@ -8,7 +8,7 @@ import {
   readRows,
   type RecordSource,
 } from "./record_source.ts";
-import type { Filter, Row } from "./rows.ts";
+import { type Filter, FilterRun, type Row } from "./rows.ts";
 import { errorMessage } from "./format.ts";
 
 /** Maximum number of rows shown while following a log. */
@@ -40,6 +40,8 @@ export interface ReadProgress {
   readonly rows: readonly Row[];
   /** The number of records read, including those that the filter excluded. */
   readonly scannedCount: number;
+  /** A description of the exceptions that the filter has thrown, if any. */
+  readonly filterFailure?: string | undefined;
   readonly state:
     | { readonly kind: "reading" | "live" | "end" | "reconnecting" }
     /** The read has ended at an open transaction. */
@@ -84,13 +86,19 @@ async function readNewest(
   { source, query, signal, onProgress }: ReadContext,
 ): Promise<void> {
   const { filter } = query;
+  const run = new FilterRun(filter);
   let rows: readonly Row[] = [];
   let scannedCount = 0;
   let timer = 0;
   const publish = (kind: "live" | "reconnecting") => {
     clearTimeout(timer);
     timer = 0;
-    onProgress({ rows, scannedCount, state: { kind } });
+    onProgress({
+      rows,
+      scannedCount,
+      filterFailure: run.failure,
+      state: { kind },
+    });
   };
   // The server sends no batch for an empty log, so use a timer to move from
   // "reading" to "live". An empty topic yields an empty batch.
@@ -108,9 +116,7 @@ async function readNewest(
   try {
     for await (const batchRows of batches) {
       scannedCount += batchRows.length;
-      const matchingRows = filter === undefined
-        ? batchRows
-        : batchRows.filter(filter);
+      const matchingRows = batchRows.filter((row) => run.matches(row));
       rows = [...matchingRows.slice(-LIVE_ROWS_MAX).reverse(), ...rows]
         .slice(0, LIVE_ROWS_MAX);
       timer ||= setTimeout(() => publish("live"), RENDER_INTERVAL_MS);
@@ -125,6 +131,7 @@ async function readForward(
   { source, query, signal, onProgress }: ReadContext,
 ): Promise<void> {
   const { filter, start } = query;
+  const run = new FilterRun(filter);
   const rows: Row[] = [];
   let scannedCount = 0;
   let rowLimit = PAGE_ROWS;
@@ -132,7 +139,12 @@ async function readForward(
   let isWithheld = false;
   const publish = (state: ReadProgress["state"]) => {
     lastPublishMs = performance.now();
-    onProgress({ rows: rows.slice(0, rowLimit), scannedCount, state });
+    onProgress({
+      rows: rows.slice(0, rowLimit),
+      scannedCount,
+      filterFailure: run.failure,
+      state,
+    });
   };
   const waitForMore = () =>
     new Promise<void>((loadMore) => publish({ kind: "full", loadMore }));
@@ -147,10 +159,8 @@ async function readForward(
   );
   for await (const batchRows of batches) {
     scannedCount += batchRows.length;
-    for (
-      const row of filter === undefined ? batchRows : batchRows.filter(filter)
-    ) {
-      rows.push(row);
+    for (const row of batchRows) {
+      if (run.matches(row)) rows.push(row);
     }
     while (rows.length > rowLimit) {
       await waitForMore();

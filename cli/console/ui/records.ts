@@ -17,6 +17,7 @@ import { ResendDialog } from "./resend_dialog.ts";
 import {
   createFilter,
   type Filter,
+  FILTER_VARIABLES,
   type Row,
   type ValueFormat,
 } from "./rows.ts";
@@ -30,7 +31,7 @@ interface Form {
   readonly from: StartPosition["kind"];
   readonly offset: string;
   readonly time: string;
-  /** The text to search for in keys and values. */
+  /** The text to search for in keys, values and headers. */
   readonly search: string;
   /** The source of the JavaScript filter. */
   readonly code: string;
@@ -94,6 +95,7 @@ export function Records(source: RecordSource) {
         onInput=${createChangeHandler("search")} />
       <input class="grow code" aria-label="JavaScript filter"
         placeholder="json.level === 'error'" spellcheck="false"
+        title=${`Variables: ${FILTER_VARIABLES}`}
         aria-invalid=${filterError !== ""} value=${form.code}
         onInput=${createChangeHandler("code")} />
       <label>As <select value=${format} onChange=${(event: Event) =>
@@ -106,7 +108,7 @@ export function Records(source: RecordSource) {
     </div>
     ${filterError !== "" &&
       html`<p class="bad" role="alert">Invalid JavaScript
-      filter: ${filterError}. Available variables: json, text, key and record.</p>`}
+      filter: ${filterError}. Available variables: ${FILTER_VARIABLES}.</p>`}
     ${isTimeInvalid &&
       html`<p class="bad" role="alert">Enter a valid date and time.</p>`}
     <${Results} source=${source} query=${query} format=${format} />
@@ -151,6 +153,8 @@ function Results({ source, query, format }: ResultsProps) {
       <button disabled=${rows.length === 0} onClick=${() =>
         setExporting(true)}>Export…</button>
     </div>
+    ${progress.filterFailure !== undefined &&
+      html`<p class="bad" role="alert">${progress.filterFailure}</p>`}
     ${rows.length === 0 && state.kind !== "reading"
       ? html`<div class="card empty">${
         renderEmptyState(progress, source)
@@ -204,11 +208,14 @@ function describeProgress(
 }
 
 function renderEmptyState(
-  { scannedCount, state }: ReadProgress,
+  { scannedCount, filterFailure, state }: ReadProgress,
   { kind, name }: RecordSource,
 ) {
   if (state.kind === "failed") {
     return html`<p class="bad">${state.message}</p>`;
+  }
+  if (filterFailure !== undefined) {
+    return html`<p>The filter failed, so matching records may be missing.</p>`;
   }
   return scannedCount > 0
     ? html`

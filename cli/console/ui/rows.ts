@@ -7,7 +7,7 @@ import {
   ZERO_TIMESTAMP_FLAG,
 } from "../../../core/log/record.ts";
 import { recordToJson } from "../../text/record_to_json.ts";
-import { formatTime } from "./format.ts";
+import { errorMessage, formatTime, pluralize } from "./format.ts";
 import type { Batch, WireRecord } from "./messages.ts";
 
 /**
@@ -16,7 +16,7 @@ import type { Batch, WireRecord } from "./messages.ts";
  */
 export type ValueFormat = "auto" | "json" | "text" | "hex";
 
-/** A predicate that reports whether a record should be shown. */
+/** A predicate that reports whether a record should be shown. It may throw. */
 export type Filter = (row: Row) => boolean;
 
 const EMPTY_LABEL = "(empty)";
@@ -172,9 +172,12 @@ export function toRows(batch: Batch): Row[] {
   );
 }
 
+/** The variables of a JavaScript filter, for messages. */
+export const FILTER_VARIABLES = "json, text, key, headers and record";
+
 /**
- * Creates a filter. `search` must occur in the key or value, ignoring case.
- * `code` is a JavaScript expression or function. Throws a `SyntaxError` if
+ * Creates a filter. `search` must occur in the key, the value or a header, ignoring
+ * case. `code` is a JavaScript expression or function. Throws a `SyntaxError` if
  * `code` cannot be parsed.
  */
 export function createFilter(
@@ -182,27 +185,57 @@ export function createFilter(
 ): Filter {
   const needle = search.toLowerCase();
   const predicate = code.trim() === "" ? undefined : new Function(
-    "record",
-    "json",
-    "text",
-    "key",
-    `"use strict"; const found = (${code});
-    return typeof found === "function" ? found({record, json, text, key}) : found;`,
+    "variables",
+    `"use strict"; const { record, json, text, key, headers } = variables;
+    const found = (${code});
+    return typeof found === "function" ? found(variables) : found;`,
   );
   return (row) => {
-    const { text, key } = row;
-    if (!`${key}\n${stripColors(text)}`.toLowerCase().includes(needle)) {
-      return false;
-    }
-    if (predicate === undefined) return true;
-    // If the expression throws, for example on a missing field, the record does
-    // not match.
-    try {
-      return Boolean(predicate(row, tryParseJson(text) ?? {}, text, key));
-    } catch (_) {
-      return false;
-    }
+    const { text, key, headers } = row;
+    const isFound = [key, stripColors(text), ...headers.flat()].some((part) =>
+      part.toLowerCase().includes(needle)
+    );
+    if (!isFound || predicate === undefined) return isFound;
+    return Boolean(predicate({
+      record: row,
+      json: tryParseJson(text) ?? {},
+      text,
+      key,
+      headers: Object.fromEntries(headers),
+    }));
   };
+}
+
+/**
+ * Applies a filter to the rows of one read, and counts its failures. A failure does not
+ * end the read, because a filter may throw only for records that lack a field.
+ */
+export class FilterRun {
+  readonly #filter: Filter | undefined;
+  #failureCount = 0;
+  #firstReason: string | undefined;
+
+  constructor(filter: Filter | undefined) {
+    this.#filter = filter;
+  }
+
+  /** A description of the failures so far, or undefined if there were none. */
+  get failure(): string | undefined {
+    if (this.#firstReason === undefined) return undefined;
+    const records = pluralize(this.#failureCount, "record");
+    return `The filter failed on ${records}: ${this.#firstReason}. Available variables: ${FILTER_VARIABLES}.`;
+  }
+
+  /** Reports whether a row matches. It does not if the filter throws. */
+  matches(row: Row): boolean {
+    try {
+      return this.#filter?.(row) ?? true;
+    } catch (error) {
+      this.#failureCount += 1;
+      this.#firstReason ??= errorMessage(error);
+      return false;
+    }
+  }
 }
 
 /**

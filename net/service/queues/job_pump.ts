@@ -118,6 +118,11 @@ export class JobPump {
     return !this.#scanner.isAtEnd || deferred.firstDueMs <= clock.wallMs();
   }
 
+  /** Whether all records of the log have been scanned. */
+  get isAtEnd(): boolean {
+    return this.#scanner.isAtEnd;
+  }
+
   /** Schedules a turn to run as soon as possible. */
   wake(): void {
     this.#runAfter(0);

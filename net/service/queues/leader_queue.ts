@@ -188,6 +188,11 @@ export class LeaderQueue {
       this.#deferred.countDelayed(this.#options.clock.wallMs());
   }
 
+  /** Whether all jobs have been scanned, so that `delayedCount` is exact. */
+  get isScanned(): boolean {
+    return this.#pump.isAtEnd;
+  }
+
   /** Whether the limit on waiting jobs prevents later ones from being read. */
   get isAtLimit(): boolean {
     return this.#pump.isAtLimit;

@@ -265,6 +265,7 @@ function describeWithStats({ replica }: RaftGroup, input: QueueStatsInput) {
     ...stats,
     byKey: input.state.isByKey,
     isPaused: replica.queues.pauses.has(input.state),
+    isDelayedExact: !stats.isDelayedPartial,
     retentionHeldMs: heldMs,
     unwrittenLetters: stats.unwrittenLetters?.count,
     letterError: stats.unwrittenLetters?.reason,

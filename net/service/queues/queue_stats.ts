@@ -59,6 +59,7 @@ export function countJobs({ state, log, queue }: QueueStatsInput): JobCounts {
     running: running.length,
     failed: state.failed.size,
     delayed: queue?.delayedCount ?? 0,
+    ...(open > 0 && !queue?.isScanned && { isDelayedPartial: true }),
     dead: state.deadLetterCount,
     deleted: state.deletedCount + trimmedCount - recoverableCount,
     isAtLimit: queue?.isAtLimit ?? false,

@@ -1,6 +1,9 @@
 /** Tests the merging of the queues of a topic. */
 import assert from "node:assert/strict";
-import { mergeQueues } from "../../../cli/console/ui/queue_list.ts";
+import {
+  formatJobCount,
+  mergeQueues,
+} from "../../../cli/console/ui/queue_list.ts";
 
 Deno.test("mergeQueues() adds up the jobs of a topic and keeps the oldest", () => {
   const counts = {
@@ -8,6 +11,7 @@ Deno.test("mergeQueues() adds up the jobs of a topic and keeps the oldest", () =
     open: "5",
     running: 1,
     delayed: 2,
+    isDelayedExact: false,
     failed: 3,
     deadLetters: "4",
   };
@@ -22,6 +26,7 @@ Deno.test("mergeQueues() adds up the jobs of a topic and keeps the oldest", () =
     open: "10",
     running: 2,
     delayed: 4,
+    isDelayedExact: false,
     failed: 6,
     deadLetters: "8",
   };
@@ -33,4 +38,15 @@ Deno.test("mergeQueues() adds up the jobs of a topic and keeps the oldest", () =
     },
     { queue: other, logCount: 1, pausedCount: 0 },
   ]);
+});
+
+Deno.test("formatJobCount() marks a count of delayed jobs that may be partial", () => {
+  const queue = { open: "3", delayed: 0, running: 0, isDelayedExact: false };
+  assert.equal(formatJobCount(queue, "delayed"), "0+");
+  assert.equal(formatJobCount(queue, "running"), "0");
+  assert.equal(
+    formatJobCount({ ...queue, isDelayedExact: true }, "delayed"),
+    "0",
+  );
+  assert.equal(formatJobCount({ ...queue, delayed: 3 }, "delayed"), "3");
 });

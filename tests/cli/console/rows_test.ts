@@ -1,6 +1,10 @@
 /** Tests the formatting and filtering of records in the console. */
 import assert from "node:assert/strict";
-import { createFilter, toRows } from "../../../cli/console/ui/rows.ts";
+import {
+  createFilter,
+  FilterRun,
+  toRows,
+} from "../../../cli/console/ui/rows.ts";
 import { fc } from "../../support/property.ts";
 
 function formatValue(text: string): string {
@@ -60,4 +64,43 @@ Deno.test("createFilter() accepts an expression, a function or case-insensitive 
   assert.deepEqual(found("", "({ text }) => text.length > 10"), [0]);
   assert.deepEqual(found("tExT", ""), [1]);
   assert.throws(() => createFilter({ search: "", code: "json." }), SyntaxError);
+});
+
+function rowsWithHeaders() {
+  const records = [
+    {
+      value: btoa('{"user":{"id":7}}'),
+      headers: [{ name: "Trace", value: btoa("4F2A") }],
+    },
+    { value: btoa("plain"), headers: [] },
+  ].map((record) => ({ ...record, key: "" }));
+  return toRows({ baseOffset: "0", appendTimeMs: "0", records });
+}
+
+Deno.test("createFilter() searches the names and values of headers, and passes them to code", () => {
+  const forms = [{ search: "4f2a" }, { search: "trace" }, {
+    code: "headers.Trace === '4F2A'",
+  }];
+  for (const form of forms) {
+    const filter = createFilter({ search: "", code: "", ...form });
+    assert.deepEqual(rowsWithHeaders().map(filter), [true, false]);
+  }
+});
+
+Deno.test("FilterRun continues after an exception, and says why the filter failed", () => {
+  const run = new FilterRun(
+    createFilter({ search: "", code: "json.user.id === 7" }),
+  );
+  const [user, plain] = rowsWithHeaders();
+  assert.equal(run.matches(user), true);
+  assert.equal(run.failure, undefined);
+  assert.deepEqual([plain, user, plain].map((row) => run.matches(row)), [
+    false,
+    true,
+    false,
+  ]);
+  assert.match(
+    run.failure,
+    /failed on 2 records: .*'id'.* variables: json, text, key, headers/,
+  );
 });

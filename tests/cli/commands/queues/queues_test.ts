@@ -217,3 +217,26 @@ Deno.test("formatJobTable() fits a terminal, keeps the reason and escapes contro
     assert.match(row, /\\u\{1b\}\[2J\\u\{a\}long/);
   }
 });
+
+Deno.test("queues marks the count of delayed jobs until the leader has scanned them", () =>
+  withCli(async (client, run) => {
+    await client.queues.put(MAIL);
+    await client.produce("now", { log: "jobs" });
+    await until(
+      "the scan of the first job",
+      async () =>
+        !(await Array.fromAsync(client.queues.list()))[0].isDelayedPartial,
+    );
+    await client.produce(["a", "b"], { log: "jobs", delayMs: HOUR_MS });
+    assert.match(
+      (await run("queues")).out,
+      /^mail +jobs +3 +0 +0\+ [^]*at least/m,
+    );
+    const [partial] = JSON.parse((await run("queues --json")).out).queues;
+    assert.equal(partial.delayed_partial, true);
+    await client.queues.discard({ ...MAIL, offset: 0 }, "obsolete");
+    await until(
+      "an exact count",
+      async () => /^mail +jobs +2 +0 +2 /m.test((await run("queues")).out),
+    );
+  }));

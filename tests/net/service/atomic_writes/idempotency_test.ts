@@ -127,7 +127,7 @@ Deno.test("produce() and topic.produce() append once for each idempotencyKey", (
     const toTopic = () => client.topic(TOPIC).produce(["a", "b"], settings);
     assert.deepEqual(await toLog(), { offset: 0, count: 2, duplicate: false });
     assert.deepEqual(await toTopic(), {
-      offset: 0,
+      firstOffset: 0,
       offsets: [],
       duplicate: false,
     });

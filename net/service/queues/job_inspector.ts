@@ -11,6 +11,8 @@ import { parseNotBefore } from "../../../core/log/job_headers.ts";
 import type { NewRecord } from "../../../core/log/record.ts";
 import { readWhenWarm } from "../cold_reads.ts";
 import { leaderAccessContext } from "../leader_reads.ts";
+import { checkLogId } from "../read_access.ts";
+import { checkNotDenied } from "../rules/indirect_access.ts";
 import type { Call } from "../types.ts";
 import {
   cursorRef,
@@ -128,23 +130,38 @@ export class JobInspector {
   }
 
   /**
-   * Returns the dead-letter log, if it exists. Throws `permission_denied`.
+   * Returns the dead-letter log, if it exists. The permission to read the queue's log
+   * covers it. Throws `permission_denied` if a denial selects the dead-letter log.
    *
    * @param authorize An additional check that runs after each cold read.
    */
   openDeadLetterLog(authorize?: () => void): DeadLetterLog | undefined {
-    const state = findDeadLetterLog(
-      this.#group.replica.logs,
-      this.openedLog.name,
-    );
+    return this.#openDeadLetterLog((name) => {
+      this.#checkLettersNotDenied(name);
+      authorize?.();
+    });
+  }
+
+  /** Like `openDeadLetterLog`, but only `check` decides about a denial. */
+  #openDeadLetterLog(
+    check?: (name: string) => void,
+  ): DeadLetterLog | undefined {
+    const [group, { name: source }] = [this.#group, this.openedLog];
+    const state = findDeadLetterLog(group.replica.logs, source);
     if (state === undefined) return undefined;
-    this.#group.guard.authorize(this.#call.peer, state.name, "consume");
-    const context = leaderAccessContext(this.#group, state.name, this.#call);
+    const { name, id } = state;
+    const context = leaderAccessContext(group, source, this.#call);
     const recheck = (): void => {
       context.recheck();
-      authorize?.();
+      checkLogId(group, { name, id }, this.#call.peer);
+      check?.(name);
     };
-    return new DeadLetterLog(this.#group, state, { ...context, recheck });
+    check?.(name);
+    return new DeadLetterLog(group, state, { ...context, recheck });
+  }
+
+  #checkLettersNotDenied(name: string): void {
+    checkNotDenied(this.#group.guard, this.#call.peer, name, "consume");
   }
 
   /** Reports whether a job exists and is neither done nor dead. */
@@ -165,11 +182,14 @@ export class JobInspector {
     if (deadJob !== undefined) {
       return describeFinishedJob(offset, scanned, deadJob);
     }
-    const deadLetterLog = this.openDeadLetterLog();
+    // A denial of the dead letters must not hide a job that has none.
+    const deadLetterLog = this.#openDeadLetterLog();
     const letter = deadLetterLog &&
       await this.#findLetter(deadLetterLog, offset, scanned);
     if (deadLetterLog && letter) {
-      return await describeDeadJob(deadLetterLog, letter);
+      const job = await describeDeadJob(deadLetterLog, letter);
+      this.#checkLettersNotDenied(deadLetterLog.name);
+      return job;
     }
     if (scanned !== undefined) return describeFinishedJob(offset, scanned);
     throw new ProglogError(

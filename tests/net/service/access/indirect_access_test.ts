@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { Log } from "../../../../net/rpc/gen/log/v1/log_pb.ts";
 import { Backups } from "../../../../net/rpc/gen/proglog/v1/backups_pb.ts";
 import { Logs } from "../../../../net/rpc/gen/proglog/v1/logs_pb.ts";
+import { Queues } from "../../../../net/rpc/gen/proglog/v1/queues_pb.ts";
 import { Storage } from "../../../../net/rpc/gen/proglog/v1/storage_pb.ts";
 import { Topics } from "../../../../net/rpc/gen/proglog/v1/topics_pb.ts";
 import type { AccessCluster } from "./cluster.ts";
@@ -55,6 +56,29 @@ Deno.test("a rename cannot free a log from a denial", async () => {
   assert.equal(
     cluster.leader.group.replica.logs.findId("open.dead"),
     undefined,
+  );
+  await cluster.stop();
+});
+
+Deno.test("a denial of the dead letters hides only the dead jobs", async () => {
+  const cluster = await startCluster(withQueues);
+  const queue = { log: name, queue: "own" };
+  const getJob = (offset: number) =>
+    rpc(Queues.method.getJob, { ...queue, offset });
+  const results = [{ offset: 1, outcome: "OUTCOME_DONE" }];
+  await run(
+    cluster,
+    rpc(Queues.method.settleJobs, { ...queue, results }),
+    "alice",
+  );
+  await run(cluster, getJob(0), "alice");
+  await setGrants(cluster, "deny alice consume:orders.dead");
+  await run(cluster, getJob(1), "alice");
+  await assertDenied(
+    cluster,
+    getJob(0),
+    rpc(Queues.method.listJobs, { ...queue, state: "JOB_STATE_DEAD" }),
+    rpc(Queues.method.retryJobs, { ...queue, offsets: [0] }),
   );
   await cluster.stop();
 });

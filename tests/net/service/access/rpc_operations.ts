@@ -358,8 +358,7 @@ function queueOperations(): Operation[] {
   const { method } = Queues;
   const [own, foreign] = [{ log, queue: "own" }, { log, queue: "foreign" }];
   const overrides = adminOrGranted("queue:orders:foreign", "admin");
-  const readsDead = allOf(CONSUME, has("consume", "orders.dead"));
-  const requeues = allOf(readsDead, PRODUCE);
+  const requeues = allOf(CONSUME, PRODUCE);
   const worker = { options: foreign, worker: "w" };
   const results = [{ offset: 1, outcome: "OUTCOME_DONE" }];
   const [dead, open] = [{ offsets: [0] }, { offsets: [1] }];
@@ -396,14 +395,14 @@ function queueOperations(): Operation[] {
     row(rpc(method.listJobs, foreign), CONSUME, "leader"),
     row(
       rpc(method.listJobs, { ...foreign, state: "JOB_STATE_DEAD" }),
-      readsDead,
+      CONSUME,
       "leader",
       DEAD,
     ),
     row(rpc(method.getJob, { ...foreign, offset: 1 }), CONSUME, "leader"),
     row(
       rpc(method.getJob, { ...own, isLetter: true }),
-      readsDead,
+      CONSUME,
       "leader",
       DEAD,
     ),
@@ -420,13 +419,13 @@ function queueOperations(): Operation[] {
     ),
     row(
       rpc(method.discardJobs, { ...own, ...dead }),
-      readsDead,
+      CONSUME,
       "leader",
       DEAD,
     ),
     row(
       rpc(method.discardJobs, { ...foreign, ...dead }),
-      allOf(readsDead, overrides),
+      allOf(CONSUME, overrides),
       "leader",
       { variant: "of another subject's dead jobs" },
     ),

@@ -3,14 +3,16 @@
     python3 worker.py [URL...]
 
 Each URL is an agent, by default https://127.0.0.1:8400. For https, ca.pem is read
-from $CONFIG_DIR or ~/.proglog. The worker authenticates with $PROGLOG_TOKEN if it is
-set, and otherwise with the client certificate in that directory.
+from $CONFIG_DIR or ~/.proglog, or from the context that `proglog invite accept` has
+created there. The worker authenticates with $PROGLOG_AUTH_TOKEN if it is set, and
+otherwise with the client certificate beside ca.pem.
 
 Copy this file and replace handle(). SIGTERM stops the worker after its current job.
 It needs agents of version 0.3.0 or later.
 """
 
 import base64
+import glob
 import http.client
 import json
 import logging
@@ -61,7 +63,7 @@ class Client:
         self.tls = None
         self.has_connected = False
         self.is_failing = False
-        token = os.environ.get("PROGLOG_TOKEN", "").strip()
+        token = (os.environ.get("PROGLOG_AUTH_TOKEN") or os.environ.get("PROGLOG_TOKEN", "")).strip()
         if token:
             self.headers["Authorization"] = f"Bearer {token}"
         for url in urls:
@@ -106,13 +108,25 @@ class Client:
         raise error_class(f"{url}: HTTP {status}: {parse_error_message(text)}")
 
 
-def create_tls_context(with_certificate):
+def find_certificates():
+    """Returns the directory of ca.pem, and the name of the client certificate in it."""
     directory = os.environ.get("PROGLOG_CONFIG_DIR") or os.environ.get("CONFIG_DIR")
     directory = directory or os.path.expanduser("~/.proglog")
+    name = os.environ.get("PROGLOG_CONTEXT")
+    contexts = glob.glob(f"{glob.escape(directory)}/contexts/{name or '*'}/ca.pem")
+    if not contexts or (not name and os.path.exists(f"{directory}/ca.pem")):
+        return directory, CERTIFICATE
+    if len(contexts) > 1:
+        raise PermanentError(f"{directory} has several contexts; set PROGLOG_CONTEXT")
+    return os.path.dirname(contexts[0]), "client"
+
+
+def create_tls_context(with_certificate):
+    directory, certificate = find_certificates()
     try:
         context = ssl.create_default_context(cafile=f"{directory}/ca.pem")
         if with_certificate:
-            prefix = f"{directory}/{CERTIFICATE}"
+            prefix = f"{directory}/{certificate}"
             context.load_cert_chain(f"{prefix}.pem", f"{prefix}-key.pem")
         return context
     except OSError as error:

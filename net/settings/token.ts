@@ -4,7 +4,7 @@ import { type Environment, toVariableName } from "./sources.ts";
 
 /**
  * The variable that holds a token. There is no flag, because other users can read a command
- * line. PROGLOG_TOKEN belongs to applications, such as examples/worker.py, and is ignored.
+ * line. PROGLOG_TOKEN belongs to applications, and is ignored.
  */
 const TOKEN_VARIABLE = "PROGLOG_AUTH_TOKEN";
 

@@ -214,3 +214,30 @@ testWith(
       await failsWith(worker, /HTTP 404/);
     }),
 );
+
+testWith(
+  python(),
+  "examples/worker.py finds the files of an invitation, and the token of `users create`",
+  () =>
+    withJobs(["one"], async ({ start, url, token, directory, client }) => {
+      const home = join(directory, "invited");
+      const context = join(home, "contexts/shop");
+      Deno.mkdirSync(context, { recursive: true });
+      const install = (from, to) =>
+        Deno.copyFileSync(join(directory, from), join(context, to));
+      install("ca.pem", "ca.pem");
+      {
+        const env = { CONFIG_DIR: home, PROGLOG_AUTH_TOKEN: token };
+        await using worker = start([...withHandler("pass"), url], env);
+        await worker.untilPrinted(/start one/);
+        await worker.stop();
+      }
+      install("root-client.pem", "client.pem");
+      install("root-client-key.pem", "client-key.pem");
+      await client.produce(["two"], { log: QUEUE.log });
+      await using worker = start([...withHandler("pass"), url], {
+        CONFIG_DIR: home,
+      });
+      await worker.untilPrinted(/start two/);
+    }),
+);

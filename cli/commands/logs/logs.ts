@@ -383,15 +383,15 @@ function formatRetention(log: LogInfo): string {
     return "the newest record of each key";
   }
   if (bytes === "default" && ms === "default") {
-    return "the agents' --retention-bytes and --retention-age";
+    return "everything, unless the agents set --retention-bytes or --retention-age";
   }
   const size = bytes === "default"
-    ? "the agents' --retention-bytes"
+    ? "any size unless the agents set --retention-bytes"
     : bytes === Infinity
     ? "any size"
     : formatSize(bytes);
   const age = ms === "default"
-    ? "the agents' --retention-age"
+    ? "records of any age unless the agents set --retention-age"
     : ms === Infinity
     ? "records of any age"
     : `records of the last ${formatDuration(ms)}`;

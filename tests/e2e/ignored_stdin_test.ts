@@ -3,18 +3,12 @@ import assert from "node:assert/strict";
 import { TestCluster } from "../cli/support/cluster.ts";
 import { program } from "./support/process.ts";
 
-Deno.test("produce warns about ignored stdin, and does not read that of a loop", async () => {
+Deno.test("produce reports ignored stdin, does not read that of a loop, and stores no log's name instead", async () => {
   await using cluster = await TestCluster.start();
   Deno.writeTextFileSync(`${cluster.directory}/file`, "a 1\nb 2\n");
   const warning = /stdin is ignored.*`proglog produce --topic orders`/;
   const loop = 'while read -r line; do "$@" produce "$line"; done';
-  const rows: [script: string, stderr: RegExp][] = [
-    ['"$@" produce orders < file', warning],
-    ['cat file | "$@" produce orders', warning],
-    [`${loop} < file`, /^$/],
-    [`cat file | ${loop}`, /^$/],
-  ];
-  for (const [script, expected] of rows) {
+  const run = async (script: string, expected: RegExp, expectedCode = 0) => {
     const { code, stderr } = await new Deno.Command("sh", {
       args: ["-c", script, "sh", ...program()],
       cwd: cluster.directory,
@@ -26,8 +20,23 @@ Deno.test("produce warns about ignored stdin, and does not read that of a loop",
       },
     }).output();
     assert.match(new TextDecoder().decode(stderr), expected, script);
-    assert.equal(code, 0, script);
-  }
+    assert.equal(code, expectedCode, script);
+  };
+  await run('"$@" produce orders < file', warning);
+  await run('cat file | "$@" produce orders', warning);
+  await run(`${loop} < file`, /^$/);
+  await run(`cat file | ${loop}`, /^$/);
+
+  await run('"$@" logs create orders', /^$/);
+  await run(
+    'cat file | "$@" produce orders',
+    /--topic orders`[^]*it names a log/,
+    1,
+  );
+  await run(
+    'f() { "$@" produce orders; :; }; cat file | f "$@"',
+    /stored as a record.*--topic orders`/,
+  );
   assert.deepEqual(await cluster.values("default"), [
     "orders",
     "orders",
@@ -35,5 +44,6 @@ Deno.test("produce warns about ignored stdin, and does not read that of a loop",
     "b 2",
     "a 1",
     "b 2",
+    "orders",
   ]);
 });

@@ -45,7 +45,7 @@ import { idempotencyOptions } from "../transactions/idempotency_options.ts";
 import { recordOptions, toCommonFields } from "./produce_options.ts";
 import { Progress } from "../../terminal/progress.ts";
 import { JsonRecordParser } from "./record_json.ts";
-import { warnOfUnusedInput } from "./unused_input.ts";
+import { checkValueIsNoTarget, warnOfUnusedInput } from "./unused_input.ts";
 import { parseWholeNumber } from "../../text/units.ts";
 import { ImportProducer } from "./import_producer.ts";
 
@@ -284,8 +284,10 @@ function withTargetClient(
   };
   return withClient(
     readClientOptions(command),
-    (client, reportOutage) =>
-      withTopicWarning(client, advice, () => run(client, reportOutage)),
+    async (client, reportOutage) => {
+      await checkValueIsNoTarget(client, command);
+      await withTopicWarning(client, advice, () => run(client, reportOutage));
+    },
   );
 }
 

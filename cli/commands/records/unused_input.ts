@@ -1,5 +1,7 @@
-/** The warnings of `proglog produce` about input that it does not read. */
+/** The checks of `proglog produce` for input that it does not read. */
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { isLogName } from "../../../core/names.ts";
+import type { ProglogClient } from "../../../net/client/client.ts";
 import { getProgramArguments } from "../../../net/os/process.ts";
 import { inspectStdin, walkAncestors } from "../../../net/os/process_table.ts";
 import {
@@ -44,14 +46,58 @@ export function warnOfUnusedInput(
     command.getOptionValue(key)
   );
   if (paths.some((path) => /^\/(dev|proc)\//.test(`${path}`))) return;
-  const [name = ""] = values;
-  const mayBeTarget = values.length === 1 && name !== "-" && isLogName(name) &&
-    !isFlag("log") && !isFlag("topic");
-  if (!(isStdinForThisCommand() ?? mayBeTarget)) return;
-  const advice = mayBeTarget
-    ? `. To append stdin to ${name}, use \`proglog produce --topic ${name}\``
-    : "";
+  const name = findPossibleTarget(command);
+  if (!(isStdinForThisCommand() ?? name !== undefined)) return;
+  const advice = name === undefined ? "" : `. ${formatAdvice(name)}`;
   printNotice(`stdin is ignored, because ${reason}${advice}`);
+}
+
+/**
+ * Guards against `cat FILE | proglog produce NAME`, which would store the name of an
+ * existing log instead of the file. Throws `invalid_argument` if stdin is certainly meant
+ * for this command. Only warns if it may belong to an enclosing loop or function.
+ */
+export async function checkValueIsNoTarget(
+  { logs }: Pick<ProglogClient, "logs">,
+  command: AnyCommand,
+): Promise<void> {
+  const name = findPossibleTarget(command);
+  if (name === undefined || !isStdinRedirected()) return;
+  try {
+    await logs.describe(name);
+  } catch (error) {
+    // The append reports any failure that also concerns it.
+    if (isProglogError(error)) return;
+    throw error;
+  }
+  const isForThisCommand = isStdinForThisCommand();
+  if (isForThisCommand) {
+    throw new ProglogError(
+      "invalid_argument",
+      `Cannot append "${name}" as a record while stdin is unread: it names a log. To append the name itself, name its target with --log`,
+    );
+  }
+  if (isForThisCommand === undefined) return;
+  printNotice(`"${name}" is stored as a record. ${formatAdvice(name)}`);
+}
+
+/** Returns the only argument if it could be a log's name, and no flag names a target or a file. */
+function findPossibleTarget(command: AnyCommand): string | undefined {
+  const [name = "", ...others] = command.args;
+  // `--file` may read stdin.
+  const isExplicit = ["log", "topic", "file"].some((key) =>
+    command.getOptionValueSource(key) === "cli"
+  );
+  const isName = others.length === 0 && name !== "-" && isLogName(name);
+  return isName && !isExplicit ? name : undefined;
+}
+
+function formatAdvice(name: string): string {
+  return `To append stdin to ${name}, use \`proglog produce --topic ${name}\``;
+}
+
+function isStdinRedirected(): boolean {
+  return isStdinPipe() || Boolean(getRedirectedFileSize("stdin"));
 }
 
 /**
@@ -60,12 +106,11 @@ export function warnOfUnusedInput(
  * and the system does not show for which command.
  */
 function isStdinForThisCommand(): boolean | undefined {
-  const isPipe = isStdinPipe();
-  if (!isPipe && !getRedirectedFileSize("stdin")) return false;
+  if (!isStdinRedirected()) return false;
   const stdin = inspectStdin("self");
   if (stdin === undefined) return undefined;
   // A loop has read the first line of its file.
-  if (!isPipe) return stdin.position === 0;
+  if (!isStdinPipe()) return stdin.position === 0;
   // A loop shares its pipe with the command. Programs other than shells create pipes
   // by default, even if they have no input.
   const ancestry = walkAncestors();

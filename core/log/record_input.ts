@@ -184,7 +184,10 @@ function toJson(value: unknown, prefix: string): string {
     const json: string | undefined = JSON.stringify(value);
     if (json !== undefined) return json;
   } catch (error) {
-    if (!(error instanceof TypeError)) throw error;
+    // A cycle is a `TypeError`, and nesting that exceeds the stack a `RangeError`.
+    if (!(error instanceof TypeError || error instanceof RangeError)) {
+      throw error;
+    }
     actual += ` (${error.message.split("\n")[0]})`;
   }
   throw invalidArgumentError(`${prefix}json`, {

@@ -255,9 +255,14 @@ export function readJsonRecord(
   return toNewRecord(value, "", { isBase64, onIgnored });
 }
 
+/** The explanation of a `RangeError` of `parseRecordJson`. */
+export const DEEP_NESTING_MESSAGE =
+  "its arrays and objects are nested too deeply";
+
 /**
  * Parses JSON that contains records. If one has the field "json", numbers that a
- * double would round, such as 64-bit IDs, keep their digits. Throws `SyntaxError`.
+ * double would round, such as 64-bit IDs, keep their digits. Throws `SyntaxError`, or
+ * `RangeError` if the nesting exceeds the stack.
  */
 export function parseRecordJson(text: string): unknown {
   if (!text.includes('"json"')) return JSON.parse(text);
@@ -288,6 +293,9 @@ function parseFields(json: Uint8Array, source: InputLocation): Fields {
   try {
     value = parse(text);
   } catch (cause) {
+    if (cause instanceof RangeError) {
+      throw inputError(source, DEEP_NESTING_MESSAGE, cause);
+    }
     if (!(cause instanceof SyntaxError)) throw cause;
     throw inputError(source, explainSyntaxError(text.trim()), cause);
   }

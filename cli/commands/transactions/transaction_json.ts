@@ -11,6 +11,7 @@ import { normalizeLines, readUtf8 } from "../../../core/text/text_format.ts";
 import type { Transaction } from "../../../net/client/mod.ts";
 import { findDuplicateKey } from "../../../net/rpc/json_scanner.ts";
 import {
+  DEEP_NESTING_MESSAGE,
   isBase64OfText,
   type JsonRecordParserOptions,
   parseRecordJson,
@@ -75,6 +76,9 @@ function parseJson(input: Uint8Array): unknown {
   try {
     value = parseRecordJson(text);
   } catch (cause) {
+    if (cause instanceof RangeError) {
+      throw inputError(DEEP_NESTING_MESSAGE, cause);
+    }
     if (!(cause instanceof SyntaxError)) throw cause;
     throw inputError(explainSyntaxError(text, cause), cause);
   }

@@ -165,3 +165,11 @@ Deno.test("JsonRecordParser reads indented objects, as jq prints them", () => {
     message: /^Cannot read the object on line 1: it is longer than/,
   });
 });
+
+Deno.test("JsonRecordParser rejects nesting that exceeds the stack", () => {
+  const nested = "[".repeat(200_000) + "]".repeat(200_000);
+  assert.throws(() => parse(`{"json":${nested}}`), {
+    code: "invalid_argument",
+    message: /nested too deeply/,
+  });
+});

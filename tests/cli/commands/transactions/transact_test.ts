@@ -138,3 +138,12 @@ Deno.test("proglog transact names the mistake in its input, and appends nothing"
   }
   assert.deepEqual(await cluster.values("default"), []);
 });
+
+Deno.test("proglog transact rejects nesting that exceeds the stack", async () => {
+  await using cluster = await TestCluster.start();
+  const json = "[".repeat(200_000) + "]".repeat(200_000);
+  const input = `{"appends":[{"log":"default","records":[{"json":${json}}]}]}`;
+  const { code, err } = await transact(cluster, input);
+  assert.match(err, /nested too deeply/);
+  assert.equal(code, 1);
+});

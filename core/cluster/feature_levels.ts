@@ -150,6 +150,11 @@ export const FEATURES = {
     section: STREAM_BASES,
   },
   grantsOnly: { level: 14, version: "0.8.0", name: "access by grants alone" },
+  sharedTopicLists: {
+    level: 14,
+    version: "0.8.0",
+    name: "the shared topic lists of consumer groups",
+  },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 /** The highest level that this version supports. */

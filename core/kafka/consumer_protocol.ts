@@ -32,6 +32,8 @@ export interface ClassicSubscription {
   readonly userData: Uint8Array;
 }
 
+const VERSION_BYTES = 2;
+const COUNT_BYTES = 4;
 const NULL_LENGTH = 0xffff_ffff;
 const utf8Encoder = new TextEncoder();
 const utf8Decoder = new TextDecoder();
@@ -61,6 +63,34 @@ export function decodeSubscription(
     userData: readUserData(reader),
     owned: version === 0 ? [] : readPartitions(reader),
   }));
+}
+
+/** Returns the size of the topic names in a subscription, or 0 if they are unreadable. */
+export function measureTopicList(bytes: Uint8Array): number {
+  return tryRead(bytes, (reader) => {
+    let sizeBytes = 0;
+    for (let count = reader.u32(); count > 0; count--) {
+      sizeBytes += 2 + reader.raw(reader.u16()).length;
+    }
+    return sizeBytes;
+  }) ?? 0;
+}
+
+/**
+ * Returns a member whose subscription lists only the topics of its assignment. The
+ * other fields, and an unreadable subscription, are unchanged.
+ */
+export function keepAssignedTopics(member: StoredMember): StoredMember {
+  const { metadata, assignment } = member;
+  const listBytes = measureTopicList(metadata);
+  if (listBytes === 0) return member;
+  const topics = decodeAssignment(assignment).map(({ topic }) => topic);
+  const writer = new ByteWriter();
+  writer.raw(metadata.subarray(0, VERSION_BYTES));
+  writer.u32(topics.length);
+  for (const topic of topics) writeTopic(writer, topic);
+  writer.raw(metadata.subarray(VERSION_BYTES + COUNT_BYTES + listBytes));
+  return { ...member, metadata: writer.finish() };
 }
 
 /** Encodes a subscription in version 1. */

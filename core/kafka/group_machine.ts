@@ -16,10 +16,15 @@
  */
 import { assert } from "../assert.ts";
 import { EMPTY_BYTES } from "../bytes/bytes.ts";
-import type { Generation } from "../cluster/consumer_group_types.ts";
+import type {
+  Generation,
+  StoredMember,
+} from "../cluster/consumer_group_types.ts";
 import type { Random } from "../env.ts";
 import { GENERATION_BYTES_MAX } from "../limits.ts";
+import { CONSUMER_PROTOCOL, keepAssignedTopics } from "./consumer_protocol.ts";
 import {
+  CLASSIC_GROUP_BYTES_MAX,
   INITIAL_DELAY_MS,
   MEMBER_OVERHEAD_BYTES,
   MEMBERS_MAX,
@@ -38,6 +43,8 @@ import {
   type Member,
   Members,
   settingsBytes,
+  topicListBytes,
+  updateSettings,
 } from "./members.ts";
 import type {
   GroupDescription,
@@ -348,16 +355,33 @@ export class GroupMachine {
     const growth = member === undefined
       ? settingsBytes(request) + (request.instanceId?.length ?? 0)
       : settingsBytes(request) - settingsBytes(member.settings);
-    return this.#checkGrowth(growth, context);
+    const { protocolType } = request;
+    const omissibleBytes = topicListBytes(request) -
+      (member?.topicListBytes ?? 0);
+    return this.#checkGrowth(
+      { bytes: growth, omissibleBytes, protocolType },
+      context,
+    );
   }
 
+  /** Checks a growth by `bytes`, of which `#toStored` can omit `omissibleBytes`. */
   #checkGrowth(
-    bytes: number,
+    { bytes, omissibleBytes, protocolType }: {
+      readonly bytes: number;
+      readonly omissibleBytes: number;
+      readonly protocolType: string;
+    },
     { freeBytes }: RequestContext,
   ): GroupError | undefined {
     if (bytes <= 0) return undefined;
-    if (this.#members.sizeBytes + bytes > GENERATION_BYTES_MAX) {
-      return "group_too_large";
+    const totalBytes = this.#members.sizeBytes + bytes;
+    if (totalBytes > GENERATION_BYTES_MAX) {
+      const storedBytes = totalBytes - this.#members.omissibleBytes -
+        omissibleBytes;
+      const fits = protocolType === CONSUMER_PROTOCOL &&
+        totalBytes <= CLASSIC_GROUP_BYTES_MAX &&
+        storedBytes <= GENERATION_BYTES_MAX;
+      if (!fits) return "group_too_large";
     }
     return bytes > freeBytes ? "coordinator_not_available" : undefined;
   }
@@ -404,7 +428,7 @@ export class GroupMachine {
     const needsRebalance =
       !equalProtocols(member.settings.protocols, request.protocols) ||
       (this.#state === "Stable" && member.id === this.#leaderId);
-    member.settings = copySettings(request);
+    updateSettings(member, request);
     this.#holdJoin(member, request, context);
     if (needsRebalance) this.#prepareRebalance(context.nowMs);
     if (this.#state !== "PreparingRebalance") {
@@ -425,7 +449,7 @@ export class GroupMachine {
     this.#rejectWaiting(member, "fenced_instance_id");
     this.#members.rename(member, createMemberId(request, this.#random));
     if (this.#leaderId === replacedId) this.#leaderId = member.id;
-    member.settings = copySettings(request);
+    updateSettings(member, request);
     const { canSkipAssignment } = request;
     member.join = { ticket: context.ticket, canSkipAssignment, replacedId };
     const leader = this.#members.get(this.#leaderId) ?? member;
@@ -485,7 +509,11 @@ export class GroupMachine {
     );
     let bytes = 0;
     for (const { id } of this.#members) bytes += byId.get(id)?.length ?? 0;
-    const error = this.#checkGrowth(bytes, context);
+    const error = this.#checkGrowth({
+      bytes,
+      omissibleBytes: -bytes,
+      protocolType: this.#protocolType,
+    }, context);
     if (error !== undefined) return error;
     for (const member of this.#members) {
       member.assignment = new Uint8Array(byId.get(member.id) ?? EMPTY_BYTES);
@@ -611,7 +639,7 @@ export class GroupMachine {
       protocolType: this.#protocolType,
       protocolName,
       leaderId: "",
-      members: this.#members.toStored(protocolName)
+      members: this.#toStored(protocolName)
         .map((member) => ({ ...member, assignment: EMPTY_BYTES })),
     });
   }
@@ -681,8 +709,20 @@ export class GroupMachine {
       protocolType: this.#protocolType,
       protocolName: this.#protocolName,
       leaderId: this.#leaderId,
-      members: this.#members.toStored(this.#protocolName),
+      members: this.#toStored(this.#protocolName),
     };
+  }
+
+  /**
+   * Returns the members to store. Each consumer lists all topics that match its
+   * pattern, so a group that has outgrown the limit stores only the assigned ones.
+   * The members send their whole subscriptions again in the next rebalance.
+   */
+  #toStored(protocolName: string): StoredMember[] {
+    const members = this.#members.toStored(protocolName);
+    const isTooLarge = this.#protocolType === CONSUMER_PROTOCOL &&
+      this.#members.sizeBytes > GENERATION_BYTES_MAX;
+    return isTooLarge ? members.map(keepAssignedTopics) : members;
   }
 
   /** Stores a generation after the store that is in flight, so that they stay in order. */

@@ -16,6 +16,12 @@ export const STORE_RETRY_MS = 1_000;
 /** Maximum number of members of a group. */
 export const MEMBERS_MAX = 1_000;
 
+/**
+ * Maximum size of a classic group of consumers in memory, where each member lists all
+ * its topics. The group's leader receives the lists in one response.
+ */
+export const CLASSIC_GROUP_BYTES_MAX = 24 * 1024 * 1024;
+
 /** Maximum number of member IDs that a group has issued and that are still unused. */
 export const PENDING_IDS_MAX = 1_000;
 

@@ -6,6 +6,7 @@ import { assert } from "../assert.ts";
 import { EMPTY_BYTES, equalBytes } from "../bytes/bytes.ts";
 import type { StoredMember } from "../cluster/consumer_group_types.ts";
 import type { Random } from "../env.ts";
+import { measureTopicList } from "./consumer_protocol.ts";
 import { MEMBER_OVERHEAD_BYTES } from "./limits.ts";
 import type { JoinRequest, MemberIdentity, Protocol } from "./types.ts";
 
@@ -32,6 +33,8 @@ export interface Member {
   id: string;
   readonly instanceId: string | undefined;
   settings: MemberSettings;
+  /** The cached result of `topicListBytes`. */
+  topicListBytes: number;
   assignment: Uint8Array;
   /** The end of the session. It does not apply while a request is waiting. */
   expiresAtMs: number;
@@ -52,6 +55,15 @@ export class Members implements Iterable<Member> {
 
   get size(): number {
     return this.#byId.size;
+  }
+
+  /** The least number of bytes that `keepAssignedTopics` saves in a group of consumers. */
+  get omissibleBytes(): number {
+    let sum = 0;
+    for (const member of this) {
+      sum += member.topicListBytes - member.assignment.length;
+    }
+    return sum;
   }
 
   /** The approximate memory use of all members. */
@@ -93,6 +105,7 @@ export class Members implements Iterable<Member> {
       id: memberId,
       instanceId,
       settings,
+      topicListBytes: topicListBytes(settings),
       assignment: EMPTY_BYTES,
       expiresAtMs: Infinity,
       join: undefined,
@@ -198,6 +211,20 @@ export function copySettings(request: MemberSettings): MemberSettings {
       metadata: new Uint8Array(metadata),
     })),
   };
+}
+
+/** Replaces the settings of a member with those of its new join. */
+export function updateSettings(member: Member, request: MemberSettings): void {
+  member.settings = copySettings(request);
+  member.topicListBytes = topicListBytes(request);
+}
+
+/** Returns the size of the topic names in the subscriptions of a consumer. */
+export function topicListBytes({ protocols }: MemberSettings): number {
+  return protocols.reduce(
+    (sum, { metadata }) => sum + measureTopicList(metadata),
+    0,
+  );
 }
 
 /** Returns the approximate memory use of a member without its assignment. */

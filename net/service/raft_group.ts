@@ -1,4 +1,5 @@
 /** Bundles the parts of one Raft group that the service's operations need. */
+import { FEATURES } from "../../core/cluster/feature_levels.ts";
 import { ProducerIdIssuer } from "../../core/cluster/producer_ids.ts";
 import type { Clock, Random, Scheduler } from "../../core/env.ts";
 import type { LogId } from "../../core/ids.ts";
@@ -145,6 +146,8 @@ export class RaftGroup {
       ...options,
       leaderTerm: this.leaderTerm,
       store: generationStore(options.replica),
+      allowsSharedLists: () =>
+        this.replica.features.level >= FEATURES.sharedTopicLists.level,
       findTopic: (name) => {
         const logIds = this.replica.topics.find(name)?.logIds;
         if (logIds === undefined || isLogExpired(this.replica, logIds[0]!)) {

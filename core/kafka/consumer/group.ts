@@ -8,20 +8,28 @@
  * each partition of its target once no other member holds it.
  *
  * Every change belongs to a revision, which is the number of the next store.
+ *
+ * Invariants:
+ * 1. No partition is assigned while another member holds it.
+ * 2. Growth outside the group fails no member. At the size limit, members keep the
+ *    topics and partitions that the group has, and the new ones stay unassigned.
+ * 3. In every stored state, each borrower of topic lists has exactly one holder.
  */
+import { assert } from "../../assert.ts";
 import { EMPTY_BYTES } from "../../bytes/bytes.ts";
 import type { StoredMember } from "../../cluster/consumer_group_types.ts";
 import {
   COORDINATOR_LEADER_ID,
   type GenerationChange,
 } from "../../cluster/generation_changes.ts";
-import {
-  assign,
-  ASSIGNOR_NAMES,
-  type AssignorName,
-} from "../assignors/assign.ts";
+import { GENERATION_BYTES_MAX } from "../../limits.ts";
+import { ASSIGNOR_NAMES, type AssignorName } from "../assignors/assign.ts";
 import { CONSUMER_PROTOCOL } from "../consumer_protocol.ts";
-import { MEMBER_OVERHEAD_BYTES, MEMBERS_MAX } from "../limits.ts";
+import {
+  CLASSIC_GROUP_BYTES_MAX,
+  MEMBER_OVERHEAD_BYTES,
+  MEMBERS_MAX,
+} from "../limits.ts";
 import { identifyMember } from "../members.ts";
 import type {
   GroupDescription,
@@ -29,6 +37,14 @@ import type {
   GroupState,
   MemberIdentity,
 } from "../types.ts";
+import {
+  assignmentBytes,
+  leavesReserve,
+  measureMember,
+  type MemberSize,
+  narrowSettings,
+  sumSizes,
+} from "./capacity.ts";
 import {
   type ConsumerSettings,
   encodeProgress,
@@ -54,6 +70,7 @@ import {
   subtract,
   toPartitionSet,
 } from "./partitions.ts";
+import { TargetPlanner } from "./target_planner.ts";
 import {
   type RefreshedTopics,
   STATIC_LEAVE_EPOCH,
@@ -74,8 +91,9 @@ export interface Consumer extends MemberRecord {
   /** The cached encodings of `settings` and `progress`. */
   metadata: Uint8Array | undefined;
   assignment: Uint8Array | undefined;
-  /** The result of `settingsBytes`. */
-  settingsBytes: number;
+  size: MemberSize;
+  /** Whether `fit` has omitted some topics of the member's last request. */
+  isNarrowed: boolean;
   /** Whether this coordinator has sent the current epoch. */
   isEpochSent: boolean;
   /** Whether this coordinator has sent the current assignment. */
@@ -95,21 +113,23 @@ export interface InitialGroup {
   readonly isStored: boolean;
 }
 
+/** The facts about the cluster that a group needs. */
+export interface GroupHost {
+  readonly findTopic: TopicFinder;
+  /** Reports whether the feature level allows shared topic lists. The default is false. */
+  readonly allowsSharedLists?: (() => boolean) | undefined;
+}
+
 /** The epoch of a new group. Epoch 0 identifies a client that is joining. */
 const FIRST_EPOCH = 1;
 /** The size that is charged for each partition of an assignment or a target. */
 const PARTITION_BYTES = 32;
-/** The size that is charged for each string in addition to its characters. */
-const STRING_OVERHEAD_BYTES = 2;
-/** The approximate stored size of each topic and partition that a member has. */
-const STORED_TOPIC_BYTES = 20;
-const STORED_PARTITION_BYTES = 12;
-/** A topic's name is stored in the classic assignment, the assigned set and the target. */
-const STORED_NAME_COUNT = 3;
+/** The size from which topic lists are stored once. */
+const SHARED_LIST_BYTES_MIN = 256;
 
-/** The state of a group. It assigns no partition that another member holds. */
+/** The state of a group. */
 export class ConsumerGroup {
-  readonly #findTopic: TopicFinder;
+  readonly #host: GroupHost;
   readonly #members = new Map<string, Consumer>();
   readonly #staticMembers = new Map<string, Consumer>();
   /** The number of members that hold each partition. Only a classic group leaves several. */
@@ -118,6 +138,8 @@ export class ConsumerGroup {
   readonly #removals = new Map<string, number>();
   /** The subscribed topics as of the last assignment. */
   #topics: ReadonlyMap<string, TopicInfo>;
+  readonly #planner: TargetPlanner;
+  #nextListId = 0;
   #epoch: number;
   #assignmentEpoch: number;
   /** The revision of the changes that are made now. The initial state has revision 0. */
@@ -129,12 +151,17 @@ export class ConsumerGroup {
 
   constructor(
     { epoch, members, isStored }: InitialGroup,
-    findTopic: TopicFinder,
+    host: GroupHost,
   ) {
-    this.#findTopic = findTopic;
+    this.#host = host;
     this.#epoch = this.#assignmentEpoch = Math.max(epoch, FIRST_EPOCH);
     this.#storedRevision = isStored ? 0 : -1;
-    for (const record of members) this.#insert(record);
+    for (const record of members) {
+      this.#insert(record);
+      const { id = -1 } = record.sharing ?? {};
+      this.#nextListId = Math.max(this.#nextListId, id + 1);
+    }
+    this.#planner = new TargetPlanner(members);
     this.#revision = 1;
     this.#topics = this.#findTopics();
     if (!this.#areTargetsComplete()) this.#incrementEpoch();
@@ -148,9 +175,10 @@ export class ConsumerGroup {
     return this.#epoch;
   }
 
-  /** The approximate size of the members' settings. */
-  get settingsBytes(): number {
-    return this.values().reduce((sum, member) => sum + member.settingsBytes, 0);
+  /** Whether the size limit leaves some topics or partitions without a consumer. */
+  get isAtLimit(): boolean {
+    return this.#planner.isPartial ||
+      this.values().some(({ isNarrowed }) => isNarrowed);
   }
 
   /** The approximate memory use. */
@@ -159,8 +187,14 @@ export class ConsumerGroup {
       (sum, { progress }) => sum + progress.target.size,
       0,
     );
-    return this.settingsBytes + this.#removals.size * MEMBER_OVERHEAD_BYTES +
+    return this.#measure() + this.#removals.size * MEMBER_OVERHEAD_BYTES +
       (targetCount + this.#holderCounts.size) * PARTITION_BYTES;
+  }
+
+  /** Whether a classic group could hold the members, which share no lists there. */
+  get fitsClassicGroup(): boolean {
+    return sumSizes(this.#sizes(), { sharesLists: false }) <=
+      CLASSIC_GROUP_BYTES_MAX;
   }
 
   /** Whether some change is not known to be stored. */
@@ -168,16 +202,46 @@ export class ConsumerGroup {
     return !this.isStored(this.#changedRevision);
   }
 
-  /** Returns the approximate stored size of an assignment of all partitions of `topics`. */
-  estimateAssignmentBytes(topics: readonly string[]): number {
-    let bytes = 0;
-    for (const name of topics) {
-      const topic = this.#findTopic(name);
-      if (topic === undefined) continue;
-      bytes += STORED_TOPIC_BYTES + STORED_NAME_COUNT * name.length +
-        STORED_PARTITION_BYTES * topic.partitionCount;
-    }
-    return bytes;
+  /**
+   * Returns the settings that a member can have within the limits, or the reason why
+   * there are none. `previous` is the member or its predecessor, and `freeBytes` is
+   * the growth that the coordinator allows.
+   *
+   * A subscription that does not fit is narrowed to the topics that the member, or
+   * for a new member the group, already has. This includes subscriptions by name,
+   * because some clients resolve their patterns themselves.
+   */
+  fit(
+    record: Omit<MemberRecord, "progress">,
+    limits: { previous: Consumer | undefined; freeBytes: number },
+  ): ConsumerSettings | GroupError {
+    const error = this.#checkGrowth(record, limits);
+    if (error === undefined) return record.settings;
+    const known = limits.previous?.settings;
+    const topics = known?.topics ?? [...this.#topics.keys()];
+    const { topicNames } = record.settings;
+    const withoutNewMatches = narrowSettings(record.settings, {
+      topicNames,
+      topics: [...topics, ...topicNames],
+    });
+    const withoutNewTopics = narrowSettings(record.settings, {
+      topicNames: known?.topicNames ?? topics,
+      topics,
+    });
+    // Even a shorter list can be too large, while other members share the old one.
+    const withoutTopics = { ...withoutNewTopics, topics: [] };
+    // A subscription that would be left empty fails, unless the group already has it.
+    const hasPeer = this.values().some(({ settings }) =>
+      equalSubscriptions(settings, record.settings)
+    );
+    const fitting = [withoutNewMatches, withoutNewTopics, withoutTopics].find((
+      settings,
+    ) =>
+      (hasPeer || settings.topics.length > 0) &&
+      this.#checkGrowth({ ...record, settings }, limits) === undefined
+    );
+    const isRunning = known && equalRequestedSettings(known, withoutTopics);
+    return fitting ?? (isRunning ? withoutTopics : error);
   }
 
   /** Reports whether the changes of a revision are known to be stored. */
@@ -250,24 +314,51 @@ export class ConsumerGroup {
     }
   }
 
-  /** Replaces the topics of several members, unless that adds more than `bytesMax`. */
-  refreshTopics(refreshed: RefreshedTopics, bytesMax: number): void {
-    let growth = 0;
+  /** Replaces the topics of several members, unless the result exceeds a limit. */
+  refreshTopics(refreshed: RefreshedTopics, freeBytes: number): void {
     const changes = new Map<Consumer, ConsumerSettings>();
+    const sizes: MemberSize[] = [];
     for (const member of this.values()) {
-      const topics = refreshed.get(member.settings);
-      if (topics === undefined || equalNames(topics, member.settings.topics)) {
-        continue;
-      }
+      const topics = refreshed.get(member.settings) ?? member.settings.topics;
       const settings = { ...member.settings, topics };
-      growth += settingsBytes({ ...member, settings }) - member.settingsBytes;
-      changes.set(member, settings);
+      sizes.push(measureMember({ ...member, settings }, sizes));
+      if (!equalNames(topics, member.settings.topics)) {
+        changes.set(member, settings);
+      }
     }
-    if (changes.size === 0 || growth > bytesMax) return;
+    if (changes.size === 0) return;
+    const bytes = this.#measure(sizes);
+    const growth = bytes - this.#measure();
+    const fits = growth <= freeBytes &&
+      leavesReserve(bytes + this.#planner.sizeBytes);
+    if (growth > 0 && !fits) return;
     for (const [member, settings] of changes) {
       this.#setSettings(member, settings);
+      member.isNarrowed = false;
     }
     this.#incrementEpoch();
+  }
+
+  /** Chooses a holder for each of the large topic lists. It must precede `takeChange`. */
+  shareLists(): void {
+    if (!this.#sharesLists) return;
+    const byLists = Map.groupBy(this.values(), ({ size }) => size.lists);
+    for (const [{ sizeBytes }, members] of byLists) {
+      if (sizeBytes < SHARED_LIST_BYTES_MIN) continue;
+      // A rolling restart replaces the newest member last.
+      const holder = members.find(({ sharing }) =>
+        sharing?.role === "holder"
+      ) ??
+        members.at(-1);
+      const id = members.find(({ sharing }) => sharing)?.sharing?.id ??
+        this.#nextListId++;
+      for (const member of members) {
+        const role = member === holder ? "holder" : "borrower";
+        if (member.sharing?.id === id && member.sharing.role === role) continue;
+        member.sharing = { id, role };
+        this.#markSettingsChanged(member);
+      }
+    }
   }
 
   /** Increments the epoch if one of a member's topics was created, grown or deleted. */
@@ -275,7 +366,7 @@ export class ConsumerGroup {
     if (this.#assignmentEpoch < this.#epoch) return;
     const hasChanged = settings.topics.some((name) => {
       const known = this.#topics.get(name);
-      const current = this.#findTopic(name);
+      const current = this.#host.findTopic(name);
       return known?.id !== current?.id ||
         known?.partitionCount !== current?.partitionCount;
     });
@@ -287,25 +378,13 @@ export class ConsumerGroup {
     if (this.#assignmentEpoch === this.#epoch) return;
     this.#assignmentEpoch = this.#epoch;
     const topics = this.#topics = this.#findTopics();
-    const members = Array.from(
-      this.values(),
-      ({ id, instanceId, settings, progress }) => ({
-        id,
-        instanceId,
-        topics: settings.topics,
-        current: new Map(
-          groupByTopic(progress.target.values()).map((
-            { topic, partitions },
-          ) => [topic, partitions]),
-        ),
-      }),
-    );
-    const counts = new Map(
-      Array.from(topics, ([name, topic]) => [name, topic.partitionCount]),
-    );
-    for (
-      const [id, byTopic] of assign(this.#selectAssignor(), members, counts)
-    ) {
+    const targets = this.#planner.plan({
+      assignor: this.#selectAssignor(),
+      members: this.values(),
+      topics,
+      settingsBytes: this.#measure(),
+    });
+    for (const [id, byTopic] of targets) {
       const member = this.#members.get(id)!;
       const target = resolvePartitions(
         Array.from(byTopic, ([topic, partitions]) => ({ topic, partitions })),
@@ -375,6 +454,7 @@ export class ConsumerGroup {
    * The result is therefore correct whether or not a failed store took effect.
    */
   takeChange(): GenerationChange {
+    this.#assertHolders();
     this.#revision += 1;
     const isPatch = this.isStored(this.#baseRevision);
     const members = [...this.values()].flatMap((member) => {
@@ -442,6 +522,65 @@ export class ConsumerGroup {
       : "Reconciling";
   }
 
+  /** Returns the approximate size of the members' settings, or that of other `sizes`. */
+  #measure(sizes: Iterable<MemberSize> = this.#sizes()): number {
+    return sumSizes(sizes, { sharesLists: this.#sharesLists });
+  }
+
+  /** Whether equal lists are stored once. A group that has done so continues to. */
+  get #sharesLists(): boolean {
+    return this.#nextListId > 0 || this.#host.allowsSharedLists?.() === true;
+  }
+
+  /** Yields the sizes of the members, starting with that of `first`. */
+  *#sizes(first?: Consumer): Generator<MemberSize> {
+    if (first !== undefined) yield first.size;
+    for (const member of this.values()) if (member !== first) yield member.size;
+  }
+
+  /** Returns the error for a member that would take the group over a limit, if any. */
+  #checkGrowth(
+    record: Omit<MemberRecord, "progress">,
+    { previous, freeBytes }: Parameters<ConsumerGroup["fit"]>[1],
+  ): GroupError | undefined {
+    const size = measureMember(record, this.#sizes(previous));
+    const isUnchanged = size.lists === previous?.size.lists &&
+      size.ownBytes === previous.size.ownBytes;
+    if (isUnchanged) return undefined;
+    const others = this.#sizes(previous).drop(previous === undefined ? 0 : 1);
+    const bytes = this.#measure([size, ...others]);
+    const growth = bytes - this.#measure();
+    if (growth <= 0) return undefined;
+    const { settings } = record;
+    const fits = previous && equalRequestedSettings(previous.settings, settings)
+      ? leavesReserve(bytes + this.#planner.sizeBytes)
+      : bytes + this.#estimateAssignment(settings.topics) <=
+        GENERATION_BYTES_MAX;
+    if (!fits) return "group_too_large";
+    return growth > freeBytes ? "coordinator_not_available" : undefined;
+  }
+
+  /** Returns the least stored size of the assignment of `topics`. */
+  #estimateAssignment(topics: readonly string[]): number {
+    let bytes = 0;
+    for (const name of topics) {
+      // Partitions that the last assignment has omitted are no reason to reject a member.
+      const count = this.#planner.isPartial && this.#topics.has(name)
+        ? this.#planner.countAssigned(name)
+        : this.#host.findTopic(name)?.partitionCount ?? 0;
+      if (count > 0) bytes += assignmentBytes(name, count);
+    }
+    return bytes;
+  }
+
+  #assertHolders(): void {
+    const sharings = [...this.values()].flatMap(({ sharing }) => sharing ?? []);
+    for (const [id, each] of Map.groupBy(sharings, ({ id }) => id)) {
+      const { length } = each.filter(({ role }) => role === "holder");
+      assert(length === 1, `The topic lists ${id} have ${length} holders`);
+    }
+  }
+
   /** Returns the partitions of a member's target that no member holds. */
   #listAvailable({ progress }: Consumer): Partition[] {
     return subtract(progress.target, progress.assigned)
@@ -462,9 +601,9 @@ export class ConsumerGroup {
 
   #findTopics(): Map<string, TopicInfo> {
     const topics = new Map<string, TopicInfo>();
-    for (const { settings } of this.values()) {
-      for (const name of settings.topics) {
-        const topic = topics.has(name) ? undefined : this.#findTopic(name);
+    for (const lists of new Set(this.#sizes().map(({ lists }) => lists))) {
+      for (const name of lists.topics) {
+        const topic = topics.has(name) ? undefined : this.#host.findTopic(name);
         if (topic !== undefined) topics.set(name, topic);
       }
     }
@@ -493,12 +632,15 @@ export class ConsumerGroup {
 
   #insert(record: MemberRecord): Consumer {
     const added = this.#changedRevision = this.#revision;
+    const size = measureMember(record, this.#sizes());
     const member: Consumer = {
       ...record,
+      settings: withLists(record.settings, size),
       revisions: { added, settings: added, progress: added, request: added },
       metadata: undefined,
       assignment: undefined,
-      settingsBytes: settingsBytes(record),
+      size,
+      isNarrowed: false,
       isEpochSent: false,
       isAssignmentSent: false,
       waitingCount: 0,
@@ -527,8 +669,14 @@ export class ConsumerGroup {
   }
 
   #setSettings(member: Consumer, settings: ConsumerSettings): void {
-    member.settings = settings;
-    member.settingsBytes = settingsBytes(member);
+    const size = measureMember({ ...member, settings }, this.#sizes(member));
+    if (size.lists !== member.size.lists) member.sharing = undefined;
+    member.size = size;
+    member.settings = withLists(settings, size);
+    this.#markSettingsChanged(member);
+  }
+
+  #markSettingsChanged(member: Consumer): void {
     member.metadata = undefined;
     member.revisions.settings = this.#changedRevision = this.#revision;
   }
@@ -558,7 +706,7 @@ export class ConsumerGroup {
 
 function encodeMember(member: Consumer): StoredMember {
   return toStoredMember(member, {
-    metadata: member.metadata ??= encodeSettings(member.settings),
+    metadata: member.metadata ??= encodeSettings(member),
     assignment: member.assignment ??= encodeProgress(member.progress),
   });
 }
@@ -581,20 +729,10 @@ function equalRequestedSettings(
     equalNames(a.protocolNames, b.protocolNames);
 }
 
-/** Returns the approximate size of a member without its partitions. */
-export function settingsBytes(
-  { id, instanceId = "", settings }: Omit<MemberRecord, "progress">,
-): number {
-  const { clientId, rackId = "", topicRegex, topicNames, topics } = settings;
-  return MEMBER_OVERHEAD_BYTES +
-    stringsBytes([id, instanceId, clientId, rackId, topicRegex]) +
-    stringsBytes(settings.protocolNames) + stringsBytes(topics) +
-    (equalNames(topicNames, topics) ? 0 : stringsBytes(topicNames));
-}
-
-function stringsBytes(strings: readonly string[]): number {
-  return strings.reduce(
-    (sum, text) => sum + text.length + STRING_OVERHEAD_BYTES,
-    0,
-  );
+/** Returns settings that refer to the lists that equal members share in memory. */
+function withLists(
+  settings: ConsumerSettings,
+  { lists: { topicNames, topics } }: MemberSize,
+): ConsumerSettings {
+  return { ...settings, topicNames, topics };
 }

@@ -11,7 +11,6 @@ import { assert } from "../../assert.ts";
 import type { Generation } from "../../cluster/consumer_group_types.ts";
 import { COORDINATOR_LEADER_ID } from "../../cluster/generation_changes.ts";
 import type { Random } from "../../env.ts";
-import { GENERATION_BYTES_MAX } from "../../limits.ts";
 import { CONSUMER_PROTOCOL, encodeAssignment } from "../consumer_protocol.ts";
 import type { GroupOutput, RequestContext } from "../group_machine.ts";
 import {
@@ -39,12 +38,12 @@ import type {
 import {
   type Consumer,
   ConsumerGroup,
+  type GroupHost,
   type InitialGroup,
-  settingsBytes,
 } from "./group.ts";
 import {
   type ConsumerSettings,
-  decodeMember,
+  decodeMembers,
   isClassic,
   listHeld,
   NO_SETTINGS,
@@ -63,15 +62,13 @@ import {
   type HeartbeatResponse,
   JOIN_EPOCH,
   STATIC_LEAVE_EPOCH,
-  type TopicFinder,
 } from "./types.ts";
 
 /** The initial state and the dependencies of a `ConsumerMachine`. */
-export interface ConsumerMachineOptions {
+export interface ConsumerMachineOptions extends GroupHost {
   readonly initial: InitialGroup;
   readonly nowMs: number;
   readonly random: Random;
-  readonly findTopic: TopicFinder;
   readonly getTiming: () => ConsumerTiming;
 }
 
@@ -97,7 +94,7 @@ interface WaitingRequest {
 
 /** Returns the state of a stored group of the consumer protocol. */
 export function loadGroup({ id, members }: Generation): InitialGroup {
-  const records = members.flatMap((member) => decodeMember(member) ?? []);
+  const records = decodeMembers(members);
   return {
     epoch: id,
     members: records,
@@ -120,9 +117,9 @@ export class ConsumerMachine {
 
   /** Continues from a state, whose members all get a new session. */
   constructor(
-    { initial, nowMs, random, findTopic, getTiming }: ConsumerMachineOptions,
+    { initial, nowMs, random, getTiming, ...host }: ConsumerMachineOptions,
   ) {
-    this.#group = new ConsumerGroup(initial, findTopic);
+    this.#group = new ConsumerGroup(initial, host);
     this.#random = random;
     this.#getTiming = getTiming;
     for (const member of this.#group.values()) {
@@ -142,6 +139,11 @@ export class ConsumerMachine {
   /** Whether the store holds everything that the machine knows, so it may be dropped. */
   get isIdle(): boolean {
     return this.isEmpty && !this.#group.hasChanges;
+  }
+
+  /** Whether the size limit leaves some topics or partitions without a consumer. */
+  get isAtLimit(): boolean {
+    return this.#group.isAtLimit;
   }
 
   /** The approximate memory use. */
@@ -182,7 +184,7 @@ export class ConsumerMachine {
 
   /** Returns the generation with which a `GroupMachine` should take over now, if any. */
   toClassic(): Generation | undefined {
-    return this.#group.hasChanges
+    return this.#group.hasChanges || !this.#group.fitsClassicGroup
       ? undefined
       : downgradeGroup([...this.#group.values()]);
   }
@@ -202,11 +204,7 @@ export class ConsumerMachine {
     }
     this.#extendSession(member, nowMs);
     if (request.refreshed !== undefined) {
-      const freeBytes = GENERATION_BYTES_MAX - this.#group.settingsBytes;
-      this.#group.refreshTopics(
-        request.refreshed,
-        Math.min(freeBytes, context.freeBytes),
-      );
+      this.#group.refreshTopics(request.refreshed, context.freeBytes);
     }
     if (request.memberEpoch < JOIN_EPOCH) {
       this.#serveLeave(member, request, respond);
@@ -405,22 +403,18 @@ export class ConsumerMachine {
     if (previous === undefined && group.size >= MEMBERS_MAX) {
       return "group_too_large";
     }
-    const growth = settingsBytes({
+    const record = {
       id,
       instanceId: known?.instanceId ?? instanceId,
       settings,
-    }) - (previous?.settingsBytes ?? 0);
-    if (growth > 0) {
-      // An assignment that cannot be stored would block every later rebalance.
-      const bytes = group.settingsBytes + growth +
-        group.estimateAssignmentBytes(settings.topics);
-      if (bytes > GENERATION_BYTES_MAX) return "group_too_large";
-      if (growth > freeBytes) return "coordinator_not_available";
-    }
+    };
+    const fitted = group.fit(record, { previous, freeBytes });
+    if (typeof fitted === "string") return fitted;
     const member = known === undefined || isSuspended(known)
-      ? group.add({ memberId: id, instanceId: known?.instanceId ?? instanceId })
+      ? group.add({ memberId: id, instanceId: record.instanceId })
       : known;
-    group.configure(member, settings);
+    member.isNarrowed = fitted !== settings;
+    group.configure(member, fitted);
     group.checkTopics(member);
     return member;
   }
@@ -648,6 +642,7 @@ export class ConsumerMachine {
 
   /** Starts the next batch if the previous one has ended. Every change ends with it. */
   #advance(nowMs: number): void {
+    this.#group.shareLists();
     if (this.isStoring || this.#resumesAtMs !== Infinity) return;
     const batch = this.#queue;
     this.#queue = [];

@@ -2,17 +2,20 @@
  * The replicated state of a member of a group of the consumer protocol. It is stored
  * as a classic member, so quotas, backups and listings need no second format. The
  * user data of its subscription holds `SETTINGS`, and that of its assignment holds
- * `PROGRESS`. The layouts are permanent.
+ * `PROGRESS`. From feature level 14, one member stores the topic lists of all members
+ * whose lists are equal. The layouts are permanent.
  */
 import { EMPTY_BYTES } from "../../bytes/bytes.ts";
 import {
   convert,
   decode,
   encode,
+  enumeration,
   type Layout,
   list,
   optional,
   struct,
+  trailing,
   varint,
 } from "../../bytes/layout.ts";
 import { INT32, STRING } from "../../cluster/consumer_group_codec.ts";
@@ -62,12 +65,22 @@ export interface Progress {
   readonly target: PartitionSet;
 }
 
+/** A member's part in topic lists that are stored once. */
+export interface ListSharing {
+  /** Identifies the lists within the group. */
+  readonly id: number;
+  /** The holder stores `topics` and `topicNames`, and the borrowers omit them. */
+  readonly role: "holder" | "borrower";
+}
+
 /** The replicated state of a member. */
 export interface MemberRecord {
   readonly id: string;
   readonly instanceId: string | undefined;
   settings: ConsumerSettings;
   progress: Progress;
+  /** Undefined if the member stores its topic lists only for itself. */
+  sharing?: ListSharing | undefined;
 }
 
 /** The settings of a member before its first request. */
@@ -100,6 +113,9 @@ const SETTINGS = struct({
   topicRegex: STRING,
   assignor: optional(STRING),
   protocolNames: list(STRING),
+  sharing: trailing(
+    struct({ id: varint, role: enumeration(["holder", "borrower"]) }),
+  ),
 });
 
 const PARTITIONS: Layout<PartitionSet> = convert(
@@ -168,12 +184,15 @@ export function equalNames(
 }
 
 /** Returns the `metadata` of a stored member. */
-export function encodeSettings(settings: ConsumerSettings): Uint8Array {
-  const { topics } = settings;
-  const topicNames = equalNames(settings.topicNames, topics)
+export function encodeSettings(
+  { settings, sharing }: MemberRecord,
+): Uint8Array {
+  const lists = sharing?.role === "borrower" ? NO_SETTINGS : settings;
+  const { topics } = lists;
+  const topicNames = equalNames(lists.topicNames, topics)
     ? undefined
-    : settings.topicNames;
-  const userData = encode(SETTINGS, { ...settings, topicNames });
+    : lists.topicNames;
+  const userData = encode(SETTINGS, { ...settings, topicNames, sharing });
   return encodeSubscription({ topics, userData }).slice();
 }
 
@@ -203,16 +222,35 @@ export function toStoredMember(
 }
 
 /**
- * Decodes a stored member. Returns undefined for one in the classic format, which
- * remains if damage has destroyed the entry that converted its group.
+ * Decodes stored members. It omits those that damage has left incomplete: members in
+ * the classic format, if the entry that converted their group is lost, borrowers
+ * without a holder, and holders whose lists have another holder.
  */
-export function decodeMember(stored: StoredMember): MemberRecord | undefined {
+export function decodeMembers(stored: readonly StoredMember[]): MemberRecord[] {
+  const records = stored.flatMap((member) => decodeMember(member) ?? []);
+  const holders = new Map<number, ConsumerSettings>();
+  for (const { sharing, settings } of records) {
+    if (sharing?.role === "holder") holders.set(sharing.id, settings);
+  }
+  return records.flatMap((record) => {
+    if (record.sharing === undefined) return record;
+    const holder = holders.get(record.sharing.id);
+    if (record.sharing.role === "holder") {
+      return holder === record.settings ? record : [];
+    }
+    if (holder === undefined) return [];
+    const { topics, topicNames } = holder;
+    return { ...record, settings: { ...record.settings, topics, topicNames } };
+  });
+}
+
+function decodeMember(stored: StoredMember): MemberRecord | undefined {
   const { id, instanceId, metadata, assignment, ...fields } = stored;
   const { topics = [], userData = EMPTY_BYTES } =
     decodeSubscription(metadata) ?? {};
   const progressBytes = decodeAssignmentUserData(assignment) ?? EMPTY_BYTES;
   try {
-    const { topicNames = topics, ...rest } = decode(
+    const { topicNames = topics, sharing, ...rest } = decode(
       SETTINGS,
       userData,
       "a member",
@@ -222,6 +260,7 @@ export function decodeMember(stored: StoredMember): MemberRecord | undefined {
       instanceId,
       settings: { ...fields, ...rest, topics, topicNames },
       progress: decode(PROGRESS, progressBytes, "a member"),
+      sharing,
     };
   } catch (error) {
     if (isProglogError(error, "corrupt")) return undefined;

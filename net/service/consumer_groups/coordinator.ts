@@ -13,7 +13,10 @@ import {
   type GenerationChange,
   isConsumerGeneration,
 } from "../../../core/cluster/generation_changes.ts";
-import type { InitialGroup } from "../../../core/kafka/consumer/group.ts";
+import type {
+  GroupHost,
+  InitialGroup,
+} from "../../../core/kafka/consumer/group.ts";
 import {
   ConsumerMachine,
   type ConsumerOutput,
@@ -26,7 +29,6 @@ import {
   type HeartbeatRequest,
   type HeartbeatResponse,
   JOIN_EPOCH,
-  type TopicFinder,
 } from "../../../core/kafka/consumer/types.ts";
 import { timerSlackMs } from "../../../core/timing/coalescing_scheduler.ts";
 import type { Clock, Random, Scheduler } from "../../../core/env.ts";
@@ -55,6 +57,7 @@ import type { Steps } from "../../../core/timing/steps.ts";
 import { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import type { GroupReplica } from "../replica.ts";
 import type { LeaderTerm } from "../leader_term.ts";
+import type { RaftGroupOptions } from "../raft_group.ts";
 import { CoordinatorBudget } from "./coordinator_budget.ts";
 
 export type { GroupDescription, GroupError };
@@ -72,14 +75,14 @@ export interface GenerationStore {
 }
 
 /** The dependencies of a `Coordinator`. */
-export interface CoordinatorOptions {
+export interface CoordinatorOptions extends GroupHost {
   readonly replica: Pick<GroupReplica, "isLeader" | "isSkippingCommands">;
   readonly leaderTerm: Pick<LeaderTerm, "confirm" | "confirmed">;
   readonly store: GenerationStore;
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly scheduler: Scheduler;
   readonly random: Random;
-  readonly findTopic: TopicFinder;
+  readonly warn?: RaftGroupOptions["warn"];
   /** Returns the timing of a group of the consumer protocol. The default is `CONSUMER_TIMING`. */
   readonly consumerTiming?: (groupId: string) => ConsumerTiming;
 }
@@ -95,6 +98,8 @@ interface ActiveGroup {
   storeEnded?: Promise<void>;
   /** The size that is charged to the budget. */
   sizeBytes: number;
+  /** Whether the operator has been warned that the group is at its size limit. */
+  isAtLimit?: boolean;
   cancelTimer: (() => void) | undefined;
 }
 
@@ -222,10 +227,15 @@ export class Coordinator {
       : undefined;
   }
 
-  /** Returns the settings of all members of a group that use the consumer protocol. */
+  /**
+   * Returns the settings of the members whose topics should be refreshed together. A
+   * group at its size limit has none, because each heartbeat would repeat the attempt.
+   */
   listSettings(groupId: string): ConsumerSettings[] {
     const machine = this.#findActive(groupId)?.machine;
-    return machine instanceof ConsumerMachine ? machine.listSettings() : [];
+    return machine instanceof ConsumerMachine && !machine.isAtLimit
+      ? machine.listSettings()
+      : [];
   }
 
   /** Returns a member's assignment, once its generation is stored. */
@@ -425,13 +435,15 @@ export class Coordinator {
   }
 
   #createConsumer(groupId: string, initial: InitialGroup): ConsumerMachine {
-    const { random, findTopic, consumerTiming } = this.#options;
+    const { random, findTopic, allowsSharedLists, consumerTiming } =
+      this.#options;
     const getTiming = () => consumerTiming?.(groupId) ?? CONSUMER_TIMING;
     return new ConsumerMachine({
       initial,
       nowMs: this.#nowMs,
       random,
       findTopic,
+      allowsSharedLists,
       getTiming,
     });
   }
@@ -467,6 +479,7 @@ export class Coordinator {
     if (classic) group.machine = this.#createClassic(classic);
     const { machine } = group;
     if (machine.isIdle) return this.#drop(group);
+    this.#warnAtLimit(group);
     const bytes = group.id.length + machine.sizeBytes - group.sizeBytes;
     this.#budget.add(group.owner, { groups: 0, bytes });
     group.sizeBytes += bytes;
@@ -485,6 +498,19 @@ export class Coordinator {
       },
     );
     if (change !== undefined) this.#save(group, change);
+  }
+
+  #warnAtLimit(group: ActiveGroup): void {
+    const { id, machine, isAtLimit: wasAtLimit } = group;
+    group.isAtLimit = machine instanceof ConsumerMachine && machine.isAtLimit;
+    if (!group.isAtLimit || wasAtLimit) return;
+    const remedy = this.#options.allowsSharedLists?.()
+      ? "divide its topics among several groups"
+      : "run `proglog feature-level raise`, or divide its topics among several groups";
+    this.#options.warn?.(
+      `a consumer group is at its size limit, and may not consume new topics and partitions; ${remedy}`,
+      { group: id },
+    );
   }
 
   /** Delivers the responses of a machine, and returns its change to store. */

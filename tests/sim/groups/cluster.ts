@@ -28,6 +28,12 @@ export class SimCluster implements GenerationStore {
   readonly history: Generation[] = [];
   /** The topics that exist, by name. */
   readonly topics = new Map<string, TopicInfo>();
+  /** Further names that match the pattern of the consumers. They have no partitions. */
+  matches: readonly string[] = [];
+  /** Whether the feature level allows shared topic lists. */
+  allowsSharedLists = false;
+  /** Checks a change, and the generation that results from it. */
+  checkStore?: (change: Generation, result: Generation) => void;
   readonly #world: World;
   readonly #nodes: readonly SimNode[];
   /** The functions that interrupt the stores in flight. */
@@ -79,6 +85,7 @@ export class SimCluster implements GenerationStore {
       this.#interruptions.delete(interrupt);
       const isApplied = result === "stored" || random.chance(0.5);
       const generation = applyGenerationChange(this.history.at(-1), change);
+      this.checkStore?.(change.generation, generation);
       if (isApplied) this.history.push(generation);
       note(
         `store_${result}${isApplied ? "" : "_without_effect"}`,
@@ -119,6 +126,8 @@ export class SimCluster implements GenerationStore {
       leaderTerm,
       store: this,
       findTopic: (name) => this.topics.get(name),
+      allowsSharedLists: () => this.allowsSharedLists,
+      warn: () => this.#world.note("size_limit"),
       consumerTiming: () => ({
         sessionTimeoutMs: this.#world.options.sessionTimeoutMs,
         heartbeatIntervalMs: HEARTBEAT_INTERVAL_MS,

@@ -8,8 +8,10 @@ import { applyGenerationChange } from "../../../../core/cluster/generation_chang
 import { ProglogError } from "../../../../core/errors.ts";
 import {
   decodeAssignment,
+  decodeSubscription,
   encodeAssignment,
   encodeSubscription,
+  findSubscribedTopics,
 } from "../../../../core/kafka/consumer_protocol.ts";
 import { GENERATION_BYTES_MAX } from "../../../../core/limits.ts";
 import { Coordinator } from "../../../../net/service/consumer_groups/coordinator.ts";
@@ -28,6 +30,8 @@ class World {
   readonly storeSizes: number[] = [];
   /** A lossy disk acknowledges a store whose entry is later lost to damage. */
   disk: "working" | "full" | "hung" | "lossy" = "working";
+  allowsSharedLists = false;
+  readonly warnings: string[] = [];
   coordinator!: Coordinator;
   #stored;
 
@@ -53,6 +57,8 @@ class World {
           this.#save(encodeGeneration({ group: GROUP, ...change })),
       },
       findTopic: (name) => this.topics.get(name),
+      allowsSharedLists: () => this.allowsSharedLists,
+      warn: (message) => this.warnings.push(message),
       clock: this.time,
       scheduler: this.time,
       random: new SeededRandom(this.storeSizes.length),
@@ -596,3 +602,189 @@ test(
     await classic.join([1]);
   },
 );
+
+/** Creates topics with names of 1,000 characters until there are `count`, and returns the names. */
+function createTopics(world: World, count: number, partitionCount = 1) {
+  return Array.from({ length: count }, (_, index) => {
+    const name = `${index}`.padStart(1_000, "0");
+    world.topics.set(name, { id: 100 + index, partitionCount });
+    return name;
+  });
+}
+
+/** Returns members that subscribe to a pattern, which matches `matches.topics`. */
+function createPatternMembers(
+  world: World,
+  matches: { topics: string[] },
+  ids: unknown[],
+): Member[] {
+  return ids.map((id) => {
+    const member = new Member(world, `m${id}`, {
+      topicNames: [],
+      topicRegex: ".*",
+    });
+    const send = member.send.bind(member);
+    member.send = (fields = {}) => send({ ...matches, ...fields });
+    return member;
+  });
+}
+
+function countPartitions(members: Member[]): number {
+  return members.flatMap(({ partitions }) => partitions).length;
+}
+
+const range = (length: number) => Array.from({ length }, (_, index) => index);
+
+test("stores the matches of a pattern once, through failovers and departures", async (world) => {
+  world.allowsSharedLists = true;
+  const matches = { topics: createTopics(world, 100) };
+  const members = createPatternMembers(world, matches, range(20));
+  await world.settle(...members);
+  matches.topics = createTopics(world, 300);
+  await world.settle(...members);
+  assert.equal(countPartitions(members), 300);
+  assert.deepEqual(world.warnings, []);
+  while (members.length > 15) {
+    const stored = world.description.members;
+    assert.equal(findSubscribedTopics(stored)?.size, 300);
+    const holders = stored.filter(({ metadata }) => metadata.length > 1_000);
+    assert.equal(holders.length, 1);
+    const index = members.findIndex((_, at) => stored[at] === holders[0]);
+    await members.splice(index, 1)[0].heartbeat({ memberEpoch: -1 });
+    await world.settle(...members);
+    const { groupEpoch } = world.description.consumer;
+    world.failOver();
+    await world.settle(...members);
+    assert.equal(world.description.consumer.groupEpoch, groupEpoch);
+    assert.equal(countPartitions(members), 300);
+  }
+});
+
+test("keeps the members whose matches outgrow a group below feature level 14", async (world) => {
+  const matches = { topics: createTopics(world, 150) };
+  const members = createPatternMembers(world, matches, range(20));
+  await world.settle(...members);
+  matches.topics = createTopics(world, 900);
+  await world.settle(...members);
+  assert.equal(countPartitions(members), 150);
+  assert.match(
+    world.warnings.join("\n"),
+    /^a consumer group .* feature-level raise.*$/,
+  );
+  // Version 0.7.0 reads the topics of each member from its own subscription.
+  for (const { metadata } of world.description.members) {
+    assert(decodeSubscription(metadata).topics.length >= 150);
+  }
+  // A revoked permission applies even at the limit.
+  matches.topics = matches.topics.slice(1);
+  await world.settle(...members);
+  assert.equal(countPartitions(members), 149);
+
+  world.allowsSharedLists = true;
+  await world.settle(...members);
+  await world.settle(...members);
+  assert.equal(countPartitions(members), 899);
+});
+
+for (
+  const [growth, topicCount, partitionCount] of [
+    ["topics", 5_000, 1],
+    ["partitions", 500, 4],
+  ] as const
+) {
+  test(`keeps rebalancing a group whose new ${growth} cannot be stored`, async (world) => {
+    world.allowsSharedLists = true;
+    const matches = { topics: createTopics(world, 500) };
+    const members = createPatternMembers(world, matches, range(4));
+    await world.settle(...members);
+    matches.topics = createTopics(world, topicCount, partitionCount);
+    const fields = { assignor: "range" };
+    for (const member of members) await member.heartbeat(fields);
+    await world.settle(...members);
+    assert.equal(countPartitions(members), 500);
+    assert.equal(world.warnings.length, 1);
+
+    world.failOver();
+    await members.shift().heartbeat({ memberEpoch: -1 });
+    members.push(...createPatternMembers(world, matches, ["new", "newer"]));
+    await world.settle(...members);
+    assert(countPartitions(members) >= 500);
+  });
+}
+
+test(
+  "keeps a member that resolves its own pattern, if the matches outgrow the group",
+  async (world, a) => {
+    await world.settle(a);
+    const topicNames = ["t", ...createTopics(world, 5_000)];
+    assert.deepEqual(await a.heartbeat({ topicNames }), [0, 1]);
+    assert.equal(world.warnings.length, 1);
+  },
+);
+
+test("recovers from the loss of the patch that names a new holder of the matches", async (world) => {
+  world.allowsSharedLists = true;
+  const matches = { topics: createTopics(world, 3) };
+  const members = createPatternMembers(world, matches, range(3));
+  await world.settle(...members);
+  world.disk = "lossy";
+  matches.topics = createTopics(world, 4);
+  await members[1].heartbeat();
+  world.disk = "working";
+  await world.settle(...members);
+  world.failOver();
+  for (const member of members) {
+    if (typeof await member.heartbeat() === "string") {
+      Object.assign(member, { memberEpoch: 0, owned: [] });
+    }
+  }
+  await world.settle(...members);
+  assert.equal(countPartitions(members), 4);
+});
+
+test("keeps the members of a classic group whose subscriptions outgrow a generation", async (world) => {
+  const claims = range(10).map(() => ({ memberId: "", generationId: -1 }));
+  const rebalance = async (topics: string[]) => {
+    const { coordinator, time } = world;
+    const metadata = encodeSubscription({ topics, userData: Uint8Array.of(7) });
+    const joins = await time.settled(
+      Promise.all(claims.map((claim) =>
+        coordinator.join("g", {
+          ...CLIENT,
+          ...claim,
+          sessionTimeoutMs: 45_000,
+          rebalanceTimeoutMs: 20_000,
+          protocolType: "consumer",
+          protocols: ["range", "sticky"].map((name) => ({ name, metadata })),
+        })
+      )),
+    );
+    assert.deepEqual(joins.filter(({ ok }) => !ok), []);
+    assert.deepEqual(
+      joins[0].members.map((each) => each.metadata.length),
+      claims.map(() => metadata.length),
+    );
+    const assignments = joins.map(({ memberId, generationId }, index) => {
+      claims[index] = { memberId, generationId };
+      const own = topics.filter((_, at) => at % claims.length === index);
+      const assignment = encodeAssignment(
+        own.map((topic) => ({ topic, partitions: [0] })),
+      );
+      return { memberId, assignment };
+    });
+    const syncs = await time.settled(Promise.all(
+      claims.map((claim) => coordinator.sync("g", { ...claim, assignments })),
+    ));
+    assert.deepEqual(syncs.filter(({ ok }) => !ok), []);
+  };
+  await rebalance(createTopics(world, 100));
+  await rebalance(createTopics(world, 500));
+  world.failOver();
+  for (const claim of claims) {
+    assert.equal(world.coordinator.heartbeat("g", claim), undefined);
+  }
+  const { members } = world.description;
+  assert.equal(findSubscribedTopics(members)?.size, 500);
+  assert.deepEqual([...decodeSubscription(members[0].metadata).userData], [7]);
+  await rebalance(createTopics(world, 600));
+});

@@ -1,5 +1,9 @@
 /** The invariants of the consumer protocol. Ownership is what the processes believe. */
 import assert from "node:assert/strict";
+import type { Generation } from "../../../../core/cluster/consumer_group_types.ts";
+import { isConsumerGeneration } from "../../../../core/cluster/generation_changes.ts";
+import { findSubscribedTopics } from "../../../../core/kafka/consumer_protocol.ts";
+import { GENERATION_BYTES_MAX } from "../../../../core/limits.ts";
 import type { MemberClaim } from "../../../../core/kafka/types.ts";
 import type { SimCluster } from "../cluster.ts";
 import { GROUP_ID } from "../options.ts";
@@ -85,6 +89,28 @@ export class Checker {
       Math.max(...loads) - Math.min(...loads) <= 1,
       `The loads ${loads} are unbalanced`,
     );
+  }
+
+  /** Checks that a change can be stored, and shares lists only if the level allows it. */
+  checkStore(change: Generation, result: Generation): void {
+    const { cluster, world } = this.#environment;
+    const bytes = change.members.reduce(
+      (sum, { metadata, assignment }) =>
+        sum + metadata.length + assignment.length,
+      0,
+    );
+    assert.ok(bytes <= GENERATION_BYTES_MAX, `A store has ${bytes} bytes`);
+    if (!world.options.hasPattern || !isConsumerGeneration(result)) return;
+    const omitsTopics = result.members.some((member) =>
+      member.metadata.length < 1_000 &&
+      findSubscribedTopics([member])?.size === 0
+    );
+    if (!omitsTopics) return;
+    assert.ok(
+      cluster.allowsSharedLists,
+      "A member is stored without its topics",
+    );
+    world.note("lists_shared");
   }
 
   /** Checks that a delayed commit of a partition's previous owner is rejected. */

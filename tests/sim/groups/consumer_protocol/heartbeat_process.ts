@@ -34,13 +34,16 @@ export class HeartbeatProcess extends Process {
   }
 
   #heartbeat(): void {
-    const { rebalanceTimeoutMs, assignor } = this.environment.world.options;
+    const { cluster, world } = this.environment;
+    const { rebalanceTimeoutMs, assignor, hasPattern } = world.options;
     const { topics, owned } = this;
     const request = {
       ...this.identity,
       memberEpoch: this.claim.generationId,
       ...this.#sent === undefined && { rebalanceTimeoutMs, assignor },
-      ...this.#sent?.topics !== topics && { topicNames: topics },
+      ...hasPattern
+        ? { topicRegex: ".*", topics: [...topics, ...cluster.matches] }
+        : this.#sent?.topics !== topics && { topicNames: topics },
       ...this.#sent?.owned !== owned && {
         owned: [...Map.groupBy(owned, ({ topicId }) => topicId)].map((
           [topicId, list],

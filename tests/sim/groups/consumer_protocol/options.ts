@@ -17,13 +17,15 @@ export interface ProtocolSimOptions extends GroupSimOptions {
   readonly classicProbability: number;
   readonly assignor: "uniform" | "range";
   readonly hasEqualSubscriptions: boolean;
+  /** Whether the consumers subscribe to a pattern whose matches outgrow the group. */
+  readonly hasPattern: boolean;
 }
 
 /** Returns the settings of a seed. */
 export function drawProtocolOptions(seed: number): ProtocolSimOptions {
   const random = new SeededRandom(seed ^ 0x848);
   const isStrict = random.chance(0.5);
-  return {
+  const options = {
     ...drawOptions(seed),
     sessionTimeoutMs: isStrict ? STRICT_TIMEOUT_MS : 4_000,
     rebalanceTimeoutMs: isStrict ? STRICT_TIMEOUT_MS : 3_000,
@@ -31,5 +33,7 @@ export function drawProtocolOptions(seed: number): ProtocolSimOptions {
     classicProbability: random.pick([0, 0, 0.4, 0.7]),
     assignor: random.chance(0.7) ? "uniform" : "range",
     hasEqualSubscriptions: random.chance(0.5),
-  };
+  } as const;
+  const hasPattern = options.hasEqualSubscriptions && random.chance(0.5);
+  return { ...options, hasPattern };
 }

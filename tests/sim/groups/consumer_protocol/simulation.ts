@@ -26,9 +26,12 @@ export const PROTOCOL_EVENTS: readonly string[] = [
   "delayed_revocation",
   "downgraded",
   "handover",
+  "lists_shared",
   "lost_response",
+  "matches_grown",
   "minimal_join",
   "resubscribe",
+  "size_limit",
   "stale_owner",
   "static_restart",
   "store_failed",
@@ -51,6 +54,11 @@ const STRICT_FAULTS = [
   "resubscribe",
 ];
 const FAULTS = [...STRICT_FAULTS, "crash", "duplicate"];
+/** Long names, so that a few of them fill a group. Together they have 3 MB. */
+const MATCHES = Array.from(
+  { length: 100 },
+  (_, index) => `m${index}`.padEnd(30_000, "x"),
+).sort();
 /** Enough time for a few rebalances with the slowest store. */
 const REBALANCE_MS = 10_000;
 /** The number of microtask turns in which the promises of an event settle. */
@@ -92,6 +100,8 @@ class Simulation implements Environment {
       },
     };
     this.cluster = new SimCluster(this.world);
+    this.cluster.checkStore = (change, result) =>
+      this.#checker.checkStore(change, result);
     this.#slots = Array.from({ length: options.consumerCount }, () => []);
   }
 
@@ -130,6 +140,7 @@ class Simulation implements Environment {
   async #injectFaults(): Promise<void> {
     const { events, random, options } = this.world;
     for (const topic of TOPICS.slice(1)) this.#changeTopic(topic);
+    if (options.hasPattern) this.#changeMatches();
     this.#startMissing();
     for (;;) {
       await this.#advance(
@@ -144,12 +155,25 @@ class Simulation implements Environment {
         );}
     }
     this.world.hasFaults = false;
+    this.cluster.matches = this.cluster.matches.slice(0, 1);
+  }
+
+  /** Changes the matches of the pattern, and sometimes raises the feature level. */
+  #changeMatches(): void {
+    const { cluster, world: { random, note } } = this;
+    const count = random.pick([1, 2, 30, 60, MATCHES.length]);
+    if (count > cluster.matches.length) note("matches_grown", () => `${count}`);
+    cluster.matches = MATCHES.slice(0, count);
+    cluster.allowsSharedLists ||= random.chance(0.3);
   }
 
   #inject(fault: string, slot: number): void {
     const { events, random, options, note } = this.world;
     if (fault === "failover") return this.cluster.failOver();
     if (fault === "topic") return this.#changeTopic(random.pick(TOPICS));
+    if (fault === "resubscribe" && options.hasPattern) {
+      return this.#changeMatches();
+    }
     const process = this.#running(slot)!;
     const untilMs = events.nowMs + random.below(FAULT_MAX_MS);
     note(fault, () => process.name);

@@ -4,6 +4,7 @@
  * `expected.json`.
  */
 import assert from "node:assert/strict";
+import { cpSync, existsSync } from "node:fs";
 import { encodeRecords } from "../../core/log/record.ts";
 import { createClient, type ProglogClient } from "../../net/client/mod.ts";
 import {
@@ -18,8 +19,10 @@ import {
   Workspace,
 } from "../e2e/support/process.ts";
 import { freePort } from "../support/free_port.ts";
+import { KafkaClient } from "../support/kafka_client.ts";
 import type { ExpectedCall } from "./calls.ts";
 import type { ClusterContents } from "./contents.ts";
+import type { NodeInvitation } from "./invitations.ts";
 import { KafkaApi } from "./kafka_api.ts";
 import type { ExpectedKafka } from "./topics.ts";
 import type { ExpectedTransactions } from "./transactions.ts";
@@ -49,7 +52,15 @@ export interface ArchiveCase extends ClusterContents {
   readonly featureLevel?: number;
   readonly kafka?: ExpectedKafka;
   readonly transactions?: ExpectedTransactions;
+  /** Calls that precede all other checks, because sessions of groups expire. */
+  readonly firstCalls?: readonly ExpectedCall[];
   readonly calls?: readonly ExpectedCall[];
+  /** All stored users, credentials and rules. */
+  readonly access?: readonly object[];
+  /** An invitation that is accepted after all other checks. */
+  readonly invitation?: NodeInvitation;
+  /** Additional flags of the agents. */
+  readonly options?: readonly string[];
   /**
    * Calls that follow all other checks, and the logs afterwards. An archive with open
    * transactions ends them here, and only then packs its records.
@@ -138,10 +149,23 @@ export class Archive {
     return JSON.parse(Deno.readTextFileSync(this.path("expected.json")));
   }
 
+  /**
+   * Replaces the workspace's certificates if the archive has its own. They are valid
+   * until 2036, and the stored revocations and the invitations depend on them.
+   */
+  installCredentials(): void {
+    if (!existsSync(this.path("config"))) return;
+    Deno.removeSync(this.#workspace.path("config"), { recursive: true });
+    cpSync(this.path("config"), this.#workspace.path("config"), {
+      recursive: true,
+    });
+  }
+
   /** Starts one agent per data directory and joins them into a cluster. */
   async start(
     nodes: readonly string[],
     extraArgs: readonly string[] = [],
+    env: Record<string, string> = {},
   ): Promise<AgentProcess[]> {
     const ports = await Promise.all(nodes.map(freePort));
     const joinArgs = nodes.length === 1
@@ -151,6 +175,7 @@ export class Archive {
       const kafkaPort = await freePort();
       const agent = await this.#workspace.agent({
         name,
+        env,
         program: this.#program,
         gossipPort: ports[n]!,
         dataDirectory: this.path(name),
@@ -176,6 +201,22 @@ export class Archive {
     return this.#run(args, { program: this.#program });
   }
 
+  /**
+   * Like `run`, with a config directory of the archive. If that has a template, it
+   * is created from it, with the archive's directory in place of "@WORK@".
+   */
+  runWithConfig(config: string, args: string[]): Promise<string> {
+    const directory = this.path(config);
+    if (existsSync(`${directory}.template`)) {
+      Deno.renameSync(`${directory}.template`, directory);
+      const file = `${directory}/config.yaml`;
+      const text = Deno.readTextFileSync(file);
+      Deno.writeTextFileSync(file, text.replaceAll("@WORK@", this.directory));
+    }
+    const env = { CONFIG_DIR: directory };
+    return this.#run(args, { program: this.#program, env });
+  }
+
   /** Runs a command that only calls an agent, and so needs no directory. */
   call(agent: AgentProcess, args: string[]): Promise<string> {
     return this.#run([...args, ...agent.address], {});
@@ -184,7 +225,7 @@ export class Archive {
   async #run(args: string[], options: RunOptions): Promise<string> {
     const { code, stdout, stderr } = await this.#workspace.run(args, {
       ...options,
-      env: { PROGLOG_TIMEOUT: `${TIMEOUT_MS}ms` },
+      env: { ...options.env, PROGLOG_TIMEOUT: `${TIMEOUT_MS}ms` },
     });
     assert.equal(code, 0, `${args.join(" ")}: ${stdout}${stderr}`);
     return stdout;
@@ -202,6 +243,12 @@ export class Archive {
       this.#kafkaPorts.get(agent)!,
       subject,
     );
+  }
+
+  /** Connects to an agent's Kafka port without a certificate. */
+  connectAnonymously(agent: AgentProcess): Promise<KafkaClient> {
+    const { ca } = this.#workspace.readCredentials();
+    return KafkaClient.connect(this.#kafkaPorts.get(agent), { tls: { ca } });
   }
 
   /** Returns a client of the agents, once one of them responds. */

@@ -1,14 +1,25 @@
 /** The requests and commands that an archive expects to have a result, and their check. */
 import assert from "node:assert/strict";
+import { isDeepStrictEqual } from "node:util";
 import { KAFKA_ERROR } from "../../net/protocol/kafka/error_codes.ts";
+import { CONSUMER_GROUP_HEARTBEAT } from "../../net/protocol/kafka/messages/consumer_groups.ts";
 import { OFFSET_COMMIT } from "../../net/protocol/kafka/messages/offsets.ts";
 import {
   INIT_PRODUCER_ID,
   LIST_OFFSETS,
 } from "../../net/protocol/kafka/messages/records.ts";
-import { END_TXN } from "../../net/protocol/kafka/messages/transactions.ts";
-import type { AgentProcess, Workspace } from "../e2e/support/process.ts";
+import {
+  ADD_PARTITIONS_TO_TXN,
+  END_TXN,
+} from "../../net/protocol/kafka/messages/transactions.ts";
+import {
+  type AgentProcess,
+  until,
+  type Workspace,
+} from "../e2e/support/process.ts";
+import { type Login, logIn } from "./access.ts";
 import type { Archive } from "./archive.ts";
+import { pickExpected } from "./contents.ts";
 import { HttpApi } from "./http_api.ts";
 import type { KafkaApi, KafkaBatch } from "./kafka_api.ts";
 
@@ -20,6 +31,14 @@ const KAFKA_REQUESTS = {
     connection.request(OFFSET_COMMIT, 5, request),
   ListOffsets: ({ connection }: KafkaApi, request) =>
     connection.request(LIST_OFFSETS, 4, request),
+  FetchCodecs: (kafka: KafkaApi, { offsets, ...source }) =>
+    kafka.fetchCodecs(source, offsets),
+  ConsumerGroupHeartbeat: sendHeartbeat,
+  AddPartitionsToTxn: ({ connection }: KafkaApi, request) =>
+    connection.request(ADD_PARTITIONS_TO_TXN, 1, {
+      ...request,
+      producerId: BigInt(request.producerId),
+    }),
   EndTxn: ({ connection }: KafkaApi, request) =>
     connection.request(END_TXN, 1, {
       ...request,
@@ -31,18 +50,34 @@ const KAFKA_REQUESTS = {
   },
 };
 
-/** A JSON request, a Kafka request or a command, with its expected result. */
+/** A command. It calls the agent unless it is offline. */
+interface Command {
+  readonly command: string[];
+  /** The config directory in the archive. Defaults to that of the workspace. */
+  readonly config?: string;
+  readonly isOffline?: boolean;
+}
+
+/** A request, a Kafka login or a command, with its expected result. */
 export type ExpectedCall =
   & (
-    | { readonly method: string; readonly request: object }
+    | {
+      readonly method: string;
+      readonly request: object;
+      readonly token?: string;
+    }
+    | { readonly stream: string; readonly request: RequestInit }
     | { readonly kafka: keyof typeof KAFKA_REQUESTS; readonly request: object }
-    | { readonly command: string[] }
+    | { readonly login: Login }
+    | Command
   )
   & {
     /** The caller of a request. Defaults to root. */
     readonly subject?: string;
-    /** A part of the response, or all of it if it is a list. */
-    readonly response?: object;
+    /** The response. An absent field is not checked. */
+    readonly response?: object | string;
+    /** Whether the call is repeated until it has that response. */
+    readonly isEventual?: boolean;
     /** A pattern of the error message, if the call must fail. */
     readonly error?: string;
   };
@@ -58,18 +93,24 @@ export async function checkCalls(
   target: Target,
   calls: readonly ExpectedCall[] = [],
 ): Promise<void> {
-  for (const { response, error, ...call } of calls) {
+  for (const { response, error, isEventual, ...call } of calls) {
     const name = JSON.stringify(call).slice(0, 200);
     if (error !== undefined) {
       await assert.rejects(send(target, call), new RegExp(error), name);
       continue;
     }
-    const found = await send(target, call);
+    const receive = async () =>
+      pickExpected(await send(target, call), response);
+    if (isEventual) {
+      await until(
+        name,
+        async () => isDeepStrictEqual(await receive(), response),
+      );
+      continue;
+    }
+    const found = await receive();
     if (response === undefined) continue;
-    const compare = Array.isArray(response)
-      ? assert.deepEqual
-      : assert.partialDeepStrictEqual;
-    compare({ name, response: found }, { name, response });
+    assert.deepEqual({ name, response: found }, { name, response });
   }
 }
 
@@ -94,11 +135,58 @@ async function send(
   { workspace, archive, agent }: Target,
   call: ExpectedCall,
 ): Promise<unknown> {
-  if ("command" in call) return await archive.call(agent, call.command);
+  if ("command" in call) return await runCommand(archive, agent, call);
+  if ("login" in call) {
+    await using client = await archive.connectAnonymously(agent);
+    return await logIn(client, call.login);
+  }
   if ("kafka" in call) {
     await using kafka = await archive.connectKafka(agent, call.subject);
     return await KAFKA_REQUESTS[call.kafka](kafka, call.request);
   }
-  using api = new HttpApi(workspace, agent, call.subject);
-  return await api.call(call.method, call.request);
+  using api = new HttpApi(workspace, agent, call);
+  if ("method" in call) return await api.call(call.method, call.request);
+  const path = `v1/stream/${call.stream}`;
+  return call.request.method === undefined
+    ? await readStream(api, path)
+    : await api.request(path, call.request);
+}
+
+/** Reads a JSON stream up to its end, from the offset in the query of `path`. */
+async function readStream(api: HttpApi, path: string) {
+  const json: unknown[] = [];
+  for (;;) {
+    const { status, headers, text } = await api.request(path);
+    if (status !== 200) return { status };
+    json.push(...JSON.parse(text));
+    if ("stream-up-to-date" in headers) return { status, json };
+    path = `${path.split("?")[0]}?offset=${headers["stream-next-offset"]}`;
+  }
+}
+
+/** Runs a command, and returns its output. It parses the output of `--json`. */
+async function runCommand(
+  archive: Archive,
+  agent: AgentProcess,
+  { command, config, isOffline }: Command,
+): Promise<unknown> {
+  const address = isOffline ? [] : agent.address;
+  const output = config === undefined
+    ? await archive.call(agent, command)
+    : await archive.runWithConfig(config, [...command, ...address]);
+  return command.includes("--json") ? JSON.parse(output) : output;
+}
+
+/** Sends a heartbeat of the consumer protocol. Topic IDs are hexadecimal. */
+async function sendHeartbeat({ connection }: KafkaApi, request) {
+  const response = await connection.request(CONSUMER_GROUP_HEARTBEAT, 1, {
+    ...request,
+    topicPartitions: request.topicPartitions?.map(({ topicId, partitions }) => (
+      { topicId: Uint8Array.fromHex(topicId), partitions }
+    )) ?? null,
+  });
+  const assignment = response.assignment?.topicPartitions.map(
+    ({ topicId, partitions }) => ({ topicId: topicId.toHex(), partitions }),
+  );
+  return { ...response, assignment };
 }

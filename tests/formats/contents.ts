@@ -137,3 +137,17 @@ export function pickFields(found: object, expected: object): object {
     Object.entries(found).filter(([key]) => key in expected),
   );
 }
+
+/** Like `pickFields`, at every depth. A list keeps all its items. */
+export function pickExpected(found, expected): unknown {
+  const isObject = (value) => typeof value === "object" && value !== null;
+  if (!isObject(found) || !isObject(expected)) return found;
+  if (Array.isArray(found)) {
+    return found.map((item, n) => pickExpected(item, expected[n]));
+  }
+  return Object.fromEntries(
+    Object.keys(expected).map((
+      key,
+    ) => [key, pickExpected(found[key], expected[key])]),
+  );
+}

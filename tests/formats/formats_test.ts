@@ -5,6 +5,10 @@
  * packs. Each archive is named after the version or commit that wrote it, and
  * make.ts writes one for the next release.
  *
+ *   2dbed8e  version 0.7.0: what levels 10 to 13 added, in a node, a cluster, their
+ *            backups and restores: access, Kafka batches in packs, idempotency keys,
+ *            paused queues and retention, groups of the consumer protocol, 10,610
+ *            transactional IDs, invitations and contexts
  *   level-13 feature level 13: a killed node with Kafka batches in packs, an
  *            uncompressed batch in an entry, and a stream with deltas and a base
  *   14a687b  version 0.6.0: the cases of 0.5.0 with all codecs, both kinds of
@@ -31,11 +35,13 @@ import { getTestReleases } from "../../scripts/check/test_plan.ts";
 import { type AgentProcess, Workspace } from "../e2e/support/process.ts";
 import { listFiles, PACKS } from "../e2e/support/storage.ts";
 import { LINUX, stepWith } from "../support/requirements.ts";
+import { checkAccess } from "./access.ts";
 import { Archive, type ArchiveCase, produce } from "./archive.ts";
 import { checkCalls, withRecoveryFence } from "./calls.ts";
 import { checkContents, checkLogs, toCompacted } from "./contents.ts";
 import { checkFollowedFiles } from "./followed_files.ts";
 import { HttpApi } from "./http_api.ts";
+import { checkInvitation } from "./invitations.ts";
 import { checkContinuedBackup, STORE_URL } from "./object_store.ts";
 import { checkQueues } from "./queues.ts";
 import { checkStreams } from "./streams.ts";
@@ -49,7 +55,9 @@ const ARCHIVES = [...Deno.readDirSync(import.meta.dirname ?? ".")]
 for (const version of ARCHIVES) {
   Deno.test(`agents open all data that ${version} wrote`, (test) =>
     Workspace.use(async (workspace) => {
-      const cases = Archive.open(workspace, version).expected;
+      const first = Archive.open(workspace, version);
+      first.installCredentials();
+      const cases = first.expected;
       const subjects = Object.values(cases).flatMap(({ subjects = [] }) =>
         subjects
       );
@@ -100,7 +108,7 @@ function isSampled(name: string): boolean {
 async function startAgents(
   workspace: Workspace,
   archive: Archive,
-  { nodes, withoutCheckpoint }: ArchiveCase,
+  { nodes, withoutCheckpoint, options }: ArchiveCase,
 ): Promise<AgentProcess[]> {
   const paths = nodes.map((node) => archive.path(node));
   if (withoutCheckpoint) {
@@ -110,7 +118,7 @@ async function startAgents(
   }
   const [firstPath = ""] = paths;
   const verification = await workspace.run(["log", "verify", firstPath]);
-  if (verification.code === 0) return await archive.start(nodes);
+  if (verification.code === 0) return await archive.start(nodes, options);
   for (const command of ["agent --data-dir", "log dump", "recover"]) {
     const { code, stderr } = await workspace.run([
       ...command.split(" "),
@@ -128,15 +136,15 @@ async function startAgents(
 /** Starts a new node from the case's backup file, or from the object store. */
 async function restore(
   archive: Archive,
-  { backup, restoreTo }: ArchiveCase,
+  { backup, restoreTo, options }: ArchiveCase,
 ): Promise<AgentProcess[]> {
   const node = "new";
   if (backup === undefined) {
     const time = restoreTo === undefined ? [] : ["--to", restoreTo];
     await archive.run(["restore", STORE_URL, "--data-dir", node, ...time]);
-    return await archive.start([node]);
+    return await archive.start([node], options);
   }
-  const agents = await archive.start([node]);
+  const agents = await archive.start([node], options);
   await archive.run(["restore", backup, ...agents[0]!.address]);
   return agents;
 }
@@ -154,6 +162,8 @@ async function checkCase(
   const [agent = assert.fail()] = agents;
   await using client = await archive.client(agents);
   using api = new HttpApi(workspace, agent);
+  await checkCalls({ workspace, archive, agent }, expected.firstCalls);
+  if (expected.access !== undefined) await checkAccess(api, expected.access);
   await checkContents(client, expected);
   await checkCalls({ workspace, archive, agent }, expected.calls);
   if (expected.transactions !== undefined) {
@@ -192,6 +202,12 @@ async function checkCase(
   }
   if (featureLevel !== undefined) {
     assert.equal((await client.status()).featureLevel?.level, featureLevel);
+  }
+  if (expected.invitation !== undefined) {
+    await checkInvitation(
+      { archive, seed: agent, client },
+      expected.invitation,
+    );
   }
   // The other cases of a store only differ in how the data directory is made.
   if (hasStore && expected.nodes.length > 0) {

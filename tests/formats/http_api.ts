@@ -2,21 +2,30 @@
 import assert from "node:assert/strict";
 import type { AgentProcess, Workspace } from "../e2e/support/process.ts";
 
-/** Sends requests to one agent over mutual TLS. */
+/** Sends requests to one agent over TLS. */
 export class HttpApi implements Disposable {
   readonly #baseUrl: string;
   readonly #client: Deno.HttpClient;
+  readonly #headers: Record<string, string> = {};
 
-  constructor(workspace: Workspace, agent: AgentProcess, subject = "root") {
+  /** Creates a client that uses a token if there is one, and else the subject's certificate. */
+  constructor(
+    workspace: Workspace,
+    agent: AgentProcess,
+    { subject = "root", token }: { subject?: string; token?: string } = {},
+  ) {
     const { ca, cert, key } = workspace.readCredentials(subject);
     this.#baseUrl = `https://127.0.0.1:${agent.rpcPort}`;
-    this.#client = Deno.createHttpClient({ caCerts: [ca], cert, key });
+    if (token !== undefined) this.#headers.authorization = `Bearer ${token}`;
+    const identity = token === undefined ? { cert, key } : {};
+    this.#client = Deno.createHttpClient({ caCerts: [ca], ...identity });
   }
 
   /** Sends a request and reads the whole response. */
   async request(path: string, init: RequestInit = {}) {
     const response = await fetch(`${this.#baseUrl}/${path}`, {
       ...init,
+      headers: { ...this.#headers, ...init.headers },
       client: this.#client,
     });
     const { status, headers } = response;

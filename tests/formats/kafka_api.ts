@@ -1,6 +1,7 @@
 /** A client of the leader's Kafka port. */
 import assert from "node:assert/strict";
 import { METADATA } from "../../net/protocol/kafka/messages/cluster.ts";
+import { API_VERSIONS } from "../../net/protocol/kafka/messages/connection.ts";
 import { OFFSET_FETCH } from "../../net/protocol/kafka/messages/offsets.ts";
 import {
   FETCH,
@@ -26,6 +27,8 @@ const TIMEOUT_MS = 30_000;
 const READ_COMMITTED = 1;
 const TRANSACTIONAL_ATTRIBUTE = 0x10;
 const CONTROL_ATTRIBUTE = 0x20;
+/** The first version of Fetch that may return zstd. */
+const ZSTD_FETCH_VERSION = 10;
 const FETCH_BYTES_MAX = 1024 * 1024;
 /** The times with which ListOffsets asks for the start and the end of a partition. */
 const [EARLIEST, LATEST] = [-2, -1];
@@ -150,7 +153,8 @@ export class KafkaApi implements AsyncDisposable {
     const records: KafkaRecord[] = [];
     const end = await this.findOffset(source, LATEST);
     for (let from = await this.findOffset(source, EARLIEST); from < end;) {
-      const batches = await this.#fetch(source, from);
+      const fetched = await this.#fetch(source, from);
+      const batches = splitBatches(decompressBatches(fetched));
       assert.notEqual(batches.length, 0, `${source.topic} stops at ${from}`);
       for (const { batch } of batches) {
         // A control batch only covers aborted offsets.
@@ -164,11 +168,29 @@ export class KafkaApi implements AsyncDisposable {
     return records;
   }
 
+  /** Returns the codec of the first batch that librdkafka gets at each offset. */
+  async fetchCodecs(
+    source: TopicPartition,
+    offsets: readonly number[],
+  ): Promise<string[]> {
+    await this.connection.request(API_VERSIONS, 3, {
+      clientSoftwareName: "librdkafka",
+      clientSoftwareVersion: "2",
+    });
+    const codecs: string[] = [];
+    for (const offset of offsets) {
+      const records = await this.#fetch(source, offset, ZSTD_FETCH_VERSION);
+      codecs.push(splitBatches(records)[0]!.codec);
+    }
+    return codecs;
+  }
+
   async #fetch(
     { topic, partition }: TopicPartition,
     fetchOffset: number,
-  ) {
-    const { topics } = await this.connection.request(FETCH, 4, {
+    version = 4,
+  ): Promise<Uint8Array> {
+    const { topics } = await this.connection.request(FETCH, version, {
       maxWaitMs: TIMEOUT_MS,
       minBytes: 1,
       maxBytes: FETCH_BYTES_MAX,
@@ -183,7 +205,7 @@ export class KafkaApi implements AsyncDisposable {
     });
     const { errorCode, records } = topics[0]!.partitions[0]!;
     assert.equal(errorCode, 0, `Fetch of ${topic} ${partition}`);
-    return splitBatches(decompressBatches(records));
+    return records;
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -256,3 +256,19 @@ Deno.test("the total size of labels is limited, and deleting labels frees capaci
   assert.ok(fixture.execute({ ...create, name: "b" }).ok);
   assert.equal(fixture.rejectionCode({ ...create, name: "d" }), "too_large");
 });
+
+Deno.test("Logs.nameChangeCount increases with a rename, a deletion and a snapshot", () => {
+  const fixture = new Fixture();
+  const { logs } = fixture;
+  const id = fixture.create("a");
+  const events = {
+    rename: () => fixture.execute({ kind: "rename", id, name: "b" }),
+    deletion: () => fixture.execute({ kind: "delete", id }),
+    snapshot: () => logs.adopt(new Logs()),
+  };
+  for (const [event, cause] of Object.entries(events)) {
+    const before = logs.nameChangeCount;
+    cause();
+    assert.ok(logs.nameChangeCount > before, event);
+  }
+});

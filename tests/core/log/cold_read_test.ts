@@ -226,6 +226,21 @@ Deno.test("NonBlockingDisk returns current bytes after any writes, truncations a
   }
 });
 
+Deno.test("NonBlockingDisk.discardFetched() makes the next read see later damage", async () => {
+  const { disk: memory } = createColdDisk({ isOpaque: true });
+  memory.put("/a", Uint8Array.of(1));
+  const disk = new NonBlockingDisk(memory);
+  const file = disk.open("/a", "existing");
+  const byte = new Uint8Array(1);
+  const read = () =>
+    whenWarm(() => disk.withoutBlocking(() => file.readAt(byte, 0)));
+  await read();
+  memory.open("/a", "existing").writeAt(Uint8Array.of(2), 0);
+  disk.discardFetched("/a");
+  await read();
+  assert.equal(byte[0], 2);
+});
+
 Deno.test("NonBlockingDisk completes a read that needs more than it may cache", async () => {
   const { disk: memory, device } = createColdDisk({ isOpaque: true });
   memory.put("/a", new Uint8Array(20 * MIB));

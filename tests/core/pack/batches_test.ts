@@ -301,3 +301,14 @@ Deno.test("PackBlockCache frees an evicted block unless a reader retains or awai
   assert.equal(Buffer.compare(retained.records, records), 0);
   assert.equal(borrowed.records.length, 0);
 });
+
+Deno.test("findNewestPacked() counts batches at their decoded size if the sizes are cached", async () => {
+  const { extent, reader } = await packRuns();
+  // The start of the log divides no run, so the search needs only the sizes.
+  const query = { fromOffset: 0, bytesMin: 2_000 };
+  const bytes = encodeValues(VALUES.slice(12)).length + 2 * 68;
+  for (const search of ["first", "repeated"]) {
+    const found = await findNewestPacked(reader, extent, query);
+    assert.deepEqual(found, { offset: 12, bytes }, search);
+  }
+});

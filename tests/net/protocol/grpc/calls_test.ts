@@ -513,3 +513,14 @@ Deno.test("responses from one event loop turn are batched into one buffer", asyn
   pair.clientWire.close(new ProglogError("unavailable", "end of test"));
   await Promise.allSettled(calls);
 });
+
+Deno.test("setCommonMetadata() applies to a method that was called before", async () => {
+  const { client } = pairWith({
+    kind: "unary",
+    handle: (_request, call) => text(call.metadata.get("cluster") ?? ""),
+  });
+  for (const cluster of ["first", "second"]) {
+    client.setCommonMetadata(Metadata.of({ cluster }));
+    assert.equal(read(await client.unary("/t/M", text(""))), cluster);
+  }
+});

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { ProglogError } from "../../../../core/errors.ts";
 import { finishSteps } from "../../../../core/timing/steps.ts";
 import { PatternMatches } from "../../../../net/service/consumer_groups/pattern_matches.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
@@ -37,4 +38,33 @@ Deno.test("PatternMatches shares a slow scan, and returns the previous result me
   await time.run(3_000);
   assert.deepEqual((await find()).topics, ["a0", "a1"]);
   assert.equal(scanCount, 2);
+});
+
+Deno.test("PatternMatches scans again after a deletion and after a revocation", async () => {
+  const time = new VirtualTime();
+  const names = new Set(["a1", "a2", "a3"]);
+  const denied = new Set<string>();
+  const logs = { nextId: 4, nameChangeCount: 0, size: 3, names: () => names };
+  const guard = {
+    generation: 0,
+    authorize(_caller, topic: string) {
+      if (denied.has(topic)) throw new ProglogError("permission_denied", "No");
+    },
+  };
+  const matches = new PatternMatches({
+    replica: { logs },
+    guard,
+    clock: time,
+    scheduler: time,
+    timeSlicer: { run: finishSteps, yieldIfDue: () => undefined },
+  });
+  const find = async () =>
+    (await time.settled(matches.find({ subject: "alice" }, "a.*"))).topics;
+  assert.deepEqual(await find(), ["a1", "a2", "a3"]);
+  names.delete("a1");
+  logs.nameChangeCount += 1;
+  assert.deepEqual(await find(), ["a2", "a3"]);
+  denied.add("a2");
+  guard.generation += 1;
+  assert.deepEqual(await find(), ["a3"]);
 });

@@ -1,0 +1,189 @@
+/** Mutants that keep a cached value across an event that must invalidate it. */
+import { type Mutant, mutant } from "./mutant.ts";
+
+const SESSION = "net/service/partitions/fetch_session.ts";
+const LOGS = "core/cluster/logs.ts";
+const SESSION_TEST = "tests/net/service/partitions/fetch_session_test.ts";
+const LOGS_TEST = "tests/core/cluster/logs_test.ts";
+const ENGINE_TEST = "tests/core/log/stale_caches_test.ts";
+const MATCHES = "net/service/consumer_groups/pattern_matches.ts";
+const MATCHES_TEST =
+  "tests/net/service/consumer_groups/pattern_matches_test.ts";
+const PACKS = "core/replica/packs/local_packs.ts";
+const PACKS_TEST = "tests/core/replica/packs/local_packs_test.ts";
+
+export const CACHE_MUTANTS: readonly Mutant[] = [
+  mutant(
+    "keep_access_decisions_after_a_snapshot",
+    "tests/net/service/access/snapshot_test.ts",
+    {
+      file: "core/cluster/access/access_state.ts",
+      find: "this.#install(source.#store, source.#revision);",
+      replace:
+        "this.#store = source.#store;\n    this.#revision = source.#revision;",
+    },
+  ),
+  mutant("watch_a_forgotten_partition", SESSION_TEST, {
+    file: SESSION,
+    find: "        this.#unwatch(entry);\n        this.#active.delete(entry);",
+    replace: "        this.#active.delete(entry);",
+  }),
+  mutant(
+    "cache_the_compressed_size_of_a_batch",
+    "tests/core/pack/batches_test.ts",
+    {
+      file: "core/pack/run_sizes.ts",
+      find: "SOURCE_BYTES] = getSourceBytes(run);",
+      replace: "SOURCE_BYTES] = run.records.length + run.overheadBytes;",
+    },
+  ),
+  mutant(
+    "restart_the_timeout_for_a_flapping_agent",
+    "tests/net/client/outages_test.ts",
+    {
+      file: "net/client/outages.ts",
+      find: "    this.#reconnectedMs = undefined;\n",
+      replace: "",
+    },
+  ),
+  mutant("keep_a_fetch_session_for_another_subject", SESSION_TEST, {
+    file: SESSION,
+    find: "      call.peer.subject,\n",
+    replace: "",
+  }),
+  mutant("keep_a_fetch_session_in_another_term", SESSION_TEST, {
+    file: SESSION,
+    find: "      leaderTerm.confirmed,\n",
+    replace: "",
+  }),
+  mutant("keep_a_fetch_session_at_another_level", SESSION_TEST, {
+    file: SESSION,
+    find: "      replica.features.level,\n",
+    replace: "",
+  }),
+  mutant("keep_a_fetch_session_after_damage", SESSION_TEST, {
+    file: SESSION,
+    find: "      replica.isSkippingCommands,\n",
+    replace: "",
+  }),
+  mutant("keep_a_fetch_session_after_a_rename", SESSION_TEST, {
+    file: SESSION,
+    find: "      replica.logs.nameChangeCount,\n",
+    replace: "",
+  }),
+  mutant("keep_a_fetch_session_after_a_snapshot", SESSION_TEST, {
+    file: SESSION,
+    find: "if (logId === undefined) this.#activateAll();",
+    replace: "if (logId === undefined) return;",
+  }),
+  mutant("watch_the_partitions_of_a_closed_session", SESSION_TEST, {
+    file: SESSION,
+    find: "    this.#activateAll();\n    this.#active.clear();",
+    replace: "    this.#active.clear();",
+  }),
+  mutant("keep_name_lookups_after_a_deletion", LOGS_TEST, {
+    file: LOGS,
+    find: "table.remove(row);\n        this.#nameChangeCount += 1;",
+    replace: "table.remove(row);",
+  }),
+  mutant("keep_name_lookups_after_a_rename", LOGS_TEST, {
+    file: LOGS,
+    find: "command.name);\n        this.#nameChangeCount += 1;",
+    replace: "command.name);",
+  }),
+  mutant("keep_name_lookups_after_a_snapshot", LOGS_TEST, {
+    file: LOGS,
+    find: "source.#nextId;\n    this.#nameChangeCount += 1;",
+    replace: "source.#nextId;",
+  }),
+  mutant("keep_pattern_matches_after_a_deletion", MATCHES_TEST, {
+    file: MATCHES,
+    find: "${logs.nameChangeCount} ",
+    replace: "",
+  }),
+  mutant("keep_pattern_matches_after_a_revocation", MATCHES_TEST, {
+    file: MATCHES,
+    find: " ${guard.generation}",
+    replace: "",
+  }),
+  mutant(
+    "keep_the_state_of_a_recreated_stream",
+    "tests/net/service/streams/state_cache_test.ts",
+    {
+      file: "net/service/streams/state_cache.ts",
+      find: "entry?.id === id ? entry : undefined",
+      replace: "entry",
+    },
+  ),
+  mutant(
+    "keep_headers_after_new_metadata",
+    "tests/net/protocol/grpc/metadata_test.ts",
+    {
+      file: "net/protocol/grpc/grpc_client.ts",
+      find: "metadata.fields();\n    this.#headerCache.clear();",
+      replace: "metadata.fields();",
+    },
+  ),
+  mutant(
+    "keep_decoded_ids_after_a_fence",
+    "tests/core/cluster/transactions/compact_ids_test.ts",
+    {
+      file: "core/cluster/transactions/compact_ids.ts",
+      find: "    this.#cached = undefined;\n",
+      replace: "",
+    },
+  ),
+  mutant("keep_cursors_after_a_reset", ENGINE_TEST, {
+    file: "core/log/log.ts",
+    find: "(start));\n      this.#reader.clearCursors();",
+    replace: "(start));",
+  }),
+  mutant("keep_terms_after_a_truncation", ENGINE_TEST, {
+    file: "core/log/log_reader.ts",
+    find: "    this.#terms.clear();\n",
+    replace: "",
+  }),
+  mutant("keep_large_entries_after_a_truncation", ENGINE_TEST, {
+    file: "core/log/record_reader.ts",
+    find: "    this.#largeEntries.clear();\n",
+    replace: "",
+  }),
+  mutant("keep_log_sizes_after_a_reset", ENGINE_TEST, {
+    file: "core/log/segment_set.ts",
+    find: "this.#gaps.clear();\n    this.logSizeCache.clear();",
+    replace: "this.#gaps.clear();",
+  }),
+  mutant("keep_discarded_blocks", "tests/core/log/cold_read_test.ts", {
+    file: "core/log/non_blocking_disk.ts",
+    find: "if (blocks) this.#shared.cache.invalidate(blocks, WHOLE_FILE);",
+    replace: "",
+  }),
+  mutant(
+    "keep_cached_reads_after_a_truncation",
+    "tests/core/replica/stale_reads_test.ts",
+    {
+      file: "core/replica/loop/ready_worker.ts",
+      find: "    view.clearCache();\n",
+      replace: "",
+    },
+  ),
+  mutant(
+    "keep_failed_loads_after_a_repair",
+    "tests/core/replica/packs/pack_storage_test.ts",
+    {
+      file: "core/replica/packs/pack_storage.ts",
+      find: "    this.reader.cache.clearFailures();\n",
+      replace: "",
+    },
+  ),
+  mutant("keep_pack_usages_after_a_trim", PACKS_TEST, {
+    file: PACKS,
+    find: " ${offsetSum}`",
+    replace: "`",
+  }),
+  mutant("keep_pack_usages_after_a_deletion", PACKS_TEST, {
+    file: PACKS,
+    find: " ${logCount} ",
+    replace: " ",
+  }),
+];

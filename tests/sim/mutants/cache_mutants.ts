@@ -117,7 +117,7 @@ export const CACHE_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     "keep_headers_after_new_metadata",
-    "tests/net/protocol/grpc/metadata_test.ts",
+    "tests/net/protocol/grpc/calls_test.ts",
     {
       file: "net/protocol/grpc/grpc_client.ts",
       find: "metadata.fields();\n    this.#headerCache.clear();",

@@ -1,4 +1,5 @@
 /** The actions that an ACL policy can permit, and the resources that it can grant. */
+import type { Grant, Membership } from "./cluster/access/types.ts";
 
 /**
  * The actions of policy.csv. "create" is checked against the name of the log to be
@@ -59,6 +60,12 @@ export interface PolicySource {
   /** The subjects that the lines name, without the roles and "*". */
   readonly subjects: ReadonlySet<string>;
   readonly roles: ReadonlySet<string>;
+  /** The lines of the policy, each with the entry that has its meaning in the default model. */
+  readonly lines: readonly {
+    readonly number: number;
+    readonly text: string;
+    readonly entry: Grant | Membership;
+  }[];
   /** Returns the line that allows a request, unless only the model can tell. */
   findLine(
     subject: string,

@@ -5,9 +5,7 @@ import { covers, overlaps } from "../../core/cluster/access/grant_index.ts";
 import type { Permission } from "../../core/cluster/access/notation.ts";
 import type {
   AccessEntry,
-  Grant,
   NamePattern,
-  Principal,
   ResourceSelector,
 } from "../../core/cluster/access/types.ts";
 import { normalizeChange } from "../../core/cluster/access/validation.ts";
@@ -16,9 +14,11 @@ import { type AclText, Authorizer, parsePolicy } from "./authorizer.ts";
 import { parseCsv } from "./csv_lines.ts";
 import {
   explainIneffectiveRule,
-  parseResourcePattern,
   PARTITION_OBJECT,
   type PolicyRule,
+  toGrant,
+  toPermission,
+  toSelector,
 } from "./resource_rules.ts";
 
 /** The number of levels of roles that Casbin follows. */
@@ -97,12 +97,11 @@ class Converter {
         ) => ({ kind: "membership", subject, role } as const)),
       ];
     }
-    const principal: Principal = subject === "*"
-      ? { kind: "everyone", name: "" }
-      : { kind: isRole ? "role" : "user", name: subject };
-    return listPermissions(line).map((permission) => (
-      { kind: "grant", principal, ...permission, effect: "allow" }
-    ));
+    const grant = toGrant(line, this.#roles);
+    return listPermissions(line).map((permission) => ({
+      ...grant,
+      ...permission,
+    }));
   }
 
   /** Returns the reason why a line would change its meaning, if any. */
@@ -161,9 +160,8 @@ class Converter {
 }
 
 function listPermissions(rule: PolicyRule): Permission[] {
-  const resource = toSelector(rule);
-  const action = rule.action === "*" ? "all" : rule.action as Grant["action"];
-  const own = { resource, action };
+  const own = toPermission(rule);
+  const { resource, action } = own;
   if (resource.kind !== "log") return [own];
   if (action === "produce" || action === "consume") {
     return [own, { resource, action: "describe-configs" }];
@@ -176,22 +174,6 @@ function listPermissions(rule: PolicyRule): Permission[] {
     own,
     ...kinds.map((kind) => ({ resource: { kind, ...EVERY_NAME }, action })),
   ];
-}
-
-function toSelector({ object }: PolicyRule): ResourceSelector {
-  const pattern = parseResourcePattern(object);
-  if (pattern === undefined) return { kind: "log", ...toPattern(object) };
-  const kind = pattern.kind as ResourceSelector["kind"];
-  const hasLog = kind === "cursor" || kind === "queue";
-  return {
-    kind,
-    ...toPattern(pattern.name),
-    ...(hasLog && { log: toPattern(pattern.log) }),
-  };
-}
-
-function toPattern(text: string): NamePattern {
-  return { name: text.replace(/\*$/, ""), isPrefix: text.endsWith("*") };
 }
 
 /** Returns the reason why the cluster would reject one of some entries, if any. */

@@ -11,6 +11,13 @@ import {
   type ResourceName,
   type ResourcePolicy,
 } from "../../core/actions.ts";
+import type { Permission } from "../../core/cluster/access/notation.ts";
+import type {
+  Grant,
+  NamePattern,
+  Principal,
+  ResourceSelector,
+} from "../../core/cluster/access/types.ts";
 import { normalizeName } from "../../core/names.ts";
 
 /** The fields of a "p" rule. */
@@ -57,6 +64,38 @@ export function parseResourcePattern(
   const colon = KAFKA_KINDS.includes(kind) ? -1 : rest.indexOf(":");
   const log = colon < 0 ? "*" : rest.slice(0, colon);
   return { kind, log, name: rest.slice(colon + 1) };
+}
+
+/** Returns the grant that corresponds to a rule, in a policy that has the given roles. */
+export function toGrant(rule: PolicyRule, roles: ReadonlySet<string>): Grant {
+  const { subject } = rule;
+  const principal: Principal = subject === "*"
+    ? { kind: "everyone", name: "" }
+    : { kind: roles.has(subject) ? "role" : "user", name: subject };
+  return { kind: "grant", principal, ...toPermission(rule), effect: "allow" };
+}
+
+/** Returns the action and the resources of a rule. */
+export function toPermission(rule: PolicyRule): Permission {
+  const action = rule.action === "*" ? "all" : rule.action as Grant["action"];
+  return { resource: toSelector(rule), action };
+}
+
+/** Returns the resources that a rule selects. */
+export function toSelector({ object }: PolicyRule): ResourceSelector {
+  const pattern = parseResourcePattern(object);
+  if (pattern === undefined) return { kind: "log", ...toPattern(object) };
+  const kind = pattern.kind as ResourceSelector["kind"];
+  const hasLog = kind === "cursor" || kind === "queue";
+  return {
+    kind,
+    ...toPattern(pattern.name),
+    ...(hasLog && { log: toPattern(pattern.log) }),
+  };
+}
+
+function toPattern(text: string): NamePattern {
+  return { name: text.replace(/\*$/, ""), isPrefix: text.endsWith("*") };
 }
 
 /** Returns the reason why a rule that looks like a resource rule has no effect, if any. */

@@ -38,8 +38,6 @@ export interface Resource extends ResourceName {
  */
 export type Access = "describe" | "use" | "manage" | "delete";
 
-const OWNER: Decision = { isAllowed: true, source: "ownership" };
-
 /** Reports whether a caller may access a resource. */
 export type AccessPredicate = (resource: Resource, access: Access) => boolean;
 
@@ -136,10 +134,11 @@ export function decideAccess(
   const use = getUseAction(resource.kind);
   // With grants alone, a grant to use a resource takes the place of ownership, so it also
   // creates the resource. The setting thus never gives anyone more access.
-  const open = isOpenTo(subject, resource, access) &&
+  const owned = decideByOwnership(subject, resource, access);
+  const open = owned &&
     (needsGrant(rules, resource)
       ? isUsing(access) && (byGrant(use) ?? byFile(use))
-      : OWNER);
+      : owned);
   if (open) {
     if (!rules.isReserved(resource)) return open;
     const reserved = byGrant("create") ?? byFile("create");
@@ -185,14 +184,17 @@ function isUsing(access: Access): boolean {
   return access === "use" || access === "describe";
 }
 
-/** Reports whether a subject needs no grant for a resource whose name is not reserved. */
-function isOpenTo(
+/** Returns a decision if a subject needs no grant for a resource whose name is not reserved. */
+function decideByOwnership(
   subject: string,
   { kind, createdBy = "" }: Resource,
   access: Access,
-): boolean {
+): Decision | undefined {
+  const allowed = { isAllowed: true, source: "ownership" } as const;
+  if (createdBy === "") return { ...allowed, basis: "unowned" };
+  if (createdBy === subject) return { ...allowed, basis: "creator" };
   const isWorker = kind === "queue" && isUsing(access);
-  return isWorker || createdBy === "" || createdBy === subject;
+  return isWorker ? { ...allowed, basis: "reader" } : undefined;
 }
 
 /** Returns a permission on logs that gives full access to a resource. */

@@ -2,10 +2,11 @@
 import type { AnyCommand } from "../../options/commander.ts";
 import { defineCommand } from "../../options/options.ts";
 import { applyCommand, exportCommand } from "./apply.ts";
+import { explainCommand } from "./explain.ts";
 import {
   denyCommand,
-  explainCommand,
   grantCommand,
+  grantsOnlyCommand,
   listCommand,
   revokeCommand,
 } from "./grants.ts";
@@ -29,6 +30,7 @@ export function accessCommand(): AnyCommand {
     .addCommand(denyCommand())
     .addCommand(revokeCommand())
     .addCommand(explainCommand())
+    .addCommand(grantsOnlyCommand())
     .addCommand(rolesCommand())
     .addCommand(quotasCommand())
     .addCommand(importCommand())

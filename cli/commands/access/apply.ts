@@ -56,7 +56,10 @@ export interface BatchPlan {
   readonly notes: readonly string[];
 }
 
-type Applied = Pick<AccessChangeResult, "revision" | "unconfirmed" | "issued">;
+type Applied = Pick<
+  AccessChangeResult,
+  "revision" | "unconfirmed" | "issued" | "notes"
+>;
 
 const SIGNS = { create: "+", put: "~", remove: "-" } as const;
 
@@ -156,21 +159,30 @@ export async function runPlan(
       `the changes need ${batches.length} requests, and only the first is checked in advance`,
     );
   }
-  if (batches[0] !== undefined) {
-    await client.access.change(batches[0], {
-      mode: "dry_run",
-      force,
-      expectRevision: revision,
-    });
-    if (!json) await confirm(command, () => [`Apply ${count}?`]);
-  }
+  const preview = batches[0] && await client.access.change(batches[0], {
+    mode: "dry_run",
+    force,
+    expectRevision: revision,
+  });
+  const printed = new Set([...notes, ...preview?.notes ?? []]);
+  preview?.notes.forEach(printNotice);
+  if (preview && !json) await confirm(command, () => [`Apply ${count}?`]);
   const result = await sendBatches(client, {
     batches: dryRun ? [] : batches,
     revision,
     force,
   });
+  const later = new Set(result.notes).difference(printed);
+  later.forEach((note) => printNotice(note));
   if (json) {
-    printJson(toPlainJson({ done: !dryRun, changes, notes, ...result }));
+    printJson(
+      toPlainJson({
+        done: !dryRun,
+        changes,
+        ...result,
+        notes: [...printed, ...later],
+      }),
+    );
   } else {printEscaped(
       `${dryRun ? "would apply" : "applied"} ${count} to revision ${revision}`,
     );}
@@ -186,6 +198,7 @@ export async function sendBatches(
   },
 ): Promise<Applied> {
   const issued: AccessInfo[] = [];
+  const notes: string[] = [];
   let unconfirmed: readonly string[] = [];
   let appliedCount = 0;
   try {
@@ -198,6 +211,7 @@ export async function sendBatches(
       revision = Math.min(result.revision, revision + 1);
       unconfirmed = result.unconfirmed;
       issued.push(...result.issued);
+      notes.push(...result.notes);
       appliedCount += batch.length;
     }
   } catch (cause) {
@@ -208,5 +222,5 @@ export async function sendBatches(
       { cause, details: cause.details },
     );
   }
-  return { revision, unconfirmed, issued };
+  return { revision, unconfirmed, issued, notes };
 }

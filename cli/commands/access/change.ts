@@ -85,21 +85,22 @@ export async function runChange(
 export async function runRemoval(
   command: RemovalCommand,
   changes: readonly AccessChange[],
-  findNotes?: (result: AccessChangeResult) => Promise<string[]> | string[],
+  findNotes?: (result: AccessChangeResult) => string[],
 ): Promise<void> {
   await confirmChange(command, async ({ access }) => {
-    const { results } = await access.change(changes, {
+    const { results, notes } = await access.change(changes, {
       mode: "dry_run",
       force: command.opts().force,
     });
     if (results.every(({ outcome }) => outcome === "unchanged")) return [];
     return [
       ...results.map((result) => formatOutcome(result, "preview")),
+      ...notes,
       "Make this change?",
     ];
   });
   const result = await send(command, changes);
-  printResult(command, result, { notes: await findNotes?.(result) });
+  printResult(command, result, { notes: findNotes?.(result) });
   // A mistyped name must not look like a successful revocation.
   const missing = result.results.find(({ outcome, entry }, index) =>
     outcome === "unchanged" && changes[index]?.operation === "remove" &&
@@ -129,12 +130,13 @@ function send(
 export function printResult(
   command: CommandWith<Omit<OptionsOf<typeof defineChange>, "force">>,
   result: AccessChangeResult,
-  { token, notes = [] }: {
+  { token, notes: ownNotes = [] }: {
     readonly token?: string | undefined;
     readonly notes?: readonly string[] | undefined;
   },
 ): void {
   const { json, dryRun } = command.opts();
+  const notes = [...result.notes, ...ownNotes];
   const hasToken = token !== undefined && !dryRun;
   const lines = result.results.map((one) =>
     result.duplicate

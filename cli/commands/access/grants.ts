@@ -1,4 +1,4 @@
-/** The commands that list, add, remove and explain grants and denials. */
+/** The commands that list, add and remove grants and denials, and make them the only source of access. */
 import {
   formatPermission,
   formatPrincipal,
@@ -6,14 +6,13 @@ import {
   parsePrincipal,
   type Permission,
 } from "../../../core/cluster/access/notation.ts";
-import type {
-  Grant,
-  NamePattern,
-  Principal,
+import {
+  type Grant,
+  GRANTS_ONLY,
+  type Principal,
 } from "../../../core/cluster/access/types.ts";
 import { isProglogError } from "../../../core/errors.ts";
-import type { ProglogClient } from "../../../net/client/mod.ts";
-import { type AnyCommand, Option } from "../../options/commander.ts";
+import { type AnyCommand, Argument, Option } from "../../options/commander.ts";
 import { PERMISSION_HELP } from "../../options/grant_option.ts";
 import {
   addClientOptions,
@@ -25,8 +24,6 @@ import {
 } from "../../options/options.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
-  EXIT,
-  ExitError,
   printEscaped,
   printJson,
   printNotice,
@@ -42,16 +39,13 @@ import {
 import { listEntries, printListing } from "./entries.ts";
 
 const PRINCIPAL_HELP = "a user or other subject, role:NAME, or * for everyone";
-/** The number of a role's members whose remaining access a revocation checks. */
-const CHECKED_MEMBERS_MAX = 100;
-/** The subject that stands for everyone in that check. */
-const ANY_SUBJECT = "any subject";
 
 function readPrincipal(text: string): Principal {
   return unwrapParsed(parsePrincipal(text));
 }
 
-function collectPermissions(
+/** Parses an argument with permissions, and appends them to the earlier ones. */
+export function collectPermissions(
   text: string,
   earlier: Permission[] = [],
 ): Permission[] {
@@ -169,120 +163,45 @@ export function revokeCommand(): AnyCommand {
         new Option("--denial", "remove denials instead of grants"),
       ),
     )
-    .action((principal, permissions, { denial, dryRun }, command) =>
+    .action((principal, permissions, { denial }, command) =>
       runRemoval(
         command,
         toChanges(
           "remove",
           buildGrants(denial ? "deny" : "allow", principal, permissions),
         ),
-        () =>
-          denial || dryRun
-            ? []
-            : findRemainingAccess(command, principal, permissions),
       )
     );
 }
 
-/** Returns a warning for each revoked permission that another rule still allows. */
-function findRemainingAccess(
-  command: ClientCommand,
-  principal: Principal,
-  permissions: readonly Permission[],
-): Promise<string[]> {
-  return withClient(readClientOptions(command), async (client) => {
-    const notes: string[] = [];
-    try {
-      const subjects = await listSubjects(client, principal);
-      if (subjects.splice(CHECKED_MEMBERS_MAX).length > 0) {
-        notes.push(
-          `only ${CHECKED_MEMBERS_MAX} members were checked for other rules`,
-        );
-      }
-      for (const sample of permissions.flatMap(toSamples)) {
-        for (const subject of subjects) {
-          const { isAllowed, reason } = await client.access.explain({
-            subject,
-            ...sample,
-          });
-          if (isAllowed) {
-            notes.push(
-              `${subject} still has ${formatPermission(sample)}: ${reason}`,
-            );
-          }
-        }
-      }
-    } catch (error) {
-      // The revocation has succeeded, and may have removed the caller's own access.
-      if (!isProglogError(error)) throw error;
-      notes.push(`cannot check for other rules: ${error.message}`);
-    }
-    return notes;
-  });
-}
-
-async function listSubjects(
-  { access }: ProglogClient,
-  { kind, name }: Principal,
-): Promise<string[]> {
-  if (kind !== "role") return [kind === "user" ? name : ANY_SUBJECT];
-  const members = await Array.fromAsync(
-    access.list({ kinds: ["membership"], role: name }),
-  );
-  return members.flatMap((entry) => "subject" in entry ? entry.subject : []);
-}
-
-/** Returns single actions on a single resource that represent a permission. */
-function toSamples({ action, resource }: Permission): Permission[] {
-  const toLiteral = ({ name, isPrefix }: NamePattern): NamePattern => ({
-    name: isPrefix ? `${name}x` : name,
-    isPrefix: false,
-  });
-  const { kind, log } = resource;
-  const sample = kind === "cluster"
-    ? resource
-    : { kind, ...toLiteral(resource), ...(log && { log: toLiteral(log) }) };
-  const actions = action === "all"
-    ? ["produce", "consume", "create", "admin"] as const
-    : [action];
-  return actions.map((action) => ({ action, resource: sample }));
-}
-
-/** Creates the `access explain` command. */
-export function explainCommand(): AnyCommand {
-  return addClientOptions(defineCommand("explain", {
+/** Creates the `access grants-only` command. */
+export function grantsOnlyCommand(): AnyCommand {
+  return defineRemoval("grants-only", {
     summary:
-      "show whether a subject may do something, and by which rule; exits with 3 if not",
+      "require a grant for every group, transactional ID, cursor and queue, as Kafka does; --dry-run names who would lose access",
     examples: [
-      "proglog access explain shop consume:orders consume:group:billing",
+      "proglog access grants-only on --dry-run",
+      "proglog access grants-only on",
     ],
-  }))
-    .argument(
-      "<subject>",
-      "name of a user, or the subject of a certificate or token",
+  })
+    .addArgument(
+      new Argument(
+        "[state]",
+        "the new state; without it, the command prints the current one",
+      ).choices(["on", "off"] as const),
     )
-    .argument(
-      "<permission...>",
-      "ACTION:RESOURCE without *, such as consume:orders",
-      collectPermissions,
-    )
-    .action(async (subject, permissions, { json }, command) => {
-      const decisions = await withClient(
-        readClientOptions(command),
-        ({ access }) =>
-          Array.fromAsync(permissions, async (permission) => ({
-            permission: formatPermission(permission),
-            ...await access.explain({ subject, ...permission }),
-          })),
-      );
-      if (json) printJson(toPlainJson({ decisions }));
-      for (const { permission, isAllowed, reason } of json ? [] : decisions) {
-        printEscaped(
-          `${permission} is ${isAllowed ? "allowed" : "denied"}: ${reason}`,
+    .action(async (state, { json }, command) => {
+      if (state !== undefined) {
+        return await runRemoval(
+          command,
+          toChanges(state === "on" ? "put" : "remove", [GRANTS_ONLY]),
         );
       }
-      if (decisions.some(({ isAllowed }) => !isAllowed)) {
-        throw new ExitError(EXIT.needsAttention);
-      }
+      const { isGrantsOnly } = await withClient(
+        readClientOptions(command),
+        ({ access }) => access.listPage({ limit: 1 }),
+      );
+      if (json) printJson(toPlainJson({ isGrantsOnly }));
+      else printEscaped(isGrantsOnly ? "on" : "off");
     });
 }

@@ -18,6 +18,7 @@ import {
   type ClusterSnapshot,
   takeClusterSnapshot,
 } from "./cluster_snapshot.ts";
+import { listAccessNotices } from "./access_notices.ts";
 import { listClockNotices } from "./clock_notices.ts";
 import { listKafkaNotices } from "../../shared/kafka_notices.ts";
 import { useLocalAgent } from "../../shared/local_agent.ts";
@@ -53,6 +54,8 @@ interface Health {
   readonly findings: readonly Finding[];
   /** Problems of work queues. They do not affect the status of the cluster. */
   readonly queues?: readonly QueueFinding[];
+  /** Warnings about the rules of access. They do not affect the status either. */
+  readonly access?: readonly string[];
   /**
    * The snapshot from which the result was computed; undefined if no agent
    * responded.
@@ -187,10 +190,11 @@ function isReady({ status, findings }: Health): boolean {
 
 async function checkHealth(options: ClientOptions): Promise<Health> {
   const snapshot = await takeClusterSnapshot(options);
-  return {
-    ...evaluateHealth(snapshot),
-    queues: await checkQueues(snapshot, options),
-  };
+  const [queues, access] = await Promise.all([
+    checkQueues(snapshot, options),
+    listAccessNotices(snapshot, options),
+  ]);
+  return { ...evaluateHealth(snapshot), queues, access };
 }
 
 /**
@@ -228,12 +232,14 @@ const STATUS_COLORS = {
 } as const;
 
 function formatHealth(
-  { status, summary, findings, queues = [], snapshot }: Health,
+  { status, summary, findings, queues = [], access = [], snapshot }: Health,
   { json }: { readonly json: boolean },
 ): Line[] {
-  const notices = snapshot === undefined
-    ? []
-    : [...listClockNotices(snapshot), ...listKafkaNotices(snapshot.nodes)];
+  const notices = snapshot === undefined ? [] : [
+    ...listClockNotices(snapshot),
+    ...listKafkaNotices(snapshot.nodes),
+    ...access,
+  ];
   if (json) {
     return [{
       text: toSafeJson({

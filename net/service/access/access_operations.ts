@@ -6,10 +6,10 @@ import { createRequestId, toResource } from "../../access_fields.ts";
 import type {
   AccessChangeRequest,
   AccessChangeResult,
-  AccessExplanation,
+  AccessExplainRequest,
+  AccessExplainResponse,
   AccessPage,
   AccessPageRequest,
-  AccessQuery,
   AccessRecoveryRequest,
 } from "../../access_types.ts";
 import { Access } from "../../rpc/gen/proglog/v1/access_pb.ts";
@@ -30,10 +30,12 @@ import {
 } from "../guard.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { explain } from "../rules/explain.ts";
+import { listHolders } from "../rules/survey.ts";
 import type { Call } from "../types.ts";
 import { isAdministrator } from "./authority.ts";
 import { formatEntry } from "./entries.ts";
 import { listPage } from "./listing.ts";
+import { listStateNotes } from "./notes.ts";
 import { authorizeRecovery } from "./recovery.ts";
 import { AccessWriter, authorizeChange } from "./writer.ts";
 
@@ -48,7 +50,7 @@ type ReadAction = "describe" | "describe-configs";
 export interface AccessOperations {
   readonly list: UnaryOperation<AccessPageRequest, AccessPage>;
   readonly change: UnaryOperation<AccessChangeRequest, AccessChangeResult>;
-  readonly explain: UnaryOperation<AccessQuery, AccessExplanation>;
+  readonly explain: UnaryOperation<AccessExplainRequest, AccessExplainResponse>;
   readonly recover: UnaryOperation<AccessRecoveryRequest, AccessChangeResult>;
   /**
    * Returns a current snapshot of the state, including hashes, if the caller has an
@@ -94,7 +96,10 @@ export function accessOperations(dispatcher: Dispatcher): AccessOperations {
     list: onLeader<AccessPageRequest, AccessPage>(dispatcher, {
       method: method.list,
       authorize: (call, request) => authorizeRead(node.guard, call, request),
-      execute: ({ replica }, _, request) => listPage(replica.access, request),
+      execute: async (group, _, request) => ({
+        ...listPage(group.replica.access, request),
+        notes: request.includeNotes ? await listStateNotes(group) : [],
+      }),
     }),
     // The ID lets this node repeat a request that it has forwarded.
     change: (call, request) =>
@@ -102,11 +107,11 @@ export function accessOperations(dispatcher: Dispatcher): AccessOperations {
         ...request,
         requestId: request.requestId || createRequestId(node.raftGroup.random),
       }),
-    explain: onLeader<AccessQuery, AccessExplanation>(dispatcher, {
+    explain: onLeader<AccessExplainRequest, AccessExplainResponse>(dispatcher, {
       method: method.explain,
-      authorize: (call, { subject }) =>
+      authorize: (call, { subject, listHolders }) =>
         authorizeRead(node.guard, call, {
-          subject: subject || call.peer.subject,
+          subject: listHolders ? undefined : subject || call.peer.subject,
         }),
       execute: explainQuery,
     }),
@@ -153,8 +158,9 @@ function onLeader<Request, Response>(
 function authorizeRead(
   guard: Guard,
   { peer }: Call,
-  { subject, kinds = [] }: AccessPageRequest,
+  { subject, kinds = [], includeNotes }: AccessPageRequest,
 ): string {
+  if (includeNotes) guard.authorize(peer, ANY_LOG, "describe");
   if (subject && normalizeName(subject) === peer.subject) checkCredential(peer);
   else {
     const isQuotas = kinds.length === 1 && kinds[0] === "quota";
@@ -163,11 +169,11 @@ function authorizeRead(
   return ANY_LOG;
 }
 
-function explainQuery(
+async function explainQuery(
   group: RaftGroup,
   { peer }: Call,
-  query: AccessQuery,
-): AccessExplanation {
+  query: AccessExplainRequest,
+): Promise<AccessExplainResponse> {
   const subject = query.subject
     ? normalizeName(parseName(query.subject, { kind: "user" }))
     : peer.subject ?? "";
@@ -190,6 +196,14 @@ function explainQuery(
     name: kind === "log" ? parseLogName(name) : name,
     log: log && parseLogName(log.name),
   };
+  if (query.listHolders) {
+    return {
+      subject: "",
+      isAllowed: false,
+      reason: "",
+      ...await listHolders(group, resource),
+    };
+  }
   const { isAllowed, reason, grant } = explain(group, {
     subject,
     resource,

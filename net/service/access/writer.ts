@@ -34,6 +34,7 @@ import {
   checkNames,
 } from "./authority.ts";
 import { toOutcome } from "./entries.ts";
+import { type CheckedChange, listChangeNotes } from "./notes.ts";
 import { listIssued, planChanges, toKey } from "./plan.ts";
 import { listRecoveryChanges } from "./recovery.ts";
 import { hashPasswords, resolveChanges } from "./resolve.ts";
@@ -44,7 +45,10 @@ const QUEUED_CHANGES_MAX = 200_000;
 const REQUEST_WEIGHT = 50;
 const REQUEST_ID_CHARS_MAX = 64;
 
-type Result = Omit<AccessChangeResult, "unconfirmed" | "notes">;
+/** The result of an attempt, and the change that it has checked. */
+type Result = Omit<AccessChangeResult, "unconfirmed" | "notes"> & {
+  readonly checked: CheckedChange;
+};
 
 /** A queued request. */
 interface Task {
@@ -120,11 +124,15 @@ export class AccessWriter {
       }
     }).finally(() => this.#queuedWeight -= task.weight);
     this.#last = Promise.allSettled([running]);
-    const result = await running;
-    const unconfirmed = task.dryRun || result.revision === 0
-      ? []
-      : await findUnconfirmedMembers(this.#node);
-    return { ...result, unconfirmed, notes: [] };
+    const { checked, ...result } = await running;
+    // The notes are computed last, so that they delay no revocation.
+    const [unconfirmed, notes] = await Promise.all([
+      task.dryRun || result.revision === 0
+        ? []
+        : findUnconfirmedMembers(this.#node),
+      listChangeNotes(this.#node.raftGroup, checked),
+    ]);
+    return { ...result, unconfirmed, notes };
   }
 
   /** Checks and applies a request. Returns undefined if the state has changed in between. */
@@ -142,7 +150,18 @@ export class AccessWriter {
         toOutcome("unchanged", view.find(entry) ?? entry)
       );
       const issued = await listIssued({ view, results }, context);
-      return { results, issued, revision: appliedRevision, duplicate: true };
+      const checked = {
+        context,
+        changes: resolved,
+        plan: { view, effects: [] },
+      };
+      return {
+        results,
+        issued,
+        revision: appliedRevision,
+        duplicate: true,
+        checked,
+      };
     }
     if ((request.expectRevision ?? revision) !== revision) {
       throw notDone(
@@ -164,6 +183,7 @@ export class AccessWriter {
       issued,
       revision,
       duplicate: false,
+      checked: { context, changes: resolved, plan },
     };
     if (task.dryRun || plan.effects.length === 0) return result;
     // Older versions cannot decode a setting, even in a change that has no effect.

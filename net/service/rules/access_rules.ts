@@ -37,7 +37,11 @@ import {
 export type Decision =
   & { readonly isAllowed: boolean }
   & (
-    | { readonly source: "user" | "ownership" | "none" }
+    | { readonly source: "user" | "none" }
+    | {
+      readonly source: "ownership";
+      readonly basis: "creator" | "reader" | "unowned";
+    }
     | { readonly source: "grant"; readonly grant: Grant }
     | {
       readonly source: "file";

@@ -40,9 +40,13 @@ export function permits(group: RaftGroup, question: Question): boolean {
   return rules === undefined || decide(group, rules, question).isAllowed;
 }
 
-/** Returns whether a subject may perform an action, and why. */
-export function explain(group: RaftGroup, question: Question): Explanation {
-  const { rules, nodeName } = group.guard;
+/** Returns whether a subject may perform an action, and why. The rules default to the current ones. */
+export function explain(
+  group: RaftGroup,
+  question: Question,
+  rules = group.guard.rules,
+): Explanation {
+  const { nodeName } = group.guard;
   if (rules === undefined) {
     const reason = "the agent runs without access control";
     return { isAllowed: true, source: "none", reason };
@@ -61,10 +65,20 @@ export function explain(group: RaftGroup, question: Question): Explanation {
       : `line ${line.number} of ${file}: "${line.text}"`;
     return { isAllowed: true, source: "file", line: line?.number, reason };
   }
+  if (decision.source === "ownership") {
+    const reasons = {
+      creator: `${subject} created it`,
+      reader: "every reader of the log may work on its queues",
+      unowned: "nobody owns it, and its name is not reserved",
+    };
+    return {
+      isAllowed: true,
+      source: "ownership",
+      reason: reasons[decision.basis],
+    };
+  }
   const reasons = {
     user: `the user is ${rules.view.findUser(subject)?.state}`,
-    ownership:
-      `the name is not reserved, and ${subject} owns the resource or needs no grant for it`,
     none: rules.getSubject(subject).usesFile
       ? `neither a grant nor ${file} allows it`
       : "no grant allows it, and policy.csv does not apply to a recreated user",
@@ -72,7 +86,8 @@ export function explain(group: RaftGroup, question: Question): Explanation {
   return { ...decision, reason: reasons[decision.source] };
 }
 
-function decide(
+/** Decides a question with the given rules. */
+export function decide(
   group: RaftGroup,
   rules: AccessRules,
   question: Question,
@@ -112,7 +127,8 @@ function toAccess(kind: string, action: Action): Access {
   return action === "describe" || action === "delete" ? action : "manage";
 }
 
-function findResources(
+/** Returns the resources whose rules apply to a name. */
+export function findResources(
   group: RaftGroup,
   resource: Omit<Resource, "createdBy">,
 ): Resource[] {

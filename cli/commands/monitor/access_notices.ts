@@ -1,0 +1,29 @@
+/** Fetches the leader's warnings about the rules of access, for `health`. */
+import { isProglogError } from "../../../core/errors.ts";
+import { FEATURES } from "../../../core/cluster/feature_levels.ts";
+import type { ClientOptions } from "../../options/options.ts";
+import { withClient } from "../../shared/connection.ts";
+import type { ClusterSnapshot } from "./cluster_snapshot.ts";
+
+/** The timeout of the request, so that a slow leader does not stall the check. */
+const TIMEOUT_MS = 5_000;
+
+/** Returns the warnings. They do not affect the status of the cluster. */
+export async function listAccessNotices(
+  { leader, featureLevel }: ClusterSnapshot,
+  options: ClientOptions,
+): Promise<readonly string[]> {
+  const hasAccess = (featureLevel?.level ?? 0) >= FEATURES.access.level;
+  if (leader === undefined || !hasAccess) return [];
+  const timeoutMs = Math.min(options.timeoutMs, TIMEOUT_MS);
+  try {
+    const { notes } = await withClient(
+      { ...options, timeoutMs },
+      ({ access }) => access.listPage({ limit: 1, includeNotes: true }),
+    );
+    return notes;
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    return [`the rules of access were not checked: ${error.message}`];
+  }
+}

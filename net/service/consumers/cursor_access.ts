@@ -2,7 +2,12 @@
 import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
 import { parseCursorName } from "../consumer_groups/cursor_names.ts";
 import { findOwningGroup } from "../consumer_groups/native_access.ts";
-import { type Access, authorizeResource, type Resource } from "../ownership.ts";
+import {
+  type Access,
+  authorizeResource,
+  decideAccess,
+  type Resource,
+} from "../ownership.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { Caller } from "../types.ts";
 import { checkNotDenied } from "../rules/indirect_access.ts";
@@ -51,7 +56,10 @@ export function resolveNewQueue(
   }];
 }
 
-/** Throws `permission_denied` if an action that is open to all readers is denied on a cursor. */
+/**
+ * Throws `permission_denied` if an action that is open to all readers is denied on a
+ * cursor. With the setting "grants-only", no action is open, so it needs a grant.
+ */
 export function checkCursorNotDenied(
   group: RaftGroup,
   caller: Caller,
@@ -60,16 +68,24 @@ export function checkCursorNotDenied(
 ): void {
   for (const resource of resolveResources(group, cursor)) {
     checkNotDenied(group.guard, caller, resource, action);
+    if (!group.guard.rules?.view.isGrantsOnly) continue;
+    const access = action === "consume" ? "use" : action;
+    authorizeResource(group.guard, caller, { resource, access });
   }
 }
 
-/** Reports whether a denial hides a cursor or queue from a caller's listings. */
+/** Reports whether a denial, or the setting "grants-only", hides a cursor or queue from a caller. */
 export function isCursorHidden(
   group: RaftGroup,
   { subject = "" }: Caller,
   cursor: CursorRef,
 ): boolean {
   const { rules } = group.guard;
+  if (rules?.view.isGrantsOnly) {
+    return resolveResources(group, cursor).some((resource) =>
+      !decideAccess(rules, subject, resource, "describe").isAllowed
+    );
+  }
   if (!rules?.getSubject(subject).deny.length) return false;
   return resolveResources(group, cursor).some((resource) =>
     rules.findDenial(subject, resource, "describe")

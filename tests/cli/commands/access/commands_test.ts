@@ -222,6 +222,18 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
     );
     await expect(line, /applied 0 changes/);
     await expect("users show old", /allow old produce:default/);
+    await expect(
+      "health",
+      /^healthy.*policy.csv on node .* remove lines \d+, \d+, \d+\n/s,
+    );
+    await expect(
+      "access roles unassign team old --dry-run",
+      /old still has consume:default: line \d+ of policy.csv/,
+    );
+    await expect(
+      "access explain default",
+      /old +allow +consume.*role:team.*root +allow/s,
+    );
     await expect("consume", /^x/, withToken("secret-old"));
     for (const token of ["secret-leaked", "secret-gone"]) {
       await expect("servers", /./, withToken(token, 1));
@@ -259,6 +271,35 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
     assert.equal(await expect("access export", /end/), exported);
     await expect("users delete shop", /removed/);
     await expect("access apply $D/rules", /"shop" was deleted/, FAILS);
+  },
+
+  async "grants-only is previewed, exported and applied"(
+    { expect, directory },
+  ) {
+    const token = await expect(
+      "users create reader --grant consume:default",
+      /added/,
+    );
+    const [off, on] = [`${directory}/off`, `${directory}/on`];
+    await expect("consume --cursor mine --count 1", /^x/, withToken(token));
+    Deno.writeTextFileSync(off, await expect("access export", /end/));
+    const loss = /reader loses consume,admin:cursor:default:mine/;
+    await expect("access grants-only on --dry-run", loss);
+    await expect("access grants-only", /^off/);
+    await expect("access grants-only on", /added: setting grants-only/);
+    await expect(
+      "consume --cursor other --count 1",
+      /grant reader consume:cursor:default:other/,
+      withToken(token, 1),
+    );
+    Deno.writeTextFileSync(
+      on,
+      await expect("access export", /setting grants-only/),
+    );
+    await expect(`access apply ${off}`, /- setting grants-only/);
+    await expect(`access apply ${on} --json`, loss);
+    await expect("access grants-only --json", /"is_grants_only":true/);
+    await expect("access grants-only off", /removed/);
   },
 
   async "a concurrent change stops the remaining batches"({ root, expect }) {

@@ -5,6 +5,7 @@ import {
   AccessState,
   encodeAccessCommand,
 } from "../../../../core/cluster/access/access_state.ts";
+import { GRANTS_ONLY } from "../../../../core/cluster/access/types.ts";
 import { ACCESS, ENTRY_KINDS } from "../../../../core/cluster/access/codec.ts";
 import type {
   AccessChange,
@@ -344,6 +345,21 @@ Deno.test("the backup of an older client keeps the access", () => {
   }
   sections.retainLogs(() => false);
   assert.equal(sections.access.revision, 0);
+});
+
+Deno.test("a backup keeps a setting, and hides it from older clients", () => {
+  const sections = new Sections({});
+  sections.access.change(put(...ALL_KINDS, GRANTS_ONLY));
+  for (const clientLevel of [11, 13, 14]) {
+    const levels = { clusterLevel: 14, clientLevel, isGrantsOnly: true };
+    const bytes = finishSteps(encodeStateForClient(sections.encode(), levels));
+    assert.equal(splitSections(bytes).has(ACCESS), clientLevel === 14);
+    const { access, features } = decodeBackupState(bytes);
+    assert.deepEqual([listAll(access), features.level], [[
+      ...ALL_KINDS,
+      GRANTS_ONLY,
+    ], 14]);
+  }
 });
 
 Deno.test("replays reuse the decoded entries only for equal bytes", () => {

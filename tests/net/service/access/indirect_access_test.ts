@@ -105,6 +105,31 @@ Deno.test("a backup needs access to the records", async () => {
   await cluster.stop();
 });
 
+Deno.test("a denial for everyone binds only the backup of an administrator who cannot lift it", async () => {
+  const cluster = await startCluster();
+  const logId = cluster.leader.group.replica.logs.findId(name);
+  const state = rpc(Backups.method.readState, {});
+  const read = rpc(Backups.method.readRecords, {
+    ranges: [{ logId, endOffset: 3 }],
+  });
+  await setGrants(cluster, "deny * all:orders all:group:old");
+  await run(cluster, state, "alice");
+  assert.ok((await run(cluster, read, "alice")).includes(SECRET));
+  await assertDenied(cluster, rpc(Log.method.consume, { log: name }));
+  cluster.setPolicy(POLICIES[0]);
+  const operator = "allow alice admin:cluster consume:*";
+  await setGrants(cluster, operator, "deny * consume:orders produce:orders");
+  assert.ok((await run(cluster, read, "alice")).includes(SECRET));
+  await setGrants(cluster, operator, "deny * all:orders");
+  await assertDenied(
+    cluster,
+    state,
+    read,
+    rpc(Storage.method.enableArchive, {}),
+  );
+  await cluster.stop();
+});
+
 Deno.test("a denial of a partition covers requests for its topic", async () => {
   const cluster = await startCluster(withTopic);
   const request = rpc(Topics.method.delete, {

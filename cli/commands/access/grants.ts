@@ -11,7 +11,7 @@ import {
   GRANTS_ONLY,
   type Principal,
 } from "../../../core/cluster/access/types.ts";
-import { isProglogError } from "../../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { type AnyCommand, Argument, Option } from "../../options/commander.ts";
 import { PERMISSION_HELP } from "../../options/grant_option.ts";
 import {
@@ -195,7 +195,7 @@ export function grantsOnlyCommand(): AnyCommand {
         return await runRemoval(
           command,
           toChanges(state === "on" ? "put" : "remove", [GRANTS_ONLY]),
-        );
+        ).catch(explainOlderAgent);
       }
       const { isGrantsOnly } = await withClient(
         readClientOptions(command),
@@ -204,4 +204,16 @@ export function grantsOnlyCommand(): AnyCommand {
       if (json) printJson(toPlainJson({ isGrantsOnly }));
       else printEscaped(isGrantsOnly ? "on" : "off");
     });
+}
+
+/** Rethrows an error, and names its cause if an agent does not know settings. */
+function explainOlderAgent(cause: unknown): never {
+  if (!isProglogError(cause) || !cause.message.startsWith("Invalid kind")) {
+    throw cause;
+  }
+  throw new ProglogError(
+    cause.code,
+    "Cannot change grants-only: an agent runs a version before 0.8.0",
+    { cause },
+  );
 }

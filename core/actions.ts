@@ -1,5 +1,4 @@
 /** The actions that an ACL policy can permit, and the resources that it can grant. */
-import type { Grant, Membership } from "./cluster/access/types.ts";
 
 /**
  * The actions of policy.csv. "create" is checked against the name of the log to be
@@ -60,18 +59,23 @@ export interface PolicySource {
   /** The subjects that the lines name, without the roles and "*". */
   readonly subjects: ReadonlySet<string>;
   readonly roles: ReadonlySet<string>;
-  /** The lines of the policy, each with the entry that has its meaning in the default model. */
-  readonly lines: readonly {
-    readonly number: number;
-    readonly text: string;
-    readonly entry: Grant | Membership;
-  }[];
+  readonly lines: readonly PolicyLine[];
   /** Returns the line that allows a request, unless only the model can tell. */
   findLine(
     subject: string,
     object: string | ResourceName,
     action: PolicyAction,
-  ): { readonly number: number; readonly text: string } | undefined;
+  ): PolicyLine | undefined;
+}
+
+/** A line of a policy. In a line of the kind "g", `object` is the role. */
+export interface PolicyLine {
+  readonly number: number;
+  readonly text: string;
+  readonly kind: string;
+  readonly subject: string;
+  readonly object: string;
+  readonly action: string;
 }
 
 /**

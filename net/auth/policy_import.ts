@@ -1,8 +1,14 @@
 /** Converts policy.csv to replicated entries that make the same decisions. */
-import { getUseAction } from "../../core/actions.ts";
+import { getUseAction, type PolicyLine } from "../../core/actions.ts";
 import { getEntryKey } from "../../core/cluster/access/codec.ts";
 import { covers, overlaps } from "../../core/cluster/access/grant_index.ts";
 import type { Permission } from "../../core/cluster/access/notation.ts";
+import {
+  type PolicyRule,
+  toGrant,
+  toPermission,
+  toSelector,
+} from "../../core/cluster/access/policy_rules.ts";
 import type {
   AccessEntry,
   NamePattern,
@@ -10,16 +16,8 @@ import type {
 } from "../../core/cluster/access/types.ts";
 import { normalizeChange } from "../../core/cluster/access/validation.ts";
 import { isProglogError } from "../../core/errors.ts";
-import { type AclText, Authorizer, parsePolicy } from "./authorizer.ts";
-import { parseCsv } from "./csv_lines.ts";
-import {
-  explainIneffectiveRule,
-  PARTITION_OBJECT,
-  type PolicyRule,
-  toGrant,
-  toPermission,
-  toSelector,
-} from "./resource_rules.ts";
+import { type AclText, Authorizer } from "./authorizer.ts";
+import { explainIneffectiveRule, PARTITION_OBJECT } from "./resource_rules.ts";
 
 /** The number of levels of roles that Casbin follows. */
 const ROLE_DEPTH_MAX = 10;
@@ -33,12 +31,6 @@ export interface ConvertedPolicy {
   readonly problems: string[];
 }
 
-/** A line of the policy. In a "g" line, `object` is the role. */
-interface Line extends PolicyRule {
-  readonly kind: string;
-  readonly number: number;
-}
-
 /** Converts a policy. Throws `invalid_argument` if an agent would reject it. */
 export async function convertPolicy(text: AclText): Promise<ConvertedPolicy> {
   const { source } = (await Authorizer.create(text)).resources;
@@ -47,11 +39,7 @@ export async function convertPolicy(text: AclText): Promise<ConvertedPolicy> {
       "model.conf is not the default model, so grants cannot have the meaning of its lines. Keep the files, or write the grants with `proglog access grant`";
     return { entries: [], problems: [problem] };
   }
-  const numbers = parseCsv(text.policy).map(({ number }) => number);
-  const lines = parsePolicy(text.policy, { matchesPrefixes: true }).map((
-    [kind = "", subject = "", object = "", action = ""],
-    index,
-  ) => ({ kind, subject, object, action, number: numbers[index]! }));
+  const { lines } = source;
   const converter = new Converter(lines, source.roles);
   const entries = new Map<string, AccessEntry>();
   const problems: string[] = [];
@@ -74,17 +62,17 @@ export async function convertPolicy(text: AclText): Promise<ConvertedPolicy> {
 /** Converts single lines in the context of their policy. */
 class Converter {
   readonly #roles: ReadonlySet<string>;
-  readonly #linesBySubject: ReadonlyMap<string, Line[]>;
+  readonly #linesBySubject: ReadonlyMap<string, PolicyLine[]>;
   readonly #reservations: readonly ResourceSelector[];
 
-  constructor(lines: readonly Line[], roles: ReadonlySet<string>) {
+  constructor(lines: readonly PolicyLine[], roles: ReadonlySet<string>) {
     this.#roles = roles;
     this.#linesBySubject = Map.groupBy(lines, ({ subject }) => subject);
     this.#reservations = lines.filter(({ action }) => action === "create")
       .map(toSelector).filter(({ kind }) => kind !== "log");
   }
 
-  convert(line: Line): AccessEntry[] {
+  convert(line: PolicyLine): AccessEntry[] {
     const { subject, object } = line;
     const isRole = this.#roles.has(subject);
     if (line.kind === "g") {
@@ -105,7 +93,7 @@ class Converter {
   }
 
   /** Returns the reason why a line would change its meaning, if any. */
-  findProblem(line: Line): string | undefined {
+  findProblem(line: PolicyLine): string | undefined {
     const { subject, object, action } = line;
     if (line.kind === "g") {
       return this.#findDepths(object).values().some((depth) =>

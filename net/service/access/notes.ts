@@ -7,6 +7,7 @@ import {
   formatGrant,
   formatResource,
 } from "../../../core/cluster/access/notation.ts";
+import { toGrant } from "../../../core/cluster/access/policy_rules.ts";
 import {
   type AccessChange,
   type AccessEntry,
@@ -97,7 +98,12 @@ async function collectNotes(
 function* scanState(group: RaftGroup, rules: AccessRules): Search<string> {
   const imported: number[] = [];
   const claims: Grant[] = [];
-  for (const { number, text, entry } of rules.policy.resources.source.lines) {
+  const { lines, roles } = rules.policy.resources.source;
+  for (const line of lines) {
+    const { number, text, kind, subject, object } = line;
+    const entry = kind === "p"
+      ? toGrant(line, roles)
+      : { kind: "membership", subject, role: object } as const;
     if (text !== ROOT_LINE && rules.view.find(entry)) imported.push(number);
     if (isClaim(entry)) claims.push(entry);
     yield;

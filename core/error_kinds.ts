@@ -54,6 +54,7 @@ export type ErrorKind =
   | "feature_pin_flag"
   | "feature_pin_range"
   | "feature_pinned"
+  | "feature_raise_declined"
   | "feature_unconfirmed"
   | "feature_unsupported"
   | "file"

@@ -25,6 +25,8 @@ import {
   methodPath,
   toBinary,
 } from "../../net/rpc/protobuf.ts";
+import { FEATURE_LEVEL_MAX } from "../../core/call_headers.ts";
+import { parseLevel } from "../../core/cluster/feature_levels.ts";
 
 /** The header with which the page directs a call to a specific node. */
 const NODE_HEADER = "proglog-node";
@@ -111,7 +113,14 @@ export function createProxyMethods(cluster: ClusterClients): Methods {
           const client = address === undefined
             ? cluster.client
             : await cluster.getNodeClient(address);
-          return await client.proxyUnary(path, message, { isRepeatable });
+          const levelMax = call.metadata.get(FEATURE_LEVEL_MAX);
+          const featureLevelMax = levelMax === undefined
+            ? undefined
+            : parseLevel(levelMax) ?? 0;
+          return await client.proxyUnary(path, message, {
+            isRepeatable,
+            featureLevelMax,
+          });
         },
       });
     }

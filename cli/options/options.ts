@@ -168,6 +168,10 @@ export interface ClientOptions {
   readonly clusterId: string | undefined;
   /** Whether to print JSON instead of text. */
   readonly json: boolean;
+  /** Whether the command has --dry-run set. */
+  readonly isDryRun?: boolean;
+  /** Whether the command has --yes set. */
+  readonly isConfirmed?: boolean;
   /** Whether to suppress the warnings about slow or unreachable agents. */
   readonly isQuiet?: boolean;
   /**
@@ -271,6 +275,8 @@ export type ClientCommand = CommandWith<
   ClientValues & {
     trace?: Trace | undefined;
     bearer?: TokenSetting | undefined;
+    dryRun?: boolean | undefined;
+    yes?: boolean | undefined;
   }
 >;
 
@@ -298,6 +304,8 @@ export function readClientOptions(command: ClientCommand): ClientOptions {
     timeoutMs: values.timeout,
     clusterId: values.clusterId,
     json: values.json,
+    ...(values.dryRun && { isDryRun: true }),
+    ...(values.yes && { isConfirmed: true }),
     trace: values.trace,
   };
 }

@@ -12,21 +12,17 @@ import {
   type OptionValues,
 } from "../options/commander.ts";
 import { ProglogError } from "../../core/errors.ts";
-import { escapeInvisible } from "../../core/names.ts";
 import type {
   Mode,
   Plan,
   ProglogClient,
   VoterSet,
 } from "../../net/client/mod.ts";
-import { getProgramArguments } from "../../net/os/process.ts";
-import { walkAncestors } from "../../net/os/process_table.ts";
-import { isTerminal, promptLine } from "../../net/os/terminal.ts";
 import { withClient } from "./connection.ts";
 import { type ClientValues, readClientOptions } from "../options/options.ts";
 import { printEscaped, printJson, toPlainJson } from "../terminal/output.ts";
 import { formatTable } from "../text/table.ts";
-import { isInteractiveCommand } from "./interactive_command.ts";
+import { askYesOrNo, type Prompter, TERMINAL_PROMPTER } from "./prompt.ts";
 import { formatFaultTolerance, formatRecordCount } from "../text/units.ts";
 
 /** Adds --dry-run and --yes. */
@@ -72,27 +68,6 @@ function dryRunOptions() {
 export function readMode(command: CommandWith<DryRunValues>): Mode {
   return command.opts().dryRun ? "dry_run" : "do";
 }
-
-/**
- * An interface for prompting the user, so that tests can supply the replies.
- */
-export interface Prompter {
-  /** Whether a user is present to respond. */
-  readonly isInteractive: boolean;
-  /**
-   * Prints a question and returns the line that the user typed, or undefined at
-   * the end of input.
-   */
-  prompt(question: string): Promise<string | undefined>;
-}
-
-const TERMINAL_PROMPTER: Prompter = {
-  get isInteractive() {
-    return isTerminal("stdin") && isTerminal("stderr") &&
-      isInteractiveCommand(walkAncestors(), getProgramArguments());
-  },
-  prompt: promptLine,
-};
 
 /**
  * Shows the plan of a destructive change and prompts for confirmation. Throws
@@ -154,10 +129,8 @@ export async function confirm(
 ): Promise<void> {
   const { dryRun, yes } = command.opts();
   if (dryRun || yes || !prompter.isInteractive) return;
-  const lines = (await describe()).map(escapeInvisible);
-  if (lines.length === 0) return;
-  const reply = await prompter.prompt(`${lines.join("\n")} [y/N] `);
-  if (/^y(es)?$/i.test(reply?.trim() ?? "")) return;
+  const lines = await describe();
+  if (lines.length === 0 || await askYesOrNo(prompter, lines)) return;
   throw new ProglogError("cancelled", "Nothing was changed", {
     details: { kind: "not_confirmed" },
   });

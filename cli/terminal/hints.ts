@@ -144,6 +144,8 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     "`proglog feature-level` shows the level, and what each node supports",
   feature_pinned:
     "If you no longer need to roll back, remove the pin: run `proglog feature-level unpin`, or restart the agents that have --feature-level-pin without it",
+  feature_raise_declined:
+    "Enter y to confirm, or run `proglog feature-level raise` first",
   feature_unconfirmed:
     "Start these nodes, or remove them with `proglog remove NODE`",
   feature_unsupported:

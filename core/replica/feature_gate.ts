@@ -17,6 +17,7 @@ import {
   checkRequestedLevel,
   checkUnpin,
   type Feature,
+  type FeatureLevelRaise,
   FEATURES,
   findCommonLevel,
   findPin,
@@ -106,6 +107,37 @@ export class FeatureGate {
     return level <= Math.min(pin, findCommonLevel(members));
   }
 
+  /**
+   * Returns the raise that the use of a feature or a command would cause, if any. There
+   * is none if `allows` is false, or if a new cluster starts at that level anyway.
+   */
+  planRaise(use: Feature | Command): FeatureLevelRaise | undefined {
+    const { features } = this.#parts.sections;
+    if (features.level === features.supportedLevel) return undefined;
+    const feature = "bytes" in use ? this.#findFeature(use) : use;
+    if (feature === undefined || feature.level <= features.level) {
+      return undefined;
+    }
+    const previousLevel = this.#effectiveLevel;
+    const { level, version: minVersion, name } = feature;
+    if (level <= previousLevel || !this.allows(feature)) return undefined;
+    return { previousLevel, level, minVersion, feature: name, done: false };
+  }
+
+  /** Returns the feature that a command uses, if any. */
+  #findFeature(command: Command): Feature | undefined {
+    const { sections } = this.#parts;
+    if (command.section !== RESTORE) {
+      return findNameFeature(sections.logs, command) ??
+        sections.features.findFeature(command.section);
+    }
+    const preview = sections.restored.preview(command.bytes);
+    if (preview === undefined || "ok" in preview) return undefined;
+    const backup = sections.createEmpty();
+    completeUploadedState(backup, preview.state);
+    return backup.features.restoreRequirement;
+  }
+
   /** The level, or the level that a new cluster would take if it were used now. */
   get #effectiveLevel(): number {
     const { level, initialLevel, supportedLevel } =
@@ -142,13 +174,12 @@ export class FeatureGate {
    * it.
    */
   execute(command: Command): Promise<CommandResult> {
-    const { sections: { features, logs }, proposals } = this.#parts;
+    const { sections: { features }, proposals } = this.#parts;
     this.#proposeMissingLevelLabel();
     if (command.section === RESTORE) {
       return this.#runSerialized(() => this.#restore(command));
     }
-    const feature = findNameFeature(logs, command) ??
-      features.findFeature(command.section);
+    const feature = this.#findFeature(command);
     if (feature !== undefined && feature.level > features.level) {
       return this.#runSerialized(() => this.#raiseAndExecute(feature, command));
     }

@@ -14,7 +14,7 @@ import {
   optional,
   text,
 } from "../../core/text/arguments.ts";
-import { readOptions } from "../os/options.ts";
+import { readOptions, warnOnce } from "../os/options.ts";
 import type { CertificateFiles } from "../auth/certificate_files.ts";
 import type { Clock } from "../../core/env.ts";
 import type { Trace } from "../../core/trace.ts";
@@ -37,6 +37,10 @@ import {
 import { CredentialSource } from "./credential_source.ts";
 import type { ClientDial } from "./connections.ts";
 import type { Locate } from "./routing.ts";
+import {
+  describeLevelRaise,
+  type FeatureLevelRaise,
+} from "../../core/cluster/feature_levels.ts";
 
 /** Client options with explicit addresses and certificates. */
 export interface ConnectOptions extends ClientOptions {
@@ -92,6 +96,19 @@ export interface ClientOptions {
    */
   readonly onUnreachable?: (error: ProglogError) => void;
   /**
+   * Called when a request has raised the cluster's feature level, which ends the
+   * rollback to older versions, and when a dry run finds that it would. By default the
+   * client emits a process warning. Agents before 0.8.0 do not report a raise.
+   */
+  readonly onFeatureLevelRaise?: (raise: FeatureLevelRaise) => void;
+  /**
+   * Called before a request raises the feature level. It rejects to fail the request.
+   * @internal
+   */
+  readonly confirmFeatureLevelRaise?: (
+    raise: FeatureLevelRaise,
+  ) => Promise<void>;
+  /**
    * Returns the W3C `traceparent` of the caller's current span. It is called
    * for each request, and agents with tracing enabled record their spans as its
    * children.
@@ -120,6 +137,10 @@ const CLIENT_OPTION_CHECKS = {
   messageBytesMax: optional(limit),
   clusterId: optional(nonEmptyText),
   onUnreachable: optional(callback<(error: ProglogError) => void>()),
+  onFeatureLevelRaise: optional(callback<(raise: FeatureLevelRaise) => void>()),
+  confirmFeatureLevelRaise: optional(
+    callback<(raise: FeatureLevelRaise) => Promise<void>>(),
+  ),
   traceparent: optional(callback<() => string | undefined>()),
   onDial: optional(callback<() => void>()),
   trace: optional((value) => value as Trace),
@@ -185,6 +206,8 @@ export function createClient(clientOptions: ClientOptions = {}): ProglogClient {
     timeoutMs,
     reconnectTimeoutMs: options.timeoutMs ?? Infinity,
     clusterId: options.clusterId,
+    onFeatureLevelRaise: options.onFeatureLevelRaise ?? warnOfLevelRaise,
+    confirmFeatureLevelRaise: options.confirmFeatureLevelRaise,
     clock,
     scheduler: createScheduler(),
     random: createRandom(),
@@ -197,6 +220,12 @@ export function createClient(clientOptions: ClientOptions = {}): ProglogClient {
       trace: options.trace ??
         (options.traceparent && createPropagatingTrace(options.traceparent)),
     }),
+  });
+}
+
+function warnOfLevelRaise(raise: FeatureLevelRaise): void {
+  warnOnce(`a request ${describeLevelRaise(raise)}`, {
+    code: "PROGLOG_FEATURE_LEVEL",
   });
 }
 

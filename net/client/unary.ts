@@ -50,6 +50,8 @@ export interface CallPolicy {
    * half of the timeout on another agent.
    */
   readonly failsOverToLeader?: boolean;
+  /** The highest feature level to which the call may raise the cluster. Defaults to any. */
+  readonly featureLevelMax?: number | undefined;
   /** Called with the address of the agent before each attempt. */
   readonly onAttempt?: (address: string) => void;
   /** Called with the error of each attempt that was sent. */

@@ -21,6 +21,8 @@ import type {
   LeaderTransport,
 } from "./leader_transport.ts";
 import { type RetryEnvironment, RetryState } from "./retries.ts";
+import type { FeatureLevelRaise } from "../../core/cluster/feature_levels.ts";
+import { reportRaise } from "./level_raise.ts";
 
 /** Whether the leader is this node or another one. */
 export type LeaderLocation =
@@ -150,8 +152,15 @@ export class Forwarder {
       throw deadlineError();
     }
     const clusterId = this.leaders.clusterId ?? "";
+    const onLevelRaise = (raise: FeatureLevelRaise): void =>
+      reportRaise(call, raise);
     const send = (call: ForwardedCall): Promise<Response> =>
-      connection.unary(method, task.request, { call, clusterId, deadlineMs });
+      connection.unary(method, task.request, {
+        call,
+        clusterId,
+        deadlineMs,
+        onLevelRaise,
+      });
     const { authorize } = task;
     if (authorize === undefined) return await send(call);
     return await sendWhileAuthorized(call, { accessWatcher, authorize, send });

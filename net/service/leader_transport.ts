@@ -5,13 +5,14 @@
 import type { ProglogError } from "../../core/errors.ts";
 import type { ApiMethod } from "../rpc/types.ts";
 import type { Call } from "./types.ts";
+import type { FeatureLevelRaise } from "../../core/cluster/feature_levels.ts";
 
 /**
  * The parts of a call that forwarding needs. It may represent a batch of calls.
  */
 export type ForwardedCall = Pick<
   Call,
-  "trace" | "peer" | "metadata" | "deadlineMs" | "signal"
+  "trace" | "peer" | "metadata" | "trailers" | "deadlineMs" | "signal"
 >;
 
 /** The context of a forwarded request. */
@@ -27,6 +28,8 @@ export interface ForwardOptions {
    * deadline.
    */
   readonly deadlineMs: number | undefined;
+  /** Called if the response of a unary request reports a raise of the feature level. */
+  readonly onLevelRaise?: (raise: FeatureLevelRaise) => void;
 }
 
 /** A pool of connections to other nodes. All failures are `ProglogError`s. */

@@ -211,7 +211,7 @@ export interface GroupReplica {
    */
   readonly featureGate: Pick<
     FeatureGate,
-    "status" | "allows" | "require" | "raise" | "pin" | "unpin"
+    "status" | "allows" | "planRaise" | "require" | "raise" | "pin" | "unpin"
   >;
   /** The clock for every decision that something has expired. */
   readonly expiryClock: GuardedClock;

@@ -49,12 +49,17 @@ export interface Call {
   /** The method or route, for logs and traces: "/log.v1.Log/Produce". */
   readonly path: string;
   /**
-   * The request headers. The service reads only the trace context and the
-   * cluster ID from them.
+   * The request headers. The service reads only the trace context, the
+   * cluster ID and the limit on the feature level from them.
    */
   readonly metadata: {
     get(name: string): string | undefined;
     getAll(name: string): readonly string[];
+  };
+  /** The trailers of the response, if the protocol has any. Reading creates them. */
+  readonly trailers?: {
+    get(name: string): string | undefined;
+    set(name: string, value: string): unknown;
   };
   /** The span of the request, if it is sampled. */
   trace?: Trace;

@@ -5,6 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { createClient } from "../../net/client/mod.ts";
+import { TestCluster } from "../cli/support/cluster.ts";
 import { allOf, LINUX, succeeds, testWith } from "../support/requirements.ts";
 import { program, until, Workspace } from "./support/process.ts";
 
@@ -111,11 +112,48 @@ testWith(
     }),
 );
 
-/** Types `line` into `shell`, answers a prompt with "n", and returns the output. */
+testWith(
+  REQUIREMENTS,
+  "a command asks an interactive user before it raises the feature level",
+  async () => {
+    const settings = { featureLevelPin: 3 };
+    await using cluster = await TestCluster.start(settings);
+    await cluster.stop();
+    settings.featureLevelPin = undefined;
+    await cluster.resume();
+    const env = {
+      CONFIG_DIR: cluster.directory,
+      PROGLOG_ADDR: cluster.address,
+      PROGLOG_INSECURE: "true",
+      SHELL: "/bin/sh",
+    };
+    const run = async (shell: string, reply: string) => {
+      const screen = await runInTerminal(shell, "", { env }, reply);
+      const { level } = (await cluster.client.status()).featureLevel;
+      return [
+        screen.includes("[y/N]"),
+        screen.includes("command raised"),
+        level,
+      ];
+    };
+    const create = `${PROGRAM} topics create orders --partitions 2`;
+    assert.deepEqual(await run(create, "n"), [true, false, 3]);
+    assert.deepEqual(await run(create, "y"), [true, true, 5]);
+    const script = `${cluster.directory}/enqueue.sh`;
+    await Deno.writeTextFile(
+      script,
+      `${PROGRAM} produce --idempotency-key k a\n`,
+    );
+    assert.deepEqual(await run(`sh ${script}`, "n"), [false, true, 11]);
+  },
+);
+
+/** Types `line` into `shell`, answers a prompt with `reply`, and returns the output. */
 async function runInTerminal(
   shell: string,
   line: string,
   options: Deno.CommandOptions,
+  reply = "n",
 ) {
   await using child = new Deno.Command("script", {
     ...options,
@@ -138,10 +176,10 @@ async function runInTerminal(
     if (line !== "") await type(`${line}; exit`);
     await until(
       "the command prompts or exits",
-      () => hasExited || screen.includes(PROMPT),
+      () => hasExited || screen.includes("[y/N]"),
       60_000,
     );
-    if (!hasExited) await type("n");
+    if (!hasExited) await type(reply);
     await until("the shell exits", () => hasExited, 60_000);
     await reading;
     return screen;

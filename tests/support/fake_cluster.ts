@@ -87,6 +87,7 @@ export function fakeGroup(): GroupReplica {
     features: sections.features,
     featureGate: {
       status: { ...sections.features.current, pin: undefined },
+      planRaise: () => undefined,
       require: reject,
       raise: reject,
       pin: reject,

@@ -36,6 +36,7 @@ import {
 } from "../../options/options.ts";
 import { addDryRunOption, readMode } from "../../shared/plan.ts";
 import { printResult } from "./change.ts";
+import { createLevelRaiseHooks } from "../../shared/connection.ts";
 
 /** A new credential: a token to print, or the files of a certificate. */
 interface NewCredential {
@@ -80,6 +81,10 @@ export function recoverCommand(): AnyCommand {
         tls: getNodeCertificate(options.tlsCaFile, issuer),
         timeoutMs: options.timeout,
         clusterId: options.clusterId,
+        ...createLevelRaiseHooks({
+          json: options.json,
+          isDryRun: options.dryRun,
+        }),
       });
       const result = await client.access.recover({
         subject,

@@ -66,7 +66,7 @@ function checkLog(
   selection: LogSelection,
 ): string | undefined {
   const { contents: { sections: { topics } }, status } = context;
-  const { log, name } = selection;
+  const { log } = selection;
   const labels = createLabels(context, selection);
   if (Object.keys(labels).length > LOG_LABELS_MAX) {
     return `it needs more than ${LOG_LABELS_MAX} labels during the restore`;
@@ -85,6 +85,15 @@ function checkLog(
   if (log.largestRecordBytes > bytesMax) {
     return `it has a record of ${log.largestRecordBytes} bytes, and the target's --record-bytes-max allows ${bytesMax}`;
   }
+  return listLogFeatures(context, selection)
+    .map((feature) => checkFeature(status, feature)).find(Boolean);
+}
+
+/** Returns the features that the target needs for a log, without its queues. */
+export function listLogFeatures(
+  { contents: { sections: { topics } } }: Pick<SelectionContext, "contents">,
+  { log, name }: LogSelection,
+): Feature[] {
   const topic = topics.find(log.name);
   const partitionCount = topic?.logIds.length ?? 1;
   const hasGaps = mayHaveGaps(log);
@@ -92,9 +101,7 @@ function checkLog(
     hasGaps && { ...FEATURES.packs, name: "logs with gaps" },
     (partitionCount > 1 || (topic?.configs.size ?? 0) > 0) && FEATURES.topics,
     findFeature({ name, newName: name, partitionCount, hasGaps }),
-  ].map((feature) => feature ? checkFeature(status, feature) : undefined).find(
-    Boolean,
-  );
+  ].filter((feature) => typeof feature === "object");
 }
 
 /** Returns the reason why the target cannot use a feature, if there is one. */

@@ -21,6 +21,7 @@ import {
   checkTables,
   findObstacles,
   formatObstacle,
+  listLogFeatures,
   skipObstacles,
   unsupportedError,
 } from "./check_selection.ts";
@@ -49,7 +50,7 @@ import {
 } from "./retention_report.ts";
 import { type BackupInput, formatContents, openBackup } from "./backup.ts";
 import { isArchiveRestore } from "../../shared/archive_restore.ts";
-import { withClient } from "../../shared/connection.ts";
+import { previewLevelRaise, withClient } from "../../shared/connection.ts";
 import {
   addClientOptions,
   type ClientOptions,
@@ -296,6 +297,11 @@ async function restoreAll(
       });
     }
     const status = await client.status();
+    if (isDryRun) {
+      previewLevelRaise(status, [
+        contents.sections.features.restoreRequirement,
+      ]);
+    }
     const risks = await forecastBackup(input, logs, status);
     const isPausable = (): boolean => canPauseRetention(status);
     const paused = isDryRun ? undefined : await listPaused(client);
@@ -436,6 +442,12 @@ async function runSelection(
   options: RestoreInput & Omit<RestoreLogsOptions, "onRecords">,
 ): Promise<RetentionReport> {
   const { selections, status, isDryRun } = options;
+  if (isDryRun) {
+    previewLevelRaise(
+      status,
+      selections.flatMap((selection) => listLogFeatures(options, selection)),
+    );
+  }
   const paused = isDryRun ? undefined : await withProgress(
     countRecords(selections.map(({ log }) => log)),
     (onRecords) => restoreLogs({ ...options, onRecords }),

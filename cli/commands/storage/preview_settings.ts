@@ -4,6 +4,8 @@ import type { ClientOptions } from "../../options/options.ts";
 import { printJson, printLine, toPlainJson } from "../../terminal/output.ts";
 import { takeClusterSnapshot } from "../monitor/cluster_snapshot.ts";
 import { formatSettings, requireClusterStorage } from "./storage_status.ts";
+import { previewLevelRaise } from "../../shared/connection.ts";
+import { FEATURES } from "../../../core/cluster/feature_levels.ts";
 
 /** A range of times to which the archive can no longer restore after a change. */
 interface LostHistory {
@@ -16,7 +18,9 @@ export async function previewSettings(
   options: ClientOptions,
   change: Partial<StorageSettings>,
 ): Promise<void> {
-  const storage = requireClusterStorage(await takeClusterSnapshot(options));
+  const snapshot = await takeClusterSnapshot(options);
+  const storage = requireClusterStorage(snapshot);
+  previewLevelRaise(snapshot, [FEATURES.packs]);
   const settings = { ...storage.settings, ...change };
   const lostHistory = findLostHistory(storage, change);
   if (options.json) {

@@ -3,6 +3,7 @@
  * forwards them to the cluster with the user's credentials.
  */
 import type { Batch } from "./messages.ts";
+import { FEATURE_LEVEL_MAX } from "../../../core/call_headers.ts";
 
 /** A failed call, with the error code and message from the cluster. */
 export class CallError extends Error {
@@ -21,6 +22,8 @@ interface CallOptions {
    */
   readonly node?: string;
   readonly signal?: AbortSignal;
+  /** Whether the user has agreed that the call raises the feature level. */
+  readonly mayRaiseLevel?: boolean;
 }
 
 function post(method: string, request: object, options: CallOptions) {
@@ -30,6 +33,7 @@ function post(method: string, request: object, options: CallOptions) {
     headers: {
       "content-type": "application/json",
       ...(options.node === undefined ? {} : { "proglog-node": options.node }),
+      ...(options.mayRaiseLevel ? {} : { [FEATURE_LEVEL_MAX]: "0" }),
     },
     signal: options.signal ?? null,
   });
@@ -37,7 +41,7 @@ function post(method: string, request: object, options: CallOptions) {
 
 /**
  * Makes a unary call and returns the response. Throws a `CallError` if the call
- * fails.
+ * fails. The user must confirm a call that raises the feature level.
  */
 export async function call<Result>(
   method: string,
@@ -46,8 +50,17 @@ export async function call<Result>(
 ): Promise<Result> {
   const response = await post(method, request, options);
   if (response.ok) return await response.json();
-  throw await readError(response);
+  const error = await readError(response);
+  const raise = LEVEL_RAISE_PATTERN.exec(error.message)?.[1];
+  if (raise === undefined || !confirm(`This change ${raise}. Continue?`)) {
+    throw error;
+  }
+  return await call(method, request, { ...options, mayRaiseLevel: true });
 }
+
+/** Matches the error for a call that would raise the feature level, and its description. */
+const LEVEL_RAISE_PATTERN =
+  /^Cannot run the request without confirmation: it (.+)/;
 
 /** Returns the items of all pages of a listing. `field` is the name of their list. */
 export async function listAll<Item>(

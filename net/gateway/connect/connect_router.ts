@@ -129,6 +129,11 @@ class MethodRoute implements HttpRoute {
 
   async handle(body: Uint8Array, response: HttpResponse): Promise<void> {
     const { head, method, format, codec, turnQueue } = this.#options;
+    const deadline = this.#startDeadline(response);
+    const call = new ConnectCall(head, response, {
+      ...deadline,
+      encoding: format.encoding,
+    });
     const writer = new ResponseWriter({
       path: head.path,
       format,
@@ -138,12 +143,8 @@ class MethodRoute implements HttpRoute {
       headers: this.#coding === "unknown"
         ? [[CODING_HEADERS[format.framing][1], ACCEPTED_CODINGS]]
         : [],
+      trailers: call.trailers,
       counts: method.counts,
-    });
-    const deadline = this.#startDeadline(response);
-    const call = new ConnectCall(head, response, {
-      ...deadline,
-      encoding: format.encoding,
     });
     const run = () => this.#run(body, { call, writer, response });
     await runCall(

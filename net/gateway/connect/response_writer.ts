@@ -27,6 +27,7 @@ import type { JsonCodec } from "../../rpc/json_codec.ts";
 import { grpcToHttpStatus, toJsonError } from "./connect_errors.ts";
 import type { Format } from "./formats.ts";
 import type { Scheduler } from "../../../core/env.ts";
+import type { Metadata } from "../../protocol/grpc/metadata.ts";
 
 const utf8 = new TextEncoder();
 /** The flags of the last envelope in Connect and in gRPC-Web. */
@@ -43,6 +44,8 @@ export interface ResponseWriterOptions {
   readonly counts: Pick<CallCounts, "messagesSent">;
   /** Additional response headers. */
   readonly headers: HeaderList;
+  /** The handler's trailers. Those that precede the response are sent as headers. */
+  readonly trailers: Pick<Metadata, "fields">;
 }
 
 /** Writes the HTTP response of one call. */
@@ -61,16 +64,21 @@ export class ResponseWriter implements ThrottledSink {
     this.#options = options;
   }
 
+  /** The response headers, other than those of the format. */
+  get #headers(): HeaderList {
+    return [...this.#options.headers, ...this.#options.trailers.fields()];
+  }
+
   /** Sends the response of a unary call, and ends the call. */
   sendUnary(message: Uint8Array): void {
-    const { format, response, headers } = this.#options;
+    const { format, response } = this.#options;
     if (format.framing !== "unary") {
       this.send(message);
       return this.end(undefined);
     }
     sendResponse(response, {
       status: 200,
-      headers: [["content-type", format.contentType], ...headers],
+      headers: [["content-type", format.contentType], ...this.#headers],
       body: this.#encode(message),
     });
   }
@@ -161,19 +169,19 @@ export class ResponseWriter implements ThrottledSink {
   #start(): void {
     if (this.#isStarted) return;
     this.#isStarted = true;
-    const { format, response, headers } = this.#options;
+    const { format, response } = this.#options;
     response.start(200, [
       ["content-type", format.contentType],
       ...NO_BUFFERING_HEADERS,
-      ...headers,
+      ...this.#headers,
     ]);
   }
 
   #sendHttpError(error: StatusError): void {
-    const { response, codec, headers } = this.#options;
+    const { response, codec } = this.#options;
     sendResponse(response, {
       status: grpcToHttpStatus(error),
-      headers: [["content-type", "application/json"], ...headers],
+      headers: [["content-type", "application/json"], ...this.#headers],
       body: utf8.encode(`${JSON.stringify(toJsonError(error, codec))}\n`),
     });
   }

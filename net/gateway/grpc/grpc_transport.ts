@@ -7,6 +7,7 @@ import {
   CALLER_DEADLINE,
   CLUSTER_ID,
   CREDENTIAL,
+  FEATURE_LEVEL_MAX,
   FORWARDED,
   ON_BEHALF_OF,
 } from "../../../core/call_headers.ts";
@@ -35,6 +36,8 @@ import { Log } from "../../rpc/gen/log/v1/log_pb.ts";
 import { methodPath } from "../../rpc/protobuf.ts";
 import type { ApiMethod } from "../../rpc/types.ts";
 import { formatCredential } from "../../service/credentials.ts";
+import { watchLevelRaise } from "../../rpc/level_raise.ts";
+import { parseLevel } from "../../../core/cluster/feature_levels.ts";
 
 /**
  * Maximum number of concurrent calls per connection. It is below the server's
@@ -109,7 +112,11 @@ class GrpcConnection implements LeaderConnection {
     try {
       const message = codec.encodeRequest(request);
       const callOptions = toCallOptions(options, span);
-      response = await this.#client.unary(path, message, callOptions);
+      response = await watchLevelRaise(
+        (onTrailers) =>
+          this.#client.unary(path, message, { ...callOptions, onTrailers }),
+        (raise) => options.onLevelRaise?.(raise),
+      );
     } catch (error) {
       endCallSpan(span, error);
       throw asProglogError(error);
@@ -191,6 +198,10 @@ function toCallOptions(
 ): { metadata: Metadata; signal: AbortSignal; deadlineMs?: number } {
   const metadata = forwardingMetadata(call);
   if (clusterId !== "") metadata.set(CLUSTER_ID, clusterId);
+  const levelMax = call.metadata.get(FEATURE_LEVEL_MAX);
+  if (levelMax !== undefined) {
+    metadata.set(FEATURE_LEVEL_MAX, `${parseLevel(levelMax) ?? 0}`);
+  }
   // The leader joins the caller's trace even if this node has no collector.
   const trace = span ?? call.trace ?? callerTraceContext(call);
   if (trace !== undefined) metadata.set("traceparent", trace.traceparent);

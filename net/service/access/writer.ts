@@ -23,7 +23,12 @@ import { findUnconfirmedMembers } from "../access_confirmations.ts";
 import { logNameBarrier } from "../barriers.ts";
 import { ANY_LOG, type Guard } from "../guard.ts";
 import type { Node } from "../node.ts";
-import { executeCommand, type GroupReplica } from "../replica.ts";
+import {
+  executeChange,
+  previewFeature,
+  raiseForRequest,
+} from "../level_raise.ts";
+import type { GroupReplica } from "../replica.ts";
 import type { Call, Caller } from "../types.ts";
 import {
   type ChangeContext,
@@ -185,18 +190,22 @@ export class AccessWriter {
       duplicate: false,
       checked: { context, changes: resolved, plan },
     };
-    if (task.dryRun || plan.effects.length === 0) return result;
+    if (plan.effects.length === 0) return result;
+    const scope = { replica, call };
     // Older versions cannot decode a setting, even in a change that has no effect.
-    if (resolved.some(({ entry }) => entry.kind === "setting")) {
-      await replica.featureGate.require(FEATURES.grantsOnly);
+    const hasSetting = resolved.some(({ entry }) => entry.kind === "setting");
+    if (task.dryRun) {
+      previewFeature(scope, hasSetting ? FEATURES.grantsOnly : FEATURES.access);
+      return result;
     }
+    if (hasSetting) await raiseForRequest(scope, FEATURES.grantsOnly);
     const command = encodeAccessCommand({
       revision,
       requestId,
       changes: resolved,
     });
     try {
-      const response = await executeCommand(replica, command);
+      const response = await executeChange(scope, command);
       return { ...result, revision: decodeAccessResponse(response) };
     } catch (error) {
       if (

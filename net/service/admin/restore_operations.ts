@@ -21,13 +21,19 @@ import type { Fields, Plain } from "../../rpc/types.ts";
 import { always, type ApiOperation, type Dispatcher } from "../dispatcher.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import { type RunProposal, toRunProposals } from "../records/sparse_append.ts";
-import { executeCommand, type ServedLog } from "../replica.ts";
+import type { ServedLog } from "../replica.ts";
 import type { Call } from "../types.ts";
 import { authorizeAdmin } from "./admin_access.ts";
 import {
   authorizeRestoredRecords,
   checkNoneDenied,
 } from "../rules/indirect_access.ts";
+import {
+  executeChange,
+  raiseForRequest,
+  type RequestScope,
+} from "../level_raise.ts";
+import { findDeclinedRaise } from "../../rpc/level_raise.ts";
 
 /** The steps of a restore, in their order. All of them run on the leader. */
 export interface RestoreOperations {
@@ -63,15 +69,15 @@ export function restoreOperations(dispatcher: Dispatcher): RestoreOperations {
     loadState: dispatcher.onLeader({
       ...spec,
       method: method.loadState,
-      execute: (group, _, { backupId: backup, position, bytes }) =>
-        execute(group, { kind: "part", backup, position, bytes }),
+      execute: ({ replica }, call, { backupId: backup, position, bytes }) =>
+        execute({ replica, call }, { kind: "part", backup, position, bytes }),
     }),
     begin: dispatcher.onLeader({
       ...spec,
       method: method.beginRestore,
       isAudited: always,
-      execute: (group, _, { backupId: backup, epochsBefore }) =>
-        execute(group, { kind: "begin", backup, epochsBefore }),
+      execute: ({ replica }, call, { backupId: backup, epochsBefore }) =>
+        execute({ replica, call }, { kind: "begin", backup, epochsBefore }),
     }),
     appendRecords: dispatcher.onLeader({
       ...spec,
@@ -82,33 +88,34 @@ export function restoreOperations(dispatcher: Dispatcher): RestoreOperations {
       ...spec,
       method: method.endRestore,
       isAudited: always,
-      execute: (group, _, { backupId }) => endRestore(group, backupId),
+      execute: ({ replica }, call, { backupId }) =>
+        endRestore({ replica, call }, backupId),
     }),
   };
 }
 
 async function execute(
-  { replica }: RaftGroup,
+  scope: RequestScope,
   command: RestoreCommand,
 ): Promise<Record<never, never>> {
   const bytes = encodeRestoreCommand(command);
-  await executeCommand(replica, { section: RESTORE, bytes });
-  if (command.kind === "end") await replica.restoredLogs.check();
+  await executeChange(scope, { section: RESTORE, bytes });
+  if (command.kind === "end") await scope.replica.restoredLogs.check();
   return {};
 }
 
 /** Ends a restore, after which no earlier transactional producer may continue. */
 async function endRestore(
-  group: RaftGroup,
+  scope: RequestScope,
   backup: string,
 ): Promise<Record<never, never>> {
-  const { replica } = group;
+  const { replica } = scope;
   if (replica.restored.isInProgress) {
     if (!canRequestFence(replica.logs)) {
       // From this level on, the label limits do not apply to the fence and the pause.
-      await replica.featureGate.require(FEATURES.recoveryGuards).catch(
+      await raiseForRequest(scope, FEATURES.recoveryGuards).catch(
         (error) => {
-          if (!isProglogError(error)) throw error;
+          if (!isProglogError(error) || findDeclinedRaise(error)) throw error;
         },
       );
     }
@@ -121,7 +128,7 @@ async function endRestore(
       );
     }
   }
-  return await execute(group, { kind: "end", backup });
+  return await execute(scope, { kind: "end", backup });
 }
 
 async function restoreRecords(

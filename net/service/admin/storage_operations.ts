@@ -15,7 +15,6 @@ import {
   type StreamOperation,
 } from "../dispatcher.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import { executeCommand } from "../replica.ts";
 import type { Call } from "../types.ts";
 import { adminOperation, adminStream, authorizeAdmin } from "./admin_access.ts";
 import type { AgentProcess, NodeStorage } from "./agent_process.ts";
@@ -28,6 +27,8 @@ import {
 import { rethrowStoreError } from "./archive_probe.ts";
 import { verifyArchive } from "./verify_archive.ts";
 import { authorizeExport } from "../rules/indirect_access.ts";
+import { executeChange, previewFeature, withFeature } from "../level_raise.ts";
+import { FEATURES } from "../../../core/cluster/feature_levels.ts";
 
 /** Maximum number of lost ranges in a response. */
 const LOST_RANGES_MAX = 1_000;
@@ -91,14 +92,24 @@ export function storageOperations(
         authorizeExport(node.guard, call.peer, log);
         return log;
       },
-      execute: (_, call, request: Plain<api.EnableArchiveRequest>) =>
-        enableArchive(getContext(call), request),
+      execute: ({ replica }, call, request: Plain<api.EnableArchiveRequest>) =>
+        withFeature(
+          { replica, call },
+          FEATURES.packs,
+          () => enableArchive(getContext(call), request),
+        ),
     }),
     checkArchive: dispatcher.onLeader({
       ...change,
       method: method.checkArchive,
-      execute: (_, call, request: Plain<api.EnableArchiveRequest>) =>
-        checkArchive(getContext(call), request),
+      execute: (
+        { replica },
+        call,
+        request: Plain<api.EnableArchiveRequest>,
+      ) => {
+        previewFeature({ replica, call }, FEATURES.packs);
+        return checkArchive(getContext(call), request);
+      },
     }),
     probeArchive: adminOperation(
       dispatcher,
@@ -109,7 +120,7 @@ export function storageOperations(
     forkArchive: dispatcher.onLeader({
       ...change,
       method: method.forkArchive,
-      execute: () => requireStorage(agent).fork().catch(rethrowStoreError),
+      execute: (group, call) => fork(group, getContext(call)),
     }),
     claimArchive: dispatcher.onLeader({
       ...change,
@@ -135,23 +146,13 @@ export function storageOperations(
     configure: dispatcher.onLeader({
       ...change,
       method: method.configure,
-      execute: async ({ replica }, _, request: Plain<api.ConfigureRequest>) => {
-        const change = parseStorageSettings(request.settings ?? {});
-        const command = encodeStorageCommand({ kind: "configure", change });
-        await executeCommand(replica, command);
-        return { settings: requireStorage(agent).state.settings };
-      },
+      execute: (group, call, request: Plain<api.ConfigureRequest>) =>
+        configure(group, getContext(call), request),
     }),
     erase: dispatcher.onLeader({
       ...change,
       method: method.erase,
-      execute: async ({ replica }) => {
-        await executeCommand(
-          replica,
-          requireStorage(agent).createEraseCommand(),
-        );
-        return { erasureIndex: requireStorage(agent).state.erasure.index };
-      },
+      execute: (group, call) => erase(group, getContext(call)),
     }),
     verify: adminStream(
       dispatcher,
@@ -163,6 +164,36 @@ export function storageOperations(
   };
 }
 
+function fork(
+  { replica }: RaftGroup,
+  { storage, call }: StorageContext,
+): Promise<Fields<api.ForkArchiveResponse>> {
+  return withFeature(
+    { replica, call },
+    FEATURES.archiveFork,
+    () => storage.fork().catch(rethrowStoreError),
+  );
+}
+
+async function configure(
+  { replica }: RaftGroup,
+  { storage, call }: StorageContext,
+  request: Plain<api.ConfigureRequest>,
+): Promise<Fields<api.ConfigureResponse>> {
+  const change = parseStorageSettings(request.settings ?? {});
+  const command = encodeStorageCommand({ kind: "configure", change });
+  await executeChange({ replica, call }, command);
+  return { settings: storage.state.settings };
+}
+
+async function erase(
+  { replica }: RaftGroup,
+  { storage, call }: StorageContext,
+): Promise<Fields<api.EraseResponse>> {
+  await executeChange({ replica, call }, storage.createEraseCommand());
+  return { erasureIndex: storage.state.erasure.index };
+}
+
 async function acceptLoss(
   group: RaftGroup,
   { storage, call }: StorageContext,
@@ -172,9 +203,12 @@ async function acceptLoss(
   if (log !== "" && logId === undefined) {
     throw noSuchLogError(group, log, call.peer);
   }
-  const lost = await storage.acceptLoss({ logId, dryRun }).catch(
-    rethrowStoreError,
-  );
+  const scope = { replica: group.replica, call };
+  const accept = () =>
+    storage.acceptLoss({ logId, dryRun }).catch(rethrowStoreError);
+  const lost =
+    await (dryRun ? accept() : withFeature(scope, FEATURES.lostPacks, accept));
+  if (dryRun && lost.length > 0) previewFeature(scope, FEATURES.lostPacks);
   return { lostRangeCount: lost.length, lost: lost.slice(0, LOST_RANGES_MAX) };
 }
 

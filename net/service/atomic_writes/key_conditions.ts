@@ -32,6 +32,7 @@ import {
 import type { Call } from "../types.ts";
 import { invalidTransactionError, mapParts } from "./errors.ts";
 import { waitForPublication } from "./publication.ts";
+import { raiseForRequest } from "../level_raise.ts";
 
 /** The logs that the conditions of an append cover: those that `get` searches. */
 interface Scope {
@@ -94,7 +95,8 @@ export class KeyConditions {
   /** Returns the result for each append that has key conditions, by its position. */
   async evaluate(): Promise<Map<number, KeyEvaluation>> {
     const { appends } = this.#request;
-    const { atomicWriter, featureGate } = this.#group.replica;
+    const { replica } = this.#group;
+    const { atomicWriter } = replica;
     const evaluations = new Map<number, KeyEvaluation>();
     const targets = mapParts(
       this.#request,
@@ -114,7 +116,7 @@ export class KeyConditions {
       ),
     );
     const logIds = [...new Set(targets.flatMap(({ logIds }) => logIds))];
-    await featureGate.require(FEATURES.atomicWrites);
+    await raiseForRequest({ replica, call: this.#call }, FEATURES.atomicWrites);
     await atomicWriter.flush(logIds);
     await waitForPublication(this.#group, logIds, this.#call);
     for (const { position, ...scope } of targets) {

@@ -53,6 +53,7 @@ import {
 import { KeyConditions, validateKeyConditions } from "./key_conditions.ts";
 import { waitForPublication } from "./publication.ts";
 import { countRecordBytes, getAppendAccess, Resolver } from "./resolve.ts";
+import { raiseForRequest } from "../level_raise.ts";
 
 /** The codes of the errors that are stored as the result of an idempotent request. */
 const REJECTION_CODES: ReadonlySet<ProglogError["code"]> = new Set([
@@ -271,7 +272,8 @@ class Attempt {
     try {
       this.#admitProducer();
       const command = await this.#createCommand(conditions);
-      await this.#group.replica.featureGate.require(
+      await raiseForRequest(
+        { replica: this.#group.replica, call: this.#call },
         this.#request.idempotencyKey === undefined
           ? FEATURES.atomicWrites
           : FEATURES.idempotencyKeys,

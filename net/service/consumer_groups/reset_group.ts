@@ -48,6 +48,8 @@ import {
   pauseScan,
 } from "./group_access.ts";
 import { authorizeGroup, findOwner, identifyGroup } from "./group_store.ts";
+import { previewFeature, withFeature } from "../level_raise.ts";
+import { FEATURES } from "../../../core/cluster/feature_levels.ts";
 
 type Request = Plain<api.ResetGroupRequest>;
 
@@ -98,8 +100,14 @@ export async function resetGroup(
     );
   }
   const { plan, ...totals } = planReset(raftGroup, identity, moves);
-  if (!request.dryRun) {
-    await commitMoves(raftGroup, call, { request, plan, moves });
+  const scope = { replica: raftGroup.replica, call };
+  if (request.dryRun) previewFeature(scope, FEATURES.consumerGroups);
+  else {
+    await withFeature(
+      scope,
+      FEATURES.consumerGroups,
+      () => commitMoves(raftGroup, call, { request, plan, moves }),
+    );
   }
   return {
     ...totals,
@@ -141,7 +149,15 @@ export async function shiftGroup(
     );
   }
   const { plan, ...totals } = planReset(raftGroup, identity, moves);
-  if (!request.dryRun) await commitShifts(raftGroup, { identity, plan, moves });
+  const scope = { replica: raftGroup.replica, call };
+  if (request.dryRun) previewFeature(scope, FEATURES.relativeResets);
+  else {
+    await withFeature(
+      scope,
+      FEATURES.relativeResets,
+      () => commitShifts(raftGroup, { identity, plan, moves }),
+    );
+  }
   const omittedCount = targets.length - moves.length;
   const remarks = omittedCount === 0 ? plan.remarks : [
     ...plan.remarks,

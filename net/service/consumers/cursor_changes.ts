@@ -52,6 +52,7 @@ import {
   resolvePosition,
   searchTailPosition,
 } from "./open_cursor.ts";
+import { previewFeature, withFeature } from "../level_raise.ts";
 
 /** The position, lease and lag of a cursor. */
 export type CursorInfo = Plain<Cursor>;
@@ -192,8 +193,14 @@ export async function shiftCursor(
   const from = cursor.offset;
   const destination = resolveShift(openedLog, { from, by: request.by });
   const plan = planMove(cursor, destination);
-  if (!request.dryRun) {
-    await commitShift(group, cursor, { from, to: destination.toOffset });
+  const scope = { replica: group.replica, call };
+  if (request.dryRun) previewFeature(scope, FEATURES.relativeResets);
+  else {
+    await withFeature(
+      scope,
+      FEATURES.relativeResets,
+      () => commitShift(group, cursor, { from, to: destination.toOffset }),
+    );
   }
   return { plan: planReport(plan, request) };
 }

@@ -46,6 +46,13 @@ import { planAlteration, planWholeTopic, withCursors } from "./log_plans.ts";
 import { completeDeadLetterLogRename, renameLog } from "./rename_log.ts";
 import { addTransactionRemarks } from "./transaction_remarks.ts";
 import { redactLog } from "./log_access.ts";
+import {
+  executeChange,
+  previewFeature,
+  raiseForRequest,
+  withFeature,
+} from "../level_raise.ts";
+import type { Command } from "../../../core/cluster/replicated_state.ts";
 
 /** Maximum number of partitions that one request alters concurrently. */
 const EXTENSIONS_IN_FLIGHT_MAX = 256;
@@ -116,7 +123,7 @@ export async function createLog(
   if (existingId !== undefined && isLogExpired(group.replica, existingId)) {
     await execute(group, { kind: "delete", id: existingId });
   }
-  const result = await execute(group, {
+  const result = await executeForCall(group, call, {
     kind: "create",
     name,
     createdBy: call.peer.subject ?? "",
@@ -163,9 +170,14 @@ export async function alterLog(
   const effect = findTopicEffect(group.replica, log.id, change);
   const logPlan = await planAlteration(group, call, log, change);
   const plan = { ...logPlan, remarks: [...logPlan.remarks, ...effect.remarks] };
-  if (!request.dryRun) {
+  const command = { kind: "alter", id: log.id, change } as const;
+  if (request.dryRun) {
+    const scope = { replica: group.replica, call };
+    if (setsCompaction(command)) previewFeature(scope, COMPACTION_FEATURE);
+    previewFeature(scope, toCommand(command));
+  } else {
     throwIfRejected(plan);
-    await execute(group, { kind: "alter", id: log.id, change });
+    await executeForCall(group, call, command);
     // Partitions that are added from now on inherit the change.
     await extendPartitions(group, effect);
     // The change may have completed the restore of the log.
@@ -256,8 +268,13 @@ export async function handleRename(
   const renamedId = await completeDeadLetterLogRename(group, renameOptions);
   if (renamedId !== undefined) return describeById(group, renamedId);
   const { id } = requireLog(group, call, request);
-  checkRules(group, { kind: "rename", id, name: renameOptions.newName });
-  const cold = await renameLog(group, id, renameOptions);
+  const command = { kind: "rename", id, name: renameOptions.newName } as const;
+  checkRules(group, command);
+  const cold = await withFeature(
+    { replica: group.replica, call },
+    toCommand(command),
+    () => renameLog(group, id, renameOptions),
+  );
   return cold ?? describeById(group, id);
 }
 
@@ -281,20 +298,32 @@ function describeById(group: RaftGroup, id: LogId): LogInfo {
   throw new ProglogError("not_found", "The log was deleted during the request");
 }
 
-async function execute(
+/** Executes a command that may raise the feature level, and reports that to the caller. */
+async function executeForCall(
   group: RaftGroup,
+  call: Call,
   command: LogCommand,
 ): Promise<Uint8Array> {
   checkRules(group, command);
-  if (
-    "change" in command && command.change.labels?.get(COMPACTION_LABELS.mode)
-  ) {
-    await group.replica.featureGate.require(COMPACTION_FEATURE);
-  }
-  const bytes = encodeLogCommand(command);
-  const result = await executeCommand(group.replica, { section: LOGS, bytes });
+  const scope = { replica: group.replica, call };
+  if (setsCompaction(command)) await raiseForRequest(scope, COMPACTION_FEATURE);
+  return await executeChange(scope, toCommand(command));
+}
+
+/** Executes a command that needs no feature beyond those in use. */
+async function execute(group: RaftGroup, command: LogCommand): Promise<void> {
+  checkRules(group, command);
+  await executeCommand(group.replica, toCommand(command));
   if (command.kind === "delete") group.consumers.queues.logChanged(command.id);
-  return result;
+}
+
+function toCommand(command: LogCommand): Command {
+  return { section: LOGS, bytes: encodeLogCommand(command) };
+}
+
+function setsCompaction(command: LogCommand): boolean {
+  return "change" in command &&
+    Boolean(command.change.labels?.get(COMPACTION_LABELS.mode));
 }
 
 /** Compaction happens in packs, so it needs their feature level. */

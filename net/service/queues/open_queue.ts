@@ -23,7 +23,6 @@ import {
 } from "../consumers/open_cursor.ts";
 import type { Plain } from "../../rpc/types.ts";
 import type { QueueOptions as QueueOptionsMessage } from "../../rpc/gen/proglog/v1/queues_pb.ts";
-import { executeCommand } from "../replica.ts";
 import {
   authorizeCursor,
   authorizeNewQueue,
@@ -31,6 +30,7 @@ import {
 import { checkNotGroupCursor } from "../consumer_groups/native_access.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { LeaderQueue } from "./leader_queue.ts";
+import { executeChange } from "../level_raise.ts";
 
 /** The name and the settings of a queue, as specified in a request. */
 export type QueueOptions = Plain<QueueOptionsMessage>;
@@ -103,7 +103,7 @@ export async function openQueue(
     ? resolvePosition(openedLog, position)
     : 0;
   if (isCold(offset)) return offset;
-  const response = await executeCommand(replica, {
+  const response = await executeChange({ replica, call }, {
     section: QUEUES,
     bytes: encodeQueueCommand({
       ...{ kind: "open", ...ref, ...settings },

@@ -13,7 +13,7 @@ import type { Fields, Plain } from "../../rpc/types.ts";
 import { authorizeCursor } from "../consumers/cursor_access.ts";
 import { cursorRef, openLog } from "../consumers/open_cursor.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import { executeCommand } from "../replica.ts";
+import { executeChange } from "../level_raise.ts";
 import { requireTopic } from "../topics/topic_changes.ts";
 import type { Call } from "../types.ts";
 
@@ -35,7 +35,9 @@ export async function pauseOrResumeQueue(
   const isPause = command.kind === "pause";
   const changed = selected.filter((ref) => pauses.has(ref) !== isPause).length;
   // A request without an effect must not raise the feature level.
-  if (changed > 0) await executeCommand(replica, encodePauseCommand(command));
+  if (changed > 0) {
+    await executeChange({ replica, call }, encodePauseCommand(command));
+  }
   let running = 0;
   for (const ref of pauses.select(command)) {
     const queue = consumers.queues.get(ref);

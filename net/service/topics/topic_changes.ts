@@ -44,6 +44,12 @@ import {
 import { authorizeNewPartitions } from "./partition_access.ts";
 import { findTopicClaims } from "../limits/table_claims.ts";
 import { redactTopic } from "../logs/log_access.ts";
+import {
+  executeChange,
+  executeUnlessDryRun,
+  previewFeature,
+  withFeature,
+} from "../level_raise.ts";
 
 /** The description of a topic, without its records. */
 export type TopicInfo = Pick<
@@ -96,8 +102,9 @@ export async function createTopic(
     configs,
   } as const;
   check(group, command);
+  const scope = { replica: group.replica, call };
+  await executeUnlessDryRun(scope, encodeCreation(command), request);
   if (dryRun) return preview;
-  await executeCommand(group.replica, encodeCreation(command));
   warnOfIgnoredConfigs(group, { name, configs, keys: configs.keys() });
   return describeTopic(group, requireTopic(group, name));
 }
@@ -167,7 +174,10 @@ export async function adoptTopic(
     configs: parseConfigs(configs),
   } as const;
   check(group, command);
-  await executeCommand(group.replica, encodeTopicCommand(command));
+  await executeChange(
+    { replica: group.replica, call },
+    encodeTopicCommand(command),
+  );
   return describeTopic(group, requireTopic(group, name));
 }
 
@@ -196,7 +206,8 @@ export async function growTopic(
     partitionCount,
   } as const;
   check(group, command);
-  if (!dryRun) await executeCommand(group.replica, encodeTopicCommand(command));
+  const scope = { replica: group.replica, call };
+  await executeUnlessDryRun(scope, encodeTopicCommand(command), { dryRun });
   return info;
 }
 
@@ -230,8 +241,9 @@ export async function configureTopic(
       })
       : undefined;
     try {
+      const scope = { replica: group.replica, call };
+      await executeUnlessDryRun(scope, encodeTopicCommand(command), { dryRun });
       if (!dryRun) {
-        await executeCommand(group.replica, encodeTopicCommand(command));
         // Some clients set the same values periodically.
         const changed = [...keys].filter((key) =>
           configs.get(key) !== before.get(key)
@@ -260,8 +272,12 @@ export async function deleteTopic(
   const info = redactTopic(group.guard, call.peer, describeTopic(group, topic));
   if (expectId !== 0 && expectId !== info.id) throw noSuchTopicError(name);
   check(group, { kind: "delete", logIds: topic.logIds });
-  if (dryRun) return info;
-  await tryRaiseLevel(group);
+  const scope = { replica: group.replica, call };
+  if (dryRun) {
+    previewFeature(scope, FEATURES.topics);
+    return info;
+  }
+  await withFeature(scope, FEATURES.topics, () => tryRaiseLevel(group));
   await removeTopic(group, topic);
   return info;
 }

@@ -11,7 +11,8 @@ export const KEY_MUTANTS: readonly Mutant[] = [
   }),
   mutant("compact_below_the_feature_level", SERVICE_TEST, {
     file: "net/service/logs/log_changes.ts",
-    find: "    await group.replica.featureGate.require(COMPACTION_FEATURE);\n",
+    find:
+      "  if (setsCompaction(command)) await raiseForRequest(scope, COMPACTION_FEATURE);\n",
     replace: "",
   }),
   mutant(

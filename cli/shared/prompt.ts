@@ -1,0 +1,38 @@
+/** Asks the user at a terminal to confirm a change. */
+import { escapeInvisible } from "../../core/names.ts";
+import { getProgramArguments } from "../../net/os/process.ts";
+import { walkAncestors } from "../../net/os/process_table.ts";
+import { isTerminal, promptLine } from "../../net/os/terminal.ts";
+import { isInteractiveCommand } from "./interactive_command.ts";
+
+/**
+ * An interface for prompting the user, so that tests can supply the replies.
+ */
+export interface Prompter {
+  /** Whether a user is present to respond. */
+  readonly isInteractive: boolean;
+  /**
+   * Prints a question and returns the line that the user typed, or undefined at
+   * the end of input.
+   */
+  prompt(question: string): Promise<string | undefined>;
+}
+
+/** The prompter of the process's terminal. A script is never interactive. */
+export const TERMINAL_PROMPTER: Prompter = {
+  get isInteractive() {
+    return isTerminal("stdin") && isTerminal("stderr") &&
+      isInteractiveCommand(walkAncestors(), getProgramArguments());
+  },
+  prompt: promptLine,
+};
+
+/** Prints lines that end with a question, and reports whether the user agrees. */
+export async function askYesOrNo(
+  prompter: Prompter,
+  lines: readonly string[],
+): Promise<boolean> {
+  const text = lines.map(escapeInvisible).join("\n");
+  const reply = await prompter.prompt(`${text} [y/N] `);
+  return /^y(es)?$/i.test(reply?.trim() ?? "");
+}

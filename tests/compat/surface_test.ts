@@ -83,4 +83,8 @@ Deno.test("findBreakingChanges() lets an argument become optional, but not requi
   assert.equal(countBreaks("none or one, none or more"), 0);
   assert.equal(countBreaks("none or one, one or more"), 1);
   assert.equal(countBreaks("none or one"), 1);
+  const variadic = (
+    arity: string,
+  ): SurfaceEntry[] => [["a", "arguments", `${arity} or more`]];
+  assert.deepEqual(findBreakingChanges(variadic("one"), variadic("none")), []);
 });

@@ -126,7 +126,7 @@ function isRelaxed(released: string, current: string): boolean {
   return before.length === after.length &&
     before.every((arity, index) =>
       arity === after[index] ||
-      (arity === "one or one" && after[index] === "none or one")
+      after[index] === arity.replace(/^one /, "none ")
     );
 }
 

@@ -148,6 +148,7 @@ export function listCalls(archive = "file:///archive") {
     "Access.list": { args: [{ kinds: ["user"] }] },
     "Access.listPage": { args: [{ subject }] },
     "Access.explain": { args: [rule] },
+    "Access.listHolders": { args: [rule.resource] },
     "Access.change": changeAccess([{ operation: "put", entry: role }]),
     "Access.put": changeAccess(role),
     "Access.remove": changeAccess(role),

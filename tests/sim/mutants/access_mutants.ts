@@ -120,8 +120,8 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   ),
   killedByOwnershipTest("ignore_reserved_names", "reserved queues", {
     file: "net/service/ownership.ts",
-    find: "!rules.isReserved(resource)",
-    replace: "true",
+    find: "if (!rules.isReserved(resource)) return open;",
+    replace: "return open;",
   }),
   killedByOwnershipTest(
     "create_partitions_in_the_names_of_another_team",

@@ -11,3 +11,7 @@ export const HOST_REMEDY =
 /** How to obtain the first certificates of a machine. */
 export const SETUP_REMEDY =
   "Create certificates with `proglog certs init` on the first machine of a new cluster. For an existing cluster, run `proglog invite` on the machine that has ca-key.pem";
+
+/** How to continue without the key of the CA. */
+export const LOST_KEY_REMEDY =
+  "If the key is lost, replace the CA with `proglog certs rotate-ca` on a node, as described in the runbook";

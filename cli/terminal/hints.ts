@@ -7,6 +7,7 @@ import type { ErrorCode, ProglogError } from "../../core/errors.ts";
 import type { ErrorKind } from "../../core/error_kinds.ts";
 import {
   HOST_REMEDY,
+  LOST_KEY_REMEDY,
   RENEWAL_REMEDY,
   SETUP_REMEDY,
 } from "../shared/certificate_remedies.ts";
@@ -97,9 +98,9 @@ const HINTS_BY_KIND: Readonly<Record<string, string>> = {
     `${SETUP_REMEDY}. You can also select other files with the --tls flags, or use --insecure for the agent and all commands`,
   ca_key: "Check that file and its permissions on this machine",
   "ca_key not_found":
-    `This machine cannot issue certificates. ${RENEWAL_REMEDY}. If the key is lost, replace the CA with \`proglog certs rotate-ca\`; see "The CA's key is lost" in the runbook`,
+    `This machine cannot issue certificates. ${RENEWAL_REMEDY}. ${LOST_KEY_REMEDY}`,
   "ca_key already_exists":
-    "This machine already belongs to a cluster. For new certificates, run `proglog invite` on the machine that has ca-key.pem",
+    `This machine already belongs to a cluster. For new certificates, run \`proglog invite\` on the machine that has ca-key.pem. ${LOST_KEY_REMEDY}`,
   "certificate already_exists":
     "Use --force to replace all of them; certificates signed by the old CA will stop working. To add a host instead, run `proglog certs renew --host HOST` on this machine; to add a node, run `proglog invite node HOST` here",
   certificate_host:

@@ -157,6 +157,18 @@ export function pathExists(path: string): boolean {
   return ignoreMissing(() => fs.lstatSync(path)) !== undefined;
 }
 
+/** Assigns a file or a directory to a group, and lets that group read it. */
+export function grantGroupRead(path: string, groupId: number): void {
+  withWriteErrors(path, () => {
+    const stats = fs.statSync(path);
+    fs.chownSync(path, stats.uid, groupId);
+    fs.chmodSync(
+      path,
+      stats.mode & 0o7777 | (stats.isDirectory() ? 0o050 : 0o040),
+    );
+  });
+}
+
 /** Runs a file operation, and returns undefined if the path does not exist. */
 function ignoreMissing<T>(operation: () => T): T | undefined {
   try {

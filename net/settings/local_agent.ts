@@ -39,6 +39,10 @@ export interface LocalAgent {
   readonly configDirectory: string;
   /** The ID of its cluster. Empty before it has joined one, and before version 0.8.0. */
   readonly clusterId: string;
+  /** The config file that it reads when it starts. Empty before version 0.8.0. */
+  readonly configFile: string;
+  /** Its name, data directory and addresses by config key, unless they are in that file. */
+  readonly settings: Readonly<Record<string, string>>;
   /** When the record was written, in Unix milliseconds; 0 before version 0.8.0. */
   readonly writtenMs: number;
 }
@@ -75,6 +79,8 @@ export function writeAgentRecord(
     address: formatEndpoint(agent.address),
     config_dir: resolve(configDirectory(env)),
     cluster_id: agent.clusterId,
+    config_file: agent.configFile,
+    settings: agent.settings,
     written_ms: Date.now(),
   });
   let failure: unknown;
@@ -153,6 +159,11 @@ export async function findLocalTarget(
   );
 }
 
+/** Returns the running agents of this machine. */
+export function listLocalAgents(env: Environment): Promise<LocalAgent[]> {
+  return filterRunning(readAgentRecords(env));
+}
+
 function readAgentRecords(env: Environment): LocalAgent[] {
   const agents = listRuntimeDirectories(env).flatMap((directory) =>
     (tryListNames(directory) ?? [])
@@ -184,8 +195,9 @@ function tryListNames(directory: string): string[] | undefined {
 }
 
 function parseRecord(text: string): LocalAgent | undefined {
+  const record = parseObject(text);
   const { name, listens_at, address, config_dir, cluster_id, written_ms } =
-    parseObject(text);
+    record;
   const listenAddress = parseEndpoint(`${listens_at}`);
   const advertisedAddress = parseEndpoint(`${address}`);
   return listenAddress === undefined || advertisedAddress === undefined
@@ -196,6 +208,12 @@ function parseRecord(text: string): LocalAgent | undefined {
       address: advertisedAddress,
       configDirectory: `${config_dir}`,
       clusterId: `${cluster_id ?? ""}`,
+      configFile: `${record["config_file"] ?? ""}`,
+      settings: Object.fromEntries(
+        Object.entries(record["settings"] ?? {}).map((
+          [key, value],
+        ) => [key, `${value}`]),
+      ),
       writtenMs: Number(written_ms) || 0,
     };
 }

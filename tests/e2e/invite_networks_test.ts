@@ -77,6 +77,9 @@ testWith(
         "log1 10.0.0.1:8400",
         "log1.other.test 10.0.0.2:8400",
       ]);
+      await machines.interrupt("log1");
+      await startAgent(machines, "log1", "proglog agent");
+      await untilLogged(machines, "log1", /10.0.0.1:9092/);
 
       for (const step of [1, 2, 3]) {
         await machines.run("log2", ": > /var/log/proglog");

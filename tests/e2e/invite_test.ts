@@ -68,8 +68,9 @@ testWith(
       await untilLogged(machines, "log2", /reloaded the certificates/);
 
       await Promise.all(
-        ["log2", "log3"].map((name) => machines.interrupt(name)),
+        ["log1", "log2", "log3"].map((name) => machines.interrupt(name)),
       );
+      await startAgent(machines, "log1", "proglog agent");
       await startAgent(
         machines,
         "log2",
@@ -92,5 +93,47 @@ testWith(
         await machines.run("log4", "! proglog consume 2>&1"),
         /shop/,
       );
+
+      await replaceLostCa(machines);
+      assert.equal(
+        await machines.run("log4", "proglog consume --log orders"),
+        "hello\n",
+      );
     }),
 );
+
+/** Follows the runbook on log2 after the loss of log1, which had the CA's key. */
+async function replaceLostCa(machines) {
+  assert.match(
+    await machines.run("log2", "! proglog invite node log1.example.net 2>&1"),
+    /If the key is lost, replace the CA with `proglog certs rotate-ca`/,
+  );
+  const [begin, sign, finish] = (await readShellBlocks("runbook.md"))
+    .get("Certificates").slice(-3);
+  const run = (commands) => machines.run("log2", `. ./token\n${commands}`);
+  const reloading = async (change) => {
+    for (const name of ["log2", "log3"]) {
+      await machines.run(name, ": > /var/log/proglog");
+    }
+    await change();
+    for (const name of ["log2", "log3"]) {
+      await untilLogged(machines, name, /reloaded the certificates/);
+    }
+  };
+  const inviteAgain = `proglog invite node log3.example.net 10.0.0.3
+    proglog invite client shop
+    scp log3.invite log3: && ssh log3 proglog invite accept log3.invite
+    scp shop.invite log4: && ssh log4 proglog invite accept shop.invite
+    rm *.invite`;
+  await reloading(() =>
+    machines.run(
+      "log2",
+      `${begin.replace("NODE", "log1")}
+      echo "export PROGLOG_AUTH_TOKEN=$PROGLOG_AUTH_TOKEN" > token
+      ssh log3 'cat > .proglog/ca.pem' < .proglog/ca.pem
+      ssh log4 'cat > .proglog/contexts/shop/ca.pem' < .proglog/ca.pem`,
+    )
+  );
+  await reloading(() => run(sign + inviteAgain));
+  await reloading(() => run(finish + inviteAgain));
+}

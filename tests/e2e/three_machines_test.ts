@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import { overlayMounts, systemdAnalyze } from "../interop/programs.ts";
 import { allOf, testWith } from "../support/requirements.ts";
+import { follow } from "./support/invitations.ts";
 import { Machines } from "./support/machines.ts";
 import { readShellBlocks } from "./support/page_commands.ts";
 import { until } from "./support/process.ts";
@@ -13,6 +14,8 @@ import { until } from "./support/process.ts";
 const INITIAL_NODES = ["log1", "log2", "log3"];
 /** A command that changes to the directory of the unpacked release. */
 const RELEASE = "cd /srv/proglog\n";
+/** A command that selects the CA of the first service. */
+const ON_SERVICE = "export CONFIG_DIR=/etc/proglog\n";
 
 /**
  * The simulated machines, and the commands from the two documentation pages.
@@ -55,15 +58,6 @@ async function loadCommands(page: string): Promise<Site["runbook"]> {
     blocks.get(heading) ?? assert.fail(`${page} has no "${heading}"`);
 }
 
-/**
- * Replaces log1's bind address in the documented commands with the address of
- * the named machine.
- */
-function onMachine(name: string, commands = ""): string {
-  const address = name.replace("log", "10.0.0.");
-  return commands.replace(/(bind-addr:? )10\.0\.0\.1:/, `$1${address}:`);
-}
-
 async function startManually({ machines, deployment }: Site): Promise<void> {
   const [make = "", copy = "", agent = "", use = ""] = deployment(
     "Three machines",
@@ -80,20 +74,44 @@ async function startManually({ machines, deployment }: Site): Promise<void> {
   }
 }
 
-async function installServices({ machines, deployment }: Site): Promise<void> {
-  const [install, certificates = "", start] = deployment("systemd");
-  // Start as a fresh installation would, with certificates on log1 only.
-  for (const name of ["log2", "log3"]) {
-    await machines.run(name, "rm -r .proglog");
-  }
-  for (const name of INITIAL_NODES) await machines.run(name, RELEASE + install);
-  await machines.run("log1", certificates);
+/** Invites a machine, or renews its certificates, and lets root run commands there. */
+async function invite({ machines, deployment }: Site, name: string) {
+  const [, , copy = ""] = deployment("systemd");
+  await follow(
+    machines,
+    `${ON_SERVICE}proglog invite node ${name}.example.net`,
+  );
+  await machines.run("log1", copy.replace("log2", name));
+}
+
+async function installServices(site: Site): Promise<void> {
+  const { machines, deployment } = site;
+  const [install, start = ""] = deployment("systemd");
   for (const name of INITIAL_NODES) {
-    await machines.run(name, onMachine(name, start));
+    await machines.run(name, `rm -r .proglog\n${RELEASE}${install}`);
   }
+  await machines.run("log1", start);
+  for (const name of ["log2", "log3"]) await invite(site, name);
+  const asService = "setpriv --reuid proglog --regid proglog --clear-groups";
+  await machines.run("log1", `! ${asService} test -r /etc/proglog/ca-key.pem`);
+  await machines.run(
+    "log2",
+    "test ! -e .proglog -a ! -e /etc/proglog/ca-key.pem",
+  );
+  assert.match(
+    await machines.run(
+      "log1",
+      `${ON_SERVICE}proglog invite node log2.example.net --out /tmp/again
+      chmod a+r /tmp/again; unset CONFIG_DIR
+      ! HOME=/tmp/home ${asService} proglog invite accept /tmp/again 2>&1`,
+    ),
+    /runs proglog as a systemd service. Run this command as root/,
+  );
   await untilVoters(machines, INITIAL_NODES);
   assert.equal(await machines.run("log1", "proglog produce one"), "0\n");
   assert.equal(await machines.run("log2", "proglog consume"), "one\n");
+  const members = await machines.run("log1", "proglog members --json");
+  for (const n of [1, 2, 3]) assert.ok(members.includes(`10.0.0.${n}:9092`));
 }
 
 async function checkHealth({ machines, runbook }: Site): Promise<void> {
@@ -103,11 +121,13 @@ async function checkHealth({ machines, runbook }: Site): Promise<void> {
   }
 }
 
-async function renew({ machines, deployment, runbook }: Site): Promise<void> {
-  const [, copy = ""] = deployment("systemd");
-  for (const commands of [...runbook("Certificates"), copy]) {
-    await machines.run("log1", commands);
+async function renew(site: Site): Promise<void> {
+  const { machines, runbook } = site;
+  for (const name of INITIAL_NODES) {
+    await machines.run(name, ": > /var/log/proglog");
   }
+  await machines.run("log1", ON_SERVICE + runbook("Certificates")[0]);
+  for (const name of ["log2", "log3"]) await invite(site, name);
   const countReloads = "grep -c 'reloaded the certificates' /var/log/proglog";
   for (const name of INITIAL_NODES) {
     await until(`${name} reloads its certificates`, async () => {
@@ -125,15 +145,15 @@ async function upgrade({ machines, runbook }: Site): Promise<void> {
 }
 
 /** Destroys log3, adds log4 and removes log3. Then log2 leaves the cluster. */
-async function replace({ machines, deployment, runbook }: Site): Promise<void> {
-  const [install, , start] = deployment("systemd");
-  const [add = "", leave = ""] = runbook("Add, replace, move");
+async function replace(site: Site): Promise<void> {
+  const { machines, deployment, runbook } = site;
+  const [install] = deployment("systemd");
+  const [leave = ""] = runbook("Add, replace, move");
   const [remove = ""] = runbook("A node is down");
   await machines.destroy("log3");
   assert.equal(await machines.run("log2", "proglog produce three"), "2\n");
   await machines.run("log4", RELEASE + install);
-  await machines.run("log1", add);
-  await machines.run("log4", onMachine("log4", start));
+  await invite(site, "log4");
   await untilVoters(machines, [...INITIAL_NODES, "log4"]);
   await machines.run("log1", remove.replaceAll("NODE", "log3"));
   await untilVoters(machines, ["log1", "log2", "log4"]);

@@ -127,11 +127,9 @@ async function documentedConfig(): Promise<string> {
   const page = await Deno.readTextFile(
     join(INTEROP_DIRECTORY, "../../docs/deployment.md"),
   );
-  const [, text = ""] = /agent\.yaml <<END\n([^]*?)END/.exec(page) ?? [];
-  assert.match(text, /^bind-addr: 10.*^bootstrap-expect: 3$.*^join: \[log1/ms);
-  const port = await freePort();
-  return text.replace(/(?<=^bind-addr: ).*$/m, `127.0.0.1:${port}`)
-    .replace(/(?<=^kafka-addr: ).*$/m, "127.0.0.1:0")
-    .replace(/(?<=^join: ).*$/m, `localhost:${port}`)
-    .replace(/(?<=^bootstrap-expect: ).*$/m, "1");
+  const [, text = ""] = /echo '(.*)' > \S+agent\.yaml/.exec(page) ?? [];
+  assert.match(text, /^kafka-addr: /);
+  return `${text.replace(/ .*/, " 127.0.0.1:0")}
+bind-addr: 127.0.0.1:${await freePort()}
+`;
 }

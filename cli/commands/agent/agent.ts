@@ -2,6 +2,7 @@
  * `proglog agent`: runs a node until it receives a stop signal, fails or leaves
  * the cluster. SIGHUP reloads the settings.
  */
+import { resolve } from "node:path";
 import { getEnv, onSignal, type Signal } from "../../../net/os/process.ts";
 import { isTerminal } from "../../../net/os/terminal.ts";
 import {
@@ -31,6 +32,8 @@ import {
 } from "./agent_options.ts";
 import { resolveAgentAddresses, withStartHint } from "./agent_start.ts";
 import { joinByInvitation } from "../invite/agent_join.ts";
+import { readNodeSettings } from "../invite/node_settings.ts";
+import { defaultConfigFile } from "../../../net/settings/sources.ts";
 import { zeroRetentionWarnings } from "../../options/limit_options.ts";
 import { chooseDataDirectory } from "../../options/data_directory.ts";
 import { writeAgentRecord } from "../../../net/settings/local_agent.ts";
@@ -102,7 +105,9 @@ async function runAgent(
     throw withStartHint(error, options);
   });
   handleReloadSignal = () => reloadSettings(command, { agent, logger });
-  let unregister = registerLocalAgent(options, agent, logger);
+  const register = () =>
+    registerLocalAgent(agent, { command, options, logger });
+  let unregister = register();
   try {
     const { failure, leftCluster, joinedCluster } = agent;
     // If the agent fails, this throws and skips the graceful stop, during which
@@ -110,7 +115,7 @@ async function runAgent(
     const ended = Promise.race([stopSignal, failure, leftCluster]);
     if (await Promise.race([ended, joinedCluster]) === undefined) {
       // The first record may lack the ID of the cluster.
-      unregister = registerLocalAgent(options, agent, logger);
+      unregister = register();
     }
     const cause = await ended;
     logger.info(LOG_MESSAGES.stopping, { cause });
@@ -126,9 +131,12 @@ async function runAgent(
  * function that unregisters it. A failure is logged and otherwise ignored.
  */
 function registerLocalAgent(
-  options: AgentOptions,
   agent: Agent,
-  logger: Logger,
+  { command, options, logger }: {
+    readonly command: AgentCommand;
+    readonly options: AgentOptions;
+    readonly logger: Logger;
+  },
 ): () => void {
   const { nodeName: name, dataDirectory, rpcAddress: { host } } = options;
   const address = requireEndpoint(agent.address);
@@ -141,6 +149,10 @@ function registerLocalAgent(
         listenAddress,
         address,
         clusterId: agent.clusterId,
+        configFile: resolve(
+          command.opts().configFile ?? defaultConfigFile(getEnv),
+        ),
+        settings: readNodeSettings(command),
       },
       getEnv,
     );
@@ -160,12 +172,12 @@ function registerLocalAgent(
 function listenForSignals(
   onReload: () => void,
 ): { stopSignal: Promise<Signal> } & Disposable {
-  const { promise, resolve } = Promise.withResolvers<Signal>();
+  const stop = Promise.withResolvers<Signal>();
   const unlisten = onSignal(["SIGINT", "SIGTERM", "SIGHUP"], (signal) => {
     if (signal === "SIGHUP" && !isTerminal("stderr")) onReload();
-    else resolve(signal);
+    else stop.resolve(signal);
   }, { handlesIgnoredHangup: !isTerminal("stderr") });
-  return { stopSignal: promise, [Symbol.dispose]: unlisten };
+  return { stopSignal: stop.promise, [Symbol.dispose]: unlisten };
 }
 
 /**

@@ -13,6 +13,8 @@ import { getHostName } from "../../../net/os/process.ts";
 import { findSourceAddress } from "../../../net/os/routes.ts";
 import { printNotice } from "../../terminal/output.ts";
 import { formatCommand } from "../../text/command_line.ts";
+import type { UnsavedSettings } from "./node_settings.ts";
+import { SERVICE_PATHS } from "./service.ts";
 import { inviteError, type Survey, type SurveyedNode } from "./survey.ts";
 
 /** Matches wildcard and link-local addresses, which a node cannot advertise. */
@@ -94,17 +96,23 @@ function chooseLocalAddress(
 }
 
 /**
- * Returns the live nodes with the addresses that they have after the returned steps.
+ * Returns the live nodes with the addresses that they have after the returned steps,
+ * and the settings with which this machine's node must start from now on.
  * `destinations` are the addresses of the invited machine, if they are known.
  */
 export function planRestarts(
-  { nodes, connection }: Pick<Survey, "nodes" | "connection">,
+  { nodes, local, connection }: Pick<Survey, "nodes" | "local" | "connection">,
   { via, destinations }: {
     readonly via: string | undefined;
     readonly destinations: readonly string[];
   },
-): { readonly nodes: SurveyedNode[]; readonly steps: Step[] } {
+): {
+  readonly nodes: SurveyedNode[];
+  readonly steps: Step[];
+  readonly unsaved: UnsavedSettings | undefined;
+} {
   const steps: Step[] = [];
+  let unsaved: UnsavedSettings | undefined;
   const moved = nodes.filter(({ isAlive }) => isAlive).map((node) => {
     const routable = [node.gossip, node.rpc].find(({ host }) =>
       !isLoopback(host)
@@ -122,9 +130,18 @@ export function planRestarts(
       ...(kafka && kafka !== node.kafka &&
         { "kafka-addr": formatWildcard(kafka) }),
     };
-    if (Object.keys(flags).length > 0 || connection === undefined) {
+    const isLocal = node.name === local?.name;
+    if (isLocal && !isLoopback(host)) {
+      unsaved = { ...local, settings: { ...local.settings, ...flags } };
+    }
+    const machine = routable?.host ?? getHostName();
+    const isMoved = Object.keys(flags).length > 0;
+    if (isMoved && isLocal && local.configFile === SERVICE_PATHS.configFile) {
+      const action = "as root, restart the service, which listens on loopback";
+      steps.push({ machine, action, command: "systemctl restart proglog" });
+    } else if (isMoved || connection === undefined) {
       steps.push({
-        machine: routable?.host ?? getHostName(),
+        machine,
         action: connection === undefined
           ? "start the agent, keeping its other flags"
           : `stop the agent ${node.name}, which listens on loopback, and restart it, keeping its other flags`,
@@ -136,7 +153,7 @@ export function planRestarts(
   if (via !== undefined && !moved.some(({ rpc }) => rpc.host === via)) {
     printNotice("--via has no effect: the agents keep their addresses");
   }
-  return { nodes: moved, steps };
+  return { nodes: moved, steps, unsaved };
 }
 
 /** Returns the listen address for all interfaces of an endpoint's IP version. */

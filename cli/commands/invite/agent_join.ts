@@ -1,10 +1,6 @@
 /** `proglog agent --join FILE`: installs an invitation before the agent starts. */
 import { join, resolve } from "node:path";
-import {
-  formatEndpoint,
-  parseEndpoint,
-  requireEndpoint,
-} from "../../../core/address.ts";
+import { parseEndpoint, requireEndpoint } from "../../../core/address.ts";
 import {
   configDirectory,
   SECURITY_FILES,
@@ -23,6 +19,7 @@ import {
 import { acceptNode, readSavedSeeds } from "./accept_node.ts";
 import { acceptError } from "./certificates.ts";
 import { isInvitationPath, readInvitation } from "./invitation.ts";
+import { readNodeSettings } from "./node_settings.ts";
 
 /**
  * Installs the invitation in --join, if there is one, and replaces it with its seeds.
@@ -69,7 +66,7 @@ export async function joinByInvitation(
       configDirectory: directory,
       configFile,
       dataDirectory,
-      settings: readOverrides(command),
+      settings: readNodeSettings(command),
     });
     seeds.push(...invitation.seeds);
     logger.info("accepted the invitation: delete the file, which is a secret", {
@@ -118,23 +115,6 @@ function rejectConflicts(command: AgentCommand, certFile: string): void {
   for (const [flag, isSet] of Object.entries(conflicts)) {
     if (isSet) command.error(`${flag} cannot be used with an invitation`);
   }
-}
-
-/** Returns the name and addresses that the user has chosen for the node. */
-function readOverrides(command: AgentCommand): Record<string, string> {
-  const { nodeName, bindAddr, advertiseAddr, kafkaAddr } = command.opts();
-  return {
-    ...(optionSource(command, "nodeName") !== "default" &&
-      { "node-name": nodeName }),
-    ...(optionSource(command, "kafkaAddr") !== "default" && {
-      "kafka-addr": kafkaAddr === "none"
-        ? kafkaAddr
-        : formatEndpoint(kafkaAddr),
-    }),
-    ...(advertiseAddr && { "advertise-addr": formatEndpoint(advertiseAddr) }),
-    ...(optionSource(command, "bindAddr") !== "default" &&
-      { "bind-addr": formatEndpoint(bindAddr) }),
-  };
 }
 
 /** Applies the settings that were saved after the command had read its config file. */

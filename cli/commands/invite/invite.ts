@@ -33,16 +33,24 @@ import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import { formatCommand } from "../../text/command_line.ts";
 import { type Parsed, parseWholeNumber } from "../../text/units.ts";
 import { acceptClient } from "./accept_client.ts";
-import { acceptNode } from "./accept_node.ts";
+import { acceptNode, type NodeTarget } from "./accept_node.ts";
 import { readServerHosts } from "./certificates.ts";
 import {
   describeSecret,
   encodeInvitation,
   INVITED_NAME,
+  type NodeInvitation,
   readInvitation,
 } from "./invitation.ts";
+import { saveNodeSettings } from "./node_settings.ts";
 import type { Prepared } from "./prepare.ts";
 import { registerClient } from "./register.ts";
+import {
+  installForService,
+  isForService,
+  SERVICE_PATHS,
+  START_SERVICE,
+} from "./service.ts";
 import { inviteError } from "./survey.ts";
 
 /** Creates the `proglog invite` command. */
@@ -78,7 +86,7 @@ function nodeCommand(): AnyCommand {
       const { prepareNode } = await import("./prepare.ts");
       const prepared = await prepareNode(cmd, { ...options, hosts });
       writeInvitation(prepared);
-      printInstructions(prepared, options);
+      await finishInvitation(prepared, options);
     });
 }
 
@@ -101,7 +109,7 @@ function clientCommand(): AnyCommand {
           throw error;
         },
       );
-      printInstructions(
+      await finishInvitation(
         { ...prepared, notes: [...notes, ...prepared.notes] },
         options,
       );
@@ -146,10 +154,16 @@ function writeInvitation({ invitation, path }: Prepared): void {
   writeAtomically({ path, text, mode: PRIVATE_MODE });
 }
 
-function printInstructions(
-  { invitation, path, steps, notes }: Prepared,
+/** Saves the settings of this machine's agent, and prints the remaining steps. */
+async function finishInvitation(
+  prepared: Prepared,
   { json }: { readonly json: boolean },
-): void {
+): Promise<void> {
+  const { invitation, path, steps, unsaved } = prepared;
+  const notes = [
+    ...unsaved ? await saveNodeSettings(unsaved) : [],
+    ...prepared.notes,
+  ];
   const { kind, name } = invitation;
   const warning = describeSecret(invitation);
   if (json) {
@@ -168,7 +182,6 @@ function printInstructions(
 }
 
 const NODE_RESULTS = {
-  installed: "On this machine, start the node with `proglog agent`.",
   renewed: "A running agent reloads them within a few seconds.",
   unchanged: "Nothing was replaced: they are from this or a later invitation.",
 } as const;
@@ -195,35 +208,40 @@ function acceptCommand(): AnyCommand {
       if (!INVITED_NAME.test(name)) {
         cmd.error("invalid --name: use up to 128 letters, digits and ._@-");
       }
-      const directory = configDirectory(getEnv);
-      const configFile = options.configFile ?? defaultConfigFile(getEnv);
-      const target = { configDirectory: directory, configFile, name };
+      const isService = kind === "node" && options.configFile === undefined &&
+        isForService(getEnv);
+      const target = isService ? SERVICE_PATHS : {
+        configDirectory: configDirectory(getEnv),
+        configFile: options.configFile ?? defaultConfigFile(getEnv),
+      };
+      const { configDirectory: directory, configFile } = target;
       const print = (fields: object, lines: readonly string[]): void =>
         options.json
           ? printJson({ kind, name, ...fields })
           : lines.forEach(printEscaped);
       if (kind === "node") {
         if (options.name) cmd.error("--name is only for a client's invitation");
-        const formerHosts = readServerHosts(directory);
-        const result = await acceptNode(invitation, {
-          ...target,
-          dataDirectory: options.dataDir ??
-            chooseDataDirectory(getEnv).directory,
-        });
-        const dropped = formerHosts.difference(readServerHosts(directory));
-        if (dropped.size > 0) {
-          printNotice(
-            `the certificate no longer names ${
-              [...dropped].join(", ")
-            }. If clients reach this node by such a host, add it to \`proglog invite node\` on the machine that has ca-key.pem`,
-          );
-        }
+        const dataDirectory = options.dataDir ??
+          (isService
+            ? SERVICE_PATHS.dataDirectory
+            : chooseDataDirectory(getEnv).directory);
+        const install = () =>
+          installNode(invitation, { ...target, dataDirectory });
+        const result =
+          await (isService ? installForService(install) : install());
         return print({ directory, result }, [
           `The certificates of the node ${name} are in ${directory}.`,
-          NODE_RESULTS[result],
+          result === "installed"
+            ? `On this machine, start the node with \`${
+              isService ? START_SERVICE : "proglog agent"
+            }\`.`
+            : NODE_RESULTS[result],
         ]);
       }
-      const { paths, isDefault } = await acceptClient(invitation, target);
+      const { paths, isDefault } = await acceptClient(invitation, {
+        ...target,
+        name,
+      });
       const use = formatCommand("context use", [name]);
       print({ current: isDefault, files: paths }, [
         `Saved the context ${name} in ${configFile}.`,
@@ -234,4 +252,24 @@ function acceptCommand(): AnyCommand {
         `Properties for librdkafka: ${paths.librdkafka}`,
       ]);
     });
+}
+
+/** Calls `acceptNode`, and warns about the hosts that a renewal has dropped. */
+async function installNode(
+  invitation: NodeInvitation,
+  target: NodeTarget,
+): ReturnType<typeof acceptNode> {
+  const formerHosts = readServerHosts(target.configDirectory);
+  const result = await acceptNode(invitation, target);
+  const dropped = formerHosts.difference(
+    readServerHosts(target.configDirectory),
+  );
+  if (dropped.size > 0) {
+    printNotice(
+      `the certificate no longer names ${
+        [...dropped].join(", ")
+      }. If clients reach this node by such a host, add it to \`proglog invite node\` on the machine that has ca-key.pem`,
+    );
+  }
+  return result;
 }

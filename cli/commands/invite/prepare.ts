@@ -32,6 +32,8 @@ import {
   isInvitationPath,
   type NodeInvitation,
 } from "./invitation.ts";
+import type { UnsavedSettings } from "./node_settings.ts";
+import { SERVICE_PATHS, START_SERVICE } from "./service.ts";
 import {
   coverAddress,
   inviteError,
@@ -54,6 +56,8 @@ export interface Prepared<Contents extends Invitation = Invitation> {
   readonly path: string;
   readonly steps: readonly Step[];
   readonly notes: readonly string[];
+  /** The settings to save for this machine's agent once the invitation is written. */
+  readonly unsaved: UnsavedSettings | undefined;
 }
 
 /** Prepares the invitation of a machine. For a member, it renews the certificates. */
@@ -73,7 +77,7 @@ export async function prepareNode(
     addresses.includes(host) && !isLoopback(host)
   );
   const others = survey.nodes.filter((node) => node !== member);
-  const { nodes, steps } = planRestarts(
+  const { nodes, steps, unsaved } = planRestarts(
     survey,
     { via: options.via, destinations: addresses },
   );
@@ -107,9 +111,15 @@ export async function prepareNode(
   const path = options.out ?? `${name}.invite`;
   const machine = hosts.find((host) => isIP(host) !== 0) ?? hosts[0]!;
   const isRunning = member?.isAlive === true;
-  steps.push(...planNodeSteps({ path, machine, isRunning }), planCheck(nodes));
-  const notes = isRunning ? [] : listNodeNotes(nodes.length + 1);
-  return { invitation, path, steps, notes };
+  const isService = survey.local?.configFile === SERVICE_PATHS.configFile;
+  steps.push(
+    ...planNodeSteps({ path, machine, isRunning, isService }),
+    planCheck(nodes),
+  );
+  const notes = isRunning
+    ? []
+    : [...listNodeNotes(nodes.length + 1), describeCaKey(directory)];
+  return { invitation, path, steps, notes, unsaved };
 }
 
 /** Returns the first address of a machine that can exchange gossip with the nodes. */
@@ -163,10 +173,12 @@ function chooseName(
 }
 
 function planNodeSteps(
-  { path, machine, isRunning }: {
+  { path, machine, isRunning, isService }: {
     readonly path: string;
     readonly machine: string;
     readonly isRunning: boolean;
+    /** Whether this machine runs the systemd service, which the other should do too. */
+    readonly isService: boolean;
   },
 ): Step[] {
   const file = basename(path);
@@ -174,24 +186,29 @@ function planNodeSteps(
   const source = quoteForShell(/^-|^[^/]*:/.test(path) ? `./${path}` : path);
   const target = isIP(machine) === 6 ? `'[${machine}]:'` : `${machine}:`;
   const seed = isInvitationPath(file) ? file : `./${file}`;
-  return [
-    {
-      machine: getHostName(),
-      action: "move the file to the invited machine",
-      command: `scp ${source} ${target} && rm ${source}`,
-    },
-    isRunning
-      ? {
-        machine,
-        action: "renew the certificates of the running agent",
-        command: formatAccept(path),
-      }
-      : {
-        machine,
-        action: "start the agent, and then delete the file",
-        command: formatCommand("agent", [], { join: seed }),
-      },
-  ];
+  const move = {
+    machine: getHostName(),
+    action: "move the file to the invited machine",
+    command: `scp ${source} ${target} && rm ${source}`,
+  };
+  if (isRunning) {
+    const action = `${
+      isService ? "as root, " : ""
+    }renew the certificates of the running agent`;
+    return [move, { machine, action, command: formatAccept(path) }];
+  }
+  if (isService) {
+    const action =
+      "as root, after you have installed the unit, start the service";
+    return [move, {
+      machine,
+      action,
+      command: `${formatAccept(path)} && ${START_SERVICE}`,
+    }];
+  }
+  const action = "start the agent, and then delete the file";
+  const command = formatCommand("agent", [], { join: seed });
+  return [move, { machine, action, command }];
 }
 
 function planCheck(nodes: readonly SurveyedNode[]): Step {
@@ -212,6 +229,11 @@ function formatAccept(path: string): string {
   return `${formatCommand("invite accept", [file])} && rm ${
     quoteForShell(file)
   }`;
+}
+
+function describeCaKey(directory: string): string {
+  const path = join(directory, SECURITY_FILES.ca.key);
+  return `The CA's key exists only on this machine, in ${path}. Keep a copy offline: invitations and renewals need it.`;
 }
 
 function listNodeNotes(nodeCount: number): string[] {
@@ -239,7 +261,7 @@ export async function prepareClient(
   const directory = configDirectory(getEnv);
   const issuer = readCa(directory);
   const survey = await surveyCluster(command);
-  const { nodes, steps } = planRestarts(
+  const { nodes, steps, unsaved } = planRestarts(
     survey,
     { via, destinations: [] },
   );
@@ -254,11 +276,12 @@ export async function prepareClient(
   if (brokers.length === 0) {
     brokers.push(...nodes.map(({ rpc }) => ({ ...rpc, port: KAFKA_PORT })));
     notes.push(
-      `For Kafka clients, restart the agent on every node with --kafka-addr ${
+      `For Kafka clients, add \`kafka-addr: ${
         formatWildcard(brokers[0]!)
-      }.`,
+      }\` to the config file of every node, and restart its agent.`,
     );
   }
+  notes.push(describeCaKey(directory));
   const caFile = join(directory, SECURITY_FILES.ca.certificate);
   const invitation: ClientInvitation = {
     kind: "client",
@@ -275,5 +298,6 @@ export async function prepareClient(
     action: "after you have moved the file there, create the context",
     command: formatAccept(path),
   });
-  return { invitation, path, steps, notes, connection: survey.connection };
+  const { connection } = survey;
+  return { invitation, path, steps, notes, unsaved, connection };
 }

@@ -2,7 +2,7 @@
  * Collects what an invitation must say about the cluster: from a running agent, or from
  * the data directory if the agent of this machine is stopped.
  */
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Endpoint, parseEndpoint } from "../../../core/address.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
@@ -28,7 +28,11 @@ import { getEnv, getHostName } from "../../../net/os/process.ts";
 import { findSourceAddress } from "../../../net/os/routes.ts";
 import { KeyOperation } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { DEFAULT_ADDRESS } from "../../../net/settings/connection.ts";
-import { findLocalTarget } from "../../../net/settings/local_agent.ts";
+import {
+  findLocalTarget,
+  listLocalAgents,
+} from "../../../net/settings/local_agent.ts";
+import { defaultConfigFile } from "../../../net/settings/sources.ts";
 import { probeAddress } from "../../../net/settings/probe.ts";
 import {
   certificateHosts,
@@ -45,6 +49,7 @@ import { getLoadedConfig } from "../../options/settings.ts";
 import { withClient } from "../../shared/connection.ts";
 import { printNotice } from "../../terminal/output.ts";
 import { isSignedBy, readInstalled } from "./certificates.ts";
+import type { UnsavedSettings } from "./node_settings.ts";
 
 const RELOAD_POLL_MS = 250;
 
@@ -62,6 +67,8 @@ export interface Survey {
   readonly clusterId: string;
   /** The nodes, with those that are alive first. */
   readonly nodes: readonly SurveyedNode[];
+  /** The node of this machine, if it has one with a config file of its own. */
+  readonly local: (UnsavedSettings & { readonly name: string }) | undefined;
   /** The options for further requests, or undefined if the agent is stopped. */
   readonly connection: ClientOptions | undefined;
   /** Returns the gossip keys with the primary first, or undefined if gossip.key applies. */
@@ -86,6 +93,7 @@ export async function surveyCluster(command: ClientCommand): Promise<Survey> {
       return await withClient(connection, async (client) => ({
         nodes: await listNodes(client),
         clusterId: requireCluster(client.clusterId),
+        local: await findLocalNode(client.clusterId),
         connection,
         readGossipKeys: () => withClient(connection, listGossipKeys),
       }));
@@ -125,6 +133,17 @@ export async function coverAddress(
   reissueServer({ directory, out, hosts, notAfterMs: Date.parse(validTo) });
   printNotice(`added this machine's address ${host} to ${path}`);
   return true;
+}
+
+async function findLocalNode(
+  clusterId: string | undefined,
+): Promise<Survey["local"]> {
+  const agents = await listLocalAgents(getEnv);
+  const node = agents.find((agent) => agent.clusterId === clusterId);
+  const isShared = agents.some((other) =>
+    other !== node && other.configFile === node?.configFile
+  );
+  return isShared ? undefined : node;
 }
 
 function findCaFile(): string {
@@ -167,25 +186,34 @@ function surveyStoppedAgent(command: ClientCommand): Survey {
     chooseDataDirectory(getEnv).directory;
   const clusterId = readIdentity({ disk: createDisk(), directory })?.clusterId;
   const hasAddresses = [...config?.keys() ?? []].some((key) =>
-    /^(bind|rpc|advertise)-|^kafka-addr$/.test(key)
+    /^(rpc|advertise)-/.test(key)
   );
   const hasPeers = pathExists(join(directory, KNOWN_PEERS_FILE));
-  // Without the agent, only the addresses of a single node with defaults are known.
+  // Without the agent, only the addresses of a single node with simple settings are known.
   if (!clusterId || hasAddresses || hasPeers) {
     throw inviteError(
       "no agent is running on this machine. Start it with `proglog agent`, or select another machine's agent with --addr",
     );
   }
+  const gossip = parseEndpoint(read("bind-addr")) ??
+    { ...DEFAULT_ADDRESS, port: DEFAULT_ADDRESS.port + 1 };
+  const kafka = parseEndpoint(read("kafka-addr"));
   const node: SurveyedNode = {
     name: read("node-name") || getHostName(),
     isAlive: true,
-    gossip: { ...DEFAULT_ADDRESS, port: DEFAULT_ADDRESS.port + 1 },
-    rpc: DEFAULT_ADDRESS,
-    kafka: undefined,
+    gossip,
+    rpc: { ...DEFAULT_ADDRESS, host: gossip.host },
+    kafka: kafka && /^(0\.0\.0\.0|::)$/.test(kafka.host)
+      ? { ...kafka, host: gossip.host }
+      : kafka,
   };
+  const configFile = resolve(
+    command.opts().configFile ?? defaultConfigFile(getEnv),
+  );
   return {
     clusterId,
     nodes: [node],
+    local: { name: node.name, configFile, settings: {} },
     connection: undefined,
     readGossipKeys: () =>
       Promise.resolve(readGossipKeys(join(directory, KEYRING_FILE))?.keys),

@@ -32,5 +32,6 @@ stop() {
 case "$*" in
   "enable --now proglog" | "start proglog") start ;;
   "stop proglog") stop ;;
+  "restart proglog") stop && start ;;
   *) echo "systemctl $*: unsupported command" >&2 && exit 1 ;;
 esac

@@ -57,7 +57,6 @@ import type { Steps } from "../../../core/timing/steps.ts";
 import { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import type { GroupReplica } from "../replica.ts";
 import type { LeaderTerm } from "../leader_term.ts";
-import type { RaftGroupOptions } from "../raft_group.ts";
 import { CoordinatorBudget } from "./coordinator_budget.ts";
 
 export type { GroupDescription, GroupError };
@@ -82,7 +81,10 @@ export interface CoordinatorOptions extends GroupHost {
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly scheduler: Scheduler;
   readonly random: Random;
-  readonly warn?: RaftGroupOptions["warn"];
+  /** Logs a warning for the operator. */
+  readonly warn?:
+    | ((message: string, fields: { group: string }) => void)
+    | undefined;
   /** Returns the timing of a group of the consumer protocol. The default is `CONSUMER_TIMING`. */
   readonly consumerTiming?: (groupId: string) => ConsumerTiming;
 }

@@ -38,6 +38,7 @@ import {
   route,
 } from "./route.ts";
 import { initTransactionalProducer } from "./transactions.ts";
+import { mayOvertakeRetries } from "./workarounds/librdkafka.ts";
 
 /** The values of `acks`: none, the leader, and all replicas. */
 const VALID_ACKS: readonly number[] = [0, 1, -1];
@@ -98,6 +99,7 @@ async function produce(
       transactionalId: request.transactionalId ?? undefined,
       decode: createDecoder(context),
       getScope,
+      mayOvertakeRetries: () => mayOvertakeRetries(call.connection),
     }));
   const topics = toTopics(call, request, outcomes);
   if (!isAcknowledged) {

@@ -14,9 +14,8 @@ import type { PartitionName } from "./partition_lookup.ts";
 /** Maximum number of temporary blocks of a connection. */
 const BLOCKS_MAX = 10_000;
 /**
- * The time after a failure from which a blocked batch closes the connection. A producer
- * that has a permanent backlog, or has given up the failed batch, could otherwise never
- * write to the partition.
+ * The time after an error response from which a blocked batch closes the connection.
+ * A producer with a permanent backlog could otherwise never write to the partition.
  */
 export const BLOCK_MAX_MS = 5_000;
 /**

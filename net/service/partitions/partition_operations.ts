@@ -134,7 +134,7 @@ function writeOperation(
     };
     let outcomes: Promise<Outcome<Written>[]>;
     try {
-      outcomes = lane.track(Promise.all(await propose(call, task)));
+      outcomes = lane.track(Promise.all(await propose(call, task)), arrival);
     } catch (cause) {
       const error = withOutcome(toFailure(cause), "not_done");
       for (const write of request.writes) recordFailure(task, write, error);

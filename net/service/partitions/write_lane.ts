@@ -7,22 +7,21 @@
  * 2. A batch behind a retriable failure gets a retriable error, never a sequence error.
  *    librdkafka responds to a sequence error by bumping its epoch, and sends every batch
  *    of unknown outcome again under the new one, which no broker can deduplicate.
+ *    A gap is real only if the producer starts again and still omits the missing batch.
  * 3. A failure does not close the connection. KafkaJS requests metadata on it, and keeps
  *    its old metadata for five minutes if that request is lost.
- * 4. The protocol does not mark retries, so only a new connection proves that a producer
- *    has started again. The connection therefore closes when 1 or 2 would reject a batch
- *    that may be a retry. Only a leader gets that far, so no client needs new metadata.
+ * 4. Without sequence numbers, only a new connection proves that a producer has started
+ *    again. The connection therefore closes when 1 would reject a batch that may be a
+ *    retry. Only a leader gets that far, so no client needs new metadata then.
  *
- * For example, a node rejects batch 5 and then becomes the leader. Batch 6 is in flight,
- * and gets the same error. The producer sends 5 and 6 again, and both are stored. If it
- * has given up 5, then 6 fails until the connection closes, and gets its sequence error
- * on the next one.
+ * For example, a node rejects batch 5 and then becomes the leader. Batches 6 and 7 are
+ * in flight, and get the same error. The producer sends 5, 6 and 7 again, and all are
+ * stored. If it has given up 5, it starts again with 6, which gets a sequence error.
  */
 import type { Clock } from "../../../core/env.ts";
-import type { ProglogError } from "../../../core/errors.ts";
+import { ProglogError } from "../../../core/errors.ts";
 import { isLogName } from "../../../core/names.ts";
 import {
-  BLOCK_MAX_MS,
   blockedError,
   type Failure,
   PartitionBlocks,
@@ -31,6 +30,8 @@ import type { PartitionName } from "./partition_lookup.ts";
 
 /** Maximum number of rejected batches that a connection remembers. */
 const REJECTIONS_MAX = 10_000;
+/** Sequence numbers wrap at this count. */
+const SEQUENCE_COUNT = 2 ** 31;
 
 /** The idempotent producer of a batch. */
 export interface BatchProducer {
@@ -45,17 +46,14 @@ export interface AddressedBatch extends PartitionName {
   readonly producer: BatchProducer | undefined;
 }
 
-/** A retriable failure, and the monotonic time at which it occurred. */
-interface TimedFailure extends Failure {
-  readonly atMs: number;
-}
-
 /** The batches that an idempotent producer has failed to append to one partition. */
 interface Rejection {
   /** The first sequence number that was rejected. */
   readonly sequence: number;
-  /** The latest failure after which the producer retries, if any. */
-  failure: TimedFailure | undefined;
+  /** The sequence number of the last batch that has arrived or failed. */
+  lastSequence: number;
+  /** The failure of the latest request that the producer will retry, if any. */
+  failure: Failure | undefined;
 }
 
 /**
@@ -66,19 +64,15 @@ export class WriteLane {
   /** The requests that wait for the lock. The connection bounds their number. */
   readonly #waiting: (() => void)[] = [];
   #isLocked = false;
-  readonly #clock: Clock;
   /** The rejections that no later batch has resolved, by producer, epoch and partition. */
   readonly #rejections = new Map<string, Rejection>();
-  /** The latest failure that did not fit into `#rejections`. It applies to every producer. */
-  #overflow: TimedFailure | undefined;
   readonly blocks: PartitionBlocks;
-  /** The requests that are proposed and not yet complete. */
-  readonly #inFlight = new Set<Promise<unknown>>();
+  /** The requests that are proposed and not yet complete, with their arrival numbers. */
+  readonly #inFlight = new Map<Promise<unknown>, number>();
   /** The value of `Logs.nameChangeCount` for the requests in flight. */
   #nameChangeCount = 0;
 
   constructor(clock: Clock) {
-    this.#clock = clock;
     this.blocks = new PartitionBlocks(clock);
   }
 
@@ -104,8 +98,8 @@ export class WriteLane {
   }
 
   /** Tracks a proposed request until it completes, and returns its result. */
-  async track<T>(request: Promise<T>): Promise<T> {
-    this.#inFlight.add(request);
+  async track<T>(request: Promise<T>, arrival: number): Promise<T> {
+    this.#inFlight.set(request, arrival);
     try {
       return await request;
     } finally {
@@ -121,7 +115,7 @@ export class WriteLane {
   drainIfNamesChanged(nameChangeCount: number): Promise<unknown> | undefined {
     if (nameChangeCount === this.#nameChangeCount) return undefined;
     this.#nameChangeCount = nameChangeCount;
-    return Promise.allSettled(this.#inFlight);
+    return Promise.allSettled(this.#inFlight.keys());
   }
 
   /**
@@ -130,14 +124,35 @@ export class WriteLane {
    */
   markRejected(batch: AddressedBatch, failure?: Failure): void {
     if (batch.producer === undefined || !isLogName(batch.topic)) return;
-    const timed = failure && { ...failure, atMs: this.#clock.monotonicMs() };
-    const key = toKey(batch);
-    const rejection = this.#rejections.get(key);
-    if (rejection !== undefined) rejection.failure = timed ?? rejection.failure;
-    else if (this.#rejections.size < REJECTIONS_MAX) {
-      const sequence = batch.producer.baseSequence;
-      this.#rejections.set(key, { sequence, failure: timed });
-    } else this.#overflow = timed ?? this.#overflow;
+    const rejections = this.#rejections;
+    const [key, sequence] = [toKey(batch), batch.producer.baseSequence];
+    const rejection = rejections.get(key);
+    if (rejection === undefined) {
+      if (rejections.size >= REJECTIONS_MAX) {
+        rejections.delete(rejections.keys().next().value!);
+      }
+      rejections.set(key, { sequence, lastSequence: sequence, failure });
+    } else if (
+      failure && failure.arrival >= (rejection.failure?.arrival ?? 0)
+    ) {
+      rejection.failure = failure;
+      rejection.lastSequence = sequence;
+    }
+  }
+
+  /**
+   * Records a batch that is about to be proposed. Returns true if its producer has
+   * started again with it after a rejection.
+   */
+  markProposed(batch: AddressedBatch): boolean {
+    if (this.#rejections.size === 0) return false;
+    const rejection = this.#rejections.get(toKey(batch));
+    if (rejection === undefined) return false;
+    const sequence = batch.producer!.baseSequence;
+    const stepBack = (rejection.lastSequence - sequence + SEQUENCE_COUNT) %
+      SEQUENCE_COUNT;
+    rejection.lastSequence = sequence;
+    return stepBack < SEQUENCE_COUNT / 2;
   }
 
   /** Records that a batch was appended, which resolves the failures of earlier requests. */
@@ -156,15 +171,29 @@ export class WriteLane {
     return (batch.producer?.baseSequence ?? 0) > rejected;
   }
 
-  /** Returns the error to report for a batch whose append has failed with `error`. */
-  toReportedError(batch: AddressedBatch, error: ProglogError): ProglogError {
-    if (error.code !== "out_of_order") return error;
-    const failure = this.#rejections.get(toKey(batch))?.failure ??
-      this.#overflow;
-    if (failure === undefined) return error;
-    const isRecent = this.#clock.monotonicMs() < failure.atMs + BLOCK_MAX_MS;
-    const kind = isRecent ? "batch_blocked" : "connection_blocked";
-    return blockedError(failure, kind);
+  /**
+   * Resolves to the retriable error of a batch that has arrived after a gap in its
+   * sequence, or to undefined if no failure explains the gap.
+   */
+  async explainGap(
+    batch: AddressedBatch,
+    { arrival, mayFollowOtherNode }: {
+      readonly arrival: number;
+      /** Whether the missing batch may have failed on another node. */
+      readonly mayFollowOtherNode: boolean;
+    },
+  ): Promise<ProglogError | undefined> {
+    // A batch that a new leader has discarded fails only when its index is committed.
+    const earlier = [...this.#inFlight].filter(([, other]) => other < arrival);
+    await Promise.allSettled(earlier.map(([request]) => request));
+    const failure = this.#rejections.get(toKey(batch))?.failure;
+    if (failure !== undefined) return blockedError(failure, "batch_blocked");
+    if (!mayFollowOtherNode) return undefined;
+    const cause = new ProglogError(
+      "not_leader",
+      "It may have been sent to a former leader",
+    );
+    return blockedError({ cause, scope: "node", arrival }, "batch_blocked");
   }
 }
 

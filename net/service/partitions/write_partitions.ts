@@ -91,6 +91,8 @@ export interface WriteRequest {
    * error, or if it is only the consequence of an earlier one.
    */
   readonly getScope: (error: ProglogError) => FailureScope | undefined;
+  /** Reports whether the client can send a batch ahead of one that another node has failed. */
+  readonly mayOvertakeRetries: () => boolean;
 }
 
 /** The position of an appended batch. */
@@ -305,7 +307,7 @@ function propose(
   const sizeBytes = records.length + (expansionBytes ?? 0);
   const fail = (cause: unknown): ProglogError => {
     window.remove(sizeBytes);
-    const error = lane.toReportedError(write, toFailure(cause));
+    const error = toFailure(cause);
     recordFailure(task, write, error);
     return error;
   };
@@ -314,6 +316,7 @@ function propose(
     (write.producer ? undefined : lane.blocks.check(write, task.arrival));
   if (error !== undefined) return Promise.resolve(fail(error));
   const producer = toProducerRequest(task, write, decoded);
+  const isRestart = lane.markProposed(write);
   let isQueued = false;
   const onQueued = (): void => void (isQueued = true);
   const proposal = {
@@ -350,7 +353,13 @@ function propose(
     return readAppendTimeMs(log, { offset, count }).then((timeMs) => (
       { offset, lowestOffset, appendTimeMs: timeMs ?? group.clock.wallMs() }
     ));
-  }, fail);
+  }, (cause) => {
+    const error = fail(cause);
+    if (error.code !== "out_of_order" || isRestart) return error;
+    const mayFollowOtherNode = task.request.mayOvertakeRetries();
+    return lane.explainGap(write, { arrival: task.arrival, mayFollowOtherNode })
+      .then((retriable) => retriable ?? error);
+  });
 }
 
 function toProducerRequest(

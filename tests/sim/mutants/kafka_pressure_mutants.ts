@@ -50,8 +50,8 @@ export const KAFKA_PRESSURE_MUTANTS: readonly Mutant[] = [
   }),
   killedBy(FLAPPING_TEST, "report_a_sequence_error_behind_a_failure", {
     file: WRITES,
-    find: "lane.toReportedError(write, toFailure(cause))",
-    replace: "toFailure(cause)",
+    find: "retriable ?? error",
+    replace: "error",
   }),
   killedBy(FLAPPING_TEST, "close_the_connection_of_a_former_leader", {
     file: PRODUCE,
@@ -66,8 +66,8 @@ export const KAFKA_PRESSURE_MUTANTS: readonly Mutant[] = [
   }),
   killedBy(RETRY_TEST, "hide_a_gap_in_the_sequence_forever", {
     file: LANE,
-    find: "failure.atMs + BLOCK_MAX_MS",
-    replace: "Infinity",
+    find: "return stepBack < SEQUENCE_COUNT / 2;",
+    replace: "return false;",
   }),
   killedBy(ORDER_TEST, "close_for_any_unacknowledged_failure", {
     file: PRODUCE,

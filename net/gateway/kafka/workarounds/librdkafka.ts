@@ -26,6 +26,15 @@ const ELECTION_DELAY_MS = 4_000;
 const WAKE_REASON =
   "librdkafka may be waiting for a former coordinator, and a reconnection wakes it";
 
+/**
+ * Reports whether a client can send a batch to a new leader ahead of its retry of an
+ * earlier one. librdkafka has a thread for each broker. That of the new leader takes the
+ * queued records before it checks that the former leader's thread has none in flight.
+ */
+export function mayOvertakeRetries({ softwareName }: KafkaConnection): boolean {
+  return SOFTWARE_NAME.test(softwareName);
+}
+
 /** The workaround for librdkafka. */
 export class LibrdkafkaWorkaround implements Workaround {
   readonly #context: WorkaroundContext;

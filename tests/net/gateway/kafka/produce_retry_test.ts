@@ -120,28 +120,46 @@ testSingle(
 );
 
 testSingle(
-  "a producer that gives up a batch learns of the gap on a new connection",
+  "a producer that starts again without a failed batch gets a sequence error",
   async (broker, { appendGate }) => {
-    const { time } = broker.world;
-    const [first, second] = [broker.connect(), broker.connect()];
-    first.produce("a", [numbered(0)]);
-    await time.run(100);
-    appendGate.error = DISK_FULL;
-    first.produce("a", [numbered(1)]);
-    await time.run(100);
-    appendGate.error = undefined;
-    for (let n = 0; n < 2; n++) {
-      await time.run(0.6 * BLOCK_MAX_MS);
-      assert.equal(first.isClosed, false);
-      first.produce("a", [numbered(2)]);
+    const connection = broker.connect();
+    for (const round of [[0], [1], [2, 3], [1], [2, 3], [2]]) {
+      appendGate.error = round[0] === 1 ? DISK_FULL : undefined;
+      for (const n of round) connection.produce("a", [numbered(n)]);
+      await broker.world.time.run(2 * BLOCK_MAX_MS);
     }
-    second.produce("a", [numbered(2)]);
-    await time.run(100);
-    assert.deepEqual(first.errorCodes, [0, STORAGE, STORAGE, STORAGE]);
-    assert.equal(first.isClosed, true);
-    assert.deepEqual(second.errorCodes, [OUT_OF_ORDER]);
+    const failures = Array(6).fill(STORAGE);
+    assert.deepEqual(connection.errorCodes, [0, ...failures, OUT_OF_ORDER]);
+    assert.equal(connection.isClosed, false);
   },
 );
+
+for (
+  const [library, firstCode] of [
+    ["confluent-kafka-python", NOT_LEADER],
+    ["apache-kafka-java", OUT_OF_ORDER],
+  ] as const
+) {
+  testSingle(
+    `a batch of ${library} after an unexplained gap first gets error ${firstCode}`,
+    async (broker) => {
+      const { time } = broker.world;
+      const connection = broker.connect();
+      await time.settled(connection.identify(library));
+      for (const n of [0, 2, 2, 1, 2]) {
+        connection.produce("a", [numbered(n)]);
+        await time.run(100);
+      }
+      assert.deepEqual(connection.errorCodes, [
+        0,
+        firstCode,
+        OUT_OF_ORDER,
+        0,
+        0,
+      ]);
+    },
+  );
+}
 
 testBroker(
   "a former leader keeps serving a producer without idempotence",

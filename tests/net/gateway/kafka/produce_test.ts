@@ -139,6 +139,7 @@ testBroker("a follower responds 6, a lost leader 7", async (broker) => {
 });
 
 testBroker("sequence numbers count records", async (broker) => {
+  broker.setSoftwareName("apache-kafka-java");
   const id = await initProducer(broker);
   const send = (values: string[], sequence: number, epoch = 0) =>
     broker.startProduce("a", batchOf(values, { id, sequence, epoch }));
@@ -180,6 +181,7 @@ testBroker("duplicates are found after failover and restart", async (first) => {
 });
 
 testBroker("only a forgotten producer may start late", async (broker) => {
+  broker.setSoftwareName("apache-kafka-java");
   const old = await initProducer(broker);
   const late = (id: bigint) => batchOf(["x"], { id, sequence: 5 });
   assert.deepEqual(await broker.produce("a", late(old)), [45, -1]);

@@ -19,6 +19,8 @@ export interface Plan {
   readonly records: number;
   /** Approximate size of those records on disk. */
   readonly bytes: number;
+  /** Number of open jobs that the change deletes from queues that remain. */
+  readonly jobs?: number;
   /**
    * The cursors that are moved or deleted, sorted by name. The list may be
    * truncated.

@@ -14,6 +14,7 @@ import {
   type Plan,
   type PlanRejection,
 } from "./plan.ts";
+import type { QueueState } from "./queues.ts";
 
 /**
  * Maximum number of cursors listed in a plan. Further cursors are only counted.
@@ -24,6 +25,8 @@ const LISTED_CURSORS_MAX = 100;
 export interface LogWithCursors {
   readonly log: LogState;
   readonly cursors: readonly CursorState[];
+  /** The work queues among the cursors. */
+  readonly queues?: readonly QueueState[];
 }
 
 /**
@@ -58,7 +61,7 @@ export function checkTrim(
  * or a change of retention.
  */
 export function planTrim(
-  { log, cursors }: LogWithCursors,
+  { log, cursors, queues = [] }: LogWithCursors,
   { change, startOffset }: {
     readonly change: string;
     readonly startOffset: number;
@@ -74,9 +77,16 @@ export function planTrim(
     : start === nextOffset
     ? [`no record is left in ${log.name}`]
     : [];
+  const jobs = queues.reduce(
+    (sum, { finished }) =>
+      sum + finished.countOpenBelow(start) -
+      finished.countOpenBelow(log.startOffset),
+    0,
+  );
   return {
     change,
     ...summarizeDeletedRecords(log, records),
+    ...(jobs > 0 && { jobs }),
     ...summarizeAffectedCursors(
       movedCursors.map((cursor) => describeMove(log, cursor, start)),
     ),
@@ -139,12 +149,14 @@ export function planTopicTrim(
 /** Returns the combined effect of the plans for several logs. */
 export function sumPlans(
   plans: readonly Plan[],
-): Pick<Plan, "records" | "bytes" | "cursors" | "cursorCount"> {
-  const sum = (field: "records" | "bytes" | "cursorCount") =>
-    plans.reduce((total, plan) => total + plan[field], 0);
+): Pick<Plan, "records" | "bytes" | "jobs" | "cursors" | "cursorCount"> {
+  const sum = (field: "records" | "bytes" | "jobs" | "cursorCount") =>
+    plans.reduce((total, plan) => total + (plan[field] ?? 0), 0);
+  const jobs = sum("jobs");
   return {
     records: sum("records"),
     bytes: sum("bytes"),
+    ...(jobs > 0 && { jobs }),
     cursors: plans.flatMap(({ cursors }) => cursors).slice(
       0,
       LISTED_CURSORS_MAX,

@@ -60,6 +60,20 @@ interface SalvageContext {
   readonly names: NameSequence;
 }
 
+/** Returns the live records that are lost with some packs of a manifest. */
+export function listLostRanges(
+  packs: readonly Pack[],
+  { manifest, logs }: Pick<SalvageContext, "logs"> & {
+    readonly manifest: Manifest;
+  },
+): LostRange[] {
+  return packs.flatMap((pack) => [...manifest.extentsOf(pack)])
+    .flatMap((extent) => {
+      const range = getLiveRange(extent, logs);
+      return range === undefined ? [] : [toLostRange(extent, range)];
+    });
+}
+
 /** The packs of one restore. */
 export class RestoredPacks {
   readonly #options: RestoredPacksOptions;
@@ -151,11 +165,10 @@ export class RestoredPacks {
     context: SalvageContext,
   ): Promise<PackOutcome & { readonly manifest: Manifest }> {
     const { missing, damaged } = this.#skipped;
-    const lost = missing.flatMap((pack) => [...original.extentsOf(pack)])
-      .flatMap((extent) => {
-        const range = getLiveRange(extent, context.logs);
-        return range === undefined ? [] : [toLostRange(extent, range)];
-      });
+    const lost = listLostRanges(missing, {
+      manifest: original,
+      logs: context.logs,
+    });
     const editor = new ManifestEditor(original);
     for (const pack of damaged) {
       const reader = await this.#download(pack);

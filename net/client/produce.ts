@@ -54,7 +54,8 @@ export const IDEMPOTENCY_CHECKS = {
 export interface ProduceResult extends Accepted {
   /**
    * Whether an earlier append had the same idempotency key. If so, nothing was stored,
-   * and `offset` is that of the earlier append. It is present only with such a key.
+   * `offset` is that of the earlier append, and `count` is that of this batch. It is
+   * present only with such a key.
    */
   readonly duplicate?: boolean;
 }

@@ -18,10 +18,11 @@ export function planReport(
   plan: Plan,
   { dryRun }: { readonly dryRun?: boolean },
 ): PlanReport {
-  const { rejection, voters } = plan;
+  const { rejection, voters, jobs = 0, remarks } = plan;
   return {
     ...plan,
     done: !dryRun,
+    remarks: jobs === 0 ? remarks : [...remarks, describeDeletedJobs(jobs)],
     refusal: rejection?.explanation ?? "",
     wayOut: rejection?.remedy ?? "",
     canBeForced: canBeForced(plan),
@@ -34,6 +35,11 @@ export function planReport(
       repeatedRecords: cursor.repeated,
     })),
   };
+}
+
+function describeDeletedJobs(count: number): string {
+  const jobs = count === 1 ? "1 open job" : `${count} open jobs`;
+  return `this deletes ${jobs}, which the workers have not finished`;
 }
 
 function voterReport(set: VoterSet): Fields<api.VoterSet> {

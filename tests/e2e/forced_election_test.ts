@@ -49,7 +49,7 @@ Deno.test("docs/runbook.md: an operator forces a blocked election, and recovers 
     const waiting = new RegExp(`waits for ${intact}.*proglog force-election`);
     assert.match(
       await run("force-election", "--dry-run"),
-      /at risk: every record/,
+      /at risk: every record.*repeat recent revocations/s,
     );
     assert.match(await run("produce", "x", "--timeout", "2s"), waiting);
     assert.match(await run("health", "--wait", "--timeout", "1s"), waiting);

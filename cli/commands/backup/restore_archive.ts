@@ -18,7 +18,10 @@ import {
   type ArchiveRestoreResult,
   restoreFromArchive,
 } from "../../../core/node/restore_from_archive.ts";
-import { previewRestore } from "../../../core/node/preview_restore.ts";
+import {
+  previewRestore,
+  type RestorePreview,
+} from "../../../core/node/preview_restore.ts";
 import { NO_PAUSE } from "../../../core/pack/run.ts";
 import { formatDuration, formatSize } from "../../../core/text/units.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
@@ -155,9 +158,10 @@ async function printPlan(
   { json }: ArchiveRestoreArguments,
 ): Promise<void> {
   const { clusterId, nowMs } = options;
-  const { plan, survey, lastIndex, timeMs, sections } = await withProgress((
-    callbacks,
-  ) => previewRestore({ ...options, ...callbacks }));
+  const preview = await withProgress((callbacks) =>
+    previewRestore({ ...options, ...callbacks })
+  );
+  const { plan, survey, lastIndex, timeMs, sections } = preview;
   const ranges = survey.restorable.getRanges(nowMs);
   const bytes = [plan.point, ...plan.tails]
     .reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
@@ -169,6 +173,7 @@ async function printPlan(
       index: lastIndex,
       time_ms: timeMs,
       access: reportAccess(sections.access),
+      lost: lostToJson(preview),
       ranges: ranges.map(({ fromMs, toMs }) => ({
         from_ms: fromMs,
         to_ms: toMs,
@@ -177,6 +182,10 @@ async function printPlan(
   }
   printEscaped(`cluster ${clusterId}: ${describeRanges(ranges)}`);
   for (const line of formatRestoredAccess(sections.access)) printEscaped(line);
+  for (const line of formatLost(preview)) printEscaped(line);
+  printEscaped(
+    "the restore would pause retention until `proglog logs release`, and fence transactional producers",
+  );
   printEscaped(
     `the restore would end at ${
       new Date(timeMs).toISOString()
@@ -260,7 +269,7 @@ function toRetentionReport(
 }
 
 function* formatLost(
-  { lost, sections }: ArchiveRestoreResult,
+  { lost, sections }: Pick<RestorePreview, "lost" | "sections">,
 ): Generator<string> {
   for (
     const { logId, fromOffset, endOffset, pack } of lost.slice(
@@ -304,11 +313,17 @@ function resultToJson(
     copied_pack_bytes: result.copiedPackBytes,
     retention: toRetentionReport(result),
     hold_error: result.holdError?.message ?? null,
-    lost: result.lost.map(({ logId, fromOffset, endOffset, pack }) => ({
-      log: result.sections.logs.name(logId),
-      from_offset: fromOffset,
-      end_offset: endOffset,
-      pack,
-    })),
+    lost: lostToJson(result),
   };
+}
+
+function lostToJson(
+  { lost, sections }: Pick<RestorePreview, "lost" | "sections">,
+): object[] {
+  return lost.map(({ logId, fromOffset, endOffset, pack }) => ({
+    log: sections.logs.name(logId),
+    from_offset: fromOffset,
+    end_offset: endOffset,
+    pack,
+  }));
 }

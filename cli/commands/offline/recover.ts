@@ -35,6 +35,11 @@ import {
   formatRestoredAccess,
   reportAccess,
 } from "../../shared/access_report.ts";
+import {
+  describeLevelRaise,
+  FEATURES,
+} from "../../../core/cluster/feature_levels.ts";
+import { canRequestFence } from "../../../core/cluster/transactions/fence_label.ts";
 
 /** Creates the `proglog recover` command. */
 export function recoverCommand(): AnyCommand {
@@ -212,7 +217,16 @@ function* formatSurvivors(
     ),
   ]);
   yield `records that other nodes acknowledged after entry ${mostUpToDate.lastEntry.index} are missing`;
-  yield* formatRestoredAccess(mostUpToDate.sections.access);
+  const { access, transactions, logs, features } = mostUpToDate.sections;
+  yield* formatRestoredAccess(access);
+  if (transactions.isInUse) {
+    yield "open Kafka transactions are aborted, and transactional producers are fenced";
+  }
+  const { level, version: minVersion, name: feature } = FEATURES.recoveryGuards;
+  if (!canRequestFence(logs) && features.level < level) {
+    const raise = { previousLevel: features.level, level, minVersion, feature };
+    yield `the recovery ${describeLevelRaise({ ...raise, done: false })}`;
+  }
   yield* formatArchive(mostUpToDate);
 }
 

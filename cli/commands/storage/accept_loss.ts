@@ -1,5 +1,5 @@
 /** `proglog storage accept-loss`: stops reporting packs that are lost for good. */
-import type { AcceptedLoss } from "../../../net/client/mod.ts";
+import type { AcceptedLoss, ProglogClient } from "../../../net/client/mod.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import {
   addClientOptions,
@@ -15,6 +15,7 @@ import { printEscaped, printJson, toPlainJson } from "../../terminal/output.ts";
 import type { Parsed } from "../../text/units.ts";
 import { withArchiveTimeout } from "./archive_timeout.ts";
 import { formatLostRanges } from "./verify.ts";
+import { listQueues } from "../../shared/queue_table.ts";
 
 const FENCE_NOTICE =
   "accepting a loss fences all transactional Kafka producers, which must then restart";
@@ -51,6 +52,7 @@ export function acceptLossCommand(): AnyCommand {
         });
         return loss.lostRangeCount === 0 ? [] : [
           ...formatLostRanges(loss),
+          ...await describeAffectedQueues(client, loss),
           FENCE_NOTICE,
           "Give up these records for good?",
         ];
@@ -60,20 +62,36 @@ export function acceptLossCommand(): AnyCommand {
         command: "proglog storage accept-loss",
         purpose: "to cover all logs",
       };
-      const loss = await withClient(
-        options,
-        (client) =>
-          withTopicWarning(
-            client,
-            advice,
-            () => client.storage.acceptLoss({ ...scope, dryRun }),
-          ),
-      );
-      if (options.json) {
-        return printJson(toPlainJson({ ...loss, done: !dryRun }));
-      }
-      for (const line of formatLoss(loss, { dryRun })) printEscaped(line);
+      await withClient(options, async (client) => {
+        const loss = await withTopicWarning(
+          client,
+          advice,
+          () => client.storage.acceptLoss({ ...scope, dryRun }),
+        );
+        if (options.json) {
+          return printJson(toPlainJson({ ...loss, done: !dryRun }));
+        }
+        for (const line of formatLoss(loss, { dryRun })) printEscaped(line);
+        if (!dryRun) return;
+        for (const line of await describeAffectedQueues(client, loss)) {
+          printEscaped(line);
+        }
+      });
     });
+}
+
+/** Returns a warning for each queue that may have open jobs among the lost records. */
+async function describeAffectedQueues(
+  client: ProglogClient,
+  { lost }: AcceptedLoss,
+): Promise<string[]> {
+  const logs = new Set(lost.map(({ log }) => log));
+  if (logs.size === 0) return [];
+  return (await listQueues(client))
+    .filter(({ log, open }) => logs.has(log) && open > 0)
+    .map(({ log, queue }) =>
+      `queue ${queue} of log ${log} loses its open jobs among these records`
+    );
 }
 
 function formatLoss(

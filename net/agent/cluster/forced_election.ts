@@ -77,6 +77,9 @@ export async function forceElection(
   );
 }
 
+const REVOCATION_REMARK =
+  "a revoked credential or grant is valid again if its revocation is lost, so repeat recent revocations";
+
 const NOT_BLOCKED: PlanRejection = {
   reason: "not_blocked",
   explanation: "the election does not wait for an absent voter",
@@ -101,6 +104,8 @@ function planForcedElection(
       describeBlockedElection(members),
       `at risk: every record and change after entry ${members.lastIndex}, in any log; only ${absent} can tell how many there are`,
       "new records reuse their offsets, and a node that returns with them saves them for `proglog log discarded`",
+      // This node cannot tell whether access is in use: its first change may be at risk too.
+      REVOCATION_REMARK,
       "open Kafka transactions are aborted, and transactional producers are fenced",
     ],
   };
@@ -153,7 +158,11 @@ export async function dismissLoss(
   return {
     ...NO_EFFECT,
     change: "dismiss the report of a possible loss",
-    remarks: [describePossibleLoss(loss), ...describeAbsentHolders(status)],
+    remarks: [
+      describePossibleLoss(loss),
+      ...(replica.sections.access.revision > 0 ? [REVOCATION_REMARK] : []),
+      ...describeAbsentHolders(status),
+    ],
   };
 }
 

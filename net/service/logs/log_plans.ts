@@ -47,7 +47,17 @@ import { addTransactionRemarks } from "./transaction_remarks.ts";
 export function withCursors(group: RaftGroup, log: LogState): LogWithCursors {
   const cursors = [...group.replica.cursors.values()]
     .filter((cursor) => cursor.logId === log.id && !isInternalCursor(cursor));
-  return { log, cursors };
+  return withQueues(group, { log, cursors });
+}
+
+function withQueues(
+  { replica }: Pick<RaftGroup, "replica">,
+  view: LogWithCursors,
+): LogWithCursors {
+  const queues = view.cursors.flatMap((cursor) =>
+    replica.queues.get(cursor) ?? []
+  );
+  return { ...view, queues };
 }
 
 /** Returns the plan for deleting all logs of a topic. */
@@ -98,9 +108,12 @@ export function partitionsWithCursors(
     ),
     ({ logId }) => logId,
   );
-  return topic.logIds.map((id) => (
-    { log: replica.logs.get(id)!, cursors: cursorsByLog.get(id) ?? [] }
-  ));
+  return topic.logIds.map((id) =>
+    withQueues({ replica }, {
+      log: replica.logs.get(id)!,
+      cursors: cursorsByLog.get(id) ?? [],
+    })
+  );
 }
 
 /**

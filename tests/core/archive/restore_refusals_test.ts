@@ -11,6 +11,7 @@ import {
 import { MemoryDisk } from "../../support/memory_disk.ts";
 import { MemoryBucket } from "../../support/memory_store.ts";
 import { ArchiveWorld, CLUSTER } from "./archive_world.ts";
+import { previewRestore } from "../../../core/node/preview_restore.ts";
 
 Deno.test("the restore of a lost cluster", async (t) => {
   await using cluster = await ArchiveWorld.create(["a"], { archiveKeepMs: 0 });
@@ -33,6 +34,23 @@ Deno.test("the restore of a lost cluster", async (t) => {
       bucket.inject = () => undefined;
       await test();
     });
+
+  await step(
+    "lists the records of a missing pack in a dry run too",
+    async () => {
+      bucket.objects.delete(packKey);
+      const options = { allowMissingPacks: true };
+      const preview = await time.settled(previewRestore({
+        ...options,
+        store: bucket.open(),
+        clusterId: CLUSTER,
+        target: { kind: "latest" },
+        nowMs: time.wallMs(),
+      }));
+      assert.notDeepEqual(preview.lost, []);
+      assert.deepEqual(preview.lost, (await restore(options)).lost);
+    },
+  );
 
   for (
     const [name, key] of Object.entries({

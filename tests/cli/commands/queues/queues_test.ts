@@ -240,3 +240,32 @@ Deno.test("queues marks the count of delayed jobs until the leader has scanned t
       async () => /^mail +jobs +2 +0 +2 /m.test((await run("queues")).out),
     );
   }));
+
+Deno.test("a plan names the open jobs whose deletion health then reports", () =>
+  withCli(async (client, run) => {
+    await client.queues.put(MAIL);
+    for (const value of "abcd") await client.produce(value, { log: "jobs" });
+    await client.queues.discard({ ...MAIL, offset: 1 }, "obsolete");
+    await until(
+      "the job is finished",
+      async () => (await Array.fromAsync(client.queues.list()))[0].open === 3,
+    );
+    const plans = [
+      ["trim --log jobs --before 3", 2],
+      ["trim --topic jobs --before latest", 3],
+      ["logs set jobs --retention-bytes 1", 2],
+    ];
+    for (const [line, count] of plans) {
+      const { out, err } = await run(`${line} --dry-run`);
+      assert.match(out, new RegExp(`deletes ${count} open jobs`), err);
+    }
+    assert.match(
+      (await run("trim --log jobs --before 3")).out,
+      /deletes 2 open jobs/,
+    );
+    assert.match((await run("health")).out, /has deleted 2 open jobs/);
+    assert.doesNotMatch(
+      (await run("trim --log jobs --before 3")).out,
+      /open job/,
+    );
+  }));

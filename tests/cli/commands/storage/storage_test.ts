@@ -246,10 +246,12 @@ Deno.test("storage verify finds a damaged pack only with --deep, and names the r
     (await acceptLoss("--log", "default")).out,
     "the leader knows of no lost records\nit finds damage inside a pack only by reading it: run `proglog consume --consistency leader` on the range first\n",
   );
+  await cluster.client.queues.put({ log: "orders", queue: "mail" });
   assert.match(
     (await acceptLoss("--dry-run")).out,
-    /^would .*\n {2}lost: offsets 0 to 2 of log orders$/m,
+    /^would .*\n {2}lost: offsets 0 to 2 of log orders$[^]*^queue mail of log orders loses its open jobs/m,
   );
+  await cluster.client.cursors.delete({ log: "orders", cursor: "mail" });
   assert.equal((await cluster.run(["health"])).code, 3);
   await cluster.client.storage.configure({
     backupIntervalMs: 100,

@@ -4,6 +4,8 @@
  */
 import { ProglogError } from "../../core/errors.ts";
 import { Sections } from "../../core/cluster/sections.ts";
+import { BackupLeases } from "../../core/replica/backup_leases.ts";
+import { KeyWatches } from "../../core/replica/proposals/key_watches.ts";
 import type { GroupReplica } from "../../net/service/replica.ts";
 import type { Node } from "../../net/service/node.ts";
 import { TableGate } from "../../net/service/limits/table_gate.ts";
@@ -80,10 +82,12 @@ export function fakeGroup(): GroupReplica {
     consumerGroups: sections.consumerGroups,
     transactions: sections.transactions,
     atomicWrites: sections.atomicWrites,
+    idempotencyKeys: sections.idempotencyKeys,
     producers: sections.producers,
     tables: new TableGate({ sections, featureGate: { require: reject } }),
     restored,
-    backupLeases: { acquire: () => new DisposableStack() },
+    restoredLogs: { check: () => Promise.resolve() },
+    backupLeases: new BackupLeases({ monotonicMs: () => 0 }),
     features: sections.features,
     featureGate: {
       status: { ...sections.features.current, pin: undefined },
@@ -92,15 +96,20 @@ export function fakeGroup(): GroupReplica {
       raise: reject,
       pin: reject,
       unpin: reject,
+      allows: ({ level }) => level <= sections.features.level,
     },
     expiryClock: { nowMs: () => 0 },
-    state: () => ({ index: 0, bytes: sections.encode() }),
+    capture: { take: reject },
     logById: () => {
       throw new Error("The fake replica has no logs");
     },
     watchCommits: () => () => undefined,
     execute: reject,
-    atomicWriter: { execute: reject },
+    atomicWriter: {
+      execute: reject,
+      flush: () => Promise.resolve(),
+      keyWatches: new KeyWatches(sections.topics),
+    },
     retention: { bytesMax: Infinity, ageMaxMs: Infinity },
   };
 }

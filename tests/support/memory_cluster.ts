@@ -271,6 +271,7 @@ export class MemoryNode {
         appendBlocked: "",
         damage: [],
         atRisk: "",
+        passes: [],
         oldestRecordMs: 0,
         ledForMs: 0,
         measures: {
@@ -294,6 +295,7 @@ export class MemoryNode {
       lowestOffset: offset(0),
       mayHaveGaps: false,
       packedOffset: offset(0),
+      compactedOffset: offset(0),
       estimatePackedTimeMs: () => undefined,
       countRecords: (from) => Math.max(end() - from, 0),
       countAborted: () => 0,

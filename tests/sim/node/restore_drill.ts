@@ -13,6 +13,7 @@ import { fail } from "../world/fail.ts";
 import { createClock, createScheduler, type Machine } from "../world/host.ts";
 import { scanLog } from "../world/log_reads.ts";
 import { SeededRandom } from "../world/random.ts";
+import { SIM_COMPRESSION } from "../world/storage_options.ts";
 import type { Trace } from "../world/trace.ts";
 import type { CapturePeriod } from "./model/atomicity.ts";
 import type { ClusterModel } from "./model/cluster_model.ts";
@@ -129,6 +130,7 @@ export class RestoreDrill {
         nowMs: clock.wallMs(),
       },
       address: ARCHIVE_ADDRESS,
+      compression: SIM_COMPRESSION,
       destination: bucket.open(),
       directory: DATA_DIRECTORY,
     });

@@ -186,8 +186,9 @@ export class Twin implements NodeObserver {
       syncMaxMs: 2,
       watcher: this,
       fsync: { kind: "always" },
-      retention: {},
+      retention: { bytesMax: undefined, ageMaxMs: undefined },
       hasWideProducerLimits: true,
+      mayLoseVoter: false,
       section: new Commands(() => {}).section,
       reserveBytes: 0,
     });

@@ -78,8 +78,9 @@ export class FetchSessionClient {
         this.#results.set(key, result);
       }
     }
-    return full.topics.map(({ name, partitions }) => ({
+    return full.topics.map(({ name, topicId, partitions }) => ({
       name,
+      topicId,
       partitions: partitions.map((partition) =>
         this.#take(toKey(name, partition))
       ),

@@ -12,6 +12,7 @@ import { fetchRoutes } from "../../../../../net/gateway/kafka/fetch.ts";
 import { membershipRoutes } from "../../../../../net/gateway/kafka/membership.ts";
 import { offsetRoutes } from "../../../../../net/gateway/kafka/offsets.ts";
 import { partitionOffsetRoutes } from "../../../../../net/gateway/kafka/partition_offsets.ts";
+import { PasswordVerifier } from "../../../../../net/gateway/kafka/password_verifier.ts";
 import { produceRoutes } from "../../../../../net/gateway/kafka/produce.ts";
 import { RequestStats } from "../../../../../net/gateway/kafka/request_stats.ts";
 import { KafkaServer } from "../../../../../net/gateway/kafka/server.ts";
@@ -111,7 +112,7 @@ export class TestBroker {
   readonly service;
   /** The context of the handlers. A test may change its settings. */
   readonly context;
-  #connection = this.#createConnection();
+  #connection;
   readonly #routes;
   readonly #server: KafkaServer;
 
@@ -164,6 +165,7 @@ export class TestBroker {
       recordBytesMax: MIB,
     } as never;
     this.context = context;
+    this.#connection = this.#createConnection();
     this.#routes = [
       produceRoutes,
       fetchRoutes,
@@ -179,6 +181,11 @@ export class TestBroker {
       service: this.service,
       routes: this.#routes,
       stats,
+      passwords: new PasswordVerifier({
+        ...timers,
+        getAccess: () => replica.sections.access,
+        getDecoyKey: () => new Uint8Array(32),
+      }),
       getStatusName,
       onClientError: (_client, error) => {
         if (!(error instanceof ProglogError)) throw error;
@@ -193,7 +200,13 @@ export class TestBroker {
       this.closeReasons.push(reason);
       reconnect();
     };
+    const { time } = this.world;
     return {
+      arrival: this.service.transactions.nextArrival(),
+      hasBufferedInput: false,
+      get inputSinceMs() {
+        return time.monotonicMs();
+      },
       isDisconnected: false,
       softwareName: "librdkafka",
       close,

@@ -197,17 +197,14 @@ class Impact {
     );
     for (const entry of added) {
       if (entry.kind === "setting") yield* this.#scanOwnerLosses();
-      for (
-        const [denial, subjects] of yield* this.#listRules(this.#after, entry)
-      ) {
-        if (denial.effect === "deny") yield* this.#scanLosses(denial, subjects);
-      }
+      yield* this.#scanGrants(entry, "deny");
     }
-    const claims = changes.flatMap(({ operation, entry }) =>
-      operation !== "remove" && isClaim(entry) && this.#mayReport(entry)
-        ? [entry]
-        : []
-    );
+    const claims: Grant[] = [];
+    for (const { operation, entry } of changes) {
+      if (operation === "remove" || !isClaim(entry)) continue;
+      if (this.#mayReport(entry)) claims.push(entry);
+      yield;
+    }
     yield* scanForeignOwners(this.#group, this.#after, claims);
   }
 
@@ -219,34 +216,30 @@ class Impact {
       case "password":
       case "certificate":
         return yield this.#describeCredentials(entry.subject);
-    }
-    for (
-      const [grant, subjects] of yield* this.#listRules(this.#before, entry)
-    ) {
-      if (grant.effect === "allow") yield* this.#scanRemaining(grant, subjects);
+      default:
+        return yield* this.#scanGrants(entry, "allow");
     }
   }
 
-  /** Returns the grants that an entry applies, each with the subjects to which it does. */
-  *#listRules(
-    rules: AccessRules,
-    entry: AccessEntry,
-  ): Search<never, [Grant, string[]][]> {
-    if (entry.kind === "grant") {
-      if (!this.#mayReport(entry)) return [];
-      return [[entry, yield* listSubjects(rules, entry.principal)]];
+  /** Checks the grants that a removed entry has allowed, or that an added one denies. */
+  *#scanGrants(entry: AccessEntry, effect: Grant["effect"]): Search<string> {
+    const rules = effect === "allow" ? this.#before : this.#after;
+    const role = entry.kind === "membership"
+      ? entry.role
+      : entry.kind === "role" && entry.name;
+    const grants = role
+      ? rules.view.listGrants({ kind: "role", name: role })
+      : [entry];
+    for (const grant of grants) {
+      yield;
+      if (grant.kind !== "grant" || grant.effect !== effect) continue;
+      if (!this.#mayReport(grant)) continue;
+      const subjects = entry.kind === "membership"
+        ? [entry.subject]
+        : yield* listSubjects(rules, grant.principal);
+      if (effect === "allow") yield* this.#scanRemaining(grant, subjects);
+      else yield* this.#scanLosses(grant, subjects);
     }
-    if (entry.kind !== "role" && entry.kind !== "membership") return [];
-    const role = entry.kind === "role"
-      ? entry
-      : { kind: "role", name: entry.role } as const;
-    const subjects = entry.kind === "role"
-      ? yield* listSubjects(rules, role)
-      : [entry.subject];
-    return [...rules.view.listGrants(role)].filter((grant) =>
-      this.#mayReport(grant)
-    )
-      .map((grant) => [grant, subjects]);
   }
 
   /** Reports whether the caller may learn the names of the resources that a grant selects. */

@@ -184,29 +184,6 @@ export function getLevelVersion(
   return { level, version: feature.version };
 }
 
-/** A raise of the cluster's feature level by a request that uses a newer feature. */
-export interface FeatureLevelRaise {
-  /** The level before the request. */
-  readonly previousLevel: number;
-  /** The level that the feature needs. */
-  readonly level: number;
-  /** The oldest version that can run the cluster at `level`. */
-  readonly minVersion: string;
-  /** The name of the feature, such as "paused queues". */
-  readonly feature: string;
-  /** Whether the level was raised. It is false after a dry run. */
-  readonly done: boolean;
-}
-
-/** Describes a raise and its consequence, worded to follow "this request". */
-export function describeLevelRaise(
-  { previousLevel, level, minVersion, feature, done }: FeatureLevelRaise,
-): string {
-  return `${
-    done ? "raised" : "would raise"
-  } the feature level from ${previousLevel} to ${level} for ${feature}; versions before ${minVersion} cannot run a cluster at level ${level}`;
-}
-
 /** The feature level that a member supports, as known to the leader. */
 export interface MemberSupport {
   readonly name: string;

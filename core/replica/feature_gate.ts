@@ -17,7 +17,6 @@ import {
   checkRequestedLevel,
   checkUnpin,
   type Feature,
-  type FeatureLevelRaise,
   FEATURES,
   findCommonLevel,
   findPin,
@@ -43,6 +42,7 @@ import type { RaftStatus } from "../raft/status.ts";
 import { notLeaderError, rejectedError } from "./errors.ts";
 import type { Proposals, ProposalsParts } from "./proposals/proposals.ts";
 import type { ChangeOutcome, ReplicaOptions } from "./types.ts";
+import type { FeatureLevelRaise } from "../cluster/level_raise.ts";
 
 /** The dependencies of `FeatureGate`. */
 export interface FeatureGateParts

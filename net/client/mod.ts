@@ -205,7 +205,7 @@ export type {
   RecordWithHeaderMap,
   TombstoneRecord,
 } from "../../core/log/record_input.ts";
-export type { FeatureLevelRaise } from "../../core/cluster/feature_levels.ts";
+export type { FeatureLevelRaise } from "../../core/cluster/level_raise.ts";
 export type { Accepted } from "../../core/cluster/proposal.ts";
 export type { DecodedRecord } from "../../core/log/record_walk.ts";
 export type { ErrorCode, ErrorDetails, Outcome } from "../../core/errors.ts";

@@ -7,9 +7,12 @@ import { type RetryEnvironment, RetryState } from "./retry.ts";
 import { awaitWithHealthChecks, type ConnectionPool } from "./routing.ts";
 import { type CallPolicy, type UnaryCall, unresponsiveError } from "./unary.ts";
 import { FEATURE_LEVEL_MAX } from "../../core/call_headers.ts";
-import type { FeatureLevelRaise } from "../../core/cluster/feature_levels.ts";
 import { Metadata } from "../protocol/grpc/metadata.ts";
-import { findDeclinedRaise, watchLevelRaise } from "../rpc/level_raise.ts";
+import { watchLevelRaise } from "../rpc/level_raise.ts";
+import {
+  type FeatureLevelRaise,
+  findDeclinedRaise,
+} from "../../core/cluster/level_raise.ts";
 
 /** Maximum time before a call fails over to the leader, however long its timeout. */
 const FAILOVER_DELAY_MAX_MS = 60_000;

@@ -21,8 +21,8 @@ import type {
   LeaderTransport,
 } from "./leader_transport.ts";
 import { type RetryEnvironment, RetryState } from "./retries.ts";
-import type { FeatureLevelRaise } from "../../core/cluster/feature_levels.ts";
 import { reportRaise } from "./level_raise.ts";
+import type { FeatureLevelRaise } from "../../core/cluster/level_raise.ts";
 
 /** Whether the leader is this node or another one. */
 export type LeaderLocation =

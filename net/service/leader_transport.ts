@@ -5,7 +5,7 @@
 import type { ProglogError } from "../../core/errors.ts";
 import type { ApiMethod } from "../rpc/types.ts";
 import type { Call } from "./types.ts";
-import type { FeatureLevelRaise } from "../../core/cluster/feature_levels.ts";
+import type { FeatureLevelRaise } from "../../core/cluster/level_raise.ts";
 
 /**
  * The parts of a call that forwarding needs. It may represent a batch of calls.

@@ -11,17 +11,17 @@ import {
   FEATURE_LEVEL_MAX,
   FEATURE_LEVEL_RAISE,
 } from "../../core/call_headers.ts";
-import {
-  describeLevelRaise,
-  type Feature,
-  type FeatureLevelRaise,
-  parseLevel,
-} from "../../core/cluster/feature_levels.ts";
+import { type Feature, parseLevel } from "../../core/cluster/feature_levels.ts";
 import type { Command } from "../../core/cluster/replicated_state.ts";
 import { ProglogError } from "../../core/errors.ts";
-import { decodeLevelRaise, encodeLevelRaise } from "../rpc/level_raise.ts";
 import { executeCommand, type GroupReplica } from "./replica.ts";
 import type { Call } from "./types.ts";
+import {
+  decodeLevelRaise,
+  describeLevelRaise,
+  encodeLevelRaise,
+  type FeatureLevelRaise,
+} from "../../core/cluster/level_raise.ts";
 
 /** A request on the leader. */
 export interface RequestScope {

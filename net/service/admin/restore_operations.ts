@@ -33,7 +33,7 @@ import {
   raiseForRequest,
   type RequestScope,
 } from "../level_raise.ts";
-import { findDeclinedRaise } from "../../rpc/level_raise.ts";
+import { findDeclinedRaise } from "../../../core/cluster/level_raise.ts";
 
 /** The steps of a restore, in their order. All of them run on the leader. */
 export interface RestoreOperations {

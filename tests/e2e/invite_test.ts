@@ -109,7 +109,7 @@ async function replaceLostCa(machines) {
     /If the key is lost, replace the CA with `proglog certs rotate-ca`/,
   );
   const [begin, sign, finish] = (await readShellBlocks("runbook.md"))
-    .get("Certificates").slice(-3);
+    .get("Lost CA key");
   const run = (commands) => machines.run("log2", `. ./token\n${commands}`);
   const reloading = async (change) => {
     for (const name of ["log2", "log3"]) {

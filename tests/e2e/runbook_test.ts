@@ -26,8 +26,12 @@ type Run = (
   options?: { readonly at?: string },
 ) => Promise<string>;
 
-/** The sections that three_machines_test.ts covers. */
-const ON_MACHINES = ["Add, replace, move", "Upgrade and roll back"];
+/** The sections that three_machines_test.ts and invite_test.ts cover. */
+const ON_MACHINES = [
+  "Add, replace, move",
+  "Lost CA key",
+  "Upgrade and roll back",
+];
 
 /**
  * The test for each section, by heading. Each must leave the cluster healthy

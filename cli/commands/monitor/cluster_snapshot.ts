@@ -11,8 +11,7 @@ import type {
   ReplicaStatus,
 } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { parseSupportedLevel } from "../../../core/membership/node_view.ts";
-import { isProglogError } from "../../../core/errors.ts";
-import { isOutage } from "../../../core/outcomes.ts";
+import { type ErrorCode, isProglogError } from "../../../core/errors.ts";
 import { majority } from "../../../core/raft/quorum.ts";
 import { pause } from "../../terminal/lines.ts";
 import { withClient } from "../../shared/connection.ts";
@@ -23,6 +22,13 @@ const NODE_TIMEOUT_MS = 2_000;
 /** How long to wait for a request that needs the leader. */
 const LEADER_TIMEOUT_MS = 5_000;
 const POLL_INTERVAL_MS = 100;
+/** The codes with which a read fails if no leader serves it. */
+const UNANSWERED_CODES: readonly ErrorCode[] = [
+  "deadline_exceeded",
+  "not_leader",
+  "overloaded",
+  "unavailable",
+];
 
 /** The state of one node at the time of a snapshot. */
 export interface NodeSnapshot {
@@ -216,7 +222,9 @@ export async function queryLeader<T>(
   try {
     return { value: await withClient({ ...options, timeoutMs }, query) };
   } catch (error) {
-    if (!isProglogError(error) || !isOutage(error)) throw error;
+    if (!isProglogError(error) || !UNANSWERED_CODES.includes(error.code)) {
+      throw error;
+    }
     return { failure: error.message };
   }
 }

@@ -21,7 +21,7 @@ const ROWS: readonly Row[] = [
   [
     "a log name instead of settings",
     (client, untyped) => client.produce("x", untyped("mail")),
-    "Invalid settings: expected an object with log, expectNextOffset, offsetDeltas, key, headers, delayMs, got a string",
+    "Invalid settings: expected an object with log, expectNextOffset, offsetDeltas, key, headers, delayMs, idempotencyKey, idempotencyTtlMs, got a string",
   ],
   [
     "a negative expected offset",

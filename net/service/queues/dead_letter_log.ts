@@ -34,7 +34,10 @@ import {
   type GroupReplica,
   type ServedLog,
 } from "../replica.ts";
+import { leaderAccessContext } from "../leader_reads.ts";
 import type { RaftGroup } from "../raft_group.ts";
+import { checkLogId } from "../read_access.ts";
+import type { Call } from "../types.ts";
 import {
   type ScanContext,
   type ScanRange,
@@ -56,6 +59,31 @@ export interface DeadLetterEntry {
   readonly letter: StoredDeadLetter | undefined;
   /** Whether the record is neither a dead letter nor a part of one. */
   readonly isForeign: boolean;
+}
+
+/**
+ * Opens a dead-letter log for a caller who may read the log `source`. That permission
+ * covers the dead letters of its queues, so that it does not depend on whether a job has
+ * died. `check` runs now and after each cold read, and may enforce a denial.
+ */
+export function openDeadLetters(
+  group: RaftGroup,
+  state: LogState,
+  { source, call, check }: {
+    readonly source: string;
+    readonly call: Call;
+    readonly check?: (() => void) | undefined;
+  },
+): DeadLetterLog {
+  const expected = { name: state.name, id: state.id };
+  const context = leaderAccessContext(group, source, call);
+  const recheck = (): void => {
+    context.recheck();
+    checkLogId(group, expected, call.peer);
+    check?.();
+  };
+  check?.();
+  return new DeadLetterLog(group, state, { ...context, recheck });
 }
 
 /** One dead-letter log, for the duration of a request. */

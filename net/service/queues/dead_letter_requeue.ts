@@ -19,7 +19,7 @@ import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { encodeRecords, type NewRecord } from "../../../core/log/record.ts";
 import { concatBytes } from "../../../core/bytes/bytes.ts";
-import { leaderAccessContext } from "../leader_reads.ts";
+import { checkNotDenied } from "../rules/indirect_access.ts";
 import type { Call } from "../types.ts";
 import { changeCursor } from "../consumers/cursor_changes.ts";
 import { openLog } from "../consumers/open_cursor.ts";
@@ -31,7 +31,11 @@ import { admitAppend } from "../records/admit_append.ts";
 import { startsWithDeadLetter } from "../logs/rename_log.ts";
 import type { RaftGroup } from "../raft_group.ts";
 import type { PageRange } from "./job_inspector.ts";
-import { DeadLetterLog, type StoredDeadLetter } from "./dead_letter_log.ts";
+import {
+  type DeadLetterLog,
+  openDeadLetters,
+  type StoredDeadLetter,
+} from "./dead_letter_log.ts";
 import { checkCursorNotDenied } from "../consumers/cursor_access.ts";
 
 /** The size at which a batch of jobs is appended. */
@@ -151,12 +155,15 @@ export async function requeueLetters(
     readonly locks: DeadLetterLocks;
   },
 ): Promise<RequeueResult | Cold> {
-  const state = resolveDeadLetterLog(group, openLog(group, log, call).state);
+  const source = openLog(group, log, call).state;
+  const state = resolveDeadLetterLog(group, source);
   if (isCold(state)) return state;
   if (state === undefined) return { requeued: {}, skipped: 0, next: undefined };
-  group.guard.authorize(call.peer, state.name, "consume");
-  const context = leaderAccessContext(group, state.name, call);
-  const deadLetterLog = new DeadLetterLog(group, state, context);
+  const deadLetterLog = openDeadLetters(group, state, {
+    source: source.name,
+    call,
+    check: () => checkNotDenied(group.guard, call.peer, state.name, "consume"),
+  });
   const end = Math.min(range?.end ?? Infinity, deadLetterLog.log.stableOffset);
   return await locks.run(
     state.id,

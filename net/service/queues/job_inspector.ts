@@ -11,7 +11,6 @@ import { parseNotBefore } from "../../../core/log/job_headers.ts";
 import type { NewRecord } from "../../../core/log/record.ts";
 import { readWhenWarm } from "../cold_reads.ts";
 import { leaderAccessContext } from "../leader_reads.ts";
-import { checkLogId } from "../read_access.ts";
 import { checkNotDenied } from "../rules/indirect_access.ts";
 import type { Call } from "../types.ts";
 import {
@@ -21,7 +20,11 @@ import {
 } from "../consumers/open_cursor.ts";
 import { JobState } from "../../rpc/gen/proglog/v1/queues_pb.ts";
 import type { RaftGroup } from "../raft_group.ts";
-import { DeadLetterLog, type StoredDeadLetter } from "./dead_letter_log.ts";
+import {
+  type DeadLetterLog,
+  openDeadLetters,
+  type StoredDeadLetter,
+} from "./dead_letter_log.ts";
 import {
   readRecord,
   type ScanContext,
@@ -130,8 +133,8 @@ export class JobInspector {
   }
 
   /**
-   * Returns the dead-letter log, if it exists. The permission to read the queue's log
-   * covers it. Throws `permission_denied` if a denial selects the dead-letter log.
+   * Returns the dead-letter log, if it exists. Throws `permission_denied` if a denial
+   * selects it.
    *
    * @param authorize An additional check that runs after each cold read.
    */
@@ -149,15 +152,11 @@ export class JobInspector {
     const [group, { name: source }] = [this.#group, this.openedLog];
     const state = findDeadLetterLog(group.replica.logs, source);
     if (state === undefined) return undefined;
-    const { name, id } = state;
-    const context = leaderAccessContext(group, source, this.#call);
-    const recheck = (): void => {
-      context.recheck();
-      checkLogId(group, { name, id }, this.#call.peer);
-      check?.(name);
-    };
-    check?.(name);
-    return new DeadLetterLog(group, state, { ...context, recheck });
+    return openDeadLetters(group, state, {
+      source,
+      call: this.#call,
+      check: () => check?.(state.name),
+    });
   }
 
   #checkLettersNotDenied(name: string): void {

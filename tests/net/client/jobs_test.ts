@@ -167,7 +167,7 @@ Deno.test("ListJobs limits a page by count and by size, and omits jobs added aft
     assert.equal((await listOffsets(client)).length, 9);
   }));
 
-Deno.test("job operations check the permissions on both logs and the queue's owner", async () => {
+Deno.test("job operations check the permissions on the queue's log, and its owner", async () => {
   const { directory, remove } = makeTestCertificates();
   const rules = ["jobs, consume", "mine, *", "mine.dead, consume", "yours, *"];
   Deno.writeTextFileSync(
@@ -185,8 +185,11 @@ Deno.test("job operations check the permissions on both logs and the queue's own
     await root.logs.create("jobs");
     await fillQueue(root);
     assert.equal((await queues.job({ ...MAIL, offset: 2 })).state, "retrying");
-    await assert.rejects(queues.job({ ...MAIL, offset: 1 }), denied);
-    await assert.rejects(listOffsets({ queues }, "dead"), denied);
+    assert.equal((await queues.job({ ...MAIL, offset: 1 })).state, "dead");
+    assert.deepEqual(
+      await listOffsets({ queues }, "dead"),
+      await listOffsets(root, "dead"),
+    );
     await assert.rejects(queues.requeue("jobs"), denied);
     for (const offsets of [[1], [2]]) {
       await assert.rejects(queues.retryJobs({ ...MAIL, offsets }), denied);

@@ -11,6 +11,12 @@ import { type CertificateNames, readNames } from "./certificate_identity.ts";
 /** The subject alternative name that marks a peer certificate. */
 export const PEER_URI = "proglog://peer";
 
+/** The period in which a certificate is valid, in milliseconds since the epoch. */
+export interface Validity {
+  readonly fromMs: number;
+  readonly untilMs: number;
+}
+
 /**
  * The subject and role in a certificate, or the reason why it has no valid
  * identity.
@@ -23,6 +29,8 @@ export type Identity =
     readonly role: "peer" | "client";
     /** The result of `computeKeyId`. Only `identifyClient` sets it. */
     readonly keyId?: string;
+    /** The period in which the certificate is valid. Only `identifyClient` sets it. */
+    readonly validity?: Validity;
   }
   | { readonly ok: false; readonly message: string };
 
@@ -66,16 +74,32 @@ export function readIdentity(certificate: PeerCertificate): Identity {
   return { ok: true, subject: normalizeName(subject), role: inferRole(names) };
 }
 
-/** Like `readIdentity`, but includes the key ID, by which a certificate is revoked. */
+/** Like `readIdentity`, but includes the validity, and the key ID by which a certificate is revoked. */
 export function identifyClient(certificate: PeerCertificate): Identity {
   const identity = readIdentity(certificate);
   if (!identity.ok) return identity;
-  return { ...identity, keyId: computeKeyId(certificate.raw!) };
+  const parsed = new X509Certificate(certificate.raw!);
+  return {
+    ...identity,
+    keyId: hashKey(parsed),
+    validity: readValidity(parsed),
+  };
+}
+
+/** Returns the period in which a certificate is valid. */
+export function readValidity(certificate: X509Certificate): Validity {
+  return {
+    fromMs: Date.parse(certificate.validFrom),
+    untilMs: Date.parse(certificate.validTo),
+  };
 }
 
 /** Returns the SHA-256 hash in hex of the SubjectPublicKeyInfo of a DER certificate. */
 export function computeKeyId(der: Uint8Array): string {
-  const { publicKey } = new X509Certificate(der);
+  return hashKey(new X509Certificate(der));
+}
+
+function hashKey({ publicKey }: X509Certificate): string {
   return createHash("sha256")
     .update(publicKey.export({ type: "spki", format: "der" })).digest("hex");
 }

@@ -125,6 +125,11 @@ export interface CertificateInfo {
   readonly keyId: string;
   /** Whether every certificate with this key is rejected. */
   readonly isRevoked: boolean;
+  /**
+   * The expiry, in milliseconds since the epoch. Nodes keep it in memory, so after a
+   * restart it may be missing until the certificate is used.
+   */
+  readonly untilMs?: number;
 }
 
 /** A named set of users. */

@@ -133,6 +133,15 @@ groups:
           summary: "The {{ $labels.use }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: "Renew the certificates with `proglog certs renew`: agents reload them without a restart. Replace a CA with `proglog certs rotate-ca`."
 
+      - alert: ProglogCredentialExpires
+        expr: min by (job, subject, kind) (proglog_credential_expiry_timestamp_seconds{urgent="true"}) - time()
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A {{ $labels.kind }} of {{ $labels.subject }} is in use, and expires in {{ $value | humanizeDuration }}"
+          description: "`proglog health` names the credential and its remedy. Clients that still use it are rejected when it expires."
+
       - alert: ProglogDamagedLog
         expr: proglog_disk_damaged_ranges > 0
         for: 15m

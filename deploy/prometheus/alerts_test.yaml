@@ -418,6 +418,12 @@ tests:
         values: "100x90"
       - series: 'proglog_certificate_expiry_timestamp_seconds{job="proglog", instance="a", use="server"}'
         values: "867600x90"
+      - series: 'proglog_credential_expiry_timestamp_seconds{job="proglog", instance="a", subject="shop", kind="token", urgent="true"}'
+        values: "522000x90"
+      - series: 'proglog_credential_expiry_timestamp_seconds{job="proglog", instance="b", subject="shop", kind="token", urgent="true"}'
+        values: "522000x90"
+      - series: 'proglog_credential_expiry_timestamp_seconds{job="proglog", instance="a", subject="ci", kind="token", urgent="false"}'
+        values: "7200x90"
       - series: 'proglog_retention_paused_logs{job="proglog", instance="a"}'
         values: "2x90"
       - series: 'proglog_server_possible_loss{job="proglog", instance="a", group="0"}'
@@ -490,6 +496,18 @@ tests:
             exp_annotations:
               summary: "The server certificate of a expires in 10d 0h 0m 0s"
               description: "Renew the certificates with `proglog certs renew`: agents reload them without a restart. Replace a CA with `proglog certs rotate-ca`."
+      - alertname: ProglogCredentialExpires
+        eval_time: 60m
+        exp_alerts:
+          - exp_labels: {
+              job: proglog,
+              subject: shop,
+              kind: token,
+              severity: warning,
+            }
+            exp_annotations:
+              summary: "A token of shop is in use, and expires in 6d 0h 0m 0s"
+              description: "`proglog health` names the credential and its remedy. Clients that still use it are rejected when it expires."
       - alertname: ProglogDamagedLog
         eval_time: 20m
         exp_alerts:

@@ -136,7 +136,7 @@ export function assembleAgent(
       server: () => rpc.server,
       queues: () => rpc.queues,
       members: () => gossip.members(),
-      isAccessExpired: () => rpc.service?.authenticator?.age.isExpired ?? false,
+      authenticator: () => rpc.service?.authenticator,
       certificates: () => security.chainExpiries,
     }),
   });

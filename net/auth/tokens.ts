@@ -234,6 +234,11 @@ export class TokenStore {
     return entry.untilMs > this.#clock.wallMs() ? entry.subject : undefined;
   }
 
+  /** Returns the expiry of a token's hash; undefined if it is unknown or revoked. */
+  findExpiryMs(hash: string): number | undefined {
+    return this.#entriesByHash.get(hash)?.untilMs;
+  }
+
   /** A digest of the loaded tokens, which reveals none of their hashes. */
   get digest(): string {
     return this.#digest ??= digestSet(this.#entriesByHash.values());

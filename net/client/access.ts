@@ -403,7 +403,12 @@ const ENTRY_CHECKS: Record<AccessInput["kind"], OptionChecks> = {
     serverKey: anyBytes,
     createdBy: anyText,
   },
-  certificate: { subject: nonEmptyText, keyId: text, isRevoked: anyFlag },
+  certificate: {
+    subject: nonEmptyText,
+    keyId: text,
+    isRevoked: anyFlag,
+    untilMs: anyNumber,
+  },
   role: { name: nonEmptyText },
   setting: { name: ACCESS_ENUMS.setting },
   membership: { subject: nonEmptyText, role: nonEmptyText },

@@ -240,8 +240,11 @@ function toInfo(message: Plain<api.AccessEntry>): AccessInfo {
       const { iterations } = message;
       return { kind, subject, mechanism, iterations, createdBy };
     }
-    case "certificate":
-      return { kind, subject, keyId: message.keyId, isRevoked };
+    case "certificate": {
+      const { keyId, untilMs } = message;
+      const expiry = untilMs !== undefined && { untilMs };
+      return { kind, subject, keyId, isRevoked, ...expiry };
+    }
     case "role":
       return { kind, name: message.name };
     case "membership":

@@ -11,21 +11,18 @@ import type { Clock } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { hashToken } from "../token_hash.ts";
 import type { AccessAge } from "./access_age.ts";
+import { CredentialUsage, isExpiringKind } from "./credential_usage.ts";
 import {
   type Credential,
+  type FileTokens,
   findRejection,
   TOKEN_ENDED,
   toPasswordCredential,
 } from "./credentials.ts";
 import type { Caller } from "./types.ts";
 
-/** The tokens of a node's file. */
-export interface FileTokens {
-  /** Returns the subject of a token's hash, unless it is unknown or has expired. */
-  findSubjectByHash(hash: string): string | undefined;
-  /** Returns all entries, including expired ones. */
-  list(): Iterable<Pick<Token, "hash" | "subject" | "untilMs">>;
-}
+/** The number of usage rounds after which idle calls and connections are verified again. */
+const IDLE_SAMPLE_ROUNDS = 60;
 
 /** The dependencies of an `Authenticator`. */
 export interface AuthenticatorOptions {
@@ -45,14 +42,17 @@ type Claim = Caller & { readonly subject: string };
 export class Authenticator {
   readonly age: AccessAge;
   readonly fileTokens: FileTokens | undefined;
+  /** The tokens and certificates that clients have presented. */
+  readonly usage: CredentialUsage;
   readonly #options: AuthenticatorOptions;
   /** The latest caller of each connection that uses a certificate or a stored token. */
   readonly #callersByPeer = new WeakMap<
     Caller,
     { readonly caller: Caller; readonly generation: number }
   >();
-  /** The number of times that a token or the rules have expired, or the rules were renewed. */
+  /** The number of times that all callers had to be verified again, without a change of state. */
   #expiryCount = 0;
+  #usageRound = 0;
   /** The earliest expiry of the tokens that were verified in this generation. */
   #nextExpiryMs = Infinity;
   #wasExpired = false;
@@ -61,6 +61,7 @@ export class Authenticator {
     this.#options = options;
     this.age = options.age;
     this.fileTokens = options.tokens;
+    this.usage = new CredentialUsage(options);
   }
 
   /** A counter that increases whenever the state or time may have invalidated a caller. */
@@ -84,6 +85,12 @@ export class Authenticator {
     const { tokens, age, replica: { access } } = this.#options;
     return tokens !== undefined || age.isExpired ||
       access.count("token") + access.count("password") > 0;
+  }
+
+  /** Starts a round, in which each caller records the use of its credential once. */
+  startUsageRound(): void {
+    // An idle stream also depends on its credential, but only a watcher verifies it.
+    if (++this.#usageRound % IDLE_SAMPLE_ROUNDS === 0) this.#expiryCount += 1;
   }
 
   /** Waits until this node knows every credential that was created before the call. */
@@ -144,6 +151,7 @@ export class Authenticator {
     const hasToken = credential?.kind === "token" ||
       credential?.kind === "file-token";
     let verifiedGeneration: number | undefined;
+    let recordedRound: number | undefined;
     let stored: Token | undefined;
     return () => {
       if (rules === "current") age.check();
@@ -157,7 +165,33 @@ export class Authenticator {
       if (hasToken && !this.#isTokenLive(claim, stored)) {
         throw rejectionError(TOKEN_ENDED);
       }
+      if (recordedRound === this.#usageRound) return;
+      recordedRound = this.#usageRound;
+      this.#recordUse(claim, stored);
     };
+  }
+
+  /** Records the use of a credential that expires, if its client is connected to this node. */
+  #recordUse(claim: Claim, stored: Token | undefined): void {
+    const { subject, credential, validity, isForwarded } = claim;
+    if (isForwarded || credential === undefined) return;
+    const { kind, id } = credential;
+    if (!isExpiringKind(kind)) return;
+    const { clock, tokens } = this.#options;
+    const untilMs = kind === "certificate"
+      ? validity?.untilMs
+      : stored?.untilMs ?? tokens?.findExpiryMs(id);
+    if (untilMs === undefined) return;
+    const nowMs = clock.wallMs();
+    this.usage.record({
+      kind,
+      id,
+      subject,
+      fromMs: validity?.fromMs ?? nowMs,
+      untilMs,
+      firstUsedMs: nowMs,
+      lastUsedMs: nowMs,
+    }, nowMs);
   }
 
   /** Returns the connection's previous caller, if its credential and the state are the same. */

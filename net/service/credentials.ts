@@ -4,9 +4,11 @@ import type {
   AccessView,
   Certificate,
   Password,
+  Token,
 } from "../../core/cluster/access/types.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { quoteName } from "../../core/names.ts";
+import { DAY_MS } from "../../core/timing/time.ts";
 
 const CREDENTIAL_KINDS = [
   "certificate",
@@ -26,6 +28,19 @@ export interface Credential {
   /** The key ID of a certificate, the hash of a token, or a digest of a password's keys. */
   readonly id: string;
 }
+
+/** The tokens of a node's file. */
+export interface FileTokens {
+  /** Returns the subject of a token's hash, unless it is unknown or has expired. */
+  findSubjectByHash(hash: string): string | undefined;
+  /** Returns the expiry of a token's hash, unless it is unknown. */
+  findExpiryMs(hash: string): number | undefined;
+  /** Returns all entries, including expired ones. */
+  list(): Iterable<Pick<Token, "hash" | "subject" | "untilMs">>;
+}
+
+/** The lifetime of a token whose creator does not choose one. */
+export const TOKEN_LIFETIME_DEFAULT_MS = 30 * DAY_MS;
 
 /** The reason for rejecting a token that was valid. */
 export const TOKEN_ENDED = "The token has expired or was revoked";

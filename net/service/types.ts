@@ -2,6 +2,7 @@
  * The types that the service shares with its protocol adapters: callers, calls,
  * streams, and the requests and responses of the operations on records.
  */
+import type { Validity } from "../../certs/subject.ts";
 import type { BufferPool } from "../../core/bytes/buffer_pool.ts";
 import type { AppendTimeChange, KeptBatch } from "../../core/log/record_run.ts";
 import type { DecodedRecord } from "../../core/log/record_walk.ts";
@@ -30,6 +31,8 @@ export interface Caller {
   readonly address: string;
   /** The key ID of the connection's certificate, if it has one. */
   readonly keyId?: string | undefined;
+  /** The period in which the certificate is valid. */
+  readonly validity?: Validity | undefined;
   /** The credential that identified the subject, also if the request was forwarded. */
   readonly credential?: Credential | undefined;
   /**

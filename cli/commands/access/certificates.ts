@@ -1,6 +1,11 @@
 /** `proglog certs register` and `proglog certs revoke`. */
+import type { X509Certificate } from "node:crypto";
 import { parseCertificates } from "../../../certs/pem.ts";
-import { computeKeyId, readIdentity } from "../../../certs/subject.ts";
+import {
+  computeKeyId,
+  readIdentity,
+  readValidity,
+} from "../../../certs/subject.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { normalizeName, quoteName } from "../../../core/names.ts";
 import { readPem } from "../../../net/auth/pem_file.ts";
@@ -19,6 +24,8 @@ import {
   toChanges,
 } from "./change.ts";
 import { listEntries } from "./entries.ts";
+
+type CertificateInput = Extract<AccessInput, { kind: "certificate" }>;
 
 const NAME_HELP =
   "a name from `proglog certs issue`, or the path of a certificate file";
@@ -116,7 +123,7 @@ function toPath(name: string): string {
 export function readCertificateEntry(
   path: string,
   owner?: { readonly subject: string },
-): Extract<AccessInput, { kind: "certificate" }> {
+): CertificateInput {
   const fail = (reason: string): never => {
     throw new ProglogError("invalid_argument", `Cannot use ${path}: ${reason}`);
   };
@@ -140,5 +147,15 @@ export function readCertificateEntry(
       }`,
     );
   }
-  return { kind: "certificate", subject, keyId: computeKeyId(leaf.raw) };
+  return toCertificateEntry(subject, leaf);
+}
+
+/** Returns the entry that registers a certificate for a subject. */
+export function toCertificateEntry(
+  subject: string,
+  certificate: X509Certificate,
+): CertificateInput {
+  const keyId = computeKeyId(certificate.raw);
+  const { untilMs } = readValidity(certificate);
+  return { kind: "certificate", subject, keyId, untilMs };
 }

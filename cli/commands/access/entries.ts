@@ -62,20 +62,23 @@ export function formatEntry(entry: AccessInfo | Rule): string {
       }, ${formatValidity(entry)}`;
     case "password":
       return `password of ${encodeName(entry.subject)} for ${entry.mechanism}`;
-    case "certificate":
+    case "certificate": {
+      const validity = formatValidity(entry);
       return `certificate ${entry.keyId} of ${encodeName(entry.subject)}${
-        entry.isRevoked ? ", revoked" : ""
+        validity && `, ${validity}`
       }`;
+    }
     default:
       return formatRule(entry);
   }
 }
 
-/** Describes whether a token is valid, and until when. */
+/** Describes whether a credential is valid, and until when. It is empty if that is unknown. */
 export function formatValidity(
-  { isRevoked, untilMs }: InfoOf<"token">,
+  { isRevoked, untilMs }: InfoOf<"token" | "certificate">,
 ): string {
   if (isRevoked) return "revoked";
+  if (untilMs === undefined) return "";
   return `${untilMs <= Date.now() ? "expired" : "valid until"} ${
     formatLocalSeconds(untilMs)
   }`;

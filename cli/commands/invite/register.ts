@@ -1,11 +1,11 @@
 /** Records an invited client's user, certificate and grants in the cluster. */
 import { X509Certificate } from "node:crypto";
-import { computeKeyId } from "../../../certs/subject.ts";
 import { formatGrant } from "../../../core/cluster/access/notation.ts";
 import type { Grant } from "../../../core/cluster/access/types.ts";
 import type { AccessChange } from "../../../net/access_types.ts";
 import type { ClientOptions } from "../../options/options.ts";
 import { withClient } from "../../shared/connection.ts";
+import { toCertificateEntry } from "../access/certificates.ts";
 import type { ClientInvitation } from "./invitation.ts";
 import { inviteError } from "./survey.ts";
 
@@ -26,9 +26,9 @@ export async function registerClient(
       "no agent is running on this machine to look up the user. Start it with `proglog agent`, or select another machine's agent with --addr",
     );
   }
-  const keyId = computeKeyId(new X509Certificate(cert).raw);
+  const certificate = toCertificateEntry(subject, new X509Certificate(cert));
   const revocation =
-    `To withdraw the invitation, run \`proglog certs revoke ${subject} --key-id ${keyId}\` on this machine.`;
+    `To withdraw the invitation, run \`proglog certs revoke ${subject} --key-id ${certificate.keyId}\` on this machine.`;
   return await withClient(connection, async ({ access }) => {
     const { entries } = await access.listPage({ kinds: ["user"], subject });
     const state = entries.find((entry) => entry.kind === "user")?.state;
@@ -49,7 +49,7 @@ export async function registerClient(
       ];
     }
     const changes: AccessChange[] = [
-      { operation: "put", entry: { kind: "certificate", subject, keyId } },
+      { operation: "put", entry: certificate },
       ...grants.map((entry) => ({ operation: "put", entry } as const)),
     ];
     const isNew = state !== "enabled";

@@ -2,6 +2,7 @@
  * Derives the problems of a cluster from a snapshot, each with a suggested
  * remedy.
  */
+import { listCredentialExpiries } from "../../shared/credential_expiry.ts";
 import { findSettingDifferences } from "../../shared/setting_differences.ts";
 import { describeUnsupportedLevel } from "../../../core/cluster/feature_levels.ts";
 import { mayHaveOnlyCopy } from "../../../core/text/elections.ts";
@@ -41,6 +42,15 @@ export function findProblems(
       node: "",
       ...difference,
     })),
+    ...listCredentialExpiries(snapshot.nodes, nowMs)
+      .filter(({ isUrgent }) => isUrgent)
+      .map(({ subject, problem, remedy }): Finding => ({
+        severity: "care",
+        node: "",
+        problem,
+        remedy,
+        credential: subject,
+      })),
   ];
   return findings.sort((a, b) =>
     Number(a.severity !== "down") - Number(b.severity !== "down")

@@ -33,10 +33,10 @@ export interface Diagnosis {
   /** How to fix the problem; undefined if the check passed. */
   readonly remedy?: string | undefined;
   /**
-   * Whether the diagnosis reports a past event, which does not affect the exit
-   * code.
+   * Whether the diagnosis only informs, as of a past event, and does not affect the
+   * exit code.
    */
-  readonly isHistorical?: boolean;
+  readonly isNotice?: boolean;
 }
 
 const OPEN_FILES_MIN = 4_096;

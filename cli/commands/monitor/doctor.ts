@@ -12,7 +12,11 @@ import {
 } from "../../../net/auth/security_files.ts";
 import { getEnv } from "../../../net/os/process.ts";
 import { findProblems } from "./cluster_findings.ts";
-import { takeClusterSnapshot } from "./cluster_snapshot.ts";
+import { listCredentialExpiries } from "../../shared/credential_expiry.ts";
+import {
+  type ClusterSnapshot,
+  takeClusterSnapshot,
+} from "./cluster_snapshot.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   checkCertificates,
@@ -104,7 +108,7 @@ async function checkCluster(
     ) => ({
       observation: `${finding.subject}: ${finding.problem}`,
       remedy: finding.remedy,
-      isHistorical: finding.kind === "deleted_jobs",
+      isNotice: finding.kind === "deleted_jobs",
     }));
     const grpcDiagnoses = await checkStockGrpcClient(options);
     return {
@@ -113,6 +117,7 @@ async function checkCluster(
         ...nodeDiagnoses,
         ...grpcDiagnoses,
         ...healthDiagnoses,
+        ...checkCredentials(snapshot),
         ...listTables(snapshot.nodes).flatMap(checkQuotas),
         ...queueDiagnoses,
       ],
@@ -127,6 +132,17 @@ async function checkCluster(
   }
 }
 
+/** Reports the expiring credentials that are not findings. They do not affect the exit code. */
+function checkCredentials({ nodes }: ClusterSnapshot): Diagnosis[] {
+  return listCredentialExpiries(nodes, Date.now())
+    .filter(({ isUrgent }) => !isUrgent)
+    .map(({ problem, remedy }) => ({
+      observation: problem,
+      remedy,
+      isNotice: true,
+    }));
+}
+
 /** Reports the subjects that are near their quota. They do not affect `health`. */
 function checkQuotas(table: NodeTable): Diagnosis[] {
   return table.holders
@@ -139,16 +155,16 @@ function checkQuotas(table: NodeTable): Diagnosis[] {
     }));
 }
 
-function isOk({ remedy, isHistorical = false }: Diagnosis): boolean {
-  return remedy === undefined || isHistorical;
+function isOk({ remedy, isNotice = false }: Diagnosis): boolean {
+  return remedy === undefined || isNotice;
 }
 
 function formatDiagnosis(
-  { observation, remedy, isHistorical }: Diagnosis,
+  { observation, remedy, isNotice }: Diagnosis,
 ): Line[] {
   if (remedy === undefined) return [{ text: `ok  ${observation}` }];
   return [
-    { text: `${isHistorical ? "--" : "!!"}  ${observation}`, color: "yellow" },
+    { text: `${isNotice ? "--" : "!!"}  ${observation}`, color: "yellow" },
     { text: `    ${remedy}` },
   ];
 }

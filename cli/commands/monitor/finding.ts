@@ -21,6 +21,8 @@ export interface Finding {
   readonly memory?: boolean;
   /** Set if the problem is that a forced election may have lost records. */
   readonly loss?: boolean;
+  /** The subject, if the problem is that a token or client certificate expires. */
+  readonly credential?: string;
   /** The transactional ID, if the problem is an open transaction. */
   readonly transaction?: string;
 }

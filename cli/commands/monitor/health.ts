@@ -20,6 +20,7 @@ import {
 } from "./cluster_snapshot.ts";
 import { listAccessNotices } from "./access_notices.ts";
 import { listClockNotices } from "./clock_notices.ts";
+import { listCredentialNotices } from "../../shared/credential_expiry.ts";
 import { listKafkaNotices } from "../../shared/kafka_notices.ts";
 import { useLocalAgent } from "../../shared/local_agent.ts";
 import {
@@ -177,14 +178,16 @@ async function waitUntilHealthy(command: ClientCommand): Promise<Health> {
 /**
  * Reports whether `--wait` succeeds. It ignores full tables, throttled appends and open
  * transactions, so that one client cannot stop a deployment or a rolling upgrade.
- * It also ignores a possible loss and low memory, which waiting does not resolve, and
- * access settings, which differ while a change is rolled out.
+ * It also ignores a possible loss, low memory and expiring credentials, which waiting does
+ * not resolve, and access settings, which differ while a change is rolled out.
  */
 function isReady({ status, findings }: Health): boolean {
   return status !== "down" &&
-    findings.every(({ table, loss, throttled, transaction, setting, memory }) =>
+    findings.every((
+      { table, loss, throttled, transaction, setting, memory, credential },
+    ) =>
       setting !== undefined || table !== undefined || loss || throttled ||
-      transaction !== undefined || memory
+      transaction !== undefined || memory || credential !== undefined
     );
 }
 
@@ -238,6 +241,7 @@ function formatHealth(
   const notices = snapshot === undefined ? [] : [
     ...listClockNotices(snapshot),
     ...listKafkaNotices(snapshot.nodes),
+    ...listCredentialNotices(snapshot.nodes, Date.now()),
     ...access,
   ];
   if (json) {

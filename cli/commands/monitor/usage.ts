@@ -1,9 +1,9 @@
 /** `proglog usage`: shows how full the shared tables are, and who holds their entries. */
 import { FEATURES } from "../../../core/cluster/feature_levels.ts";
 import type { EvictionBound } from "../../../core/cluster/tables.ts";
-import { ProglogError } from "../../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { escapeInvisible } from "../../../core/names.ts";
-import type { QuotaInfo } from "../../../net/access_types.ts";
+import type { AccessInfo, QuotaInfo } from "../../../net/access_types.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import {
@@ -100,10 +100,15 @@ export function usageCommand(): AnyCommand {
   });
 }
 
+/** Lists the quotas. Unlike the rest of the usage, they need "describe-configs". */
 async function listQuotas(client: ProglogClient): Promise<QuotaRow[]> {
   const entries = await Array.fromAsync(
     client.access.list({ kinds: ["quota"] }),
-  );
+  ).catch((error): AccessInfo[] => {
+    if (!isProglogError(error, "permission_denied")) throw error;
+    printNotice(`the quotas are not shown: ${error.message}`);
+    return [];
+  });
   return entries.filter((entry) => entry.kind === "quota").map((
     { subject, resource, max },
   ) => ({ subject, resource, max }));

@@ -17,6 +17,7 @@ import { getEnv } from "../../../net/os/process.ts";
 import { discoverCluster } from "../../../net/settings/discover.ts";
 import { probeAddress } from "../../../net/settings/probe.ts";
 import { printNotice } from "../../terminal/output.ts";
+import { toCertificateEntry } from "../access/certificates.ts";
 import { readInstalled } from "../invite/certificates.ts";
 
 /** The time limit of a request. It is short, because a renewal must also work in an outage. */
@@ -50,11 +51,10 @@ export async function reconcileKeys(
       );
       continue;
     }
-    const keyId = computeKeyId(new X509Certificate(text).raw);
     for (const { subject } of stored) {
       await access.change([{
         operation: "put",
-        entry: { kind: "certificate", subject, keyId },
+        entry: toCertificateEntry(subject, new X509Certificate(text)),
       }]);
       printNotice(`registered the new key of ${path}`);
     }

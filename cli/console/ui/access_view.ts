@@ -187,8 +187,9 @@ async function loadEntries({ kinds }: Tab, search: string): Promise<Listing> {
 
 function formatState({ kind, state, isRevoked, untilMs }: Entry): string {
   if (isRevoked) return "revoked";
-  if (kind === "password" || kind === "certificate") return "valid";
-  if (kind !== "token") return state;
+  if (kind === "password") return "valid";
+  if (kind !== "token" && kind !== "certificate") return state;
+  if (untilMs === undefined) return "valid";
   return Number(untilMs) <= Date.now()
     ? "expired"
     : `until ${formatTime(Number(untilMs)).slice(0, 10)}`;

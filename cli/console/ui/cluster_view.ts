@@ -1,5 +1,6 @@
 /** The Cluster page: current problems, load charts and the table of nodes. */
 import { useState } from "preact/hooks";
+import { listCredentialNotices } from "../../shared/credential_expiry.ts";
 import { listKafkaNotices } from "../../shared/kafka_notices.ts";
 import { call } from "./api.ts";
 import { Chart } from "./chart.ts";
@@ -58,7 +59,7 @@ export function ClusterView({ cluster }: { readonly cluster: Cluster }) {
         queueFailure && `The state of the queues is unknown. ${queueFailure}`,
       )}
       <${QueueNotices} queues=${queues} excludedKind="deleted_jobs" />
-      ${renderKafkaNotices(cluster)}
+      ${renderNotices(cluster)}
     </div>
     <section class="charts" aria-label="Past hour">
       <${Chart} title="Appended" times=${times} formatValue=${formatShortCount}
@@ -130,8 +131,11 @@ export function RestrictedClusterView(
   `;
 }
 
-function renderKafkaNotices({ nodes }: Cluster) {
-  const lines = listKafkaNotices(nodes)
+function renderNotices({ nodes }: Cluster) {
+  const lines = [
+    ...listKafkaNotices(nodes),
+    ...listCredentialNotices(nodes, Date.now()),
+  ]
     .map((notice) => html`<p>${renderInlineCode(notice)}</p>`);
   return lines.length > 0 && html`<div class="notice info">${lines}</div>`;
 }

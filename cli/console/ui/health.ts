@@ -1,4 +1,5 @@
 /** Summarizes the health of the cluster in one sentence for the page header. */
+import { listCredentialExpiries } from "../../shared/credential_expiry.ts";
 import { findSettingDifferences } from "../../shared/setting_differences.ts";
 import {
   checkNodeStatus,
@@ -123,7 +124,10 @@ function summarizeProblems(
       ...checkNodeStatus(status, nowMs),
       ...checkNodeStorage(status, nowMs),
     ].map(({ summary }) => `${server.id}: ${summary}`)
-  ).concat(findSettingDifferences(nodes).map(({ problem }) => problem));
+  ).concat([
+    ...findSettingDifferences(nodes),
+    ...listCredentialExpiries(nodes, nowMs).filter(({ isUrgent }) => isUrgent),
+  ].map(({ problem }) => problem));
   return others.length === 0
     ? first
     : `${first}; ${pluralize(others.length, "more problem")}`;

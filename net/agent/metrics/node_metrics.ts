@@ -6,6 +6,7 @@ import type { MemberView } from "../../../core/swim/serf/events.ts";
 import type { Steps } from "../../../core/timing/steps.ts";
 import type { GrpcServer } from "../../protocol/grpc/server.ts";
 import type { Metric, Sample } from "../../telemetry/metrics.ts";
+import type { Authenticator } from "../../service/authenticator.ts";
 import type { SubjectLimits } from "../../service/limits/subject_limits.ts";
 import { GROUP_ZERO } from "../../../core/node/group_set.ts";
 import type { DiskMonitor } from "../disk_monitor.ts";
@@ -43,18 +44,21 @@ export interface MetricSources
   readonly kafka: KafkaSources;
   readonly tables: () => Steps<readonly TableReport[]>;
   readonly members: () => readonly MemberView[];
-  /** Reports whether the node's access rules are too old to be used. */
-  readonly isAccessExpired: () => boolean;
+  /** Returns the authenticator, or undefined if the node has no access control. */
+  readonly authenticator: () => Authenticator | undefined;
   /** Returns the expiry time of each certificate, keyed by its use. */
   readonly certificates: () => ReadonlyMap<string, number>;
 }
 
+/** Maximum number of expiring credentials that have a series. */
+const CREDENTIALS_MAX = 100;
 const MEMBER_STATUSES = ["alive", "leaving", "left", "failed"] as const;
 
 /** Returns all metrics of a node. */
 export function createNodeMetrics(sources: MetricSources): readonly Metric[] {
   const getReplica = () => sources.groups.groupZero;
   const pausedLogs = oncePerScrape(() => countPausedLogs(sources));
+  const credentials = oncePerScrape(() => sampleCredentials(sources));
   return [
     ...createCallMetrics(sources.server),
     ...createKafkaMetrics(sources.kafka),
@@ -104,14 +108,44 @@ export function createNodeMetrics(sources: MetricSources): readonly Metric[] {
         })),
     },
     {
+      name: "proglog_credential_expiry_timestamp_seconds",
+      help:
+        "Expiry of a token or client certificate that is in use, ends soon and has no successor, in Unix time.",
+      type: "gauge",
+      prepare: credentials.prepare,
+      read: credentials.get,
+    },
+    {
       name: "proglog_access_rules_expired",
       help:
         "1 while this node rejects requests because no leader has confirmed its access rules.",
       type: "gauge",
-      read: () => [{ labels: {}, value: Number(sources.isAccessExpired()) }],
+      read: () => [{
+        labels: {},
+        value: sources.authenticator()?.age.isExpired ? 1 : 0,
+      }],
     },
     ...createProcessMetrics(sources),
   ];
+}
+
+/** Returns the earliest expiry for each subject, kind and urgency. */
+function* sampleCredentials(
+  { authenticator, clock }: MetricSources,
+): Steps<Sample[]> {
+  const usage = authenticator()?.usage;
+  if (usage === undefined) return [];
+  const expiring = yield* usage.listExpiring(clock.wallMs());
+  const samples = expiring.slice(0, CREDENTIALS_MAX).map((credential) => ({
+    labels: {
+      subject: credential.subject,
+      kind: credential.kind,
+      urgent: `${credential.isUrgent}`,
+    },
+    value: credential.untilMs / 1_000,
+  }));
+  const series = Map.groupBy(samples, ({ labels }) => JSON.stringify(labels));
+  return Array.from(series.values(), ([earliest]) => earliest!);
 }
 
 function* countPausedLogs({ groups, clock }: MetricSources): Steps<Sample[]> {

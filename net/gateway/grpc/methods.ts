@@ -107,6 +107,7 @@ export function apiMethods(service: Service): Methods {
     binder.unary(Admin.method.getEvents, admin.events),
     binder.unary(Admin.method.getRates, admin.rates),
     binder.unary(Admin.method.confirmAccess, admin.confirmAccess),
+    binder.unary(Admin.method.listCredentialUses, admin.credentialUses),
     binder.unary(Admin.method.setLogLevel, admin.setLogLevel),
     binder.unary(Admin.method.drain, admin.drain),
     binder.unary(Admin.method.trim, admin.trim),

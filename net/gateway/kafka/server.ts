@@ -89,9 +89,8 @@ export class KafkaServer {
   accept(accepted: AcceptedConnection): ServedConnection {
     const { socket, identity, address } = accepted;
     const { clock, scheduler, onBytes, onConnection } = this.#options;
-    const subject = identity?.ok ? identity.subject : undefined;
-    const keyId = identity?.ok ? identity.keyId : undefined;
-    const peer: Caller = { subject, role: "client", address, keyId };
+    const { subject, keyId, validity } = identity?.ok ? identity : {};
+    const peer: Caller = { subject, role: "client", address, keyId, validity };
     const session: Session = new Session(this.#host, {
       peer,
       requiresToken: identity?.ok === false,

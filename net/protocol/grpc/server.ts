@@ -265,6 +265,11 @@ function toPeer(
   address: string,
 ): Peer {
   if (!identity?.ok) return { subject: undefined, role: "client", address };
-  const { subject, role, keyId } = identity;
-  return { subject, role, address, ...(keyId !== undefined && { keyId }) };
+  const { subject, role, keyId, validity } = identity;
+  return {
+    subject,
+    role,
+    address,
+    ...(keyId !== undefined && { keyId, validity }),
+  };
 }

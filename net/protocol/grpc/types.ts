@@ -3,6 +3,7 @@
  * deadlines and cancellation. They do not expose HTTP/2 or sockets, so other
  * protocols and tests can call a handler in process.
  */
+import type { Validity } from "../../../certs/subject.ts";
 import type { BufferPool } from "../../../core/bytes/buffer_pool.ts";
 import type { Trace } from "../../../core/trace.ts";
 import type { Metadata } from "./metadata.ts";
@@ -17,6 +18,8 @@ export interface Peer {
   readonly address: string;
   /** The hash of the certificate's public key. */
   readonly keyId?: string | undefined;
+  /** The period in which the certificate is valid. */
+  readonly validity?: Validity | undefined;
   /** True if another node forwarded the call on behalf of the subject. */
   readonly isForwarded?: true;
 }

@@ -33,6 +33,7 @@ import { explain } from "../rules/explain.ts";
 import { listHolders } from "../rules/survey.ts";
 import type { Call } from "../types.ts";
 import { isAdministrator } from "./authority.ts";
+import { addExpiries, recordExpiries } from "./certificate_expiries.ts";
 import { formatEntry } from "./entries.ts";
 import { listPage } from "./listing.ts";
 import { listStateNotes } from "./notes.ts";
@@ -81,7 +82,11 @@ export function accessOperations(dispatcher: Dispatcher): AccessOperations {
     isAppend: true,
     isAudited: unlessDryRun,
     toAuditLines,
-    execute: (_, call, request) => writer.change(call, request),
+    execute: async (_, call, request) => {
+      const result = await writer.change(call, request);
+      recordExpiries(node, request);
+      return result;
+    },
   });
   const view = dispatcher.withoutMethod(
     {},
@@ -97,7 +102,11 @@ export function accessOperations(dispatcher: Dispatcher): AccessOperations {
       method: method.list,
       authorize: (call, request) => authorizeRead(node.guard, call, request),
       execute: async (group, _, request) => ({
-        ...listPage(group.replica.access, request),
+        ...await addExpiries(
+          node,
+          request,
+          listPage(group.replica.access, request),
+        ),
         notes: request.includeNotes ? await listStateNotes(group) : [],
       }),
     }),

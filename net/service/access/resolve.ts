@@ -12,7 +12,6 @@ import type {
 import { normalizeChange } from "../../../core/cluster/access/validation.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { normalizeName } from "../../../core/names.ts";
-import { DAY_MS } from "../../../core/timing/time.ts";
 import type { TimeSlicer } from "../../../core/timing/time_slicer.ts";
 import { derivePassword } from "../../passwords.ts";
 import { forChange, toResource } from "../../access_fields.ts";
@@ -23,9 +22,9 @@ import {
   type TokenInput,
 } from "../../access_types.ts";
 import { hashToken } from "../../token_hash.ts";
+import { TOKEN_LIFETIME_DEFAULT_MS } from "../credentials.ts";
 import { TOKEN_ID_PATTERN, toTokenId } from "./entries.ts";
 
-const TOKEN_LIFETIME_DEFAULT_MS = 30 * DAY_MS;
 /** The latest expiry. A revocation has it if the expiry of its token is unknown. */
 const NEVER_MS = Date.UTC(10_000, 0) - 1;
 /** The form of a token. Its hash is unsalted, so a short one could be guessed. */
@@ -139,8 +138,10 @@ function toEntry(
         createdBy,
       };
     }
-    case "certificate":
-      return { ...entry, isRevoked: entry.isRevoked ?? false };
+    case "certificate": {
+      const { kind, subject, keyId, isRevoked = false } = entry;
+      return { kind, subject, keyId, isRevoked };
+    }
     case "grant":
       return {
         ...entry,

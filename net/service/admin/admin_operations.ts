@@ -24,6 +24,7 @@ import type { AgentProcess, LogLines } from "./agent_process.ts";
 import { featureLevelReport, statusReport } from "./status_report.ts";
 import { trim } from "./trim.ts";
 import { confirmAccess } from "../access_confirmations.ts";
+import { listUses } from "../credential_exchange.ts";
 
 /** The operations on an agent, and on the feature level of its cluster. */
 export interface AdminOperations {
@@ -31,6 +32,10 @@ export interface AdminOperations {
   readonly events: ApiOperation<unknown, api.GetEventsResponse>;
   readonly rates: ApiOperation<unknown, api.GetRatesResponse>;
   readonly confirmAccess: ApiOperation<unknown, api.ConfirmAccessResponse>;
+  readonly credentialUses: ApiOperation<
+    api.ListCredentialUsesRequest,
+    api.ListCredentialUsesResponse
+  >;
   /**
    * Sets the logging level, or only returns it if the request specifies none.
    */
@@ -77,6 +82,11 @@ export function adminOperations(
     confirmAccess: dispatcher.unary(
       { method: method.confirmAccess, isUnlimited: true },
       (call) => confirmAccess(node, call),
+    ),
+    credentialUses: dispatcher.unary(
+      { method: method.listCredentialUses, isUnlimited: true },
+      (call, request: Plain<api.ListCredentialUsesRequest>) =>
+        listUses(node, call, request),
     ),
     setLogLevel: adminOperation(
       dispatcher,

@@ -4,6 +4,7 @@ import { nameBlockingMembers } from "../../../core/cluster/replica_status.ts";
 import type { Histogram } from "../../../core/histogram.ts";
 import type * as api from "../../rpc/gen/proglog/v1/admin_pb.ts";
 import type { Fields } from "../../rpc/types.ts";
+import { toTokenId } from "../access/entries.ts";
 import { toApiLimit } from "../logs/log_info.ts";
 import { type GroupStatus, type Node } from "../node.ts";
 import type { GroupReplica } from "../replica.ts";
@@ -12,6 +13,8 @@ import type { LogStatus, NodeStatus } from "./agent_process.ts";
 
 /** Maximum number of paused logs that a status names. */
 const PAUSED_LOGS_MAX = 10;
+/** Maximum number of expiring credentials that a status names. */
+const CREDENTIALS_MAX = 10;
 
 /** Returns the full status of a node. */
 export async function statusReport(
@@ -24,6 +27,7 @@ export async function statusReport(
     : [];
   return {
     ...status,
+    ...await credentialReport(node),
     retentionBytes: toApiLimit(replica.retention.bytesMax),
     retentionMs: toApiLimit(replica.retention.ageMaxMs),
     pausedLogs: paused.slice(0, PAUSED_LOGS_MAX),
@@ -34,6 +38,27 @@ export async function statusReport(
     logs: status.logs.map((log) => logReport(log, node.raftStatus(log.name))),
     featureLevel: featureLevelReport(replica),
     oldestTransaction: reportOldestTransaction(replica, clock.wallMs()),
+  };
+}
+
+async function credentialReport(
+  { raftGroup: { authenticator, clock, timeSlicer } }: Node,
+): Promise<Fields<api.GetStatusResponse>> {
+  if (authenticator === undefined) return {};
+  const expiring = await timeSlicer.run(
+    authenticator.usage.listExpiring(clock.wallMs()),
+  );
+  return {
+    expiringCredentials: expiring.slice(0, CREDENTIALS_MAX).map((
+      { kind, id, subject, untilMs, isUrgent },
+    ) => ({
+      kind,
+      id: kind === "certificate" ? id : toTokenId(id),
+      subject,
+      untilMs,
+      isUrgent,
+    })),
+    expiringCredentialCount: expiring.length,
   };
 }
 

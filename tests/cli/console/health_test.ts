@@ -153,3 +153,28 @@ Deno.test("summarizeHealth() reports no outage to a user who may not see the sta
     text: "No permission to see the health",
   });
 });
+
+Deno.test("summarizeHealth() and findProblems() report an urgent credential once, and no other", () => {
+  const untilMs = BigInt(NOW_MS + 5 * 86_400_000);
+  const status = createStatus({
+    expiringCredentials: [
+      { kind: "token", id: "a", subject: "shop", untilMs, isUrgent: true },
+      { kind: "token", id: "b", subject: "ci", untilMs },
+    ],
+  });
+  const { text } = summarizeHealth({
+    nodes: ["a", "b"].map((id) => ({ server: { id }, status: toJson(status) })),
+    leader: {},
+    logs: [],
+    failure: "",
+  }, NOW_MS);
+  assert.match(
+    text,
+    /^the token a of "shop" is in use, and expires in 5 d\w*$/,
+  );
+  const nodes = ["a", "b"].map((name) => ({ name, status }));
+  assert.deepEqual(
+    findProblems({ leader: "a", nodes }, NOW_MS).map(({ problem }) => problem),
+    [text],
+  );
+});

@@ -61,8 +61,8 @@ export const ACCESS_STATE_MUTANTS: readonly Mutant[] = [
   }),
   mutant("access_model_unconfirmed_not_named", STALE_TEST, {
     file: "net/service/access_confirmations.ts",
-    find: "[...pending].map(({ name }) => name).sort()",
-    replace: "[]",
+    find: "!response?.isCurrent || response.nodeId !== id",
+    replace: "false",
   }),
   mutant(
     "access_read_misses_change_at_barrier",

@@ -196,6 +196,7 @@ const STEPS: Record<string, (cluster: SecureCluster) => Promise<void>> = {
         "health",
         "doctor --dir $D",
         "status",
+        "usage",
         "members",
         "explain",
         "feature-level",

@@ -190,6 +190,7 @@ export class AccessCluster {
 /** One node, and the entry point of each protocol. */
 export class AccessNode {
   readonly replica;
+  readonly node;
   readonly group;
   readonly service;
   readonly methods;
@@ -205,7 +206,7 @@ export class AccessNode {
     this.replica = replica;
     const { time } = cluster.world;
     const timers = { clock: time, scheduler: time };
-    const node = this.#createNode(timers);
+    const node = this.node = this.#createNode(timers);
     const service = this.service = createTestService(node, {
       ...timers,
       limits: cluster.limits,
@@ -331,6 +332,7 @@ export class AccessNode {
       }),
       tokens: {
         list: () => [],
+        findExpiryMs: () => undefined,
         findSubjectByHash: (hash) =>
           hash === hashToken(TOKEN) && !this.#cluster.isTokenRevoked &&
             this.listsToken

@@ -36,6 +36,7 @@ import {
   isGranted,
   MAY_DELETE_FOREIGN_GROUP,
   MAY_USE_FOREIGN_GROUP,
+  NO_CLIENT,
   type Requirement,
 } from "./permissions.ts";
 import { type Request, rpc } from "./requests.ts";
@@ -443,6 +444,7 @@ function adminOperations(): Operation[] {
   return [
     row(rpc(method.trim, trim), ADMIN, "leader"),
     row(rpc(method.trim, { ...trim, dryRun: true }), ADMIN, "leader", DRY_RUN),
+    row(rpc(method.listCredentialUses), NO_CLIENT, "any node"),
     ...[
       rpc(method.getStatus),
       rpc(method.members),

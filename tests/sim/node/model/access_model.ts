@@ -154,9 +154,11 @@ export class AccessModel {
     const decision = isAllowed ? "allowed" : "refused";
     this.#world.countEvent(`access_${operation}_${decision}`);
     this.#world.countEvent(`access_bound_${own?.reason ?? "none"}`);
-    if (
-      candidates.some((rules) => permits(rules, login, action) === isAllowed)
-    ) return;
+    // Kafka refuses with an authorization code, which an ended credential never causes.
+    const explains = (rules: Rules) =>
+      permits(rules, login, action) === isAllowed &&
+      (operation !== "kafka" || authenticates(rules, login));
+    if (candidates.some(explains)) return;
     fail(
       `Access: ${host} ${decision} ${operation} to ${
         login.token ?? login.subject
@@ -195,18 +197,18 @@ export class AccessModel {
   }
 }
 
-function permits(
-  rules: Rules,
-  { subject, token }: Login,
-  action: Action,
-): boolean {
-  const isRecreated = rules.recreated.includes(subject);
+/** Reports whether the rules accept the credential of a login. */
+function authenticates(rules: Rules, { subject, token }: Login): boolean {
   const isValid = token === undefined
-    ? !isRecreated
+    ? !rules.recreated.includes(subject)
     : rules.tokens.some((it) => it.token === token);
-  if (!isValid || (rules.users[subject] ?? "enabled") !== "enabled") {
-    return false;
-  }
+  return isValid && (rules.users[subject] ?? "enabled") === "enabled";
+}
+
+function permits(rules: Rules, login: Login, action: Action): boolean {
+  if (!authenticates(rules, login)) return false;
+  const { subject } = login;
+  const isRecreated = rules.recreated.includes(subject);
   const effects = rules.grants.filter((rule) =>
     (rule.holder === ROLE
       ? rules.members.includes(subject)

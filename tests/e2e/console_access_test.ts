@@ -42,6 +42,9 @@ testWith(
       await page.getByRole("button", { name: "Explain" }).click();
       await page.getByText("produce:default is allowed").waitFor();
       await page.getByText("consume:default is denied").waitFor();
+      await page.getByLabel("Subject").fill("");
+      await page.getByRole("button", { name: "Explain" }).click();
+      await page.getByText("shop has produce: the rule").waitFor();
       await checkAccessibility(page, "access");
 
       await submit("Roles", "New role", { Role: "staff" });
@@ -50,6 +53,15 @@ testWith(
         Principal: "role:staff",
         Permissions: "consume:pay*",
       });
+      await submit("Grants", "Turn on grants-only");
+      assert.equal(await cluster.run("access", "grants-only"), "on\n");
+      await submit("Grants", "Remove setting grants-only");
+      await submit("Grants", "New denial", {
+        Principal: "shop",
+        Permissions: "produce:default",
+      });
+      await page.getByText("shop loses produce:default").waitFor();
+      await submit("Grants", "Remove deny shop");
       await submit("Grants", "Remove allow shop");
       await submit("Quotas", "Set quota", { User: "shop", Limit: "5" });
       await submit("Credentials", "Set password", {

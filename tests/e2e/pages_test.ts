@@ -150,6 +150,8 @@ const PAGES: readonly Page[] = [
       "proglog tokens issue bob",
     ],
     expected: [
+      /would add: setting/,
+      /added: setting/,
       /added: user/,
       /plums/,
       /is allowed/,
@@ -160,6 +162,7 @@ const PAGES: readonly Page[] = [
       /bob/,
       /deny/,
       /EFFECT/,
+      /alice +allow +consume/,
       // Export and import
       /^$/,
       /would apply 0/,

@@ -20,6 +20,7 @@ export interface AccessResult {
   }[];
   readonly unconfirmed: readonly string[];
   readonly issued: readonly Entry[];
+  readonly notes: readonly string[];
   readonly token?: string | undefined;
 }
 
@@ -96,8 +97,11 @@ function renderField(
   }${input}</label>`;
 }
 
-function renderPreview({ results }: AccessResult) {
-  return results.map(({ outcome, entry }) =>
-    html`<p><code>${formatEntry(entry)}</code> will be ${outcome}.</p>`
-  );
+function renderPreview({ results, notes }: AccessResult) {
+  return [
+    ...results.map(({ outcome, entry }) =>
+      html`<p><code>${formatEntry(entry)}</code> will be ${outcome}.</p>`
+    ),
+    ...notes.map((note) => html`<p class="rule">${note}</p>`),
+  ];
 }

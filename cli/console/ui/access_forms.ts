@@ -5,7 +5,11 @@ import {
   parsePermissions,
   parsePrincipal,
 } from "../../../core/cluster/access/notation.ts";
-import type { Grant, Principal } from "../../../core/cluster/access/types.ts";
+import {
+  type Grant,
+  GRANTS_ONLY,
+  type Principal,
+} from "../../../core/cluster/access/types.ts";
 import { QUOTA_RESOURCES } from "../../../core/cluster/access/validation.ts";
 import { DAY_MS } from "../../../core/timing/time.ts";
 
@@ -162,12 +166,22 @@ export const FORMS = {
     toChanges: ([subject = "", limit = "", max = ""]) =>
       put({ kind: "quota", subject, limit, max: parseCount(max) }),
   },
+  setting: {
+    title: "Turn on grants-only",
+    description:
+      "Every group, transactional ID, cursor and queue then needs a grant, even for its creator.",
+    removalLabel: "Turn on",
+    fields: [],
+    toChanges: () => put(GRANTS_ONLY),
+  },
 } satisfies Record<string, AccessForm>;
 
 const REMOVAL_EFFECTS: Readonly<Record<string, string>> = {
   user:
     "Permanently removes its credentials, grants, memberships and quotas, and rejects its name.",
   role: "Also removes its grants, denials and memberships.",
+  setting:
+    "Creators regain their resources, and readers the queues of their logs.",
   token: "Permanently revokes the token, and ends its connections.",
   certificate: "Permanently rejects every certificate with this key.",
   password:
@@ -220,7 +234,7 @@ export function listActions(entry: Entry): [string, AccessForm][] {
 export function formatEntry(entry: Entry): string {
   const { kind, subject } = entry;
   if (kind === "grant") return formatGrant(entry);
-  if (kind === "user" || kind === "role") {
+  if (kind === "user" || kind === "role" || kind === "setting") {
     return `${kind} ${subject || entry.name}`;
   }
   if (kind === "membership") return `member ${subject} of ${entry.role}`;

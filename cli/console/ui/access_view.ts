@@ -4,6 +4,10 @@ import {
   formatPermission,
   parsePermissions,
 } from "../../../core/cluster/access/notation.ts";
+import {
+  GRANTS_ONLY,
+  type ResourceSelector,
+} from "../../../core/cluster/access/types.ts";
 import { AccessDialog, type AccessResult } from "./access_dialog.ts";
 import {
   type AccessForm,
@@ -41,7 +45,11 @@ const TABS: readonly Tab[] = [
     kinds: ["role", "membership"],
     forms: [FORMS.role, FORMS.membership],
   },
-  { name: "grants", kinds: ["grant"], forms: [FORMS.grant, FORMS.denial] },
+  {
+    name: "grants",
+    kinds: ["grant"],
+    forms: [FORMS.grant, FORMS.denial, FORMS.setting],
+  },
   { name: "quotas", kinds: ["quota"], forms: [FORMS.quota] },
 ];
 
@@ -80,10 +88,11 @@ export function AccessView({ path }: { readonly path: string }) {
   `;
 }
 
-function renderNotices({ token, unconfirmed, issued }: AccessResult) {
+function renderNotices({ token, unconfirmed, issued, notes }: AccessResult) {
   const warnings = issued.map((entry) =>
     `${entry.createdBy} created and may still know the ${formatEntry(entry)}.`
   );
+  warnings.push(...notes);
   if (unconfirmed.length > 0) {
     warnings.unshift(
       `The change is committed, but not confirmed by ${
@@ -174,11 +183,17 @@ async function loadEntries({ kinds }: Tab, search: string): Promise<Listing> {
   const entries: Entry[] = [];
   let page = "";
   do {
-    const response = await call<Listing>("proglog.v1.Access/List", {
-      kinds,
-      ...filter,
-      page,
-    });
+    const response = await call<Listing & { isGrantsOnly: boolean }>(
+      "proglog.v1.Access/List",
+      {
+        kinds,
+        ...filter,
+        page,
+      },
+    );
+    if (response.isGrantsOnly && page === "" && kinds.includes("grant")) {
+      entries.push(GRANTS_ONLY as Entry);
+    }
     entries.push(...response.entries);
     page = response.nextPage;
   } while (page !== "" && entries.length < ENTRIES_MAX);
@@ -208,7 +223,7 @@ function ExplainForm() {
   return html`
     <h3>Explain a decision</h3>
     <form class="bar" onSubmit=${handleSubmit}>
-      <label>Subject <input name="subject" required /></label>
+      <label>Subject <input name="subject" placeholder="empty for everyone" /></label>
       <label>Permission <input name="permission" required placeholder="consume:orders" /></label>
       <button>Explain</button>
     </form>
@@ -223,6 +238,7 @@ async function explain(form: FormData): Promise<string[]> {
   const permissions = unwrap(
     parsePermissions(`${form.get("permission")}`.trim()),
   );
+  if (subject === "") return await listHolders(permissions[0]!.resource);
   return await Promise.all(permissions.map(async (permission) => {
     const { isAllowed, reason } = await call<
       { isAllowed: boolean; reason: string }
@@ -231,4 +247,26 @@ async function explain(form: FormData): Promise<string[]> {
       isAllowed ? "allowed" : "denied"
     }: ${reason}`;
   }));
+}
+
+/** The message ExplainAccessResponse as JSON, for a request that lists holders. */
+interface Holders {
+  readonly holders: readonly {
+    subject: string;
+    actions: string[];
+    isAllowed: boolean;
+    reason: string;
+  }[];
+  readonly isTruncated: boolean;
+}
+
+async function listHolders(resource: ResourceSelector): Promise<string[]> {
+  const { holders, isTruncated } = await call<Holders>(
+    "proglog.v1.Access/Explain",
+    { resource, listHolders: true },
+  );
+  const lines = holders.map(({ subject, actions, isAllowed, reason }) =>
+    `${subject} ${isAllowed ? "has" : "lacks"} ${actions.join(", ")}: ${reason}`
+  );
+  return isTruncated ? [...lines, "The list is incomplete."] : lines;
 }

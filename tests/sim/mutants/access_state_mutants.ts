@@ -78,6 +78,11 @@ export const ACCESS_STATE_MUTANTS: readonly Mutant[] = [
     find: "access.generation !== verifiedGeneration",
     replace: "verifiedGeneration === undefined",
   }),
+  seedMutant("access_seed_grants_only_ignored", {
+    file: "net/service/ownership.ts",
+    find: "return rules.view.isGrantsOnly &&",
+    replace: "return false &&",
+  }),
   seedMutant("access_seed_deletion_keeps_dependents", {
     file: "core/cluster/access/changes.ts",
     find: "return [...grants, ...others];",

@@ -21,7 +21,7 @@ Deno.test("parseRules() reads the example of docs/security.md", async () => {
   const { code } = (await readCodeBlocks("docs/security.md")).find((
     { language },
   ) => language === "text");
-  assert.equal(parse(code).length, 6);
+  assert.equal(parse(code).length, 7);
 });
 
 Deno.test("parseRules() reads every grant that formatRules() writes", () => {

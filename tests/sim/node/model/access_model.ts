@@ -9,6 +9,9 @@ import { FILE_SUBJECT } from "../sim_policy.ts";
 /** The actions that the clients attempt on the default log. */
 export type Action = "produce" | "consume";
 
+/** The action of a request for the offsets of a group that nobody has created. */
+export type GroupAction = "describe-group";
+
 /** A subject with a token, or else with its certificate. */
 export interface Login {
   readonly subject: string;
@@ -36,6 +39,9 @@ export interface Rules {
   tokens: Login[];
   members: string[];
   grants: Rule[];
+  /** The subjects that have a grant on the group of `GroupAction`. */
+  groupReaders: string[];
+  isGrantsOnly: boolean;
 }
 
 /** The state of a node when a revision was acknowledged. */
@@ -63,7 +69,7 @@ export interface Observation {
   readonly operation: string;
   readonly host: string;
   readonly login: Login;
-  readonly action: Action;
+  readonly action: Action | GroupAction;
   readonly isAllowed: boolean;
 }
 
@@ -76,6 +82,8 @@ export class AccessModel {
     tokens: [],
     members: [],
     grants: [],
+    groupReaders: [],
+    isGrantsOnly: false,
   }];
   /** All tokens that were sent, including revoked ones. */
   readonly tokens: Login[] = [];
@@ -205,17 +213,28 @@ function authenticates(rules: Rules, { subject, token }: Login): boolean {
   return isValid && (rules.users[subject] ?? "enabled") === "enabled";
 }
 
-function permits(rules: Rules, login: Login, action: Action): boolean {
+function permits(
+  rules: Rules,
+  login: Login,
+  action: Action | GroupAction,
+): boolean {
   if (!authenticates(rules, login)) return false;
   const { subject } = login;
   const isRecreated = rules.recreated.includes(subject);
-  const effects = rules.grants.filter((rule) =>
-    (rule.holder === ROLE
-      ? rules.members.includes(subject)
-      : rule.holder === subject) &&
+  const usesFile = subject === FILE_SUBJECT && !isRecreated;
+  const own = rules.grants.filter(({ holder }) =>
+    holder === ROLE ? rules.members.includes(subject) : holder === subject
+  );
+  if (action === "describe-group") {
+    if (rules.groupReaders.includes(subject)) return true;
+    // Without the setting, any permission suffices for a group that has no owner.
+    return !rules.isGrantsOnly &&
+      (usesFile || own.some(({ effect }) => effect === "allow"));
+  }
+  const effects = own.filter((rule) =>
     (rule.action === action || rule.action === "all") &&
     new RegExp(`^${rule.pattern.replace("*", ".*")}$`).test("default")
   ).map(({ effect }) => effect);
   if (effects.includes("deny")) return false;
-  return effects.length > 0 || (subject === FILE_SUBJECT && !isRecreated);
+  return effects.length > 0 || usesFile;
 }

@@ -24,6 +24,9 @@ import type { Workload, WorkloadContext } from "../workload.ts";
 /** The subjects whose access changes. */
 export const SUBJECTS = ["ann", FILE_SUBJECT];
 
+/** A consumer group that nobody creates. */
+export const UNUSED_GROUP = "unused";
+
 const ROLE_ENTRY = { kind: "role", name: ROLE } as const;
 const PATTERNS = ["default", "def*", "*", "def", "default-*"];
 const TRANSIENT_CODES = [
@@ -127,6 +130,8 @@ export class AccessOperator implements Workload {
         effect: "allow",
       }),
       toggleMember(rules, SUBJECTS[0]),
+      // This raises the feature level, so that no later change needs every member.
+      toggleGrantsOnly(rules),
     ];
   }
 
@@ -144,6 +149,8 @@ export class AccessOperator implements Workload {
         entry: { kind: "user", subject, state: next },
       }];
     }
+    if (random.chance(0.12)) return [toggleGrantsOnly(rules)];
+    if (random.chance(0.1)) return [toggleGroupReader(rules, subject)];
     if (random.chance(0.08)) return [deleteUser(rules, subject)];
     if (random.chance(0.05)) {
       return [...recreateRole(rules), toggleMember(rules, subject)];
@@ -203,6 +210,7 @@ function deleteUser(rules: Rules, subject: string): AccessChange {
   rules.tokens = rules.tokens.filter((it) => it.subject !== subject);
   rules.members = rules.members.filter((it) => it !== subject);
   rules.grants = rules.grants.filter(({ holder }) => holder !== subject);
+  rules.groupReaders = rules.groupReaders.filter((it) => it !== subject);
   return { operation: "remove", entry: { kind: "user", subject } };
 }
 
@@ -219,6 +227,29 @@ function toggleMember({ members }: Rules, subject: string): AccessChange {
   return {
     operation: toggle(members, subject),
     entry: { kind: "membership", subject, role: ROLE },
+  };
+}
+
+function toggleGrantsOnly(rules: Rules): AccessChange {
+  rules.isGrantsOnly = !rules.isGrantsOnly;
+  return {
+    operation: rules.isGrantsOnly ? "put" : "remove",
+    entry: { kind: "setting", name: "grants-only" },
+  };
+}
+
+function toggleGroupReader(
+  { groupReaders }: Rules,
+  subject: string,
+): AccessChange {
+  return {
+    operation: toggle(groupReaders, subject),
+    entry: {
+      kind: "grant",
+      principal: { kind: "user", name: subject },
+      resource: { kind: "group", name: UNUSED_GROUP },
+      action: "consume",
+    },
   };
 }
 

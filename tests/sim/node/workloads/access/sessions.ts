@@ -10,6 +10,7 @@ import {
   FETCH,
   PRODUCE,
 } from "../../../../../net/protocol/kafka/messages/records.ts";
+import { OFFSET_FETCH } from "../../../../../net/protocol/kafka/messages/offsets.ts";
 import { asProglogError } from "../../../../../net/rpc/error_status.ts";
 import {
   ConsumeRequestSchema,
@@ -30,6 +31,7 @@ import type {
   AccessModel,
   Action,
   Bounds,
+  GroupAction,
   Login,
 } from "../../model/access_model.ts";
 import type { LogModel } from "../../model/log_model.ts";
@@ -40,7 +42,7 @@ import { toProduceRequest } from "../kafka_producers.ts";
 import { encodeBatch } from "../log_workloads.ts";
 import { appendNatively } from "../native_clients.ts";
 import type { Workload, WorkloadContext } from "../workload.ts";
-import { SUBJECTS } from "./operator.ts";
+import { SUBJECTS, UNUSED_GROUP } from "./operator.ts";
 
 const SESSION_MAX_MS = 5_000;
 const REQUEST_PAUSE_MAX_MS = 1_200;
@@ -267,6 +269,7 @@ class Session {
     }
     while (world.isSafetyPhase && !connection.isClosed) {
       await this.#sendKafkaRequest(connection);
+      await this.#fetchOffsets(connection);
       await this.#machine.pause(REQUEST_PAUSE_MAX_MS);
     }
   }
@@ -295,6 +298,16 @@ class Session {
     else log.reject(write);
   }
 
+  async #fetchOffsets(connection: KafkaClient): Promise<void> {
+    const bounds = this.#access.getBounds();
+    const request = { groupId: UNUSED_GROUP, topics: null };
+    const { errorCode } = await connection.request(OFFSET_FETCH, 7, request);
+    const isAllowed = errorCode === KAFKA_ERROR.NONE;
+    if (isAllowed || errorCode === KAFKA_ERROR.GROUP_AUTHORIZATION_FAILED) {
+      this.#check("group", "describe-group", { bounds, isAllowed });
+    }
+  }
+
   #checkMarkers(operation: string, text: string): void {
     for (const [marker] of text.matchAll(MARKER)) {
       const bounds = this.#access.markers.get(marker);
@@ -315,7 +328,7 @@ class Session {
 
   #check(
     operation: string,
-    action: Action,
+    action: Action | GroupAction,
     { bounds = this.#initialBounds, isAllowed }: {
       bounds?: Bounds | undefined;
       isAllowed: boolean;

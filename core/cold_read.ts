@@ -18,8 +18,20 @@ export interface Cold {
    * Only a read from the archive has it.
    */
   readonly waitUntil?: (deadlineMs: number) => Promise<void>;
-  /** Set if the read waits only for a later turn of the event loop. */
+  /** Set if the read waits for a later turn or for memory, and not for storage. */
   readonly isDeferred?: true;
+}
+
+/** The limit that the memory for responses puts on the reads of one connection. */
+export interface ReadAdmission {
+  /** Returns the size to which a read of several records must shrink now. */
+  getBytesMax(): number;
+  /** Returns `Cold` unless there is memory for a result of this size. */
+  check(sizeBytes: number): Cold | undefined;
+  /** Accounts for a result that has passed `check`, and that is sent in this turn. */
+  charge(sizeBytes: number): void;
+  /** Returns the result of the last `check` if the connection is still waiting. */
+  getWait(): Cold | undefined;
 }
 
 /** Reports whether the result of a read is `Cold`. */

@@ -245,6 +245,11 @@ export class JobDispatcher {
     return this.#findAssignment()?.job;
   }
 
+  /** Returns the name of the worker that would get the result of `peek`. */
+  peekWorker(): string | undefined {
+    return this.#findAssignment()?.worker.name;
+  }
+
   /**
    * Assigns the next job to a worker and returns it. Returns undefined if no
    * job can start now.

@@ -99,6 +99,7 @@ export class BatchReader {
     request: ReadRequest,
   ): DecodedEntry {
     const { index, logId, recordCount } = header;
+    request.checkMemory?.(getEntrySourceBytes(header) / recordCount);
     request.beforeDecode?.(getEntrySourceBytes(header));
     const records = decodeEntryRecords({ ...header, records: result.records });
     const positions = new Uint32Array(recordCount + 1);
@@ -185,8 +186,9 @@ function expand(
 /** Returns space for the records of a result, after the requested headroom. */
 function allocateResult(
   sizeBytes: number,
-  { headroomBytes = 0, buffers }: ReadRequest,
+  { headroomBytes = 0, buffers, checkMemory }: ReadRequest,
 ): Uint8Array<ArrayBuffer> {
+  checkMemory?.(sizeBytes);
   const totalBytes = headroomBytes + sizeBytes;
   return (buffers?.take(totalBytes) ?? new Uint8Array(totalBytes)).subarray(
     headroomBytes,

@@ -14,7 +14,7 @@ import { decodeRunBatch, getRecordBytes, isBatch, type Run } from "./run.ts";
 /** A request to read packed records. */
 export type PackReadRequest =
   & CommittedReadRequest
-  & Pick<ReadRequest, "beforeDecode">;
+  & Pick<ReadRequest, "beforeDecode" | "checkMemory">;
 
 /** The result of a read. net/service/types.ts describes the fields. */
 export interface PackedBatch {
@@ -123,6 +123,7 @@ export class BatchBuilder {
     const { headroomBytes, endOffset, appendTimes, buffers, beforeDecode } =
       this.request;
     const { baseOffset = endOffset, appendTimeMs = 0 } = this.#runs[0] ?? {};
+    this.request.checkMemory?.(this.#sizeBytes);
     if (this.#decodedBytes > 0) beforeDecode?.(this.#decodedBytes);
     const length = headroomBytes + this.#sizeBytes;
     const buffer = (this.isEmpty ? undefined : buffers?.take(length)) ??

@@ -19,6 +19,7 @@ import { damagedPackError, findBlock } from "./pack_format.ts";
 import {
   clipRun,
   decodeRun,
+  getRecordBytes,
   isBatch,
   type OffsetRange,
   type Run,
@@ -137,7 +138,8 @@ export class PackReader {
     if (builder.addBatch(run)) return true;
     // Only the first batch of a read is split. The next read may take this one whole.
     if (!builder.isEmpty) return false;
-    const { beforeDecode } = builder.request;
+    const { beforeDecode, checkMemory } = builder.request;
+    checkMemory?.(getRecordBytes(run) / run.count);
     const decoded = this.cache.getDecoded(extent.pack, run, beforeDecode);
     for (const part of decoded.runs(run.logId, range.fromOffset)) {
       if (!this.#addRun(part, extent, range, builder)) break;

@@ -1,9 +1,9 @@
 /**
  * Bounds the decoding of compressed batches in one turn of the event loop. Readers
  * pace themselves by the size of their results, but reading one small record can
- * decode a large batch.
+ * decode a large batch. It also defers a read for whose result there is no memory.
  */
-import type { Cold } from "../cold_read.ts";
+import type { Cold, ReadAdmission } from "../cold_read.ts";
 import type { Scheduler } from "../env.ts";
 import { afterPoll } from "../timing/time.ts";
 
@@ -22,6 +22,9 @@ export class DecodePacer {
   /** The size decoded since the last timer. Below the budget, no timer is needed. */
   #decodedBytes = 0;
   #cancelTimer: (() => void) | undefined;
+  /** The admission of the read within `run`, and its refusal. */
+  #admission: ReadAdmission | undefined;
+  #refusal: Cold | undefined;
 
   constructor(scheduler: Scheduler) {
     this.#scheduler = scheduler;
@@ -34,14 +37,24 @@ export class DecodePacer {
     if (this.#decodedBytes >= DECODED_BYTES_PER_TURN) this.#scheduleTurn();
   };
 
+  /** Unwinds a read within `run` unless a result of this size is admitted. */
+  readonly checkMemory = (sizeBytes: number): void => {
+    this.#refusal = this.#admission?.check(sizeBytes);
+    if (this.#refusal !== undefined) throw this.#deferral;
+  };
+
   /** Returns the result of `read`, or `Cold` if it must be repeated in a later turn. */
-  run<T>(read: () => T): T | Cold {
+  run<T>(read: () => T, admission?: ReadAdmission): T | Cold {
+    this.#admission = admission;
     try {
       return read();
     } catch (error) {
       if (error !== this.#deferral) throw error;
+      if (this.#refusal !== undefined) return this.#refusal;
       const cold = new Promise<void>((resolve) => this.#deferred.push(resolve));
       return { cold, isDeferred: true };
+    } finally {
+      this.#admission = this.#refusal = undefined;
     }
   }
 

@@ -192,14 +192,25 @@ export class ReplicaReader {
     logId: LogId,
     request: CommittedReadRequest,
   ): PackedBatch | undefined | Cold {
-    const batch = this.readUnmetered(logId, request);
-    if (batch !== undefined && !isCold(batch)) {
-      let sizeBytes = batch.buffer.length - batch.recordsStart;
-      for (const { header } of batch.keptBatches ?? []) {
-        sizeBytes += header.expansionBytes!;
-      }
-      this.readBytes.add(logId, sizeBytes);
+    const { admission, buffers } = request;
+    const bytesMax = admission?.getBytesMax() ?? Infinity;
+    const batch = this.readUnmetered(
+      logId,
+      request.bytesMax > bytesMax ? { ...request, bytesMax } : request,
+    );
+    if (batch === undefined || isCold(batch)) return batch;
+    let sizeBytes = batch.buffer.length - batch.recordsStart;
+    // Only the read reveals the size of a record that is stored uncompressed.
+    const refusal = admission?.check(sizeBytes);
+    if (refusal !== undefined) {
+      buffers?.giveBack(batch.buffer.buffer);
+      return refusal;
     }
+    admission?.charge(sizeBytes);
+    for (const { header } of batch.keptBatches ?? []) {
+      sizeBytes += header.expansionBytes!;
+    }
+    this.readBytes.add(logId, sizeBytes);
     return batch;
   }
 
@@ -236,8 +247,9 @@ export class ReplicaReader {
     logId: LogId,
     request: CommittedReadRequest,
   ): PackedBatch | undefined | Cold {
-    return this.#decodePacer.run(() =>
-      this.#parts.log.withoutBlocking(() => this.#read(logId, request))
+    return this.#decodePacer.run(
+      () => this.#parts.log.withoutBlocking(() => this.#read(logId, request)),
+      request.admission,
     );
   }
 
@@ -271,6 +283,7 @@ export class ReplicaReader {
       gaps: request.gaps ?? "stop",
       keepsBatch: request.keepsBatch,
       beforeDecode: this.#decodePacer.beforeDecode,
+      checkMemory: this.#decodePacer.checkMemory,
     } as const;
     const boundedQuery = {
       ...query,
@@ -309,10 +322,11 @@ export class ReplicaReader {
   ): PackedBatch | Cold {
     if (isLost(extent)) throw this.#lostError(extent, request.offset);
     try {
-      const { beforeDecode } = this.#decodePacer;
+      const { beforeDecode, checkMemory } = this.#decodePacer;
       const batch = this.#parts.storage.reader.read(extent, {
         ...request,
         beforeDecode,
+        checkMemory,
       });
       if (isCold(batch)) return this.#withDeadline(batch);
       return batch;

@@ -25,7 +25,7 @@ import type { StreamBases } from "../../core/cluster/streams/stream_bases.ts";
 import type { Topics } from "../../core/cluster/topics.ts";
 import type { Transactions } from "../../core/cluster/transactions/transactions.ts";
 import type { Range } from "../../core/cluster/transactions/types.ts";
-import { type Cold, isCold } from "../../core/cold_read.ts";
+import { type Cold, isCold, type ReadAdmission } from "../../core/cold_read.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { type LogId, type Offset, offset } from "../../core/ids.ts";
 import type { CommittedReadRequest } from "../../core/log/record_run.ts";
@@ -138,12 +138,18 @@ export interface ServedLog {
 export function readSingleRecord(
   log: Pick<ServedLog, "read">,
   recordOffset: number,
+  admission?: ReadAdmission,
 ): RecordBatch | undefined | Cold {
   const range = {
     offset: offset(recordOffset),
     endOffset: offset(recordOffset + 1),
   };
-  const batch = log.read({ ...range, bytesMax: 1, headroomBytes: 0 });
+  const batch = log.read({
+    ...range,
+    bytesMax: 1,
+    headroomBytes: 0,
+    admission,
+  });
   return isCold(batch) || batch?.count !== 0 ? batch : undefined;
 }
 

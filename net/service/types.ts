@@ -3,6 +3,7 @@
  * streams, and the requests and responses of the operations on records.
  */
 import type { Validity } from "../../certs/subject.ts";
+import type { ReadAdmission } from "../../core/cold_read.ts";
 import type { BufferPool } from "../../core/bytes/buffer_pool.ts";
 import type { AppendTimeChange, KeptBatch } from "../../core/log/record_run.ts";
 import type { DecodedRecord } from "../../core/log/record_walk.ts";
@@ -82,6 +83,8 @@ export interface Call {
   readonly reserveResponse?: (
     bytes: number,
   ) => Promise<{ readonly bytes: number; readonly release: () => void }>;
+  /** Admits the reads whose results become responses. */
+  readonly readAdmission?: ReadAdmission | undefined;
   /** The initial HTTP/2 stream window of a gRPC caller. */
   readonly peerWindowBytes?: number | undefined;
   /** A pool for the buffers of large stream responses. */

@@ -56,13 +56,18 @@ export class MemoryBudget {
   charge(share: MemoryShare, bytes: number): void {
     this.#heldBytes += bytes;
     if (bytes <= 0) return;
-    while (this.#heldBytes > this.maxBytes) {
+    this.evictTo(this.maxBytes);
+    if (share.heldBytes > share.maxBytes) share.evict();
+  }
+
+  /** Evicts from the largest shares until all together hold at most `bytes`. */
+  evictTo(bytes: number): void {
+    while (this.#heldBytes > bytes) {
       const previousBytes = this.#heldBytes;
       this.#findLargestShare()?.evict();
       // Nothing was freed, because running handlers hold the rest.
       if (this.#heldBytes >= previousBytes) break;
     }
-    if (share.heldBytes > share.maxBytes) share.evict();
   }
 
   /** Removes a share. Called by `MemoryShare.leave`. */

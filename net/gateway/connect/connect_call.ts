@@ -28,6 +28,7 @@ export class ConnectCall implements InterceptedCall {
   readonly signal: AbortSignal;
   readonly trailers = new Metadata();
   readonly reserveResponse?: (bytes: number) => Promise<ResponseReservation>;
+  readonly readAdmission: HttpResponse["readAdmission"];
   readonly showsUnsetFields?: boolean;
   readonly recordsMax?: number;
   readonly batchBytesMax?: number;
@@ -49,6 +50,7 @@ export class ConnectCall implements InterceptedCall {
     this.peer = head.peer;
     this.deadlineMs = options.deadlineMs;
     this.signal = options.signal;
+    this.readAdmission = response.readAdmission;
     if (options.encoding === "json") {
       this.showsUnsetFields = true;
       this.recordsMax = JSON_RECORDS_MAX;

@@ -13,6 +13,7 @@ import {
 import { PLAIN_WRITE_BYTES_MAX } from "../../protocol/kafka/output_queue.ts";
 import { RequestMemory } from "../../protocol/kafka/request_memory.ts";
 import type { Caller } from "../../service/types.ts";
+import { AdmissionQueue } from "../../transport/admission_queue.ts";
 import { MemoryBudget } from "../../transport/memory_budget.ts";
 import { type PumpLimits, SocketPump } from "../../transport/socket_pump.ts";
 import { pauseReading, resumeReading } from "../../transport/tcp_handle.ts";
@@ -40,7 +41,7 @@ const PUMP_LIMITS: PumpLimits = {
 
 /** The dependencies of a `KafkaServer`. */
 export interface KafkaServerOptions
-  extends Omit<SessionHost, "routes" | "reserveResponse"> {
+  extends Omit<SessionHost, "routes" | "reserveResponse" | "readAdmission"> {
   readonly routes: readonly Route[];
   readonly clock: Clock;
   readonly scheduler: Scheduler;
@@ -59,6 +60,7 @@ export class KafkaServer {
   readonly #sessions = new Set<Session>();
   readonly #requestMemory: Record<"large" | "small", RequestMemory>;
   readonly #responseBudget: MemoryBudget;
+  readonly #admissionQueue: AdmissionQueue;
 
   constructor(options: KafkaServerOptions) {
     this.#options = options;
@@ -72,6 +74,10 @@ export class KafkaServer {
     this.#responseBudget = new MemoryBudget(nodeBudget.limits.kafka_responses);
     nodeBudget.track("kafka_requests", () => large.heldBytes + small.heldBytes);
     nodeBudget.track("kafka_responses", () => this.#responseBudget.heldBytes);
+    this.#admissionQueue = new AdmissionQueue(
+      this.#responseBudget,
+      options.scheduler,
+    );
     const responseMemory = new ResponseMemory(this.#responseBudget);
     this.#host = {
       ...options,
@@ -91,7 +97,8 @@ export class KafkaServer {
     const { clock, scheduler, onBytes, onConnection } = this.#options;
     const { subject, keyId, validity } = identity?.ok ? identity : {};
     const peer: Caller = { subject, role: "client", address, keyId, validity };
-    const session: Session = new Session(this.#host, {
+    const readAdmission = this.#admissionQueue.join(() => socket.destroyed);
+    const session: Session = new Session({ ...this.#host, readAdmission }, {
       peer,
       requiresToken: identity?.ok === false,
       isDisconnected: () => connection.isDisconnected,

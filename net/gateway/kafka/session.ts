@@ -95,6 +95,7 @@ export interface SessionHost {
   /** The time after which a SASL client must authenticate again. The default is never. */
   readonly sessionLifetimeMs?: number | undefined;
   readonly reserveResponse: NonNullable<Call["reserveResponse"]>;
+  readonly readAdmission?: Call["readAdmission"];
   /** Returns the name of the gRPC status of an error, for traces. */
   readonly getStatusName: (error: ProglogError) => string;
   /** Reports the error because of which a connection closes. */
@@ -440,6 +441,7 @@ class SessionCall implements KafkaCall, IncomingCall {
   readonly connection: KafkaConnection;
   readonly signal: AbortSignal;
   readonly reserveResponse: SessionHost["reserveResponse"];
+  readonly readAdmission: Call["readAdmission"];
   peer: Caller;
   readonly #host: SessionHost;
   readonly #options: CallOptions;
@@ -456,6 +458,7 @@ class SessionCall implements KafkaCall, IncomingCall {
     this.connection = options.connection;
     this.signal = options.signal;
     this.reserveResponse = host.reserveResponse;
+    this.readAdmission = host.readAdmission;
     this.peer = options.peer;
     this.#host = host;
     this.#options = options;

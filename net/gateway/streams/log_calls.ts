@@ -152,6 +152,7 @@ class Subcall implements Call {
   readonly deadlineMs: number | undefined;
   readonly trace?: NonNullable<Call["trace"]>;
   readonly reserveResponse?: NonNullable<Call["reserveResponse"]>;
+  readonly readAdmission: Call["readAdmission"];
   /**
    * A subcall does not count against the limit on open streams, because a
    * waiting request already counts against the limit on live readers.
@@ -169,6 +170,7 @@ class Subcall implements Call {
     this.path = parent.path;
     this.signal = signal;
     this.deadlineMs = deadlineMs;
+    this.readAdmission = parent.readAdmission;
     if (parent.trace) this.trace = parent.trace;
     if (parent.reserveResponse) this.reserveResponse = parent.reserveResponse;
   }

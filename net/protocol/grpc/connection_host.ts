@@ -3,6 +3,7 @@
  * calls or plain HTTP requests, and the settings and hooks that all connections
  * of a server share.
  */
+import type { ReadAdmission } from "../../../core/cold_read.ts";
 import type { BufferPool } from "../../../core/bytes/buffer_pool.ts";
 import type { HeaderList, ServerSession } from "../http2/mod.ts";
 import type { MemoryShare } from "../../transport/memory_budget.ts";
@@ -27,6 +28,8 @@ export interface ConnectionHost {
   readonly inflater: Inflater;
   /** Limits the memory of the responses on this connection. */
   readonly responseBudget: ResponseBudget;
+  /** Admits the reads whose results become responses. */
+  readonly readAdmission?: ReadAdmission | undefined;
   /** The buffer pool for large responses, if there is one. */
   readonly buffers: BufferPool | undefined;
   /** The arrival time of the chunk that is being processed. */

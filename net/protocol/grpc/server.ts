@@ -30,6 +30,7 @@ import {
   type ServerSettings,
 } from "./connection_host.ts";
 import type { MethodHandler, Methods, Peer } from "./types.ts";
+import { AdmissionQueue } from "../../transport/admission_queue.ts";
 import {
   type PumpLimits,
   SERVER_PUMP_LIMITS,
@@ -125,8 +126,9 @@ export class GrpcServer {
   accept(
     peer: Peer,
     wake: () => void,
-    { outputBudget, buffers, session }: {
+    { outputBudget, admissionQueue, buffers, session }: {
       outputBudget?: MemoryBudget;
+      admissionQueue?: AdmissionQueue;
       buffers?: BufferPool;
       session?: ServerSession;
     } = {},
@@ -140,6 +142,7 @@ export class GrpcServer {
       inboundBudget: this.#inboundBudget,
       inflateSemaphore: this.#inflateSemaphore,
       outputBudget,
+      admissionQueue,
       buffers,
       settings: this.#settings,
       peer,
@@ -237,6 +240,7 @@ export function createGrpcHandler(options: ServeOptions): ConnectionHandler {
   // A node has one handler for each of the two versions of HTTP.
   const budget = new MemoryBudget(nodeBudget.limits.rpc_responses / 2);
   nodeBudget.track("rpc_responses", () => budget.heldBytes);
+  const admissionQueue = new AdmissionQueue(budget, options.scheduler);
   const buffers = new BufferPool();
   return ({ socket, identity, address, firstBytes }) => {
     const peer = toPeer(identity, address);
@@ -245,6 +249,7 @@ export function createGrpcHandler(options: ServeOptions): ConnectionHandler {
       open: (wake) =>
         options.server.accept(peer, wake, {
           outputBudget: budget,
+          admissionQueue,
           buffers,
           ...(options.createSession && { session: options.createSession() }),
         }),

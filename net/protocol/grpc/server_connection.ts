@@ -4,6 +4,7 @@
  * and memory limits. It does no I/O: `net/transport` passes it input and writes
  * its output.
  */
+import type { ReadAdmission } from "../../../core/cold_read.ts";
 import { unreachable } from "../../../core/assert.ts";
 import type { BufferPool } from "../../../core/bytes/buffer_pool.ts";
 import type { ProglogError } from "../../../core/errors.ts";
@@ -18,6 +19,7 @@ import type {
   MemoryBudget,
   MemoryShare,
 } from "../../transport/memory_budget.ts";
+import type { AdmissionQueue } from "../../transport/admission_queue.ts";
 import type { WireProtocol } from "../../transport/types.ts";
 import type { Deadline } from "./call_times.ts";
 import {
@@ -78,6 +80,7 @@ export class ServerConnection implements WireProtocol, ConnectionHost {
   readonly inboundMemory: MemoryShare;
   readonly inflater: Inflater;
   readonly responseBudget: ResponseBudget;
+  readonly readAdmission: ReadAdmission | undefined;
   readonly buffers: BufferPool | undefined;
   readonly #onClosed: (connection: ServerConnection) => void;
   readonly #streams = new IdTable<ConnectionStream>();
@@ -115,6 +118,7 @@ export class ServerConnection implements WireProtocol, ConnectionHost {
     inboundBudget: MemoryBudget;
     inflateSemaphore: InflateSemaphore;
     outputBudget: MemoryBudget | undefined;
+    admissionQueue?: AdmissionQueue | undefined;
     buffers: BufferPool | undefined;
   }) {
     this.session = options.session;
@@ -135,6 +139,7 @@ export class ServerConnection implements WireProtocol, ConnectionHost {
       options.session,
       options.outputBudget,
     );
+    this.readAdmission = options.admissionQueue?.join(() => this.#isClosed);
     this.#nowMs = options.nowMs;
     this.#midFrameSinceMs = options.nowMs;
   }

@@ -3,6 +3,7 @@
  * sends the response. A call ends exactly once: with a status, by cancellation or at
  * its deadline.
  */
+import type { ReadAdmission } from "../../../core/cold_read.ts";
 import type { BufferPool } from "../../../core/bytes/buffer_pool.ts";
 import { type Outcome, ProglogError } from "../../../core/errors.ts";
 import { type HeaderList, NO_ERROR, type ServerSession } from "../http2/mod.ts";
@@ -161,6 +162,10 @@ export class ServerStream implements InterceptedCall, ConnectionStream {
 
   get peerWindowBytes(): number | undefined {
     return this.session.peerWindowBytes;
+  }
+
+  get readAdmission(): ReadAdmission | undefined {
+    return this.#host.readAdmission;
   }
 
   reserveResponse(bytes: number): Promise<ResponseReservation> {

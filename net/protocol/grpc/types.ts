@@ -4,6 +4,7 @@
  * protocols and tests can call a handler in process.
  */
 import type { Validity } from "../../../certs/subject.ts";
+import type { ReadAdmission } from "../../../core/cold_read.ts";
 import type { BufferPool } from "../../../core/bytes/buffer_pool.ts";
 import type { Trace } from "../../../core/trace.ts";
 import type { Metadata } from "./metadata.ts";
@@ -56,6 +57,8 @@ export interface ServerCall {
    * builds a large response. Absent in unit tests of handlers.
    */
   readonly reserveResponse?: (bytes: number) => Promise<ResponseReservation>;
+  /** Admits the reads whose results become responses. */
+  readonly readAdmission?: ReadAdmission | undefined;
   /** The caller's initial HTTP/2 stream window. Absent in other protocols. */
   readonly peerWindowBytes?: number | undefined;
   /**

@@ -3,6 +3,7 @@
  * stream of a gRPC `ServerConnection`, so it has the same concurrency, time and
  * memory limits as a gRPC call.
  */
+import type { ReadAdmission } from "../../../core/cold_read.ts";
 import { EMPTY_BYTES } from "../../../core/bytes/bytes.ts";
 import {
   CHECK_INTERVAL_MS,
@@ -360,6 +361,10 @@ class HttpStream implements ConnectionStream, HttpResponse {
 
   get isStarted(): boolean {
     return this.#isStarted;
+  }
+
+  get readAdmission(): ReadAdmission | undefined {
+    return this.#host.readAdmission;
   }
 
   reserveResponse(bytes: number): Promise<ResponseReservation> {

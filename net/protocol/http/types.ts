@@ -2,6 +2,7 @@
  * The interfaces that handlers of plain (non-gRPC) HTTP requests use, independent of
  * the HTTP version. A handler runs after the complete request body has arrived.
  */
+import type { ReadAdmission } from "../../../core/cold_read.ts";
 import type { Peer, ResponseReservation } from "../grpc/types.ts";
 import type { HeaderList } from "../http2/types.ts";
 import type { Coding } from "./content_coding.ts";
@@ -35,6 +36,8 @@ export interface HttpResponse {
    * large response.
    */
   readonly reserveResponse?: (bytes: number) => Promise<ResponseReservation>;
+  /** Admits the reads whose results become responses. */
+  readonly readAdmission?: ReadAdmission | undefined;
   /**
    * Stops charging the fixed per-request overhead to the request memory budget.
    * A long-lived handler calls it if another limit bounds how many such

@@ -248,7 +248,12 @@ async function sendRange(
         checkTransactionsIntact(group, { log, name, range });
         end = updateEnd();
         const limits = { bytesMax, endOffset: end, includesOpen: true };
-        return log.read({ ...request, ...limits, appendTimes: "all" });
+        return log.read({
+          ...request,
+          ...limits,
+          appendTimes: "all",
+          admission: call.readAdmission,
+        });
       },
     );
     if (batch === undefined) {

@@ -336,6 +336,7 @@ export class PartitionFetch {
       group,
       meter,
       buffers,
+      admission: this.#task.call.readAdmission,
       history,
       encoder,
       bytesMax,

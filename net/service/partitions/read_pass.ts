@@ -4,7 +4,11 @@
  */
 import type { BufferSource } from "../../../core/bytes/buffer_pool.ts";
 import type { TopicSettings } from "../../../core/cluster/topic_settings.ts";
-import { type Cold, isCold } from "../../../core/cold_read.ts";
+import {
+  type Cold,
+  isCold,
+  type ReadAdmission,
+} from "../../../core/cold_read.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { type LogId, type Offset, offset } from "../../../core/ids.ts";
 import { CONSUME_BATCH_BYTES_MAX } from "../../../core/limits.ts";
@@ -83,6 +87,7 @@ export interface ReadPassOptions {
   readonly group: RaftGroup;
   readonly meter: WorkMeter;
   readonly buffers: BufferSource;
+  readonly admission?: ReadAdmission | undefined;
   readonly encoder: RecordEncoder;
   readonly history: FetchHistory;
   readonly bytesMax: number;
@@ -106,7 +111,7 @@ export class ReadPass {
   #starvedLogId: LogId | undefined;
   #discardedCount = 0;
   #isFull = false;
-  /** Whether a read has found the decoding budget of this turn spent. */
+  /** Whether a read must wait for the next turn's decoding budget, or for memory. */
   #isDeferred = false;
 
   constructor(options: ReadPassOptions) {
@@ -166,7 +171,11 @@ export class ReadPass {
   }
 
   #readPartition(cursor: PartitionCursor): void {
-    const { buffers, bytesMax, firstBatchBytesMax, history } = this.#options;
+    const { buffers, admission, bytesMax, firstBatchBytesMax, history } =
+      this.#options;
+    // A consumer that waits for memory repeats its fetch, which must not repeat the read.
+    const wait = admission?.getWait();
+    if (wait !== undefined) return this.#markCold(cursor, wait);
     const responseRoom = bytesMax - this.bytes;
     const limit = Math.min(cursor.bytesMax, responseRoom);
     const start = this.bytes;
@@ -176,8 +185,12 @@ export class ReadPass {
       // An entry consists of whole batches.
       const takesEntry = this.bytes === 0 && limit < firstBatchBytesMax;
       const batch = takesEntry
-        ? readRecords(cursor, 1, { buffers, wholeBytesMax: firstBatchBytesMax })
-        : readRecords(cursor, readBytes, { buffers });
+        ? readRecords(cursor, 1, {
+          buffers,
+          admission,
+          wholeBytesMax: firstBatchBytesMax,
+        })
+        : readRecords(cursor, readBytes, { buffers, admission });
       if (isCold(batch)) return this.#markCold(cursor, batch);
       const isWhole = splitKeptBatches(batch).every((part) => {
         const partRoom = takesEntry ? Infinity : limit - (this.bytes - start);
@@ -299,7 +312,8 @@ function getReadableEnd(
 function readRecords(
   cursor: PartitionCursor,
   bytesMax: number,
-  { buffers, wholeBytesMax }: {
+  { buffers, admission, wholeBytesMax }: {
+    readonly admission?: ReadAdmission | undefined;
     readonly buffers?: BufferSource;
     readonly wholeBytesMax?: number;
   } = {},
@@ -315,6 +329,7 @@ function readRecords(
     ),
     headroomBytes: 0,
     buffers,
+    admission,
     wholeBytesMax,
     keepsBatch: (batch) => keepsBatch(batch, wholeBytesMax),
     appendTimes: "all",

@@ -308,8 +308,9 @@ export class JobPump {
    */
   #read(offset: number): RecordBatch | "lost" | undefined | Cold {
     try {
-      const { log } = this.#options;
-      const batch = readSingleRecord(log, offset);
+      const { log, leases, dispatcher } = this.#options;
+      const link = leases.getLink(dispatcher.peekWorker() ?? "");
+      const batch = readSingleRecord(log, offset, link?.readAdmission);
       // A compaction that was running when it was turned off may remove a job.
       const isInGap = batch === undefined && log.mayHaveGaps &&
         offset >= log.lowestOffset && offset < log.stableOffset;

@@ -33,6 +33,7 @@ export async function takeJobs(
   if (isCold(queue)) return queue;
   const access = { name: log.name, queue, call };
   const poll = new Poll(
+    call,
     createAccessCheck(group, access),
     () => queue.callEnded(worker, poll, "unknown"),
   );
@@ -77,11 +78,13 @@ export async function takeJobs(
 class Poll implements WorkerLink {
   readonly kind = "poll";
   readonly lost: number[] = [];
+  readonly readAdmission: Call["readAdmission"];
   readonly #delivery = deferred<readonly AssignedJob[]>();
   readonly #checkAccess: () => void;
   readonly #onEnd: () => void;
 
-  constructor(checkAccess: () => void, onEnd: () => void) {
+  constructor(call: Call, checkAccess: () => void, onEnd: () => void) {
+    this.readAdmission = call.readAdmission;
     this.#checkAccess = checkAccess;
     this.#onEnd = onEnd;
     this.#delivery.promise.catch(() => undefined);

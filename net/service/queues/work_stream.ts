@@ -185,6 +185,10 @@ export class WorkerCall implements WorkerLink {
     }
   }
 
+  get readAdmission(): WorkerLink["readAdmission"] {
+    return this.#options.call.readAdmission;
+  }
+
   deliver(jobs: readonly AssignedJob[]): boolean {
     const { sink } = this.#options;
     if (!this.#verifyAccess() || this.#options.call.isClosed) return false;

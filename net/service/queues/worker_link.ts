@@ -1,6 +1,7 @@
 /**
  * The types that a queue on the leader exchanges with the calls of its workers.
  */
+import type { ReadAdmission } from "../../../core/cold_read.ts";
 import type { ProglogError } from "../../../core/errors.ts";
 
 /** A job that is assigned to a worker. */
@@ -50,6 +51,8 @@ export interface WorkerLink {
    * each of its jobs has its own lease.
    */
   readonly kind: "stream" | "poll";
+  /** Admits the reads of the jobs that the call delivers. */
+  readonly readAdmission?: ReadAdmission | undefined;
   /** Sends jobs. Returns false if the call can no longer accept any. */
   deliver(jobs: readonly AssignedJob[]): boolean;
   /** Notifies the worker that it no longer holds these jobs. */

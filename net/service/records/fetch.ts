@@ -54,7 +54,7 @@ export interface ReadBatchOptions {
   readonly end: Offset;
   readonly bytesMax: number;
   readonly appendTimes?: AppendTimes;
-  readonly call: Pick<Call, "recordsMax">;
+  readonly call: Pick<Call, "recordsMax" | "readAdmission">;
   readonly buffers?: BufferSource | undefined;
   /** Whether the result may skip offsets. If not, a compacted log is an error. */
   readonly acceptsGaps?: boolean;
@@ -292,6 +292,7 @@ export function readBatch(
     endOffset: mayHaveGaps ? end : offset(Math.min(end, from + recordsMax)),
     headroomBytes: HEADROOM_BYTES,
     buffers: request.buffers,
+    admission: request.call.readAdmission,
     appendTimes,
     gaps: mayHaveGaps && request.acceptsGaps ? "span" : "stop",
   });

@@ -159,7 +159,8 @@ async function findWithReservation(
     batch = undefined;
     batch = await readWithReservation({ log, bytesMax, call }, () => {
       access.check();
-      const result = readSingleRecord(log, baseOffset);
+      const result = call.readAdmission?.check(bytesMax) ??
+        readSingleRecord(log, baseOffset, call.readAdmission);
       return isCold(result) || result?.count === 1 ? result : undefined;
     });
     if (batch !== undefined) return batch;

@@ -237,6 +237,7 @@ export class TopicFetch {
       skipsDeleted: request.skipsDeleted,
       pacer,
       buffers,
+      readAdmission: call.readAdmission,
     });
     const startMs = clock.monotonicMs();
     let isRepairAttempted = false;
@@ -267,7 +268,9 @@ export class TopicFetch {
         this.#requireTopic();
         const step = merge.step(bytesMax);
         if (step.kind === "done") return undefined;
-        if (step.kind === "cold") merge.prefetch(bytesMax);
+        if (step.kind === "cold" && !step.wait.isDeferred) {
+          merge.prefetch(bytesMax);
+        }
         const elapsedMs = this.#group.clock.monotonicMs() - startMs;
         const { withRecords, withoutRecords } = READ_TIME_MAX_MS;
         const limitMs = merge.records.length > 0 ? withRecords : withoutRecords;

@@ -4,7 +4,11 @@
  * smallest, so the work depends on the response rather than on the partition count.
  */
 import type { BufferSource } from "../../../core/bytes/buffer_pool.ts";
-import { type Cold, isCold } from "../../../core/cold_read.ts";
+import {
+  type Cold,
+  isCold,
+  type ReadAdmission,
+} from "../../../core/cold_read.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { Heap, type HeapItem } from "../../../core/heap.ts";
 import { offset } from "../../../core/ids.ts";
@@ -37,6 +41,7 @@ export interface MergeOptions {
   readonly skipsDeleted: boolean;
   readonly pacer: CatchUpPacer;
   readonly buffers: BufferSource;
+  readonly readAdmission?: ReadAdmission | undefined;
 }
 
 /** Why a merge has stopped: it is done, has used its turn, or waits for storage. */
@@ -197,7 +202,7 @@ export class Merge {
   /** Returns a copy of the next records, or an empty batch that ends a gap. */
   #read(source: Source, bytesMax: number): RecordBatch | Cold {
     const { position, log } = source;
-    const { recordsMax, buffers, topic } = this.#options;
+    const { recordsMax, buffers, topic, readAdmission } = this.#options;
     if (position.offset < log.lowestOffset) return this.#skipDeleted(source);
     const shareBytes = Math.max(READ_BYTES_MIN, bytesMax / this.#heap.size);
     const batch = readBatch(log, {
@@ -208,7 +213,7 @@ export class Merge {
       ),
       appendTimes: "all",
       acceptsGaps: true,
-      call: { recordsMax: recordsMax - this.records.length },
+      call: { recordsMax: recordsMax - this.records.length, readAdmission },
       buffers,
     });
     if (isCold(batch)) return batch;

@@ -668,3 +668,45 @@ async function eraseDeleted({ broker, time }: TopicWorld): Promise<void> {
   await broker.settled(broker.node.replica.execute(command));
   await time.run(20_000);
 }
+
+Deno.test("read() asks for the admission of a record before it decodes the batch", async () => {
+  await using cluster = await createCluster({}, FEATURES.packedBatches);
+  await produce(cluster, MANY_VALUES);
+  for (const storage of ["segment", "pack"]) {
+    if (storage === "pack") await pack(cluster);
+    const refusal = { cold: Promise.resolve() };
+    const sizes: number[] = [];
+    const admission = {
+      getBytesMax: () => Infinity,
+      check: (sizeBytes: number) => sizes.push(sizeBytes) && refusal,
+      charge: () => assert.fail("A refused read was charged"),
+    };
+    const buffers = {
+      // The compressed entry is read into the first buffer, and the result into the next.
+      take: (sizeBytes: number) => {
+        assert.deepEqual(sizes, [], storage);
+        return new Uint8Array(sizeBytes);
+      },
+      giveBack: () => {},
+    };
+    const range = { offset: offset(0), endOffset: offset(MANY_VALUES.length) };
+    const request = {
+      ...range,
+      bytesMax: 1,
+      headroomBytes: 0,
+      admission,
+      buffers,
+    };
+    await cluster.broker.settled(whenWarm(() => {
+      const result = getLog(cluster).read(request);
+      assert.ok(isCold(result), storage);
+      return result === refusal ? undefined : result;
+    }));
+    // Before the decoding, only the mean size of the records is known.
+    assert.equal(sizes.length, 1);
+    assert.ok(
+      sizes[0] >= MANY_VALUES[0].length && sizes[0] < 2 * MANY_VALUES[0].length,
+      storage,
+    );
+  }
+});

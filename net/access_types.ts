@@ -227,38 +227,42 @@ export interface PasswordInput extends Partial<PasswordInfo> {
   readonly serverKey?: Uint8Array;
 }
 
-/** An entry in a request. The leader sets `createdBy`, `createdMs` and `isRecreated`. */
-export type AccessInput =
+/**
+ * An entry in a request. The leader sets `createdBy`, `createdMs` and `isRecreated`.
+ * This type and those that contain it include settings only if `Setting` is
+ * {@link SettingInfo}, so that code without settings need not handle them.
+ */
+export type AccessInput<Setting extends SettingInfo = never> =
   | (Pick<UserInfo, "kind" | "subject"> & Partial<UserInfo>)
   | TokenInput
   | PasswordInput
   | (Omit<CertificateInfo, "isRevoked"> & Partial<CertificateInfo>)
   | RoleInfo
-  | SettingInfo
+  | Setting
   | MembershipInfo
   | GrantInput
   | (Omit<QuotaInfo, "max"> & Partial<QuotaInfo>);
 
 /** A change of one entry. Removing a token or certificate revokes it. */
-export interface AccessChange {
+export interface AccessChange<Setting extends SettingInfo = never> {
   /** "create" needs a new entry, and "update" an existing one. The others accept both. */
   readonly operation: "create" | "update" | "put" | "remove";
   /** The entry. A removal needs only the fields that identify it. */
-  readonly entry: AccessInput;
+  readonly entry: AccessInput<Setting>;
 }
 
 /** The effect of one change. */
-export interface AccessOutcome {
+export interface AccessOutcome<Setting extends SettingInfo = never> {
   /** What happened to the entry. */
   readonly outcome: "created" | "updated" | "removed" | "unchanged";
   /** The entry. */
-  readonly entry: AccessInfo | SettingInfo;
+  readonly entry: AccessInfo | Setting;
 }
 
 /** The result of a request that changes access. */
-export interface AccessChangeResult {
+export interface AccessChangeResult<Setting extends SettingInfo = never> {
   /** One result for each change. */
-  readonly results: readonly AccessOutcome[];
+  readonly results: readonly AccessOutcome<Setting>[];
   /** The revision of the state after the request. */
   readonly revision: number;
   /** The names of the members that have not confirmed that they use this revision. */
@@ -357,7 +361,7 @@ export type AccessExplainResponse = AccessExplanation & Partial<AccessHolders>;
 
 /** A request to change access. See ChangeAccessRequest in access.proto. */
 export interface AccessChangeRequest {
-  readonly changes: readonly AccessChange[];
+  readonly changes: readonly AccessChange<SettingInfo>[];
   readonly dryRun?: boolean;
   readonly force?: boolean | undefined;
   readonly expectRevision?: number | undefined;
@@ -367,7 +371,7 @@ export interface AccessChangeRequest {
 /** A request to recover access. See RecoverAccessRequest in access.proto. */
 export interface AccessRecoveryRequest {
   readonly subject: string;
-  readonly credential: AccessInput;
+  readonly credential: AccessInput<SettingInfo>;
   readonly dryRun?: boolean;
 }
 

@@ -39,6 +39,7 @@ import type {
   AccessQuery,
   AccessResourceInput,
   AccessRule,
+  SettingInfo,
   TokenInfo,
 } from "../access_types.ts";
 import {
@@ -166,10 +167,19 @@ export class Access {
    * @throws {ProglogError} With the position of the change in `details.change`, if one
    * change is at fault.
    */
-  async change(
+  change(
     changes: readonly AccessChange[],
     options?: AccessChangeOptions,
-  ): Promise<AccessChangeResult> {
+  ): Promise<AccessChangeResult>;
+  /** Applies changes that may include settings. */
+  change(
+    changes: readonly AccessChange<SettingInfo>[],
+    options?: AccessChangeOptions,
+  ): Promise<AccessChangeResult<SettingInfo>>;
+  async change(
+    changes: readonly AccessChange<SettingInfo>[],
+    options?: AccessChangeOptions,
+  ): Promise<AccessChangeResult<SettingInfo>> {
     const { mode, ...conditions } = checkOptions(options, "options");
     return await this.#call(CHANGE_ACCESS, {
       ...conditions,
@@ -179,11 +189,20 @@ export class Access {
     });
   }
 
-  /** Creates or replaces one entry, such as a grant, role, membership, quota or setting. */
+  /** Creates or replaces one entry, such as a grant, role, membership, quota or certificate. */
   put(
     entry: AccessInput,
     options?: AccessChangeOptions,
-  ): Promise<AccessChangeResult> {
+  ): Promise<AccessChangeResult>;
+  /** Turns a setting on. */
+  put(
+    entry: SettingInfo,
+    options?: AccessChangeOptions,
+  ): Promise<AccessChangeResult<SettingInfo>>;
+  put(
+    entry: AccessInput<SettingInfo>,
+    options?: AccessChangeOptions,
+  ): Promise<AccessChangeResult<SettingInfo>> {
     return this.change([{ operation: "put", entry }], options);
   }
 
@@ -191,7 +210,16 @@ export class Access {
   remove(
     entry: AccessInput,
     options?: AccessChangeOptions,
-  ): Promise<AccessChangeResult> {
+  ): Promise<AccessChangeResult>;
+  /** Turns a setting off. */
+  remove(
+    entry: SettingInfo,
+    options?: AccessChangeOptions,
+  ): Promise<AccessChangeResult<SettingInfo>>;
+  remove(
+    entry: AccessInput<SettingInfo>,
+    options?: AccessChangeOptions,
+  ): Promise<AccessChangeResult<SettingInfo>> {
     return this.change([{ operation: "remove", entry }], options);
   }
 
@@ -278,10 +306,11 @@ export class Access {
     },
   ): Promise<AccessChangeResult> {
     const { mode, ...fields } = checkRecovery(request, "request");
+    // A recovery changes no setting.
     return await this.#call(RECOVER_ACCESS, {
       ...fields,
       dryRun: isDryRun(mode),
-    });
+    }) as AccessChangeResult;
   }
 
   async #call<I extends DescMessage, O extends DescMessage, Request, Response>(
@@ -342,15 +371,15 @@ function objectOf<C extends OptionChecks>(checks: C): Check<CheckedOptions<C>> {
     });
 }
 
-function checkEntry(value: unknown, name: string): AccessInput {
+function checkEntry(value: unknown, name: string): AccessInput<SettingInfo> {
   const kind = ACCESS_ENUMS.kind(
-    (value as AccessInput | undefined)?.kind,
+    (value as AccessInput<SettingInfo> | undefined)?.kind,
     `${name}.kind`,
   );
   return objectOf({ kind: text, ...ENTRY_CHECKS[kind] })(
     value,
     name,
-  ) as AccessInput;
+  ) as AccessInput<SettingInfo>;
 }
 
 const anyText = omittable(text);
@@ -376,7 +405,7 @@ const FILTER_CHECKS = {
   subject: anyName,
   role: anyName,
 };
-const ENTRY_CHECKS: Record<AccessInput["kind"], OptionChecks> = {
+const ENTRY_CHECKS: Record<AccessInput<SettingInfo>["kind"], OptionChecks> = {
   user: {
     subject: nonEmptyText,
     state: omittable(ACCESS_ENUMS.state),

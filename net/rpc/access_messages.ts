@@ -62,7 +62,7 @@ export const CHANGE_ACCESS: AccessMethod<
   typeof api.ChangeAccessRequestSchema,
   typeof api.ChangeAccessResponseSchema,
   AccessChangeRequest,
-  AccessChangeResult
+  AccessChangeResult<SettingInfo>
 > = {
   method: api.Access.method.change,
   toRequest: (request) => ({
@@ -145,7 +145,7 @@ export const RECOVER_ACCESS: AccessMethod<
   typeof api.RecoverAccessRequestSchema,
   typeof api.ChangeAccessResponseSchema,
   AccessRecoveryRequest,
-  AccessChangeResult
+  AccessChangeResult<SettingInfo>
 > = {
   ...CHANGE_ACCESS,
   method: api.Access.method.recover,
@@ -184,13 +184,15 @@ export function accessCodec<
   };
 }
 
-function toMessage(entry: AccessInput): Fields<api.AccessEntry> {
+function toMessage(entry: AccessInput<SettingInfo>): Fields<api.AccessEntry> {
   if (entry.kind !== "quota") return entry;
   const { resource, ...fields } = entry;
   return { ...fields, limit: resource };
 }
 
-function toInput(message: Plain<api.AccessEntry> | undefined): AccessInput {
+function toInput(
+  message: Plain<api.AccessEntry> | undefined,
+): AccessInput<SettingInfo> {
   if (message === undefined) {
     throw new ProglogError(
       "invalid_argument",

@@ -12,7 +12,8 @@ import { CURRENT_SOURCES } from "./support/surface.ts";
  * Type helpers for the generated checks. `Open<T>` drops private members, which
  * would make any two classes incompatible, and turns methods into function
  * properties, whose parameters TypeScript compares strictly. It also drops the
- * members named in `Internal`, which are tagged as internal.
+ * members named in `Internal`, which are tagged as internal. Of an overloaded
+ * function, it keeps the last two signatures.
  */
 const OPEN = `
 type Leaf = string | number | bigint | boolean | symbol | null | undefined |
@@ -24,7 +25,8 @@ type Open<T> = T extends Leaf ? T
   : T extends readonly unknown[] ? Each<T>
   : T extends abstract new (...args: infer A) => infer I
     ? Members<T> & (abstract new (...args: Each<A>) => Open<I>)
-  : T extends (...args: infer A) => infer R ? (...args: Each<A>) => Open<R>
+  : T extends { (...args: infer A): infer R; (...args: infer B): infer S }
+    ? ((...args: Each<A>) => Open<R>) & ((...args: Each<B>) => Open<S>)
   : Members<T>;
 `;
 

@@ -5,6 +5,7 @@ import type {
   AccessChangeResult,
   AccessInput,
   AccessOutcome,
+  SettingInfo,
 } from "../../../net/access_types.ts";
 import {
   type CommandWith,
@@ -64,15 +65,15 @@ function defineForcible(name: string, help: Help) {
 /** Returns a change with the same operation for each entry. */
 export function toChanges(
   operation: AccessChange["operation"],
-  entries: readonly AccessInput[],
-): AccessChange[] {
+  entries: readonly AccessInput<SettingInfo>[],
+): AccessChange<SettingInfo>[] {
   return entries.map((entry) => ({ operation, entry }));
 }
 
 /** Applies or previews changes, and prints the result with the new token, if any. */
 export async function runChange(
   command: ChangeCommand,
-  changes: readonly AccessChange[],
+  changes: readonly AccessChange<SettingInfo>[],
   token?: string,
 ): Promise<void> {
   printResult(command, await send(command, changes), { token });
@@ -84,8 +85,8 @@ export async function runChange(
  */
 export async function runRemoval(
   command: RemovalCommand,
-  changes: readonly AccessChange[],
-  findNotes?: (result: AccessChangeResult) => string[],
+  changes: readonly AccessChange<SettingInfo>[],
+  findNotes?: (result: AccessChangeResult<SettingInfo>) => string[],
 ): Promise<void> {
   await confirmChange(command, async ({ access }) => {
     const { results, notes } = await access.change(changes, {
@@ -117,8 +118,8 @@ export async function runRemoval(
 
 function send(
   command: ChangeCommand,
-  changes: readonly AccessChange[],
-): Promise<AccessChangeResult> {
+  changes: readonly AccessChange<SettingInfo>[],
+): Promise<AccessChangeResult<SettingInfo>> {
   const options = { mode: readMode(command), force: command.opts().force };
   return withClient(
     readClientOptions(command),
@@ -129,7 +130,7 @@ function send(
 /** Prints the result of a change, with the new token and notes, if any. */
 export function printResult(
   command: CommandWith<Omit<OptionsOf<typeof defineChange>, "force">>,
-  result: AccessChangeResult,
+  result: AccessChangeResult<SettingInfo>,
   { token, notes: ownNotes = [] }: {
     readonly token?: string | undefined;
     readonly notes?: readonly string[] | undefined;
@@ -190,7 +191,7 @@ const VERBS = {
 } as const;
 
 function formatOutcome(
-  { outcome, entry }: AccessOutcome,
+  { outcome, entry }: AccessOutcome<SettingInfo>,
   tense: "preview" | "done",
 ): string {
   const text =

@@ -11,6 +11,7 @@ import type {
   AccessPage,
   AccessPageRequest,
   AccessRecoveryRequest,
+  SettingInfo,
 } from "../../access_types.ts";
 import { Access } from "../../rpc/gen/proglog/v1/access_pb.ts";
 import { leaderBarrier, logNameBarrier } from "../barriers.ts";
@@ -50,9 +51,15 @@ type ReadAction = "describe" | "describe-configs";
 /** The operations on the access that the cluster stores. See access.proto. */
 export interface AccessOperations {
   readonly list: UnaryOperation<AccessPageRequest, AccessPage>;
-  readonly change: UnaryOperation<AccessChangeRequest, AccessChangeResult>;
+  readonly change: UnaryOperation<
+    AccessChangeRequest,
+    AccessChangeResult<SettingInfo>
+  >;
   readonly explain: UnaryOperation<AccessExplainRequest, AccessExplainResponse>;
-  readonly recover: UnaryOperation<AccessRecoveryRequest, AccessChangeResult>;
+  readonly recover: UnaryOperation<
+    AccessRecoveryRequest,
+    AccessChangeResult<SettingInfo>
+  >;
   /**
    * Returns a current snapshot of the state, including hashes, if the caller has an
    * action on the cluster. The default is "describe".
@@ -72,22 +79,25 @@ export function accessOperations(dispatcher: Dispatcher): AccessOperations {
   const { node } = dispatcher;
   const { method } = Access;
   const writer = new AccessWriter(node);
-  const change = onLeader<AccessChangeRequest, AccessChangeResult>(dispatcher, {
-    method: method.change,
-    authorize: (call, request) => {
-      authorizeChange(node.guard, call.peer, request);
-      return ANY_LOG;
+  const change = onLeader<AccessChangeRequest, AccessChangeResult<SettingInfo>>(
+    dispatcher,
+    {
+      method: method.change,
+      authorize: (call, request) => {
+        authorizeChange(node.guard, call.peer, request);
+        return ANY_LOG;
+      },
+      // A caller that locks itself out still gets the response.
+      isAppend: true,
+      isAudited: unlessDryRun,
+      toAuditLines,
+      execute: async (_, call, request) => {
+        const result = await writer.change(call, request);
+        recordExpiries(node, request);
+        return result;
+      },
     },
-    // A caller that locks itself out still gets the response.
-    isAppend: true,
-    isAudited: unlessDryRun,
-    toAuditLines,
-    execute: async (_, call, request) => {
-      const result = await writer.change(call, request);
-      recordExpiries(node, request);
-      return result;
-    },
-  });
+  );
   const view = dispatcher.withoutMethod(
     {},
     async (call, action: ReadAction | "alter") => {
@@ -124,7 +134,10 @@ export function accessOperations(dispatcher: Dispatcher): AccessOperations {
         }),
       execute: explainQuery,
     }),
-    recover: dispatcher.unary<AccessRecoveryRequest, AccessChangeResult>({
+    recover: dispatcher.unary<
+      AccessRecoveryRequest,
+      AccessChangeResult<SettingInfo>
+    >({
       method: method.recover,
       isUnlimited: true,
       isAudited: unlessDryRun,
@@ -224,7 +237,7 @@ async function explainQuery(
 /** Returns every change that a request has made, or the first ones that it has attempted. */
 function toAuditLines(
   { changes, force }: AccessChangeRequest,
-  result: AccessChangeResult | undefined,
+  result: AccessChangeResult<SettingInfo> | undefined,
 ): AuditFields[] {
   if (result === undefined) {
     const attempted = changes.slice(0, 10).map(({ operation, entry }) =>

@@ -12,6 +12,7 @@ import type {
   AccessInfo,
   AccessInput,
   AccessOutcome,
+  SettingInfo,
 } from "../../access_types.ts";
 
 /** The form of a token's ID. */
@@ -49,12 +50,12 @@ export function toInfo(entry: Exclude<AccessEntry, Setting>): AccessInfo {
 export function toOutcome(
   outcome: AccessOutcome["outcome"],
   entry: AccessEntry,
-): AccessOutcome {
+): AccessOutcome<SettingInfo> {
   return { outcome, entry: entry.kind === "setting" ? entry : toInfo(entry) };
 }
 
 /** Formats an entry, which need not be valid, for the audit log. */
-export function formatEntry(entry: AccessInput): string {
+export function formatEntry(entry: AccessInput<SettingInfo>): string {
   if (entry.kind === "role" || entry.kind === "setting") {
     return `${entry.kind} ${encodeName(entry.name)}`;
   }
@@ -72,7 +73,10 @@ export function formatEntry(entry: AccessInput): string {
 }
 
 function formatDetail(
-  entry: Exclude<AccessInput, { kind: "role" | "grant" | "setting" }>,
+  entry: Exclude<
+    AccessInput<SettingInfo>,
+    { kind: "role" | "grant" | "setting" }
+  >,
 ): string | undefined {
   switch (entry.kind) {
     case "user":

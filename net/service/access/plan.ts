@@ -12,6 +12,7 @@ import type {
   AccessChange as RequestedChange,
   AccessInfo,
   AccessOutcome,
+  SettingInfo,
 } from "../../access_types.ts";
 import { toInfo, toOutcome } from "./entries.ts";
 import type { ResolveContext } from "./resolve.ts";
@@ -21,7 +22,7 @@ const ISSUED_MAX = 100;
 
 /** The effect of a request on one revision of the state. */
 export interface AccessPlan extends AccessPreview {
-  readonly results: readonly AccessOutcome[];
+  readonly results: readonly AccessOutcome<SettingInfo>[];
   /** Returns the position of the change that caused an effect. */
   readonly findChange: (effect: AccessEffect) => number;
 }
@@ -29,7 +30,7 @@ export interface AccessPlan extends AccessPreview {
 /** Returns the plan for resolved changes. Throws the error that their command would cause. */
 export function planChanges(
   { requested, resolved }: {
-    readonly requested: readonly RequestedChange[];
+    readonly requested: readonly RequestedChange<SettingInfo>[];
     readonly resolved: readonly AccessChange[];
   },
   { view, nowMs }: ResolveContext,
@@ -54,22 +55,24 @@ export function planChanges(
     ({ before, after }) => toKey(after ?? before!),
   );
   const positions = new Map<AccessEffect, number>();
-  const results = resolved.map(({ operation, entry }, index): AccessOutcome => {
-    const effects = pending.get(keys[index]!) ?? [];
-    const removes = operation === "remove" || isRemoved(entry);
-    const at = effects.findIndex(({ after }) => isRemoved(after) === removes);
-    if (at < 0) {
-      return toOutcome("unchanged", preview.view.find(entry) ?? entry);
-    }
-    const effect = effects.splice(at, 1)[0]!;
-    positions.set(effect, index);
-    const outcome = removes
-      ? "removed"
-      : isRemoved(effect.before)
-      ? "created"
-      : "updated";
-    return toOutcome(outcome, effect.after ?? effect.before!);
-  });
+  const results = resolved.map(
+    ({ operation, entry }, index): AccessOutcome<SettingInfo> => {
+      const effects = pending.get(keys[index]!) ?? [];
+      const removes = operation === "remove" || isRemoved(entry);
+      const at = effects.findIndex(({ after }) => isRemoved(after) === removes);
+      if (at < 0) {
+        return toOutcome("unchanged", preview.view.find(entry) ?? entry);
+      }
+      const effect = effects.splice(at, 1)[0]!;
+      positions.set(effect, index);
+      const outcome = removes
+        ? "removed"
+        : isRemoved(effect.before)
+        ? "created"
+        : "updated";
+      return toOutcome(outcome, effect.after ?? effect.before!);
+    },
+  );
   // The cascades of a change precede its own effect.
   const findChange = (effect: AccessEffect): number =>
     preview.effects.slice(preview.effects.indexOf(effect)).map((later) =>

@@ -19,6 +19,7 @@ import {
   ACCESS_CHANGES_MAX,
   type AccessChange as RequestedChange,
   type AccessInput,
+  type SettingInfo,
   type TokenInput,
 } from "../../access_types.ts";
 import { hashToken } from "../../token_hash.ts";
@@ -47,14 +48,14 @@ export interface ResolveContext {
 
 /** Checks the size of a request, and replaces its plaintext passwords with SCRAM credentials. */
 export async function hashPasswords(
-  changes: readonly RequestedChange[],
-): Promise<RequestedChange[]> {
+  changes: readonly RequestedChange<SettingInfo>[],
+): Promise<RequestedChange<SettingInfo>[]> {
   if (changes.length > ACCESS_CHANGES_MAX) {
     throw invalid(
       `a request has at most ${ACCESS_CHANGES_MAX} changes, not ${changes.length}`,
     );
   }
-  const hashed: RequestedChange[] = [];
+  const hashed: RequestedChange<SettingInfo>[] = [];
   let count = 0;
   for (let { operation, entry } of changes) {
     if (entry.kind === "password" && entry.secret) {
@@ -78,7 +79,7 @@ export async function hashPasswords(
 
 /** Returns one valid change for each requested one. Passwords must already be hashed. */
 export async function resolveChanges(
-  changes: readonly RequestedChange[],
+  changes: readonly RequestedChange<SettingInfo>[],
   context: ResolveContext,
 ): Promise<AccessChange[]> {
   const tokens = await findTokensById(changes, context);
@@ -108,7 +109,7 @@ export async function resolveChanges(
 }
 
 function toEntry(
-  entry: Exclude<AccessInput, TokenInput>,
+  entry: Exclude<AccessInput<SettingInfo>, TokenInput>,
   { subject: createdBy, nowMs }: ResolveContext,
 ): AccessEntry {
   switch (entry.kind) {
@@ -206,7 +207,7 @@ function findHash(
 }
 
 async function findTokensById(
-  changes: readonly RequestedChange[],
+  changes: readonly RequestedChange<SettingInfo>[],
   { view, fileTokens, timeSlicer }: ResolveContext,
 ): Promise<Map<string, KnownToken[]>> {
   const found = new Map<string, KnownToken[]>();

@@ -18,6 +18,7 @@ import type {
   AccessChangeRequest,
   AccessChangeResult,
   AccessRecoveryRequest,
+  SettingInfo,
 } from "../../access_types.ts";
 import { findUnconfirmedMembers } from "../access_confirmations.ts";
 import { logNameBarrier } from "../barriers.ts";
@@ -51,7 +52,7 @@ const REQUEST_WEIGHT = 50;
 const REQUEST_ID_CHARS_MAX = 64;
 
 /** The result of an attempt, and the change that it has checked. */
-type Result = Omit<AccessChangeResult, "unconfirmed" | "notes"> & {
+type Result = Omit<AccessChangeResult<SettingInfo>, "unconfirmed" | "notes"> & {
   readonly checked: CheckedChange;
 };
 
@@ -92,7 +93,7 @@ export class AccessWriter {
   async change(
     call: Call,
     request: AccessChangeRequest,
-  ): Promise<AccessChangeResult> {
+  ): Promise<AccessChangeResult<SettingInfo>> {
     const changes = await hashPasswords(request.changes);
     return await this.#run(call, {
       authority: "caller",
@@ -106,7 +107,7 @@ export class AccessWriter {
   recover(
     call: Call,
     request: AccessRecoveryRequest,
-  ): Promise<AccessChangeResult> {
+  ): Promise<AccessChangeResult<SettingInfo>> {
     return this.#run(call, {
       authority: "node",
       weight: 0,
@@ -115,7 +116,7 @@ export class AccessWriter {
     });
   }
 
-  async #run(call: Call, task: Task): Promise<AccessChangeResult> {
+  async #run(call: Call, task: Task): Promise<AccessChangeResult<SettingInfo>> {
     // A request that proposes nothing would otherwise succeed on a deposed leader.
     await logNameBarrier(this.#node.raftGroup, call.signal);
     if (this.#queuedWeight + task.weight > QUEUED_CHANGES_MAX) {

@@ -227,6 +227,7 @@ export type {
   Durations,
   Event,
   EvictionBound,
+  ExpiringCredential,
   FailedCheck,
   FeatureLevel,
   GetEventsResponse,

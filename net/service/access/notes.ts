@@ -294,6 +294,9 @@ class Impact {
   /** Names the access that the setting "grants-only" ends. */
   *#scanOwnerLosses(): Search<string> {
     const everyone = yield* listSubjects(this.#before, EVERYONE);
+    if (this.#group.replica.cursors.size > 0) {
+      yield "a reader of a log also needs a grant to see its cursors, its queues and their jobs, and to retry dead jobs";
+    }
     for (const [kind, actions] of OWNER_ACTIONS) {
       for (const resource of scanOwned(this.#group, kind)) {
         yield;

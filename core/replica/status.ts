@@ -41,10 +41,13 @@ export function getReplicaStatus(
 ): ReplicaStatus {
   const { peers, ...raft } = loop.raft.status;
   const nowMs = clock.wallMs();
+  // Raft learns the time only from messages and ticks.
+  const idleMs = Math.max(0, clock.monotonicMs() - loop.raft.nowMs);
   return {
     ...raft,
     followers: peers.map((peer) => ({
       ...peer,
+      silentMs: peer.silentMs + idleMs,
       ...estimateLag({ log, pendingEntries }, {
         matchIndex: peer.matchIndex,
         nowMs,

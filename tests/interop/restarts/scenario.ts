@@ -29,6 +29,9 @@ import type { Library } from "./libraries.ts";
 /** The time between two records of a producer without transactions. */
 const RECORD_INTERVAL_MS = 40;
 
+/** The event in which the former leader leads again at once. */
+const RETURN_EVENT = "return of the leader";
+
 /** The observations of one library during one event. */
 export interface EventResult extends Observation {
   readonly library: Library;
@@ -113,7 +116,7 @@ export async function runRestarts(
   if (network) {
     start("busy");
     await flapLeader(nodes, untilProgress);
-    await stopAndReport("return of the leader", "graceful");
+    await stopAndReport(RETURN_EVENT, "graceful");
   }
   start("busy");
   await restartAll(nodes, untilProgress);
@@ -151,7 +154,12 @@ export async function runRestarts(
 export function assertNoErrors(result: EventResult): void {
   const { library, event, isGraceful, errors } = result;
   if (!isGraceful && library.mayFailOnCrash) return;
-  assert.deepEqual(errors, [], `${library.name}, ${event}: ${errors}`);
+  // KafkaJS never repeats a commit, and a former leader relays it across one term only.
+  const mayFailCommit = library.name === "kafkajs" && event === RETURN_EVENT;
+  const unexpected = errors.filter((error) =>
+    !(mayFailCommit && /^failed .*(coordinator|Closed connection)/.test(error))
+  );
+  assert.deepEqual(unexpected, [], `${library.name}, ${event}: ${unexpected}`);
 }
 
 /**

@@ -38,7 +38,7 @@ testWith(
     await withSecuredAgent(
       directory,
       schemas,
-      (proglog, proglogUser) =>
+      (proglog, proglogUser, { access }) =>
         withSecuredKafka(directory, proglog, async (kafka, kafkaUser) => {
           await t.step("every API has a request", () => {
             const covered = listRequests({}).map(([name]) => name.split(" ")[0])
@@ -50,13 +50,30 @@ testWith(
               [],
             );
           });
-          await t.step("requests get the same decisions", async () => {
-            const [expected, actual] = await Promise.all([
-              observeDecisions(kafka, kafkaUser),
-              observeDecisions(proglog, proglogUser),
-            ]);
-            assert.deepEqual(compareDecisions(expected, actual), []);
+          const [expected, actual] = await Promise.all([
+            observeDecisions(kafka, kafkaUser),
+            observeDecisions(proglog, proglogUser),
+          ]);
+          await t.step("requests get the same decisions", () => {
+            assert.deepEqual(
+              compareDecisions(expected, actual, ACL_DIFFERENCES),
+              [],
+            );
           });
+          await t.step(
+            "grants-only removes the differences of ownership",
+            async () => {
+              await access.put({ kind: "setting", name: "grants-only" });
+              const strict = await observeDecisions(proglog, proglogUser);
+              const remaining = ACL_DIFFERENCES.filter((row) =>
+                !row.needsOwnership
+              );
+              assert.deepEqual(
+                compareDecisions(expected, strict, remaining),
+                [],
+              );
+            },
+          );
           await t.step("filters select the same bindings", async () => {
             const [expected, actual] = await Promise.all(
               [kafka, proglog].map(observeFilters),
@@ -81,10 +98,11 @@ Deno.test("the manual states each difference from Kafka's authorizer", () => {
 function compareDecisions(
   expected: readonly Decision[],
   actual: readonly Decision[],
+  differences: typeof ACL_DIFFERENCES,
 ): string[] {
   const toKey = ({ request, set }: Decision) => `${request} under "${set}"`;
   const outcomes = new Map(actual.map((item) => [toKey(item), item.outcome]));
-  const intended = ACL_DIFFERENCES.flatMap(({ sets, outcomes }) =>
+  const intended = differences.flatMap(({ sets, outcomes }) =>
     Object.entries(outcomes).flatMap(([request, pairs]) =>
       pairs.map((pair) => ({ sets, request, pair }))
     )

@@ -1,5 +1,6 @@
 /** Starts Kafka and proglog with authorization, and the same certificates. */
 import { join } from "node:path";
+import type { ProglogClient } from "../../../../net/client/mod.ts";
 import {
   agentOptions,
   certificateFiles,
@@ -20,12 +21,14 @@ type Observer = (target: Target, connection: Connection) => Promise<void>;
 export function withSecuredAgent(
   directory: string,
   schemas: Schemas,
-  observe: Observer,
+  observe: (
+    ...args: [...Parameters<Observer>, root: ProglogClient]
+  ) => Promise<void>,
 ): Promise<void> {
   const options = agentOptions(directory, tlsSecurity(directory));
   return withAgent(
     { ...options, kafkaAddress: KAFKA_LOOPBACK },
-    async ({ agent }) => {
+    async ({ agent, client }) => {
       const port = agent.kafkaPort!;
       const tls = readTls(directory, "root-client");
       const versions = await listVersions(schemas, port, tls);
@@ -37,6 +40,7 @@ export function withSecuredAgent(
       await observe(
         { kind: "proglog", port, tls, schemas, versions },
         connection,
+        client(certificateFiles(directory, "root-client")),
       );
     },
   );

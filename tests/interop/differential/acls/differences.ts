@@ -6,6 +6,8 @@ export interface AclDifference {
   readonly manual: string;
   /** The names of the sets under which it may occur. */
   readonly sets: RegExp;
+  /** Whether the setting "grants-only" removes the difference. */
+  readonly needsOwnership?: boolean;
   /** The outcomes of each request, as "KAFKA/PROGLOG". */
   readonly outcomes: Readonly<Record<string, readonly string[]>>;
 }
@@ -17,6 +19,7 @@ const ON_CLUSTER = /^Cluster|only the cluster|denials of names/;
 export const ACL_DIFFERENCES: readonly AclDifference[] = [
   {
     manual: "may create a group or transactional ID",
+    needsOwnership: true,
     sets: WITHOUT_DENIAL,
     outcomes: {
       "OffsetCommit of a new group": ["group/allowed", "group/topic"],
@@ -57,11 +60,6 @@ export const ACL_DIFFERENCES: readonly AclDifference[] = [
       "DeleteTopics": ["allowed/topic"],
       "OffsetForLeaderEpoch": ["allowed/topic"],
     },
-  },
-  {
-    manual: "DescribeQuorum needs All",
-    sets: ON_CLUSTER,
-    outcomes: { "DescribeQuorum": ["allowed/cluster"] },
   },
   {
     manual: "overrides Create on the cluster",

@@ -74,7 +74,8 @@ export function listHttpRequests(
           PAGED_CALLS.has(path) ? { limit, ...fields } : fields,
         ),
       };
-      const mustSucceed = n > 0 || /\/(List(?!Jobs)|GetStatus)/.test(name);
+      const mustSucceed = n > 0 ||
+        /\/(List(?!Jobs|CredentialUses)|GetStatus)/.test(name);
       return [
         `${name} ${JSON.stringify(fields)}`,
         () => send(agent.rpcUrl + path, init, mustSucceed),

@@ -47,6 +47,8 @@ export class Kubelet {
   /** The DNS records that were published last, for detecting changes. */
   #publishedRecords = "";
   #isStopped = false;
+  /** The functions that end the current pauses. */
+  readonly #wakers = new Set<() => void>();
 
   constructor(options: KubeletOptions) {
     this.#options = options;
@@ -74,7 +76,7 @@ export class Kubelet {
         this.#podTasks.set(uid, task);
       }
       await this.#publish();
-      await pause();
+      await this.#pause();
     }
   }
 
@@ -101,7 +103,7 @@ export class Kubelet {
         const patch = { status: createPodStatus(pod.address, isReady) };
         await api.merge(`${path}/status`, patch);
       }
-      await pause();
+      await this.#pause();
     }
     if (this.#isStopped) return;
     await pod.stop();
@@ -184,7 +186,22 @@ export class Kubelet {
   /** Kills all pods and makes `run()` return. */
   stop(): void {
     this.#isStopped = true;
+    for (const wake of this.#wakers) wake();
     for (const pod of this.#pods.values()) pod.kill();
+  }
+
+  /** Waits for the next poll. `stop()` ends the wait, so that no timer outlives a test. */
+  #pause(): Promise<void> {
+    if (this.#isStopped) return Promise.resolve();
+    return new Promise((resolve) => {
+      const wake = () => {
+        clearTimeout(timer);
+        this.#wakers.delete(wake);
+        resolve();
+      };
+      const timer = setTimeout(wake, POLL_MS);
+      this.#wakers.add(wake);
+    });
   }
 }
 
@@ -192,10 +209,6 @@ export class Kubelet {
 export function resolvConf({ host }: NameServer): string {
   const search = `${ZONE} svc.cluster.local cluster.local`;
   return `nameserver ${host}\nsearch ${search}\noptions ndots:5\n`;
-}
-
-function pause(): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, POLL_MS));
 }
 
 function createPodStatus(podIP: string, isReady: boolean): KubernetesObject {

@@ -60,7 +60,9 @@ testWith(
         Principal: "shop",
         Permissions: "produce:default",
       });
-      await page.getByText("shop loses produce:default").waitFor();
+      await page.getByRole("alert").filter({
+        hasText: "shop loses produce:default",
+      }).waitFor();
       await submit("Grants", "Remove deny shop");
       await submit("Grants", "Remove allow shop");
       await submit("Quotas", "Set quota", { User: "shop", Limit: "5" });

@@ -18,7 +18,7 @@ export interface Cold {
    * Only a read from the archive has it.
    */
   readonly waitUntil?: (deadlineMs: number) => Promise<void>;
-  /** Set if the read waits for a later turn or for memory, and not for storage. */
+  /** Whether the read waits for a later turn or for memory, and not for storage. */
   readonly isDeferred?: true;
 }
 

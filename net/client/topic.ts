@@ -83,9 +83,12 @@ export interface TopicProduceSettings
  * empty, because the cluster stores only the first offset with the key.
  */
 export interface TopicProduceResult extends TopicAccepted {
-  /** With an idempotency key, the offset of the first record in its partition. */
+  /** The offset of the first record in its partition. Set only with an idempotency key. */
   readonly firstOffset?: number;
-  /** With an idempotency key, whether an earlier append had it, so that nothing was stored. */
+  /**
+   * Whether an earlier append had the same idempotency key, so that nothing was stored.
+   * Set only with such a key.
+   */
   readonly duplicate?: boolean;
 }
 

@@ -79,7 +79,7 @@ export interface MemberRecord {
   readonly instanceId: string | undefined;
   settings: ConsumerSettings;
   progress: Progress;
-  /** Undefined if the member stores its topic lists only for itself. */
+  /** How the member shares its stored topic lists with others; undefined if it does not. */
   sharing?: ListSharing | undefined;
 }
 

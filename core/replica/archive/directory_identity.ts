@@ -33,7 +33,7 @@ interface Marks {
 export interface DirectoryIdentity {
   /** The creation time, or 0 if the file system does not record one. */
   readonly createdMs: number;
-  /** Undefined if version 0.7.0 or earlier recorded the identity. */
+  /** The evidence besides the creation time; undefined in a file of 0.7.0 or earlier. */
   readonly marks: Marks | undefined;
 }
 

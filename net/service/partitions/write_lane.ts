@@ -11,8 +11,8 @@
  * 3. A failure does not close the connection. KafkaJS requests metadata on it, and keeps
  *    its old metadata for five minutes if that request is lost.
  * 4. Without sequence numbers, only a new connection proves that a producer has started
- *    again. The connection therefore closes when 1 would reject a batch that may be a
- *    retry. Only a leader gets that far, so no client needs new metadata then.
+ *    again. The connection therefore closes when rule 1 would reject a batch that may
+ *    be a retry. That happens only on the leader, so no client needs new metadata then.
  *
  * For example, a node rejects batch 5 and then becomes the leader. Batches 6 and 7 are
  * in flight, and get the same error. The producer sends 5, 6 and 7 again, and all are
